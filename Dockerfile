@@ -5,7 +5,8 @@
 FROM rust:1.95-bookworm AS build
 ARG LTO=thin
 ARG OPT_LEVEL=3
-ENV CARGO_PROFILE_RELEASE_LTO=$LTO CARGO_PROFILE_RELEASE_OPT_LEVEL=$OPT_LEVEL
+# The program is stripped below, so debug information would only cost time.
+ENV CARGO_PROFILE_RELEASE_LTO=$LTO CARGO_PROFILE_RELEASE_OPT_LEVEL=$OPT_LEVEL CARGO_PROFILE_RELEASE_DEBUG=false
 WORKDIR /build
 # What it depends on is built first, and again only when that changes.
 COPY Cargo.toml Cargo.lock ./
@@ -13,6 +14,7 @@ RUN mkdir src && echo 'fn main() {}' > src/main.rs && touch src/lib.rs \
  && cargo build --release --locked --bin chrono-flow \
  && rm -r src
 COPY sql sql
+COPY packaging/systemd/chrono-flow.service packaging/systemd/
 COPY src src
 # The clock of whoever checked the sources out may be behind that of the layer above.
 RUN touch src/main.rs src/lib.rs \

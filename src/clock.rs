@@ -1,10 +1,11 @@
-//! The two clocks, which only the edges read: BOOTTIME, which measures (leases, permits, time-outs), and the wall, which tells people when.
+//! The two clocks. BOOTTIME measures durations, such as leases, permits and timeouts. The wall clock shows the time of day. Pure modules
+//! don't read clocks: they get the time from their callers.
 //!
-//! `std::time::Instant` stands still while the machine is suspended and so would make a lease outlive its term; hence CLOCK_BOOTTIME
-//! (PROTOCOL, preamble).
+//! `std::time::Instant` is not used, because it stands still while the machine is suspended, so a lease would last too long. CLOCK_BOOTTIME
+//! does not (docs/protocol.md).
 //!
-//! The wall is read through the C library, as everybody else does it, so that what gives one process another wall clock for a test gives it
-//! to this one. BOOTTIME is the kernel's own.
+//! The wall clock is read through the C library. So a test can change it for a single process with faketime. BOOTTIME comes directly from
+//! the kernel.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -19,28 +20,28 @@ const MICROS_PER_MS: i64 = 1_000;
 const NANOS_PER_MS: u64 = 1_000_000;
 const NANOS_PER_SEC: u64 = 1_000_000_000;
 
-/// One instant as both clocks show it.
+/// The current time on both clocks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Moment {
     /// CLOCK_BOOTTIME in milliseconds.
     pub boot_ms: u64,
-    /// The wall clock.
+    /// The wall-clock time.
     pub wall: UnixMs,
 }
 
 impl Moment {
-    /// What the clocks show now.
+    /// Reads both clocks.
     pub fn now() -> Moment {
         Moment { boot_ms: boottime_ms(), wall: wall_now() }
     }
 }
 
-/// Where a part of the program reads the time: the clocks of its machine, or what a simulation shows.
+/// The clock of a part of the program: the real clocks, or those of a simulation.
 #[derive(Clone, Default, Debug)]
 pub struct Clock(Option<Arc<Mutex<Moment>>>);
 
 impl Clock {
-    /// Always shows what was last entered there.
+    /// A clock that shows the time in `moment`.
     pub fn shown(moment: Arc<Mutex<Moment>>) -> Clock {
         Clock(Some(moment))
     }
@@ -61,27 +62,27 @@ impl Clock {
     }
 }
 
-/// Milliseconds since the machine started, time in suspend included (CLOCK_BOOTTIME).
+/// Milliseconds since boot, including suspension (CLOCK_BOOTTIME).
 pub fn boottime_ms() -> u64 {
     boottime_ns() / NANOS_PER_MS
 }
 
-/// Nanoseconds since the machine started, time in suspend included (CLOCK_BOOTTIME).
+/// Nanoseconds since boot, including suspension (CLOCK_BOOTTIME).
 pub fn boottime_ns() -> u64 {
     nanos(ClockId::Boottime)
 }
 
-/// The wall clock (CLOCK_REALTIME).
+/// The wall-clock time (CLOCK_REALTIME).
 pub fn wall_now() -> UnixMs {
     UnixMs(wall_us() / MICROS_PER_MS)
 }
 
-/// The wall clock (CLOCK_REALTIME) in microseconds since 1970; one set before reads as 1970.
+/// The wall-clock time (CLOCK_REALTIME) in microseconds since 1970. An earlier time counts as 1970.
 pub fn wall_us() -> i64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as i64
 }
 
-/// The clock counts from an origin in the past.
+/// The clock counts from a time in the past, so the value is positive.
 fn nanos(clock: ClockId) -> u64 {
     let time = clock_gettime(clock);
     (time.tv_sec.max(0) as u64).saturating_mul(NANOS_PER_SEC).saturating_add(time.tv_nsec.max(0) as u64)

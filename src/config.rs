@@ -1,37 +1,44 @@
-//! Typed settings: what the command line and the environment said, checked once. Each role has its own; a setting that a role has no use
-//! for is refused by name.
+//! The settings from the command line and the environment, after validation. Each role has its own settings, and refuses those of other
+//! roles by name.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use crate::agent::{AgentConfig, SPOOL_BYTES_MAX_DEFAULT};
 use crate::engine::core::{FATES_PER_ENTRY_MAX, Settings};
-use crate::model::{NodeId, UnixMs, limits};
+use crate::engine::driver::EngineConfig;
+use crate::http;
+use crate::model::form::is_private_url;
+use crate::model::{ClusterId, NodeId, UnixMs, WorkerId, limits};
+use crate::notify;
+use crate::oidc;
 use crate::rpc::credentials::CredentialFiles;
 use crate::schedule::Schedule;
+use crate::store::postgres::PostgresConfig;
 
-/// The shortest election time-out that can be asked for, in milliseconds, and the longest.
+/// The range of the election timeout.
 const ELECTION_TIMEOUT_MS_MIN: u64 = 50;
 const ELECTION_TIMEOUT_MS_MAX: u64 = 60_000;
-/// Controllers in a cluster, at most: more only make every commit slower.
+/// Maximum number of controllers in a cluster. More would only make commits slower.
 const CONTROLLERS_MAX: usize = 9;
-/// Characters in a worker's name, at most.
-const WORKER_NAME_CHARS_MAX: usize = 255;
 
-/// Secrets that are settings come from the environment or from files, never from the command line, which everybody can read.
+/// Secrets come from environment variables or files, never from the command line, which all users of the machine can read.
 pub const CLUSTER_SECRET_VARIABLE: &str = "CHRONO_FLOW_CLUSTER_SECRET";
+pub const INVITATION_VARIABLE: &str = "CHRONO_FLOW_INVITATION";
 pub const DATABASE_URL_VARIABLE: &str = "CHRONO_FLOW_DATABASE_URL";
 pub const DATABASE_PASSWORD_VARIABLE: &str = "CHRONO_FLOW_DATABASE_PASSWORD";
 
-/// What the environment says that no flag does.
+/// Settings that exist only as environment variables.
 #[derive(Clone, Default)]
 pub struct Secrets {
     pub cluster_secret: Option<String>,
-    /// May have the password in it.
+    pub invitation: Option<String>,
+    /// May contain the password.
     pub database_url: Option<String>,
     pub database_password: Option<String>,
 }
 
-/// Who this process is to be.
+/// The role of this process, with its settings.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Config {
     Standalone(StandaloneConfig),
@@ -39,30 +46,25 @@ pub enum Config {
     Worker(WorkerConfig),
 }
 
-/// The API.
+/// The settings of the API.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HttpConfig {
-    /// host:port
+    /// The address as `host:port`.
     pub listen: String,
-    /// Further names by which clients may call the API in their `Host` header, beside `localhost`, IP addresses and what `listen` says.
-    pub hosts: Vec<String>,
-    /// The time zone of jobs that don't name one.
-    pub time_zone: String,
-    /// Whoever reaches the API may do everything.
-    pub is_open: bool,
     pub tls: HttpTls,
+    pub settings: http::Settings,
 }
 
-/// What the operator says of TLS for the API.
+/// The TLS settings of the API.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct HttpTls {
     pub cert_file: Option<PathBuf>,
     pub key_file: Option<PathBuf>,
-    /// Plain text beyond loopback: a proxy ends TLS.
+    /// Allows plain text beyond loopback, because a proxy handles TLS.
     pub is_insecure: bool,
 }
 
-/// What decides: the engine of a controller.
+/// The settings of a controller's engine.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EngineSettings {
     pub lookahead_ms: i64,
@@ -70,19 +72,20 @@ pub struct EngineSettings {
     pub history_days: u32,
     pub history_runs: u64,
     pub unrecorded_max: u64,
+    pub notify: notify::Settings,
 }
 
-/// What executes.
+/// The settings for executing commands.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Execution {
     pub slots: u32,
     pub labels: BTreeMap<String, String>,
     pub drain_s: u64,
-    /// Folders, and the users as whom their jobs may run; none: all jobs run as the server's own user.
+    /// Folders, and the users that their jobs may run as. If empty, all jobs run as the server's own user.
     pub run_as: Vec<(String, String)>,
-    /// As whom a server goes on that was started as root.
+    /// The user that a server started as root changes to.
     pub user: Option<String>,
-    /// Where the secrets are that jobs name.
+    /// The directory with the secrets that jobs name.
     pub secrets_dir: Option<PathBuf>,
 }
 
@@ -94,29 +97,12 @@ pub struct StandaloneConfig {
     pub execution: Execution,
 }
 
-/// Where jobs and history are kept.
-#[derive(Clone, PartialEq)]
-pub struct DatabaseConfig {
-    pub url: String,
-    pub password: Option<String>,
-    pub password_file: Option<PathBuf>,
-    pub ca_file: Option<PathBuf>,
-}
-
-impl std::fmt::Debug for DatabaseConfig {
-    /// Without the password, which may also stand in the URL.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("DatabaseConfig").field("password_file", &self.password_file).field("ca_file", &self.ca_file).finish_non_exhaustive()
-    }
-}
-
-/// Where the secret is that all nodes of a cluster share.
+/// The source of a secret: the cluster secret or an invitation.
 #[derive(Clone, PartialEq)]
 pub enum SecretConfig {
-    /// There is none: RPC on loopback only.
     None,
     File(PathBuf),
-    /// From the environment.
+    /// The secret itself, from the environment.
     Text(String),
 }
 
@@ -130,12 +116,12 @@ impl std::fmt::Debug for SecretConfig {
     }
 }
 
-/// How nodes speak to each other.
+/// The settings for connections between nodes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RpcConfig {
-    /// Nodes of the version before, which know no TLS, are spoken to.
+    /// Accepts nodes of the previous version, which don't support TLS.
     pub takes_plain: bool,
-    /// From a company's authority. None: by the cluster secret.
+    /// Certificates from a company's authority. None if the cluster secret is used.
     pub files: Option<CredentialFiles>,
 }
 
@@ -148,13 +134,13 @@ impl Default for RpcConfig {
 #[derive(Clone, Debug, PartialEq)]
 pub struct ControllerConfig {
     pub node_id: NodeId,
-    /// All controllers that found the cluster, this one included, and where they are now.
+    /// The controllers that found the cluster, including this one, with their current addresses.
     pub cluster: BTreeMap<NodeId, String>,
     pub rpc_listen: String,
     pub rpc: RpcConfig,
     pub cluster_secret: SecretConfig,
     pub election_timeout_ms: u64,
-    pub database: DatabaseConfig,
+    pub database: PostgresConfig,
     pub data_dir: PathBuf,
     pub http: HttpConfig,
     pub engine: EngineSettings,
@@ -165,10 +151,12 @@ pub struct WorkerConfig {
     pub name: String,
     pub controllers: Vec<String>,
     pub rpc_listen: String,
-    /// Where the leader reaches this worker.
+    /// The address of this worker for the leader.
     pub rpc_advertise: String,
     pub rpc: RpcConfig,
+    /// None if the worker was invited, or if it uses plain text on loopback.
     pub cluster_secret: SecretConfig,
+    pub invitation: SecretConfig,
     pub data_dir: PathBuf,
     pub execution: Execution,
 }
@@ -176,7 +164,7 @@ pub struct WorkerConfig {
 type Checked = Result<(), String>;
 
 impl Config {
-    /// Says what is wrong, by the flag's name, and what is allowed.
+    /// Checks the settings. The error names the flag, the problem, and the allowed values.
     pub fn validate(&self) -> Checked {
         match self {
             Config::Standalone(config) => {
@@ -192,34 +180,59 @@ impl Config {
 
 impl HttpConfig {
     fn validate(&self) -> Checked {
-        if let Some(odd) = self.hosts.iter().find(|host| host.contains([':', '/', ' ', '*'])) {
-            return Err(format!("--http-host is `{odd}`; it takes a host name without scheme and port, such as chrono-flow.example"));
+        let http::Settings { allowed_hosts, time_zone, .. } = &self.settings;
+        if let Some(odd) = allowed_hosts.iter().find(|host| host.contains([':', '/', ' ', '*'])) {
+            return Err(format!("--http-host is `{odd}`; it must be a host name without scheme and port, such as chrono-flow.example"));
         }
-        if Schedule::parse("@daily", Some(&self.time_zone), 0, UnixMs(0)).is_err() {
-            let why = "it takes a name of the IANA time zone database, such as Europe/Berlin";
-            return Err(format!("--default-time-zone is `{}`; {why}", self.time_zone));
+        if Schedule::parse("@daily", Some(time_zone), 0, UnixMs(0)).is_err() {
+            let why = "it must be an IANA time zone, such as Europe/Berlin";
+            return Err(format!("--default-time-zone is `{time_zone}`; {why}"));
         }
         match &self.tls {
             HttpTls { cert_file: Some(_), key_file: None, .. } => return Err("--http-cert-file needs --http-key-file".into()),
             HttpTls { cert_file: None, key_file: Some(_), .. } => return Err("--http-key-file needs --http-cert-file".into()),
             HttpTls { cert_file: Some(_), is_insecure: true, .. } => {
-                return Err("give --http-cert-file for TLS, or --http-insecure for plain text, not both".into());
+                return Err("--http-cert-file (TLS) and --http-insecure (plain text) are both set. Remove one of them".into());
             }
             _ => {}
         }
+        self.validate_oidc()?;
         address("http-listen", &self.listen, 0)
+    }
+
+    fn validate_oidc(&self) -> Checked {
+        let oidc::Settings { issuer, name, client_id, client_secret_file, audience, .. } = &self.settings.oidc;
+        if let Some(odd) = issuer.as_ref().filter(|issuer| !is_private_url(issuer)) {
+            return Err(format!("--oidc-issuer is `{odd}`; it must be the https:// URL of an identity provider"));
+        }
+        let needs = [
+            ("--oidc-client-id needs --oidc-issuer", client_id.is_some() && issuer.is_none()),
+            ("--oidc-issuer needs --oidc-client-id for people, or --oidc-audience for programs", {
+                issuer.is_some() && client_id.is_none() && audience.is_none()
+            }),
+            ("--oidc-client-secret-file needs --oidc-client-id", client_secret_file.is_some() && client_id.is_none()),
+            ("--oidc-name needs --oidc-client-id", name.is_some() && client_id.is_none()),
+        ];
+        needs.iter().find(|(_, is_missing)| *is_missing).map_or(Ok(()), |(why, _)| Err((*why).to_owned()))
     }
 }
 
 impl EngineSettings {
-    /// What the engine's core is told of them.
-    pub fn settings(&self) -> Settings {
-        let EngineSettings { lookahead_ms, clock_skew_ms: skew_ms_max, unrecorded_max, .. } = *self;
-        Settings { lookahead_ms, skew_ms_max, unrecorded_max, fates_max: FATES_PER_ENTRY_MAX }
+    /// The settings for the engine of `cluster`.
+    pub fn for_cluster(&self, cluster: ClusterId) -> EngineConfig {
+        let EngineSettings { lookahead_ms, clock_skew_ms: skew_ms_max, history_days, history_runs, unrecorded_max, .. } = *self;
+        let settings = Settings { lookahead_ms, skew_ms_max, unrecorded_max, fates_max: FATES_PER_ENTRY_MAX };
+        EngineConfig { cluster, settings, history_days, history_runs, notify: self.notify.clone() }
     }
 
     fn validate(&self) -> Checked {
-        // A fire must be staged before the permit that lets it start can run out (PROTOCOL C5).
+        if let Some(url) = self.notify.public_url.as_ref().filter(|url| !is_address(url)) {
+            return Err(format!("--public-url is `{url}`; it must be the URL of the web pages, such as https://cron.example.com"));
+        }
+        if let Some(url) = self.notify.traces_url.as_ref().filter(|url| !is_address(url)) {
+            return Err(format!("--traces-url is `{url}`; it must be the URL of a collector, such as http://collector:4318"));
+        }
+        // A run must be staged well before the permit ends that allows its start (PROTOCOL C5).
         within("lookahead-ms", self.lookahead_ms.into(), 0, (limits::START_PERMIT_MS - limits::HEARTBEAT_MS).into(), " ms")?;
         within("max-clock-skew-ms", self.clock_skew_ms.into(), 10, 60_000, " ms")?;
         within("history-days", self.history_days.into(), 1, 36_500, " days")?;
@@ -229,6 +242,21 @@ impl EngineSettings {
 }
 
 impl Execution {
+    /// The settings for the agent of `worker`, which controllers reach at `address`.
+    pub fn for_worker(&self, worker: WorkerId, address: &str, data_dir: &Path) -> AgentConfig {
+        AgentConfig {
+            worker,
+            data_dir: data_dir.join("worker"),
+            address: address.into(),
+            labels: self.labels.clone(),
+            slots: self.slots,
+            guardian_exe: "/proc/self/exe".into(),
+            secrets_dir: self.secrets_dir.clone(),
+            drain_ms: self.drain_s * 1000,
+            spool_bytes_max: SPOOL_BYTES_MAX_DEFAULT,
+        }
+    }
+
     fn validate(&self) -> Checked {
         within("slots", self.slots.into(), 1, limits::WORKER_SLOTS_MAX.into(), "")?;
         within("drain-s", self.drain_s.into(), 0, 86_400, " s")
@@ -240,10 +268,14 @@ impl ControllerConfig {
         within("node-id", self.node_id.into(), 1, i64::MAX.into(), "")?;
         let ids: Vec<String> = self.cluster.keys().map(ToString::to_string).collect();
         if !self.cluster.contains_key(&self.node_id) {
-            return Err(format!("--cluster names the controllers {}, and not this one, {}", ids.join(", "), self.node_id));
+            return Err(format!(
+                "--cluster lists the controllers {}, but not this one, {}. Add it, or correct --node-id",
+                ids.join(", "),
+                self.node_id
+            ));
         }
         if self.cluster.len() > CONTROLLERS_MAX {
-            return Err(format!("--cluster names {} controllers; allowed: up to {CONTROLLERS_MAX}", self.cluster.len()));
+            return Err(format!("--cluster lists {} controllers; allowed: up to {CONTROLLERS_MAX}", self.cluster.len()));
         }
         for (id, place) in &self.cluster {
             address("cluster", place, 1).map_err(|why| format!("{why} (controller {id})"))?;
@@ -252,7 +284,7 @@ impl ControllerConfig {
         let (from, to) = (ELECTION_TIMEOUT_MS_MIN.into(), ELECTION_TIMEOUT_MS_MAX.into());
         within("election-timeout-ms", self.election_timeout_ms.into(), from, to, " ms")?;
         if !["postgres://", "postgresql://"].iter().any(|scheme| self.database.url.starts_with(scheme)) {
-            return Err("--database-url takes postgres://USER@HOST:PORT/NAME".into());
+            return Err("--database-url is not valid; allowed: postgres://USER@HOST:PORT/NAME".into());
         }
         self.http.validate()?;
         self.engine.validate()
@@ -261,12 +293,16 @@ impl ControllerConfig {
 
 impl WorkerConfig {
     fn validate(&self) -> Checked {
-        let count = self.name.chars().count();
-        if !(1..=WORKER_NAME_CHARS_MAX).contains(&count) || self.name.chars().any(|c| c.is_control() || c == '/') {
-            return Err(format!("--node-id is a worker's name: 1 to {WORKER_NAME_CHARS_MAX} characters, no `/`"));
+        if !WorkerId::is_name(&self.name) {
+            return Err(format!("--node-id is not a valid worker name; allowed: 1 to {} characters without `/`", limits::NAME_CHARS_MAX));
+        }
+        if self.invitation != SecretConfig::None && (self.cluster_secret != SecretConfig::None || self.rpc.files.is_some()) {
+            return Err(
+                "a worker with an invitation needs no cluster secret and no --rpc-cert-file. Remove them, or remove the invitation".into(),
+            );
         }
         if self.controllers.is_empty() {
-            return Err("--controllers names no controller".into());
+            return Err("--controllers is empty. List all controllers: HOST:PORT,HOST:PORT,HOST:PORT".into());
         }
         self.controllers.iter().try_for_each(|place| address("controllers", place, 1))?;
         address("rpc-listen", &self.rpc_listen, 0)?;
@@ -274,7 +310,7 @@ impl WorkerConfig {
         let host = self.rpc_advertise.rsplit_once(':').map_or("", |(host, _)| host);
         if ["0.0.0.0", "[::]"].contains(&host) {
             return Err(format!(
-                "--rpc-advertise is `{}`; give the name or address at which controllers reach this worker",
+                "--rpc-advertise is `{}`; set it to the host name or IP address at which controllers reach this worker",
                 self.rpc_advertise
             ));
         }
@@ -282,15 +318,20 @@ impl WorkerConfig {
     }
 }
 
+fn is_address(url: &str) -> bool {
+    let host = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
+    host.is_some_and(|host| !host.is_empty()) && !url.contains(['?', '#', '@', ' '])
+}
+
 fn within(flag: &str, value: i128, from: i128, to: i128, unit: &str) -> Checked {
     if (from..=to).contains(&value) { Ok(()) } else { Err(format!("--{flag} is {value}; allowed: {from} to {to}{unit}")) }
 }
 
 fn address(flag: &str, text: &str, port_min: u16) -> Checked {
-    let (host, port) = text.rsplit_once(':').ok_or(format!("--{flag} is `{text}`; it takes HOST:PORT"))?;
+    let (host, port) = text.rsplit_once(':').ok_or(format!("--{flag} is `{text}`; allowed: HOST:PORT"))?;
     let is_port = port.parse::<u16>().is_ok_and(|port| port >= port_min);
     if host.is_empty() {
-        Err(format!("--{flag} is `{text}`; it takes HOST:PORT"))
+        Err(format!("--{flag} is `{text}`; allowed: HOST:PORT"))
     } else if is_port {
         Ok(())
     } else {
@@ -303,7 +344,15 @@ mod tests {
     use super::*;
 
     fn engine() -> EngineSettings {
-        EngineSettings { lookahead_ms: 2_000, clock_skew_ms: 500, history_days: 30, history_runs: 10_000_000, unrecorded_max: 1_000_000 }
+        let notify = notify::Settings::default();
+        EngineSettings {
+            lookahead_ms: 2_000,
+            clock_skew_ms: 500,
+            history_days: 30,
+            history_runs: 10_000_000,
+            unrecorded_max: 1_000_000,
+            notify,
+        }
     }
 
     fn execution() -> Execution {
@@ -311,8 +360,7 @@ mod tests {
     }
 
     fn http() -> HttpConfig {
-        let (hosts, tls) = (Vec::new(), HttpTls::default());
-        HttpConfig { listen: "127.0.0.1:8080".into(), hosts, time_zone: "UTC".into(), is_open: false, tls }
+        HttpConfig { listen: "127.0.0.1:8080".into(), tls: HttpTls::default(), settings: http::Settings::default() }
     }
 
     fn standalone() -> StandaloneConfig {
@@ -328,7 +376,7 @@ mod tests {
             rpc: RpcConfig::default(),
             cluster_secret: SecretConfig::None,
             election_timeout_ms: 500,
-            database: DatabaseConfig { url: "postgres://db/x".into(), password: None, password_file: None, ca_file: None },
+            database: PostgresConfig::new("postgres://db/x"),
             data_dir: "data".into(),
             http: http(),
             engine: engine(),
@@ -343,6 +391,7 @@ mod tests {
             rpc_advertise: "worker-1:50051".into(),
             rpc: RpcConfig::default(),
             cluster_secret: SecretConfig::None,
+            invitation: SecretConfig::None,
             data_dir: "data".into(),
             execution: execution(),
         }
@@ -359,9 +408,12 @@ mod tests {
         let engine = EngineSettings { lookahead_ms: 5_000, ..engine() };
         assert_eq!(says(StandaloneConfig { engine, ..standalone() }), "--lookahead-ms is 5000; allowed: 0 to 4000 ms");
         let listen = |text: &str| StandaloneConfig { http: HttpConfig { listen: text.into(), ..http() }, ..standalone() };
-        assert_eq!(says(listen("8080")), "--http-listen is `8080`; it takes HOST:PORT");
+        assert_eq!(says(listen("8080")), "--http-listen is `8080`; allowed: HOST:PORT");
         assert_eq!(says(listen("a:b")), "--http-listen has the port `b`; allowed: 0 to 65535");
-        let named = |host: &str| StandaloneConfig { http: HttpConfig { hosts: vec![host.into()], ..http() }, ..standalone() };
+        let named = |host: &str| {
+            let settings = http::Settings { allowed_hosts: vec![host.into()], ..http::Settings::default() };
+            StandaloneConfig { http: HttpConfig { settings, ..http() }, ..standalone() }
+        };
         assert_eq!(Config::Standalone(named("chrono-flow.example")).validate(), Ok(()));
         for odd in ["http://a", "a:8080", "*.example"] {
             assert!(says(named(odd)).starts_with(&format!("--http-host is `{odd}`")), "{odd}");
@@ -371,8 +423,8 @@ mod tests {
     #[test]
     fn the_default_time_zone_is_one_that_is_known() {
         let in_zone = |zone: &str| {
-            let http = HttpConfig { time_zone: zone.into(), ..http() };
-            Config::Standalone(StandaloneConfig { http, ..standalone() }).validate()
+            let settings = http::Settings { time_zone: zone.into(), ..http::Settings::default() };
+            Config::Standalone(StandaloneConfig { http: HttpConfig { settings, ..http() }, ..standalone() }).validate()
         };
         assert_eq!(in_zone("Europe/Berlin"), Ok(()));
         assert!(in_zone("Berlin").unwrap_err().starts_with("--default-time-zone is `Berlin`"));
@@ -382,9 +434,15 @@ mod tests {
     fn a_controller_is_one_of_its_cluster_and_has_a_database() {
         let says = |config: ControllerConfig| Config::Controller(config).validate().unwrap_err();
         assert_eq!(Config::Controller(controller()).validate(), Ok(()));
-        assert_eq!(says(ControllerConfig { node_id: 4, ..controller() }), "--cluster names the controllers 1, 2, 3, and not this one, 4");
-        let database = DatabaseConfig { url: "mysql://x".into(), ..controller().database };
-        assert_eq!(says(ControllerConfig { database, ..controller() }), "--database-url takes postgres://USER@HOST:PORT/NAME");
+        assert_eq!(
+            says(ControllerConfig { node_id: 4, ..controller() }),
+            "--cluster lists the controllers 1, 2, 3, but not this one, 4. Add it, or correct --node-id"
+        );
+        let database = PostgresConfig::new("mysql://x");
+        assert_eq!(
+            says(ControllerConfig { database, ..controller() }),
+            "--database-url is not valid; allowed: postgres://USER@HOST:PORT/NAME"
+        );
         let slow = ControllerConfig { election_timeout_ms: 5, ..controller() };
         assert_eq!(says(slow), "--election-timeout-ms is 5; allowed: 50 to 60000 ms");
     }
@@ -398,12 +456,5 @@ mod tests {
         );
         assert!(says(WorkerConfig { controllers: Vec::new(), ..worker() }).contains("--controllers"));
         assert!(says(WorkerConfig { name: "a/b".into(), ..worker() }).contains("--node-id"));
-    }
-
-    #[test]
-    fn no_password_shows() {
-        let database =
-            DatabaseConfig { url: "postgres://u:geheim@db/x".into(), password: Some("geheim".into()), password_file: None, ca_file: None };
-        assert!(!format!("{database:?}").contains("geheim"));
     }
 }

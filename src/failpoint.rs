@@ -1,10 +1,10 @@
-//! Places at which a test has the process die as kill -9 has it: `failpoint!("after-fsync")`. In debug builds only; a release build has
-//! none, and knows nothing of the variable.
+//! Named places in the code at which a test can kill the process, as with kill -9: `failpoint!("after-fsync")`. They exist only in debug
+//! builds.
 //!
-//! `CHRONO_FLOW_FAILPOINT` names a file, which the test writes while the process runs: the name of a place. Whoever passes that place takes
-//! the file away, and dies.
+//! `CHRONO_FLOW_FAILPOINT` names a file. The test writes the name of a place into it while the process is running. The process that reaches
+//! this place deletes the file and dies.
 
-/// All places, in the order of a launch's life.
+/// All places, in the order in which a launch passes them.
 #[cfg(debug_assertions)]
 pub const NAMES: &[&str] = &[
     "before-log-write",
@@ -26,7 +26,7 @@ pub const NAMES: &[&str] = &[
     "after-recorded",
 ];
 
-/// Passes a place, if the condition holds.
+/// A place at which the process can die, if the condition is true.
 macro_rules! failpoint {
     ($name:literal) => {
         failpoint!($name, true)
@@ -41,7 +41,7 @@ macro_rules! failpoint {
     };
 }
 
-/// Dies, if it was told to die here.
+/// Kills the process if the file names this place.
 #[cfg(debug_assertions)]
 pub fn pass(name: &str) {
     use std::path::PathBuf;

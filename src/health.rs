@@ -1,4 +1,4 @@
-//! `chrono-flow healthcheck`: asks the server that the same settings start, on this machine, how it is. For HEALTHCHECKs and probes.
+//! `chrono-flow healthcheck`: checks the health of the local server with the same settings. For HEALTHCHECK in images, and for probes.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use ureq::tls::TlsConfig;
 
 use crate::config::{Config, HttpConfig, SecretConfig, WorkerConfig};
+use crate::membership::Membership;
 use crate::model::WorkerId;
 use crate::role::{ApiTls, api_tls, block_on, cluster_secret, credentials};
 use crate::rpc::WorkerClient;
@@ -15,12 +16,13 @@ use crate::rpc::codec::transport;
 use crate::rpc::dial::TcpDial;
 use crate::rpc::handshake::{Name, Service};
 
-/// How long an answer may take.
+/// The timeout of the request.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// Bytes of an answer that are looked at.
+/// How much of the response is read.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
 
-/// Says in a sentence how it is; the error says what is wrong. `is_ready`: whether it can do its work, not just whether it lives.
+/// Returns the health as a sentence. The error describes the problem. `is_ready` asks whether the server can do its work, not only whether
+/// it is alive.
 pub fn check(config: &Config, is_ready: bool) -> Result<String> {
     match config {
         Config::Standalone(config) => ask_api(&config.http, false, is_ready),
@@ -37,11 +39,11 @@ fn ask_api(config: &HttpConfig, has_secret: bool, is_ready: bool) -> Result<Stri
         .timeout_global(Some(PATIENCE))
         .http_status_as_error(false)
         .proxy(None)
-        // It asks this machine for nothing secret, and the certificate is for the names by which others call it.
+        // The request contains no secret, and the certificate is for the names that other machines use.
         .tls_config(TlsConfig::builder().disable_verification(true).build())
         .build()
         .into();
-    let mut answer = agent.get(format!("{scheme}://{place}{path}")).call().with_context(|| format!("no answer from {place}{path}"))?;
+    let mut answer = agent.get(format!("{scheme}://{place}{path}")).call().with_context(|| format!("no response from {place}{path}"))?;
     let text = answer.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_string().unwrap_or_default();
     if !answer.status().is_success() {
         bail!("{place}{path} says {}: {}", answer.status(), text.trim());
@@ -50,8 +52,13 @@ fn ask_api(config: &HttpConfig, has_secret: bool, is_ready: bool) -> Result<Stri
 }
 
 fn ask_worker(config: &WorkerConfig, is_ready: bool) -> Result<String> {
-    let secret = cluster_secret(&config.cluster_secret)?;
-    let (credentials, _) = credentials(&config.rpc, secret, Name::Worker(WorkerId(config.name.clone())))?;
+    let credentials = match Membership::open(config)? {
+        Some(membership) => membership.credentials(),
+        None => {
+            let secret = cluster_secret(&config.cluster_secret)?;
+            credentials(&config.rpc, &config.cluster_secret, secret, Name::Worker(WorkerId(config.name.clone())))?.0
+        }
+    };
     let place = here(&config.rpc_listen);
     block_on(async {
         let dial = TcpDial::new(credentials, watch::Sender::new(None).subscribe());
@@ -60,11 +67,11 @@ fn ask_worker(config: &WorkerConfig, is_ready: bool) -> Result<String> {
             let client = WorkerClient::new(tarpc::client::Config::default(), transport(stream)).spawn();
             anyhow::Ok(client.health(tarpc::context::current()).await?)
         };
-        let asked = tokio::time::timeout(PATIENCE, ask).await.unwrap_or_else(|_| bail!("it took longer than {} s", PATIENCE.as_secs()));
-        let health = asked.with_context(|| format!("no answer from {place}"))?;
+        let asked = tokio::time::timeout(PATIENCE, ask).await.unwrap_or_else(|_| bail!("no response for {} s", PATIENCE.as_secs()));
+        let health = asked.with_context(|| format!("no response from {place}"))?;
         let trouble = match health {
-            health if health.is_draining => "it drains".to_owned(),
-            health if health.session.is_none() => "no controller has taken it yet".to_owned(),
+            health if health.is_draining => "it is draining".to_owned(),
+            health if health.session.is_none() => "it is not connected to a leader".to_owned(),
             health => health.trouble.unwrap_or_default(),
         };
         match trouble.as_str() {
@@ -75,7 +82,7 @@ fn ask_worker(config: &WorkerConfig, is_ready: bool) -> Result<String> {
     })
 }
 
-/// Where what listens on `listen` (`host:port`) is reached from this machine.
+/// The local address of a server that listens on `listen` (`host:port`).
 fn here(listen: &str) -> String {
     match listen.parse::<SocketAddr>() {
         Ok(address) if address.ip() == IpAddr::V4(Ipv4Addr::UNSPECIFIED) => format!("127.0.0.1:{}", address.port()),

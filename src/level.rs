@@ -1,16 +1,17 @@
-//! What this program can read of what the cluster replicates. A cluster uses what a level adds only once all members are at that level: so
-//! its members are upgraded one by one, and each can go back until the level has moved (`ledger::Command::Raise`).
+//! The levels of the replicated formats. A level is the version of log entries and snapshots that a program can read. A cluster uses a new
+//! level only when all members support it. So members can be upgraded one by one, and each can go back until the level rises
+//! (`ledger::Command::Raise`).
 
-/// 2: `Command::Put`, with what it keeps. 3: jobs with the fields that `model/original_defaults.json` has under 3.
+/// Level 2 added `Command::Put` and settings. Level 3 added the job fields under 3 in `model/original_defaults.json`.
 const LEVEL_MAX: u32 = 3;
 
-/// Whether this process was told to be an earlier version.
+/// Whether this process pretends to be an earlier version.
 pub fn is_earlier_version() -> bool {
     level_max() < LEVEL_MAX
 }
 
-/// The level up to which this process reads and proposes. A debug build can be told to be an earlier version, so that a test can upgrade a
-/// cluster and roll it back.
+/// The highest level that this process reads and proposes. A debug build can pretend to be an earlier version, so that tests can upgrade a
+/// cluster and go back.
 pub fn level_max() -> u32 {
     #[cfg(debug_assertions)]
     {

@@ -1,16 +1,17 @@
-//! Chrono-Flow: cron for many machines that keeps its word when machines die.
+//! Chrono-Flow runs commands and HTTP requests on a schedule, on one machine or on many. Each job runs when it is due, or the history says
+//! why it did not.
 //!
-//! The map. Imports go downwards only; `tests/tidy.rs` enforces it.
+//! This is a map of the modules. Modules import only from lines below. `tests/tidy.rs` checks that.
 //!
 //! ```text
-//! main → cli · config · standalone · controller · worker · health         wiring of a role
-//!      → client                                       the client commands: only the API's words, and schedules
-//!      → http · engine::driver · agent · peers · consensus · store · rpc
+//! main → cli · config · standalone · controller · worker · health         start a role
+//!      → client                                       the client commands: only the API's types, and schedules
+//!      → http · engine::driver · agent · peers · consensus · store · rpc · notify
 //!      → ledger · engine::{core, timers, policy, placement} · schedule      pure
 //!      → model                                                              pure
 //! ```
 //!
-//! Only `engine::driver` joins store, consensus and rpc; `peers` carries consensus over rpc.
+//! Only `engine::driver` connects store, consensus and rpc. `peers` transports the messages of consensus over rpc.
 
 #[macro_use]
 pub mod failpoint;
@@ -28,13 +29,19 @@ pub mod health;
 pub mod http;
 pub mod ledger;
 pub mod level;
+pub mod membership;
+pub mod metrics;
 pub mod model;
 pub mod mutation;
+pub mod notify;
+pub mod oidc;
 pub mod peers;
+pub mod premises;
 pub mod privacy;
 pub mod role;
 pub mod rpc;
 pub mod schedule;
+pub mod secrets;
 pub mod shutdown;
 pub mod standalone;
 pub mod store;

@@ -1,23 +1,33 @@
-//! The program: whoever it is asked to be, its log, its exit code.
+//! The entry point: starts the role, sets up the log, and returns the exit code.
 
 use std::io::Write;
 use std::process::ExitCode;
 
 use chrono_flow::agent::{guardian, request};
-use chrono_flow::config::{CLUSTER_SECRET_VARIABLE, Config, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, Secrets};
+use chrono_flow::config::{
+    CLUSTER_SECRET_VARIABLE, Config, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, INVITATION_VARIABLE, Secrets,
+};
 use chrono_flow::model::text::visible;
 use chrono_flow::{cli, client, controller, health, privacy, role, standalone, telemetry, worker};
 use clap::Parser;
 
 fn main() -> ExitCode {
-    // First of all, and before anything is allocated or started: the guardian must stay tiny.
+    // Must come first, before anything is allocated or started, because the guardian must stay small.
     if std::env::args_os().nth(1).is_some_and(|arg| arg == guardian::SUBCOMMAND) {
         return guardian::run_process();
     }
     if std::env::args_os().nth(1).is_some_and(|arg| arg == request::SUBCOMMAND) {
         return request::run_process();
     }
-    // Before the flags of a server, and what the environment says of them, are looked at.
+    match client::completion::answer() {
+        Ok(false) => {}
+        Ok(true) => return ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("{}", visible(&error));
+            return ExitCode::from(2);
+        }
+    }
+    // Must come before the flags and environment variables of a server are checked.
     if cli::client::is_asked_for(std::env::args_os().skip(1)) {
         let cli::client::ClientCli { options, command } = cli::client::ClientCli::parse();
         return client::run(options, command);
@@ -26,6 +36,7 @@ fn main() -> ExitCode {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let secrets = Secrets {
         cluster_secret: variable(CLUSTER_SECRET_VARIABLE),
+        invitation: variable(INVITATION_VARIABLE),
         database_url: variable(DATABASE_URL_VARIABLE),
         database_password: variable(DATABASE_PASSWORD_VARIABLE),
     };
@@ -44,7 +55,7 @@ fn main() -> ExitCode {
         return tell(role::print_authority(cluster_secret_file, secrets.cluster_secret));
     }
     let cli = cli::Cli::parse();
-    telemetry::start();
+    telemetry::start(cli.flags.logs_json());
     let config = match cli.flags.config(secrets) {
         Ok(config) => config,
         Err(wrong) => {
@@ -70,11 +81,11 @@ fn migrate(database: cli::DatabaseFlags, secrets: Secrets) -> ExitCode {
     tell(database.config(secrets).map_err(anyhow::Error::msg).and_then(|database| controller::migrate(&database)))
 }
 
-/// A sentence for whoever asked, or what was asked for.
+/// Prints a message or the requested data.
 fn tell(outcome: anyhow::Result<String>) -> ExitCode {
     match outcome {
         Ok(done) => {
-            // A reader that has gone away is no failure of what was done.
+            // If the reader has closed the pipe, the command was still successful.
             done.lines().for_each(|line| drop(writeln!(std::io::stdout(), "{}", visible(line))));
             ExitCode::SUCCESS
         }

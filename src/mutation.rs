@@ -1,101 +1,101 @@
-//! Deliberate bugs, one for each rule that can be taken out by itself: they show that the simulation would notice. A test switches one on
-//! for its own thread; neither an environment nor a flag can, and a release build has none.
+//! Deliberate bugs. Each breaks one rule of the protocol, and the simulation must find it. A test turns a bug on for its own thread. There
+//! is no flag or variable for it, and release builds have no bugs of this kind.
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Mutation {
-    /// PROTOCOL A3: a request that is repeated is done again.
+    /// PROTOCOL A3: a repeated request is applied again.
     ForgetsRequests,
-    /// PROTOCOL A4: a read is answered from what this controller has.
+    /// PROTOCOL A4: a controller answers reads without asking the leader.
     ReadsStale,
     /// PROTOCOL A5: deciding begins before all jobs are imported.
     DecidesWhileImporting,
-    /// PROTOCOL A5: a new ledger begins to decide at once.
+    /// PROTOCOL A5: a new ledger decides from now on, without a gap.
     BeginsNow,
     /// PROTOCOL B1: a leader decides before it has applied an entry of its own term.
     LicenceAtElection,
-    /// PROTOCOL B2: a decision is applied whatever the watermark is.
+    /// PROTOCOL B2: a decision is applied even if it is outdated.
     NoCompareAndSet,
-    /// PROTOCOL B2: the ledger does not note how far a decision in parts has come.
+    /// PROTOCOL B2: the ledger does not note which parts of a decision are applied.
     HalfNotNoted,
-    /// PROTOCOL B2: what was proposed is staged, not what was applied.
+    /// PROTOCOL B2: runs are staged when they are proposed, not when they are applied.
     StagesProposals,
-    /// PROTOCOL B2: the watermark ends up one second too far.
+    /// PROTOCOL B2: the watermark moves one second too far.
     WatermarkTooFar,
-    /// PROTOCOL B3: a change takes effect at once, not at the watermark.
+    /// PROTOCOL B3: a change takes effect immediately, not at the watermark.
     ChangesAtOnce,
-    /// PROTOCOL B3: while a decision is half done, a change takes effect at the watermark of all jobs, not at its own job's.
+    /// PROTOCOL B3: while a decision is half done, a change takes effect at the common watermark, not at that of its job.
     OneWatermarkForAll,
-    /// PROTOCOL B3: a change is applied wherever the watermark stands.
+    /// PROTOCOL B3: a change is applied even if the watermark is not far enough ahead.
     ChangeNotRefused,
-    /// PROTOCOL B5: what a worker was given is closed with a pause, without proof that it has not started.
+    /// PROTOCOL B5: a pause closes runs that a worker holds, without proof that they have not started.
     SkipsWithoutProof,
-    /// PROTOCOL B5: a pause leaves fires that wait alone.
+    /// PROTOCOL B5: a pause does not end waiting fires.
     LeavesWaiting,
-    /// PROTOCOL B5: a run that was taken back by a pause is launched elsewhere.
+    /// PROTOCOL B5: a run that a pause has taken back is launched on another worker.
     RelaunchesRecalled,
     /// PROTOCOL B5: a paused job gets retries.
     RetriesPaused,
-    /// PROTOCOL B7: whoever proposed a launch is believed that no run is open.
+    /// PROTOCOL B7: `apply` does not check whether another run is open.
     OverlapNotChecked,
-    /// PROTOCOL B8: the new run does not wait for the end of the one that it replaces.
+    /// PROTOCOL B8: the new run does not wait for the end of the run that it replaces.
     ReplacesAtOnce,
-    /// PROTOCOL B10: deciding goes on whatever waits to be recorded.
+    /// PROTOCOL B10: deciding continues, no matter how much is unrecorded.
     NoBound,
-    /// PROTOCOL C1: an order to open a session is applied although there has been a newer one.
+    /// PROTOCOL C1: an outdated request opens a session although there is a newer one.
     StaleSessionOpens,
-    /// PROTOCOL C1, C2: orders for another session are obeyed.
+    /// PROTOCOL C1, C2: a worker accepts orders for another session.
     SessionNotChecked,
-    /// PROTOCOL C2: orders of a lower term are obeyed.
+    /// PROTOCOL C2: a worker accepts orders of a lower term.
     TermNotChecked,
-    /// PROTOCOL C2, C7: orders of an earlier ledger are obeyed.
+    /// PROTOCOL C2, C7: a worker accepts orders of an earlier ledger.
     LedgerNotChecked,
-    /// PROTOCOL C3: who thinks that it leads grants.
+    /// PROTOCOL C3: a controller sends grants without a confirmation that it leads.
     GrantsWithoutQuorum,
-    /// PROTOCOL C3: a lease counts from when its grant came.
+    /// PROTOCOL C3: a lease counts from the receipt of its grant.
     LeaseFromReceipt,
-    /// PROTOCOL C4: a new leader takes its own silence for the worker's.
+    /// PROTOCOL C4: a new leader does not wait before it counts a worker as silent.
     NewLeaderDoesNotWait,
-    /// PROTOCOL C5: no run ends with its session's lease.
+    /// PROTOCOL C5: runs are not killed when the lease lapses.
     RunsOutliveLease,
-    /// PROTOCOL C6: a worker's wall clock alone says when to start.
+    /// PROTOCOL C6: a worker starts runs only by its wall clock.
     StartsByWall,
-    /// PROTOCOL D1: a stage without an answer did not arrive.
+    /// PROTOCOL D1: a stage without an answer counts as not delivered.
     SilenceIsProof,
-    /// PROTOCOL D2: the next attempt begins as soon as the session is over.
+    /// PROTOCOL D2: the next attempt begins as soon as the session is closed.
     RetriesAtOnce,
-    /// PROTOCOL E1: nothing is kept of what was revoked.
+    /// PROTOCOL E1: the worker does not remember revoked runs.
     NoTombstone,
-    /// PROTOCOL E1: that the journal lacks records is forgotten when the process is started again.
+    /// PROTOCOL E1: after a restart of the process, the worker forgets that the journal lacks records.
     ForgetsLostRecords,
-    /// PROTOCOL E2: a run that was starting when its worker died did not start.
+    /// PROTOCOL E2: a run that was starting when its worker died counts as not started.
     StartingIsUnstarted,
-    /// PROTOCOL E4: output goes when the end of its run is acknowledged.
+    /// PROTOCOL E4: the worker deletes output when the end of the run is acknowledged.
     SpoolDeletedEarly,
-    /// PROTOCOL E5: an end is acknowledged when it is proposed.
+    /// PROTOCOL E5: the leader acknowledges an end when it is proposed.
     AcknowledgesProposals,
-    /// PROTOCOL F1: an older row of history replaces a newer one. (Of the simulation's store.)
+    /// PROTOCOL F1: an older row replaces a newer one. (In the store of the simulation.)
     UnguardedRow,
-    /// PROTOCOL F1: a ledger writes to a database that a later one has claimed. (Of the simulation's store.)
+    /// PROTOCOL F1: a ledger writes to a database that a later one has claimed. (In the store of the simulation.)
     StaleLedgerWrites,
-    /// PROTOCOL F2: `Recorded` covers the entry behind those that are written.
+    /// PROTOCOL F2: `Recorded` covers one entry too many.
     RecordedBeyond,
-    /// PROTOCOL F6: nobody compares where the database stands. (Of the simulation's store.)
+    /// PROTOCOL F6: the recorder does not compare the position in the database. (In the store of the simulation.)
     PositionNotCompared,
-    /// PROTOCOL G1: a voter with another disk is listened to.
+    /// PROTOCOL G1: the others listen to a voter with a wiped disk.
     WipedVoterVotes,
-    /// PROTOCOL H2: nobody compares clocks.
+    /// PROTOCOL H2: controllers don't compare their clocks.
     ClockNotCompared,
-    /// PROTOCOL H2: a clock that nobody has spoken of yet is good.
+    /// PROTOCOL H2: a clock that was never compared counts as good.
     UnprovedIsGood,
     /// PROTOCOL H3: a jump of the clock is not noticed.
     JumpNotNoticed,
-    /// PROTOCOL H3: another clock is compared with this one as it stood before the question, not after the answer.
+    /// PROTOCOL H3: the offset to another clock is calculated from the time before the request, not after the answer.
     ComparesAsAsked,
-    /// PROTOCOL H4: a watermark that a wrong clock has left ahead stays there.
+    /// PROTOCOL H4: a watermark that a wrong clock moved ahead stays there.
     NoRewind,
-    /// PROTOCOL H4: what was decided before the watermark was taken back is decided again.
+    /// PROTOCOL H4: after the watermark is set back, fires are decided again.
     NoFloor,
-    /// A snapshot lacks the fires that wait.
+    /// Snapshots don't contain waiting fires.
     SnapshotWithoutWaiting,
 }
 
@@ -104,20 +104,20 @@ thread_local! {
     static ACTIVE: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
 }
 
-/// Whether this bug is switched on.
+/// Whether this bug is turned on.
 #[cfg(debug_assertions)]
 pub fn is(mutation: Mutation) -> bool {
     ACTIVE.get() & 1 << mutation as u32 != 0
 }
 
-/// No bug is in a release build.
+/// Release builds have no deliberate bugs.
 #[cfg(not(debug_assertions))]
 #[inline(always)]
 pub const fn is(_: Mutation) -> bool {
     false
 }
 
-/// Switches these on, and all others off, for this thread.
+/// Turns on these bugs, and turns off all others, for this thread.
 #[cfg(debug_assertions)]
 pub fn switch(mutations: &[Mutation]) {
     ACTIVE.set(mutations.iter().fold(0, |active, mutation| active | 1 << *mutation as u32));

@@ -1,7 +1,7 @@
-//! What keeps other users of the machine, and the commands of jobs, out: files that only this user can read, directories that nobody else
-//! can write, and memory that no other process of this user can look into.
+//! Protects the files and the memory of a node from other users and from the commands of jobs: files that only this user can read,
+//! directories that only this user can write, and memory that no other process can read.
 //!
-//! Left out: what runs as root, which can read everything, and signals, which any process of this user can send.
+//! It can't protect from root, which can read everything, or from signals by processes of the same user.
 
 use std::fs::{DirBuilder, File, OpenOptions, Permissions};
 use std::io;
@@ -18,13 +18,13 @@ const DIR_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
 const GROUP_WRITES: u32 = 0o020;
 const OTHERS_WRITE: u32 = 0o002;
-/// Everything that a mode says of group and others.
+/// The permissions of group and others.
 const NOT_OWNER: u32 = 0o077;
 
-/// The umask that this process was started with: the one of its commands.
+/// The original umask of this process, for its commands.
 static UMASK_BEFORE: OnceLock<Mode> = OnceLock::new();
 
-/// For a server: call it before anything is read or written.
+/// Must be called by servers before they read or write anything.
 pub fn begin() {
     let before = umask(Mode::RWXG | Mode::RWXO);
     let _ = UMASK_BEFORE.set(before);
@@ -36,66 +36,63 @@ pub fn umask_before() -> Option<Mode> {
     UMASK_BEFORE.get().copied()
 }
 
-/// Nobody but root can read this process's memory and environment from now on, or attach to it; it leaves no core dump. An exec ends that.
+/// From now on, only root can read the memory and environment of this process, or trace it. It writes no core dump. An exec ends that.
 pub fn hide_memory() {
     // It can't fail for this value (PR_SET_DUMPABLE in prctl(2)).
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
 }
 
-/// Makes a directory for this user alone, or sees to it that an existing one is.
+/// Creates a directory for this user alone, or restricts an existing one.
 ///
-/// Errors: it can't be made; it belongs to somebody else, or others may write there and that can't be changed.
+/// Fails if the directory can't be created, belongs to another user, or stays writable for others.
 pub fn take_dir(path: &Path) -> Result<()> {
     let made = DirBuilder::new().recursive(true).mode(DIR_MODE).create(path);
-    made.with_context(|| format!("can't make the data directory {}", path.display()))?;
-    let look = || path.metadata().with_context(|| format!("can't look at the data directory {}", path.display()));
+    made.with_context(|| format!("can't create the data directory {}", path.display()))?;
+    let look = || path.metadata().with_context(|| format!("can't read the data directory {}", path.display()));
     let mut is = look()?;
     let user = geteuid().as_raw();
     if is.uid() == user && is.mode() & NOT_OWNER != 0 {
-        // Some file systems know no modes; what is so then is looked at below.
+        // Some file systems don't support modes. The result is checked below.
         let _ = std::fs::set_permissions(path, Permissions::from_mode(DIR_MODE));
         is = look()?;
     }
     let dir = path.display();
-    // Root's own are the volumes of containers. Whoever is root needs no directory to get in.
+    // Volumes of containers belong to root. That is safe, because root has access anyway.
     ensure!(
         is.uid() == user || is.uid() == ROOT,
-        "the data directory {dir} belongs to user {}, who could change what is in it, and this is user {user}. Start as that user, give \
-         the directory to this one (chown -R {user} {dir}), or name another one with --data-dir",
+        "the data directory {dir} belongs to user {}, but this process runs as user {user}. Start it as the owner, change the owner \
+         (chown -R {user} {dir}), or use another --data-dir",
         is.uid()
     );
     let writer = match is.mode() {
         mode if mode & OTHERS_WRITE != 0 => "every user".to_owned(),
-        // In a pod, the group of the volume is the pod's.
+        // In Kubernetes, the group of the volume belongs to the pod.
         mode if mode & GROUP_WRITES != 0 && is.gid() != getegid().as_raw() => format!("group {}", is.gid()),
         _ => return Ok(()),
     };
     bail!(
-        "{writer} may write to the data directory {dir}, and could change what is in it. Forbid that (chmod go-w {dir}), or name a \
-         directory beneath it, which is made for this user alone: --data-dir {}",
+        "{writer} may write to the data directory {dir}. Forbid that (chmod go-w {dir}), or use a new directory in it, which is \
+         created only for this user: --data-dir {}",
         path.join("chrono-flow").display()
     )
 }
 
-/// Opens a file of ours to write, and makes it if it is missing. Nobody else can open it then, so nobody else can hold a lock on it.
+/// Opens a file of this user for writing, and creates it if it is missing. Other users can't open it, so they can't lock it.
 ///
-/// Errors: it is a link, or no file, or somebody else's.
+/// Fails if it is a link, not a regular file, or belongs to another user.
 pub fn open_file(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.create(true).truncate(false).read(true).write(true).mode(FILE_MODE);
     let file = options.custom_flags(libc::O_NOFOLLOW).open(path).map_err(|error| match error.raw_os_error() {
-        Some(libc::ELOOP) => io::Error::new(error.kind(), "it is a symbolic link, which does not belong there: remove it"),
+        Some(libc::ELOOP) => io::Error::new(error.kind(), "it is a symbolic link, which is not allowed here. Remove it"),
         _ => error,
     })?;
     let is = file.metadata()?;
     if !is.is_file() || is.uid() != geteuid().as_raw() {
-        return Err(io::Error::other(format!(
-            "it is not a file of this user (but of user {}): remove it, or give it to this user",
-            is.uid()
-        )));
+        return Err(io::Error::other(format!("it belongs to user {}, not to this user. Remove it, or change its owner", is.uid())));
     }
     if is.mode() & NOT_OWNER != 0 {
-        let _ = file.set_permissions(Permissions::from_mode(FILE_MODE)); // where there are no modes, its directory protects it
+        let _ = file.set_permissions(Permissions::from_mode(FILE_MODE)); // Without modes, the directory protects the file.
     }
     Ok(file)
 }
@@ -136,7 +133,7 @@ mod tests {
         let file = dir.path().join("file");
         open_file(&file).unwrap();
         std::os::unix::fs::chown(&file, Some(65_534), None).unwrap();
-        assert!(open_file(&file).unwrap_err().to_string().contains("of user 65534"));
+        assert!(open_file(&file).unwrap_err().to_string().contains("to user 65534"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What the roles have in common: the lock on the data directory, signals, what the API speaks, and limits of starting and stopping.
+//! Functions that all roles share: the lock on the data directory, signals, TLS of the API, and timeouts for starting and stopping.
 
 use std::fs::File;
 use std::net::ToSocketAddrs;
@@ -7,7 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use futures::FutureExt;
+use futures::future::{BoxFuture, pending};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 
 use crate::authority::Authority;
 use crate::config::{CLUSTER_SECRET_VARIABLE, HttpConfig, RpcConfig, SecretConfig};
@@ -18,12 +22,14 @@ use crate::rpc::handshake::Name;
 use crate::rpc::secret::ClusterSecret;
 use crate::tls::certificate::{ShownCertificate, Source};
 
-/// How long the parts of a process may take to end once they were asked to.
+/// How long the parts of a process may take to stop.
 pub const STOP_WAIT: Duration = Duration::from_secs(10);
-/// Bytes of a secret that nobody guesses: 128 random bits, written in hexadecimal.
+/// How often to check the file with the cluster secret.
+const SECRET_LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The length of a safe secret: 128 random bits in hexadecimal.
 const SECRET_BYTES_GOOD: usize = 32;
 
-/// Runs a role to its end.
+/// Runs a role until it ends.
 pub fn block_on<T>(role: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("can't start the runtime")?;
     let result = runtime.block_on(role);
@@ -31,7 +37,7 @@ pub fn block_on<T>(role: impl Future<Output = Result<T>>) -> Result<T> {
     result
 }
 
-/// Makes the directory if it is missing, and takes it for this process, of which user it must be.
+/// Creates the directory if it is missing, and locks it. It must belong to the user of this process.
 pub fn take_data_dir(data_dir: &Path) -> Result<File> {
     privacy::take_dir(data_dir)?;
     let path = data_dir.join("LOCK");
@@ -39,13 +45,16 @@ pub fn take_data_dir(data_dir: &Path) -> Result<File> {
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(std::fs::TryLockError::WouldBlock) => {
-            bail!("another chrono-flow works in {}; give this one a --data-dir of its own, or stop the other", data_dir.display())
+            bail!(
+                "another chrono-flow process uses the data directory {}. Stop it, or give this one another --data-dir",
+                data_dir.display()
+            )
         }
         Err(std::fs::TryLockError::Error(error)) => Err(error).with_context(|| format!("can't lock {}", path.display())),
     }
 }
 
-/// The secret of the cluster, if there is one.
+/// The cluster secret, if there is one.
 pub fn cluster_secret(config: &SecretConfig) -> Result<Option<Arc<ClusterSecret>>> {
     let secret = match config {
         SecretConfig::None => return Ok(None),
@@ -54,41 +63,75 @@ pub fn cluster_secret(config: &SecretConfig) -> Result<Option<Arc<ClusterSecret>
     };
     let bytes = secret.bytes().len();
     if bytes < SECRET_BYTES_GOOD {
-        log::warn!(
-            "the cluster secret has {bytes} bytes: whoever reaches a node can test guesses by its certificate. Best are 32 random ones"
-        );
+        log::warn!("the cluster secret has only {bytes} bytes, so that an attacker could guess it. Use 32 random bytes");
     }
     Ok(Some(Arc::new(secret)))
 }
 
-/// How a node proves to the others who it is. What comes beside it keeps the certificate up to date, and is to run as long as the node.
+/// The credentials of this node for others. The returned future keeps them up to date, and must run as long as the node.
 pub fn credentials(
     config: &RpcConfig,
+    place: &SecretConfig,
     secret: Option<Arc<ClusterSecret>>,
     name: Name,
-) -> Result<(Arc<Credentials>, Option<ShownCertificate>)> {
-    let (credentials, certificate) = match &config.files {
-        _ if level::is_earlier_version() => (Credentials::before_tls(secret, name), None),
-        Some(files) => {
+) -> Result<(Arc<Credentials>, BoxFuture<'static, ()>)> {
+    let refuse_plain = |credentials: Arc<Credentials>| if config.takes_plain { credentials } else { credentials.refusing_plain() };
+    Ok(match (&config.files, place, secret) {
+        (.., secret) if level::is_earlier_version() => (refuse_plain(Credentials::before_tls(secret, name)), pending().boxed()),
+        (Some(files), _, secret) => {
             let (credentials, certificate) = Credentials::of_files(files, secret, name)?;
-            (credentials, Some(certificate))
+            (refuse_plain(credentials), certificate.keep_current().boxed())
         }
-        None => (Credentials::new(secret, name)?, None),
-    };
-    Ok((if config.takes_plain { credentials } else { credentials.refusing_plain() }, certificate))
+        (None, SecretConfig::File(path), Some(secret)) => {
+            let credentials = refuse_plain(Credentials::new(Some(secret.clone()), name)?);
+            (credentials.clone(), follow_secret(path.clone(), secret, credentials).boxed())
+        }
+        (None, _, secret) => (refuse_plain(Credentials::new(secret, name)?), pending().boxed()),
+    })
 }
 
-/// How the API comes to its certificate.
+/// Reads the cluster secret again when its file changes. The new content counts only if it is the same at the next check, because the file
+/// may be incomplete.
+async fn follow_secret(path: PathBuf, mut known: Arc<ClusterSecret>, credentials: Arc<Credentials>) {
+    let (mut seen, mut is_refused) = (known.clone(), false);
+    loop {
+        sleep(SECRET_LOOK_EVERY).await;
+        let reading = path.clone();
+        let Ok(Ok(read)) = spawn_blocking(move || ClusterSecret::read(&reading)).await else { continue };
+        let is_steady = *seen == read;
+        seen = Arc::new(read);
+        if !is_steady || seen == known {
+            continue;
+        }
+        let place = path.display();
+        if !seen.follows(&known) {
+            if !std::mem::replace(&mut is_refused, true) {
+                log::warn!("{place} contains a new cluster secret, but not the old one. This node uses it after a restart");
+            }
+            continue;
+        }
+        match Credentials::new(Some(seen.clone()), credentials.name.clone()) {
+            Ok(new) => {
+                credentials.renew(&new);
+                log::info!("this node has reloaded the cluster secret from {place}");
+                known = seen.clone();
+            }
+            Err(error) => log::warn!("this node can't use the cluster secret in {place}: {error:#}"),
+        }
+    }
+}
+
+/// The source of the API's certificate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ApiTls {
-    /// It speaks plain text: on loopback, or behind a proxy that speaks TLS.
+    /// The API uses plain text: on loopback, or behind a proxy with TLS.
     Plain,
     Files,
-    /// The cluster's own authority signs one.
+    /// The cluster's own authority signs a certificate.
     Authority,
 }
 
-/// What the API speaks with these settings; if it may not listen there, what is missing.
+/// Decides how the API is protected. Fails if it may not listen on this address with these settings, and says what is missing.
 pub fn api_tls(config: &HttpConfig, has_secret: bool) -> Result<ApiTls> {
     let is_loopback = || config.listen.to_socket_addrs().is_ok_and(|mut addresses| addresses.all(|address| address.ip().is_loopback()));
     if config.tls.cert_file.is_some() {
@@ -99,48 +142,53 @@ pub fn api_tls(config: &HttpConfig, has_secret: bool) -> Result<ApiTls> {
         Ok(ApiTls::Authority)
     } else {
         bail!(
-            "beyond loopback the API needs a certificate, and --http-listen is {}: give --http-cert-file and --http-key-file, or \
-             --http-insecure if a proxy in front of it speaks TLS",
+            "--http-listen is {}, which needs TLS, because it is not loopback. Set --http-cert-file and --http-key-file, or \
+             --http-insecure if a proxy does TLS",
             config.listen
         )
     }
 }
 
-/// The certificate that the API shows; none where it speaks plain text. `host` is a name by which others know this machine.
+/// The certificate of the API. None for plain text. `host` is the name of this machine for others.
 pub fn api_certificate(config: &HttpConfig, secret: Option<&ClusterSecret>, host: &str) -> Result<Option<ShownCertificate>> {
     let source = match (api_tls(config, secret.is_some())?, &config.tls.cert_file, &config.tls.key_file, secret) {
         (ApiTls::Files, Some(certificate), Some(key), _) => Source::Files { certificate: certificate.clone(), key: key.clone() },
-        (ApiTls::Authority, _, _, Some(secret)) => {
-            Source::Authority { authority: Box::new(Authority::of_api(secret.bytes())), names: api_names(config, host) }
-        }
+        (ApiTls::Authority, _, _, Some(secret)) => Source::Authority {
+            authority: Box::new(Authority::of_api(secret.old().unwrap_or(secret.bytes()))),
+            names: api_names(config, host),
+        },
         _ => return Ok(None),
     };
     Ok(Some(ShownCertificate::new("the API", source).context("the API has no certificate")?))
 }
 
-/// `chrono-flow ca`
+/// `chrono-flow ca`.
 pub fn print_authority(file: Option<PathBuf>, text: Option<String>) -> Result<String> {
     let config = file.map(SecretConfig::File).or_else(|| text.map(SecretConfig::Text)).unwrap_or(SecretConfig::None);
     let Some(secret) = cluster_secret(&config)? else {
-        bail!("the cluster's authority is made from its secret: give --cluster-secret-file, or {CLUSTER_SECRET_VARIABLE}")
+        bail!(
+            "the cluster secret is missing, and the CA certificate is made from it. Set --cluster-secret-file or {CLUSTER_SECRET_VARIABLE}"
+        )
     };
-    Ok(Authority::of_api(secret.bytes()).pem().trim_end().to_owned())
+    // While the secret is being replaced, clients need both authorities, because the API still uses the old one.
+    let both = [secret.bytes()].into_iter().chain(secret.old());
+    Ok(both.map(|secret| Authority::of_api(secret).pem().trim_end().to_owned()).collect::<Vec<_>>().join("\n"))
 }
 
-/// All names and addresses by which clients may call the API, as far as this machine knows them.
+/// All known names and addresses of the API, for its certificate.
 fn api_names(config: &HttpConfig, host: &str) -> Vec<String> {
     let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
     let listen = config.listen.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
     let addresses = (machine.as_str(), 0).to_socket_addrs().map(|found| found.map(|address| address.ip().to_string()).collect::<Vec<_>>());
     let mut names: Vec<String> = ["localhost", "127.0.0.1", "::1", listen, host, &machine].map(str::to_owned).to_vec();
-    names.extend(config.hosts.iter().cloned().chain(addresses.unwrap_or_default()));
+    names.extend(config.settings.allowed_hosts.iter().cloned().chain(addresses.unwrap_or_default()));
     names.retain(|name| !["", "0.0.0.0", "::"].contains(&name.as_str()));
     names.sort();
     names.dedup();
     names
 }
 
-/// SIGTERM and SIGINT (ctrl-C).
+/// Receives SIGTERM and SIGINT (ctrl-C).
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
@@ -160,10 +208,10 @@ impl Signals {
     }
 }
 
-/// What reading the log took at start-up is free again, but the C library keeps it for itself; with many jobs that is as much as a quarter.
+/// Returns free memory to the system. After reading the log at the start, the C library keeps up to a quarter of the memory for itself.
 pub fn give_back_memory() {
     #[cfg(target_env = "gnu")]
-    // SAFETY: malloc_trim takes a number, touches nothing but free memory of the allocator, and may be called at any time.
+    // SAFETY: malloc_trim takes a number, changes only free memory of the allocator, and can be called at any time.
     unsafe {
         libc::malloc_trim(0);
     }

@@ -1,10 +1,11 @@
-//! Asking everything to stop, once, and knowing that it was asked.
+//! The request to stop. All parts of the program can wait for it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::watch;
 
-/// Clones are the same request.
+/// Clones share the request.
 #[derive(Clone)]
 pub struct Shutdown(Arc<watch::Sender<bool>>);
 
@@ -23,9 +24,18 @@ impl Shutdown {
         *self.0.borrow()
     }
 
-    /// Returns once it is requested.
+    /// Waits for the request.
     pub async fn requested(&self) {
         // The sender lives as long as this handle, so waiting can't fail.
         let _ = self.0.subscribe().wait_for(|requested| *requested).await;
+    }
+
+    /// Waits for this time, or until the request.
+    pub async fn pause(&self, time: Duration) {
+        tokio::select! {
+            biased;
+            () = tokio::time::sleep(time) => {}
+            () = self.requested() => {}
+        }
     }
 }

@@ -1,28 +1,36 @@
-//! The worker of a cluster: an agent whose connections to and from the controllers are TCP.
+//! A worker of a cluster: an agent with TCP connections to the controllers.
 //!
-//! Start: the guardian first, while the process is small and may have rights that it then gives up; lock the directory, read the secret,
-//! listen, start the agent. A controller that can't be reached is waited for; a second word to stop ends a drain.
+//! It starts in this order:
+//! 1. Start the guardian, while the process is small and still has all its rights.
+//! 2. Lock the data directory.
+//! 3. Read the cluster secret, or show the invitation.
+//! 4. Listen on the port, and start the agent.
+//!
+//! If no controller can be reached, the worker waits. A second signal to stop ends a drain.
 
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
+use futures::FutureExt;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::agent::guardian::Waiting;
-use crate::agent::{self, Agent, AgentConfig};
+use crate::agent::{self, Agent};
 use crate::config::{Execution, WorkerConfig};
+use crate::membership::Membership;
 use crate::model::{ClusterId, WorkerId};
 use crate::role::{STOP_WAIT, Signals, block_on, cluster_secret, credentials, take_data_dir};
+use crate::rpc::credentials::Caller;
 use crate::rpc::dial::TcpDial;
-use crate::rpc::handshake::{Hello, Name, Service};
+use crate::rpc::handshake::{Name, Service};
 use crate::rpc::listen::Listener;
 use crate::shutdown::Shutdown;
 
-/// What a worker serves.
+/// The services of a worker.
 const SERVICES: &[Service] = &[Service::Worker];
 
-/// Runs until a signal asks it to stop, or a part fails.
+/// Runs until a signal asks it to stop, or until a part fails.
 pub fn run(config: WorkerConfig) -> Result<()> {
     let Execution { run_as, user, .. } = &config.execution;
     let guardian = agent::begin(run_as, user.as_deref(), &config.data_dir)?;
@@ -32,16 +40,28 @@ pub fn run(config: WorkerConfig) -> Result<()> {
 async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
     let _lock = take_data_dir(&config.data_dir)?;
     let mut signals = Signals::listen()?;
-    let secret = cluster_secret(&config.cluster_secret)?;
     let name = WorkerId(config.name.clone());
-    let (credentials, certificate) = credentials(&config.rpc, secret, Name::Worker(name.clone()))?;
-    let _renewal = certificate.map(|certificate| AbortOnDropHandle::new(tokio::spawn(certificate.keep_current())));
+    let (credentials, renewal) = match Membership::open(&config)? {
+        Some(mut membership) => {
+            tokio::select! {
+                joined = membership.join() => joined?,
+                () = signals.next() => return Ok(()),
+            }
+            (membership.credentials(), membership.keep_current().boxed())
+        }
+        None => {
+            let secret = cluster_secret(&config.cluster_secret)?;
+            credentials(&config.rpc, &config.cluster_secret, secret, Name::Worker(name.clone()))?
+        }
+    };
+    let _renewal = AbortOnDropHandle::new(tokio::spawn(renewal));
     let listener = Listener::bind(&config.rpc_listen, credentials.clone()).await?;
-    let address = listener.local_addr().context("can't read the address that it listens on")?;
+    let address = listener.local_addr().context("can't read the address of the listener")?;
 
     let cluster = watch::Sender::new(None);
     let dial = TcpDial::new(credentials, cluster.subscribe()).to(Service::Controller);
-    let agent = Agent::start_with(guardian, agent_config(&config, name), config.controllers.clone(), dial);
+    let agent_config = config.execution.for_worker(name, &config.rpc_advertise, &config.data_dir);
+    let agent = Agent::start_with(guardian, agent_config, config.controllers.clone(), dial);
     let agent = agent.await.context("the worker can't start")?;
     let agent = Arc::new(agent);
     let joined = cluster.subscribe();
@@ -49,7 +69,7 @@ async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
     let stop_rpc = Shutdown::default();
     let serving = {
         let (agent, stop_rpc) = (agent.clone(), stop_rpc.clone());
-        let handle = move |_: Hello, stream| {
+        let handle = move |_: Caller, stream| {
             let served = agent.serve(stream);
             async move { drop(served.await) }
         };
@@ -70,10 +90,10 @@ async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
         _ = fails.wait_for(Option::is_some) => Err(agent.fatal().borrow().clone().unwrap_or_default()),
     };
     if ended.is_ok() {
-        log::info!("stopping: running commands get up to {} s (a second signal ends them at once)", config.execution.drain_s);
+        log::info!("stopping: waiting up to {} s for running commands (a second signal stops them at once)", config.execution.drain_s);
         tokio::select! {
             () = agent.drain() => {}
-            () = signals.next() => log::warn!("running commands are ended now"),
+            () = signals.next() => log::warn!("stopping running commands now"),
         }
     }
     stop_rpc.request();
@@ -81,7 +101,7 @@ async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
     let _ = tokio::time::timeout(STOP_WAIT, serving).await;
     match Arc::try_unwrap(agent) {
         Ok(agent) => agent.stop().await,
-        // A connection is still being closed; the agent ends with the last of them.
+        // A connection is still closing. The agent ends with the last connection.
         Err(agent) => drop(agent),
     }
     match ended {
@@ -93,21 +113,7 @@ async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
     }
 }
 
-fn agent_config(config: &WorkerConfig, worker: WorkerId) -> AgentConfig {
-    AgentConfig {
-        worker,
-        data_dir: config.data_dir.join("worker"),
-        address: config.rpc_advertise.clone(),
-        labels: config.execution.labels.clone(),
-        slots: config.execution.slots,
-        guardian_exe: "/proc/self/exe".into(),
-        secrets_dir: config.execution.secrets_dir.clone(),
-        drain_ms: config.execution.drain_s * 1000,
-        spool_bytes_max: agent::SPOOL_BYTES_MAX_DEFAULT,
-    }
-}
-
-/// A worker joins the first cluster that takes it, and stays with it: its connections name it from then on.
+/// A worker joins the first cluster that accepts it. From then on, it names this cluster in all connections.
 async fn follow_cluster(mut status: watch::Receiver<agent::AgentStatus>, cluster: watch::Sender<Option<ClusterId>>) {
     loop {
         let known = status.borrow_and_update().cluster;

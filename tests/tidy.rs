@@ -1,50 +1,60 @@
-//! Style as a test: which module may import which, what pure modules may not touch, and that files stay of a size to read.
+//! Checks the style of the code: allowed imports, pure modules, the size of files, plain English, and names in the documents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-/// Who may import whom. A module that is not named here may import nothing of the crate.
+/// The allowed imports of each module. A module that is missing here may import nothing from the crate.
 const IMPORTS: &[(&str, &[&str])] = &[
     ("model", &[]),
     ("mutation", &[]),
+    ("metrics", &["model"]),
     ("level", &[]),
     ("clock", &["model"]),
+    ("secrets", &["model"]),
+    ("notify", &["ledger", "model", "secrets", "tls"]),
     ("shutdown", &[]),
     ("failpoint", &[]),
     ("authority", &[]),
-    ("tls", &["authority"]),
+    ("tls", &["authority", "model"]),
     ("telemetry", &["clock", "model"]),
-    ("config", &["engine::core", "model", "rpc", "schedule"]),
+    ("config", &["agent", "engine::core", "engine::driver", "http", "model", "notify", "oidc", "rpc", "schedule", "store"]),
     ("privacy", &[]),
     ("role", &["authority", "config", "level", "privacy", "rpc", "tls"]),
-    ("health", &["config", "model", "role", "rpc"]),
-    ("cli", &["config", "model", "rpc"]),
+    ("membership", &["authority", "config", "model", "privacy", "rpc"]),
+    ("premises", &["engine::driver", "engine::verdict", "rpc", "tls"]),
+    ("health", &["config", "membership", "model", "role", "rpc"]),
+    ("cli", &["config", "http", "model", "notify", "oidc", "rpc", "store"]),
     ("client", &["cli", "clock", "model", "schedule", "tls"]),
     ("schedule", &["model"]),
     ("ledger", &["level", "model", "mutation"]),
-    ("consensus", &["model", "mutation"]),
+    ("consensus", &["metrics", "model", "mutation"]),
     ("rpc", &["authority", "model", "tls"]),
     ("peers", &["clock", "consensus", "level", "model", "rpc"]),
     ("store", &["model", "tls"]),
-    ("agent", &["clock", "model", "mutation", "privacy", "rpc", "tls"]),
-    ("http", &["engine::api", "model", "schedule", "store", "tls", "ui"]),
+    ("agent", &["clock", "model", "mutation", "privacy", "rpc", "secrets", "tls"]),
+    ("oidc", &["model", "tls"]),
+    ("http", &["engine::api", "metrics", "model", "oidc", "schedule", "store", "tls", "ui"]),
     ("ui", &["engine::api", "model"]),
-    ("engine::api", &["engine::plan", "model", "store"]),
+    ("engine::api", &["engine::plan", "engine::verdict", "model", "store"]),
     ("engine::clock", &["model", "mutation"]),
+    ("engine::desk", &["engine::clock", "ledger", "model"]),
     ("engine::placement", &["ledger", "model"]),
     ("engine::leases", &["engine::clock", "engine::staging", "ledger", "model", "mutation"]),
     ("engine::search", &["engine::api", "ledger", "model", "schedule", "store"]),
+    ("engine::upcoming", &["engine::api", "engine::search", "ledger", "model"]),
     ("engine::due", &["ledger", "model", "schedule", "store"]),
-    ("engine::plan", &["engine::search", "ledger", "model", "schedule"]),
+    ("engine::plan", &["engine::placement", "engine::search", "ledger", "model", "schedule"]),
     ("engine::staging", &["ledger", "model"]),
+    ("engine::verdict", &["model"]),
     ("engine::timers", &["ledger", "model", "schedule"]),
     ("engine::policy", &["engine::placement", "ledger", "model", "schedule"]),
     (
         "engine::core",
         &["engine::placement", "engine::policy", "engine::staging", "engine::timers", "ledger", "model", "mutation", "schedule"],
     ),
-    // Only the driver joins store, consensus and rpc.
+    // Only the driver connects store, consensus and rpc.
     (
         "engine::driver",
         &[
@@ -53,6 +63,7 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "engine::api",
             "engine::clock",
             "engine::core",
+            "engine::desk",
             "engine::due",
             "engine::leases",
             "engine::placement",
@@ -60,33 +71,75 @@ const IMPORTS: &[(&str, &[&str])] = &[
             "engine::search",
             "engine::staging",
             "engine::timers",
+            "engine::upcoming",
+            "engine::verdict",
             "ledger",
             "level",
+            "metrics",
             "model",
             "mutation",
+            "notify",
             "rpc",
             "schedule",
             "shutdown",
             "store",
         ],
     ),
-    ("standalone", &["agent", "config", "consensus", "engine::api", "engine::driver", "http", "model", "role", "rpc", "shutdown", "store"]),
+    (
+        "standalone",
+        &[
+            "agent",
+            "config",
+            "consensus",
+            "engine::api",
+            "engine::driver",
+            "http",
+            "model",
+            "premises",
+            "role",
+            "rpc",
+            "shutdown",
+            "store",
+            "tls",
+        ],
+    ),
     (
         "controller",
-        &["config", "consensus", "engine::api", "engine::driver", "http", "ledger", "model", "peers", "role", "rpc", "shutdown", "store"],
+        &[
+            "clock",
+            "config",
+            "consensus",
+            "engine::api",
+            "engine::driver",
+            "engine::verdict",
+            "http",
+            "ledger",
+            "model",
+            "peers",
+            "premises",
+            "role",
+            "rpc",
+            "shutdown",
+            "store",
+            "tls",
+        ],
     ),
-    ("worker", &["agent", "config", "model", "role", "rpc", "shutdown"]),
+    ("worker", &["agent", "config", "membership", "model", "role", "rpc", "shutdown"]),
 ];
 
-/// No tokio, clock, randomness or IO. (`level` reads the environment once, in debug builds; for `ledger` it is a constant.)
+/// Modules without tokio, clocks, randomness and IO. (`level` reads the environment once in debug builds. For `ledger`, it is a constant.)
 const PURE: &[&str] = &[
     "src/model/",
+    "src/oidc/attempt.rs",
+    "src/oidc/id_token.rs",
     "src/schedule/",
     "src/ledger/",
     "src/engine/core.rs",
+    "src/engine/desk.rs",
     "src/engine/due.rs",
     "src/engine/plan.rs",
     "src/engine/timers.rs",
+    "src/engine/verdict.rs",
     "src/engine/policy.rs",
     "src/engine/leases.rs",
     "src/engine/placement.rs",
@@ -94,11 +147,15 @@ const PURE: &[&str] = &[
     "src/engine/staging.rs",
     "src/engine/clock.rs",
     "src/engine/driver/live.rs",
+    "src/agent/calls.rs",
+    "src/agent/ends.rs",
     "src/agent/runs/",
     "src/ui/",
+    "src/notify/forms.rs",
+    "src/notify/letter.rs",
 ];
 
-/// What a pure module has no use for.
+/// Forbidden in pure modules.
 const IMPURE: &[&str] = &[
     "tokio",
     "crate::clock",
@@ -121,7 +178,7 @@ const IMPURE: &[&str] = &[
     "getrandom",
 ];
 
-/// Words that have no place in finished code, and what to do instead.
+/// Forbidden in finished code, with the alternative.
 const BANNED: &[(&str, &str)] = &[
     (concat!("todo", "!("), "write it"),
     (concat!("unimplemented", "!("), "write it"),
@@ -139,24 +196,29 @@ fn root() -> PathBuf {
 }
 
 fn sources(folder: &str) -> Vec<(String, String)> {
-    fn walk(folder: &Path, into: &mut Vec<PathBuf>) {
+    files(folder, "rs")
+}
+
+/// The files with this extension in a folder and its subfolders, as path and content.
+fn files(folder: &str, wanted: &str) -> Vec<(String, String)> {
+    fn walk(folder: &Path, wanted: &str, into: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() {
-                walk(&path, into);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
+                walk(&path, wanted, into);
+            } else if path.extension().is_some_and(|extension| extension == wanted) {
                 into.push(path);
             }
         }
     }
     let mut paths = Vec::new();
-    walk(&root().join(folder), &mut paths);
+    walk(&root().join(folder), wanted, &mut paths);
     paths.sort();
     let name = |path: &PathBuf| path.strip_prefix(root()).unwrap().to_string_lossy().into_owned();
     paths.iter().map(|path| (name(path), fs::read_to_string(path).unwrap())).collect()
 }
 
-/// The part of a file that is the product: up to its tests, without comments.
+/// The lines of a file up to its tests, without comments.
 fn product(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let code = text.split("\n#[cfg(test)]").next().unwrap_or(text);
     code.lines().enumerate().map(|(number, line)| (number + 1, line.split("//").next().unwrap_or(line)))
@@ -172,7 +234,7 @@ fn module(path: &str) -> String {
     }
 }
 
-/// `crate::a::b` in a line, as a module of the table.
+/// The modules that a line imports by `crate::a::b`.
 fn imports(line: &str) -> Vec<String> {
     line.split("crate::")
         .skip(1)
@@ -210,6 +272,29 @@ fn imports_go_the_one_allowed_way() {
         }
     }
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+}
+
+/// The modules that a file imports by `super::a` or `super::{a, b}`.
+fn siblings(text: &str) -> BTreeSet<String> {
+    let code: String = product(text).map(|(_, line)| line).collect();
+    let names = |rest: &str| {
+        let end = if rest.starts_with('{') { rest.find('}') } else { rest.find(|c: char| !c.is_alphanumeric() && c != '_') };
+        rest[..end.unwrap_or(rest.len())].split(['{', ',', ' ']).map(str::to_owned).collect::<Vec<_>>()
+    };
+    code.split("super::").skip(1).flat_map(names).collect()
+}
+
+#[test]
+fn files_of_the_driver_import_each_other_in_no_circle() {
+    let file = |path: &str| path.trim_start_matches("src/engine/driver/").trim_end_matches(".rs").to_owned();
+    let mut files: BTreeMap<String, BTreeSet<String>> =
+        sources("src/engine/driver").iter().map(|(path, text)| (file(path), siblings(text))).collect();
+    // Takes out the files that import none of the rest, until only circles and their importers are left.
+    while let Some(lowest) = files.iter().find(|(_, imports)| !imports.iter().any(|import| files.contains_key(import))) {
+        let lowest = lowest.0.clone();
+        files.remove(&lowest);
+    }
+    assert!(files.is_empty(), "these files import each other, or files that do: {files:?}");
 }
 
 #[test]
@@ -251,7 +336,7 @@ fn banned_words_stay_out_and_a_panic_needs_a_proof() {
 }
 
 #[test]
-fn files_are_of_a_size_to_read_and_open_with_what_they_are_for() {
+fn files_are_short_and_begin_with_their_purpose() {
     let mut wrong = Vec::new();
     for (path, text) in sources("src").into_iter().chain(sources("tests")).chain(sources("benches")) {
         let lines = text.lines().count();
@@ -263,7 +348,7 @@ fn files_are_of_a_size_to_read_and_open_with_what_they_are_for() {
         }
         for (number, line) in text.lines().enumerate() {
             let columns = line.chars().count();
-            // A text can't be broken, and rustfmt doesn't break a list within a macro or a bound.
+            // Only comments: string literals can't be split, and rustfmt does not split everything.
             let is_prose = line.trim_start().starts_with("//");
             if columns > COLUMNS_MAX && is_prose {
                 wrong.push(format!("{path}:{}: {columns} columns", number + 1));
@@ -280,7 +365,7 @@ fn document(path: &str) -> String {
     fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// The rules that a text names: `PROTOCOL B5`, and others right behind it, as in `PROTOCOL A1 to A3, B5`.
+/// The rules in a text: `PROTOCOL B5`, and others that follow directly, as in `PROTOCOL A1 to A3, B5`.
 fn rules_named(text: &str) -> BTreeSet<String> {
     let mut named = BTreeSet::new();
     for rest in text.split("PROTOCOL").skip(1) {
@@ -320,7 +405,87 @@ fn every_rule_of_the_protocol_has_its_line_in_the_architecture_and_its_place_in_
     assert!(unknown.is_empty(), "the code names rules that docs/protocol.md doesn't have: {unknown:?}");
 }
 
-/// What stands between backticks, without blocks of code.
+/// Expressions that readers have to decode, with the alternative. A test searches them in comments and documents. In that text, each
+/// sentence follows a dot and a blank, also the first one.
+const HARD_TO_READ: &[(&[&str], &str)] = &[
+    (
+        &[". What is ", ". What was ", ". What a ", ". What an ", ". What has ", ". What comes ", ". What becomes "],
+        "name the thing, as in `Runs that are not recorded`",
+    ),
+    (&[". Who is ", ". Who has ", ". Whoever ", " whoever ", ". Whose "], "name the actor, such as the leader, a caller or a user"),
+    (&["nswers whether ", "nswers how many ", "nswers what ", "nswers who "], "write `Returns whether` or `Returns the number of`"),
+    (&[" is no ", " are no ", " was no ", " were no "], "write `is not a`; only `there is no` is fine"),
+    (&[" asks again", " ask again"], "write `retries`"),
+    (&[" that of which ", " is nobody", " comes to nothing", " for ever "], "write short sentences with common words"),
+];
+
+/// Expressions that only look like those in [`HARD_TO_READ`].
+const READABLE: &[&str] = &[
+    "here is no ",
+    "here are no ",
+    "here was no ",
+    "here were no ",
+    " is no longer ",
+    " are no longer ",
+    " was no longer ",
+    " were no longer ",
+    " is no other ",
+];
+
+/// Joins lines to paragraphs. A missing or empty line ends a paragraph. Returns each with the number of its first line.
+fn paragraphs(lines: impl Iterator<Item = Option<String>>) -> Vec<(usize, String)> {
+    let mut found = Vec::new();
+    let mut open = (0, String::new());
+    for (number, line) in (1..).zip(lines.chain([None])) {
+        match line {
+            Some(line) if !line.is_empty() => {
+                if open.1.is_empty() {
+                    open = (number, ".".to_owned());
+                }
+                open.1 = format!("{} {line}", open.1);
+            }
+            _ if !open.1.is_empty() => found.push(std::mem::take(&mut open)),
+            _ => {}
+        }
+    }
+    found
+}
+
+fn comments(text: &str) -> Vec<(usize, String)> {
+    let comment = |line: &str| Some(line.trim_start().strip_prefix("//")?.trim_start_matches(['/', '!']).trim().to_owned());
+    paragraphs(text.lines().map(comment))
+}
+
+/// The paragraphs of a document, without code blocks.
+fn prose(text: &str) -> Vec<(usize, String)> {
+    let mut is_code = false;
+    paragraphs(text.lines().map(|line| {
+        let is_fence = line.trim_start().starts_with("```");
+        is_code ^= is_fence;
+        (!is_code && !is_fence).then(|| line.trim().to_owned())
+    }))
+}
+
+#[test]
+fn comments_and_documents_are_plain_english() {
+    let code = ["src", "tests", "benches", "fuzz/src"].into_iter().flat_map(sources).map(|(path, text)| (path, comments(&text)));
+    let named = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "CHANGELOG.md"].map(|name| (name.to_owned(), document(name)));
+    let documents = files("docs", "md").into_iter().chain(named).map(|(path, text)| (path, prose(&text)));
+    let mut wrong = Vec::new();
+    for (path, paragraphs) in code.chain(documents) {
+        for (number, text) in paragraphs {
+            let text = READABLE.iter().fold(text, |text, readable| text.replace(readable, " "));
+            for (expressions, instead) in HARD_TO_READ {
+                for expression in expressions.iter().filter(|expression| text.contains(**expression)) {
+                    wrong.push(format!("{path}:{number}: `{}`: {instead}", expression.trim_start_matches(". ").trim()));
+                }
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
+}
+
+/// The texts between backticks, without code blocks.
 fn quoted(text: &str) -> Vec<&str> {
     let (mut quoted, mut is_block) = (Vec::new(), false);
     for line in text.lines() {
@@ -376,4 +541,23 @@ fn no_file_of_the_sources_is_dead() {
         let is_declared = files.iter().any(|(file, text)| parents.contains(file) && declares(text));
         assert!(is_declared, "{path} is not part of the program");
     }
+}
+
+/// If somebody renames a test that `scripts/changed` names, the script would silently run fewer tests.
+#[test]
+fn the_tests_for_a_changed_module_exist() {
+    let changed = sources("src").into_iter().map(|(path, _)| path);
+    let listed = Command::new(root().join("scripts/test")).args(["--changed", "--list", "--"]).args(changed).output().unwrap();
+    assert!(listed.status.success(), "{}", String::from_utf8_lossy(&listed.stderr));
+    let exists = |line: &&str| match line.split_once(' ') {
+        Some((binary, test)) => {
+            let (file, name) = test.split_once("::").unwrap();
+            fs::read_to_string(root().join(format!("tests/{binary}/{file}.rs"))).is_ok_and(|text| text.contains(&format!("fn {name}")))
+        }
+        None => matches!(*line, "lib" | "tidy") || root().join("tests").join(line).join("main.rs").exists(),
+    };
+    let text = String::from_utf8(listed.stdout).unwrap();
+    let missing: Vec<&str> = text.lines().filter(|line| !exists(line)).collect();
+    assert!(missing.is_empty(), "scripts/changed names tests that don't exist: {missing:?}");
+    assert!(text.lines().count() > 10, "scripts/changed finds too few tests:\n{text}");
 }

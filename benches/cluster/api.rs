@@ -1,4 +1,4 @@
-//! A controller's API, over connections that are kept.
+//! A client of a controller's API that keeps its connections.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 use ureq::Agent;
 
-/// No answer takes longer.
+/// The timeout of a request.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 pub struct Api {
@@ -28,12 +28,22 @@ impl Api {
         Ok(self.agent.get(self.url(path)).call()?.body_mut().read_to_string()?)
     }
 
+    /// Sends a request without reading the response. With a tag, gets a response only if the page has changed.
+    pub fn open(&self, path: &str, known: Option<&str>) -> Result<ureq::http::Response<ureq::Body>> {
+        let request = self.agent.get(self.url(path));
+        Ok(match known {
+            Some(tag) => request.header("if-none-match", tag).header("cache-control", "max-age=1"),
+            None => request,
+        }
+        .call()?)
+    }
+
     pub fn post(&self, path: &str, body: &str) -> Result<Value> {
         let mut answer = self.agent.post(self.url(path)).header("content-type", "application/json").send(body)?;
         Ok(serde_json::from_str(&answer.body_mut().read_to_string()?)?)
     }
 
-    /// What the controller knows of the cluster.
+    /// The cluster, as the controller sees it.
     pub fn cluster(&self) -> Result<Value> {
         Ok(serde_json::from_str(&self.get("/cluster")?)?)
     }
@@ -43,7 +53,7 @@ impl Api {
         jobs[0]["id"].as_i64().with_context(|| format!("there is no job {name}"))
     }
 
-    /// Runs a job now; returns when the run is accepted.
+    /// Starts a manual run. Returns when it is accepted.
     pub fn run(&self, job: i64) -> Result<()> {
         self.agent.post(self.url(&format!("/jobs/{job}/run"))).send_empty()?.body_mut().read_to_string()?;
         Ok(())

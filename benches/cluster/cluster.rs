@@ -14,16 +14,16 @@ use crate::support::directory;
 use crate::support::figures::{Cpu, guardian_of};
 
 const CONTROLLERS: [u64; 3] = [1, 2, 3];
-/// Ports below those that the system gives out; the address is this process's own.
+/// Below the ports that the system assigns. The address is unique to this process.
 const PORT: u64 = 12_000;
-/// Everything waited for comes well before.
+/// The timeout of every wait.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Connections over which jobs are created at once.
+/// How many connections create jobs in parallel.
 const CLIENTS: usize = 64;
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 pub struct Cluster {
-    // Dropped in this order: the processes before their directory.
+    // Dropped in this order: processes before their directory.
     pub controllers: BTreeMap<u64, Process>,
     pub worker: Process,
     pub database: Database,
@@ -32,7 +32,7 @@ pub struct Cluster {
     dir: tempfile::TempDir,
 }
 
-/// Processor time of the parts, in milliseconds.
+/// The processor time of each part, in milliseconds.
 #[derive(Clone, Copy, Default)]
 pub struct Bill {
     pub controllers_ms: f64,
@@ -55,12 +55,12 @@ impl Bill {
 }
 
 impl Cluster {
-    /// Starts all, and waits until they are ready.
+    /// Starts everything, and waits until it is ready.
     pub fn start(slots: u32, election_timeout_ms: u64) -> Result<Cluster> {
         Cluster::start_logging(slots, election_timeout_ms, "info")
     }
 
-    /// The same, with a worker that logs so much.
+    /// Like `start`, with this log level for the worker.
     pub fn start_logging(slots: u32, election_timeout_ms: u64, worker_log: &'static str) -> Result<Cluster> {
         let dir = directory()?;
         let postgres = database::server();
@@ -106,7 +106,7 @@ impl Cluster {
         Api::new(&http_address(&self.host, id))
     }
 
-    /// Waits until all controllers are ready and have the same leader; answers who that is.
+    /// Waits until all controllers are ready and agree on the leader. Returns the leader.
     pub fn wait_ready(&self) -> Result<u64> {
         let apis: Vec<Api> = CONTROLLERS.iter().map(|id| self.api(*id)).collect();
         let started = Instant::now();
@@ -122,7 +122,7 @@ impl Cluster {
         bail!("the cluster does not get ready; it says {}; logs were in {}", answers.join("; "), self.dir.path().display())
     }
 
-    /// Creates jobs at the leader, as fast as it takes them; returns when all controllers have them.
+    /// Creates jobs at the leader, as fast as possible. Returns when all controllers have them.
     pub fn populate(&mut self, jobs: impl Iterator<Item = JobSpec>) -> Result<()> {
         let jobs: Vec<String> = jobs.map(|job| serde_json::to_string(&job)).collect::<Result<_, _>>()?;
         let leader = self.wait_ready()?;
@@ -134,7 +134,7 @@ impl Cluster {
             let clients: Vec<_> = jobs.chunks(jobs.len().div_ceil(CLIENTS).max(1)).map(|jobs| scope.spawn(move || create(jobs))).collect();
             clients.into_iter().try_for_each(|client| client.join().map_err(|_| anyhow!("a client has panicked"))?)
         })?;
-        // A list is asked for at what the leader has applied.
+        // A list includes everything that the leader has applied.
         CONTROLLERS.iter().try_for_each(|id| self.api(*id).get("/jobs?limit=1").map(drop))
     }
 
@@ -142,7 +142,7 @@ impl Cluster {
         self.controllers.get_mut(&id).context("there is no such controller")
     }
 
-    /// What has been spent so far, by processes that live.
+    /// The processor time so far, of the running processes.
     pub fn bill(&self) -> Result<Bill> {
         let mut bill = Bill { database_ms: database::cpu_ms(&self.postgres)?, ..Bill::default() };
         for process in self.controllers.values().filter(|process| process.is_up()) {
@@ -162,7 +162,7 @@ impl Drop for Cluster {
             self.dir.disable_cleanup(true);
             eprintln!("logs and data are kept in {}", self.dir.path().display());
         }
-        // All at once, so that none of them has to get by without the others.
+        // All at the same time, so that none has to work without the others.
         for process in self.controllers.values().chain([&self.worker]) {
             let _ = process.kill();
         }

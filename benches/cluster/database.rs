@@ -1,4 +1,4 @@
-//! PostgreSQL: a server for one section, and what the bench reads and writes there by itself.
+//! PostgreSQL: a server for one section, and the bench's own queries.
 
 use anyhow::Result;
 use chrono_flow::model::UnixMs;
@@ -10,12 +10,12 @@ use crate::postgres::Postgres;
 use crate::support::bare;
 use crate::support::figures::{Cpu, children_of};
 
-/// A server with the settings that it has by default, so that a commit is on disk when it is answered.
+/// A server with default settings. So an acknowledged commit is on disk.
 pub fn server() -> Postgres {
     Postgres::start_with(&["shared_buffers=128MB", "max_connections=100"])
 }
 
-/// Processor time of the server and its backends, those that have gone included, in milliseconds.
+/// The processor time of the server and all its processes, including ended ones, in milliseconds.
 pub fn cpu_ms(server: &Postgres) -> Result<f64> {
     let text = std::fs::read_to_string(server.data().join("postmaster.pid"))?;
     let pid: u32 = text.lines().next().unwrap_or_default().parse()?;
@@ -37,12 +37,16 @@ impl Database {
         Ok(Database { runtime, client })
     }
 
-    /// Of the jobs whose names begin so: how many runs have succeeded, the first start and the last end.
+    /// For jobs whose names begin with `names`: the number of successful runs, the first start and the last end.
     pub fn history(&self, names: &str) -> Result<(usize, Option<(UnixMs, UnixMs)>)> {
         let sql = "SELECT count(*), min(started_at), max(finished_at) FROM runs WHERE state = 'succeeded' AND job_name LIKE $1 || ' %'";
         let row = self.runtime.block_on(self.client.query_one(sql, &[&names]))?;
         let ends: (Option<i64>, Option<i64>) = (row.get(1), row.get(2));
         Ok((row.get::<_, i64>(0) as usize, ends.0.zip(ends.1).map(|(first, last)| (UnixMs(first), UnixMs(last)))))
+    }
+
+    pub fn count(&self, table: &str) -> Result<i64> {
+        Ok(self.runtime.block_on(self.client.query_one(&format!("SELECT count(*) FROM {table}"), &[]))?.get(0))
     }
 
     pub fn execute(&self, sql: &str, values: &[&(dyn ToSql + Sync)]) -> Result<u64> {

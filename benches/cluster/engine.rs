@@ -1,8 +1,8 @@
-//! Fires a second that the engine decides, through a ledger of three members on three directories of this machine, fsync included.
+//! How many fires per second the engine decides, with a ledger of three members on three directories of this machine, including fsync.
 //!
-//! The members live in this process and hand each other their frames in memory. The worker is a session that takes whatever it is told,
-//! at once; time is the engine's argument and goes as fast as it keeps up. So what is measured is: computing fires, the entry, its way
-//! onto a quorum's disks, applying it on all three, and the orders to the worker, short of sending them.
+//! The members are in this process and exchange frames in memory. The worker is a session that accepts everything immediately. Time is an
+//! argument of the engine, and advances as fast as the engine can follow. So this measures: calculating fires, writing the entry to a
+//! quorum's disks, applying it on all three, and preparing the orders for the worker.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use chrono_flow::consensus::{self, Handle, NodeConfig, PeerQueues};
 use chrono_flow::engine::core::{Core, FATES_PER_ENTRY_MAX, Settings};
-use chrono_flow::engine::driver::{Machine, Shared};
+use chrono_flow::engine::driver::{Machine, SharedLedger};
 use chrono_flow::engine::placement::{Fleet, Health};
 use chrono_flow::ledger::{Begin, Closing, Command, Definition, Import, Imported, Lane, Ledger, Reply, encode_entry};
 use chrono_flow::model::{ClusterId, JobId, JobSpec, NodeId, Outcome, RunState, SessionId, UnixMs, WorkerId};
@@ -27,7 +27,7 @@ const JOBS: usize = 50_000;
 const JOBS_PER_ENTRY: usize = 1_000;
 const ENDS_PER_COMMAND: usize = 1_000;
 const ENDS_PER_ENTRY: usize = 5_000;
-/// How far time goes from one decision to the next: 10,000 fires.
+/// How far the time advances with each decision: 10,000 fires.
 const STEP_MS: i64 = 200;
 const SLOTS: u32 = 100_000;
 /// 2026-01-01T00:00:00Z
@@ -57,7 +57,7 @@ pub fn run(effort: Effort) -> Result<()> {
 
 struct Round {
     per_s: f64,
-    /// Processor time a fire, in microseconds.
+    /// Processor time for each fire, in microseconds.
     cpu_us: f64,
 }
 
@@ -85,7 +85,7 @@ async fn round(lasts: Duration, is_whole_life: bool) -> Result<Round> {
 
 /// Three members that are connected in memory.
 struct Group {
-    nodes: BTreeMap<NodeId, (Handle<Vec<Reply>>, Arc<Shared>)>,
+    nodes: BTreeMap<NodeId, (Handle<Vec<Reply>>, Arc<SharedLedger>)>,
     carriers: tokio::task::JoinSet<()>,
     _dir: tempfile::TempDir,
 }
@@ -119,12 +119,12 @@ impl Group {
     }
 }
 
-/// Takes the frames for one member there.
+/// Carries the frames for one member.
 async fn carry(out: PeerQueues, to: NodeId, sender: Handle<Vec<Reply>>, receiver: Handle<Vec<Reply>>) {
     loop {
         tokio::select! {
             frames = out.next_frames(to, FRAMES_BYTES_MAX) => {
-                // What is dropped, raft repeats.
+                // raft repeats dropped frames.
                 frames.into_iter().for_each(|frame| {
                     receiver.receive(frame);
                 });
@@ -134,10 +134,10 @@ async fn carry(out: PeerQueues, to: NodeId, sender: Handle<Vec<Reply>>, receiver
     }
 }
 
-/// The engine where the leader is.
+/// The engine of the leader.
 struct Leader {
     node: Handle<Vec<Reply>>,
-    shared: Arc<Shared>,
+    shared: Arc<SharedLedger>,
     ledger: Ledger,
     core: Core,
 }
@@ -156,7 +156,7 @@ impl Leader {
         bail!("nobody leads")
     }
 
-    /// Has commands applied, and the engine know of it.
+    /// Applies commands, and updates the engine.
     async fn propose(&mut self, commands: &[Command]) -> Result<Vec<Reply>> {
         let applied = self.node.propose(encode_entry(commands)).await?;
         let update = self.shared.take();
@@ -169,7 +169,7 @@ impl Leader {
         Ok(applied.outcome)
     }
 
-    /// Brings the jobs and the worker into the ledger.
+    /// Adds the jobs and the worker to the ledger.
     async fn prepare(&mut self) -> Result<SessionId> {
         let open = Command::OpenSession {
             at: BEGIN,
@@ -195,13 +195,13 @@ impl Leader {
         session.context("a session")
     }
 
-    /// Decides all that is due, entry by entry.
+    /// Decides everything that is due, entry by entry.
     async fn decide(&mut self, now: UnixMs, session: SessionId) -> Result<usize> {
         let mut fires = 0;
         loop {
             let worker = self.ledger.session(session).context("the worker's session")?.clone();
             let outstanding = self.core.staging.outstanding(session);
-            let health = Health { session: worker, takes_work: true, answers: true, is_full: false, outstanding };
+            let health = Health { session: worker, limits: None, takes_work: true, answers: true, is_full: false, outstanding };
             let mut fleet = Fleet { sessions: HashMap::from([(session, health)]) };
             let Some(command) = self.core.plan(&self.ledger, now, &mut fleet, false).first else { return Ok(fires) };
             if let Command::Decide(decide) = &command {
@@ -211,7 +211,7 @@ impl Leader {
         }
     }
 
-    /// All orders to the worker, which has them at once; answers the ends of the runs.
+    /// Delivers all orders to the worker immediately. Returns the ends of the runs.
     fn take_orders(&mut self, session: SessionId) -> Vec<Closing> {
         let mut ends = Vec::new();
         loop {
@@ -224,7 +224,7 @@ impl Leader {
         }
     }
 
-    /// The runs have ended, and the store has them.
+    /// Closes the runs, and marks them as recorded.
     async fn end(&mut self, at: UnixMs, ends: Vec<Closing>) -> Result<()> {
         for ends in ends.chunks(ENDS_PER_ENTRY) {
             let mut commands: Vec<Command> = ends.chunks(ENDS_PER_COMMAND).map(|runs| Command::Close { at, runs: runs.to_vec() }).collect();
@@ -235,7 +235,7 @@ impl Leader {
     }
 }
 
-/// The second's fires are spread evenly.
+/// The fires of a second are spread evenly.
 fn job(number: i64) -> Result<Imported> {
     let mut spec = JobSpec::new(&format!("job number {number}"), "@every 1s", "/usr/local/bin/backup --all --quiet");
     spec.starts_at = Some(BEGIN + number * 1000 / JOBS as i64);

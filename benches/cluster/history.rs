@@ -1,4 +1,4 @@
-//! Rows of history a second, beside a bare loop of the same inserts.
+//! How many rows of history are written per second, compared with a simple loop of the same inserts.
 
 use std::time::Instant;
 
@@ -17,7 +17,7 @@ use crate::support::{Effort, bare, now};
 const ROWS_PER_BATCH: usize = 1_000;
 const ROWS_PER_MS: i64 = 100;
 const LEDGER: u64 = 1;
-/// A table like the store's, in one piece.
+/// A table like that of the store, without partitions.
 const TABLE: &str = "CREATE TABLE bare_runs (day INTEGER NOT NULL, id UUID PRIMARY KEY, job_id BIGINT NOT NULL, job_name TEXT NOT NULL,
     job_revision BIGINT NOT NULL, trigger TEXT NOT NULL, scheduled_at BIGINT NOT NULL, attempt BIGINT NOT NULL, state TEXT NOT NULL,
     worker_id TEXT, started_at BIGINT, finished_at BIGINT, exit_code INTEGER, output_bytes BIGINT NOT NULL,
@@ -46,7 +46,7 @@ pub fn run(effort: Effort) -> Result<()> {
         index += 1;
         runtime.block_on(store.record_runs(Step { ledger: LEDGER, from: index - 1, to: index }, batch))
     };
-    record(rows.batch())?; // makes the day's partition
+    record(rows.batch())?; // Creates the partition of the day.
     let (mut ours, mut keyed, mut indexed) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..rounds {
         ours.push(rate(batches, || {
@@ -81,7 +81,7 @@ fn rate(batches: usize, mut batch: impl FnMut() -> Result<()>) -> Result<f64> {
     Ok((batches * ROWS_PER_BATCH) as f64 / started.elapsed().as_secs_f64())
 }
 
-/// Makes rows, a hundred of each millisecond of made-up time.
+/// Generates rows, a hundred for each millisecond of simulated time.
 struct Rows {
     next: UnixMs,
 }
@@ -122,6 +122,8 @@ fn row(n: usize, at: UnixMs, id: RunId) -> Run {
         state: RunState::Succeeded,
         reason: None,
         worker_id: Some(WorkerId("worker-1".into())),
+        decided_at: None,
+        staged_at: None,
         started_at: Some(at),
         finished_at: Some(at),
         exit_code: Some(0),

@@ -1,4 +1,4 @@
-//! Whether a takeover takes longer the more jobs there are.
+//! Whether a takeover takes longer if there are more jobs.
 
 use std::time::{Duration, Instant};
 
@@ -11,9 +11,9 @@ use crate::takeover::{ELECTION_TIMEOUT_MS, bound_ms, kill_leader, ms, spread};
 
 const SIZES: [usize; 2] = [10_000, 100_000];
 const SLOTS: u32 = 64;
-/// Between a restart and the next kill.
+/// The pause between a restart and the next kill.
 const SETTLE: Duration = Duration::from_millis(500);
-/// Runs on demand, to see whether the new leader works.
+/// A job with manual runs, to check that the new leader works.
 const PROBE: &str = "probe";
 
 pub fn run(effort: Effort) -> Result<()> {

@@ -1,7 +1,8 @@
-//! What the death of a leader does to fires, and how long it takes until somebody else leads.
+//! How the death of a leader affects fires, and how long it takes until there is a new leader.
 //!
-//! CHRONO_FLOW_BENCH_KILLS and CHRONO_FLOW_BENCH_ELECTION_TIMEOUT_MS say how many and how fast: a hundred at the fast setting, in a quarter
-//! of an hour, are `CHRONO_FLOW_BENCH_KILLS=100 CHRONO_FLOW_BENCH_ELECTION_TIMEOUT_MS=150 cargo bench --bench cluster -- kills`.
+//! CHRONO_FLOW_BENCH_KILLS and CHRONO_FLOW_BENCH_ELECTION_TIMEOUT_MS set the number of kills and the election timeout. For a hundred kills
+//! with the fast setting (a quarter of an hour), run `CHRONO_FLOW_BENCH_KILLS=100 CHRONO_FLOW_BENCH_ELECTION_TIMEOUT_MS=150 cargo bench
+//! --bench cluster -- kills`.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -18,15 +19,16 @@ use crate::takeover::{ELECTION_TIMEOUT_MS, Takeover, bound_ms, kill_leader, spre
 const RATE: usize = 100;
 const SLOTS: u32 = 256;
 const AHEAD_MS: i64 = 5_000;
-/// Quiet at the beginning and at the end.
+/// The time without kills at the beginning and at the end.
 const REST_MS: i64 = 5_000;
-/// From one kill to the next.
+/// The time from one kill to the next.
 const PERIOD_MS: i64 = 8_000;
-/// The dead are started again so long after.
+/// How long after a kill the controller starts again.
 const RESTART: Duration = Duration::from_millis(1_000);
-/// Fires so near to a kill are told apart from the others.
+/// Fires within this time of a kill are reported separately.
 const NEAR_MS: i64 = 2_000;
-/// Fires decided while nobody leads come that long after the kill, as they are decided ahead; they are neither near nor quiet.
+/// Fires that are decided while there is no leader come this long after the kill, because they are decided ahead. They count neither as
+/// near nor as undisturbed.
 const AFTER_MS: i64 = 4_000;
 
 pub fn run(effort: Effort) -> Result<()> {
@@ -63,7 +65,7 @@ fn asked<T: FromStr>(variable: &str, usual: T) -> Result<T> {
     }
 }
 
-/// How long before its instant each run came to the worker first, by the worker's own word. All of these jobs allow overlap.
+/// How long before its instant each run arrived at a worker, according to the worker's log. All these jobs allow overlap.
 fn report_stagings(log: &str) -> Result<()> {
     let mut ahead: BTreeMap<&str, i64> = BTreeMap::new();
     for (_, staged) in log.lines().filter_map(|line| line.split_once("staged run ")) {
@@ -81,7 +83,7 @@ fn report_stagings(log: &str) -> Result<()> {
     Ok(())
 }
 
-/// Every fire has an instant of its own: none is there twice.
+/// Each fire has its own instant, so none may occur twice.
 fn check(starts: &[Start]) -> Result<()> {
     let mut instants: Vec<UnixMs> = starts.iter().map(|start| start.instant).collect();
     instants.sort();

@@ -1,4 +1,4 @@
-//! How late commands start with three controllers, beside the bare loop (`support::starts`).
+//! How late commands start with three controllers, compared with a simple loop (`support::starts`).
 
 use anyhow::Result;
 
@@ -9,7 +9,7 @@ use crate::takeover::ELECTION_TIMEOUT_MS;
 
 const RATES: [usize; 2] = [100, 1_000];
 const SLOTS: u32 = 256;
-/// From the write of the jobs to their first instants.
+/// From the creation of the jobs to their first instants.
 const AHEAD_MS: i64 = 5_000;
 
 pub fn run(effort: Effort) -> Result<()> {

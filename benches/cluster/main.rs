@@ -1,10 +1,10 @@
-//! What a cluster on one machine does: three controllers, a worker and PostgreSQL, as processes of the release build.
+//! The performance of a cluster on one machine: three controllers, a worker and PostgreSQL, as processes of the release build.
 //!
-//! `cargo bench --bench cluster` runs all sections; names of sections as arguments run only those, and `quick` runs fewer and shorter
-//! rounds: `cargo bench --bench cluster -- quick lateness`. PostgreSQL must be installed; each section has a server of its own.
+//! `cargo bench --bench cluster` runs all sections. Arguments select sections, and `quick` runs fewer and shorter rounds: `cargo bench
+//! --bench cluster -- quick lateness`. PostgreSQL must be installed. Each section has its own server.
 //!
-//! Everything shares the machine's processors: the controllers, the worker, its commands, the database, and this bench, which reads the
-//! commands' starts. Rounds of ours and of the yardstick take turns.
+//! All parts share the processors of the machine: controllers, worker, commands, database, and this bench. Rounds with Chrono-Flow and with
+//! the comparison alternate.
 
 mod api;
 mod cluster;
@@ -14,11 +14,12 @@ mod history;
 mod jobs;
 mod kills;
 mod lateness;
-#[allow(dead_code)] // of what is shared, not every target uses every word
+mod pages;
+#[allow(dead_code)] // Not every target uses everything in the shared code.
 #[path = "../../tests/support/postgres.rs"]
 mod postgres;
 mod process;
-#[allow(dead_code)] // of what is shared, not every bench uses every word
+#[allow(dead_code)] // Not every bench uses everything in the shared code.
 #[path = "../support/mod.rs"]
 mod support;
 mod takeover;
@@ -32,5 +33,6 @@ fn main() -> anyhow::Result<()> {
         ("throughput", throughput::run),
         ("kills", kills::run),
         ("jobs", jobs::run),
+        ("pages", pages::run),
     ])
 }

@@ -1,4 +1,4 @@
-//! One process of the cluster, over all its lives.
+//! A process of the cluster. It can be started several times.
 
 use std::fs::OpenOptions;
 use std::os::unix::process::CommandExt;
@@ -13,19 +13,19 @@ use crate::support::EXE;
 pub struct Process {
     dir: PathBuf,
     flags: Vec<String>,
-    /// What it logs, in the words of RUST_LOG.
+    /// The value of RUST_LOG.
     pub log: &'static str,
     child: Option<Child>,
 }
 
 impl Process {
-    /// One that works in `dir`; it doesn't run yet.
+    /// A process that works in `dir`. It is not started yet.
     pub fn new(dir: &Path, flags: Vec<String>) -> Result<Process> {
         std::fs::create_dir(dir)?;
         Ok(Process { dir: dir.to_owned(), flags, log: "info", child: None })
     }
 
-    /// Starts it, for the first time or again. Its log goes to the file `log` in its directory.
+    /// Starts the process. Its log goes to the file `log` in its directory.
     pub fn start(&mut self) -> Result<()> {
         ensure!(self.child.is_none(), "it runs already");
         let log = OpenOptions::new().create(true).append(true).open(self.dir.join("log"))?;
@@ -35,8 +35,11 @@ impl Process {
         for (name, _) in std::env::vars_os().filter(|(name, _)| is_ours(&name.to_string_lossy())) {
             command.env_remove(name);
         }
-        command.env("RUST_LOG", self.log);
-        // SAFETY: the closure makes one system call, and touches no memory that others may hold locked.
+        // Without a secret, nodes on loopback would speak plain text.
+        command
+            .env("RUST_LOG", self.log)
+            .env("CHRONO_FLOW_CLUSTER_SECRET", "3f9c1e7a5b2d48f0a6c4e8b1d7f3a9c5e2b6d0f4a8c1e5b9d3f7a2c6e0b4d8f1");
+        // SAFETY: the closure makes one system call, and uses no memory that other threads may have locked.
         unsafe {
             command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?));
         }
@@ -45,7 +48,7 @@ impl Process {
         Ok(())
     }
 
-    /// The log of all its lives.
+    /// The log of all starts.
     pub fn read_log(&self) -> Result<String> {
         Ok(std::fs::read_to_string(self.dir.join("log"))?)
     }
@@ -58,7 +61,7 @@ impl Process {
         Ok(self.child.as_ref().context("it does not run")?.id())
     }
 
-    /// kill -9; what comes of the process is waited for by `bury`.
+    /// Sends SIGKILL. `bury` waits for the end of the process.
     pub fn kill(&self) -> Result<()> {
         Ok(kill_process(Pid::from_child(self.child.as_ref().context("it does not run")?), Signal::KILL)?)
     }

@@ -1,4 +1,4 @@
-//! A leader is killed; somebody else takes over. When, as the survivors' own API tells it.
+//! Kills a leader, and measures the takeover through the API of the other controllers.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
@@ -12,9 +12,9 @@ use crate::cluster::Cluster;
 use crate::support::figures::percentile;
 use crate::support::now;
 
-/// The time-out that controllers have by default; the longest is twice that.
+/// The default election timeout of controllers. The longest is twice that.
 pub const ELECTION_TIMEOUT_MS: u64 = 500;
-/// A survivor is asked so often; that is how exact the figures are.
+/// How often the other controllers are asked. This is the precision of the results.
 const LOOK_AGAIN: Duration = Duration::from_millis(1);
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -27,7 +27,7 @@ pub struct Takeover {
     pub applied_ms: f64,
 }
 
-/// Kills whoever leads, and waits for the next one. The dead process is not started again.
+/// Kills the leader, and waits for the next one. Does not restart the process.
 pub fn kill_leader(cluster: &mut Cluster) -> Result<Takeover> {
     let old = cluster.wait_ready()?;
     let (is_over, (sender, found)) = (AtomicBool::new(false), mpsc::channel());
@@ -56,8 +56,8 @@ pub fn kill_leader(cluster: &mut Cluster) -> Result<Takeover> {
     Ok(Takeover { at, killed_at, leader, applied_ms: ms(applied_at.duration_since(killed_at)) })
 }
 
-/// Waits until the controller leads a later term and has applied more than it had before. No survivor applies anything between the death of
-/// the old leader and the first entry of the new one's term, so that is it.
+/// Waits until the controller leads a later term and has applied another entry. Between the death of the old leader and the first entry of
+/// the new term, no controller applies anything. So this is that entry.
 fn watch(api: &Api, id: u64, term: u64, is_over: &AtomicBool) -> Option<Instant> {
     let mut applied_before = u64::MAX;
     while !is_over.load(Ordering::Relaxed) {
@@ -81,13 +81,13 @@ pub fn ms(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1000.0
 }
 
-/// The middle, the worst but one in twenty, and the worst.
+/// The median, the 95th percentile, and the maximum.
 pub fn spread(mut values: Vec<f64>) -> (f64, f64, f64) {
     values.sort_by(f64::total_cmp);
     (percentile(&values, 50.0), percentile(&values, 95.0), percentile(&values, 100.0))
 }
 
-/// What a takeover may take: one and a half times the shortest election time-out, and a little.
+/// How long a takeover may take: one and a half times the shortest election timeout, and a little more.
 pub fn bound_ms(election_timeout_ms: u64) -> f64 {
     1.5 * election_timeout_ms as f64 + 100.0
 }

@@ -1,4 +1,5 @@
-//! Runs a second of the cheapest command when more is due than the machine can start, and what a run costs, in which part.
+//! How many of the cheapest commands run per second if more are due than the machine can start, and how much processor time each part uses
+//! for a run.
 
 use std::time::{Duration, Instant};
 
@@ -10,9 +11,9 @@ use crate::support::figures::median;
 use crate::support::{Effort, now, sleep_until};
 use crate::takeover::ELECTION_TIMEOUT_MS;
 
-/// From the write of the jobs to their instant.
-const AHEAD_MS: i64 = 8_000;
-/// The leader decides 2 s ahead: processor time is counted from here on.
+/// From the creation of the jobs to their instant.
+const AHEAD_MS: i64 = 12_000;
+/// The leader decides 2 s ahead. The processor time counts from here on.
 const COUNT_FROM_MS: i64 = 3_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 

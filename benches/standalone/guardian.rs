@@ -1,5 +1,5 @@
-//! Spawns a second through the guardian, as its own user and as another one, beside the bare loop; and again once this process, which
-//! stands for the agent, holds 1 GB.
+//! How many commands the guardian starts per second, as its own user and as another one, compared with a simple loop. Then the same while
+//! this process, which represents the agent, uses 1 GB.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -65,7 +65,7 @@ pub fn run(effort: Effort) -> Result<()> {
     Ok(())
 }
 
-/// A guardian, and the ends of what it runs.
+/// A guardian, and the ends of its runs.
 struct Served {
     guardian: Guardian,
     ends: Ends,
@@ -121,11 +121,11 @@ async fn one(guardian: &Guardian, ends: &Ends, token: u64) -> Result<End> {
 
 fn output() -> Result<(pipe::Receiver, OwnedFd)> {
     let (reader, writer) = std::io::pipe()?;
-    // A pipe that this process made, so nobody else relies on its being blocking.
+    // This process created the pipe, so nothing else relies on its blocking mode.
     Ok((pipe::Receiver::from_file(File::from(OwnedFd::from(reader)))?, writer.into()))
 }
 
-/// Who waits for the end of which run.
+/// The tasks that wait for the ends of runs.
 #[derive(Clone, Default)]
 struct Ends(Arc<Mutex<HashMap<u64, oneshot::Sender<End>>>>);
 

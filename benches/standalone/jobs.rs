@@ -1,5 +1,5 @@
-//! Start-up, memory, lists and edits with many jobs: from an empty ledger (all come from the database), and again from its own log.
-//! `CHRONO_FLOW_BENCH_JOBS` sets how many.
+//! Startup, memory, lists and edits with many jobs: with an empty ledger (so that all jobs come from the database), and then with its own
+//! log. `CHRONO_FLOW_BENCH_JOBS` sets the number of jobs.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use crate::support::{Effort, directory};
 const JOBS_DEFAULT: usize = 100_000;
 const SLOTS: u32 = 64;
 const ROUNDS: usize = 20;
-/// After which memory is read.
+/// How long to wait before the memory is measured.
 const SETTLE: Duration = Duration::from_secs(3);
 
 struct Start {
@@ -51,7 +51,7 @@ pub fn run(effort: Effort) -> Result<()> {
     Ok(())
 }
 
-/// None of them is due while this lasts.
+/// None of them is due during the bench.
 fn job(n: usize) -> JobSpec {
     JobSpec::new(&format!("job number {n}"), &format!("{} {} 1 1 *", n % 60, n / 60 % 24), "/usr/local/bin/backup --all --quiet")
 }

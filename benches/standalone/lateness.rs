@@ -1,4 +1,4 @@
-//! How late commands start, beside the bare loop (`support::starts`).
+//! How late commands start, compared with a simple loop (`support::starts`).
 
 use anyhow::Result;
 

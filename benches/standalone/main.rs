@@ -1,16 +1,16 @@
-//! What the standalone process costs and how exact it is, beside a bare loop that starts the same commands in the same way.
+//! The cost and the precision of the standalone process, compared with a simple loop that starts the same commands in the same way.
 //!
-//! `cargo bench --bench standalone` runs all sections; names of sections as arguments run only those, and `quick` runs fewer and shorter
-//! rounds: `cargo bench --bench standalone -- quick lateness`.
+//! `cargo bench --bench standalone` runs all sections. Arguments select sections, and `quick` runs fewer and shorter rounds: `cargo bench
+//! --bench standalone -- quick lateness`.
 //!
-//! Rounds of ours and of the bare loop take turns, so that a machine that has other work too slows both. Figures are medians of rounds.
+//! Rounds with Chrono-Flow and with the simple loop alternate, so that other work on the machine affects both. The results are medians.
 
 mod guardian;
 mod jobs;
 mod lateness;
 mod server;
 #[path = "../support/mod.rs"]
-#[allow(dead_code)] // of what is shared, not every bench uses every word
+#[allow(dead_code)] // Not every bench uses everything in the shared code.
 mod support;
 mod throughput;
 

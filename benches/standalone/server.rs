@@ -1,4 +1,4 @@
-//! The real executable on a directory of its own.
+//! The real program in its own directory.
 
 use std::fs::File;
 use std::net::TcpListener;
@@ -14,24 +14,24 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::{EXE, bare, now};
 
-/// Everything waited for comes well before.
+/// The timeout of every wait.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Jobs that one transaction brings into the database.
+/// How many jobs one transaction adds to the database.
 const CHANGES_AT_ONCE: usize = 10_000;
 
 pub struct Server {
     child: Child,
     pub address: String,
-    /// From the start of the process to the first good answer of `/readyz`.
+    /// From the start of the process to the first successful response of `/readyz`.
     pub ready_after: Duration,
 }
 
 impl Server {
-    /// Starts it, and waits until it is ready. Its log goes to the file `log` there.
+    /// Starts the program, and waits until it is ready. Its log goes to the file `log`.
     pub fn start(dir: &Path, slots: u32) -> Result<Server> {
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
         let address = format!("127.0.0.1:{port}");
-        // Another build, to compare with.
+        // Another build, for comparison.
         let program = std::env::var("CHRONO_FLOW_BENCH_PROGRAM").unwrap_or_else(|_| EXE.to_owned());
         let mut command = Command::new(program);
         command.arg("--data-dir").arg(dir).args(["--http-listen", &address, "--slots", &slots.to_string()]);
@@ -55,12 +55,12 @@ impl Server {
         format!("http://{}{path}", self.address)
     }
 
-    /// Asks for a page of jobs.
+    /// Requests a page of jobs.
     pub fn list(&self) -> Result<()> {
         get(&self.url("/jobs?limit=100")).map(drop)
     }
 
-    /// Creates a job, and waits until the ledger has it, and so all that were created before.
+    /// Creates a job, and waits until the ledger has it and all earlier ones.
     pub fn create(&self, name: &str) -> Result<()> {
         let body = format!(r#"{{"name": "{name}", "schedule": "@yearly", "command": ":"}}"#);
         let url = self.url(&format!("/jobs/by-name/{name}"));
@@ -68,7 +68,7 @@ impl Server {
         while started.elapsed() < PATIENCE {
             let mut answer = ureq::put(&url).header("content-type", "application/json").send(&body)?;
             let job: serde_json::Value = serde_json::from_str(&answer.body_mut().read_to_string()?)?;
-            // The field is there only while the ledger has it not.
+            // The field exists only while the ledger does not have the job.
             if job["applied"] != false {
                 return Ok(());
             }
@@ -76,7 +76,14 @@ impl Server {
         anyhow::bail!("the ledger did not take the job")
     }
 
-    /// SIGTERM, and waits for the end.
+    /// Creates a notification target on this machine. Nothing listens there.
+    pub fn create_target(&self, name: &str) -> Result<()> {
+        let target = r#"{"kind": "webhook", "url": "http://127.0.0.1:9/"}"#;
+        ureq::put(self.url(&format!("/targets/{name}"))).header("content-type", "application/json").send(target)?;
+        Ok(())
+    }
+
+    /// Sends SIGTERM, and waits for the end.
     pub fn stop(mut self) -> Result<()> {
         if let Some(pid) = Pid::from_raw(self.child.id() as i32) {
             kill_process(pid, Signal::TERM)?;
@@ -93,7 +100,7 @@ impl Drop for Server {
     }
 }
 
-fn get(url: &str) -> Result<String> {
+pub fn get(url: &str) -> Result<String> {
     Ok(ureq::get(url).call()?.body_mut().read_to_string()?)
 }
 
@@ -101,7 +108,7 @@ pub fn database(dir: &Path) -> PathBuf {
     dir.join("chrono-flow.sqlite")
 }
 
-/// Fills the database of a server that has not been started yet, as an earlier ledger would have: the server takes the jobs over.
+/// Fills the database of a server that is not started yet, as an earlier ledger would have done. The server imports the jobs.
 pub fn populate(dir: &Path, jobs: impl Iterator<Item = JobSpec>) -> Result<()> {
     let store = SqliteStore::open(&database(dir))?;
     let now = now();

@@ -1,4 +1,4 @@
-//! The yardstick: tokio, and nothing between it and the command.
+//! The comparison: tokio starts the command directly.
 
 use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use futures::StreamExt;
 use tokio::process::Command;
 
-/// `sh -c` with its output captured.
+/// Runs `sh -c`, and captures its output.
 pub async fn spawn(command: &str, env: Option<(&str, &str)>) -> Result<()> {
     let mut shell = Command::new("/bin/sh");
     shell.arg("-c").arg(command).envs(env).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -15,7 +15,7 @@ pub async fn spawn(command: &str, env: Option<(&str, &str)>) -> Result<()> {
     Ok(())
 }
 
-/// Runs `command` so many times, so many at once; answers how many ended a second.
+/// Runs `command` several times, `at_once` in parallel. Returns how many ended per second.
 pub async fn rate(command: &str, runs: usize, at_once: usize) -> Result<f64> {
     let started = Instant::now();
     let mut ends = futures::stream::iter(0..runs).map(|_| tokio::spawn(spawn_owned(command.to_owned()))).buffer_unordered(at_once);
@@ -29,7 +29,7 @@ async fn spawn_owned(command: String) -> Result<()> {
     spawn(&command, None).await
 }
 
-/// Starts `command` at an instant of the wall clock.
+/// Starts `command` at a wall-clock time.
 pub async fn at(instant: SystemTime, command: String, env: (String, String)) -> Result<()> {
     let wait = instant.duration_since(SystemTime::now()).unwrap_or(Duration::ZERO);
     tokio::time::sleep_until(tokio::time::Instant::now() + wait).await;

@@ -1,4 +1,4 @@
-//! The cheapest command, more often at one instant than the machine can start it; and the same from a bare loop.
+//! Runs the cheapest command at one instant, more often than the machine can start it. And the same with a simple loop.
 
 use anyhow::Result;
 use chrono_flow::model::{JobSpec, UnixMs};
@@ -17,10 +17,10 @@ pub fn once(name: &str, instant: UnixMs) -> JobSpec {
     job
 }
 
-/// What the bare loop came to.
+/// The result of the simple loop.
 pub struct Bare {
     pub per_s: f64,
-    /// Processor time of the loop and of its commands, all runs together.
+    /// The processor time of the loop and of all its commands.
     pub cpu: Cpu,
 }
 

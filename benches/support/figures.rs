@@ -1,13 +1,13 @@
-//! Numbers: medians, percentiles, and what /proc says of a process.
+//! Medians, percentiles, and data about processes from /proc.
 
 use std::fs;
 
 use anyhow::{Context, Result};
 
-/// Ticks of the processor times in /proc, per second: fixed in what Linux shows to programs (proc(5), USER_HZ).
+/// Ticks per second in /proc. Linux always uses this value for programs (proc(5), USER_HZ).
 const TICKS_PER_S: f64 = 100.0;
 
-/// The value below which so many of a hundred lie; the list must not be empty.
+/// The value of this percentile. The list must not be empty.
 pub fn percentile(sorted: &[f64], percent: f64) -> f64 {
     let rank = (sorted.len() as f64 * percent / 100.0).ceil() as usize;
     sorted[rank.clamp(1, sorted.len()) - 1]
@@ -18,7 +18,7 @@ pub fn median(mut values: Vec<f64>) -> f64 {
     percentile(&values, 50.0)
 }
 
-/// The machine's load averages, as /proc says them.
+/// The load averages of the machine.
 pub fn load() -> Result<String> {
     let text = fs::read_to_string("/proc/loadavg")?;
     Ok(text.split(' ').take(3).collect::<Vec<_>>().join(" "))
@@ -28,7 +28,7 @@ pub fn load() -> Result<String> {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Cpu {
     pub own_ms: f64,
-    /// Of children that were waited for.
+    /// The time of children that have ended.
     pub children_ms: f64,
 }
 
@@ -44,14 +44,14 @@ impl Cpu {
     }
 }
 
-/// The fields of /proc/<pid>/stat from the third on.
+/// The fields of /proc/<pid>/stat, from the third on.
 fn stat(pid: u32) -> Result<Vec<String>> {
     let text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     let (_, rest) = text.rsplit_once(')').context("a stat line has a name")?;
     Ok(rest.split_ascii_whitespace().map(str::to_owned).collect())
 }
 
-/// The processes that this one has started and that live.
+/// The running children of a process.
 pub fn children_of(parent: u32) -> Result<Vec<u32>> {
     let pids = fs::read_dir("/proc")?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     Ok(pids.filter(|pid| stat(*pid).is_ok_and(|fields| fields[1] == parent.to_string())).collect())
@@ -62,7 +62,7 @@ pub fn guardian_of(server: u32) -> Result<u32> {
     children_of(server)?.first().copied().context("it has a guardian")
 }
 
-/// Resident memory, in bytes.
+/// The resident memory in bytes.
 pub fn resident_bytes(pid: u32) -> Result<f64> {
     let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("a status has VmRSS")?;

@@ -1,4 +1,4 @@
-//! What the benches have in common: the yardsticks, the figures, and the choice of sections.
+//! Code that all benches share: comparisons, calculations, and the choice of sections.
 
 pub mod bare;
 pub mod burst;
@@ -12,14 +12,14 @@ use chrono_flow::model::UnixMs;
 
 pub const EXE: &str = env!("CARGO_BIN_EXE_chrono-flow");
 
-/// How much is measured.
+/// The size of a measurement.
 #[derive(Clone, Copy)]
 pub struct Effort {
     pub is_quick: bool,
 }
 
 impl Effort {
-    /// Rounds of each kind.
+    /// How many rounds of each kind to run.
     pub fn rounds(self) -> usize {
         self.pick(3, 1)
     }
@@ -31,7 +31,7 @@ impl Effort {
 
 pub type Section = fn(Effort) -> Result<()>;
 
-/// Runs the sections that the command line names, or all.
+/// Runs the sections in the arguments, or all.
 pub fn run(sections: &[(&str, Section)]) -> Result<()> {
     // Cargo adds `--bench`.
     let words: Vec<String> = std::env::args().skip(1).filter(|word| !word.starts_with("--")).collect();
@@ -51,7 +51,7 @@ pub fn run(sections: &[(&str, Section)]) -> Result<()> {
     Ok(())
 }
 
-/// A directory on the disk that holds the build.
+/// A directory on the same disk as the build.
 pub fn directory() -> Result<tempfile::TempDir> {
     Ok(tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?)
 }

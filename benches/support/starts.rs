@@ -1,7 +1,6 @@
-//! When commands start: `@every 1s` jobs whose anchors are spread over the second, and the same from a bare loop.
+//! Measures when commands start: `@every 1s` jobs with anchors at different parts of the second, and the same with a simple loop.
 //!
-//! The command is one `echo` of the shell itself into a FIFO; a thread here notes the time as each line comes. That delay is in the
-//! figures of both sides alike.
+//! The command is a single `echo` of the shell into a FIFO. A thread notes the time of each line. This delay is the same for both sides.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -16,12 +15,12 @@ use rustix::fs::{CWD, FileType, Mode, mknodat};
 use super::figures::{median, percentile};
 use super::{bare, directory, now};
 
-/// What the commands find their instant in.
+/// The variable with the instant, for the commands.
 const VARIABLE: &str = "CHRONO_FLOW_SCHEDULED_AT";
-/// How long after the last instant the last line may come.
+/// How long after the last instant the last line may arrive.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// How late the commands of one round started, in milliseconds.
+/// How late the commands of a round started, in milliseconds.
 pub struct Lateness {
     pub p50: f64,
     pub p99: f64,
@@ -29,7 +28,7 @@ pub struct Lateness {
 }
 
 impl Lateness {
-    /// Of at least one start.
+    /// There must be at least one start.
     pub fn of(starts: &[Start]) -> Lateness {
         let mut late_ms: Vec<f64> = starts.iter().map(|start| start.late_ms).collect();
         late_ms.sort_by(f64::total_cmp);
@@ -37,15 +36,15 @@ impl Lateness {
     }
 }
 
-/// One start of a command.
+/// The start of a command.
 #[derive(Clone, Copy)]
 pub struct Start {
-    /// The fire's instant.
+    /// The instant of the fire.
     pub instant: UnixMs,
     pub late_ms: f64,
 }
 
-/// Measures so many rounds of ours and of the bare loop, in turns, and prints their medians.
+/// Runs rounds with Chrono-Flow and with the simple loop alternately, and prints their medians.
 pub fn compare(rate: usize, seconds: usize, rounds: usize, mut ours: impl FnMut() -> Result<Vec<Start>>) -> Result<()> {
     let (mut ours_rounds, mut bare_rounds) = (Vec::new(), Vec::new());
     for _ in 0..rounds {
@@ -62,13 +61,13 @@ pub fn compare(rate: usize, seconds: usize, rounds: usize, mut ours: impl FnMut(
     Ok(())
 }
 
-/// The head of the table that `compare` fills.
+/// Prints the header of the table that `compare` fills.
 pub fn head() {
     println!("| fires/s |             |     p50 |     p99 |     max | p99, ours by bare |");
     println!("|--------:|-------------|--------:|--------:|--------:|------------------:|");
 }
 
-/// The jobs that make `rate` fires a second from `from` on.
+/// Jobs that fire `rate` times a second from `from` on.
 pub fn jobs(rate: usize, seconds: usize, from: UnixMs, name: &str, fifo: &Fifo) -> impl Iterator<Item = JobSpec> {
     let command = command(&fifo.path);
     (0..rate).map(move |n| {
@@ -79,7 +78,7 @@ pub fn jobs(rate: usize, seconds: usize, from: UnixMs, name: &str, fifo: &Fifo) 
     })
 }
 
-/// The instants of one round, spread over each second.
+/// The instants of a round, spread over each second.
 fn instants(rate: usize, seconds: usize, from: UnixMs) -> impl Iterator<Item = UnixMs> {
     (0..seconds).flat_map(move |second| (0..rate).map(move |n| from + (second * 1000) as i64 + offset_ms(n, rate)))
 }
@@ -103,7 +102,7 @@ fn bare_round(rate: usize, seconds: usize) -> Result<Vec<Start>> {
     fifo.read(rate * seconds)
 }
 
-/// Where the commands say that they have started, and the thread that listens.
+/// The FIFO for the starts of commands, and the thread that reads it.
 pub struct Fifo {
     path: PathBuf,
     lines: mpsc::Receiver<(SystemTime, String)>,
@@ -113,7 +112,7 @@ impl Fifo {
     pub fn new(dir: &Path) -> Result<Fifo> {
         let path = dir.join("started");
         mknodat(CWD, &path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)?;
-        // Open for writing too, so that the reader does not see an end whenever there is no writer.
+        // Also open for writing, so that the reader does not see an end while there is no writer.
         let file = File::options().read(true).write(true).open(&path)?;
         let (sender, lines) = mpsc::channel();
         std::thread::spawn(move || {
@@ -128,7 +127,7 @@ impl Fifo {
         Ok(Fifo { path, lines })
     }
 
-    /// Waits for so many starts.
+    /// Waits for `count` starts.
     pub fn read(&self, count: usize) -> Result<Vec<Start>> {
         let mut starts = Vec::with_capacity(count);
         while starts.len() < count {
@@ -142,7 +141,7 @@ impl Fifo {
 }
 
 impl Drop for Fifo {
-    /// Wakes the thread, which finds nobody listening.
+    /// Wakes the thread, which then notices that nothing waits for it.
     fn drop(&mut self) {
         if let Ok(mut file) = File::options().read(true).write(true).open(&self.path) {
             let _ = writeln!(file);

@@ -1,4 +1,4 @@
-//! What one controller's node takes from another: frames with raft messages, and the snapshots in them.
+//! Frames between controllers: raft messages and snapshots.
 
 use bytes::Bytes;
 use chrono_flow::consensus::fuzz::{read_frame, read_snapshot};
@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::split;
 
-/// Frames as they come, and snapshots whose checksum is put right, or nothing behind it would ever be read.
+/// Tests frames unchanged, and snapshots with a corrected checksum. Otherwise nothing after the checksum would be read.
 pub fn run(bytes: &[u8]) {
     let (kind, rest) = split(bytes);
     match kind % 2 {

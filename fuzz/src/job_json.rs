@@ -11,7 +11,7 @@ fn job(spec: JobSpec) -> Job {
     Job { id: JobId(7), revision: 3, created_at: NOW, updated_at: NOW, effective_from: NOW, spec }
 }
 
-/// What was read as a job is shown to clients, and what is shown may come back and changes nothing.
+/// Every job that can be read must be shown, and the result must be readable again without changes.
 pub fn run(bytes: &[u8]) {
     let (kind, rest) = split(bytes);
     let current = job(JobSpec::new("n", "0 0 * * *", "true"));

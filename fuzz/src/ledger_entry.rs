@@ -1,4 +1,4 @@
-//! Entries of the log: whatever reads as one is applied, and applying is total.
+//! Log entries: every entry that can be read must be applied without a panic.
 
 use std::sync::LazyLock;
 
@@ -7,7 +7,7 @@ use chrono_flow::model::JobId;
 
 use super::split;
 
-/// A ledger with jobs, sessions, runs in several states, and rows that wait for the store: the one whose bytes are frozen in the tests.
+/// A ledger with jobs, sessions, runs in several states, and unrecorded rows. Its bytes are frozen in the tests.
 pub static LIVED_IN: LazyLock<Ledger> = LazyLock::new(|| {
     let hex = include_str!("../../tests/engine/snapshot-2.hex").trim();
     let byte = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).expect("hexadecimal");
@@ -15,7 +15,7 @@ pub static LIVED_IN: LazyLock<Ledger> = LazyLock::new(|| {
     Ledger::decode(&bytes).expect("a snapshot of this version")
 });
 
-/// One entry on an empty ledger, or on one that has been lived in.
+/// Applies an entry to an empty ledger, or to one with data.
 pub fn run(bytes: &[u8]) {
     let (kind, rest) = split(bytes);
     let Ok(commands) = decode_entry(rest) else { return };
@@ -32,7 +32,7 @@ pub fn run(bytes: &[u8]) {
     survives_a_snapshot(&ledger);
 }
 
-/// What the engine and the API read of a ledger.
+/// Calls everything that the engine and the API read.
 pub fn read_all(ledger: &Ledger) {
     for run in ledger.open_runs() {
         assert!(ledger.run(run.id).is_some() && ledger.open_runs_of(run.job).any(|other| other.id == run.id));
@@ -51,7 +51,7 @@ pub fn read_all(ledger: &Ledger) {
     let _ = (ledger.changes().count(), ledger.missing_outputs().count(), ledger.sessions().count(), ledger.ended_sessions().count());
 }
 
-/// A snapshot of a ledger reads back, as one whose own snapshot is the same.
+/// A snapshot of a ledger must be readable, and the result must have the same snapshot.
 pub fn survives_a_snapshot(ledger: &Ledger) {
     let bytes = ledger.encode();
     let again = Ledger::decode(&bytes).expect("what was written can be read");

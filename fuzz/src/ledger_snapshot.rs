@@ -1,4 +1,4 @@
-//! Snapshots of the ledger: whatever reads as one can be lived in.
+//! Snapshots of the ledger: every snapshot that can be read must be usable.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::ledger_entry::{read_all, survives_a_snapshot};
 
 const AT: UnixMs = UnixMs(1_790_000_000_000);
 
-/// Reads a snapshot, and lets everything that is in it come to its end.
+/// Reads a snapshot, and then ends everything in it.
 pub fn run(bytes: &[u8]) {
     let Ok(mut ledger) = Ledger::decode(bytes) else { return };
     read_all(&ledger);

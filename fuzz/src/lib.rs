@@ -1,6 +1,6 @@
-//! What the fuzz targets do: each is a function that takes any bytes at all, and panics only if the program has broken a promise.
+//! The fuzz targets. Each is a function that accepts any bytes, and panics only if there is a bug.
 //!
-//! libFuzzer calls them through `fuzz_targets/`; `tests/fuzz` calls the same functions with the corpus, and with random changes of it.
+//! libFuzzer calls them through `fuzz_targets/`. `tests/fuzz` calls them with the corpus and with random changes of it.
 
 pub mod consensus_frame;
 pub mod job_json;
@@ -15,7 +15,7 @@ pub mod worker_orders;
 
 pub type Target = fn(&[u8]);
 
-/// By name; the name is also that of the corpus' folder.
+/// By name. This is also the name of the folder with the corpus.
 pub const TARGETS: [(&str, Target); 9] = [
     ("consensus_frame", consensus_frame::run),
     ("job_json", job_json::run),
@@ -28,7 +28,7 @@ pub const TARGETS: [(&str, Target); 9] = [
     ("worker_orders", worker_orders::run),
 ];
 
-/// The first byte chooses what the rest is read as.
+/// The first byte selects how the rest is read.
 fn split(bytes: &[u8]) -> (u8, &[u8]) {
     bytes.split_first().map_or((0, bytes), |(first, rest)| (*first, rest))
 }

@@ -1,5 +1,5 @@
-//! What a known peer sends: calls to the services of controllers and workers, and answers to calls. The whole way of the bytes: frames,
-//! tarpc, words; and of a controller's peers also what is done with them.
+//! Data from a known peer: calls to the services of controllers and workers, and answers to calls. Tests all layers: frames, tarpc and
+//! messages. For controllers, also tests how calls are handled.
 
 use std::sync::{Arc, Mutex};
 
@@ -22,7 +22,7 @@ use super::split;
 
 pub const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(0xC1));
 
-/// A byte that chooses who reads, and a stream of frames; or, with its highest bit set, one frame without its length.
+/// The first byte selects the reader. The rest is a stream of frames, or a single frame without its length if the highest bit is set.
 pub fn run(bytes: &[u8]) {
     let (kind, rest) = split(bytes);
     let stream = if kind & 0x80 == 0 { rest.to_vec() } else { framed(rest) };
@@ -42,14 +42,14 @@ pub fn framed(body: &[u8]) -> Vec<u8> {
     [&(body.len() as u32).to_be_bytes(), body].concat()
 }
 
-/// The service of a controller for its peers, as it is.
+/// The real service of a controller for other controllers.
 async fn peer(stream: Vec<u8>) {
     let (server, notes) = (PeerServer::default(), Arc::new(Notes::default()));
     server.open(notes.clone(), notes.clone());
     server.serve(Script::new(stream)).await;
 }
 
-/// The calls that a channel takes for what they are.
+/// The calls that a channel accepts.
 async fn called<Req>(stream: Vec<u8>)
 where
     Req: for<'de> serde::Deserialize<'de> + Unpin + 'static,
@@ -61,7 +61,7 @@ where
     }
 }
 
-/// The answers that a client reads.
+/// The answers that a client accepts.
 async fn answered<Resp>(stream: Vec<u8>)
 where
     Resp: for<'de> serde::Deserialize<'de> + 'static,
@@ -73,7 +73,7 @@ where
     }
 }
 
-/// A node and an engine that only take notes.
+/// A node and an engine that only record their calls.
 #[derive(Default)]
 struct Notes(Mutex<Vec<Vec<u8>>>);
 

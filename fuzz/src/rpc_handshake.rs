@@ -1,4 +1,4 @@
-//! All that is read before a peer is known, on both sides, and a little more: with a proof that is right, the hello and its answer.
+//! Data from unknown peers, on both sides. With a valid proof, also tests the hello and its answer.
 
 use chrono_flow::model::ClusterId;
 use chrono_flow::rpc::handshake::{Hello, Name, Service, accept, dial};
@@ -19,7 +19,7 @@ pub fn greeting() -> Vec<u8> {
     [b"chronofl".as_slice(), &PROTOCOL_VERSION.to_le_bytes(), &[9; 32]].concat()
 }
 
-/// What a side without a secret proves with.
+/// The proof of a side without a secret.
 fn proof(label: &[u8; 20], dialler: &[u8], acceptor: &[u8]) -> Vec<u8> {
     let mac = Hmac::<Sha256>::new_from_slice(&[]).expect("a key of any length");
     let mac = mac.chain_update(label).chain_update(PROTOCOL_VERSION.to_le_bytes()).chain_update(dialler).chain_update(acceptor);
@@ -33,16 +33,16 @@ pub fn run(bytes: &[u8]) {
     let said = match kind % 4 {
         0 => accepted(Script::new(rest)),
         1 => dialled(Script::new(rest), &hello),
-        // The dialler knows what it takes, up to its hello.
+        // The caller's side is valid up to its hello.
         2 => accepted(Script::answering(greeting(), once(rest, |said| proof(b"chrono-flow dialler ", &[9; 32], &said[12..])))),
-        // So does the acceptor, up to its answer.
+        // The acceptor's side is valid up to its answer.
         _ => dialled(Script::answering(greeting(), once(rest, |said| proof(b"chrono-flow acceptor", &said[12..44], &[9; 32]))), &hello),
     };
-    // A greeting, a proof, and a hello or its answer: nobody is told more.
+    // A greeting, a proof, and a hello or its answer. A peer must not get more than that.
     assert!(said <= GREETING_BYTES + 32 + 2 + 64, "{said} bytes");
 }
 
-/// The proof, made from what the other side's greeting says, and the rest behind it.
+/// The proof for the greeting of the other side, followed by `rest`.
 fn once(rest: Vec<u8>, prove: impl Fn(&[u8]) -> Vec<u8> + Send + 'static) -> impl FnMut(&[u8]) -> Vec<u8> + Send + 'static {
     let mut rest = Some(rest);
     move |said| match (said.len() >= GREETING_BYTES).then(|| rest.take()).flatten() {

@@ -1,11 +1,11 @@
-//! Schedules: any text, any zone, any instant.
+//! Schedules: any text, any time zone, any instant.
 
 use std::time::{Duration, Instant};
 
 use chrono_flow::model::UnixMs;
 use chrono_flow::schedule::Schedule;
 
-/// None: what the text itself says. Zones with odd offsets, large jumps, and rules without end.
+/// None means the time zone in the text. The list has zones with unusual offsets, large jumps, and endless rules.
 const ZONES: [Option<&str>; 12] = [
     None,
     Some("UTC"),
@@ -20,11 +20,11 @@ const ZONES: [Option<&str>; 12] = [
     Some("Africa/Monrovia"),
     Some("Mars/Olympus"),
 ];
-/// A call costs microseconds; only one without bound takes so long, on any machine.
+/// A call takes microseconds. Only an endless loop takes this long.
 const PATIENCE: Duration = Duration::from_secs(5);
 const HEAD_BYTES: usize = 1 + 8 + 8;
 
-/// One byte for the zone, an instant, an anchor, and the text.
+/// The input has one byte for the zone, an instant, an anchor, and the text.
 pub fn run(bytes: &[u8]) {
     let Some((head, text)) = bytes.split_at_checked(HEAD_BYTES) else { return };
     let Ok(text) = std::str::from_utf8(text) else { return };
@@ -40,7 +40,7 @@ pub fn run(bytes: &[u8]) {
         fires.push(fire);
         after = fire;
     }
-    // Counting and going back over years is a matter of milliseconds, not of every run.
+    // Counting and searching over years takes milliseconds, so it is limited here.
     const YEAR_MS: i64 = 366 * 86_400_000;
     if let Some(last) = fires.last().filter(|last| last.since(from) < 4 * YEAR_MS) {
         assert_eq!(schedule.count_between(from, *last), fires.len() as u64, "{text:?} from {from:?}");

@@ -1,4 +1,4 @@
-//! A connection whose other side says what is written down, and takes whatever it is told.
+//! A simulated connection. The other side sends prepared data and accepts everything.
 
 use std::io;
 use std::pin::Pin;
@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// What comes next, after all that was said so far.
+/// Returns the next data, depending on everything that was sent so far.
 type More = Box<dyn FnMut(&[u8]) -> Vec<u8> + Send>;
 
-/// Gives `input`, then its end.
+/// Returns `input`, and then the end of the stream.
 pub struct Script {
     input: Vec<u8>,
     at: usize,
     pub said: Vec<u8>,
-    /// Called with all that was said so far when the input is used up; gives more of it, or nothing for the end.
+    /// Called when the input is used up, with everything that was sent so far. Returns more input, or nothing for the end.
     more: More,
 }
 
@@ -45,7 +45,7 @@ impl AsyncRead for Script {
 
 impl AsyncWrite for Script {
     fn poll_write(mut self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        // Answers are looked at by their beginnings only.
+        // Only the beginning of an answer is checked.
         if self.said.len() < 4_096 {
             self.said.extend_from_slice(bytes);
         }
@@ -59,10 +59,10 @@ impl AsyncWrite for Script {
     }
 }
 
-/// Nothing that a script says takes so long, unless it hangs.
+/// If a test takes this long, it hangs.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Runs a future to its end, on a runtime of this thread's own.
+/// Runs a future to its end, on a separate runtime.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     thread_local! {
         static RUNTIME: tokio::runtime::Runtime =

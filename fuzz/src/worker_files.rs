@@ -1,4 +1,4 @@
-//! What a worker reads of its own directory after a crash: the journal, and files of spooled output.
+//! Files that a worker reads after a crash: the journal and spooled output.
 
 use std::cell::RefCell;
 use std::io::{Seek, Write};
@@ -13,7 +13,7 @@ use super::split;
 pub const RUN: RunId = RunId(Uuid::from_u128(5));
 const SPOOL_HEAD_BYTES: usize = 64;
 
-/// A journal as it is, one whose frames are put right, or a spool's file whose head is.
+/// Tests the journal unchanged and with corrected frames, and spool files with a corrected header.
 pub fn run(bytes: &[u8]) {
     let (kind, rest) = split(bytes);
     match kind % 3 {
@@ -23,7 +23,7 @@ pub fn run(bytes: &[u8]) {
     }
 }
 
-/// Cuts the bytes into records, each behind a length of one or two bytes, and puts them into frames whose checksums are right.
+/// Splits the bytes into records, and puts them into frames with valid checksums. Each record begins with its length in one or two bytes.
 pub fn framed(mut bytes: &[u8]) -> Vec<u8> {
     let mut frames = Vec::new();
     while let Ok((length, rest)) = postcard::take_from_bytes::<u16>(bytes) {
@@ -36,7 +36,7 @@ pub fn framed(mut bytes: &[u8]) -> Vec<u8> {
     frames
 }
 
-/// What is kept is 16 bits each for head and tail; then batches, whose checksums are put right as far as their lengths tell where.
+/// The input has 16 bits each for head and tail, followed by batches. Their checksums are corrected if possible.
 fn spool(bytes: &[u8]) {
     let Some((keep, batches)) = bytes.split_at_checked(4) else { return };
     let number = |at: usize| u64::from(u16::from_le_bytes([keep[at], keep[at + 1]]));
@@ -65,7 +65,7 @@ fn spool(bytes: &[u8]) {
     });
 }
 
-/// Each batch: checksum, bytes of its body, bytes of output, offset; the checksum is of all behind it.
+/// Each batch has a checksum, the size of its body, the size of its output, and an offset. The checksum covers everything after it.
 fn put_right(mut batches: &mut [u8]) {
     const HEAD_BYTES: usize = 4 + 4 + 4 + 8;
     while batches.len() >= HEAD_BYTES {

@@ -1,4 +1,4 @@
-//! Orders of a leader that makes no sense: whatever reads as calls to a worker is done to the table of its runs, and time goes on.
+//! Orders from a leader with a bug: calls everything that can be read on the run table of a worker, and lets time pass.
 
 use chrono_flow::agent::runs::{Action, Captured, Exit, Granted, Limits, Now, Runs, SpawnFailure};
 use chrono_flow::model::{SessionId, UnixMs};
@@ -6,15 +6,15 @@ use chrono_flow::rpc::wire::{Order, WorkerRequest};
 
 use super::rpc_frames::CLUSTER;
 
-/// The orders are given for this session, in this ledger and term.
+/// The session, ledger and term of the orders.
 pub const LEDGER: u64 = 9;
 pub const SESSION: SessionId = SessionId(4);
 pub const TERM: u64 = 3;
 const WALL_US: i64 = 1_790_000_000_000_000;
-/// However much was ordered, so many steps of time are enough.
+/// Time steps after which everything must be done.
 const STEPS_MAX: usize = 64;
 
-/// Calls one after the other, as postcard writes them, as far as they can be read.
+/// The input is a list of calls in postcard.
 pub fn run(bytes: &[u8]) {
     let mut now = Now { boot_us: 1_000_000, wall_us: WALL_US };
     let mut runs = Runs::new(Limits { slots: 2, held_max: 100 }, Some(CLUSTER), LEDGER, None);
@@ -33,12 +33,12 @@ pub fn run(bytes: &[u8]) {
         now = Now { boot_us: deadline_us, wall_us: now.wall_us.saturating_add(deadline_us - now.boot_us) };
         settle(&mut runs, now);
     }
-    let _ = (runs.list(), runs.claims(None), runs.counts());
+    let _ = (runs.list(), runs.claims(), runs.counts());
     runs.lapse(now);
-    let _ = (runs.claims(None), runs.head_records());
+    let _ = (runs.claims(), runs.head_records());
 }
 
-/// Does what is due until nothing is.
+/// Handles everything that is due.
 fn settle(runs: &mut Runs, now: Now) {
     loop {
         runs.tick(now);
@@ -80,13 +80,13 @@ fn obey(runs: &mut Runs, now: Now, call: WorkerRequest) {
     }
 }
 
-/// Mostly nonsense would be refused here; so it passes for what it should be.
+/// Most orders would be refused here. They are corrected, so that the rest of the code is tested, too.
 fn check<T>(runs: &mut Runs, order: &Order<T>) -> bool {
     let _ = runs.check(order, 1);
     runs.check(&Order { cluster: CLUSTER, ledger: LEDGER, term: u64::MAX, session: SESSION, body: () }, 1).is_ok()
 }
 
-/// A guardian that starts every second run, each of which ends at once.
+/// Simulates a guardian that starts every second run. Each ends immediately.
 fn carry_out(runs: &mut Runs, now: Now, actions: Vec<Action>) {
     for action in actions {
         match action {

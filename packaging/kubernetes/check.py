@@ -54,11 +54,15 @@ def pods_of(workload):
         yield {"name": f"{workload['metadata']['name']}-{ordinal}", "labels": labels}
 
 
+# Secrets that are no part of the manifests, as README.md has them made.
+MADE_BY_HAND = {"chrono-flow-invitation": {"invitation"}}
+
+
 def check_program(binary, name, env):
     given = {key: value for key, value in env.items() if key.startswith("CHRONO_FLOW_")} | {"CHRONO_FLOW_DATA_DIR": NO_DIRECTORY}
     ended = subprocess.run([binary], env=given, capture_output=True, text=True, timeout=20)
     says = ended.stderr.strip()
-    expect(ended.returncode == 1 and f"can't make the data directory {NO_DIRECTORY}" in says, f"{name}: the program says: {says}")
+    expect(ended.returncode == 1 and f"can't create the data directory {NO_DIRECTORY}" in says, f"{name}: the program says: {says}")
 
 
 def check_pod(pod, workload, env, secrets, services, binary):
@@ -70,6 +74,7 @@ def check_pod(pod, workload, env, secrets, services, binary):
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}
     expect(headless["spec"].get("clusterIP") == "None" and headless["spec"].get("publishNotReadyAddresses"), f"{place}: its Service")
     expect(int(env["CHRONO_FLOW_RPC_LISTEN"].rsplit(":")[-1]) == ports["rpc"], f"{name}: the port of RPC")
+    expect(env.get("CHRONO_FLOW_RPC_PLAIN") == "false", f"{name}: it accepts nodes without TLS")
     grace, drain = spec["terminationGracePeriodSeconds"], int(env.get("CHRONO_FLOW_DRAIN_S", 10))
     if role == "controller":
         members = dict(member.strip().split("=") for member in env["CHRONO_FLOW_CLUSTER"].split(","))
@@ -88,7 +93,7 @@ def check_pod(pod, workload, env, secrets, services, binary):
     files = set()
     for volume in spec["volumes"]:
         if "secret" in volume:
-            keys = secrets[volume["secret"]["secretName"]]
+            keys = (secrets | MADE_BY_HAND)[volume["secret"]["secretName"]]
             items = volume["secret"].get("items") or [{"key": key, "path": key} for key in keys]
             expect(all(item["key"] in keys for item in items), f"{name}: the Secret lacks a key")
             files |= {f"{mounts[volume['name']]}/{item['path']}" for item in items}

@@ -1,7 +1,7 @@
-//! The pipes of all running commands, read by the agent's one thread as they fill: no task and no thread a run.
+//! Reads the output of all running commands on the agent's thread, without a task or a thread for each run.
 //!
-//! One epoll set holds them, and that set is one source of events for the runtime. Reads are in the order in which the pipes became
-//! readable; which of two pipes that filled at once was first can't be known. What is left out: what becomes of the bytes (`output`).
+//! One epoll set holds all pipes, and the runtime watches that set. Pipes are read in the order in which they became readable. If two fill
+//! at the same time, their order is unknown. `output` stores the bytes.
 
 use std::collections::HashMap;
 use std::io;
@@ -16,16 +16,16 @@ use super::readiness;
 use super::runs::Token;
 use crate::model::Stream;
 
-/// Bytes of one read: what a pipe holds.
+/// The size of one read: a full pipe.
 const READ_BYTES: usize = 64 * 1024;
-/// Reads of one turn, so that a flood of output doesn't delay starts for long.
+/// How many reads one turn does, so that a flood of output does not delay starts.
 const READS_MAX: usize = 32;
 const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 
-/// What `read_ready` found.
+/// The events of `read_ready`.
 pub enum Event<'a> {
     Data(Token, Stream, &'a [u8]),
-    /// Both of the pipes are closed.
+    /// Both pipes are closed.
     Closed(Token),
 }
 
@@ -37,13 +37,13 @@ pub struct Capture {
 }
 
 impl Capture {
-    /// Call it in a runtime with IO.
+    /// Must be called in a runtime with IO.
     pub fn new() -> io::Result<Capture> {
         let epoll = readiness::watch(epoll::create(epoll::CreateFlags::CLOEXEC)?)?;
         Ok(Capture { epoll, pipes: HashMap::new(), buffer: vec![0; READ_BYTES].into_boxed_slice(), ready: Vec::with_capacity(READS_MAX) })
     }
 
-    /// Opens the two pipes of a run and gives their ends for the command: standard output, standard error.
+    /// Opens the two pipes of a run. Returns the command's ends: standard output and standard error.
     pub fn open(&mut self, token: Token) -> io::Result<[OwnedFd; 2]> {
         let (stdout, stdout_end) = pipe_with(PipeFlags::CLOEXEC)?;
         let (stderr, stderr_end) = pipe_with(PipeFlags::CLOEXEC)?;
@@ -51,7 +51,7 @@ impl Capture {
             let key = epoll::EventData::new_u64(token << 1 | u64::from(stream == Stream::Stderr));
             epoll::add(self.epoll.get_ref(), pipe, key, epoll::EventFlags::IN)?;
         }
-        // A command that runs as another user opens them anew, by `/dev/stdout` and `/dev/stderr`. Nobody else can reach them there.
+        // A command of another user opens the pipes again through `/dev/stdout` and `/dev/stderr`. No other process can reach them there.
         for end in [&stdout_end, &stderr_end] {
             fchmod(end, Mode::from_raw_mode(0o666))?;
         }
@@ -59,18 +59,18 @@ impl Capture {
         Ok([stdout_end, stderr_end])
     }
 
-    /// Stops reading a run's pipes; `Closed` will not be said.
+    /// Stops reading the pipes of a run. There will be no `Closed` event.
     pub fn close(&mut self, token: Token) {
         self.pipes.remove(&token);
     }
 
-    /// Waits until some pipe can be read or is closed.
+    /// Waits until a pipe is readable or closed.
     pub async fn readable(&self) -> io::Result<()> {
-        // Readiness stays set until `read_ready` has found nothing more.
+        // The set stays ready until `read_ready` finds nothing more.
         self.epoll.readable().await.map(|mut guard| guard.retain_ready())
     }
 
-    /// Reads what can be read, but not without end.
+    /// Reads the readable pipes, up to `READS_MAX` reads.
     pub fn read_ready(&mut self, mut handle: impl FnMut(Event<'_>)) -> io::Result<()> {
         let mut reads = 0;
         while reads < READS_MAX {
@@ -96,10 +96,10 @@ impl Capture {
         Ok(())
     }
 
-    /// Reads what is in a run's pipes right now, before they are given up.
+    /// Reads the remaining output of a run before its pipes are dropped.
     pub fn read_rest(&mut self, token: Token, mut handle: impl FnMut(Event<'_>)) -> io::Result<()> {
         for (stream, index) in [(Stream::Stdout, 0), (Stream::Stderr, 1)] {
-            // A daemon that writes without end must not hold us: no more than a pipe can hold.
+            // Reads no more than a pipe can hold, because a daemon may write forever.
             let mut left = 1024 * 1024 / READ_BYTES;
             while let Some(pipe) = self.pipes.get(&token).and_then(|pipes| pipes[index].as_ref())
                 && left > 0
@@ -113,7 +113,7 @@ impl Capture {
     }
 }
 
-/// Reads a pipe that is known to be readable, so that the read does not block; and again to see its end, where its writers are gone.
+/// Reads a pipe that epoll reported, so the read does not block. Reads again to notice the end, if all writers are gone.
 fn read_pipe(
     pipes: &mut HashMap<Token, [Option<OwnedFd>; 2]>,
     buffer: &mut [u8],

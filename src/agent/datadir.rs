@@ -1,4 +1,4 @@
-//! A worker's data directory: locked by one agent at a time, named by a UUID that stays (PROTOCOL C1).
+//! The data directory of a worker. Only one agent can use it at a time, and its UUID never changes (PROTOCOL C1).
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -14,7 +14,7 @@ const ID_FILE: &str = "worker.id";
 const ID_MAGIC: &str = "chrono-flow worker 1";
 const LOCK_FILE: &str = "worker.lock";
 
-/// A data directory that belongs to this process until it is dropped.
+/// A locked data directory. Dropping it releases the lock.
 pub struct DataDir {
     pub path: PathBuf,
     pub id: Uuid,
@@ -22,18 +22,18 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// Opens the directory, and makes it if it doesn't exist.
+    /// Opens the directory, and creates it if necessary.
     ///
-    /// Errors: another agent uses it, or it can't be read or written, or its id file is none.
+    /// Fails if another agent uses the directory, if it can't be read or written, or if its id file is not valid.
     pub fn open(path: &Path) -> Result<DataDir> {
-        // The journal holds what small commands print.
+        // The journal contains short outputs of commands.
         privacy::take_dir(path)?;
         let lock_path = path.join(LOCK_FILE);
         let lock = privacy::open_file(&lock_path).with_context(|| format!("can't open {}", lock_path.display()))?;
         match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {}
             Err(rustix::io::Errno::WOULDBLOCK) => {
-                bail!("another worker is using the data directory {}: stop it, or give this one another --data-dir", path.display())
+                bail!("another worker uses the data directory {}. Stop it, or give this one another --data-dir", path.display())
             }
             Err(error) => return Err(error).with_context(|| format!("can't lock {}", lock_path.display())),
         }
@@ -49,7 +49,7 @@ fn read_or_make_id(dir: &Path) -> Result<Uuid> {
             let id = text.strip_prefix(ID_MAGIC).and_then(|id| Uuid::parse_str(id.trim()).ok());
             id.with_context(|| {
                 format!(
-                    "{} does not hold a worker's id: put back what was there, or move the data directory away to begin anew",
+                    "{} contains no valid worker id. Restore the original file, or move the data directory away to start with a new one",
                     path.display()
                 )
             })
@@ -61,7 +61,7 @@ fn read_or_make_id(dir: &Path) -> Result<Uuid> {
                 .any(|entry| entry.file_name().to_string_lossy().starts_with("journal-"));
             ensure!(
                 !has_journal,
-                "{} is missing beside a worker's journal: put it back, or move the data directory away to begin anew",
+                "{} is missing. Restore the file, or move the data directory away to start with a new one",
                 path.display()
             );
             make_id(dir, &path)
@@ -70,12 +70,12 @@ fn read_or_make_id(dir: &Path) -> Result<Uuid> {
     }
 }
 
-/// Written aside, synced and renamed, so that there is a whole one or none.
+/// Writes the id to a temporary file, syncs it and renames it. So the id file is complete or missing.
 fn make_id(dir: &Path, path: &Path) -> Result<Uuid> {
     let id = Uuid::new_v4();
     let aside = dir.join("worker.id.new");
     let write = || -> std::io::Result<()> {
-        // One that was begun and not finished, or was put there.
+        // The temporary file may remain from an earlier attempt.
         match fs::remove_file(&aside) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -100,7 +100,7 @@ mod tests {
         let first = DataDir::open(dir.path()).unwrap();
         let id = first.id;
         let error = DataDir::open(dir.path()).err().unwrap().to_string();
-        assert!(error.contains("another worker is using the data directory"), "{error}");
+        assert!(error.contains("another worker uses the data directory"), "{error}");
         drop(first);
         assert_eq!(DataDir::open(dir.path()).unwrap().id, id);
     }
@@ -109,7 +109,7 @@ mod tests {
     fn a_foreign_or_missing_id_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(ID_FILE), "something else").unwrap();
-        assert!(DataDir::open(dir.path()).err().unwrap().to_string().contains("worker.id does not hold"));
+        assert!(DataDir::open(dir.path()).err().unwrap().to_string().contains("worker.id contains no valid worker id"));
         fs::remove_file(dir.path().join(ID_FILE)).unwrap();
         fs::write(dir.path().join("journal-0000000001"), "").unwrap();
         assert!(DataDir::open(dir.path()).err().unwrap().to_string().contains("worker.id is missing"));

@@ -1,21 +1,21 @@
-//! The environment of a command: a clean base that is the same for all, what names the run, and the job's own settings, which win. Nothing
-//! of the worker's environment is in it.
+//! The environment of a command: a clean base that is the same for all commands, variables that identify the run, and the variables of the
+//! job, which override the others. Nothing comes from the worker's own environment.
 
 use std::collections::BTreeMap;
 
 use super::runs::Launch;
 use super::users::User;
-use crate::model::{EnvValue, JobSpec};
+use crate::model::{EnvValue, JobSpec, RunId};
 
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// What is the same for all commands of a worker.
+/// The variables that are the same for all commands of a worker.
 pub struct Base {
     settings: Vec<(String, String)>,
 }
 
 impl Base {
-    /// The base for commands that run as this process's user.
+    /// The base for commands that run as the user of this process.
     pub fn of_this_user() -> Base {
         let user = User::with_id(rustix::process::getuid().as_raw());
         let (name, home) = user.map_or_else(|| ("nobody".to_owned(), "/".to_owned()), |user| (user.name, user.home));
@@ -30,7 +30,7 @@ impl Base {
         Base { settings: settings.map(|(name, value)| (name.to_string(), value)).to_vec() }
     }
 
-    /// The whole environment of a run's command.
+    /// The complete environment for a run.
     pub fn of_run(&self, launch: &Launch) -> Vec<(String, EnvValue)> {
         let run = [
             ("CHRONO_FLOW_JOB_ID", launch.origin.job.to_string()),
@@ -38,9 +38,10 @@ impl Base {
             ("CHRONO_FLOW_RUN_ID", launch.run.to_string()),
             ("CHRONO_FLOW_SCHEDULED_AT", launch.origin.scheduled_at.to_string()),
             ("CHRONO_FLOW_ATTEMPT", launch.origin.attempt.to_string()),
+            ("TRACEPARENT", trace_parent(launch.run)),
         ];
         let JobSpec { env, parameters, .. } = &*launch.spec;
-        // Parameters of the run override variables of the job, and those override the base.
+        // Parameters of the run override variables of the job, which override the base.
         let parameters = parameters.iter().filter_map(|(name, value)| Some((name, EnvValue::from(value.clone()?))));
         let own: BTreeMap<&String, EnvValue> = env.iter().map(|(name, value)| (name, value.clone())).chain(parameters).collect();
         let base = self.settings.iter().cloned().chain(run.map(|(name, value)| (name.to_string(), value)));
@@ -51,13 +52,17 @@ impl Base {
     }
 }
 
+/// The parent of the command's own spans (W3C Trace Context). The trace id is the run id.
+fn trace_parent(run: RunId) -> String {
+    format!("00-{}-{:016x}-01", run.0.simple(), run.command_span())
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
     use super::*;
     use crate::agent::origin_in_tests;
-    use crate::model::RunId;
 
     #[test]
     fn a_command_sees_the_base_its_run_and_its_jobs_settings_which_win() {
@@ -76,6 +81,7 @@ mod tests {
         assert_eq!(get("CHRONO_FLOW_JOB_NAME"), ["Date Printer"]);
         assert_eq!((get("CHRONO_FLOW_ATTEMPT"), get("CHRONO_FLOW_JOB_ID")), (vec!["2".to_owned()], vec!["7".to_owned()]));
         assert_eq!(get("DAY"), ["2026-01-31"]);
-        assert_eq!(all.len(), 6 + 5 + 2);
+        assert_eq!(get("TRACEPARENT"), ["00-00000000000000000000000000000001-0000000000000001-01"]);
+        assert_eq!(all.len(), 6 + 6 + 2);
     }
 }

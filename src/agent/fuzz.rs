@@ -1,4 +1,4 @@
-//! What the fuzz targets may call of this part: the readers of what a crash or a disk may have damaged.
+//! Entry points for the fuzz targets: readers of files that a crash or a bad disk can damage.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use super::spool::SpoolFile;
 use super::{journal, output};
 use crate::model::{OutputPart, RunId};
 
-/// Reads frames as they stand behind the head of a journal's file, and puts their records together; answers how many there are.
+/// Reads the frames after the header of a journal file, and combines their records. Returns the number of records.
 pub fn read_journal(bytes: &[u8]) -> usize {
     let mut records: Vec<Record> = Vec::new();
     let _ = journal::read_frames(bytes, &mut records);
@@ -17,12 +17,12 @@ pub fn read_journal(bytes: &[u8]) -> usize {
     count
 }
 
-/// Reads a spool's file as a page that a leader asks for; none if it is no such file.
+/// Reads a page from a spool file, as for a leader's request. None if it is not a spool file.
 pub fn read_spool(path: &Path, run: RunId, from: u64, bytes_max: u64) -> Option<Vec<OutputPart>> {
     output::read_spooled(path, run, from, bytes_max).ok().map(|page| page.parts)
 }
 
-/// The same as an agent does after a crash, which makes an end to what is torn; answers how many bytes the file has.
+/// Opens a spool file as after a crash, which cuts off an incomplete end. Returns the size of the file.
 pub fn recover_spool(path: &Path, run: RunId) -> Option<u64> {
     SpoolFile::recover(path, run).ok().map(|file| file.end())
 }

@@ -1,40 +1,57 @@
-//! What the worker says about its runs: start, output lines (target `job`), end. Written by a thread of its own, so that a slow reader of
-//! the log delays no run; when it falls behind, lines are left out and counted.
+//! Logs the runs of the worker: start, output lines (target `job`), end. A separate thread writes the log, so a slow reader delays no run.
+//! If the thread is too slow, lines are dropped and counted.
 //!
-//! Output is text from elsewhere: bytes that are no UTF-8 are replaced, control characters escaped, lines and rates bounded.
+//! Output can contain anything. Invalid UTF-8 is replaced, control characters are escaped, and length and rate of the lines are limited.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use log::Level;
 
 use crate::model::{RunId, Stream};
 
 /// The log target of output lines.
 pub const OUTPUT_TARGET: &str = "job";
-/// Lines that wait to be written, at most.
+/// Maximum number of lines that wait to be written.
 const LINES_QUEUED_MAX: usize = 8 * 1024;
-/// Bytes of an output line, at most; the rest of it is left out.
+/// Maximum length of an output line. The rest is cut off.
 const LINE_BYTES_MAX: usize = 1024;
-/// Output lines of one run in the log: so many at once, and after that so many a second.
+/// The rate limit for output lines of one run: a burst, and then a number for each second.
 const LINES_BURST: u32 = 200;
 const LINES_PER_S: i64 = 50;
 
-/// A handle to the writing thread. Cheap to clone.
+/// How many failed runs are logged as warnings in one second. Further ones are logged as `info`.
+const FAILURES_PER_S: u32 = 20;
+
+/// A handle to the log thread. Cheap to clone.
 #[derive(Clone)]
 pub struct JobLog {
     lines: SyncSender<Line>,
     dropped: Arc<AtomicU64>,
 }
 
-enum Line {
-    Event(String),
-    Warning(String),
-    Output(String),
+/// The name of a job, and the id of one of its runs.
+pub type Of = (String, RunId);
+
+struct Line {
+    of: Option<Of>,
+    kind: Kind,
+    text: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Kind {
+    Event,
+    Warning,
+    Failure,
+    Output,
 }
 
 impl JobLog {
-    /// Starts the thread, which ends with the last handle.
+    /// Starts the thread. It ends with the last handle.
     pub fn start() -> std::io::Result<(JobLog, JoinHandle<()>)> {
         let (lines, waiting) = sync_channel(LINES_QUEUED_MAX);
         let dropped = Arc::new(AtomicU64::new(0));
@@ -43,51 +60,60 @@ impl JobLog {
         Ok((log, thread))
     }
 
-    /// Whether anybody wants events.
-    pub fn is_enabled(&self) -> bool {
-        log::log_enabled!(log::Level::Info)
-    }
-
-    /// Says something about a run; nothing that comes from its environment's values.
-    pub fn event(&self, text: impl FnOnce() -> String) {
-        if self.is_enabled() {
-            self.push(Line::Event(text()));
+    /// Logs an event of a run. The text must not contain values of its environment.
+    pub fn event(&self, job: &str, run: RunId, text: impl FnOnce() -> String) {
+        if log::log_enabled!(log::Level::Info) {
+            self.push(Some((job.to_owned(), run)), Kind::Event, text());
         }
     }
 
-    /// Says that something is wrong with a run.
-    pub fn warn(&self, text: String) {
-        self.push(Line::Warning(text));
+    /// Logs the failure of a run.
+    pub fn failure(&self, job: &str, run: RunId, text: String) {
+        self.push(Some((job.to_owned(), run)), Kind::Failure, text);
     }
 
-    fn push(&self, line: Line) {
-        if self.lines.try_send(line).is_err() {
+    /// Logs a problem of one run or of all runs.
+    pub fn warn(&self, of: Option<Of>, text: String) {
+        self.push(of, Kind::Warning, text);
+    }
+
+    fn push(&self, of: Option<Of>, kind: Kind, text: String) {
+        if self.lines.try_send(Line { of, kind, text }).is_err() {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }
     }
 }
 
 fn write(lines: &Receiver<Line>, dropped: &AtomicU64) {
-    while let Ok(line) = lines.recv() {
-        match line {
-            Line::Event(text) => log::info!("{text}"),
-            Line::Warning(text) => log::warn!("{text}"),
-            Line::Output(text) => log::info!(target: OUTPUT_TARGET, "{text}"),
+    let (mut second, mut failures) = (Instant::now(), 0);
+    while let Ok(Line { of, kind, text }) = lines.recv() {
+        if kind == Kind::Failure {
+            if second.elapsed() >= Duration::from_secs(1) {
+                (second, failures) = (Instant::now(), 0);
+            }
+            failures += 1;
+        }
+        let is_warning = kind == Kind::Warning || kind == Kind::Failure && failures <= FAILURES_PER_S;
+        let level = if is_warning { Level::Warn } else { Level::Info };
+        let target = if kind == Kind::Output { OUTPUT_TARGET } else { module_path!() };
+        match of {
+            Some((job, run)) => log::log!(target: target, level, job = job.as_str(), run:% = run; "{text}"),
+            None => log::log!(target: target, level, "{text}"),
         }
         match dropped.swap(0, Ordering::Relaxed) {
             0 => {}
-            count => log::warn!("{count} lines about runs were left out: the log was not read fast enough"),
+            count => log::warn!("{count} lines about runs are missing, because the log is too slow"),
         }
     }
 }
 
-/// Cuts one run's output into lines for the log.
+/// Splits the output of a run into log lines.
 pub struct Lines {
     log: JobLog,
-    prefix: String,
-    /// The line that is not complete yet, of each stream.
+    of: Of,
+    /// The incomplete line of each stream.
     partial: [Partial; 2],
-    /// Lines that may be written now, and when that was last reckoned.
+    /// How many lines may be written now, and when that was last calculated.
     allowance: u32,
     reckoned_us: i64,
     left_out_bytes: u64,
@@ -100,11 +126,11 @@ struct Partial {
 }
 
 impl Lines {
-    /// None if nobody wants output lines.
+    /// None if output lines are not logged.
     pub fn new(log: &JobLog, job_name: &str, run: RunId, now_us: i64) -> Option<Lines> {
         log::log_enabled!(target: OUTPUT_TARGET, log::Level::Info).then(|| Lines {
             log: log.clone(),
-            prefix: format!("job {job_name:?} run {run}: "),
+            of: (job_name.to_owned(), run),
             partial: Default::default(),
             allowance: LINES_BURST,
             reckoned_us: now_us,
@@ -126,7 +152,7 @@ impl Lines {
             let room = LINE_BYTES_MAX - partial.bytes.len();
             partial.bytes.extend_from_slice(&line[..line.len().min(room)]);
             partial.is_cut |= line.len() > room;
-            // Looking for the end of an endless line costs time too.
+            // Searching for the end of a very long line takes time, so it counts for several lines.
             self.allowance = self.allowance.saturating_sub((line.len() / LINE_BYTES_MAX) as u32);
             if end.is_some() {
                 self.end_line(index);
@@ -135,7 +161,7 @@ impl Lines {
         }
     }
 
-    /// Whether this run's rate allows a line; says what was left out before.
+    /// Whether the rate limit allows another line. Logs how many lines were dropped before it.
     fn may_write(&mut self, now_us: i64) -> bool {
         let earned = (now_us - self.reckoned_us) * LINES_PER_S / 1_000_000;
         if earned > 0 {
@@ -150,21 +176,25 @@ impl Lines {
 
     fn say_left_out(&mut self) {
         let bytes = std::mem::take(&mut self.left_out_bytes);
-        self.log.push(Line::Output(format!("{}[{bytes} bytes of output left out of the log]", self.prefix)));
+        self.push_line(format!("[{bytes} bytes of output are missing in the log]"));
+    }
+
+    fn push_line(&self, text: String) {
+        self.log.push(Some(self.of.clone()), Kind::Output, text);
     }
 
     fn end_line(&mut self, index: usize) {
         let partial = std::mem::take(&mut self.partial[index]);
-        let mut text = self.prefix.clone();
+        let mut text = String::new();
         append_escaped(&mut text, &partial.bytes);
         if partial.is_cut {
             text.push_str(" [cut]");
         }
         self.allowance = self.allowance.saturating_sub(1);
-        self.log.push(Line::Output(text));
+        self.push_line(text);
     }
 
-    /// The output is complete: what has no line end is a line too.
+    /// The output is complete. Logs the last line even if it has no line end.
     pub fn finish(mut self) {
         for index in [0, 1] {
             if !self.partial[index].bytes.is_empty() {
@@ -177,7 +207,7 @@ impl Lines {
     }
 }
 
-/// Appends text from elsewhere so that it can neither break a line nor speak to a terminal.
+/// Appends output, and escapes characters that break the line or control a terminal.
 fn append_escaped(text: &mut String, bytes: &[u8]) {
     let bytes = bytes.strip_suffix(b"\r").unwrap_or(bytes);
     for character in String::from_utf8_lossy(bytes).chars() {
@@ -198,17 +228,23 @@ mod tests {
     fn lines() -> (Lines, Receiver<Line>) {
         let (sender, receiver) = sync_channel(10_000);
         let log = JobLog { lines: sender, dropped: Arc::default() };
-        let lines =
-            Lines { log, prefix: String::new(), partial: Default::default(), allowance: LINES_BURST, reckoned_us: 0, left_out_bytes: 0 };
+        let lines = Lines {
+            log,
+            of: (String::new(), RunId(uuid::Uuid::nil())),
+            partial: Default::default(),
+            allowance: LINES_BURST,
+            reckoned_us: 0,
+            left_out_bytes: 0,
+        };
         (lines, receiver)
     }
 
     fn written(receiver: &Receiver<Line>) -> Vec<String> {
-        let line = |line| match line {
-            Line::Output(text) => text,
-            Line::Event(_) | Line::Warning(_) => panic!("output only"),
+        let text = |line: Line| {
+            assert_eq!(line.kind, Kind::Output);
+            line.text
         };
-        receiver.try_iter().map(line).collect()
+        receiver.try_iter().map(text).collect()
     }
 
     #[test]
@@ -240,6 +276,6 @@ mod tests {
         }
         assert_eq!(written(&receiver).len(), LINES_BURST as usize);
         lines.push(1_000_000, Stream::Stdout, b"later\n");
-        assert_eq!(written(&receiver), ["[4000 bytes of output left out of the log]", "later"]);
+        assert_eq!(written(&receiver), ["[4000 bytes of output are missing in the log]", "later"]);
     }
 }

@@ -1,16 +1,17 @@
-//! The worker's journal: what was accepted, started, ended, revoked and acknowledged, so that a later life reports honestly and starts
-//! nothing twice (PROTOCOL E1, E2).
+//! The worker's journal: which runs were accepted, started, ended, revoked and acknowledged. After a restart, the worker reports them
+//! correctly, and starts none of them twice (PROTOCOL E1, E2).
 //!
-//! Invariants
-//! - A record is written (not synced: a process crash leaves the page cache) before what it announces is done or said.
-//! - Files are numbered and append-only. The oldest goes once everything in it that still matters was written again to the newest; so the
-//!   journal stays within about twice what is held, with pauses that are bounded by one file.
-//! - Each file names the data directory's UUID and the machine's boot. A torn end of the last file, which a crash leaves, is cut off;
-//!   damage elsewhere is refused. After another boot of the machine any damage is expected, as nothing was synced: what comes behind
-//!   it is unknown, and everything that is known counts as maybe started.
+//! Invariants:
+//! - A record is written before the worker does or reports what it announces. It is not synced: if the process crashes, the kernel still
+//!   has the data.
+//! - Files are numbered and append-only. Before the oldest is removed, its relevant records are written again to the newest. So the journal
+//!   is at most about twice as large as its relevant records, and a pause for cleaning is limited by the size of one file.
+//! - Each file names the data directory and the boot. If a crash left an incomplete record at the end of the last file, it is cut off.
+//!   Damage elsewhere is an error. After a reboot, damage is expected because nothing was synced. The records after it are lost, so all
+//!   known runs may have started.
 //!
-//! Format of a file: magic, version, UUID, boot id, number, checksum; then frames of length, CRC-32, postcard. Left out: what records mean
-//! (`runs`, `recover`).
+//! Format of a file: magic, version, UUID, boot id, number, checksum; then frames of length, CRC-32 and postcard. `runs` and `recover`
+//! interpret the records.
 
 use std::collections::VecDeque;
 use std::fs::{self, File, OpenOptions};
@@ -28,29 +29,29 @@ const MAGIC: &[u8; 8] = b"CFWJRNL\n";
 const VERSION: u32 = 1;
 const HEADER_BYTES: usize = 8 + 4 + 16 + 16 + 8 + 4;
 const FRAME_HEADER_BYTES: usize = 8;
-/// A record with the largest inline output and name, with room to spare; a length above it is damage.
+/// Larger than the largest record. A longer length means that the file is damaged.
 const RECORD_BYTES_MAX: usize = 256 * 1024;
-/// A new file is begun when the newest one is larger.
+/// When the newest file is larger, a new one begins.
 const FILE_BYTES: u64 = 4 * 1024 * 1024;
-/// Files, unless most of what is in the oldest still matters.
+/// The normal number of files. There are more if most records of the oldest file are still relevant.
 const FILES_MIN: usize = 3;
 
-/// Which data directory and boot a journal belongs to.
+/// The data directory and the boot of a journal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Owner {
     pub data_dir: Uuid,
     pub boot: Uuid,
 }
 
-/// A journal to append to.
+/// A journal that is open for appending.
 pub struct Journal {
     dir: PathBuf,
     owner: Owner,
     file: File,
-    /// Bytes of the newest file.
+    /// The size of the newest file.
     written: u64,
     buffer: Vec<u8>,
-    /// Runs first named in each file, oldest file first; the newest is the last.
+    /// The runs that each file was the first to mention, oldest file first.
     files: VecDeque<JournalFile>,
     files_max: usize,
 }
@@ -60,28 +61,28 @@ struct JournalFile {
     runs: Vec<RunId>,
 }
 
-/// What a journal says.
+/// The content of a journal.
 #[derive(Debug, Default)]
 pub struct Replay {
     pub records: Vec<Record>,
-    /// Written before the machine was last started, at least in part.
+    /// At least a part was written before the last reboot.
     pub is_of_other_boot: bool,
-    /// The highest number of a file that was found.
+    /// The highest number of all files.
     last_number: u64,
-    /// Files that were read, oldest first.
+    /// The files that were read, oldest first.
     found: Vec<u64>,
 }
 
-/// The machine's present boot.
+/// The id of the current boot.
 pub fn boot_id() -> Result<Uuid> {
     let path = "/proc/sys/kernel/random/boot_id";
     let text = fs::read_to_string(path).with_context(|| format!("can't read {path}"))?;
-    Uuid::parse_str(text.trim()).with_context(|| format!("{path} holds no UUID"))
+    Uuid::parse_str(text.trim()).with_context(|| format!("{path} contains no valid UUID"))
 }
 
-/// Reads what earlier lives have written to `dir`, and cuts off what a crash has torn.
+/// Reads the journal in `dir`, and cuts off an incomplete record at its end.
 ///
-/// Errors: a file that can't be read, belongs to another data directory, is of another version, or is damaged.
+/// Fails if a file can't be read, is damaged, has another version, or belongs to another data directory.
 pub fn replay(dir: &Path, owner: Owner) -> Result<Replay> {
     let mut replay = Replay::default();
     replay.found = numbers(dir)?;
@@ -99,7 +100,7 @@ fn replay_file(replay: &mut Replay, path: &Path, number: u64, bytes: &[u8], owne
     let is_last = number == replay.last_number;
     let Some(boot) = read_header(path, number, bytes, owner)? else {
         ensure!(is_last || replay.is_of_other_boot, damaged(path, 0));
-        log::warn!("{} was begun and holds nothing: removed", path.display());
+        log::warn!("removed {}, because it is empty", path.display());
         return fs::remove_file(path).with_context(|| format!("can't remove {}", path.display()));
     };
     replay.found.push(number);
@@ -109,52 +110,52 @@ fn replay_file(replay: &mut Replay, path: &Path, number: u64, bytes: &[u8], owne
     let at = HEADER_BYTES + at;
     let is_torn = is_last && tear == Tear::AtEnd;
     ensure!(is_torn || is_of_other_boot, damaged(path, at));
-    log::warn!("{}: cut off at byte {at}, {} bytes behind it were not written whole", path.display(), bytes.len() - at);
+    log::warn!("{}: truncated at byte {at}, because the last {} bytes were not written completely", path.display(), bytes.len() - at);
     let cut = OpenOptions::new().write(true).open(path).and_then(|file| file.set_len(at as u64));
-    cut.with_context(|| format!("can't cut off {}", path.display()))
+    cut.with_context(|| format!("can't truncate {}", path.display()))
 }
 
 fn damaged(path: &Path, at: usize) -> String {
     format!(
-        "the journal {} is damaged at byte {at}. It can't be told which runs were started. To begin anew, move the worker's data directory \
-         away: its runs then end as lost",
+        "the journal {} is damaged at byte {at}, so the worker can't tell which runs it has started. To start with a new one, move the data \
+         directory of the worker away. Its open runs then count as lost",
         path.display()
     )
 }
 
-/// The boot that wrote a file; none if the file breaks off within its header.
+/// The boot in which a file was written. None if the header is incomplete.
 fn read_header(path: &Path, number: u64, bytes: &[u8], owner: Owner) -> Result<Option<Uuid>> {
     if bytes.len() < HEADER_BYTES || bytes[..HEADER_BYTES].iter().all(|byte| *byte == 0) {
         return Ok(None);
     }
     let (head, checksum) = bytes[..HEADER_BYTES].split_at(HEADER_BYTES - 4);
-    ensure!(&head[..8] == MAGIC, "{} is no journal of a worker: move it away", path.display());
+    ensure!(&head[..8] == MAGIC, "{} is not a journal of a worker. Move it away", path.display());
     let version = u32::from_le_bytes(array(&head[8..12]));
     ensure!(
         version == VERSION,
-        "{} has version {version}; this program reads version {VERSION}: use the one that wrote it",
+        "{} has version {version}, but this program needs version {VERSION}. Use the program version that wrote it",
         path.display()
     );
     ensure!(crc32fast::hash(head) == u32::from_le_bytes(array(checksum)), damaged(path, 0));
     let data_dir = Uuid::from_bytes(array(&head[12..28]));
     ensure!(
         data_dir == owner.data_dir,
-        "{} belongs to the data directory {data_dir}, not to this one ({}): put back what was here, or move the worker's data directory away",
+        "{} belongs to the data directory {data_dir}, not to this one ({}). Restore the original file, or move the data directory away",
         path.display(),
         owner.data_dir
     );
-    ensure!(u64::from_le_bytes(array(&head[44..52])) == number, "{} has been renamed: name it as it was", path.display());
+    ensure!(u64::from_le_bytes(array(&head[44..52])) == number, "{} was renamed. Restore its original name", path.display());
     Ok(Some(Uuid::from_bytes(array(&head[28..44]))))
 }
 
 #[derive(PartialEq, Eq)]
 pub(super) enum Tear {
-    /// Nothing follows.
+    /// The file ends here.
     AtEnd,
     Within,
 }
 
-/// Adds the records of a file's frames; where and how they break off, if they do.
+/// Appends the records in these frames. If they break off, returns where and how.
 pub(super) fn read_frames(bytes: &[u8], records: &mut Vec<Record>) -> Option<(usize, Tear)> {
     let mut at = 0;
     while at < bytes.len() {
@@ -170,7 +171,7 @@ pub(super) fn read_frames(bytes: &[u8], records: &mut Vec<Record>) -> Option<(us
 }
 
 fn read_frame(bytes: &[u8]) -> Result<(Record, usize), Tear> {
-    // A file that grew without its data being written reads as zeros to its end.
+    // If the file grew but its data was not written, the rest of it reads as zeros.
     if bytes.len() < FRAME_HEADER_BYTES || bytes.iter().all(|byte| *byte == 0) {
         return Err(Tear::AtEnd);
     }
@@ -191,7 +192,7 @@ fn read_frame(bytes: &[u8]) -> Result<(Record, usize), Tear> {
 }
 
 impl Journal {
-    /// Begins a new file behind those that were replayed. They stay until `drop_replayed`.
+    /// Begins a new file after the old ones. Those stay until `drop_replayed`.
     pub fn begin(dir: &Path, owner: Owner, replay: &Replay) -> Result<Journal> {
         let number = replay.last_number + 1;
         let file = create(dir, owner, number)?;
@@ -199,7 +200,7 @@ impl Journal {
         Ok(Journal { dir: dir.to_path_buf(), owner, file, written: HEADER_BYTES as u64, buffer: Vec::new(), files, files_max: FILES_MIN })
     }
 
-    /// Removes the files of earlier lives. Call it once what matters of them is written.
+    /// Removes the old files. Call it when their relevant records are written again.
     pub fn drop_replayed(&self, replay: &Replay) -> Result<()> {
         for number in &replay.found {
             let path = path(&self.dir, *number);
@@ -208,7 +209,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Adds a record to what `write` writes next.
+    /// Adds a record for the next `write`.
     pub fn append(&mut self, record: &Record) -> Result<()> {
         match record {
             Record::Accepted { run, .. } | Record::Revoked { run, .. } => self.name(*run),
@@ -224,7 +225,7 @@ impl Journal {
         }
     }
 
-    /// Writes what was appended, in one call. After an error the journal can't be used.
+    /// Writes the added records with one call. After an error, the journal can't be used.
     pub fn write(&mut self) -> Result<()> {
         if self.buffer.is_empty() {
             return Ok(());
@@ -240,15 +241,15 @@ impl Journal {
         self.written > FILE_BYTES
     }
 
-    /// Begins a new file, and gives up the oldest ones: `head` is what each file begins with, `records_of` gives those from
-    /// which a run is rebuilt (none if it no longer matters). Without room for a new file the present one just grows.
+    /// Begins a new file, and removes the oldest ones. Every file begins with `head`. `records_of` returns the records that describe a run,
+    /// or none if it is no longer relevant. If there is no space for a new file, the current one grows.
     pub fn rotate(&mut self, head: &[Record], records_of: impl Fn(RunId) -> Vec<Record>) -> Result<()> {
         self.write()?;
         let number = self.files.back().map_or(1, |newest| newest.number + 1);
         match create(&self.dir, self.owner, number) {
             Ok(file) => self.file = file,
             Err(error) => {
-                log::warn!("no new journal file could be begun, the present one grows: {error:#}");
+                log::warn!("can't create a new journal file, so the current one grows: {error:#}");
                 self.written = 0;
                 return Ok(());
             }
@@ -265,8 +266,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Writes again what still matters of the oldest file, and removes it. If that was most of it, more files are allowed from now on, and
-    /// fewer if it was little: so the work stays in proportion.
+    /// Writes the relevant records of the oldest file again, and removes it. If most of them were relevant, the journal may have more files
+    /// in the future, otherwise fewer. So the cost of cleaning stays in proportion.
     fn drop_oldest(&mut self, records_of: &impl Fn(RunId) -> Vec<Record>) -> Result<()> {
         let Some(oldest) = self.files.pop_front() else { return Ok(()) };
         let before = self.written;
@@ -292,7 +293,7 @@ impl Journal {
 fn append_frame(buffer: &mut Vec<u8>, record: &Record) -> Result<()> {
     let start = buffer.len();
     buffer.extend_from_slice(&[0; FRAME_HEADER_BYTES]);
-    *buffer = postcard::to_extend(record, std::mem::take(buffer)).context("a journal record can't be encoded")?;
+    *buffer = postcard::to_extend(record, std::mem::take(buffer)).context("can't encode a journal record")?;
     let length = buffer.len() - start - FRAME_HEADER_BYTES;
     ensure!(length <= RECORD_BYTES_MAX, "a journal record of {length} bytes is longer than {RECORD_BYTES_MAX}");
     let checksum = crc32fast::hash(&buffer[start + FRAME_HEADER_BYTES..]);
@@ -301,8 +302,8 @@ fn append_frame(buffer: &mut Vec<u8>, record: &Record) -> Result<()> {
     Ok(())
 }
 
-/// A new file with its header. Room for it is set aside where the file system can, so that a full disk stops new work before it stops the
-/// reports of old.
+/// Creates a file with its header. Reserves space for it if the file system can do that. So a full disk stops new runs before it stops
+/// reports about old ones.
 fn create(dir: &Path, owner: Owner, number: u64) -> Result<File> {
     let path = path(dir, number);
     let mut header = Vec::with_capacity(HEADER_BYTES);
@@ -328,7 +329,7 @@ fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("journal-{number:010}"))
 }
 
-/// The numbers of the journal's files in `dir`, ascending.
+/// The numbers of the journal files in `dir`, ascending.
 fn numbers(dir: &Path) -> Result<Vec<u64>> {
     let mut numbers = Vec::new();
     for entry in fs::read_dir(dir).with_context(|| format!("can't read {}", dir.display()))? {
@@ -336,7 +337,7 @@ fn numbers(dir: &Path) -> Result<Vec<u64>> {
         let Some(digits) = name.to_str().and_then(|name| name.strip_prefix("journal-")) else { continue };
         match digits.parse() {
             Ok(number) => numbers.push(number),
-            Err(_) => bail!("{} is no journal of a worker: move it away", dir.join(name).display()),
+            Err(_) => bail!("{} is not a journal of a worker. Move it away", dir.join(name).display()),
         }
     }
     numbers.sort_unstable();
@@ -376,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_is_read_back_over_several_lives() {
+    fn records_are_read_again_after_several_restarts() {
         let dir = tempfile::tempdir().unwrap();
         write(dir.path(), &some_records());
         write(dir.path(), &[Record::Starting { run: run(2) }]);
@@ -430,7 +431,7 @@ mod tests {
         bytes[HEADER_BYTES + FRAME_HEADER_BYTES] ^= 1;
         fs::write(&path, &bytes).unwrap();
         let error = format!("{:#}", replay(dir.path(), OWNER).unwrap_err());
-        assert!(error.contains("damaged at byte 56") && error.contains("move the worker's data directory away"), "{error}");
+        assert!(error.contains("damaged at byte 56") && error.contains("move the data directory of the worker away"), "{error}");
     }
 
     #[test]
@@ -456,7 +457,7 @@ mod tests {
         fs::write(&path, &bytes).unwrap();
         assert!(format!("{:#}", replay(dir.path(), OWNER).unwrap_err()).contains("version 9"));
         fs::write(&path, "hello, this is some other file that has nothing to do with a journal").unwrap();
-        assert!(format!("{:#}", replay(dir.path(), OWNER).unwrap_err()).contains("no journal"));
+        assert!(format!("{:#}", replay(dir.path(), OWNER).unwrap_err()).contains("not a journal"));
     }
 
     #[test]

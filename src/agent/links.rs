@@ -1,4 +1,4 @@
-//! The agent's connections to the controllers, one each, kept open: a broken one is dialled again after a short while.
+//! The connections of the agent: one to each controller. They stay open, and are opened again after a failure.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -6,51 +6,50 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::{Duration, Instant};
 
 use tarpc::client::{NewClient, RpcError};
-use tarpc::context::{self, Context};
+use tarpc::context::Context;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::rpc::ControllerClient;
 use crate::rpc::codec;
 pub use crate::rpc::link::Backoff;
 use crate::rpc::link::{Connection, Dial};
 use crate::rpc::wire::Refusal;
+use crate::rpc::{ControllerClient, bounded, within};
 
-/// A connection that lived so long was a good one: the next attempt comes soon.
-const GOOD_CONNECTION: Duration = Duration::from_secs(1);
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Controllers that a worker keeps connections to, at most.
+/// Maximum number of controllers to connect to.
 const LINKS_MAX: usize = 32;
-/// A worker without a grant for so long follows a word of where the leader is: longer than a heartbeat, and well within the permit.
+/// If no leader has granted anything for this long, the worker follows a hint about the leader's address. Longer than a heartbeat, and much
+/// shorter than the permit.
 const REFER_AFTER_MS: u64 = 1_500;
 
-/// Why a call brought no result.
+/// The reason why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Missed {
     #[error("there is no connection")]
     NotConnected,
-    #[error("the connection broke: {0}")]
+    #[error("the connection was lost: {0}")]
     Broken(RpcError),
     #[error("{0}")]
     Refused(Refusal),
 }
 
-/// The links, those first that the worker was started with. One is added for a leader that it was not told of.
+/// The links to the controllers: first those in the worker's configuration, and then leaders that it learned about later.
 pub struct Links {
     all: RwLock<Vec<Arc<Link>>>,
-    /// Which of them is thought to lead.
+    /// The index of the presumed leader.
     leader: AtomicUsize,
-    /// When a leader last granted something, on a clock of milliseconds.
+    /// When a leader last granted something, in milliseconds.
     granted_ms: AtomicU64,
     started: Instant,
-    /// How many there are, for those who work on each.
+    /// The number of links, for the tasks that work on each of them.
     count: watch::Sender<usize>,
     dial: Arc<dyn Dial>,
     shutdown: CancellationToken,
 }
 
 pub struct Link {
-    /// Where the controller is; also its name in the log.
+    /// The address of the controller. It is also its name in the log.
     pub address: String,
     connected: watch::Sender<Option<Connected>>,
 }
@@ -62,7 +61,7 @@ struct Connected {
 }
 
 impl Links {
-    /// Starts a task for each controller, which ends with `shutdown`. There must be at least one address.
+    /// Starts a task for each controller. They end with `shutdown`. There must be at least one address.
     pub fn start(controllers: Vec<String>, dial: Arc<dyn Dial>, shutdown: &CancellationToken) -> Arc<Links> {
         let links = Links {
             all: RwLock::default(),
@@ -89,18 +88,18 @@ impl Links {
         self.count.send_replace(all.len());
     }
 
-    /// A controller says that the leader is at `address`. If no leader has granted anything for a while, it is one that this worker was
-    /// not told of: a member that was added to the cluster later.
+    /// Handles a hint that the leader is at `address`. The worker follows it if no leader has granted anything for a while. Then the leader
+    /// is probably a member that was added later.
     pub fn refer(&self, address: &str) {
         let silent_ms = self.now_ms().saturating_sub(self.granted_ms.load(Ordering::Relaxed));
         let is_known = self.read().iter().any(|link| link.address == address);
         if silent_ms >= REFER_AFTER_MS && !is_known {
-            log::info!("the leader is at {address}, of which this worker was not told");
+            log::info!("the leader is at {address}, which is not in --controllers");
             self.add(address.to_owned());
         }
     }
 
-    /// How many there are; it grows.
+    /// The number of links. It only grows.
     pub fn count(&self) -> watch::Receiver<usize> {
         self.count.subscribe()
     }
@@ -109,30 +108,30 @@ impl Links {
         self.read()[index].clone()
     }
 
-    /// The controller that is thought to lead.
+    /// The presumed leader.
     pub fn leader(&self) -> Arc<Link> {
         self.get(self.leader.load(Ordering::Relaxed))
     }
 
-    /// It has granted something.
+    /// This controller has granted something, so it leads.
     pub fn set_leader(&self, index: usize) {
         self.leader.store(index, Ordering::Relaxed);
         self.granted_ms.store(self.now_ms(), Ordering::Relaxed);
     }
 
-    /// Another one may lead, of which this worker was not told: it is followed as soon as a controller names it.
+    /// The leader may be a controller that this worker does not know. The next hint about it counts immediately.
     pub fn doubt_leader(&self) {
         self.granted_ms.store(0, Ordering::Relaxed);
     }
 
-    /// The one that was thought to lead does not.
+    /// The presumed leader does not lead: tries the next one.
     pub fn try_another_leader(&self) {
         let next = (self.leader.load(Ordering::Relaxed) + 1) % self.read().len();
         self.leader.store(next, Ordering::Relaxed);
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Vec<Arc<Link>>> {
-        // No code that can panic runs while it is written.
+        // No code panics while it holds the write lock.
         self.all.read().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -154,57 +153,79 @@ impl Link {
                     }
                     let since = Instant::now();
                     self.converse(io).await;
-                    if since.elapsed() >= GOOD_CONNECTION {
-                        backoff.reset();
-                    }
+                    backoff.reset_after(since.elapsed());
                 }
                 Err(error) if !is_said => {
                     is_said = true;
-                    log::warn!("{} can't be reached, trying on: {error}", self.address);
+                    log::warn!("can't reach {}, retrying: {error}", self.address);
                 }
-                Err(error) => log::debug!("{} can't be reached: {error}", self.address),
+                Err(error) => log::debug!("can't reach {}: {error}", self.address),
             }
             backoff.wait().await;
         }
     }
 
-    /// Serves one connection until it breaks or somebody gives it up.
+    /// Uses a connection until it fails or is given up.
     async fn converse(&self, io: Connection) {
         let NewClient { client, dispatch } = ControllerClient::new(tarpc::client::Config::default(), codec::transport(io));
         let hang_up = CancellationToken::new();
         self.connected.send_replace(Some(Connected { client, hang_up: hang_up.clone() }));
         match hang_up.run_until_cancelled(dispatch).await {
             Some(Ok(())) | None => log::debug!("the connection to {} has ended", self.address),
-            Some(Err(error)) => log::debug!("the connection to {} broke: {error}", self.address),
+            Some(Err(error)) => log::debug!("the connection to {} was lost: {error}", self.address),
         }
         self.connected.send_replace(None);
     }
 
     /// Waits for a connection.
     pub async fn is_connected(&self) {
-        // The sender lives as long as we do.
+        // The sender lives as long as `self`.
         let _ = self.connected.subscribe().wait_for(Option::is_some).await;
     }
 
-    /// Waits until there is none.
+    /// Waits until the connection is lost.
     pub async fn is_lost(&self) {
         let _ = self.connected.subscribe().wait_for(Option::is_none).await;
     }
 
-    /// Calls the controller. A call that misses its deadline gives the connection up, as nothing on it can be trusted to arrive.
-    pub async fn call<T, F>(&self, deadline: Duration, call: impl FnOnce(ControllerClient, Context) -> F) -> Result<T, Missed>
+    /// Calls the controller. If the call times out, closes the connection, because it may be dead.
+    pub async fn call<T, F>(&self, timeout: Duration, call: impl FnOnce(ControllerClient, Context) -> F) -> Result<T, Missed>
     where
         F: Future<Output = Result<Result<T, Refusal>, RpcError>>,
     {
         let Some(Connected { client, hang_up }) = self.connected.borrow().clone() else { return Err(Missed::NotConnected) };
-        let mut context = context::current();
-        context.deadline = Instant::now() + deadline;
-        match call(client, context).await {
+        match bounded(timeout, call(client, within(timeout))).await {
             Ok(answer) => answer.map_err(Missed::Refused),
             Err(error) => {
                 hang_up.cancel();
                 Err(Missed::Broken(error))
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::model::{ClusterId, SessionId, WorkerId};
+    use crate::rpc::wire::CloseSession;
+
+    const TIMEOUT: Duration = Duration::from_secs(10);
+
+    #[tokio::test(start_paused = true)]
+    async fn a_call_that_got_lost_on_its_way_to_the_connection_ends_in_time() {
+        let (io, _controller) = tokio::io::duplex(1024);
+        let connection: Connection = Box::new(io);
+        // Nobody takes the call out of the channel to this connection, so tarpc doesn't watch its deadline.
+        let NewClient { client, dispatch: _dispatch } =
+            ControllerClient::new(tarpc::client::Config::default(), codec::transport(connection));
+        let connected = Connected { client, hang_up: CancellationToken::new() };
+        let link = Link { address: "controller".into(), connected: watch::Sender::new(Some(connected)) };
+        let request = CloseSession { cluster: ClusterId(Uuid::nil()), ledger: 1, worker: WorkerId("w".into()), session: SessionId(1) };
+        let call = link.call(TIMEOUT, |client, context| async move { client.close_session(context, request).await });
+        let answer = tokio::time::timeout(2 * TIMEOUT, call).await.expect("it ends");
+        assert!(matches!(answer, Err(Missed::Broken(RpcError::DeadlineExceeded))), "{answer:?}");
     }
 }

@@ -1,20 +1,20 @@
-//! Takes secrets out of what a command prints, before it is kept, logged or sent. A secret is found even if it comes in several pieces:
-//! what may be its beginning is held back until the next piece, or the end.
+//! Removes secrets from the output of a command before it is stored, logged or sent. Finds a secret even if it arrives in several pieces: a
+//! possible beginning of a secret is held back until the next piece or the end.
 //!
-//! Left out: other forms of a secret, such as base64.
+//! Does not find other forms of a secret, such as base64.
 
 use std::sync::{Arc, OnceLock};
 
 use crate::model::Stream;
 
 const MASK: &[u8] = b"***";
-/// Of a secret with several lines, such as a key, each line of this length is masked by itself too.
+/// If a secret has several lines, such as a key, each line of at least this length is masked separately, too.
 const LINE_BYTES_MIN: usize = 8;
 
-/// The secrets of a run, known before its command starts. Longer ones come first.
+/// The secrets of a run, longest first. Set before its command starts.
 pub type Secrets = Arc<OnceLock<Vec<Vec<u8>>>>;
 
-/// Puts the texts that must not show in the order in which they are looked for.
+/// Sorts the texts to mask into the order of the search.
 pub fn in_order(secrets: &[String]) -> Vec<Vec<u8>> {
     let lines = secrets.iter().flat_map(|secret| secret.lines()).filter(|line| line.len() >= LINE_BYTES_MIN);
     let all = secrets.iter().map(String::as_str).chain(lines).filter(|text| !text.is_empty());
@@ -26,7 +26,7 @@ pub fn in_order(secrets: &[String]) -> Vec<Vec<u8>> {
 
 pub struct Mask {
     secrets: Secrets,
-    /// What may be the beginning of a secret, of each stream.
+    /// For each stream, the bytes that may be the beginning of a secret.
     held: [Vec<u8>; 2],
 }
 
@@ -35,13 +35,13 @@ impl Mask {
         Mask { secrets, held: Default::default() }
     }
 
-    /// What can be shown now that these bytes have come.
+    /// Adds output. Returns the part that can be shown now.
     pub fn push(&mut self, stream: Stream, bytes: &[u8]) -> Vec<u8> {
         self.held[index(stream)].extend_from_slice(bytes);
         self.take(stream, false)
     }
 
-    /// The rest: nothing more comes.
+    /// Ends the output. Returns the rest of it.
     pub fn finish(&mut self, stream: Stream) -> Vec<u8> {
         self.take(stream, true)
     }

@@ -1,25 +1,29 @@
-//! The worker's inside: takes runs from the leader, starts them at their instants, captures their output, and tells how they ended.
+//! The agent: gets runs from the leader, starts them at their instants, captures their output, and reports how they ended.
 //!
 //! ```text
-//!  controllers ◄── links · session · reports          tokio, the surrounding runtime
+//!  controllers ◄── links · session · reports · calls ◇ · ends ◇        tokio, the surrounding runtime
 //!       └────────► service ─┐
-//!                           ▼ commands            ▲ status, outbox
-//!                        driver ── one thread, a runtime of its own
+//!                           ▼ requests            ▲ status, reports
+//!                        driver ── one thread with its own runtime
 //!        runs ◇ · journal · spool/output · capture · timer · joblog
 //!                           │ spawn, stop, lease
 //!                           ▼
-//!                        guardian ── a process of its own
+//!                        guardian ── a separate process
 //! ```
 //!
-//! Promises (PROTOCOL C, D1, E): a run starts at most once under one epoch, and only with session, term and permit in order; what was
-//! revoked never starts; every run that was accepted is reported in the end, by this life or by a later one; its output stays until the
-//! store has it. Working directory of commands without one of their own: the agent's.
+//! Guarantees (PROTOCOL C, D1, E):
+//! - A run starts at most once under one epoch, and only with a valid session, term and permit.
+//! - A revoked run never starts.
+//! - Every accepted run is reported in the end, if necessary after a restart.
+//! - Its output stays until the database has it.
 //!
-//! When the guardian dies or the journal can't be written, the agent can't keep its promises: it ends, says why (`Agent::fatal`), and with
-//! it ends everything it has started (that of which a dead guardian had not told the start is ended by nobody).
+//! If the guardian dies or the journal can't be written, the agent can't keep these guarantees. It then stops, gives the reason
+//! (`Agent::fatal`), and kills all its commands. If the guardian died before it reported a start, nobody kills that command.
 
 pub use crate::clock;
 
+pub mod calls;
+pub mod ends;
 #[doc(hidden)]
 pub mod fuzz;
 pub mod guardian;
@@ -39,7 +43,6 @@ mod output;
 mod privileges;
 mod readiness;
 mod reports;
-mod secrets;
 mod service;
 mod session;
 mod spool;
@@ -59,76 +62,77 @@ use tokio_util::sync::CancellationToken;
 use crate::model::WorkerId;
 use crate::model::limits::WORKER_SLOTS_MAX;
 #[cfg(test)]
-use crate::model::{JobId, Origin, Trigger, UnixMs};
+use crate::model::{JobId, Origin, Outcome, OutputPart, RunId, RunState, Stream, Trigger, UnixMs};
 use crate::rpc::link::{Dial, Io};
 use crate::rpc::wire::INLINE_OUTPUT_BYTES_MAX;
 
+use calls::Caller;
 use datadir::DataDir;
-use driver::{Command, Driver, Parts};
+use driver::{AgentRequest, Driver, Parts};
 use guardian::{Guardian, Waiting};
 use joblog::JobLog;
 use journal::{Journal, Owner};
 use links::Links;
 use recover::{OnThisMachine, Past};
-use reports::Outbox;
+use reports::ReportQueue;
 use runs::{Limits, Runs};
-use service::{Connections, Service};
-use session::{GrantWish, Shared};
+use service::{Connections, WorkerService};
+use session::{AgentContext, GrantWish};
 use spool::Spool;
 
 pub use driver::AgentStatus;
 pub use joblog::OUTPUT_TARGET;
 pub use privileges::begin;
 
-/// Bytes of output that wait for the store, by default.
+/// The default limit of output that waits for the database.
 pub const SPOOL_BYTES_MAX_DEFAULT: u64 = 1024 * 1024 * 1024;
-/// Runs held in any phase, those included that ended and are not recorded, at most.
+/// Maximum number of runs that a worker keeps, including those that have ended and are not recorded.
 pub const HELD_RUNS_MAX: usize = 100_000;
-/// How long runs may go on when the worker is told to stop, by default.
+/// By default, how long runs may continue when the worker is told to stop.
 pub const DRAIN_MS_DEFAULT: u64 = 30_000;
-/// Bytes of small outputs that are held in memory; further ones go to files.
+/// Maximum size of small outputs in memory. Further ones go to files.
 const INLINE_HELD_BYTES_MAX: u64 = 16 * 1024 * 1024;
-/// The longest grace that a drain gives a run that it stops.
-const DRAIN_GRACE_MS_MAX: u64 = 10_000;
-/// What a drain waits beyond that for processes to go, and then for reports to be acknowledged.
-const DRAIN_MARGIN_MS: u64 = 3_000;
-const DRAIN_REPORTS_MS: u64 = 5_000;
-/// What it waits after that for the store to have all output, and how often it asks.
-const DRAIN_OUTPUT_MS: u64 = 10_000;
+/// The longest grace for a run that a drain stops.
+pub const DRAIN_GRACE_MS_MAX: u64 = 10_000;
+/// The additional time that a drain waits, first for processes to end, and then for reports to be acknowledged.
+pub const DRAIN_MARGIN_MS: u64 = 3_000;
+pub const DRAIN_REPORTS_MS: u64 = 5_000;
+/// How long it then waits until the database has all output, and the pause between checks.
+pub const DRAIN_OUTPUT_MS: u64 = 10_000;
 const DRAIN_OUTPUT_POLL: Duration = Duration::from_millis(100);
-/// How long a stop waits for the driver, whose guardian kills what still runs.
+/// How long a stop waits for the driver. The guardian kills the remaining runs in this time.
 const STOP_WAIT: Duration = Duration::from_secs(15);
 
-/// How long the driver's thread waits for what still goes on beside it.
+/// How long the driver's thread waits for its background tasks.
 const RUNTIME_WAIT: Duration = Duration::from_secs(5);
 
-/// Heartbeats, and news of starts.
+/// One for heartbeats, one for reports of starts.
 const TASKS_PER_LINK: usize = 2;
 
-/// What an agent is started with.
+/// The settings of an agent.
 #[derive(Clone, Debug)]
 pub struct AgentConfig {
     pub worker: WorkerId,
-    /// Locked by this agent; made if it doesn't exist.
+    /// The agent locks this directory, and creates it if necessary.
     pub data_dir: PathBuf,
-    /// Where controllers reach this worker.
+    /// The address of this worker for the controllers.
     pub address: String,
     pub labels: BTreeMap<String, String>,
-    /// Commands that run at once, at most.
+    /// Maximum number of concurrent commands.
     pub slots: u32,
     /// The `chrono-flow` executable, for the guardian.
     pub guardian_exe: PathBuf,
-    /// Where the secrets are that jobs name.
+    /// The directory with the secrets that jobs name.
     pub secrets_dir: Option<PathBuf>,
-    /// How long runs may go on after `drain` was called.
+    /// How long runs may continue after a call of `drain`.
     pub drain_ms: u64,
-    /// Bytes of output that wait for the store, at most.
+    /// Maximum size of output that waits for the database.
     pub spool_bytes_max: u64,
 }
 
-/// A running agent. Dropped without `stop`, it ends as if killed: what it started is killed.
+/// A running agent. If it is dropped without `stop`, its commands are killed, as after a crash.
 pub struct Agent {
-    shared: Arc<Shared>,
+    shared: Arc<AgentContext>,
     drain_ms: u64,
     connections: Connections,
     shutdown: CancellationToken,
@@ -137,24 +141,28 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// Opens the data directory, waits for what an earlier life left to end, and begins to serve. `controllers` are addresses for `dial`.
-    /// Call it in a runtime.
+    /// Starts an agent: opens the data directory, waits for the end of earlier processes, and begins to serve. `controllers` are addresses
+    /// for `dial`. Must be called in a runtime.
     ///
-    /// Errors: the directory is in use, can't be written, or is damaged; the guardian does not start; a setting is out of range.
+    /// Fails if the directory is in use, damaged or not writable, if the guardian does not start, or if a setting is out of range.
     pub async fn start(config: AgentConfig, controllers: Vec<String>, dial: Arc<dyn Dial>) -> Result<Agent> {
         let guardian = Guardian::start(&config.guardian_exe, &[])?;
         Agent::start_with(guardian, config, controllers, dial).await
     }
 
-    /// The same with a guardian that was started before ([`begin`]).
+    /// Like `start`, with a guardian that is already running (see [`begin`]).
     pub async fn start_with(guardian: Waiting, config: AgentConfig, controllers: Vec<String>, dial: Arc<dyn Dial>) -> Result<Agent> {
         ensure!(!controllers.is_empty(), "a worker needs at least one controller");
-        ensure!((1..=WORKER_SLOTS_MAX).contains(&config.slots), "slots: from 1 to {WORKER_SLOTS_MAX}, not {}", config.slots);
+        ensure!(
+            (1..=WORKER_SLOTS_MAX).contains(&config.slots),
+            "the number of slots is {}; allowed: 1 to {WORKER_SLOTS_MAX}",
+            config.slots
+        );
         let data_dir = DataDir::open(&config.data_dir)?;
-        let (commands, waiting_commands) = mpsc::channel(driver::COMMANDS_QUEUED_MAX);
+        let (requests, waiting_requests) = mpsc::channel(driver::REQUESTS_QUEUED_MAX);
         let (status_sender, status) = watch::channel(AgentStatus::default());
         let (fatal_sender, fatal) = watch::channel(None);
-        let outbox = Arc::new(Outbox::default());
+        let report_queue = Arc::new(ReportQueue::default());
         let grant_wish = Arc::new(GrantWish::default());
         let data_dir_id = data_dir.id;
         let (ready, is_ready) = oneshot::channel();
@@ -162,8 +170,8 @@ impl Agent {
             guardian,
             config: config.clone(),
             data_dir,
-            commands: waiting_commands,
-            outbox: outbox.clone(),
+            requests: waiting_requests,
+            report_queue: report_queue.clone(),
             status: status_sender,
             grant_wish: grant_wish.clone(),
         };
@@ -171,7 +179,7 @@ impl Agent {
             .name("agent".into())
             .spawn(move || {
                 if let Err(error) = life.run(ready) {
-                    log::error!("the worker can't go on: {error:#}");
+                    log::error!("the worker has failed: {error:#}");
                     fatal_sender.send_replace(Some(format!("{error:#}")));
                 }
             })
@@ -180,97 +188,93 @@ impl Agent {
 
         let shutdown = CancellationToken::new();
         let links = Links::start(controllers, dial, &shutdown);
-        let shared = Arc::new(Shared {
-            worker: config.worker,
-            data_dir: data_dir_id,
-            address: config.address,
-            labels: config.labels,
-            slots: config.slots,
-            commands,
-            status,
-            links,
-            grant_wish,
-            has_left: false.into(),
-        });
+        let caller =
+            Caller { worker: config.worker, data_dir: data_dir_id, address: config.address, labels: config.labels, slots: config.slots };
+        let shared = Arc::new(AgentContext { caller, requests, status, links, grant_wish, has_left: false.into() });
         let until_shutdown = |task: futures::future::BoxFuture<'static, ()>| {
             let shutdown = shutdown.clone();
             tokio::spawn(async move { shutdown.run_until_cancelled(task).await });
         };
         until_shutdown(Box::pin(session::run(shared.clone())));
-        until_shutdown(Box::pin(reports::run(shared.clone(), outbox.clone())));
-        until_shutdown(Box::pin(attend_links(shared.clone(), outbox)));
+        until_shutdown(Box::pin(reports::run(shared.clone(), report_queue.clone())));
+        until_shutdown(Box::pin(attend_links(shared.clone(), report_queue)));
         let thread = Some(thread);
         Ok(Agent { shared, drain_ms: config.drain_ms, connections: Connections::default(), shutdown, fatal, thread })
     }
 
-    /// Serves the worker's tarpc service on a connection that a controller has opened, until it ends. Orders over a connection count only
-    /// until the leader uses a newer one. Call it in a runtime.
+    /// Serves a connection that a controller has opened, until it closes. When the leader uses a newer connection, orders over this one no
+    /// longer count. Must be called in a runtime.
     ///
-    /// The task goes on whether or not somebody waits for it.
+    /// The task continues even if its handle is dropped.
     pub fn serve(&self, io: impl Io) -> JoinHandle<()> {
-        let service =
-            Service { commands: self.shared.commands.clone(), connection: self.connections.next(), status: self.shared.status.clone() };
+        let service = WorkerService {
+            requests: self.shared.requests.clone(),
+            connection: self.connections.next(),
+            status: self.shared.status.clone(),
+        };
         tokio::spawn(service::serve(io, service, self.shutdown.clone()))
     }
 
-    /// What the agent does now.
+    /// The current state of the agent.
     pub fn status(&self) -> AgentStatus {
         self.shared.status.borrow().clone()
     }
 
-    /// What the agent does, as it changes.
+    /// The state of the agent, and its changes.
     pub fn watch_status(&self) -> watch::Receiver<AgentStatus> {
         self.shared.status.clone()
     }
 
-    /// Says why the agent can't go on, when it can't. A closed channel without a reason means that it was stopped.
+    /// The reason why the agent had to stop. If the channel closes without one, the agent was stopped on purpose.
     pub fn fatal(&self) -> watch::Receiver<Option<String>> {
         self.fatal.clone()
     }
 
-    /// Starts nothing more, lets runs end, stops those that have not after `drain_ms`, and waits until all of that is reported and the
-    /// store has their output, which is read from here; all within limits. Then the session is closed, so that others get what was not
-    /// started; where no leader takes that, the journal keeps it as proof for the next life.
+    /// Prepares a stop, with a time limit for each step:
+    /// - Starts no more runs, and lets running commands finish. After `drain_ms`, stops them.
+    /// - Waits until all ends are acknowledged and the database has all output.
+    /// - Closes the session, so that other workers get the runs that were not started. If there is no leader, the journal keeps the proof
+    ///   for the next start.
     pub async fn drain(&self) {
         let in_us = i64::try_from(self.drain_ms).unwrap_or(i64::MAX).saturating_mul(1000);
-        if self.shared.commands.send(Command::Drain { in_us, grace_max_ms: DRAIN_GRACE_MS_MAX }).await.is_err() {
+        if self.shared.requests.send(AgentRequest::Drain { in_us, grace_max_ms: DRAIN_GRACE_MS_MAX }).await.is_err() {
             return;
         }
         let mut status = self.shared.status.clone();
         let runs_ms = self.drain_ms.saturating_add(DRAIN_GRACE_MS_MAX + DRAIN_MARGIN_MS);
         let runs_end = status.wait_for(|status| status.is_draining && status.counts.live == 0);
         if tokio::time::timeout(Duration::from_millis(runs_ms), runs_end).await.is_err() {
-            log::warn!("{} runs do not end: they are killed", self.status().counts.live);
+            log::warn!("killing {} runs that do not end", self.status().counts.live);
             return;
         }
         let reports = status.wait_for(|status| status.counts.unreported == 0);
         if tokio::time::timeout(Duration::from_millis(DRAIN_REPORTS_MS), reports).await.is_err() {
             log::warn!(
-                "the ends of {} runs are not acknowledged: they will be reported at the next start",
+                "no leader has confirmed the ends of {} runs. This worker reports them again after its next start",
                 self.status().counts.unreported
             );
             return;
         }
         let outputs = async {
             while self.status().counts.unrecorded > 0 {
-                self.shared.grant_wish.wish(); // a grant says what the store has
+                self.shared.grant_wish.wish(); // The grant says what the database has.
                 tokio::time::sleep(DRAIN_OUTPUT_POLL).await;
             }
         };
         if tokio::time::timeout(Duration::from_millis(DRAIN_OUTPUT_MS), outputs).await.is_err() {
             log::warn!(
-                "the output of {} runs is not in the database yet: it stays here, and is handed over after the next start",
+                "the output of {} runs is not in the database yet. This worker keeps it, and sends it after its next start",
                 self.status().counts.unrecorded
             );
         }
         session::leave(&self.shared).await;
     }
 
-    /// Ends the agent; what still runs is killed, and reported as lost by the next life. Bounded.
+    /// Stops the agent within a time limit. Kills running commands. They are reported as lost after the next start.
     pub async fn stop(mut self) {
         let Some(thread) = self.thread.take() else { return };
-        // If the queue of commands stays full, the drop of its senders does the same a little later.
-        let _ = tokio::time::timeout(Duration::from_secs(1), self.shared.commands.send(Command::Stop)).await;
+        // If the queue stays full, dropping the sender has the same effect a little later.
+        let _ = tokio::time::timeout(Duration::from_secs(1), self.shared.requests.send(AgentRequest::Stop)).await;
         let mut fatal = self.fatal.clone();
         let ended = async { while fatal.changed().await.is_ok() {} };
         let has_ended = tokio::time::timeout(STOP_WAIT, ended).await.is_ok();
@@ -278,20 +282,20 @@ impl Agent {
         if !has_ended {
             log::warn!("the agent's thread does not end");
         } else if tokio::task::spawn_blocking(move || thread.join()).await.is_err() {
-            log::warn!("the agent's thread could not be joined");
+            log::warn!("the agent's thread has failed");
         }
     }
 }
 
-/// Heartbeats and news for each controller, and for each that turns up later.
-async fn attend_links(shared: Arc<Shared>, outbox: Arc<Outbox>) {
+/// Sends heartbeats and reports to each controller, including those that are added later.
+async fn attend_links(shared: Arc<AgentContext>, report_queue: Arc<ReportQueue>) {
     let mut tasks = JoinSet::new();
     let mut count = shared.links.count();
     loop {
         let known = *count.borrow_and_update();
         for index in tasks.len() / TASKS_PER_LINK..known {
             tasks.spawn(session::heartbeats(shared.clone(), index));
-            tasks.spawn(reports::tell_starts(shared.clone(), outbox.clone(), index));
+            tasks.spawn(reports::tell_starts(shared.clone(), report_queue.clone(), index));
         }
         if count.changed().await.is_err() {
             return;
@@ -301,27 +305,27 @@ async fn attend_links(shared: Arc<Shared>, outbox: Arc<Outbox>) {
 
 impl Drop for Agent {
     fn drop(&mut self) {
-        let _ = self.shared.commands.try_send(Command::Stop);
+        let _ = self.shared.requests.try_send(AgentRequest::Stop);
         self.shutdown.cancel();
     }
 }
 
-/// What the agent's thread is started with.
+/// The arguments of the agent's thread.
 struct Life {
     guardian: Waiting,
     config: AgentConfig,
     data_dir: DataDir,
-    commands: mpsc::Receiver<Command>,
-    outbox: Arc<Outbox>,
+    requests: mpsc::Receiver<AgentRequest>,
+    report_queue: Arc<ReportQueue>,
     status: watch::Sender<AgentStatus>,
     grant_wish: Arc<GrantWish>,
 }
 
 impl Life {
-    /// The agent's thread. `ready` is told once everything is in place, or why it is not.
+    /// Runs on the agent's thread. Sends to `ready` when everything has started, or why it could not.
     fn run(self, ready: oneshot::Sender<Result<()>>) -> Result<()> {
         let (log, log_thread) = JobLog::start().context("can't start the log's thread")?;
-        // Held to the end: nobody else may use the directory while the driver does.
+        // The lock is held until the end, because only this driver may use the directory.
         let (lock, prepared) = self.prepare(log);
         let (runtime, driver) = match prepared {
             Ok(prepared) => prepared,
@@ -332,17 +336,17 @@ impl Life {
         };
         let _ = ready.send(Ok(()));
         let result = runtime.block_on(driver.run());
-        runtime.shutdown_timeout(RUNTIME_WAIT); // a secret may be read from a disk that does not answer
+        runtime.shutdown_timeout(RUNTIME_WAIT); // A task may read a secret from a disk that does not respond.
         drop(lock);
         let _ = log_thread.join();
         result
     }
 
     fn prepare(self, log: JobLog) -> (DataDir, Result<(tokio::runtime::Runtime, Driver)>) {
-        let Life { guardian, config, data_dir, commands, outbox, status, grant_wish } = self;
+        let Life { guardian, config, data_dir, requests, report_queue, status, grant_wish } = self;
         let prepare = || -> Result<_> {
             let owner = Owner { data_dir: data_dir.id, boot: journal::boot_id()? };
-            // When it is ready, nothing of an earlier life runs any more.
+            // When the guardian is ready, no earlier command is running.
             let mut launched = guardian.begin(&data_dir.path)?;
             let mut replay = journal::replay(&data_dir.path, owner)?;
             let mut journal = Journal::begin(&data_dir.path, owner, &replay)?;
@@ -354,7 +358,7 @@ impl Life {
             if let Some(dir) = &config.secrets_dir
                 && let Err(error) = std::fs::read_dir(dir)
             {
-                log::warn!("--secrets-dir {} can't be read, so jobs that need secrets will fail: {error}", dir.display());
+                log::warn!("can't read --secrets-dir {}, so jobs with secrets will fail: {error}", dir.display());
             }
             let limits = Limits { slots: config.slots, held_max: HELD_RUNS_MAX };
             let mut runs = Runs::new(limits, past.cluster, past.ledger, past.session);
@@ -374,8 +378,8 @@ impl Life {
                     spool,
                     guardian,
                     notices,
-                    commands,
-                    outbox,
+                    requests,
+                    report_queue,
                     status,
                     grant_wish,
                     log,
@@ -388,10 +392,10 @@ impl Life {
     }
 }
 
-/// Half of what a frame holds is room enough for a report's outputs.
+/// The outputs in a report may fill half of a frame.
 const _: () = assert!(INLINE_OUTPUT_BYTES_MAX * 64 <= crate::rpc::wire::FRAME_BYTES_MAX);
 
-/// What the runs of unit tests are.
+/// The origin of runs in unit tests.
 #[cfg(test)]
 fn origin_in_tests(job_name: &str) -> Origin {
     Origin {
@@ -405,4 +409,17 @@ fn origin_in_tests(job_name: &str) -> Origin {
         attempt: 2,
         dies_with_lease: false,
     }
+}
+
+/// A run that has ended, for unit tests. `bytes` is the size of its output.
+#[cfg(test)]
+fn ended_in_tests(run: u128, bytes: usize) -> Arc<runs::Ended> {
+    Arc::new(runs::Ended {
+        run: RunId(uuid::Uuid::from_u128(run)),
+        epoch: 1,
+        origin: Arc::new(origin_in_tests("job")),
+        outcome: Outcome::unstarted(RunState::Succeeded, None, UnixMs(1)),
+        output: Some(vec![OutputPart { offset: 0, stream: Stream::Stdout, bytes: vec![0; bytes] }]),
+        spooled_bytes: 0,
+    })
 }

@@ -1,10 +1,11 @@
-//! The output of one run as it comes: counted, the first and the last of it kept, little of it in memory.
+//! The output of one run. Counts all of it, keeps the first and the last part, and has little in memory.
 //!
-//! Invariants
-//! - Each byte has an offset, kept or not. Of `stored` bytes the first `head_max` and the last `tail_max` are kept (`spool::Keep`).
-//! - At most one batch is in memory; what is more goes to the spool file. A small output has no file, unless it was slow to come: then it
-//!   is written now and again, so that it survives a kill of the agent.
-//! - When the file can't be written, output is lost from there on, and counted; the run goes on, and its error says so.
+//! Invariants:
+//! - Each byte has an offset, even if it is not kept. Of `stored` bytes, the first `head_max` and the last `tail_max` are kept
+//!   (`spool::Keep`).
+//! - At most one batch is in memory. The rest is in the spool file. A small output has no file, unless it comes slowly: then it is written
+//!   periodically, so that it survives a crash of the agent.
+//! - If the file can't be written, the rest of the output is lost but counted. The run continues, and its error mentions it.
 
 use std::io;
 
@@ -16,12 +17,12 @@ use crate::rpc::wire::{INLINE_OUTPUT_BYTES_MAX, OutputPage};
 pub struct Output {
     run: RunId,
     keep: Keep,
-    /// Bytes that the command wrote.
+    /// How many bytes the command has written.
     total: u64,
-    /// Those of them that were stored when they came: all, unless storing failed.
+    /// How many of them were stored: all, unless the file could not be written.
     stored: u64,
     pending: Batch,
-    /// Bytes of `pending` that are in the file already.
+    /// How many bytes of `pending` are already in the file.
     flushed: u64,
     file: Option<SpoolFile>,
     error: Option<String>,
@@ -33,12 +34,12 @@ impl Output {
         Output { run, keep, total: 0, stored: 0, pending: Batch::default(), flushed: 0, file: None, error: None }
     }
 
-    /// Offset behind the last byte that can be read.
+    /// The end offset of the readable output.
     pub fn readable(&self) -> u64 {
         self.stored
     }
 
-    /// Adds what was read from a pipe.
+    /// Adds output from a pipe.
     pub fn push(&mut self, spool: &mut Spool, stream: Stream, bytes: &[u8]) {
         self.total += bytes.len() as u64;
         if self.error.is_some() || self.keep.bytes(u64::MAX) == 0 {
@@ -50,13 +51,13 @@ impl Output {
             if self.pending.is_full()
                 && let Err(error) = self.seal(spool)
             {
-                self.error = Some(format!("output behind byte {} was lost: {error}", self.stored));
+                self.error = Some(format!("output after byte {} was lost: {error}", self.stored));
                 return;
             }
         }
     }
 
-    /// Writes the batch in memory for good.
+    /// Writes the complete batch, and begins a new one.
     fn seal(&mut self, spool: &mut Spool) -> io::Result<()> {
         let pending = &self.pending;
         if !pending.is_empty() {
@@ -68,7 +69,7 @@ impl Output {
         Ok(())
     }
 
-    /// Writes what is in memory, without giving it up: for a run that goes on slowly. An error is met again, when it matters.
+    /// Writes the batch, but keeps it in memory. For runs with slow output. If there is an error, the next `seal` returns it again.
     pub fn flush(&mut self, spool: &mut Spool) {
         let pending = &self.pending;
         if pending.len() > self.flushed && self.error.is_none() {
@@ -80,7 +81,7 @@ impl Output {
         }
     }
 
-    /// A page from `from` on; never complete, as the run goes on.
+    /// A page that begins at `from`. It is never complete, because the run continues.
     pub fn read(&self, from: u64, bytes_max: u64) -> io::Result<OutputPage> {
         let mut parts = Vec::new();
         let mut next = self.keep.next(from, self.stored);
@@ -94,7 +95,7 @@ impl Output {
         Ok(OutputPage { parts, next: reader.next.min(self.stored.max(from)), is_complete: false })
     }
 
-    /// The end: what was kept stays inline if it is small and there is room, else in the file.
+    /// Ends the output. A small output stays in memory if there is room. Otherwise it is in the file.
     pub fn finish(mut self, spool: &mut Spool) -> Captured {
         let kept = self.keep.bytes(self.stored);
         let mut captured = Captured { bytes: self.total, is_truncated: kept < self.total, inline: None, spooled_bytes: 0, error: None };
@@ -104,7 +105,7 @@ impl Output {
                 Err(error) => self.lose_all(&error),
             }
         } else if let Err(error) = self.seal(spool) {
-            self.error.get_or_insert(format!("output behind byte {} was lost: {error}", self.pending.offset));
+            self.error.get_or_insert(format!("output after byte {} was lost: {error}", self.pending.offset));
             captured.is_truncated = true;
         }
         if let Some(file) = self.file.take() {
@@ -126,7 +127,7 @@ impl Output {
         self.error.get_or_insert(format!("output was lost: {error}"));
     }
 
-    /// The run came to nothing: nothing is kept.
+    /// Discards the output of a run that did not start.
     pub fn discard(self, spool: &mut Spool) {
         if let Some(file) = self.file {
             spool.remove(self.run, file.disk_bytes());
@@ -165,7 +166,7 @@ pub fn read_inline(parts: &[OutputPart], from: u64, bytes_max: u64) -> OutputPag
     page
 }
 
-/// A page of a spool file whose run has ended. Blocks.
+/// A page of the spool file of a run that has ended. Blocks.
 pub fn read_spooled(path: &std::path::Path, run: RunId, from: u64, bytes_max: u64) -> io::Result<OutputPage> {
     let file = SpoolFile::open(path, run)?;
     let (mut parts, total) = (Vec::new(), file.end());
@@ -173,7 +174,7 @@ pub fn read_spooled(path: &std::path::Path, run: RunId, from: u64, bytes_max: u6
     Ok(OutputPage { parts, next, is_complete: next >= total })
 }
 
-/// What an earlier life has captured of a run that it could not finish.
+/// The output of a run that was interrupted by a restart of the agent.
 pub fn recover(spool: &mut Spool, run: RunId) -> Captured {
     let Ok(file) = SpoolFile::recover(&spool.path(run), run) else {
         return Captured { inline: Some(Vec::new()), is_truncated: true, ..Captured::default() };
@@ -200,12 +201,12 @@ mod tests {
 
     const RUN: RunId = RunId(Uuid::from_u128(5));
 
-    /// The byte at an offset, and its stream, in these tests.
+    /// Test data: a byte and its stream for each offset.
     fn byte(offset: u64) -> u8 {
         (offset.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 56) as u8
     }
 
-    /// Pushes bytes in pieces of such lengths, the streams taking turns; says for each byte where it came from.
+    /// Adds pieces of these lengths, alternating between the streams. Returns the stream of each byte.
     fn push(output: &mut Output, spool: &mut Spool, lengths: impl IntoIterator<Item = usize>) -> Vec<Stream> {
         let mut streams = Vec::new();
         for (index, length) in lengths.into_iter().enumerate() {
@@ -243,7 +244,7 @@ mod tests {
         std::fs::read_dir(spool.path(RUN).parent().unwrap()).unwrap().count()
     }
 
-    /// Pages until complete; checks that no page is larger than asked.
+    /// Reads all pages, and checks that none is larger than requested.
     fn read_all(mut read: impl FnMut(u64) -> OutputPage) -> Vec<OutputPart> {
         let (mut parts, mut from) = (Vec::new(), 0);
         loop {
@@ -302,7 +303,7 @@ mod tests {
         }
     }
 
-    /// What a later life would find if this one were killed now.
+    /// The output after a crash at this moment.
     fn recover_copy(dir: &tempfile::TempDir, has_file: bool) -> Option<Vec<OutputPart>> {
         let copy = tempfile::tempdir().unwrap();
         let mut spool = spool(&copy, 1 << 30);
@@ -337,7 +338,7 @@ mod tests {
         assert!(spool.trouble().is_some());
         let captured = output.finish(&mut spool);
         assert_eq!((captured.bytes, captured.is_truncated), (655_360, true));
-        assert!(captured.error.as_ref().unwrap().contains("the worker's spool has reached its limit"), "{captured:?}");
+        assert!(captured.error.as_ref().unwrap().contains("the spool of the worker has reached its limit"), "{captured:?}");
         let kept = read_all(|from| read_spooled(&spool.path(RUN), RUN, from, 100_000).unwrap());
         let bytes: usize = kept.iter().map(|part| part.bytes.len()).sum();
         assert_eq!(bytes, 131_072);

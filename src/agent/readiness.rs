@@ -1,4 +1,4 @@
-//! Descriptors of our own as sources of events for the runtime.
+//! Lets the runtime watch raw file descriptors.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -6,9 +6,9 @@ use std::os::fd::OwnedFd;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// Watches a descriptor for readability. Call it in a runtime with IO.
+/// Watches a descriptor until it is readable. Must be called in a runtime with IO.
 pub fn watch(descriptor: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
-    // SAFETY: an `OwnedFd` is open until it is dropped, and always names the same description.
+    // SAFETY: an `OwnedFd` stays open until it is dropped, and always refers to the same file description.
     let watched = unsafe { AsyncFd::register_with_interest(descriptor, Interest::READABLE) };
     watched.map_err(io::Error::from)
 }

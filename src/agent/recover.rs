@@ -1,5 +1,5 @@
-//! What an earlier life has left behind, and what is made of it (PROTOCOL E2): what surely did not start is said so, what may have started
-//! is made sure to be dead and reported as lost, what ended is reported again. Nothing is started from the journal.
+//! Recovers runs after a restart of the worker (PROTOCOL E2). Runs that surely did not start are reported as such. Runs that may have
+//! started are killed and reported as lost. Runs that have ended are reported again. Nothing is started from the journal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,13 +13,13 @@ use super::spool::Spool;
 use crate::model::{ClusterId, Epoch, Origin, Outcome, Reason, RunId, RunState, SessionId, UnixMs};
 use crate::mutation::{self, Mutation};
 
-/// The journal's records, put together.
+/// The combined records of a journal.
 #[derive(Default)]
 pub struct Past {
     pub cluster: Option<ClusterId>,
     pub ledger: u64,
     pub session: Option<SessionId>,
-    /// Records from before another boot may be missing, and no session has been opened since.
+    /// Records may have been lost in a reboot, and no session was opened since.
     lacks_records: bool,
     runs: BTreeMap<RunId, PastRun>,
     recorded_up_to: u64,
@@ -48,17 +48,17 @@ impl Past {
         past
     }
 
-    /// What the new journal begins with.
+    /// The first record of the new journal.
     pub fn session_record(&self) -> Option<Record> {
         Some(Record::Session { cluster: self.cluster?, ledger: self.ledger, session: self.session? })
     }
 
-    /// Enters one record. What is written again to a newer file says the same or less, and changes nothing.
+    /// Adds a record. A record that was copied to a newer file has no new information, and changes nothing.
     fn enter(&mut self, record: Record) {
         match record {
             Record::Session { cluster, ledger, session } => {
                 if self.ledger != ledger {
-                    // What the last one had recorded, this one may never have heard of.
+                    // The new ledger may not have runs that the last one had recorded.
                     self.recorded_up_to = 0;
                     for run in self.runs.values_mut() {
                         if let PastRun::Ended { closed_at, .. } = run {
@@ -122,21 +122,21 @@ impl Past {
     }
 }
 
-/// What an earlier life has left outside of the journal.
+/// Processes and output from before the restart.
 pub trait Remains {
-    /// Makes sure that a process and its group are dead.
+    /// Ensures that a process and its group are dead.
     fn kill(&mut self, pid: u32, start_time_ticks: u64) -> Leftover;
-    /// What there is of a run's output.
+    /// The stored output of a run.
     fn output(&mut self, run: RunId) -> Captured;
-    /// The output of an ended run stays.
+    /// Keeps the output of a run that has ended.
     fn hold(&mut self, ended: &Ended);
-    /// Everything else goes; answers how many files that were.
+    /// Removes all other output. Returns the number of files.
     fn remove_orphans(&mut self, wanted: &BTreeSet<RunId>) -> Result<usize>;
 }
 
-/// Processes, and files of output.
+/// The processes and files on this machine.
 pub struct OnThisMachine<'a, K> {
-    /// The guardian does it, which may have rights that this process has not.
+    /// Kills a process through the guardian, which may have more rights than this process.
     pub kill: K,
     pub spool: &'a mut Spool,
 }
@@ -160,8 +160,8 @@ impl<K: FnMut(u32, u64) -> Leftover> Remains for OnThisMachine<'_, K> {
     }
 }
 
-/// Enters the past into the table. Call it once the guardian is ready: then nothing of an earlier life runs, unless that life's guardian
-/// was killed itself. Blocks where processes must be waited for.
+/// Adds the earlier runs to the table. The guardian must be ready: then no earlier command is running, unless the earlier guardian was
+/// killed. Blocks while it waits for processes to end.
 pub fn recover(past: Past, is_of_other_boot: bool, runs: &mut Runs, remains: &mut impl Remains, now: Now) -> Result<()> {
     let mut wanted = BTreeSet::new();
     let (mut lost, mut unreported) = (0, 0);
@@ -175,7 +175,7 @@ pub fn recover(past: Past, is_of_other_boot: bool, runs: &mut Runs, remains: &mu
             PastRun::Revoked { epoch } => runs.restore_not_started(now, run, epoch),
             PastRun::Accepted { epoch, origin } => {
                 lost += 1;
-                let error = "the machine was restarted; whether the command was started before is not known";
+                let error = "the machine was restarted. Nobody knows whether the command had started";
                 runs.restore_lost(lose(run, epoch, origin, None, error.into(), now, remains));
             }
             PastRun::MaybeStarted { epoch, origin, process } => {
@@ -197,23 +197,23 @@ pub fn recover(past: Past, is_of_other_boot: bool, runs: &mut Runs, remains: &mu
     let orphans = remains.remove_orphans(&wanted)?;
     if lost + unreported > 0 || orphans > 0 {
         log::info!(
-            "from the journal: {lost} runs that may have been running are lost, {unreported} ended ones are to be reported; {orphans} spool files of no use removed"
+            "recovered from the journal: {lost} runs are lost, {unreported} ended runs are not reported yet, and {orphans} unused spool files were removed"
         );
     }
     Ok(())
 }
 
-/// Makes sure that a run is dead, and says what is known of it.
+/// Ensures that a run is dead, and returns its outcome.
 fn end(process: Option<PastProcess>, is_of_other_boot: bool, remains: &mut impl Remains) -> String {
     match process {
-        _ if is_of_other_boot => "the machine was restarted while the command may have been running; its outcome is not known".into(),
-        None => "the worker ended while it was starting the command; it may have been started, and is stopped".into(),
+        _ if is_of_other_boot => "the machine was restarted while the command may have been running. Its result is unknown".into(),
+        None => "the worker ended while it was starting the command. If the command had started, it is stopped now".into(),
         Some(PastProcess { pid, start_time_ticks, .. }) => match remains.kill(pid, start_time_ticks) {
             Leftover::Gone | Leftover::Killed => {
-                "the worker ended while the command was running, and the command with it; its outcome is not known".into()
+                "the worker ended while the command was running, and the command was stopped. Its result is unknown".into()
             }
             Leftover::Remains => {
-                format!("the worker ended while the command was running; some of its process group {pid} could not be killed")
+                format!("the worker ended while the command was running. Some processes of its process group {pid} can't be killed")
             }
         },
     }
@@ -259,7 +259,7 @@ mod tests {
         Record::Accepted { run: run(n), epoch, origin: Arc::new(origin_in_tests("job")) }
     }
 
-    /// What the next session is told after such a journal: (not started, to report).
+    /// The claims of the next session after these records: runs that did not start, and runs to report.
     fn told(records: Vec<Record>, is_of_other_boot: bool) -> (Vec<u128>, Vec<u128>) {
         let dir = tempfile::tempdir().unwrap();
         let mut spool = Spool::open(dir.path().join("spool"), 1 << 20, 1 << 20).unwrap();
@@ -267,7 +267,7 @@ mod tests {
         let mut runs = Runs::new(Limits { slots: 1, held_max: 100 }, past.cluster, past.ledger, past.session);
         let now = Now { boot_us: 1, wall_us: 1 };
         recover(past, is_of_other_boot, &mut runs, &mut OnThisMachine { kill: kill_leftover, spool: &mut spool }, now).unwrap();
-        let claims = runs.claims(None);
+        let claims = runs.claims();
         let numbers = |refs: Vec<crate::rpc::wire::RunRef>| refs.iter().map(|of| of.run.0.as_u128()).collect();
         (numbers(claims.not_started), numbers(claims.to_report))
     }
@@ -299,7 +299,7 @@ mod tests {
             let past = Past::of(records.to_vec());
             let mut runs = Runs::new(Limits { slots: 1, held_max: 100 }, past.cluster, past.ledger, past.session);
             recover(past, is_of_other_boot, &mut runs, &mut OnThisMachine { kill: kill_leftover, spool: &mut spool }, now).unwrap();
-            (runs.claims(None).journal_is_whole, runs.head_records())
+            (runs.claims().journal_is_whole, runs.head_records())
         };
         let session = |n| Record::Session { cluster: ClusterId(Uuid::from_u128(1)), ledger: 0, session: SessionId(n) };
         let (is_whole, second_life) = is_whole_after(&[session(1)], true);
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_acknowledged_is_not_reported_again_and_what_is_recorded_is_forgotten() {
+    fn acknowledged_ends_are_not_reported_again_and_recorded_runs_are_forgotten() {
         let acknowledged = |n, closed_at| Record::Acknowledged { run: run(n), closed_at };
         let records = vec![
             ended(1),

@@ -1,8 +1,8 @@
-//! A job's HTTP request, in a process of its own: this same executable with a hidden subcommand. So time-outs, output, cancellation and
-//! limits hold for a request as for any command.
+//! Sends the HTTP request of a job. It runs as a separate process: the same executable with a hidden subcommand. So timeouts, output,
+//! cancellation and limits work as for any command.
 //!
-//! The request comes by standard input. The body of the answer goes to standard output, and a line with status and time to standard error.
-//! The exit code is 0 if the status is an expected one, 1 if it is another one, and 2 if there was no answer.
+//! The process reads the request from standard input. It writes the response body to standard output, and a line with status and duration
+//! to standard error. The exit code is 0 for an expected status, 1 for another status, and 2 if there was no response.
 
 use std::io::{self, Read, Write};
 use std::process::ExitCode;
@@ -26,21 +26,21 @@ const CHUNK_BYTES: usize = 64 * 1024;
 #[derive(Serialize, Deserialize)]
 struct Order {
     request: HttpRequest,
-    /// More of the answer is not read.
+    /// Maximum size of the response to read.
     bytes_max: u32,
 }
 
-/// The request as the process that sends it reads it from its standard input.
+/// Encodes a request for the standard input of the process.
 pub fn encode(request: &HttpRequest, bytes_max: u32) -> Vec<u8> {
     serde_json::to_vec(&Order { request: request.clone(), bytes_max }).expect("a request is plain data")
 }
 
-/// The process.
+/// The main function of the process.
 pub fn run_process() -> ExitCode {
     let order: Order = match serde_json::from_reader(io::stdin().lock()) {
         Ok(order) => order,
         Err(error) => {
-            eprintln!("the request can't be read: {error}");
+            eprintln!("can't read the request: {error}");
             return ExitCode::from(2);
         }
     };
@@ -60,7 +60,7 @@ pub fn run_process() -> ExitCode {
         expected => expected.contains(&status.as_u16()),
     };
     if let Err(error) = copy(answer.into_body(), order.bytes_max) {
-        eprintln!("the answer broke off: {error}, after {} ms", started.elapsed().as_millis());
+        eprintln!("the connection was lost while reading the response: {error}, after {} ms", started.elapsed().as_millis());
         return ExitCode::from(2);
     }
     if !is_expected {
@@ -85,7 +85,7 @@ fn name(method: Method) -> &'static str {
 fn send(order: &HttpRequest) -> anyhow::Result<Response<Body>> {
     let agent: Agent = Agent::config_builder()
         .http_status_as_error(false)
-        // A redirect gets a connection of its own: the server may close the first one without saying so.
+        // Uses a new connection for a redirect, because the server may close the first one without notice.
         .max_idle_connections(0)
         .max_redirects(if order.follow_redirects { REDIRECTS_MAX } else { 0 })
         .max_redirects_will_error(order.follow_redirects)
@@ -100,9 +100,11 @@ fn send(order: &HttpRequest) -> anyhow::Result<Response<Body>> {
         request = request.header(name, value);
     }
     let has = |wanted: &str| order.headers.keys().any(|name| name.eq_ignore_ascii_case(wanted));
-    // The run's id names the request: a server that looks at it does the same thing once.
-    if let Some(run) = std::env::var("CHRONO_FLOW_RUN_ID").ok().filter(|_| !has("idempotency-key")) {
-        request = request.header("idempotency-key", run);
+    // The run id is the idempotency key, so a server that supports it acts only once. The trace continues in the server.
+    for (header, variable) in [("idempotency-key", "CHRONO_FLOW_RUN_ID"), ("traceparent", "TRACEPARENT")] {
+        if let Some(value) = std::env::var(variable).ok().filter(|_| !has(header)) {
+            request = request.header(header, value);
+        }
     }
     let Some(body) = &order.body else { return Ok(agent.run(request.body(())?)?) };
     if !has("content-type") {
@@ -112,7 +114,7 @@ fn send(order: &HttpRequest) -> anyhow::Result<Response<Body>> {
     Ok(agent.run(request.body(body.to_string())?)?)
 }
 
-/// Passes the answer on, as far as it would be kept.
+/// Copies the response to standard output, up to the size that is kept.
 fn copy(body: Body, bytes_max: u32) -> io::Result<()> {
     let (mut reader, mut output) = (body.into_with_config().limit(u64::MAX).reader(), io::stdout().lock());
     let (mut chunk, mut left) = (vec![0; CHUNK_BYTES], bytes_max as usize);
@@ -126,7 +128,7 @@ fn copy(body: Body, bytes_max: u32) -> io::Result<()> {
         output.write_all(&chunk[..count.min(left)])?;
         if count > left {
             output.flush()?;
-            eprintln!("the rest of the answer was not read: `max_output_bytes` is {bytes_max}");
+            eprintln!("the response is longer than `max_output_bytes` ({bytes_max}). The rest is missing");
             return Ok(());
         }
         left -= count;

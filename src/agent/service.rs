@@ -1,4 +1,4 @@
-//! The worker's tarpc service: passes orders to the driver in the order in which they came over the wire, and its answers back.
+//! The RPC service of the worker. Passes orders to the driver in the order in which they arrived, and returns the replies.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::driver::{AgentStatus, Command, OutputSource, Reply};
+use super::driver::{AgentRequest, AgentStatus, OutputSource, Reply};
 use super::output;
 use crate::rpc::link::Io;
 use crate::rpc::wire::{
@@ -20,28 +20,28 @@ use crate::rpc::wire::{
 };
 use crate::rpc::{Worker, codec};
 
-/// Calls of one connection that are worked on at once, at most.
+/// Maximum number of concurrent calls on one connection.
 const CALLS_MAX: usize = 256;
-/// The longest that a reader may wait for more output in one call.
+/// How long one call may wait for more output.
 const READ_WAIT_MAX: Duration = Duration::from_secs(30);
-/// How often those who wait for output look at a run that has not started, or that goes on with its outputs closed.
+/// The pause between checks for output of a run that has not started, or that has closed its output.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-/// One connection's side of the service.
+/// The service for one connection.
 #[derive(Clone)]
-pub(super) struct Service {
-    pub commands: mpsc::Sender<Command>,
-    /// Counts connections in the order in which they were accepted.
+pub(super) struct WorkerService {
+    pub requests: mpsc::Sender<AgentRequest>,
+    /// Connections are numbered in the order in which they were accepted.
     pub connection: u64,
     pub status: watch::Receiver<AgentStatus>,
 }
 
-/// Serves one connection until it ends, or the agent does.
-pub(super) async fn serve(io: impl Io, service: Service, shutdown: CancellationToken) {
+/// Serves one connection until it closes or the agent stops.
+pub(super) async fn serve(io: impl Io, service: WorkerService, shutdown: CancellationToken) {
     let channel = BaseChannel::with_defaults(codec::serving(io, FRAME_BYTES_MAX)).max_concurrent_requests(CALLS_MAX);
     let mut calls = std::pin::pin!(channel.execute(service.serve()));
     while let Some(Some(call)) = shutdown.run_until_cancelled(calls.next()).await {
-        // Polled once right here: that is what passes the order on, and so orders keep their order.
+        // Polling once here passes the order on, so orders keep their sequence.
         let mut call = Box::pin(call);
         if futures::poll!(call.as_mut()).is_pending() {
             let shutdown = shutdown.clone();
@@ -50,21 +50,21 @@ pub(super) async fn serve(io: impl Io, service: Service, shutdown: CancellationT
     }
 }
 
-impl Service {
-    /// Asks the driver; what is not queued at once is refused, as waiting would change the order.
-    async fn ask<T>(&self, command: impl FnOnce(Reply<Result<T, Refusal>>) -> Command) -> Result<T, Refusal> {
+impl WorkerService {
+    /// Sends a request to the driver. If the queue is full, refuses it, because waiting would change the sequence.
+    async fn ask<T>(&self, request: impl FnOnce(Reply<Result<T, Refusal>>) -> AgentRequest) -> Result<T, Refusal> {
         let (reply, answer) = oneshot::channel();
-        match self.commands.try_send(command(reply)) {
+        match self.requests.try_send(request(reply)) {
             Ok(()) => answer.await.unwrap_or_else(|_| Err(stopped())),
             Err(mpsc::error::TrySendError::Full(_)) => Err(Refusal::Busy { what: "the worker's queue of orders is full".into() }),
             Err(mpsc::error::TrySendError::Closed(_)) => Err(stopped()),
         }
     }
 
-    /// A page as it is now, and how to learn of more, if that can be known.
+    /// The current page, and a channel that reports more output, if there is one.
     async fn read_once(&self, request: &ReadOutput) -> Result<(OutputPage, Option<watch::Receiver<u64>>), Refusal> {
         let asked = request.clone();
-        match self.ask(|reply| Command::ReadOutput { request: asked, reply }).await? {
+        match self.ask(|reply| AgentRequest::ReadOutput { request: asked, reply }).await? {
             OutputSource::Page(page) => Ok((page, None)),
             OutputSource::Growing { page, readable } => Ok((page, Some(readable))),
             OutputSource::NotYet => Ok((OutputPage { parts: Vec::new(), next: request.from, is_complete: false }, None)),
@@ -77,21 +77,21 @@ impl Service {
     }
 }
 
-impl Worker for Service {
+impl Worker for WorkerService {
     async fn stage(self, _: Context, order: Order<Vec<Stage>>) -> Result<Vec<StageAck>, Refusal> {
-        self.ask(|reply| Command::Stage { order, connection: self.connection, reply }).await
+        self.ask(|reply| AgentRequest::Stage { order, connection: self.connection, reply }).await
     }
 
     async fn revoke(self, _: Context, order: Order<Vec<RunRef>>) -> Result<Vec<RevokeAck>, Refusal> {
-        self.ask(|reply| Command::Revoke { order, connection: self.connection, reply }).await
+        self.ask(|reply| AgentRequest::Revoke { order, connection: self.connection, reply }).await
     }
 
     async fn cancel(self, _: Context, order: Order<Vec<Cancel>>) -> Result<(), Refusal> {
-        self.ask(|reply| Command::Cancel { order, connection: self.connection, reply }).await
+        self.ask(|reply| AgentRequest::Cancel { order, connection: self.connection, reply }).await
     }
 
     async fn list(self, _: Context, order: Order<()>) -> Result<Vec<HeldRun>, Refusal> {
-        self.ask(|reply| Command::List { order, connection: self.connection, reply }).await
+        self.ask(|reply| AgentRequest::List { order, connection: self.connection, reply }).await
     }
 
     async fn health(self, _: Context) -> WorkerHealth {
@@ -108,7 +108,7 @@ impl Worker for Service {
             if !page.parts.is_empty() || page.is_complete || Instant::now() >= until {
                 return Ok(page);
             }
-            // More output, the end of the run, or the end of our patience: each time we look again.
+            // Checks again after more output, at the end of the run, and at the end of the wait.
             match readable {
                 Some(mut readable) => drop(tokio::time::timeout_at(until, readable.wait_for(|readable| *readable > page.next)).await),
                 None => tokio::time::sleep_until(until.min(Instant::now() + LOOK_AGAIN)).await,
@@ -122,9 +122,9 @@ async fn read_spooled(path: PathBuf, request: ReadOutput) -> Result<OutputPage, 
     let read = tokio::task::spawn_blocking(move || output::read_spooled(&path, run, from, u64::from(bytes_max))).await;
     match read {
         Ok(Ok(page)) => Ok(page),
-        // It was recorded meanwhile, and its file is gone.
+        // The run was recorded in the meantime, and its file is deleted.
         Ok(Err(error)) if error.kind() == std::io::ErrorKind::NotFound => Err(Refusal::UnknownRun(run)),
-        Ok(Err(error)) => Err(Refusal::Failed(format!("the output of run {run} can't be read: {error}"))),
+        Ok(Err(error)) => Err(Refusal::Failed(format!("can't read the output of run {run}: {error}"))),
         Err(_) => Err(stopped()),
     }
 }

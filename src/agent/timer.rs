@@ -1,5 +1,4 @@
-//! An alarm on CLOCK_BOOTTIME with the precision of the kernel's timers. tokio's own round up to a whole millisecond, and stand still while
-//! the machine is suspended.
+//! A precise timer on CLOCK_BOOTTIME. The timers of tokio round up to a millisecond, and stand still while the machine is suspended.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -15,7 +14,7 @@ use crate::clock;
 
 const MICROS_PER_SEC: i64 = 1_000_000;
 
-/// Both clocks, read together.
+/// Reads both clocks at the same time.
 pub fn now() -> Now {
     Now { boot_us: boottime_us(), wall_us: clock::wall_us() }
 }
@@ -32,18 +31,18 @@ pub struct Alarm {
 }
 
 impl Alarm {
-    /// Call it in a runtime with IO.
+    /// Must be called in a runtime with IO.
     pub fn new() -> io::Result<Alarm> {
         let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK)?;
         Ok(Alarm { timer: readiness::watch(timer)?, set_us: None })
     }
 
-    /// Rings at this BOOTTIME, at once if it is over; none: not at all.
+    /// Sets the alarm to this BOOTTIME. If it has passed, the alarm rings immediately. None turns it off.
     pub fn set(&mut self, at_us: Option<i64>) -> io::Result<()> {
         if self.set_us == at_us {
             return Ok(());
         }
-        // All zeros would switch it off.
+        // All zeros would turn it off.
         let at = at_us.map_or(0, |at| at.max(1));
         let it_value = Timespec { tv_sec: at / MICROS_PER_SEC, tv_nsec: at % MICROS_PER_SEC * 1000 };
         let it_interval = Timespec { tv_sec: 0, tv_nsec: 0 };
@@ -52,7 +51,7 @@ impl Alarm {
         Ok(())
     }
 
-    /// Waits until it rings.
+    /// Waits until the alarm rings.
     pub async fn ring(&mut self) -> io::Result<()> {
         loop {
             let mut guard = self.timer.readable().await?;
@@ -62,7 +61,7 @@ impl Alarm {
                     self.set_us = None;
                     return Ok(());
                 }
-                // Set anew since it rang.
+                // The alarm was set again after it rang.
                 Err(rustix::io::Errno::AGAIN) => guard.clear_ready(),
                 Err(rustix::io::Errno::INTR) => {}
                 Err(error) => return Err(error.into()),

@@ -1,7 +1,7 @@
-//! As which users commands run. The worker's owner says it by folder (`--run-as FOLDER=USER`). Of the folders in which a job lies, the
-//! longest one counts. A job may choose among the users of that folder.
+//! The users that commands run as. The owner of the worker defines them by folder (`--run-as FOLDER=USER`). The longest matching folder
+//! counts. A job can choose among the users of its folder.
 //!
-//! Users are looked up once, at the start: later changes of their groups and homes count after a restart.
+//! Users are looked up once, at the start. Later changes of their groups and homes need a restart.
 
 use std::ffi::{CStr, CString, c_char};
 use std::mem::MaybeUninit;
@@ -11,10 +11,10 @@ use super::privileges::can_become_others;
 use crate::model::JobSpec;
 use crate::model::folder::lies_in;
 
-/// A folder, and a user as whom its jobs may run. The folder without a name has all jobs.
+/// A folder and a user for its jobs. The empty folder applies to all jobs.
 pub type RunAs = (String, String);
 
-/// Bytes of an entry of passwd(5), and groups of a user, at most.
+/// Maximum size of an entry of passwd(5), and maximum number of groups of a user.
 const ENTRY_BYTES_MAX: usize = 64 * 1024;
 const GROUPS_MAX: usize = 64 * 1024;
 
@@ -24,26 +24,26 @@ pub struct User {
     pub name: String,
     pub uid: u32,
     pub gid: u32,
-    /// All groups, `gid` included.
+    /// All groups, including `gid`.
     pub groups: Vec<u32>,
     pub home: String,
     pub shell: String,
 }
 
 impl User {
-    /// The user of this name. Asks whatever nsswitch.conf(5) names, and may wait for it.
+    /// Looks up a user by name, in all sources in nsswitch.conf(5). May block.
     pub fn named(name: &str) -> Result<User, String> {
         let no_such = || format!("there is no user `{name}` on this machine");
         let c_name = CString::new(name).map_err(|_| no_such())?;
-        // SAFETY: the name is a C string, and `look_up` gives the other pointers as getpwnam_r wants them.
+        // SAFETY: the name is a C string, and `look_up` passes the other pointers as getpwnam_r expects them.
         look_up(|entry, buffer, length, found| unsafe { libc::getpwnam_r(c_name.as_ptr(), entry, buffer, length, found) })
-            .map_err(|error| format!("the user `{name}` can't be looked up: {error}"))?
+            .map_err(|error| format!("can't look up the user `{name}`: {error}"))?
             .ok_or_else(no_such)
     }
 
-    /// The user with this number, if it has a name.
+    /// The user with this number. None if it has no name.
     pub fn with_id(uid: u32) -> Option<User> {
-        // SAFETY: `look_up` gives the pointers as getpwuid_r wants them.
+        // SAFETY: `look_up` passes the pointers as getpwuid_r expects them.
         look_up(|entry, buffer, length, found| unsafe { libc::getpwuid_r(uid, entry, buffer, length, found) }).ok()?
     }
 }
@@ -56,11 +56,11 @@ fn look_up(ask: impl Fn(*mut libc::passwd, *mut c_char, usize, Found) -> i32) ->
         let (mut entry, mut found) = (MaybeUninit::uninit(), std::ptr::null_mut());
         match ask(entry.as_mut_ptr(), buffer.as_mut_ptr(), buffer.len(), &mut found) {
             0 if found.is_null() => return Ok(None),
-            // SAFETY: the entry was found, so it is initialised, and its texts are C strings within the buffer, which still lives.
+            // SAFETY: the entry was found, so it is initialised. Its texts are C strings in the buffer, which still exists.
             0 => return unsafe { user_of(&entry.assume_init()) }.map(Some),
             libc::ERANGE if buffer.len() < ENTRY_BYTES_MAX => buffer.resize(buffer.len() * 4, 0),
             libc::EINTR => {}
-            // What getpwnam_r(3) lists as "not found".
+            // getpwnam_r(3) lists these as "not found".
             libc::ENOENT | libc::ESRCH | libc::EBADF | libc::EPERM => return Ok(None),
             errno => return Err(std::io::Error::from_raw_os_error(errno)),
         }
@@ -68,24 +68,25 @@ fn look_up(ask: impl Fn(*mut libc::passwd, *mut c_char, usize, Found) -> i32) ->
 }
 
 /// # Safety
-/// The texts of the entry are C strings.
+///
+/// The texts of the entry must be C strings.
 unsafe fn user_of(entry: &libc::passwd) -> std::io::Result<User> {
-    // SAFETY: the caller says so.
+    // SAFETY: the caller guarantees it.
     let text = |text: *const c_char| unsafe { CStr::from_ptr(text) }.to_string_lossy().into_owned();
     let mut groups: Vec<libc::gid_t> = vec![0; 64];
     loop {
         let mut count = i32::try_from(groups.len()).unwrap_or(i32::MAX);
-        // SAFETY: the name is a C string, and the list has room for `count` groups.
+        // SAFETY: the name is a C string, and the list has space for `count` groups.
         if unsafe { libc::getgrouplist(entry.pw_name, entry.pw_gid, groups.as_mut_ptr(), &mut count) } >= 0 {
             groups.truncate(usize::try_from(count).unwrap_or(0));
             break;
         }
         if groups.len() >= GROUPS_MAX {
-            return Err(std::io::Error::other("it is in too many groups"));
+            return Err(std::io::Error::other("the user is in too many groups"));
         }
         groups.resize(groups.len() * 4, 0);
     }
-    // Who may not log in still runs commands here, and their programs want a shell that works.
+    // Users without a login can run commands here, too, and their programs need a working shell.
     let is_shell = |shell: &String| !["", "nologin", "false"].contains(&shell.rsplit('/').next().unwrap_or_default());
     let shell = Some(text(entry.pw_shell)).filter(is_shell);
     Ok(User {
@@ -98,17 +99,17 @@ unsafe fn user_of(entry: &libc::passwd) -> std::io::Result<User> {
     })
 }
 
-/// Who may run what on this worker.
+/// The users that jobs may use on this worker.
 pub struct Users {
-    /// The name of this process's user.
+    /// The name of the user of this process.
     own: String,
-    /// Whether this process can become another user. If not, all users are its own.
+    /// Whether this process can change the user. If not, all commands run as its own user.
     pub can_change: bool,
     rules: Vec<(String, Rc<User>)>,
 }
 
 impl Users {
-    /// Looks up the users that the rules name.
+    /// Looks up the users in the rules.
     pub fn of(rules: &[RunAs]) -> Result<Users, String> {
         let rule = |(folder, user): &RunAs| Ok((folder.clone(), Rc::new(User::named(user)?)));
         let own = User::with_id(rustix::process::geteuid().as_raw()).map_or_else(String::new, |own| own.name);
@@ -119,18 +120,18 @@ impl Users {
         self.rules.iter().map(|(_, user)| &**user)
     }
 
-    /// Whether commands may run as the user with this number.
+    /// Whether commands can run as the user with this number.
     pub fn includes(&self, uid: u32) -> bool {
         if self.rules.is_empty() { uid == rustix::process::geteuid().as_raw() } else { self.all().any(|user| user.uid == uid) }
     }
 
-    /// The user as whom a job runs; none: as this process's own. An error says why the job may not run here.
+    /// The user for a job. None for the user of this process. The error explains why the job can't run here.
     pub fn of_job(&self, job: &JobSpec) -> Result<Option<Rc<User>>, String> {
         let wanted = job.user.as_deref();
         if self.rules.is_empty() {
             return match wanted {
                 Some(wanted) if wanted != self.own => Err(format!(
-                    "it is to run as the user `{wanted}`, but this worker runs all jobs as `{}`: its owner can allow others by --run-as",
+                    "the job needs the user `{wanted}`, but this worker runs all jobs as `{}`. To allow other users, start the worker with --run-as",
                     self.own
                 )),
                 _ => Ok(None),
@@ -138,7 +139,7 @@ impl Users {
         }
         let folder = self.rules.iter().map(|(folder, _)| folder).filter(|folder| folder.is_empty() || lies_in(&job.name, folder));
         let Some(folder) = folder.max_by_key(|folder| folder.len()) else {
-            return Err("this worker runs no jobs of its folder: the worker's owner can add the folder to --run-as".to_owned());
+            return Err("this worker runs no jobs of this folder. To allow them, add the folder to --run-as of the worker".to_owned());
         };
         let mut allowed = self.rules.iter().filter(|(of, _)| of == folder).map(|(_, user)| user);
         match wanted {
@@ -146,7 +147,7 @@ impl Users {
             Some(wanted) => allowed.clone().find(|user| user.name == wanted).cloned().map(Some).ok_or_else(|| {
                 let names: Vec<String> = allowed.map(|user| format!("`{}`", user.name)).collect();
                 let place = if folder.is_empty() { String::new() } else { format!(" in the folder `{folder}`") };
-                format!("it is to run as the user `{wanted}`, but this worker allows only {}{place} (--run-as)", names.join(", "))
+                format!("the job needs the user `{wanted}`, but this worker allows only {}{place} (--run-as)", names.join(", "))
             }),
         }
     }
@@ -175,7 +176,7 @@ mod tests {
         let refused = of("billing/a", Some("all")).unwrap_err();
         assert!(refused.contains("`all`") && refused.contains("only `deploy`, `backup` in the folder `billing`"), "{refused}");
         let users = Users { own: "me".into(), can_change: true, rules: vec![("billing".into(), user("deploy"))] };
-        assert!(users.of_job(&JobSpec::new("other/a", "@daily", "true")).unwrap_err().contains("no jobs of its folder"));
+        assert!(users.of_job(&JobSpec::new("other/a", "@daily", "true")).unwrap_err().contains("no jobs of this folder"));
     }
 
     #[test]
@@ -183,7 +184,7 @@ mod tests {
         let users = Users::of(&[]).unwrap();
         let job = |user: &str| JobSpec { user: Some(user.into()), ..JobSpec::new("a", "@daily", "true") };
         assert_eq!(users.of_job(&job(&users.own)), Ok(None));
-        assert!(users.of_job(&job("somebody")).unwrap_err().contains("by --run-as"));
+        assert!(users.of_job(&job("somebody")).unwrap_err().contains("with --run-as"));
     }
 
     #[test]

@@ -1,6 +1,6 @@
-//! The client commands as they are typed. What they do is in `client/`.
+//! The arguments of the client commands. `client/` implements them.
 //!
-//! They have a parser of their own, so that what the environment says of a server's flags can't break them.
+//! They have a separate parser, so that environment variables for a server can't break them.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -8,18 +8,20 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub use super::job_flags::JobFields;
-use crate::model::Role;
+pub use super::rights::{AccessCommand, AuditCommand, TokenCommand};
+pub use super::service::ServiceCommand;
+use crate::model::Trigger;
 
-/// The server that is asked when none is named.
+/// The default server.
 pub const SERVER_DEFAULT: &str = "http://127.0.0.1:8080";
 
-/// Has the token itself. Not a flag, because everybody on this machine can read those.
+/// The token itself. There is no flag for it, because all users of this machine can read those.
 pub const TOKEN_VARIABLE: &str = "CHRONO_FLOW_TOKEN";
 
-const EXIT_CODES: &str = "Exit codes: 0 done · 1 it failed, was refused, or there is no such thing · 2 wrong usage · 3 no server could be \
-                          reached, or it can't do this now (503); try again later";
+const EXIT_CODES: &str = "Exit codes: 0 success · 1 failed, refused or not found · 2 wrong usage · 3 no server is reachable, or it is \
+                          temporarily unavailable (503). Try again later.";
 
-/// A command line that asks a server for something.
+/// The client of Chrono-Flow.
 #[derive(Parser, Debug)]
 #[command(name = "chrono-flow", version, max_term_width = 120, after_help = EXIT_CODES)]
 pub struct ClientCli {
@@ -31,21 +33,22 @@ pub struct ClientCli {
 
 #[derive(Args, Clone, Debug)]
 pub struct ClientOptions {
-    /// The server's API. Of several, separated by commas, the next one is asked when one can't be reached.
+    /// The URL of the API. Separate several URLs by commas: if a server can't be reached, the client tries the next one.
     #[arg(long = "server", env = "CHRONO_FLOW_SERVER", value_name = "URL", value_delimiter = ',', global = true,
         default_value = SERVER_DEFAULT, help_heading = "Client options")]
     pub servers: Vec<String>,
 
-    /// File with the certificates (PEM) to trust for https. `chrono-flow ca` prints the one of a cluster. Without it, the system's count.
+    /// The file with the certificates (PEM) to trust for https. `chrono-flow ca` prints the certificate of a cluster. Default: the
+    /// certificates of the system.
     #[arg(long, env = "CHRONO_FLOW_CA_FILE", value_name = "FILE", global = true, help_heading = "Client options")]
     pub ca_file: Option<PathBuf>,
 
-    /// File with the token to send. (Or put the token itself into CHRONO_FLOW_TOKEN.) On the server's machine, the user that runs it needs
-    /// none.
+    /// The file with your API token. CHRONO_FLOW_TOKEN can contain the token itself. The user that runs the server needs no token on the
+    /// same machine.
     #[arg(long, env = "CHRONO_FLOW_TOKEN_FILE", value_name = "FILE", global = true, help_heading = "Client options")]
     pub token_file: Option<PathBuf>,
 
-    /// A table for people, the API's JSON as it is, or the same as YAML.
+    /// The output format. `table` and `wide` are for people, `json` and `yaml` have all fields, `name` has only names or ids.
     #[arg(short, long, value_name = "FORMAT", global = true, default_value = "table", help_heading = "Client options")]
     pub output: Format,
 }
@@ -53,49 +56,148 @@ pub struct ClientOptions {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum Format {
     Table,
+    Wide,
     Json,
     Yaml,
+    Name,
 }
 
 #[derive(Subcommand, Debug)]
 pub enum ClientCommand {
-    /// Jobs: what is run, and when.
+    /// Create, change, run and inspect jobs.
     #[command(subcommand, after_help = EXIT_CODES)]
     Job(JobCommand),
-    /// Why a job ran, or did not run, at a time.
+    /// Create and update jobs, folder settings and so on from files. Shows the changes first, and asks.
+    Apply(Apply),
+    /// Print all jobs and settings as documents for `apply`.
+    Export {
+        /// Export only this folder and its subfolders.
+        folder: Option<String>,
+    },
+    /// Convert schedules of cron and other schedulers to documents for `apply`. Needs no server.
+    #[command(subcommand)]
+    Import(ImportCommand),
+    /// Explain why a job ran, or didn't run, at a given time.
     Why {
         #[arg(value_name = "JOB", help = JOB_HELP)]
         job: String,
-        /// RFC 3339, or so long ago (90s, 15m, 1h30m). Without it: when the job was last due.
+        /// The time to explain: RFC 3339, or how long ago (90s, 15m, 1h30m). Default: the last time at which the job was due.
         time: Option<String>,
     },
-    /// Folders: how many jobs lie in each, and pauses for all of them.
+    /// List folders, pause them, and set their notifications.
     #[command(subcommand, after_help = EXIT_CODES)]
     Folder(FolderCommand),
-    /// Runs: what was run, what it printed, how it ended.
+    /// List, inspect and cancel runs, and read their output.
     #[command(subcommand, after_help = EXIT_CODES)]
     Run(RunCommand),
-    /// Workers: who runs it.
+    /// List, invite, drain and remove workers.
     #[command(subcommand, after_help = EXIT_CODES)]
     Worker(WorkerCommand),
-    /// Controllers: who decides.
+    /// Show, add, replace and remove controllers.
     #[command(subcommand, after_help = EXIT_CODES)]
     Cluster(ClusterCommand),
-    /// Tokens: who may call the API from elsewhere.
+    /// Manage notification targets, such as a Slack channel or an email address.
+    #[command(subcommand, after_help = EXIT_CODES)]
+    Target(TargetCommand),
+    /// Create, list and revoke API tokens.
     #[command(subcommand, after_help = EXIT_CODES)]
     Token(TokenCommand),
-    /// Show who you are, and what you may do.
+    /// Manage access rules: the rights of people and CI systems that sign in with an identity provider.
+    #[command(subcommand, after_help = EXIT_CODES)]
+    Access(AccessCommand),
+    /// Show your identity and your rights.
     Whoami,
-    /// The audit: who has changed what.
+    /// List all changes with their authors, and verify the audit log.
     #[command(subcommand, after_help = EXIT_CODES)]
     Audit(AuditCommand),
-    /// Schedules, without a server.
+    /// Print the completion script for your shell: `source <(chrono-flow completion bash)`. It completes commands and job names.
+    Completion { shell: Shell },
+    /// Print the manual page. To read it: `chrono-flow man | man -l -`
+    Man {
+        /// Write the manual pages of all commands into this folder instead.
+        folder: Option<PathBuf>,
+    },
+    /// Test schedule expressions. Needs no server.
     #[command(subcommand, after_help = EXIT_CODES)]
     Schedule(ScheduleCommand),
+    /// Run Chrono-Flow on this machine as a service of systemd.
+    #[command(subcommand)]
+    Service(ServiceCommand),
 }
 
-const JOB_HELP: &str = "Id or name; digits are an id first, `name:…` is a name";
-const RUN_HELP: &str = "The run's id, or the beginning of the id of a recent run";
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
+pub enum Shell {
+    Bash,
+    Zsh,
+    Fish,
+}
+
+#[derive(Args, Debug)]
+pub struct Apply {
+    /// A YAML or JSON file with documents, a folder with such files, or `-` for standard input. Repeatable.
+    #[arg(short = 'f', long = "file", value_name = "FILE", required = true)]
+    pub files: Vec<PathBuf>,
+    /// Delete the jobs in this folder that are not in the documents. `/` is for all jobs. Repeatable.
+    #[arg(long, value_name = "FOLDER")]
+    pub prune: Vec<String>,
+    /// Show the changes, but don't make them.
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Don't ask for confirmation. Without a terminal, the command never asks.
+    #[arg(short, long)]
+    pub yes: bool,
+    /// Exit with code 2 if there were changes. With --dry-run: if there would be changes.
+    #[arg(long)]
+    pub detailed_exit_code: bool,
+}
+
+#[derive(Subcommand, Debug)]
+pub enum ImportCommand {
+    /// Convert crontabs: `crontab -l | chrono-flow import crontab`, or /etc/crontab and /etc/cron.d.
+    Crontab {
+        #[command(flatten)]
+        from: ImportFrom,
+        /// Whether the lines have a column for the user, as in /etc/crontab. By default, this depends on the path.
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        system: Option<bool>,
+    },
+    /// Convert systemd timers with their services: `systemctl cat a.timer a.service | chrono-flow import systemd`, or unit files.
+    Systemd {
+        #[command(flatten)]
+        from: ImportFrom,
+    },
+    /// Convert Kubernetes CronJobs: `kubectl get cronjobs -A -o yaml | chrono-flow import kubernetes`, or manifests.
+    Kubernetes {
+        #[command(flatten)]
+        from: ImportFrom,
+    },
+    /// Convert Dkron jobs: `curl localhost:8080/v1/jobs | chrono-flow import dkron`.
+    Dkron {
+        #[command(flatten)]
+        from: ImportFrom,
+    },
+    /// Convert Cronicle events: the output of `control.sh export`, or the response of its API to `get_schedule`.
+    Cronicle {
+        #[command(flatten)]
+        from: ImportFrom,
+    },
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ImportFrom {
+    /// The files to convert, or folders with such files. Default: standard input.
+    #[arg(value_name = "FILE")]
+    pub files: Vec<PathBuf>,
+    /// The folder for the new jobs.
+    #[arg(long, value_name = "FOLDER")]
+    pub folder: Option<String>,
+    /// The time zone of schedules that don't set one. Default: the time zone of this machine, or UTC for Kubernetes.
+    #[arg(long, value_name = "ZONE")]
+    pub time_zone: Option<String>,
+}
+
+const JOB_HELP: &str = "The name or id of a job. If the name is a number, write `name:42`";
+const RUN_HELP: &str = "The id of a run, or its first characters. The name or id of a job selects its newest run";
 
 #[derive(Subcommand, Debug)]
 pub enum JobCommand {
@@ -106,17 +208,17 @@ pub enum JobCommand {
         #[arg(value_name = "JOB", help = JOB_HELP)]
         job: String,
     },
-    /// Create a job, from flags, from a file, or from a file with flags for what is to differ from it.
+    /// Create a job from flags, from a file, or from both. Flags override the file.
     Create {
-        /// The job's name; may stand in the file instead.
+        /// The name of the job. Required, unless the file contains it.
         name: Option<String>,
         #[command(flatten)]
         fields: Box<JobFields>,
-        /// A file with the job's fields, as JSON or YAML. `-`: standard input.
+        /// A YAML or JSON file with the fields of the job, or `-` for standard input.
         #[arg(short, long, value_name = "FILE")]
         file: Option<PathBuf>,
     },
-    /// Change a job: by flags, by a merge patch (RFC 7396) in a file, or without either in $VISUAL or $EDITOR.
+    /// Change a job by flags, or by a merge patch (RFC 7396) in a file. Without both, your editor opens ($VISUAL or $EDITOR).
     Edit {
         #[arg(value_name = "JOB", help = JOB_HELP)]
         job: String,
@@ -125,18 +227,18 @@ pub enum JobCommand {
         name: Option<String>,
         #[command(flatten)]
         fields: Box<JobFields>,
-        /// Give a field its default again; `labels.NAME` and `env.NAME` take one pair out (repeatable).
+        /// Reset a field to its default. `labels.NAME` and `env.NAME` remove one label or variable. Repeatable.
         #[arg(long, value_name = "FIELD")]
         unset: Vec<String>,
-        /// A file with the fields to change, as JSON or YAML. `-`: standard input.
+        /// A YAML or JSON file with the fields to change, or `-` for standard input.
         #[arg(short, long, value_name = "FILE")]
         file: Option<PathBuf>,
     },
-    /// Delete jobs. What runs goes on to its end; the history stays.
+    /// Delete jobs. Running commands continue, and the history stays.
     Delete {
         #[arg(value_name = "JOB", required = true, help = JOB_HELP)]
         jobs: Vec<String>,
-        /// Don't ask; without a terminal nothing is asked anyway.
+        /// Don't ask for confirmation. Without a terminal, the command never asks.
         #[arg(short, long)]
         yes: bool,
     },
@@ -144,17 +246,20 @@ pub enum JobCommand {
     Run {
         #[arg(value_name = "JOB", help = JOB_HELP)]
         job: String,
-        /// The same key names the same run: the request may be repeated. Drawn at random unless given.
+        /// Makes it safe to repeat the command: the same key never starts a second run. Default: a random key.
         #[arg(long, value_name = "KEY")]
         idempotency_key: Option<String>,
-        /// A value for a parameter that the job declares. Repeatable.
+        /// Set a parameter that the job declares. Repeatable.
         #[arg(short, long = "parameter", value_name = "NAME=VALUE")]
         parameters: Vec<String>,
-        /// Show what the command prints, and end as it does: 0 if it succeeded, or else 1.
+        /// Wait until the run ends, and show its output. Exit code: 0 if the run succeeded, otherwise 1.
         #[arg(short, long)]
         wait: bool,
+        /// Print only the id of the run.
+        #[arg(short, long, conflicts_with = "wait")]
+        quiet: bool,
     },
-    /// Pause jobs: they don't fire until they are resumed.
+    /// Pause jobs. Their schedules start no runs until you resume them.
     Pause {
         #[arg(value_name = "JOB", required = true, help = JOB_HELP)]
         jobs: Vec<String>,
@@ -164,11 +269,11 @@ pub enum JobCommand {
         #[arg(value_name = "JOB", required = true, help = JOB_HELP)]
         jobs: Vec<String>,
     },
-    /// Show when a job fires next.
+    /// Show the next times at which a job is due.
     Next {
         #[arg(value_name = "JOB", help = JOB_HELP)]
         job: String,
-        /// How many fires.
+        /// How many times to show.
         #[arg(short = 'n', long, value_name = "N", default_value_t = 10)]
         count: u32,
     },
@@ -176,9 +281,9 @@ pub enum JobCommand {
 
 #[derive(Args, Debug)]
 pub struct JobList {
-    /// Only jobs in this folder and beneath it.
+    /// Only jobs in this folder and its subfolders.
     pub folder: Option<String>,
-    /// Only jobs that fire (true), or only paused ones (false).
+    /// Only enabled jobs (true), or only paused jobs (false).
     #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set)]
     pub enabled: Option<bool>,
     /// Only jobs with this label, as name=value or just name (repeatable).
@@ -193,64 +298,92 @@ pub struct JobList {
 pub enum FolderCommand {
     /// List folders.
     List {
-        /// Only this folder, and those beneath it.
+        /// Only this folder and its subfolders.
         folder: Option<String>,
     },
-    /// Pause a folder: no job in it or beneath it runs.
+    /// Pause a folder. No job in it or its subfolders starts.
     Pause {
         folder: String,
-        /// Why, for people.
+        /// The reason, for your colleagues.
         #[arg(long, value_name = "TEXT")]
         reason: Option<String>,
-        /// When the pause ends: `2h`, `18:00`, `monday 08:00`, `2026-12-24 08:00` or RFC 3339. Without it, the pause has no end.
+        /// The end of the pause: `2h`, `18:00`, `monday 08:00`, `2026-12-24 08:00` or RFC 3339. Default: until you resume the folder.
         #[arg(long, value_name = "TIME")]
         until: Option<String>,
     },
-    /// End the pause of a folder.
+    /// Resume a paused folder.
     Resume { folder: String },
+    /// Set the notifications for all jobs in a folder.
+    Notify {
+        folder: String,
+        /// The fields of `notify` in a job: `to=ops`, `on=failure,recovery`, `after_failures=3` and so on. Without fields, the folder uses
+        /// the settings of the folders above it.
+        #[arg(value_name = "FIELD=VALUE")]
+        fields: Vec<String>,
+    },
 }
 
 #[derive(Subcommand, Debug)]
 pub enum RunCommand {
     /// List runs, newest first.
-    List {
-        /// Only runs of this job: id or name; `name:…` is a name.
-        #[arg(long, value_name = "JOB")]
-        job: Option<String>,
-        /// Only runs in these states, separated by commas.
-        #[arg(long = "state", value_name = "STATES", value_delimiter = ',')]
-        states: Vec<String>,
-        /// Scheduled at or after: RFC 3339, or so long ago (90s, 15m, 1h30m, 2d).
-        #[arg(long, value_name = "TIME")]
-        since: Option<String>,
-        /// Scheduled before: RFC 3339, or so long ago.
-        #[arg(long, value_name = "TIME")]
-        until: Option<String>,
-        /// How many runs; 0 is all of them.
-        #[arg(short = 'n', long, value_name = "N", default_value_t = 100)]
-        count: u64,
-    },
+    List(RunList),
     /// Show a run.
     Show {
         #[arg(value_name = "RUN", help = RUN_HELP)]
         run: String,
     },
-    /// Show what a run printed, byte for byte.
+    /// Print the output of a run.
     Logs {
         #[arg(value_name = "RUN", help = RUN_HELP)]
         run: String,
-        /// Go on until the run has ended; what it prints to stderr goes to stderr.
+        /// Follow the output until the run ends. The stderr of the run goes to stderr.
         #[arg(short, long)]
         follow: bool,
-        /// Only one of its streams.
+        /// Use the second newest run of the job.
+        #[arg(short, long)]
+        previous: bool,
+        /// Print only this stream.
         #[arg(long, value_name = "STREAM")]
         stream: Option<StreamName>,
     },
-    /// Stop a run, or keep it from starting.
+    /// Cancel a run. If its command is running, it is stopped.
     Cancel {
         #[arg(value_name = "RUN", help = RUN_HELP)]
         run: String,
     },
+}
+
+#[derive(Args, Debug)]
+pub struct RunList {
+    /// Only runs of this job: a name or an id.
+    #[arg(long, value_name = "JOB")]
+    pub job: Option<String>,
+    /// Only runs in these states, separated by commas, such as `running,failed`.
+    #[arg(long = "state", value_name = "STATES", value_delimiter = ',')]
+    pub states: Vec<String>,
+    /// Only runs scheduled at or after this time: `yesterday`, `2026-12-17`, `'2026-12-17 14:00'`, RFC 3339, or how long ago (15m, 1h30m,
+    /// 2d).
+    #[arg(long, value_name = "TIME")]
+    pub since: Option<String>,
+    /// Only runs scheduled before this time, in the same formats.
+    #[arg(long, value_name = "TIME")]
+    pub until: Option<String>,
+    /// Only runs on this worker.
+    #[arg(long, value_name = "WORKER")]
+    pub worker: Option<String>,
+    /// Only runs with this trigger: schedule, manual, retry or catch_up.
+    #[arg(long, value_name = "TRIGGER", value_parser = trigger)]
+    pub trigger: Option<Trigger>,
+    /// Only runs of jobs with this label, as name=value or just name (repeatable).
+    #[arg(long = "label", value_name = "NAME=VALUE")]
+    pub labels: Vec<String>,
+    /// The maximum number of runs. 0: all runs.
+    #[arg(short = 'n', long, value_name = "N", default_value_t = 100)]
+    pub count: u64,
+}
+
+fn trigger(text: &str) -> Result<Trigger, String> {
+    Trigger::ALL.into_iter().find(|trigger| trigger.name() == text).ok_or("allowed: schedule, manual, retry, catch_up".into())
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -263,25 +396,51 @@ pub enum StreamName {
 pub enum WorkerCommand {
     /// List workers.
     List,
-    /// Have a worker take no new runs and give back what it has not started, and wait until what runs there has ended. Ctrl-C ends the
-    /// waiting only.
+    /// Give a worker no new runs, and wait until its running commands end. Other workers take the runs that it has not started. Ctrl-C only
+    /// stops the waiting.
     Drain {
-        /// The worker's --node-id.
+        /// The --node-id of the worker.
         #[arg(value_name = "WORKER")]
         name: String,
-        /// Don't wait.
+        /// Don't wait for running commands.
         #[arg(long, conflicts_with = "undo")]
         no_wait: bool,
-        /// It takes new runs again.
+        /// End the drain: the worker takes new runs again.
         #[arg(long)]
         undo: bool,
     },
-    /// Say that a worker's machine is gone for good: what it may have run counts as lost, and the jobs that wait for that go on.
-    Forget {
-        /// The worker's --node-id.
+    /// Create an invitation for a worker, and print it. It can't be shown again.
+    Invite {
+        /// The --node-id of the worker. `web-*` is for all names that start with `web-`.
         #[arg(value_name = "WORKER")]
         name: String,
-        /// Don't ask; without a terminal nothing is asked anyway.
+        /// Allow the worker only jobs in this folder and its subfolders (repeatable).
+        #[arg(long = "folder", value_name = "FOLDER")]
+        folders: Vec<String>,
+        /// Allow the worker to have this label (repeatable).
+        #[arg(long = "label", value_name = "NAME=VALUE", value_parser = super::label)]
+        labels: Vec<(String, String)>,
+        /// How many workers may use the invitation.
+        #[arg(long, value_name = "N", default_value_t = 1)]
+        uses: u32,
+        /// When the invitation expires: `12h`, `30d` or RFC 3339. Default: in one day.
+        #[arg(long, value_name = "TIME")]
+        expires: Option<String>,
+    },
+    /// List invitations, and the workers that have joined by them.
+    Invitations,
+    /// Remove an invited worker from the cluster. Its open runs count as lost. To let it return, invite it again.
+    Revoke {
+        /// The --node-id of the worker.
+        #[arg(value_name = "WORKER")]
+        name: String,
+    },
+    /// Confirm that the machine of a worker is gone for good. Its open runs count as lost, and jobs that wait for them continue.
+    Forget {
+        /// The --node-id of the worker.
+        #[arg(value_name = "WORKER")]
+        name: String,
+        /// Don't ask for confirmation. Without a terminal, the command never asks.
         #[arg(short, long)]
         yes: bool,
     },
@@ -289,98 +448,85 @@ pub enum WorkerCommand {
 
 #[derive(Subcommand, Debug)]
 pub enum ClusterCommand {
-    /// Show the controllers, and who leads.
+    /// Show the controllers and their leader.
     Status,
-    /// Make a controller a member, and wait until it has caught up. May be asked again.
+    /// Add a controller, and wait until it has caught up. It is safe to repeat this command.
     Add {
-        /// Its --node-id.
+        /// The --node-id of the controller.
         id: u64,
-        /// Where the other controllers reach it (host:port).
+        /// The address at which the other controllers reach it (host:port).
         address: String,
     },
-    /// Take a controller out.
+    /// Remove a controller from the cluster.
     Remove {
-        /// Its --node-id.
+        /// The --node-id of the controller.
         id: u64,
     },
-    /// Replace a controller whose disk is gone by one with an empty data directory under the same id. May be asked again.
+    /// Replace a controller that has lost its disk. The new one has the same id and an empty data directory. It is safe to repeat this
+    /// command.
     Replace {
-        /// Its --node-id.
+        /// The --node-id of the controller.
         id: u64,
-        /// Where the new one is reached (host:port), if that differs.
+        /// The address of the new controller (host:port), if it has changed.
         address: Option<String>,
     },
-    /// Hand leadership over.
+    /// Make another controller the leader.
     Transfer {
-        /// To this controller; or else to the one that lags least.
+        /// The --node-id of the new leader. Default: the controller that is most up to date.
         id: Option<u64>,
     },
 }
 
 #[derive(Subcommand, Debug)]
-pub enum AuditCommand {
-    /// List changes, newest first.
-    List {
-        /// How many; 0 is all of them.
-        #[arg(short = 'n', long, value_name = "N", default_value_t = 100)]
-        count: u64,
-    },
-    /// Find out whether a record was changed or taken out. Exit code: 0 none was, 1 they are named.
-    Verify,
-}
-
-#[derive(Subcommand, Debug)]
-pub enum TokenCommand {
-    /// List tokens, and browsers that are signed in.
+pub enum TargetCommand {
+    /// List notification targets with their latest errors.
     List,
-    /// Make a token and print it. That happens only once.
-    Create {
-        /// Who or what uses it. Stands beside each change that is made with it.
+    /// Create or replace a notification target.
+    Set {
+        /// The name of the target. Jobs and folders use it in `notify`.
         name: String,
-        /// viewer: sees jobs and runs; operator: also runs, cancels and pauses; editor: also writes jobs; admin: may do everything.
-        #[arg(long, value_name = "ROLE", value_parser = role)]
-        role: Role,
-        /// Only in this folder and beneath it (repeatable).
-        #[arg(long = "folder", value_name = "FOLDER")]
-        folders: Vec<String>,
-        /// When it expires: `12h`, `30d` or RFC 3339. Without it: in 90 days.
-        #[arg(long, value_name = "TIME")]
-        expires: Option<String>,
+        /// The fields, such as `kind=slack` and `url=@FILE`. `@FILE` reads the value from a file. Use it for secrets: everybody on this
+        /// machine can read the arguments of a command.
+        #[arg(value_name = "FIELD=VALUE")]
+        fields: Vec<String>,
+        /// A YAML or JSON file with the fields, or `-` for standard input.
+        #[arg(short, long, value_name = "FILE")]
+        file: Option<PathBuf>,
     },
-    /// Revoke tokens. What is open by them ends.
-    Revoke {
-        /// The id of the token, as `token list` shows it.
-        #[arg(value_name = "TOKEN", required = true)]
-        tokens: Vec<String>,
+    /// Delete notification targets. Messages that still wait for them are dropped.
+    Delete {
+        #[arg(value_name = "TARGET", required = true)]
+        targets: Vec<String>,
     },
-}
-
-fn role(text: &str) -> Result<Role, String> {
-    Role::ALL.into_iter().find(|role| role.name() == text).ok_or("allowed: viewer, operator, editor, admin".into())
+    /// Send a test message to a target, and show the result.
+    Test {
+        #[arg(value_name = "TARGET")]
+        name: String,
+    },
 }
 
 #[derive(Subcommand, Debug)]
 pub enum ScheduleCommand {
-    /// Show when an expression fires.
+    /// Show the next times of a schedule expression.
     Next {
-        /// 5 or 6 fields, @daily, @every 1h …
+        /// A schedule, such as '*/15 * * * *', '@daily' or '@every 1h'.
         expression: String,
-        /// The IANA time zone.
+        /// The IANA time zone, such as Europe/Berlin.
         #[arg(long, value_name = "ZONE")]
         time_zone: Option<String>,
-        /// How many fires.
+        /// How many times to show.
         #[arg(short = 'n', long, value_name = "N", default_value_t = 10)]
         count: u32,
-        /// Fires after this (RFC 3339); now unless given. `@every` counts from it.
+        /// Show times after this one (RFC 3339). `@every` counts from it. Default: now.
         #[arg(long, value_name = "TIME")]
         from: Option<String>,
-        /// The job's name, which decides what `H` stands for.
+        /// The name of the job. The value of `H` in a schedule depends on it.
         #[arg(long, value_name = "NAME", default_value = "")]
         name: String,
     },
 }
 
-/// Whether the arguments (without the program's name) are those of a client command: its noun comes first, but for client options.
+/// Whether the arguments (without the program's name) are a client command: client options may come before its noun.
 pub fn is_asked_for(args: impl IntoIterator<Item = OsString>) -> bool {
     let mut args = args.into_iter();
     while let Some(arg) = args.next() {

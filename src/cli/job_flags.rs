@@ -1,5 +1,5 @@
-//! The flags for the fields of a job, made from the schema of `JobSpec`: one for each field, with its description. What is allowed in each
-//! is the server's business.
+//! The flags for the fields of a job, generated from the schema of `JobSpec`: one for each field, with its description. The server
+//! validates the values.
 
 use std::sync::LazyLock;
 
@@ -9,20 +9,20 @@ use serde_json::{Map, Value, json};
 
 use crate::model::{JobSpec, form};
 
-/// The fields of a job that the flags name, as JSON.
+/// The fields of a job from the flags, as JSON.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct JobFields(pub Map<String, Value>);
 
 struct Flag {
-    /// `["retry", "max_attempts"]`: also the order in which the document nests.
+    /// For example `["retry", "max_attempts"]`: the nested position in the document.
     path: Vec<&'static str>,
-    /// The flag's id in clap, and its name behind `--`.
+    /// The id of the flag in clap, and its name after `--`.
     name: String,
     schema: &'static Value,
     help: String,
 }
 
-/// How the value of a flag is read.
+/// The form of a flag's value.
 #[derive(Clone, Copy, PartialEq)]
 enum Shape {
     Text,
@@ -42,7 +42,7 @@ const DISABLED: &str = "disabled";
 const PROGRAM: &str = "program";
 
 fn collect(schema: &'static Value, parents: &[&'static str], flags: &mut Vec<Flag>) {
-    // The name has a place of its own on the command line.
+    // The name is a positional argument.
     for (name, schema) in form::properties(schema).filter(|(name, _)| !(parents.is_empty() && *name == "name")) {
         let path: Vec<&str> = parents.iter().copied().chain([name]).collect();
         if schema["properties"].is_object() {
@@ -53,7 +53,7 @@ fn collect(schema: &'static Value, parents: &[&'static str], flags: &mut Vec<Fla
     }
 }
 
-/// `retry.max_attempts` is `--retry-max-attempts`, `is_enabled` is `--enabled`, and of several labels each is a `--label`.
+/// `retry.max_attempts` becomes `--retry-max-attempts`, `is_enabled` becomes `--enabled`, and each label is a separate `--label`.
 fn flag_name(path: &[&str], schema: &Value) -> String {
     let name = path.join("-").replace('_', "-");
     let name = name.strip_prefix("is-").unwrap_or(&name);
@@ -105,7 +105,7 @@ fn argument(flag: &'static Flag) -> Arg {
     }
 }
 
-/// A value as JSON. What is not of the right type stays a text.
+/// Converts a value to JSON. A value of the wrong type stays a text, and the server reports it.
 fn value(schema: &Value, text: &str) -> Value {
     let number = || text.parse::<i64>().ok().map(Value::from).or_else(|| text.parse::<f64>().ok().map(Value::from));
     match shape(schema) {
@@ -117,10 +117,13 @@ fn value(schema: &Value, text: &str) -> Value {
 
 impl Args for JobFields {
     fn augment_args(command: Command) -> Command {
-        let disabled =
-            Arg::new(DISABLED).long(DISABLED).action(ArgAction::SetTrue).conflicts_with("enabled").help("The same as --enabled=false.");
+        let disabled = Arg::new(DISABLED)
+            .long(DISABLED)
+            .action(ArgAction::SetTrue)
+            .conflicts_with("enabled")
+            .help("Create or leave the job paused, like --enabled=false.");
         let program = Arg::new(PROGRAM).last(true).num_args(1..).value_name("PROGRAM").conflicts_with("exec");
-        let program = program.help("A program and its arguments, which run without a shell. The same as several --exec.");
+        let program = program.help("The program to run and its arguments, without a shell. Example: -- rsync -a /data backup:");
         command.args(FLAGS.iter().map(argument)).arg(disabled).arg(program)
     }
 
@@ -173,7 +176,7 @@ fn put(fields: &mut Map<String, Value>, path: &[&str], value: Value) {
     }
 }
 
-/// `NAME=VALUE`.
+/// Parses `NAME=VALUE`.
 fn pair(schema: &Value, text: &str) -> Result<(String, Value), Error> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), form::value_of_pair(schema, value))),

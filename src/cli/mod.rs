@@ -1,19 +1,21 @@
-//! The command line. Every flag is also an environment variable, `CHRONO_FLOW_` and its name.
+//! The command line. Every flag is also an environment variable: `CHRONO_FLOW_` and its name.
 //!
-//! Which role takes which flag is decided in `settings`, not by clap: values from the environment would make clap's rules hit client
-//! commands too.
+//! `settings` decides which flags a role accepts. clap can't do that, because values from the environment would also affect client
+//! commands.
 
 pub mod client;
 mod job_flags;
+mod rights;
+mod service;
 mod settings;
 
 use std::path::PathBuf;
 
 use clap::Parser;
 
-/// A job scheduler that keeps its word: cron for many machines.
+/// A distributed job scheduler: cron for many machines.
 ///
-/// Without a role it is all in one process: API, scheduler, worker and an embedded database.
+/// Without a command, it starts a server. Without --role, one process does everything: API, scheduler, worker and an embedded database.
 #[derive(Parser, Debug)]
 #[command(name = "chrono-flow", version, about, max_term_width = 120, args_conflicts_with_subcommands = true)]
 pub struct Cli {
@@ -22,11 +24,11 @@ pub struct Cli {
 
     /// These have parsers of their own (`client::ClientCli`, `MigrateCli`, `HealthcheckCli`, `CaCli`); here they are for the help.
     #[command(subcommand)]
-    pub command: Option<Command>,
+    pub command: Option<CliCommand>,
 }
 
 #[derive(clap::Subcommand, Debug)]
-pub enum Command {
+pub enum CliCommand {
     #[command(flatten)]
     Client(client::ClientCommand),
     #[command(flatten)]
@@ -37,7 +39,7 @@ pub enum Command {
     Ca(CaCommand),
 }
 
-/// What needs the cluster secret and no server.
+/// Commands that need the cluster secret, but no server.
 #[derive(Parser, Debug)]
 #[command(name = "chrono-flow", version, max_term_width = 120)]
 pub struct CaCli {
@@ -47,16 +49,15 @@ pub struct CaCli {
 
 #[derive(clap::Subcommand, Debug)]
 pub enum CaCommand {
-    /// Prints the certificate of the cluster's own authority, which signs for the API unless --http-cert-file is given. Clients that trust
-    /// it (--ca-file, or the settings of a browser) can call the API of every controller.
+    /// Print the CA certificate of the cluster. Clients and browsers that trust it can call the API of every controller. Needs no server.
     Ca {
-        /// File with the cluster secret. (Or give it in CHRONO_FLOW_CLUSTER_SECRET.)
+        /// The file with the cluster secret. CHRONO_FLOW_CLUSTER_SECRET can contain the secret itself.
         #[arg(long, env = "CHRONO_FLOW_CLUSTER_SECRET_FILE", value_name = "FILE")]
         cluster_secret_file: Option<PathBuf>,
     },
 }
 
-/// What needs a database and no server.
+/// Commands that need the database, but no server.
 #[derive(Parser, Debug)]
 #[command(name = "chrono-flow", version, max_term_width = 120)]
 pub struct MigrateCli {
@@ -64,7 +65,7 @@ pub struct MigrateCli {
     pub command: MigrateCommand,
 }
 
-/// What is asked of a server on this machine, which the same flags and environment describe.
+/// Commands that check the local server. They take the flags and the environment of that server.
 #[derive(Parser, Debug)]
 #[command(name = "chrono-flow", version, max_term_width = 120)]
 pub struct HealthcheckCli {
@@ -74,13 +75,13 @@ pub struct HealthcheckCli {
 
 #[derive(clap::Subcommand, Debug)]
 pub enum HealthcheckCommand {
-    /// Asks the server that these flags (or this environment) start whether it works. Exit code: 0 it does, 1 it doesn't.
+    /// Check the health of the local server. Use the flags or the environment of that server. Exit code: 0 if it is healthy, otherwise 1.
     Healthcheck(Box<Healthcheck>),
 }
 
 #[derive(clap::Args, Debug)]
 pub struct Healthcheck {
-    /// Ask more: whether a controller sees a leader, a database and workers; whether a worker has its session and takes work.
+    /// Also check that the server is ready: a controller has a leader, a database and workers, or a worker is connected and takes runs.
     #[arg(long)]
     pub ready: bool,
 
@@ -90,95 +91,141 @@ pub struct Healthcheck {
 
 #[derive(clap::Subcommand, Debug)]
 pub enum MigrateCommand {
-    /// Brings the database's schema up to date, as the first controller would.
+    /// Create or update the tables in the database. Otherwise the first controller does this when it starts.
     Migrate(DatabaseFlags),
+}
+
+#[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum LogFormat {
+    #[default]
+    Text,
+    Json,
 }
 
 #[derive(clap::Args, Debug, Default)]
 pub struct Flags {
-    /// `controller`: one of three or five that decide and serve the API; `worker`: runs commands. None: everything in one process.
+    /// `controller`: schedules jobs and serves the API. `worker`: runs commands. Without a role, one process does everything.
     #[arg(long, env = "CHRONO_FLOW_ROLE", value_name = "ROLE")]
     role: Option<String>,
 
-    /// Directory for everything that must survive: ledger, database, the worker's journal. Made if it is missing.
+    /// The folder with all data. Keep it across restarts. The server creates it if it is missing.
     /// [default: ./chrono-flow-data/standalone, or ./chrono-flow-data/ROLE-NODE_ID]
     #[arg(long, env = "CHRONO_FLOW_DATA_DIR", value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
-    /// Where the REST API listens. Beyond this machine, callers need a token.
+    /// The format of the log. `json` writes one object per line.
+    #[arg(long, env = "CHRONO_FLOW_LOG_FORMAT", value_name = "FORMAT", value_enum, default_value_t)]
+    log_format: LogFormat,
+
+    /// The address of the API. Callers from other machines need a token.
     /// [default: 127.0.0.1:8080]
     #[arg(long, env = "CHRONO_FLOW_HTTP_LISTEN", value_name = "HOST:PORT")]
     http_listen: Option<String>,
 
-    /// A host name by which clients may call the API (repeatable). IP addresses and localhost always work; other names in the Host header
-    /// are refused, so that no web page can reach the API under a name of its own.
+    /// Another host name of the API (repeatable). IP addresses and localhost always work. The server refuses all other names in the Host
+    /// header, which protects against DNS rebinding.
     #[arg(long = "http-host", env = "CHRONO_FLOW_HTTP_HOST", value_name = "NAME", value_delimiter = ',')]
     http_hosts: Vec<String>,
 
-    /// The certificate that the API shows (PEM), with those that lead to its authority. Read again when it changes. Without it, a
-    /// controller that listens beyond loopback shows one of the cluster's own authority, which `chrono-flow ca` prints.
+    /// The file with the certificate of the API and its chain (PEM). The server reloads it when it changes. Default: outside of loopback, a
+    /// controller makes its own certificate, signed by the CA that `chrono-flow ca` prints.
     #[arg(long, env = "CHRONO_FLOW_HTTP_CERT_FILE", value_name = "FILE")]
     http_cert_file: Option<PathBuf>,
 
-    /// The key of that certificate (PEM).
+    /// The file with the private key of --http-cert-file (PEM).
     #[arg(long, env = "CHRONO_FLOW_HTTP_KEY_FILE", value_name = "FILE")]
     http_key_file: Option<PathBuf>,
 
-    /// Speak plain HTTP beyond loopback too: a proxy in front of it speaks TLS.
+    /// Use plain HTTP on all addresses. For a server behind a proxy that does TLS.
     #[arg(long, env = "CHRONO_FLOW_HTTP_INSECURE", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     http_insecure: Option<bool>,
 
-    /// Whoever reaches the API may do everything, without a token. For trials, and behind a proxy that checks who calls.
+    /// Allow everything to everybody who reaches the API, without a token. For trials, and behind a proxy that checks its callers.
     #[arg(long, env = "CHRONO_FLOW_HTTP_OPEN", value_parser = clap::builder::BoolishValueParser::new())]
     http_open: bool,
 
-    /// The time zone of new jobs that don't name one, such as Europe/Berlin. [default: UTC]
+    /// The identity provider for signing in (OpenID Connect), such as https://sso.example/realms/kranich.
+    #[arg(long, env = "CHRONO_FLOW_OIDC_ISSUER", value_name = "URL", help_heading = "Identity provider")]
+    oidc_issuer: Option<String>,
+
+    /// The name of the provider on the sign-in page. [default: its host name]
+    #[arg(long, env = "CHRONO_FLOW_OIDC_NAME", value_name = "NAME", help_heading = "Identity provider")]
+    oidc_name: Option<String>,
+
+    /// The client id of Chrono-Flow at the provider. Its redirect URI is https://HOST/ui/sign-in/back.
+    #[arg(long, env = "CHRONO_FLOW_OIDC_CLIENT_ID", value_name = "ID", help_heading = "Identity provider")]
+    oidc_client_id: Option<String>,
+
+    /// The file with the client secret. The server reads it for each sign-in.
+    #[arg(long, env = "CHRONO_FLOW_OIDC_CLIENT_SECRET_FILE", value_name = "FILE", help_heading = "Identity provider")]
+    oidc_client_secret_file: Option<PathBuf>,
+
+    /// The claim of an ID token that contains the groups. [default: groups]
+    #[arg(long, env = "CHRONO_FLOW_OIDC_GROUPS_CLAIM", value_name = "CLAIM", help_heading = "Identity provider")]
+    oidc_groups_claim: Option<String>,
+
+    /// Accept ID tokens for this audience (`aud`) as API tokens. For CI systems and other programs.
+    #[arg(long, env = "CHRONO_FLOW_OIDC_AUDIENCE", value_name = "AUDIENCE", help_heading = "Identity provider")]
+    oidc_audience: Option<String>,
+
+    /// The maximum number of jobs with metrics of their own. Failing jobs come first. [default: 1000]
+    #[arg(long, env = "CHRONO_FLOW_METRICS_JOBS", value_name = "COUNT")]
+    metrics_jobs: Option<usize>,
+
+    /// The time zone of new jobs that don't set one, such as Europe/Berlin. [default: UTC]
     #[arg(long, env = "CHRONO_FLOW_DEFAULT_TIME_ZONE", value_name = "ZONE")]
     default_time_zone: Option<String>,
 
-    /// Controller: its number, from 1. Worker: its name.
+    /// The number of a controller, from 1, or the name of a worker.
     #[arg(long, env = "CHRONO_FLOW_NODE_ID", value_name = "ID", help_heading = "Cluster")]
     node_id: Option<String>,
 
-    /// Controller: all controllers and where they are, this one included: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT
+    /// Controller: the addresses of all controllers, including this one: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT
     #[arg(long, env = "CHRONO_FLOW_CLUSTER", value_name = "ID=HOST:PORT,…", help_heading = "Cluster")]
     cluster: Option<String>,
 
-    /// Worker: the controllers: HOST:PORT,HOST:PORT,HOST:PORT
+    /// Worker: the addresses of all controllers: HOST:PORT,HOST:PORT,HOST:PORT
     #[arg(long, env = "CHRONO_FLOW_CONTROLLERS", value_name = "HOST:PORT,…", help_heading = "Cluster")]
     controllers: Option<String>,
 
-    /// Where this node listens for the others. Without a cluster secret only loopback is allowed.
+    /// The address on which this node listens for other nodes. Without a cluster secret, it must be loopback.
     /// [default: controller 127.0.0.1:12000, worker 127.0.0.1:50051]
     #[arg(long, env = "CHRONO_FLOW_RPC_LISTEN", value_name = "HOST:PORT", help_heading = "Cluster")]
     rpc_listen: Option<String>,
 
-    /// Worker: where controllers reach it. [default: what --rpc-listen says]
+    /// Worker: the address at which controllers reach this worker. [default: --rpc-listen]
     #[arg(long, env = "CHRONO_FLOW_RPC_ADVERTISE", value_name = "HOST:PORT", help_heading = "Cluster")]
     rpc_advertise: Option<String>,
 
-    /// File with the secret that all nodes of the cluster share. (Or give it in CHRONO_FLOW_CLUSTER_SECRET.)
+    /// The file with the secret that all controllers share, and workers without an invitation. CHRONO_FLOW_CLUSTER_SECRET can contain the
+    /// secret itself.
     #[arg(long, env = "CHRONO_FLOW_CLUSTER_SECRET_FILE", value_name = "FILE", help_heading = "Cluster")]
     cluster_secret_file: Option<PathBuf>,
 
-    /// Speak to nodes that know no TLS, as the version before: in plain text, after both have proved the cluster secret. [default: true]
+    /// Worker: the file with an invitation from `chrono-flow worker invite`. CHRONO_FLOW_INVITATION can contain the invitation itself. Only
+    /// the first start needs it.
+    #[arg(long, env = "CHRONO_FLOW_INVITATION_FILE", value_name = "FILE", help_heading = "Cluster")]
+    invitation_file: Option<PathBuf>,
+
+    /// Allow plain text to nodes of earlier versions, which don't support TLS. [default: true]
     #[arg(long, env = "CHRONO_FLOW_RPC_PLAIN", value_name = "BOOL", help_heading = "Cluster")]
     rpc_plain: Option<bool>,
 
-    /// File with the authorities (PEM) that sign the certificates of all nodes. Without it, nodes sign their own by the cluster secret.
+    /// The file with the CA certificates (PEM) that sign the certificates of all nodes. By default, nodes make their own certificates from
+    /// the cluster secret.
     #[arg(long, env = "CHRONO_FLOW_RPC_CA_FILE", value_name = "FILE", help_heading = "Cluster")]
     rpc_ca_file: Option<PathBuf>,
 
-    /// The certificate of this node (PEM), for clients and servers, with the URI chrono-flow:controller/ID or chrono-flow:worker/NAME. Read
-    /// again when it changes.
+    /// The file with the certificate of this node (PEM), for clients and servers, with the URI chrono-flow:controller/ID or
+    /// chrono-flow:worker/NAME. The node reloads it when it changes.
     #[arg(long, env = "CHRONO_FLOW_RPC_CERT_FILE", value_name = "FILE", help_heading = "Cluster")]
     rpc_cert_file: Option<PathBuf>,
 
-    /// The key of that certificate (PEM).
+    /// The file with the private key of --rpc-cert-file (PEM).
     #[arg(long, env = "CHRONO_FLOW_RPC_KEY_FILE", value_name = "FILE", help_heading = "Cluster")]
     rpc_key_file: Option<PathBuf>,
 
-    /// Controller: how long a leader may be silent before the others elect another, in milliseconds; up to twice that, by chance.
+    /// Controller: after this silence of the leader, up to twice as long, the others elect a new one, in milliseconds.
     /// [default: 500]
     #[arg(long, env = "CHRONO_FLOW_ELECTION_TIMEOUT_MS", value_name = "MS", help_heading = "Cluster")]
     election_timeout_ms: Option<u64>,
@@ -186,7 +233,7 @@ pub struct Flags {
     #[command(flatten)]
     database: DatabaseFlags,
 
-    /// Commands that run at once, at most; further ones wait their turn. [default: 64]
+    /// How many commands run at once. Others wait. [default: 64]
     #[arg(long, env = "CHRONO_FLOW_SLOTS", value_name = "N")]
     slots: Option<u32>,
 
@@ -194,41 +241,55 @@ pub struct Flags {
     #[arg(long = "label", env = "CHRONO_FLOW_LABEL", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = label)]
     labels: Vec<(String, String)>,
 
-    /// The user as whom the jobs of a folder run, as folder=user (repeatable). `/` is for all jobs. Of several folders in which a job lies,
-    /// the longest one counts. Of several users for one folder, the first one counts, unless a job names another. Jobs in other folders
-    /// don't run here. The server must be started as root, or with CAP_SETUID, CAP_SETGID and CAP_KILL.
+    /// Run the jobs of a folder as another user, as folder=user (repeatable). `/` is for all jobs. The longest matching folder applies. If
+    /// a folder has several users, jobs use the first one, unless they name another. Jobs in other folders don't run on this worker. Start
+    /// the server as root, or with CAP_SETUID, CAP_SETGID and CAP_KILL.
     #[arg(long, env = "CHRONO_FLOW_RUN_AS", value_name = "FOLDER=USER", value_delimiter = ',', value_parser = run_as)]
     run_as: Vec<(String, String)>,
 
-    /// With --run-as, started as root: the user as whom the server itself goes on. [default: the owner of the data directory]
+    /// With --run-as, if you start the server as root: the user of the server itself. [default: the owner of the data directory]
     #[arg(long, env = "CHRONO_FLOW_USER", value_name = "USER")]
     user: Option<String>,
 
-    /// Directory with the secrets that jobs name in `env`, as files: DIR/FOLDER/NAME, or DIR/NAME for all jobs.
+    /// The folder with secrets, one per file. Worker: the secrets that jobs use in `env`, DIR/FOLDER/NAME, or DIR/NAME for all jobs.
+    /// Controller: the secrets of notification targets, DIR/NAME.
     #[arg(long, env = "CHRONO_FLOW_SECRETS_DIR", value_name = "DIR")]
     secrets_dir: Option<PathBuf>,
 
-    /// How far ahead of its instant a fire is decided and handed to its worker, in milliseconds. [default: 2000]
+    /// The URL of the web pages, such as https://cron.example.com. Notifications link to it.
+    #[arg(long, env = "CHRONO_FLOW_PUBLIC_URL", value_name = "URL")]
+    public_url: Option<String>,
+
+    /// Allow notifications to private addresses, and to this machine. By default they are refused, so that nobody can use a notification
+    /// target to reach internal services.
+    #[arg(long, env = "CHRONO_FLOW_PRIVATE_TARGETS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    private_targets: Option<bool>,
+
+    /// The URL of an OpenTelemetry collector for traces of runs (OTLP over HTTP), such as http://collector:4318.
+    #[arg(long, env = "CHRONO_FLOW_TRACES_URL", value_name = "URL")]
+    traces_url: Option<String>,
+
+    /// How early runs are sent to workers, before their scheduled time, in milliseconds. [default: 2000]
     #[arg(long, env = "CHRONO_FLOW_LOOKAHEAD_MS", value_name = "MS")]
     lookahead_ms: Option<i64>,
 
-    /// How far a clock may be off, in milliseconds; a jump of more than half of it suspends deciding for a moment. [default: 500]
+    /// How much the clock of a node may be wrong, in milliseconds. [default: 500]
     #[arg(long, env = "CHRONO_FLOW_MAX_CLOCK_SKEW_MS", value_name = "MS")]
     max_clock_skew_ms: Option<i64>,
 
-    /// How long running commands may go on after SIGTERM or ctrl-C before they are stopped, in seconds. [default: 10]
+    /// How long running commands may continue after SIGTERM or Ctrl-C, in seconds. Then they are stopped. [default: 10]
     #[arg(long, env = "CHRONO_FLOW_DRAIN_S", value_name = "S")]
     drain_s: Option<u64>,
 
-    /// History is kept for so many days. [default: 30]
+    /// How many days the history keeps. [default: 30]
     #[arg(long, env = "CHRONO_FLOW_HISTORY_DAYS", value_name = "DAYS")]
     history_days: Option<u32>,
 
-    /// And at most so many runs of it. [default: 10000000]
+    /// How many runs the history keeps. [default: 10000000]
     #[arg(long, env = "CHRONO_FLOW_HISTORY_RUNS", value_name = "N")]
     history_runs: Option<u64>,
 
-    /// Ended runs that are held while the database can't take them; at this many, launching stops. [default: 1000000]
+    /// How many ended runs may wait for the database. At this limit, nothing new starts until the database is back. [default: 1000000]
     #[arg(long, env = "CHRONO_FLOW_MAX_UNRECORDED", value_name = "N")]
     max_unrecorded: Option<u64>,
 }
@@ -236,17 +297,17 @@ pub struct Flags {
 /// How the database is reached.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct DatabaseFlags {
-    /// Controller: the PostgreSQL database: postgres://USER@HOST:PORT/NAME; several hosts are tried in turn. One on another machine is
-    /// reached with TLS, or in plain text if the URL ends with ?sslmode=disable. (Or give it in CHRONO_FLOW_DATABASE_URL, where it may
-    /// have a password in it: everybody on this machine can read flags.)
+    /// Controller: the URL of the PostgreSQL database, without a password: postgres://USER@HOST:PORT/NAME. With several hosts, the
+    /// controller uses the one that accepts writes. Connections to other machines use TLS, unless the URL ends with ?sslmode=disable.
+    /// CHRONO_FLOW_DATABASE_URL can contain the URL with its password.
     #[arg(long, value_name = "URL", help_heading = "Database")]
     database_url: Option<String>,
 
-    /// Controller: file with the database's password. (Or give it in CHRONO_FLOW_DATABASE_PASSWORD.)
+    /// Controller: the file with the database password. CHRONO_FLOW_DATABASE_PASSWORD can contain the password itself.
     #[arg(long, env = "CHRONO_FLOW_DATABASE_PASSWORD_FILE", value_name = "FILE", help_heading = "Database")]
     database_password_file: Option<PathBuf>,
 
-    /// Controller: file with the certificates (PEM) that the database's certificate must lead to; turns TLS on.
+    /// Controller: the file with the CA certificates (PEM) to trust for the database. It turns TLS on.
     #[arg(long, env = "CHRONO_FLOW_DATABASE_CA_FILE", value_name = "FILE", help_heading = "Database")]
     database_ca_file: Option<PathBuf>,
 }
@@ -254,17 +315,17 @@ pub struct DatabaseFlags {
 fn label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err("a label is written name=value".into()),
+        _ => Err("write the label as name=value, such as zone=eu".into()),
     }
 }
 
-/// The folder for all jobs has no name.
+/// An empty folder stands for all jobs.
 fn run_as(text: &str) -> Result<(String, String), String> {
     match text.rsplit_once('=') {
         Some((folder, user)) if !folder.is_empty() && !user.is_empty() => {
             Ok((folder.strip_suffix('/').unwrap_or(folder).to_owned(), user.to_owned()))
         }
-        _ => Err("it is written folder=user, or /=user for all jobs".into()),
+        _ => Err("write the rule as folder=user, or as /=user for all jobs".into()),
     }
 }
 

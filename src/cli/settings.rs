@@ -1,40 +1,45 @@
-//! From flags to the settings of a role.
+//! Converts flags to the settings of a role.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use super::{DatabaseFlags, Flags};
+use super::{DatabaseFlags, Flags, LogFormat};
 use crate::config::{
-    CLUSTER_SECRET_VARIABLE, Config, ControllerConfig, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, DatabaseConfig, EngineSettings,
-    Execution, HttpConfig, HttpTls, RpcConfig, SecretConfig, Secrets, StandaloneConfig, WorkerConfig,
+    CLUSTER_SECRET_VARIABLE, Config, ControllerConfig, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, EngineSettings, Execution,
+    HttpConfig, HttpTls, INVITATION_VARIABLE, RpcConfig, SecretConfig, Secrets, StandaloneConfig, WorkerConfig,
 };
+use crate::http;
 use crate::model::{NodeId, limits};
+use crate::notify;
+use crate::oidc;
 use crate::rpc::credentials::CredentialFiles;
+use crate::store::postgres::PostgresConfig;
 
 const ELECTION_TIMEOUT_MS_DEFAULT: u64 = 500;
 const DRAIN_S_DEFAULT: u64 = 10;
 
 impl DatabaseFlags {
-    /// The PostgreSQL database that the flags and the environment name.
-    pub fn config(self, secrets: Secrets) -> Result<DatabaseConfig, String> {
+    /// The settings of the PostgreSQL database.
+    pub fn config(self, secrets: Secrets) -> Result<PostgresConfig, String> {
         self.or_environment(&secrets)?.settings(secrets.database_password)
     }
 
-    fn settings(&self, password: Option<String>) -> Result<DatabaseConfig, String> {
-        Ok(DatabaseConfig {
-            url: self.database_url.clone().ok_or("--database-url is missing: postgres://USER@HOST:PORT/NAME")?,
+    fn settings(&self, password: Option<String>) -> Result<PostgresConfig, String> {
+        let missing = "--database-url is missing. Example: --database-url postgres://USER@HOST:PORT/NAME";
+        Ok(PostgresConfig {
             password,
             password_file: self.database_password_file.clone(),
             ca_file: self.database_ca_file.clone(),
+            ..PostgresConfig::new(self.database_url.as_deref().ok_or(missing)?)
         })
     }
 
-    /// Takes the URL from the environment if there is no flag for it. The flag must not have a password in it.
+    /// Uses the URL from the environment if there is no flag. The flag must not contain a password.
     fn or_environment(mut self, secrets: &Secrets) -> Result<DatabaseFlags, String> {
         if self.database_url.as_deref().is_some_and(has_password) {
             return Err(format!(
-                "--database-url has a password in it, which everybody on this machine can read in the list of processes. Give the URL in \
-                 {DATABASE_URL_VARIABLE} instead, or the password alone in {DATABASE_PASSWORD_VARIABLE} or by --database-password-file"
+                "--database-url contains a password, which everybody on this machine can read in the process list. Set \
+                 {DATABASE_URL_VARIABLE} instead, or put only the password into {DATABASE_PASSWORD_VARIABLE} or --database-password-file"
             ));
         }
         self.database_url = self.database_url.or_else(|| secrets.database_url.clone());
@@ -42,21 +47,26 @@ impl DatabaseFlags {
     }
 }
 
-/// Whether a database URL tells a password: `postgres://USER:PASSWORD@…`, or as an option.
+/// Whether a database URL contains a password: as `postgres://USER:PASSWORD@…`, or as an option.
 fn has_password(url: &str) -> bool {
     let (login, options) = (url.split_once("://").and_then(|(_, rest)| rest.split_once('@')), url.to_ascii_lowercase());
     login.is_some_and(|(login, _)| login.contains(':')) || options.contains("password=")
 }
 
 impl Flags {
-    /// The settings of the role that was asked for, checked; what is wrong, by the flag's name.
+    /// Whether the log is in JSON.
+    pub fn logs_json(&self) -> bool {
+        self.log_format == LogFormat::Json
+    }
+
+    /// The validated settings of the role. The error names the flag.
     pub fn config(mut self, secrets: Secrets) -> Result<Config, String> {
         self.database = self.database.or_environment(&secrets)?;
         let config = match self.role.as_deref().unwrap_or_default() {
             "" => self.standalone()?,
             "controller" => self.controller(secrets)?,
             "worker" => self.worker(secrets)?,
-            other => return Err(format!("--role is `{other}`; allowed: controller, worker (none: everything in one process)")),
+            other => return Err(format!("--role is `{other}`; allowed: controller, worker, or no --role for everything in one process")),
         };
         config.validate()?;
         Ok(config)
@@ -73,16 +83,16 @@ impl Flags {
     }
 
     fn controller(self, secrets: Secrets) -> Result<Config, String> {
-        self.refuse("is not for a controller", &[&self.of_worker_alone()[..], &self.of_execution()[..]].concat())?;
-        let id = self.node_id.as_deref().ok_or("--node-id is missing: this controller's number, from 1")?;
-        let node_id: NodeId = id.parse().map_err(|_| format!("--node-id is `{id}`; a controller's is a number, from 1"))?;
-        let cluster = self.cluster.as_deref().ok_or("--cluster is missing: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT")?;
+        self.refuse("is not a flag of a controller", &[&self.of_worker_alone()[..], &self.of_execution()[..]].concat())?;
+        let id = self.node_id.as_deref().ok_or("--node-id is missing. Give this controller a number, from 1")?;
+        let node_id: NodeId = id.parse().map_err(|_| format!("--node-id is `{id}`; for a controller, it must be a number, from 1"))?;
+        let cluster = self.cluster.as_deref().ok_or("--cluster is missing. List all controllers: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT")?;
         Ok(Config::Controller(ControllerConfig {
             node_id,
             cluster: members(cluster)?,
             rpc_listen: self.rpc_listen.clone().unwrap_or_else(|| "127.0.0.1:12000".into()),
             rpc: self.rpc()?,
-            cluster_secret: self.cluster_secret(secrets.cluster_secret)?,
+            cluster_secret: secret("cluster-secret-file", &self.cluster_secret_file, CLUSTER_SECRET_VARIABLE, secrets.cluster_secret)?,
             election_timeout_ms: self.election_timeout_ms.unwrap_or(ELECTION_TIMEOUT_MS_DEFAULT),
             database: self.database.settings(secrets.database_password)?,
             data_dir: self.data_dir_of("controller", id),
@@ -92,9 +102,10 @@ impl Flags {
     }
 
     fn worker(self, secrets: Secrets) -> Result<Config, String> {
-        self.refuse("is not for a worker", &[&self.of_controller()[..], &self.of_engine()[..]].concat())?;
-        let name = self.node_id.clone().ok_or("--node-id is missing: this worker's name")?;
-        let controllers = self.controllers.as_deref().ok_or("--controllers is missing: HOST:PORT,HOST:PORT,HOST:PORT")?;
+        self.refuse("is not a flag of a worker", &[&self.of_controller()[..], &self.of_engine()[..]].concat())?;
+        let name = self.node_id.clone().ok_or("--node-id is missing. Give this worker a unique name")?;
+        let controllers =
+            self.controllers.as_deref().ok_or("--controllers is missing. List all controllers: HOST:PORT,HOST:PORT,HOST:PORT")?;
         let rpc_listen = self.rpc_listen.clone().unwrap_or_else(|| "127.0.0.1:50051".into());
         Ok(Config::Worker(WorkerConfig {
             data_dir: self.data_dir_of("worker", &name),
@@ -103,7 +114,8 @@ impl Flags {
             rpc_advertise: self.rpc_advertise.clone().unwrap_or_else(|| rpc_listen.clone()),
             rpc_listen,
             rpc: self.rpc()?,
-            cluster_secret: self.cluster_secret(secrets.cluster_secret)?,
+            cluster_secret: secret("cluster-secret-file", &self.cluster_secret_file, CLUSTER_SECRET_VARIABLE, secrets.cluster_secret)?,
+            invitation: secret("invitation-file", &self.invitation_file, INVITATION_VARIABLE, secrets.invitation)?,
             execution: self.execution(),
         }))
     }
@@ -114,18 +126,9 @@ impl Flags {
             (Some(authorities), Some(certificate), Some(key)) => {
                 Some(CredentialFiles { authorities: authorities.clone(), certificate: certificate.clone(), key: key.clone() })
             }
-            _ => return Err("--rpc-ca-file, --rpc-cert-file and --rpc-key-file need each other".into()),
+            _ => return Err("--rpc-ca-file, --rpc-cert-file and --rpc-key-file belong together. Set all three of them, or none".into()),
         };
         Ok(RpcConfig { takes_plain: self.rpc_plain.unwrap_or(true), files })
-    }
-
-    fn cluster_secret(&self, text: Option<String>) -> Result<SecretConfig, String> {
-        match (&self.cluster_secret_file, text) {
-            (Some(_), Some(_)) => Err(format!("give --cluster-secret-file or {CLUSTER_SECRET_VARIABLE}, not both")),
-            (Some(path), None) => Ok(SecretConfig::File(path.clone())),
-            (None, Some(text)) => Ok(SecretConfig::Text(text)),
-            (None, None) => Ok(SecretConfig::None),
-        }
     }
 
     fn data_dir_of(&self, role: &str, id: &str) -> PathBuf {
@@ -136,14 +139,26 @@ impl Flags {
         let hosts = self.http_hosts.iter().map(|host| host.trim()).filter(|host| !host.is_empty());
         HttpConfig {
             listen: self.http_listen.clone().unwrap_or_else(|| "127.0.0.1:8080".into()),
-            hosts: hosts.map(str::to_owned).collect(),
-            time_zone: self.default_time_zone.clone().unwrap_or_else(|| "UTC".into()),
             tls: HttpTls {
                 cert_file: self.http_cert_file.clone(),
                 key_file: self.http_key_file.clone(),
                 is_insecure: self.http_insecure.unwrap_or_default(),
             },
-            is_open: self.http_open,
+            settings: http::Settings {
+                allowed_hosts: hosts.map(str::to_owned).collect(),
+                time_zone: self.default_time_zone.clone().unwrap_or_else(|| "UTC".into()),
+                is_open: self.http_open,
+                oidc: oidc::Settings {
+                    issuer: self.oidc_issuer.clone(),
+                    name: self.oidc_name.clone(),
+                    client_id: self.oidc_client_id.clone(),
+                    client_secret_file: self.oidc_client_secret_file.clone(),
+                    audience: self.oidc_audience.clone(),
+                    groups_claim: self.oidc_groups_claim.clone().unwrap_or_else(|| "groups".into()),
+                },
+                metrics_jobs_max: self.metrics_jobs.unwrap_or(limits::METRICS_JOBS_MAX_DEFAULT),
+                ..http::Settings::default()
+            },
         }
     }
 
@@ -154,6 +169,12 @@ impl Flags {
             history_days: self.history_days.unwrap_or(limits::HISTORY_DAYS_DEFAULT),
             history_runs: self.history_runs.unwrap_or(limits::HISTORY_RUNS_DEFAULT),
             unrecorded_max: self.max_unrecorded.unwrap_or(limits::UNRECORDED_MAX_DEFAULT),
+            notify: notify::Settings {
+                allows_private: self.private_targets.unwrap_or_default(),
+                secrets_dir: self.secrets_dir.clone(),
+                public_url: self.public_url.clone(),
+                traces_url: self.traces_url.clone(),
+            },
         }
     }
 
@@ -168,7 +189,7 @@ impl Flags {
         }
     }
 
-    /// Flags of both cluster roles.
+    /// The flags of both cluster roles.
     fn of_cluster(&self) -> [(&'static str, bool); 7] {
         [
             ("node-id", self.node_id.is_some()),
@@ -191,7 +212,7 @@ impl Flags {
         ]
     }
 
-    fn of_engine(&self) -> [(&'static str, bool); 12] {
+    fn of_engine(&self) -> [(&'static str, bool); 22] {
         [
             ("http-listen", self.http_listen.is_some()),
             ("http-cert-file", self.http_cert_file.is_some()),
@@ -199,27 +220,40 @@ impl Flags {
             ("http-insecure", self.http_insecure.is_some()),
             ("http-host", !self.http_hosts.is_empty()),
             ("http-open", self.http_open),
+            ("oidc-issuer", self.oidc_issuer.is_some()),
+            ("oidc-name", self.oidc_name.is_some()),
+            ("oidc-client-id", self.oidc_client_id.is_some()),
+            ("oidc-client-secret-file", self.oidc_client_secret_file.is_some()),
+            ("oidc-audience", self.oidc_audience.is_some()),
+            ("oidc-groups-claim", self.oidc_groups_claim.is_some()),
+            ("metrics-jobs", self.metrics_jobs.is_some()),
             ("default-time-zone", self.default_time_zone.is_some()),
             ("lookahead-ms", self.lookahead_ms.is_some()),
             ("max-clock-skew-ms", self.max_clock_skew_ms.is_some()),
             ("history-days", self.history_days.is_some()),
             ("history-runs", self.history_runs.is_some()),
             ("max-unrecorded", self.max_unrecorded.is_some()),
+            ("public-url", self.public_url.is_some()),
+            ("private-targets", self.private_targets.is_some()),
+            ("traces-url", self.traces_url.is_some()),
         ]
     }
 
-    fn of_worker_alone(&self) -> [(&'static str, bool); 2] {
-        [("controllers", self.controllers.is_some()), ("rpc-advertise", self.rpc_advertise.is_some())]
+    fn of_worker_alone(&self) -> [(&'static str, bool); 3] {
+        [
+            ("controllers", self.controllers.is_some()),
+            ("rpc-advertise", self.rpc_advertise.is_some()),
+            ("invitation-file", self.invitation_file.is_some()),
+        ]
     }
 
-    fn of_execution(&self) -> [(&'static str, bool); 6] {
+    fn of_execution(&self) -> [(&'static str, bool); 5] {
         [
             ("slots", self.slots.is_some()),
             ("label", !self.labels.is_empty()),
             ("drain-s", self.drain_s.is_some()),
             ("run-as", !self.run_as.is_empty()),
             ("user", self.user.is_some()),
-            ("secrets-dir", self.secrets_dir.is_some()),
         ]
     }
 
@@ -234,10 +268,20 @@ impl Flags {
     }
 }
 
+/// The source of a secret: a file or an environment variable.
+fn secret(flag: &str, file: &Option<PathBuf>, variable: &str, text: Option<String>) -> Result<SecretConfig, String> {
+    match (file, text) {
+        (Some(_), Some(_)) => Err(format!("--{flag} and {variable} are both set. Remove one of them")),
+        (Some(path), None) => Ok(SecretConfig::File(path.clone())),
+        (None, Some(text)) => Ok(SecretConfig::Text(text)),
+        (None, None) => Ok(SecretConfig::None),
+    }
+}
+
 fn members(text: &str) -> Result<BTreeMap<NodeId, String>, String> {
     let mut members = BTreeMap::new();
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-        let wrong = || format!("--cluster has `{part}`; it takes ID=HOST:PORT, with ids from 1");
+        let wrong = || format!("--cluster contains `{part}`; allowed: ID=HOST:PORT, with ids from 1");
         let (id, place) = part.split_once('=').ok_or_else(wrong)?;
         let id: NodeId = id.trim().parse().ok().filter(|id| *id > 0).ok_or_else(wrong)?;
         if members.insert(id, place.trim().to_owned()).is_some() {
@@ -328,9 +372,9 @@ mod tests {
         assert_eq!(says(&["--cluster", "1=a:1"]), "--cluster (or CHRONO_FLOW_CLUSTER) needs --role");
         assert_eq!(
             says(&["--role", "worker", "--database-url", "postgres://x"]),
-            "--database-url (or CHRONO_FLOW_DATABASE_URL) is not for a worker"
+            "--database-url (or CHRONO_FLOW_DATABASE_URL) is not a flag of a worker"
         );
-        assert_eq!(says(&["--role", "controller", "--slots", "3"]), "--slots (or CHRONO_FLOW_SLOTS) is not for a controller");
+        assert_eq!(says(&["--role", "controller", "--slots", "3"]), "--slots (or CHRONO_FLOW_SLOTS) is not a flag of a controller");
         assert!(says(&["--role", "boss"]).contains("allowed: controller, worker"));
         assert!(says(&["--role", "controller"]).starts_with("--node-id is missing"));
         let twice = ["--role", "controller", "--node-id", "1", "--cluster", "1=a:1,1=b:1", "--database-url", "postgres://x"];

@@ -1,4 +1,4 @@
-//! The REST API from the client's side: which server is asked, what is tried again, and how lists are read page by page.
+//! A client of the REST API: chooses a server, retries requests, and reads lists page by page.
 
 use std::cell::Cell;
 use std::io;
@@ -16,21 +16,22 @@ use crate::tls::trusted_by_clients;
 
 use super::credentials;
 use super::failure::{Failure, Problem};
+use super::many::AT_ONCE;
 
-/// How long a request that may be repeated is tried again, from its first failure on.
+/// How long an idempotent request is retried after its first failure.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Rest between two rounds through the servers.
+/// The pause after all servers were tried.
 const PAUSE: Duration = Duration::from_millis(250);
-/// The longest rest that a server may ask for by `Retry-After`.
+/// The longest pause that a server can request by `Retry-After`.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 const CONNECT_MAX: Duration = Duration::from_secs(3);
-/// A server waits up to 30 s for a new member to catch up before it answers.
+/// The timeout for a response. Longer than 30 s, because a server waits that long for a new member.
 const ANSWER_MAX: Duration = Duration::from_secs(45);
-/// Silence in the midst of an answer; a followed output says something every 15 s.
+/// The timeout within a response. A followed output has an event every 15 s.
 const SILENCE_MAX: Duration = Duration::from_secs(45);
-/// Bytes of one answer.
+/// Maximum size of a response.
 const ANSWER_BYTES_MAX: u64 = 256 << 20;
-/// Rows of one page.
+/// How many rows a page has.
 const PAGE_ROWS: u64 = 1_000;
 
 pub struct Api {
@@ -41,7 +42,7 @@ pub struct Api {
     current: Cell<usize>,
 }
 
-/// What is asked.
+/// A request.
 #[derive(Clone, Default)]
 pub struct Ask {
     method: &'static str,
@@ -57,7 +58,7 @@ impl Ask {
         Ask { method: "GET", path: path.into(), is_repeatable: true, ..Ask::default() }
     }
 
-    /// A request that does something each time that it arrives, unless [`Ask::repeatable`] says otherwise.
+    /// A request that is not idempotent, unless [`Ask::repeatable`] is called.
     pub fn send(method: &'static str, path: impl Into<String>, body: Option<Value>) -> Ask {
         Ask { method, path: path.into(), body, ..Ask::default() }
     }
@@ -67,41 +68,41 @@ impl Ask {
         self
     }
 
-    /// A failure is no reason to try again.
+    /// Does not retry the request.
     pub fn impatient(mut self) -> Ask {
         self.is_impatient = true;
         self
     }
 
-    /// Twice is the same as once.
+    /// Marks the request as idempotent.
     pub fn repeatable(mut self) -> Ask {
         self.is_repeatable = true;
         self
     }
 }
 
-pub struct Answer {
+pub struct ApiResponse {
     headers: HeaderMap,
     pub text: String,
 }
 
-impl Answer {
+impl ApiResponse {
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name)?.to_str().ok()
     }
 
     pub fn json(&self) -> Result<Value, Failure> {
-        serde_json::from_str(&self.text).map_err(|error| Failure::Failed(format!("the server's answer is no JSON: {error}")))
+        serde_json::from_str(&self.text).map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))
     }
 }
 
-/// Why there is no answer.
+/// The reason why there is no response.
 enum Lost {
-    /// The request did not arrive.
+    /// The request was not sent.
     Unsent(String),
-    /// It may have arrived.
+    /// The request may have been sent.
     Unknown(String),
-    /// Nothing that another attempt would change.
+    /// A retry would not help.
     Hopeless(String),
 }
 
@@ -112,7 +113,7 @@ impl Api {
             servers.push(base(SERVER_DEFAULT));
         }
         if let Some(odd) = servers.iter().find(|server| !server.starts_with("http://") && !server.starts_with("https://")) {
-            return Err(Failure::Usage(format!("--server takes URLs such as {SERVER_DEFAULT}, not `{odd}`")));
+            return Err(Failure::Usage(format!("--server is `{odd}`; allowed: a URL such as {SERVER_DEFAULT}")));
         }
         if token.is_some() {
             servers.iter().try_for_each(|server| credentials::check(server))?;
@@ -126,12 +127,14 @@ impl Api {
         };
         let config = Agent::config_builder()
             .tls_config(tls.build())
-            // No server of ours sends one, and a token must not follow it.
+            // Chrono-Flow sends no redirects, and the token must not go to another server.
             .max_redirects(0)
             .max_redirects_will_error(false)
             .http_status_as_error(false)
-            // Controllers are near; a proxy for the web would only be in the way.
+            // Controllers are usually in the local network, where a web proxy can't reach them.
             .proxy(None)
+            .max_idle_connections(AT_ONCE)
+            .max_idle_connections_per_host(AT_ONCE)
             .timeout_connect(Some(CONNECT_MAX))
             .timeout_resolve(Some(CONNECT_MAX))
             .timeout_recv_response(Some(ANSWER_MAX))
@@ -140,26 +143,30 @@ impl Api {
         Ok(Api { agent: config.into(), servers, token, current: Cell::new(0) })
     }
 
-    /// Another client of the same servers, for another thread.
+    /// A client of the same servers for another thread.
     pub fn another(&self) -> Api {
         Api { agent: self.agent.clone(), servers: self.servers.clone(), token: self.token.clone(), current: self.current.clone() }
     }
 
-    pub fn get(&self, path: impl Into<String>) -> Result<Answer, Failure> {
+    pub fn get(&self, path: impl Into<String>) -> Result<ApiResponse, Failure> {
         self.call(&Ask::get(path))
     }
 
-    /// A successful answer with its whole body.
-    pub fn call(&self, ask: &Ask) -> Result<Answer, Failure> {
-        let (parts, body) = self.open(ask)?.into_parts();
-        let bytes = body.into_with_config().limit(ANSWER_BYTES_MAX);
-        let bytes = bytes.read_to_vec().map_err(|error| Failure::Unreachable(format!("the answer broke off: {error}")))?;
-        let text = String::from_utf8(bytes).map_err(|_| Failure::Failed("the server's answer is not UTF-8".to_owned()))?;
-        Ok(Answer { headers: parts.headers, text })
+    /// Returns the body as bytes.
+    pub fn bytes(&self, path: impl Into<String>) -> Result<Vec<u8>, Failure> {
+        whole(self.open(&Ask::get(path))?.into_body())
     }
 
-    /// Deletes something; that it is gone (`gone` is the code for that) is a success if an earlier attempt may have done it. Answers
-    /// what the server has to say beside that, if anything.
+    /// Returns a successful response with its complete body.
+    pub fn call(&self, ask: &Ask) -> Result<ApiResponse, Failure> {
+        let (parts, body) = self.open(ask)?.into_parts();
+        let bytes = whole(body)?;
+        let text = String::from_utf8(bytes).map_err(|_| Failure::Failed("the server's response is not UTF-8".to_owned()))?;
+        Ok(ApiResponse { headers: parts.headers, text })
+    }
+
+    /// Deletes an object. If an earlier attempt may have deleted it, the error `gone` counts as success. Returns the body of the response,
+    /// if there is one.
     pub fn delete(&self, path: String, gone: &str) -> Result<Value, Failure> {
         let ask = Ask { method: "DELETE", ..Ask::get(path) };
         let mut is_repeated = false;
@@ -172,12 +179,12 @@ impl Api {
         }
     }
 
-    /// A successful answer, its body not read yet.
+    /// Returns a successful response whose body is not read yet.
     pub fn open(&self, ask: &Ask) -> Result<Response<Body>, Failure> {
         self.open_noting(ask, &mut false)
     }
 
-    /// The same; `is_repeated` becomes true if an attempt without an answer may have arrived.
+    /// Like `open`. Sets `is_repeated` if an earlier attempt may have been applied.
     fn open_noting(&self, ask: &Ask, is_repeated: &mut bool) -> Result<Response<Body>, Failure> {
         let mut deadline = None;
         loop {
@@ -194,7 +201,7 @@ impl Api {
                 Err(Lost::Unsent(why)) => (Failure::Unreachable(why), PAUSE),
                 Err(Lost::Unknown(why)) if ask.is_repeatable => (Failure::Unreachable(why), PAUSE),
                 Err(Lost::Unknown(why)) => {
-                    return Err(Failure::Unreachable(format!("{why}; whether it was done is not known: look before you ask again")));
+                    return Err(Failure::Unreachable(format!("{why}. The server may have done it: check before you try again")));
                 }
                 Err(Lost::Hopeless(why)) => return Err(Failure::Failed(why)),
             };
@@ -206,9 +213,9 @@ impl Api {
         }
     }
 
-    /// Asks one server after the other until one answers.
+    /// Tries the servers one after the other until one responds.
     fn attempt_each(&self, ask: &Ask, is_repeated: &mut bool) -> Result<Response<Body>, Lost> {
-        let mut last = Lost::Hopeless("there is no server to ask".to_owned());
+        let mut last = Lost::Hopeless("--server is empty. Give it the URL of a server".to_owned());
         for _ in 0..self.servers.len() {
             match self.attempt(ask) {
                 Ok(response) => return Ok(response),
@@ -224,7 +231,7 @@ impl Api {
         Err(last)
     }
 
-    /// The next server is asked from now on.
+    /// Uses the next server from now on.
     pub fn turn(&self) {
         self.current.set((self.current.get() + 1) % self.servers.len());
     }
@@ -238,7 +245,7 @@ impl Api {
         for (name, value) in &ask.headers {
             request = request.header(*name, value);
         }
-        let odd = |error: ureq::http::Error| Lost::Hopeless(format!("this can't be sent: {error}"));
+        let odd = |error: ureq::http::Error| Lost::Hopeless(format!("can't send this request: {error}"));
         let outcome = match &ask.body {
             Some(body) => self.agent.run(request.header("content-type", "application/json").body(body.to_string()).map_err(odd)?),
             None if ask.method == "POST" => self.agent.run(request.body("").map_err(odd)?),
@@ -247,14 +254,25 @@ impl Api {
         outcome.map_err(|error| lost(server, error))
     }
 
-    /// All rows of a list, over its pages: the text of each page's array without its brackets. `count` limits the rows; 0 is all. Answers
-    /// whether the database was away: the list is then what the schedulers know, and older runs are missing.
+    /// Reads all pages of a list. Passes on each page as the text of its array without brackets. `count` limits the rows, and 0 means all.
+    /// Returns whether the database was down, because then older runs are missing.
     pub fn pages(
         &self,
         path: &str,
         query: &[(&str, String)],
         count: u64,
         mut take: impl FnMut(&str) -> Result<(), Failure>,
+    ) -> Result<bool, Failure> {
+        self.pages_while(path, query, count, |page| take(page).map(|()| true))
+    }
+
+    /// Like `pages`, but stops when `take` returns false.
+    pub fn pages_while(
+        &self,
+        path: &str,
+        query: &[(&str, String)],
+        count: u64,
+        mut take: impl FnMut(&str) -> Result<bool, Failure>,
     ) -> Result<bool, Failure> {
         let mut cursor = None;
         let mut is_from_ledger = false;
@@ -266,15 +284,20 @@ impl Api {
             pairs.extend(cursor.map(|cursor| format!("cursor={cursor}")));
             let answer = self.get(format!("{path}?{}", pairs.join("&")))?;
             let rows = answer.text.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-            take(rows.ok_or_else(|| Failure::Failed("the server's answer is no list".to_owned()))?.trim())?;
+            let wants_more = take(rows.ok_or_else(|| Failure::Failed("the server's response is not a list".to_owned()))?.trim())?;
             is_from_ledger |= answer.header("x-chrono-flow-source") == Some("ledger");
             left -= limit;
             cursor = answer.header("link").and_then(next_cursor);
-            if cursor.is_none() || left == 0 {
+            if cursor.is_none() || left == 0 || !wants_more {
                 return Ok(is_from_ledger);
             }
         }
     }
+}
+
+fn whole(body: Body) -> Result<Vec<u8>, Failure> {
+    let bytes = body.into_with_config().limit(ANSWER_BYTES_MAX).read_to_vec();
+    bytes.map_err(|error| Failure::Unreachable(format!("the connection was lost while reading the response: {error}")))
 }
 
 fn base(server: &str) -> String {
@@ -282,15 +305,15 @@ fn base(server: &str) -> String {
     if server.contains("://") { server.to_owned() } else { format!("http://{server}") }
 }
 
-/// What a failed attempt says about the request.
+/// Classifies a failed attempt.
 fn lost(server: &str, error: Error) -> Lost {
     use io::ErrorKind::{AddrNotAvailable, ConnectionRefused, HostUnreachable, NetworkUnreachable};
     let text = match &error {
         Error::Io(error) => error.to_string(),
-        Error::Timeout(_) => "it takes too long".to_owned(),
+        Error::Timeout(_) => "the request has timed out".to_owned(),
         error => error.to_string(),
     };
-    let text = format!("{server} can't be reached: {text}");
+    let text = format!("can't reach {server}: {text}");
     match error {
         Error::Io(error) if matches!(error.kind(), ConnectionRefused | HostUnreachable | NetworkUnreachable | AddrNotAvailable) => {
             Lost::Unsent(text)
@@ -308,19 +331,19 @@ fn retry_after(response: &Response<Body>) -> Option<Duration> {
 
 fn refusal(response: Response<Body>, ask: &Ask) -> Failure {
     let status = response.status().as_u16();
-    // Its text only helps; without it the status speaks.
+    // The text is only an addition to the status.
     let text = response.into_body().into_with_config().limit(ANSWER_BYTES_MAX).lossy_utf8(true).read_to_string().unwrap_or_default();
     Failure::Refused(Box::new(Problem::read(status, &text, ask.body.as_ref())))
 }
 
-/// The cursor in `</jobs?limit=2&cursor=j2>; rel="next"`, encoded as it stands there.
+/// The cursor in `</jobs?limit=2&cursor=j2>; rel="next"`, in its encoded form.
 fn next_cursor(link: &str) -> Option<String> {
     let target = link.split(',').find(|link| link.contains("rel=\"next\""))?.trim().strip_prefix('<')?.split_once('>')?.0;
     let pairs = target.split_once('?')?.1.split('&');
     pairs.filter_map(|pair| pair.strip_prefix("cursor=")).next().map(str::to_owned)
 }
 
-/// Percent-encodes all but RFC 3986's unreserved characters.
+/// Escapes all characters except the unreserved ones of RFC 3986.
 pub fn encode(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {

@@ -20,7 +20,7 @@ pub fn run(api: &Api, screen: &Screen, command: AuditCommand) -> Outcome {
 }
 
 fn read(rows: &str) -> Result<Vec<AuditRecord>, Failure> {
-    serde_json::from_str(&format!("[{rows}]")).map_err(|error| Failure::Failed(format!("the server's answer can't be read: {error}")))
+    serde_json::from_str(&format!("[{rows}]")).map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))
 }
 
 fn list(api: &Api, screen: &Screen, count: u64) -> Outcome {
@@ -37,7 +37,7 @@ fn list(api: &Api, screen: &Screen, count: u64) -> Outcome {
     let is_from_ledger = api.pages("/audit", &[], count, |page| {
         rows.extend(read(page)?.into_iter().map(|record| {
             let when = screen.when(&Value::from(record.at.to_string()));
-            // `run_job` of `job 7` is said once: run job 7.
+            // For example, `run_job` of `job 7` becomes "run job 7".
             let (verb, noun) = record.action.split_once('_').unwrap_or((&record.action, ""));
             let noun =
                 if noun.is_empty() || record.object.starts_with(noun) { String::new() } else { format!("{} ", noun.replace('_', " ")) };
@@ -52,19 +52,19 @@ fn list(api: &Api, screen: &Screen, count: u64) -> Outcome {
 
 fn whole(is_from_ledger: bool) -> Outcome {
     if is_from_ledger {
-        return Err(Failure::Incomplete("the database is away: older records are missing".into()));
+        return Err(Failure::Incomplete("the database is unreachable: older records are missing".into()));
     }
     Ok(0)
 }
 
-/// What the next older record has to be.
+/// The expected next record, which is older.
 struct Expected {
     ledger: u64,
     number: u64,
     hash: String,
 }
 
-/// Follows the chain from the newest record that the ledger knows.
+/// Checks the chain of hashes, beginning with the newest record that the ledger knows.
 #[derive(Default)]
 struct Chain {
     expected: Option<Expected>,
@@ -82,7 +82,7 @@ impl Chain {
 
     fn take(&mut self, record: &AuditRecord) {
         let place = (record.ledger, record.number);
-        // Written since the chain was begun.
+        // This record was added after the check began.
         if self.seen == 0 && self.expected.as_ref().is_some_and(|newest| place > (newest.ledger, newest.number)) {
             return;
         }
@@ -102,7 +102,7 @@ impl Chain {
             Some(Expected { ledger: record.ledger, number: record.number.saturating_sub(1), hash: record.previous.to_string() });
     }
 
-    /// Nothing older comes in this ledger.
+    /// There are no older records of this ledger.
     fn end(&mut self) {
         if let Some(Expected { ledger, number, .. }) = self.expected.take().filter(|expected| expected.number > 0) {
             self.wrong.push(missing(ledger, 1, number));
@@ -117,7 +117,7 @@ fn missing(ledger: u64, from: u64, to: u64) -> String {
 
 fn verify(api: &Api, screen: &Screen) -> Outcome {
     let newest = api.get("/audit?limit=1")?;
-    let unknown = || Failure::Failed("the server does not say which record is the newest".into());
+    let unknown = || Failure::Failed("the server's response does not name the newest record".into());
     let mut chain = newest.header(NEWEST).and_then(Chain::begin).ok_or_else(unknown)?;
     let is_from_ledger = api.pages("/audit", &[], 0, |page| {
         read(page)?.iter().for_each(|record| chain.take(record));
@@ -132,7 +132,7 @@ fn verify(api: &Api, screen: &Screen) -> Outcome {
     if !chain.wrong.is_empty() {
         return Ok(1);
     }
-    screen.line(format_args!("{} records, none changed, none missing", chain.seen))?;
+    screen.line(format_args!("{} records: none changed, none missing", chain.seen))?;
     whole(is_from_ledger)
 }
 
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_changed_or_taken_out_is_named() {
+    fn changed_and_missing_records_are_named() {
         let all = [records(1, 3), records(2, 5)].concat();
         let newest = &all[7];
         assert_eq!(verified(newest, &all), "");
@@ -174,7 +174,7 @@ mod tests {
         let mut touched = all.clone();
         touched[4].actor = "x".into();
         assert_eq!(verified(newest, &touched), "record 2 of ledger 2 was changed");
-        // Written anew with a hash that fits: the next one does not lead to it.
+        // If a record is rewritten with a valid hash, the next one does not match it.
         touched[4] = touched[4].clone().behind(&all[3].hash);
         assert_eq!(verified(newest, &touched), "record 2 of ledger 2 was changed");
     }

@@ -1,16 +1,14 @@
-//! The token that requests carry, and where it may go: over TLS, or to this machine.
+//! The token for requests. It is sent only over TLS, or to this machine.
 
-use std::net::IpAddr;
 use std::path::Path;
 
-use ureq::http::Uri;
-
 use crate::cli::client::TOKEN_VARIABLE;
+use crate::model::form::is_private_url;
 use crate::model::token;
 
 use super::failure::Failure;
 
-/// The token from the file, or else from the environment.
+/// The token from the file, otherwise from the environment.
 pub fn read(file: Option<&Path>) -> Result<Option<String>, Failure> {
     let (text, source) = match file {
         Some(path) => {
@@ -21,22 +19,22 @@ pub fn read(file: Option<&Path>) -> Result<Option<String>, Failure> {
     };
     match text.trim() {
         "" if file.is_none() => Ok(None),
-        text if token::read(text).is_some() => Ok(Some(text.to_owned())),
-        _ => Err(Failure::Usage(format!("what {source} has is not a token, or not all of it: a token begins with `{}`", token::PREFIX))),
+        text if token::read(text).is_some() || token::is_of_provider(text) => Ok(Some(text.to_owned())),
+        _ => Err(Failure::Usage(format!(
+            "the token in {source} is not valid; a token starts with `{}`. Check that you have copied all of it",
+            token::PREFIX
+        ))),
     }
 }
 
-/// Refuses a server to which a token would go in plain text, through a network.
+/// Refuses a server to which the token would be sent in plain text over a network.
 pub fn check(server: &str) -> Result<(), Failure> {
-    let uri: Option<Uri> = server.parse().ok();
-    let host = uri.as_ref().and_then(Uri::host).unwrap_or_default();
-    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
-    let is_here = host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.to_canonical().is_loopback());
-    let is_secret = uri.as_ref().and_then(Uri::scheme_str) == Some("https");
-    if is_here || is_secret {
+    if is_private_url(server) {
         return Ok(());
     }
-    Err(Failure::Usage(format!("a token is not sent to {server} in plain text: use an https:// address, or a tunnel to this machine")))
+    Err(Failure::Usage(format!(
+        "the client doesn't send a token to {server} in plain text. Use an https:// URL, or a tunnel to this machine"
+    )))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! A text in the user's editor: in a file that nobody else can read, kept if the text could not be used.
+//! Edits a text in the user's editor. The file is private, and is kept if the text could not be used.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -12,7 +12,7 @@ use super::failure::Failure;
 
 const EDITOR_DEFAULT: &str = "vi";
 
-/// A text on its way through the editor.
+/// A text that is being edited.
 pub struct Draft {
     path: PathBuf,
     is_kept: bool,
@@ -22,26 +22,26 @@ impl Draft {
     pub fn new(text: &str) -> Result<Draft, Failure> {
         let path = std::env::temp_dir().join(format!("chrono-flow-{}.yaml", Uuid::new_v4()));
         let draft = Draft { path, is_kept: false };
-        // A job's environment may hold secrets.
+        // The environment of a job may contain secrets.
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft.path);
         file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(|error| draft.failed(&error))?;
         Ok(draft)
     }
 
-    /// Lets the user edit; answers the text afterwards.
+    /// Starts the editor. Returns the edited text.
     pub fn edit(&self) -> Result<Vec<u8>, Failure> {
         let set = |name: &str| std::env::var(name).ok().filter(|editor| !editor.trim().is_empty());
         let editor = set("VISUAL").or_else(|| set("EDITOR")).unwrap_or_else(|| EDITOR_DEFAULT.to_owned());
-        // By the shell, because the variable may have arguments in it.
+        // Uses a shell, because the variable may contain arguments.
         let status = Command::new("sh").arg("-c").arg(format!("{editor} \"$1\"")).arg(&editor).arg(&self.path).status();
         match status {
             Ok(status) if status.success() => fs::read(&self.path).map_err(|error| self.failed(&error)),
             Ok(status) => Err(Failure::Failed(format!("the editor `{editor}` failed ({status}); nothing was changed"))),
-            Err(error) => Err(Failure::Failed(format!("the editor `{editor}` could not be started: {error}"))),
+            Err(error) => Err(Failure::Failed(format!("can't start the editor `{editor}`: {error}. Set $VISUAL or $EDITOR"))),
         }
     }
 
-    /// Leaves the file where it is, for another try.
+    /// Keeps the file, so that the user can try again.
     pub fn keep(&mut self) -> &Path {
         self.is_kept = true;
         &self.path

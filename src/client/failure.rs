@@ -1,4 +1,4 @@
-//! What can go wrong with a client command: its sentence for people, and its exit code for scripts.
+//! The errors of client commands, with their messages and exit codes.
 
 use std::fmt;
 use std::io;
@@ -7,27 +7,27 @@ use serde_json::Value;
 
 use crate::model::text::{is_deceptive, visible};
 
-/// Characters of a schedule that are shown above a caret.
+/// How much of a schedule is shown above the marker for an error.
 const SHOWN_CHARS_MAX: usize = 1_100;
 
 #[derive(Clone, PartialEq, Debug, thiserror::Error)]
 pub enum Failure {
-    /// The command line makes no sense.
+    /// The command line is invalid.
     #[error("{0}")]
     Usage(String),
-    /// It could not be done, here.
+    /// The command failed locally.
     #[error("{0}")]
     Failed(String),
-    /// The server says no.
+    /// The server has refused the request.
     #[error("{0}")]
     Refused(Box<Problem>),
     /// No server could be reached.
     #[error("{0}")]
     Unreachable(String),
-    /// There is an answer, and it was shown, but it is not all of it.
+    /// The result was shown, but is incomplete.
     #[error("{0}")]
     Incomplete(String),
-    /// Who reads our output has gone away.
+    /// The reader of the output has closed the pipe.
     #[error("the output was closed")]
     Closed,
 }
@@ -49,12 +49,12 @@ impl Failure {
         }
     }
 
-    /// Whether the server answered with this code.
+    /// Whether the server returned this error code.
     pub fn is(&self, code: &str) -> bool {
         matches!(self, Failure::Refused(problem) if problem.code == code)
     }
 
-    /// Whether it may come right by itself.
+    /// Whether a retry may help.
     pub fn is_retryable(&self) -> bool {
         self.exit_code() == 3
     }
@@ -62,33 +62,37 @@ impl Failure {
 
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Failure {
-        if error.kind() == io::ErrorKind::BrokenPipe { Failure::Closed } else { Failure::Failed(format!("the output failed: {error}")) }
+        if error.kind() == io::ErrorKind::BrokenPipe {
+            Failure::Closed
+        } else {
+            Failure::Failed(format!("can't write the output: {error}"))
+        }
     }
 }
 
-/// A server's `application/problem+json`.
+/// An error from the server (`application/problem+json`).
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Problem {
     pub status: u16,
     pub code: String,
     detail: String,
-    /// The field or parameter at fault.
+    /// The wrong field or parameter.
     place: Option<String>,
     job_id: Option<i64>,
     pointer: Option<Pointer>,
 }
 
-/// Where in a text the mistake is; for a caret below it.
+/// The position of an error in a text.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Pointer {
     pub text: String,
-    /// 1-based, in characters.
+    /// In characters, from 1.
     pub column: usize,
     pub length: usize,
 }
 
 impl Problem {
-    /// Reads an answer that is not a success. `sent` is the request's body, in which the field at fault stands.
+    /// Parses an error response. `sent` is the body of the request, which contains the wrong field.
     pub fn read(status: u16, body: &str, sent: Option<&Value>) -> Problem {
         let document: Value = serde_json::from_str(body).unwrap_or(Value::Null);
         let text = |name: &str| document[name].as_str().map(|text| visible(text).into_owned());
@@ -111,7 +115,7 @@ impl Problem {
         }
     }
 
-    /// A problem of a schedule that was found here.
+    /// An error in a schedule that was found locally.
     pub fn of_schedule(error: &crate::schedule::ScheduleError, text: &str) -> Problem {
         Problem {
             status: 422,
@@ -125,15 +129,16 @@ impl Problem {
 
     fn hint(&self) -> Option<String> {
         match self.code.as_str() {
-            "name_taken" => self.job_id.map(|id| format!("look at it with `chrono-flow job show {id}`")),
-            "stale" => Some("it has changed since it was read; look at it and try again".to_owned()),
-            "no_such_job" => Some("`chrono-flow job list` shows what there is".to_owned()),
-            "token_needed" => {
-                Some("put a token into CHRONO_FLOW_TOKEN, or run this on the server's machine, as the user that runs it".to_owned())
-            }
-            "invalid_token" => Some("somebody who may has to make a new one: `chrono-flow token create NAME`".to_owned()),
-            "forbidden" => Some("`chrono-flow whoami` shows what you may do".to_owned()),
-            "no_such_path" => Some("is this server older than this program, or another one?".to_owned()),
+            "name_taken" => self.job_id.map(|id| format!("to see it, run `chrono-flow job show {id}`")),
+            "stale" => Some("somebody has changed it in the meantime. Check the new version, and try again".to_owned()),
+            "no_such_job" => Some("`chrono-flow job list` shows all jobs".to_owned()),
+            "token_needed" => Some(
+                "put a token into CHRONO_FLOW_TOKEN, or run this command on the server's machine as the user that runs the server"
+                    .to_owned(),
+            ),
+            "invalid_token" => Some("ask an admin for a new one: `chrono-flow token create NAME --role ROLE`".to_owned()),
+            "forbidden" => Some("`chrono-flow whoami` shows your rights".to_owned()),
+            "no_such_path" => Some("check that --server is a Chrono-Flow server, and that it is not older than this client".to_owned()),
             _ if self.status == 503 => Some("try again later".to_owned()),
             _ => None,
         }
@@ -158,9 +163,9 @@ impl fmt::Display for Problem {
 }
 
 impl fmt::Display for Pointer {
-    /// The text, and carets below what is wrong in it.
+    /// The text, with markers below the error.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // A character each, so that the carets stand where they should.
+        // Each character has the same width, so that the markers are in the right place.
         let plain = |c: char| if c == '\t' || is_deceptive(c) { ' ' } else { c };
         let text: String = self.text.chars().take(SHOWN_CHARS_MAX).map(plain).collect();
         let before = self.column.saturating_sub(1).min(SHOWN_CHARS_MAX);
@@ -184,13 +189,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_problem_document_is_shown_as_it_is() {
+    fn responses_without_a_problem_document_are_shown_unchanged() {
         assert_eq!(Problem::read(502, "bad gateway\n", None).to_string(), "bad gateway [HTTP 502]");
         assert_eq!(Problem::read(500, "", None).to_string(), "the server gave no reason [HTTP 500]");
     }
 
     #[test]
-    fn exit_codes_tell_what_may_come_right() {
+    fn exit_codes_show_whether_a_retry_may_help() {
         let refused = |status, code: &str| Failure::Refused(Box::new(Problem { status, code: code.into(), ..Problem::default() }));
         assert_eq!(refused(503, "no_leader").exit_code(), 3);
         assert_eq!(refused(404, "no_such_job").exit_code(), 1);

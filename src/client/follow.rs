@@ -1,4 +1,4 @@
-//! A run's output as it comes, by server-sent events, through broken connections to the run's end.
+//! Follows the output of a run by server-sent events until the run ends. Reconnects if necessary.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::thread::sleep;
@@ -14,24 +14,24 @@ use super::runs::{ending, is_final, query, took};
 use super::screen::{Screen, note, text};
 use super::{Outcome, times};
 
-/// How long a follower goes on that gets no event.
+/// How long to continue without an event.
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(250);
-/// Bytes of one line of the stream; a server sends far shorter ones.
+/// Maximum length of a line in the stream. Those of a server are much shorter.
 const LINE_BYTES_MAX: u64 = 16 << 20;
 
-/// `run logs -f`: until the run has ended, however it ended.
+/// `run logs -f`: follows the output until the run has ended. The exit code does not depend on its result.
 pub fn logs(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Outcome {
     Follower::new(api, screen, id, stream).follow()?;
     Ok(0)
 }
 
-/// `job run --wait`: what the command prints, and its own success or failure.
+/// `job run --wait`: shows the output of the command. The exit code depends on its result.
 pub fn to_the_end(api: &Api, screen: &Screen, id: &str) -> Outcome {
     let followed = Follower::new(api, screen, id, None).follow();
     let end = match followed {
         Ok(end) => end,
-        // That nobody reads what it prints doesn't change how it ends.
+        // If the reader has closed the pipe, the result of the run is still returned.
         Err(Failure::Closed) => None,
         Err(failure) => return Err(failure),
     };
@@ -39,7 +39,8 @@ pub fn to_the_end(api: &Api, screen: &Screen, id: &str) -> Outcome {
         Some(end) => end,
         None => poll(api, id)?,
     };
-    let run: Value = serde_json::from_str(&end).map_err(|error| Failure::Failed(format!("the run is no JSON: {error}")))?;
+    let run: Value =
+        serde_json::from_str(&end).map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))?;
     if screen.is_json() {
         screen.json(&end)?;
     } else {
@@ -63,7 +64,7 @@ struct Follower<'a> {
     api: &'a Api,
     screen: &'a Screen,
     path: String,
-    /// A stream that was asked for alone goes to standard output, whichever it is.
+    /// If only one stream is requested, it goes to standard output, even if it is standard error.
     is_one_stream: bool,
     last_id: Option<String>,
 }
@@ -74,7 +75,7 @@ impl<'a> Follower<'a> {
         Follower { api, screen, path, is_one_stream: stream.is_some(), last_id: None }
     }
 
-    /// The text of the run as the last event has it, if that came.
+    /// The run in the last event, if it has arrived.
     fn follow(&mut self) -> Result<Option<String>, Failure> {
         let mut silent_since = Instant::now();
         loop {
@@ -83,7 +84,7 @@ impl<'a> Follower<'a> {
                 ask = ask.header("last-event-id", id.clone());
             }
             let mut reader = BufReader::new(self.api.open(&ask)?.into_body().into_reader());
-            // Its end without an `end` event, an error of it, and a server that stops are the same: the next connection goes on.
+            // After an error, or after the end of the stream without an `end` event, the next connection continues.
             while let Ok(Some(event)) = next_event(&mut reader) {
                 silent_since = Instant::now();
                 if event.kind == "end" {
@@ -95,7 +96,7 @@ impl<'a> Follower<'a> {
                 }
             }
             if silent_since.elapsed() >= PATIENCE {
-                return Err(Failure::Unreachable("the output breaks off again and again".to_owned()));
+                return Err(Failure::Unreachable("the connection was lost several times while reading the output".to_owned()));
             }
             self.api.turn();
             sleep(PAUSE);
@@ -108,7 +109,7 @@ impl<'a> Follower<'a> {
         }
         match event.kind.as_str() {
             "stderr" if !self.is_one_stream => {
-                // In the order in which it was printed, as far as two streams have one.
+                // Keeps the order of the two streams.
                 self.screen.flush()?;
                 let _ = io::stderr().write_all(event.data.as_bytes());
                 Ok(())
@@ -133,7 +134,7 @@ struct Event {
     data: String,
 }
 
-/// The next whole event (WHATWG HTML, section 9.2); none where the stream ends.
+/// The next complete event (WHATWG HTML, section 9.2). None at the end of the stream.
 fn next_event(reader: &mut impl BufRead) -> io::Result<Option<Event>> {
     let mut event = Event::default();
     let mut data: Option<String> = None;

@@ -1,4 +1,4 @@
-//! A job's fields in files: JSON or YAML.
+//! Reads and writes the fields of a job as JSON or YAML.
 
 use std::fs;
 use std::io::Read;
@@ -10,22 +10,22 @@ use crate::model::{JobSpec, job};
 
 use super::failure::Failure;
 
-/// Bytes of a job's file: as many as the API takes.
+/// Maximum size of a job's file, as in the API.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Makes a field (`retry`, or `env.TOKEN`) null, which is its default in a merge patch.
+/// Sets a field (such as `retry` or `env.TOKEN`) to null. In a merge patch, this restores the default.
 pub fn unset(fields: &mut Map<String, Value>, path: &str) -> Result<(), Failure> {
     match path.split_once('.') {
         None => drop(fields.insert(path.to_owned(), Value::Null)),
         Some((field, name)) => match fields.entry(field).or_insert_with(|| Value::Object(Map::new())) {
             Value::Object(inner) => drop(inner.insert(name.to_owned(), Value::Null)),
-            _ => return Err(Failure::Usage(format!("--unset {path}: `{field}` is no object"))),
+            _ => return Err(Failure::Usage(format!("--unset {path}: `{field}` has no inner fields"))),
         },
     }
     Ok(())
 }
 
-/// Lays `change` over `fields`: objects merge, everything else takes the place of what was there.
+/// Applies `change` to `fields`: merges objects, and replaces all other values.
 pub fn overlay(fields: &mut Map<String, Value>, change: Map<String, Value>) {
     for (name, value) in change {
         match (fields.get_mut(&name), value) {
@@ -35,9 +35,9 @@ pub fn overlay(fields: &mut Map<String, Value>, change: Map<String, Value>) {
     }
 }
 
-/// Reads a file (`-`: standard input) with one object, as JSON or YAML.
+/// Reads one object from a JSON or YAML file. `-` stands for standard input.
 pub fn read_file(path: &Path) -> Result<Map<String, Value>, Failure> {
-    let failed = |error: std::io::Error| Failure::Failed(format!("{} can't be read: {error}", path.display()));
+    let failed = |error: std::io::Error| Failure::Failed(format!("can't read {}: {error}", path.display()));
     let mut bytes = Vec::new();
     if path.as_os_str() == "-" {
         std::io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(failed)?;
@@ -50,14 +50,12 @@ pub fn read_file(path: &Path) -> Result<Map<String, Value>, Failure> {
     parse(&bytes).map_err(|why| Failure::Failed(format!("{}: {why}", path.display())))
 }
 
-/// Reads one object. Text that begins with a brace is JSON, everything else YAML.
+/// Parses one object. If the text begins with a brace, it is JSON, otherwise YAML.
 pub fn parse(bytes: &[u8]) -> Result<Map<String, Value>, String> {
     let text = std::str::from_utf8(bytes).map_err(|_| "it is not UTF-8".to_owned())?;
     let value = match text.trim_start().starts_with('{') {
         true => serde_json::from_str(text).map_err(|error| format!("it is not valid JSON: {error}")),
-        // `yes` and `no` are texts, as in YAML 1.2.
-        false => serde_saphyr::from_str_with_options(text, serde_saphyr::options! { strict_booleans: true })
-            .map_err(|error| format!("it is not valid YAML: {error}")),
+        false => yaml(text, 0).map_err(|(_, why)| why),
     };
     match value? {
         Value::Object(object) => Ok(object),
@@ -65,14 +63,38 @@ pub fn parse(bytes: &[u8]) -> Result<Map<String, Value>, String> {
     }
 }
 
-/// The document for an editor: what users write of a job, and what a newer server knows. Defaults are left out.
+/// Parses YAML that follows after `lines_before` lines. The error has its line, from 0.
+pub fn yaml(text: &str, lines_before: usize) -> Result<Value, (usize, String)> {
+    // `yes` and `no` are texts, as in YAML 1.2.
+    serde_saphyr::from_str_with_options(text, serde_saphyr::options! { strict_booleans: true }).map_err(|error| {
+        let line = error.location().map_or(0, |location| location.line().saturating_sub(1) as usize);
+        let shown = error.render_with_options(serde_saphyr::render_options! { line_offset: lines_before as u64 });
+        (line, format!("it is not valid YAML: {shown}"))
+    })
+}
+
+/// Removes fields with their default value. Keeps the time zone, because its default depends on the server.
+pub fn shorten(fields: &mut Map<String, Value>, schema: &Value) {
+    fields.retain(|name, value| {
+        let schema = &schema["properties"][name.as_str()];
+        if name == "time_zone" || schema["default"] != *value {
+            if let (Value::Object(inner), true) = (&mut *value, schema["properties"].is_object()) {
+                shorten(inner, schema);
+            }
+            return true;
+        }
+        false
+    });
+}
+
+/// The document for the editor: the fields that users can set, including those of a newer server, without defaults.
 pub fn document(job: &Value) -> Result<String, Failure> {
     let mut document = job.as_object().cloned().unwrap_or_default();
-    let default = |name: &str| &JobSpec::schema()["properties"][name]["default"];
-    document.retain(|name, value| !job::GIVEN.contains(&name.as_str()) && (name == "time_zone" || default(name) != value));
-    let hint = "# Fields that are left out have their defaults. `chrono-flow job create --help` lists all fields.\n";
+    document.retain(|name, _| !job::GIVEN.contains(&name.as_str()));
+    shorten(&mut document, JobSpec::schema());
+    let hint = "# Missing fields have their defaults. `chrono-flow job create --help` lists all fields.\n";
     let text = serde_saphyr::to_string(&document).map(|text| format!("{hint}{text}"));
-    text.map_err(|error| Failure::Failed(format!("the job can't be shown as YAML: {error}")))
+    text.map_err(|error| Failure::Failed(format!("can't convert the job to YAML: {error}")))
 }
 
 #[cfg(test)]
@@ -105,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_unset_is_null() {
+    fn unset_fields_become_null() {
         let mut fields = Map::new();
         unset(&mut fields, "retry").unwrap();
         unset(&mut fields, "env.A.B").unwrap();

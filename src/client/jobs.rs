@@ -3,9 +3,9 @@
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
-use crate::cli::client::{JobCommand, JobList};
+use crate::cli::client::{Format, JobCommand, JobList};
 
-use super::api::{Answer, Api, Ask, encode};
+use super::api::{Api, ApiResponse, Ask, encode};
 use super::editor::Draft;
 use super::failure::Failure;
 use super::screen::{Screen, note, text};
@@ -17,13 +17,13 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
         JobCommand::Show { job } => show(api, screen, &Found::look_up(api, &job)?),
         JobCommand::Create { name, fields, file } => {
             let mut body = file.map(|file| job_fields::read_file(&file)).transpose()?.unwrap_or_default();
-            body.retain(|_, value| !value.is_null()); // in YAML, that is a field without a value
+            body.retain(|_, value| !value.is_null()); // In YAML, null is a field without a value.
             job_fields::overlay(&mut body, fields.0);
             body.extend(name.map(|name| ("name".to_owned(), json!(name))));
             if body.is_empty() {
-                return Err(Failure::Usage("a new job needs a name, --schedule and --command, or a file: -f FILE".to_owned()));
+                return Err(Failure::Usage("a new job needs a name, --schedule and --command, or a file (-f FILE)".to_owned()));
             }
-            // The key makes the request one that may be repeated (PROTOCOL A3).
+            // The key makes the request idempotent (PROTOCOL A3).
             let ask = Ask::send("POST", "/jobs", Some(Value::Object(body))).header("idempotency-key", Uuid::new_v4().to_string());
             written(screen, "created", &api.call(&ask.repeatable())?)
         }
@@ -41,9 +41,10 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             }
         }
         JobCommand::Delete { jobs, yes } => each(screen, &jobs, |job| delete(api, screen, job, yes)),
-        JobCommand::Run { job, idempotency_key, parameters, wait } => {
+        JobCommand::Run { job, idempotency_key, parameters, wait, quiet } => {
             let body = parameters_body(&parameters)?;
-            run_now(api, screen, &job, idempotency_key, body, wait)
+            let shows = if wait { Shows::Output } else { Shows::Run { is_quiet: quiet } };
+            run_now(api, screen, &job, idempotency_key, body, shows)
         }
         JobCommand::Pause { jobs } => set_enabled(api, screen, &jobs, false),
         JobCommand::Resume { jobs } => set_enabled(api, screen, &jobs, true),
@@ -55,21 +56,21 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
     }
 }
 
-/// A job that was looked up by what somebody typed.
+/// A job that was found by the user's input.
 pub struct Found {
     pub id: i64,
     pub job: Value,
-    answer: Answer,
+    answer: ApiResponse,
 }
 
 impl Found {
-    /// Digits are an id first, and a name if there is no such id; `name:…` is a name.
+    /// Finds a job. Digits are an id, or a name if there is no such id. `name:…` is always a name.
     pub fn look_up(api: &Api, typed: &str) -> Result<Found, Failure> {
         let by_name = |name: &str| api.get(format!("/jobs/by-name/{}", encode(name)));
         let answer = match typed.strip_prefix("name:") {
-            Some("") => Err(Failure::Usage("`name:` needs a name behind it".to_owned())),
+            Some("") => Err(Failure::Usage("the name after `name:` is missing".to_owned())),
             Some(name) => by_name(name),
-            None if typed.is_empty() => Err(Failure::Usage("a job's id or name is not empty".to_owned())),
+            None if typed.is_empty() => Err(Failure::Usage("the name or id of the job is empty".to_owned())),
             None if is_digits(typed) => match api.get(format!("/jobs/{typed}")) {
                 Err(failure) if failure.is("no_such_job") => by_name(typed),
                 outcome => outcome,
@@ -77,12 +78,12 @@ impl Found {
             None => by_name(typed),
         }?;
         let job = answer.json()?;
-        let id = job["id"].as_i64().ok_or_else(|| Failure::Failed("the server's job has no id".to_owned()))?;
+        let id = job["id"].as_i64().ok_or_else(|| Failure::Failed("the server's response has no job id".to_owned()))?;
         Ok(Found { id, job, answer })
     }
 
-    /// Changes the job as it was looked up; refused if somebody else has changed it since.
-    fn patch(&self, api: &Api, patch: Map<String, Value>) -> Result<Answer, Failure> {
+    /// Changes the job. Refused if somebody else has changed it since it was read.
+    fn patch(&self, api: &Api, patch: Map<String, Value>) -> Result<ApiResponse, Failure> {
         api.call(&self.guard(Ask::send("PATCH", format!("/jobs/{}", self.id), Some(Value::Object(patch)))))
     }
 
@@ -93,7 +94,7 @@ impl Found {
         }
     }
 
-    fn shown(&self) -> String {
+    pub fn shown(&self) -> String {
         format!("job {} `{}`", self.id, text(&self.job["name"]))
     }
 }
@@ -116,16 +117,18 @@ fn list(api: &Api, screen: &Screen, filter: &JobList) -> Outcome {
             if job["is_enabled"] == true { "yes" } else { "no" }.to_owned(),
             screen.when(&job["next_fire_at"]),
             text(&job["last_run"]["state"]),
+            text(&job["labels"]),
+            text(&job["in_words"]),
         ]
     };
-    let heading = ["#ID", "NAME", "SCHEDULE", "TIME ZONE", "ENABLED", "NEXT FIRE", "LAST RUN"];
+    let heading = ["#ID", "@NAME", "SCHEDULE", "TIME ZONE", "ENABLED", "NEXT RUN", "LAST RUN", "+LABELS", "+IN WORDS"];
     if show_list(api, screen, "/jobs", &query, 0, &heading, row)? {
-        note("note: the database is away: all jobs are here, but older last runs are missing");
+        note("note: the database is unreachable. The list has all jobs, but older runs are missing");
     }
     Ok(0)
 }
 
-/// A list over all its pages: one JSON array, or one table. Answers whether the database was away, as [`Api::pages`] does.
+/// Prints all pages of a list, as one JSON array or one table. Returns whether the database was down, like [`Api::pages`].
 pub fn show_list(
     api: &Api,
     screen: &Screen,
@@ -151,7 +154,7 @@ pub fn show_list(
             return screen.write(page.as_bytes());
         }
         let jobs: Vec<Value> = serde_json::from_str(&format!("[{page}]"))
-            .map_err(|error| Failure::Failed(format!("the server's answer is no JSON: {error}")))?;
+            .map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))?;
         rows.extend(jobs.iter().map(&row));
         Ok(())
     })?;
@@ -178,6 +181,7 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
             format!("{} {} {}", text(&run["id"]), text(&run["state"]), screen.when(&run["scheduled_at"]))
         }
         "labels" | "env" | "worker_selector" => text(&job[name]).replace(", ", "\n"),
+        "notify" | "http" => text(&only_set(&job[name])),
         _ => text(&job[name]),
     };
     let changes = ("clock changes", schedules::clock_changes(&next).join("\n"));
@@ -186,14 +190,19 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
     Ok(0)
 }
 
-/// Tells what a write has come to.
-/// One sentence, what shows that it is so, and what to do.
+/// An object without the fields that are null.
+fn only_set(value: &Value) -> Value {
+    let fields = value.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
+    Value::Object(fields.map(|(name, value)| (name.clone(), value.clone())).collect())
+}
+
+/// Prints an explanation, its evidence, and advice.
 pub fn why(api: &Api, screen: &Screen, job: &str, time: Option<&str>) -> Outcome {
     let found = Found::look_up(api, job)?;
     let at = match time {
         Some(time) => times::instant(time, screen.now)?.to_string(),
         None => {
-            // This list also has the runs that were skipped.
+            // This list also has skipped runs.
             let runs = api.get(format!("/jobs/{}/runs?limit=1&until={}", found.id, screen.now))?.json()?;
             let newest = &runs[0]["scheduled_at"];
             newest.as_str().map_or_else(|| screen.now.to_string(), str::to_owned)
@@ -216,33 +225,38 @@ pub fn why(api: &Api, screen: &Screen, job: &str, time: Option<&str>) -> Outcome
     Ok(0)
 }
 
-fn written(screen: &Screen, verb: &str, answer: &Answer) -> Outcome {
+/// Prints the result of a change.
+fn written(screen: &Screen, verb: &str, answer: &ApiResponse) -> Outcome {
     if screen.is_json() {
         screen.json(&answer.text)?;
         return Ok(0);
     }
     let job = answer.json()?;
+    if screen.format == Format::Name {
+        screen.line(text(&job["name"]))?;
+        return Ok(0);
+    }
     let next = match &job["next_fire_at"] {
-        Value::Null if job["is_enabled"] == false => "it doesn't run by its schedule".to_owned(),
+        Value::Null if job["is_enabled"] == false => "its schedule starts no runs".to_owned(),
         Value::Null if !job["paused_by"].is_null() => format!("its folder `{}` is paused", text(&job["paused_by"]["folder"])),
         Value::Null if job["is_done"] == true => "it has no more runs".to_owned(),
-        Value::Null => "it runs when somebody starts it".to_owned(),
-        at => format!("next fire {}", screen.when(at)),
+        Value::Null => "it has no schedule".to_owned(),
+        at => format!("next run {}", screen.when(at)),
     };
     screen.line(format_args!("job {} `{}` {verb}; {next}", text(&job["id"]), text(&job["name"])))?;
     warn_of_pending(&job);
     Ok(0)
 }
 
-/// Runs that a pause or a deletion should take back, and that may still start.
+/// Warns about runs that may still start although the job is paused or deleted.
 fn warn_of_pending(answer: &Value) {
     if let Some(pending @ 1..) = answer["pending_revocations"].as_u64() {
         let runs = if pending == 1 { "1 run".to_owned() } else { format!("{pending} runs") };
-        note(format_args!("note: {runs} may still start: the worker has not answered yet"));
+        note(format_args!("note: {runs} may still start, because the worker has not responded yet"));
     }
 }
 
-/// The job's JSON in the user's editor, and what it is afterwards to the server.
+/// Opens the job in the user's editor, and sends the result to the server.
 fn edit(api: &Api, screen: &Screen, found: &Found) -> Outcome {
     let before = job_fields::document(&found.job)?;
     let mut draft = Draft::new(&before)?;
@@ -257,7 +271,7 @@ fn edit(api: &Api, screen: &Screen, found: &Found) -> Outcome {
         }
         let outcome = job_fields::parse(&edited).map_err(Failure::Failed).and_then(|mut job| {
             job.retain(|_, value| !value.is_null());
-            // What is left out of the document takes its default.
+            // Fields that are missing in the document get their defaults.
             api.call(&found.guard(Ask::send("PUT", format!("/jobs/{}", found.id), Some(Value::Object(job)))))
         });
         match outcome {
@@ -275,11 +289,11 @@ fn edit(api: &Api, screen: &Screen, found: &Found) -> Outcome {
 }
 
 fn keep(draft: &mut Draft, failure: Failure) -> Outcome {
-    note(format_args!("your text is kept in {}", draft.keep().display()));
+    note(format_args!("your text is saved in {}", draft.keep().display()));
     Err(failure)
 }
 
-/// Does something with each of several jobs; the first failure's exit code stands, and the others are told.
+/// Does something with each of several jobs. Reports all failures, and returns the exit code of the first one.
 fn each(screen: &Screen, jobs: &[String], mut act: impl FnMut(&str) -> Result<(), Failure>) -> Outcome {
     let mut first = None;
     for job in jobs {
@@ -314,7 +328,7 @@ fn set_enabled(api: &Api, screen: &Screen, jobs: &[String], is_enabled: bool) ->
     let code = each(screen, jobs, |job| {
         let found = Found::look_up(api, job)?;
         let change = Ask::send("PATCH", format!("/jobs/{}", found.id), Some(json!({"is_enabled": is_enabled})));
-        // Twice paused is paused.
+        // Pausing is idempotent.
         let answer = api.call(&change.repeatable())?;
         if screen.is_json() {
             documents.push(answer.text.trim().to_owned());
@@ -330,29 +344,42 @@ fn set_enabled(api: &Api, screen: &Screen, jobs: &[String], is_enabled: bool) ->
     Ok(code)
 }
 
-/// The body of a request for a run.
+/// The body of a request for a manual run.
 fn parameters_body(parameters: &[String]) -> Result<Option<Value>, Failure> {
     let pair = |text: &String| match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), json!(value))),
-        _ => Err(Failure::Usage(format!("--parameter takes NAME=VALUE, not `{text}`"))),
+        _ => Err(Failure::Usage(format!("--parameter is `{text}`; allowed: NAME=VALUE"))),
     };
     let values = parameters.iter().map(pair).collect::<Result<Map<String, Value>, _>>()?;
     Ok((!values.is_empty()).then(|| json!({"parameters": values})))
 }
 
-fn run_now(api: &Api, screen: &Screen, job: &str, key: Option<String>, body: Option<Value>, wait: bool) -> Outcome {
+/// The output after a run was started.
+#[derive(PartialEq)]
+enum Shows {
+    /// The output of the command until it ends.
+    Output,
+    Run {
+        /// Only the id of the run.
+        is_quiet: bool,
+    },
+}
+
+fn run_now(api: &Api, screen: &Screen, job: &str, key: Option<String>, body: Option<Value>, shows: Shows) -> Outcome {
     let found = Found::look_up(api, job)?;
     let key = key.unwrap_or_else(|| Uuid::new_v4().to_string());
-    // The key makes the request one that may be repeated (PROTOCOL B12).
+    // The key makes the request idempotent (PROTOCOL B12).
     let ask = Ask::send("POST", format!("/jobs/{}/run", found.id), body).header("idempotency-key", key).repeatable();
     let answer = api.call(&ask)?;
     let run = answer.json()?;
     let id = text(&run["id"]);
-    if wait {
+    if shows == Shows::Output {
         note(format_args!("run {id} of {}", found.shown()));
         return follow::to_the_end(api, screen, &id);
     }
-    if screen.is_json() {
+    if shows == (Shows::Run { is_quiet: true }) || screen.format == Format::Name {
+        screen.raw(format!("{id}\n").as_bytes())?;
+    } else if screen.is_json() {
         screen.json(&answer.text)?;
     } else {
         screen.line(format_args!("run {id} of {}: {}", found.shown(), runs::ending(&run)))?;

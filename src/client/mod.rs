@@ -1,26 +1,35 @@
-//! The client commands: what people and scripts ask of a server, over its REST API alone.
+//! The client commands for people and scripts. They use only the REST API.
 //!
-//! `api` speaks HTTP, tries again where that is safe, and goes from one server to the next; `failure` is all that can go wrong, with its
-//! sentence and exit code; `screen` shows answers as tables or passes their JSON on as it is. One file for each noun holds its commands.
+//! `api` sends requests, retries them if that is safe, and changes the server if necessary. `failure` has all errors, with messages and
+//! exit codes. `screen` prints results as tables or as unchanged JSON. The commands are in one file for each noun.
 //!
 //! Invariants:
-//! - A request whose repetition could do something twice is sent again only when it surely did not arrive.
-//! - With `-o json`, standard output gets one JSON document and nothing else.
-//! - A reader that goes away (`| head`) ends a command quietly.
+//! - A request that is not idempotent is repeated only if it surely did not arrive.
+//! - With `-o json`, standard output has exactly one JSON document.
+//! - If the reader closes the pipe (`| head`), the command ends without an error message.
 
+mod access;
 mod api;
+mod apply;
 mod audit;
 mod cluster;
+pub mod completion;
 mod credentials;
 mod editor;
 mod failure;
 mod folders;
 mod follow;
+mod import;
 mod job_fields;
 mod jobs;
+mod many;
+mod run_found;
+mod run_list;
 mod runs;
 mod schedules;
 mod screen;
+mod service;
+mod targets;
 mod times;
 mod tokens;
 
@@ -32,29 +41,41 @@ use api::Api;
 use failure::Failure;
 use screen::Screen;
 
-/// Does what a client command asks for; answers the program's exit code.
+/// Runs a client command. Returns the exit code of the program.
 pub fn run(options: ClientOptions, command: ClientCommand) -> ExitCode {
     let screen = Screen::new(options.output);
     let outcome = match command {
-        // Needs no server.
+        // These need no server.
         ClientCommand::Schedule(command) => schedules::run(&screen, command),
+        ClientCommand::Import(command) => import::run(&screen, command),
+        ClientCommand::Completion { shell } => completion::script(&screen, shell),
+        ClientCommand::Man { folder } => completion::man(&screen, folder.as_deref()),
+        ClientCommand::Service(command) => service::run(&screen, command),
         command => credentials::read(options.token_file.as_deref())
             .and_then(|token| Api::new(&options.servers, options.ca_file.as_deref(), token))
             .and_then(|api| match command {
                 ClientCommand::Job(command) => jobs::run(&api, &screen, command),
+                ClientCommand::Apply(command) => apply::apply(&api, &screen, &command),
+                ClientCommand::Export { folder } => apply::export(&api, &screen, folder.as_deref()),
                 ClientCommand::Why { job, time } => jobs::why(&api, &screen, &job, time.as_deref()),
                 ClientCommand::Folder(command) => folders::run(&api, &screen, command),
                 ClientCommand::Run(command) => runs::run(&api, &screen, command),
                 ClientCommand::Worker(command) => cluster::worker(&api, &screen, command),
                 ClientCommand::Cluster(command) => cluster::run(&api, &screen, command),
+                ClientCommand::Target(command) => targets::run(&api, &screen, command),
                 ClientCommand::Token(command) => tokens::run(&api, &screen, command),
+                ClientCommand::Access(command) => access::run(&api, &screen, command),
                 ClientCommand::Audit(command) => audit::run(&api, &screen, command),
                 ClientCommand::Whoami => tokens::whoami(&api, &screen),
                 ClientCommand::Schedule(command) => schedules::run(&screen, command),
+                ClientCommand::Import(command) => import::run(&screen, command),
+                ClientCommand::Completion { shell } => completion::script(&screen, shell),
+                ClientCommand::Man { folder } => completion::man(&screen, folder.as_deref()),
+                ClientCommand::Service(command) => service::run(&screen, command),
             }),
     };
     let failure = match (outcome, screen.flush()) {
-        // That nobody reads the rest doesn't change how it ended.
+        // If the reader has closed the pipe, the result of the command is still returned.
         (Ok(code), Ok(()) | Err(Failure::Closed)) => return ExitCode::from(code),
         (Err(failure), _) | (Ok(_), Err(failure)) => failure,
     };
@@ -62,5 +83,5 @@ pub fn run(options: ClientOptions, command: ClientCommand) -> ExitCode {
     ExitCode::from(failure.exit_code())
 }
 
-/// How a command ended that did not fail: 0, or 1 where what it waited for did not succeed.
+/// The exit code of a command without an error: 0, or 1 if the run that it waited for has failed.
 type Outcome = Result<u8, Failure>;

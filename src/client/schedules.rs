@@ -1,4 +1,4 @@
-//! `chrono-flow schedule …`, reckoned here without a server, and how coming fires are shown.
+//! `chrono-flow schedule …`: calculates schedules locally, without a server. Also prints the next runs of jobs.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ use super::failure::{Failure, Problem};
 use super::screen::Screen;
 use super::{Outcome, times};
 
-/// Changes of the clock that are told, as the server does.
+/// How many clock changes are described. The same as on the server.
 const CLOCK_CHANGES: usize = 2;
 
 pub fn run(screen: &Screen, command: ScheduleCommand) -> Outcome {
@@ -30,14 +30,14 @@ pub fn run(screen: &Screen, command: ScheduleCommand) -> Outcome {
     show_fires(screen, &told.to_string(), Some(schedule.zone_name()))
 }
 
-/// Coming fires, one a line: in UTC, on the schedule's own clock, and how far away.
+/// Prints the next fires, one in each line: in UTC, in the schedule's time zone, and relative to now.
 pub fn show_fires(screen: &Screen, document: &str, zone: Option<&str>) -> Outcome {
     if screen.is_json() {
         screen.json(document)?;
         return Ok(0);
     }
     let document: Value =
-        serde_json::from_str(document).map_err(|error| Failure::Failed(format!("the server's answer is no JSON: {error}")))?;
+        serde_json::from_str(document).map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))?;
     let zone = zone.filter(|zone| *zone != "UTC");
     let mut heading = vec!["UTC"];
     heading.extend(zone);
@@ -52,7 +52,7 @@ pub fn show_fires(screen: &Screen, document: &str, zone: Option<&str>) -> Outcom
     };
     let rows: Vec<Vec<String>> = document["next"].as_array().into_iter().flatten().map(row).collect();
     if rows.is_empty() {
-        screen.line("it does not fire")?;
+        screen.line("no more runs are due")?;
     } else {
         screen.table(&heading, rows)?;
     }
@@ -64,12 +64,19 @@ pub fn show_fires(screen: &Screen, document: &str, zone: Option<&str>) -> Outcom
     Ok(0)
 }
 
-/// What the next changes of the clock do, in sentences.
+/// Descriptions of the next clock changes.
 pub fn clock_changes(document: &Value) -> Vec<&str> {
     document["clock_changes"].as_array().into_iter().flatten().filter_map(|change| change["in_words"].as_str()).collect()
 }
 
-/// What a clock in this zone shows.
+/// The time in this zone in a short form, such as `Mon 2026-12-21 06:00`. Has seconds only if they are not 0.
+pub fn short(at: UnixMs, zone: &str) -> String {
+    let local = jiff::Timestamp::from_millisecond(at.0).and_then(|at| at.in_tz(zone));
+    let form = if at.0 % 60_000 == 0 { "%a %Y-%m-%d %H:%M" } else { "%a %Y-%m-%d %H:%M:%S" };
+    local.map_or_else(|_| at.to_string(), |local| local.strftime(form).to_string())
+}
+
+/// The time in this zone.
 fn on_the_wall(at: UnixMs, zone: &str) -> Option<String> {
     let local = jiff::Timestamp::from_millisecond(at.0).ok()?.in_tz(zone).ok()?;
     Some(local.strftime("%a %Y-%m-%d %H:%M:%S %:z").to_string())

@@ -1,10 +1,12 @@
-//! Where answers go: tables for people or JSON as the API gave it on standard output, all else on standard error.
+//! Prints results on standard output, as tables or as the JSON of the API. Everything else goes to standard error.
 
 use std::cell::RefCell;
 use std::fmt::Display;
-use std::io::{self, BufRead, BufWriter, IsTerminal, Stdout, Write};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Stdout, Write};
 
 use comfy_table::{CellAlignment, ContentArrangement, Table};
+use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use crate::cli::client::Format;
@@ -17,21 +19,25 @@ use super::times;
 
 const BOLD: &str = "\x1b[1m";
 const RED: &str = "\x1b[1;31m";
+/// The signs and colours for added, changed and deleted objects.
+const SIGNS: &[(char, &str)] = &[('+', "\x1b[32m"), ('~', "\x1b[33m"), ('-', "\x1b[31m")];
+const TERMINAL: &str = "/dev/tty";
 const PLAIN: &str = "\x1b[0m";
 
 pub struct Screen {
-    format: Format,
+    pub format: Format,
     out: RefCell<BufWriter<Stdout>>,
-    /// JSON that is to become YAML when all of it is there.
+    /// JSON that is converted to YAML when it is complete.
     held: RefCell<Vec<u8>>,
     has_colour: bool,
     has_err_colour: bool,
+    zone: TimeZone,
     pub now: UnixMs,
 }
 
 impl Screen {
     pub fn new(format: Format) -> Screen {
-        // https://no-color.org: set and not empty.
+        // https://no-color.org: the variable must be set and not empty.
         let wants_colour = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
         Screen {
             format,
@@ -39,24 +45,41 @@ impl Screen {
             held: RefCell::default(),
             has_colour: wants_colour && io::stdout().is_terminal(),
             has_err_colour: wants_colour && io::stderr().is_terminal(),
+            zone: TimeZone::system(),
             now: clock::wall_now(),
         }
     }
 
-    /// Programs read it: one document, as JSON or YAML.
+    /// The output is for programs: one document in JSON or YAML.
     pub fn is_json(&self) -> bool {
-        self.format != Format::Table
+        matches!(self.format, Format::Json | Format::Yaml)
     }
 
-    /// Somebody sits there who can be asked.
+    /// Whether a user can answer questions.
     pub fn can_ask(&self) -> bool {
         io::stdin().is_terminal() && io::stderr().is_terminal()
+    }
+
+    /// Whether a user at a terminal can answer questions, even if standard input is a pipe.
+    pub fn asks_terminal(&self) -> bool {
+        !self.is_json() && io::stderr().is_terminal() && File::open(TERMINAL).is_ok()
+    }
+
+    /// Asks at the terminal. No answer means no.
+    pub fn ask_terminal(&self, question: &str) -> bool {
+        let _ = self.flush();
+        File::open(TERMINAL).is_ok_and(|terminal| ask(question, BufReader::new(terminal)))
+    }
+
+    /// Prints bytes that already have the right format.
+    pub fn raw(&self, bytes: &[u8]) -> Result<(), Failure> {
+        Ok(self.out.borrow_mut().write_all(bytes)?)
     }
 
     pub fn write(&self, bytes: &[u8]) -> Result<(), Failure> {
         match self.format {
             Format::Yaml => self.held.borrow_mut().extend_from_slice(bytes),
-            Format::Table | Format::Json => self.out.borrow_mut().write_all(bytes)?,
+            _ => self.out.borrow_mut().write_all(bytes)?,
         }
         Ok(())
     }
@@ -64,20 +87,21 @@ impl Screen {
     pub fn flush(&self) -> Result<(), Failure> {
         let held = self.held.take();
         if !held.is_empty() {
-            let value: Value =
-                serde_json::from_slice(&held).map_err(|error| Failure::Failed(format!("the answer is not valid JSON: {error}")))?;
-            let text = serde_saphyr::to_string(&value).map_err(|error| Failure::Failed(format!("no YAML can be made of it: {error}")))?;
+            let value: Value = serde_json::from_slice(&held)
+                .map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))?;
+            let text =
+                serde_saphyr::to_string(&value).map_err(|error| Failure::Failed(format!("can't convert the response to YAML: {error}")))?;
             self.out.borrow_mut().write_all(text.as_bytes())?;
         }
         Ok(self.out.borrow_mut().flush()?)
     }
 
-    /// A sentence for people.
+    /// Prints a sentence for people.
     pub fn line(&self, text: impl Display) -> Result<(), Failure> {
         self.raw_line(visible(&text.to_string()))
     }
 
-    /// An answer of the API, untouched.
+    /// Prints a response of the API without changes.
     pub fn json(&self, text: &str) -> Result<(), Failure> {
         self.raw_line(text.trim_end())
     }
@@ -86,40 +110,55 @@ impl Screen {
         self.write(format!("{text}\n").as_bytes())
     }
 
-    /// Says why a command failed.
+    /// Prints the error of a command.
     pub fn complain(&self, failure: &Failure) {
         self.complain_about("", failure);
     }
 
-    /// The same of one of several things.
+    /// Prints the error for one of several objects.
     pub fn complain_about(&self, what: &str, failure: &Failure) {
-        // What was printed before comes first.
+        // Prints earlier output first.
         let _ = self.flush();
         if *failure == Failure::Closed {
             return;
         }
         let (on, off) = if self.has_err_colour { (RED, PLAIN) } else { ("", "") };
         let colon = if what.is_empty() { "" } else { ": " };
-        // The lines are ours: a schedule, and carets below what is wrong in it.
+        // The message may have several lines, for example a schedule with markers below the error.
         let told = failure.to_string();
         let told: Vec<_> = told.split('\n').map(visible).collect();
         let _ = writeln!(io::stderr(), "{on}error:{off} {}{colon}{}", visible(what), told.join("\n"));
     }
 
-    /// Asks a question that is answered by yes or no; no answer is no.
+    /// Asks a question. No answer means no.
     pub fn ask(&self, question: &str) -> bool {
-        let _ = write!(io::stderr(), "{} [y/N] ", visible(question));
-        let mut answer = String::new();
-        let is_read = io::stdin().lock().read_line(&mut answer).is_ok();
-        is_read && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+        ask(question, io::stdin().lock())
     }
 
-    /// A table with a heading. Columns whose heading begins with `#` are numbers and stand to the right.
+    /// Prints a line in the colour of its first character.
+    pub fn marked(&self, line: &str) -> Result<(), Failure> {
+        match SIGNS.iter().find(|(sign, _)| self.has_colour && line.starts_with(*sign)) {
+            Some((_, colour)) => self.raw_line(format_args!("{colour}{}{PLAIN}", visible(line))),
+            None => self.line(line),
+        }
+    }
+
+    /// Prints a table. Column titles can begin with a mark: `#` for numbers, which are aligned right, `@` for the column with the names if
+    /// it is not the first, and `+` for columns of wide tables.
     pub fn table(&self, heading: &[&str], rows: Vec<Vec<String>>) -> Result<(), Failure> {
+        if self.format == Format::Name {
+            let place = heading.iter().position(|name| name.starts_with('@')).unwrap_or(0);
+            return rows.iter().filter_map(|row| row.get(place)).try_for_each(|name| self.line(name));
+        }
+        let is_shown = |name: &str| self.format == Format::Wide || !name.starts_with('+');
+        let shown =
+            |row: Vec<String>| row.into_iter().zip(heading).filter(|(_, name)| is_shown(name)).map(|(cell, _)| cell).collect::<Vec<_>>();
+        let rows: Vec<Vec<String>> = rows.into_iter().map(shown).collect();
+        let heading: Vec<&str> = heading.iter().copied().filter(|name| is_shown(name)).collect();
         let mut table = Table::new();
-        // Two blanks between columns and nothing else, so that tools can take it apart.
+        // Separates columns by two blanks, so that other tools can parse them.
         table.load_preset(comfy_table::presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
-        table.set_header(heading.iter().map(|name| name.trim_start_matches('#')));
+        table.set_header(heading.iter().map(|name| name.trim_start_matches(['#', '@', '+'])));
         for row in rows {
             table.add_row(row.iter().map(|cell| visible(cell)));
         }
@@ -140,8 +179,12 @@ impl Screen {
         Ok(())
     }
 
-    /// Names and values below each other. Empty values are left out.
+    /// Prints names and values in separate lines. Skips empty values.
     pub fn details(&self, pairs: &[(&str, String)]) -> Result<(), Failure> {
+        if self.format == Format::Name {
+            let name = pairs.iter().find(|(name, _)| *name == "name").or(pairs.first());
+            return name.map_or(Ok(()), |(_, value)| self.line(value));
+        }
         let width = pairs.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
         for (name, value) in pairs.iter().filter(|(_, value)| !value.is_empty()) {
             let mut lines = value.lines().map(visible);
@@ -154,21 +197,28 @@ impl Screen {
         Ok(())
     }
 
-    /// An instant of the API with how far away it is: `2026-01-31T12:00:00Z (in 5 s)`.
+    /// Formats an instant in local time and relative to now: `2026-01-31 13:00:00 CET (in 5 s)`.
     pub fn when(&self, value: &Value) -> String {
         match value.as_str().and_then(|text| text.parse::<UnixMs>().ok()) {
-            Some(at) => format!("{at} ({})", times::distance(at, self.now)),
+            Some(at) => format!("{} ({})", times::local(at, &self.zone), times::distance(at, self.now)),
             None => text(value),
         }
     }
 }
 
-/// Words beside the answer, for who watches. That nobody does is no failure.
+fn ask(question: &str, mut from: impl BufRead) -> bool {
+    let _ = write!(io::stderr(), "{} [y/N] ", visible(question));
+    let mut answer = String::new();
+    let is_read = from.read_line(&mut answer).is_ok();
+    is_read && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+}
+
+/// Prints a note on standard error. Ignores errors.
 pub fn note(text: impl Display) {
     let _ = writeln!(io::stderr(), "{}", visible(&text.to_string()));
 }
 
-/// A value of the API as people read it; null is nothing.
+/// Formats a value of the API for people. Null is empty.
 pub fn text(value: &Value) -> String {
     match value {
         Value::Null => String::new(),

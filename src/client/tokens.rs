@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::cli::client::TokenCommand;
+use crate::model::Role;
 
 use super::api::{Api, Ask, encode};
 use super::screen::{Screen, note, text};
@@ -17,32 +18,42 @@ pub fn run(api: &Api, screen: &Screen, command: TokenCommand) -> Outcome {
                 return Ok(0);
             }
             let row = |token: &Value| {
-                let name = if token["session_of"].is_null() { text(&token["name"]) } else { format!("{} (browser)", text(&token["name"])) };
+                let name = if token["session_of"].is_null() && token["subject"].is_null() {
+                    text(&token["name"])
+                } else {
+                    format!("{} (browser)", text(&token["name"]))
+                };
                 vec![text(&token["id"]), name, grants(&token["grants"]), screen.when(&token["expires_at"]), text(&token["made_by"])]
             };
             let tokens = answer.json()?;
-            screen.table(&["ID", "NAME", "MAY DO", "EXPIRES", "MADE BY"], tokens.as_array().into_iter().flatten().map(row).collect())?;
+            screen.table(&["ID", "NAME", "ROLES", "EXPIRES", "CREATED BY"], tokens.as_array().into_iter().flatten().map(row).collect())?;
             Ok(0)
         }
         TokenCommand::Create { name, role, folders, expires } => {
-            let on = |folder: Option<&String>| json!({"role": role.name(), "folder": folder});
-            let grants: Vec<Value> =
-                if folders.is_empty() { vec![on(None)] } else { folders.iter().map(|folder| on(Some(folder))).collect() };
             let expires_at = expires.map(|text| times::ahead(&text, screen.now)).transpose()?;
-            let answer =
-                api.call(&Ask::send("POST", "/tokens", Some(json!({"name": name, "grants": grants, "expires_at": expires_at}))))?;
+            let answer = api.call(&Ask::send(
+                "POST",
+                "/tokens",
+                Some(json!({"name": name, "grants": granted(role, &folders), "expires_at": expires_at})),
+            ))?;
             if screen.is_json() {
                 screen.json(&answer.text)?;
                 return Ok(0);
             }
             let token = answer.json()?;
-            // Alone on standard output, so that a script can keep it.
+            // The only text on standard output, so that scripts can use it.
             screen.line(text(&token["token"]))?;
             screen.flush()?;
             note(format_args!("This token is shown only once. It expires at {}.", screen.when(&token["expires_at"])));
             Ok(0)
         }
-        TokenCommand::Revoke { tokens } => {
+        TokenCommand::Revoke { tokens, person } => {
+            if let Some(person) = person {
+                api.delete(format!("/sessions/{}", encode(&person)), "no_such_session")?;
+                if !screen.is_json() {
+                    screen.line(format_args!("{person} is signed out of all browsers"))?;
+                }
+            }
             for id in tokens {
                 api.delete(format!("/tokens/{}", encode(&id)), "no_such_token")?;
                 if !screen.is_json() {
@@ -63,15 +74,21 @@ pub fn whoami(api: &Api, screen: &Screen) -> Outcome {
     let who = answer.json()?;
     screen.details(&[
         ("name", text(&who["name"])),
-        ("may do", grants(&who["grants"])),
+        ("roles", grants(&who["grants"])),
         ("token", text(&who["token_id"])),
         ("expires", screen.when(&who["expires_at"])),
     ])?;
     Ok(0)
 }
 
-/// `editor on billing, viewer on everything`
-fn grants(grants: &Value) -> String {
+/// The role on each of these folders, or on everything.
+pub fn granted(role: Role, folders: &[String]) -> Vec<Value> {
+    let on = |folder: Option<&String>| json!({"role": role.name(), "folder": folder});
+    if folders.is_empty() { vec![on(None)] } else { folders.iter().map(|folder| on(Some(folder))).collect() }
+}
+
+/// For example `editor on billing, viewer on everything`.
+pub fn grants(grants: &Value) -> String {
     let one = |grant: &Value| {
         let folder = text(&grant["folder"]);
         format!("{} on {}", text(&grant["role"]), if folder.is_empty() { "everything" } else { &folder })

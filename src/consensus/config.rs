@@ -1,46 +1,46 @@
-//! What a node is told at its start, and every limit of this part, by name and unit.
+//! The configuration of a node, and all limits of this module.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use crate::model::{ClusterId, NodeId};
 
-/// Ticks in the shortest election time-out: raft counts time in ticks.
+/// The shortest election timeout in ticks. raft measures time in ticks.
 pub(crate) const ELECTION_TICKS: usize = 10;
-/// Ticks between two heartbeats of a leader: five heartbeats in the shortest election time-out.
+/// The ticks between two heartbeats of a leader. There are five heartbeats in the shortest election timeout.
 pub(crate) const HEARTBEAT_TICKS: usize = 2;
-/// The shortest tick; a shorter one only burns CPU.
+/// The shortest tick. Shorter ones would only waste CPU time.
 const TICK_MS_MIN: u64 = 2;
 
-/// Who this node is, where it keeps its log, and within which bounds it works.
+/// The identity of a node, its directory, and its limits.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// This controller's number in the cluster, from 1.
+    /// The number of this controller in the cluster, from 1.
     pub node_id: NodeId,
-    /// The directory of the log and the snapshots; created if it is missing. Nothing else may write in it.
+    /// The directory of the log and the snapshots. Created if it is missing. No other process may write there.
     pub data_dir: PathBuf,
-    /// A directory, a message or a snapshot of another cluster is refused.
+    /// The node refuses directories, messages and snapshots of other clusters.
     pub cluster_id: ClusterId,
-    /// The voters that found the cluster, with their addresses: every one of them must be told the same. A node that isn't among them
-    /// starts empty and waits until a leader adds it. Later on the replicated membership rules, and this only says where members are.
+    /// The voters that found the cluster, with their addresses. All of them must have the same list. A node that is not in it starts empty,
+    /// and waits until a leader adds it. Later, the log defines the members, and this list only provides addresses.
     pub seed_members: BTreeMap<NodeId, String>,
-    /// The shortest election time-out, in milliseconds; the longest is twice that.
+    /// The shortest election timeout in milliseconds. The longest is twice that.
     pub election_timeout_ms: u64,
     pub limits: Limits,
 }
 
 impl NodeConfig {
-    /// A configuration with the default election time-out (500 ms) and limits.
+    /// A configuration with the default limits and an election timeout of 500 ms.
     pub fn new(node_id: NodeId, data_dir: PathBuf, cluster_id: ClusterId, seed_members: BTreeMap<NodeId, String>) -> NodeConfig {
         NodeConfig { node_id, data_dir, cluster_id, seed_members, election_timeout_ms: 500, limits: Limits::default() }
     }
 
-    /// Milliseconds between two ticks.
+    /// The length of a tick in milliseconds.
     pub fn tick_ms(&self) -> u64 {
         (self.election_timeout_ms / ELECTION_TICKS as u64).max(TICK_MS_MIN)
     }
 
-    /// Says what is wrong with these settings, if anything.
+    /// Checks these settings. The error describes the problem.
     pub fn validate(&self) -> Result<(), String> {
         let limits = &self.limits;
         if self.node_id == 0 {
@@ -74,43 +74,43 @@ impl NodeConfig {
     }
 }
 
-/// The bounds of a node. Each name ends in its unit.
+/// The limits of a node. Each name ends in its unit.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// The largest command; larger ones are refused with `TooLarge`.
+    /// The largest command. Larger ones get `TooLarge`.
     pub command_bytes_max: usize,
-    /// Requests (proposals, reads, changes) that wait for the node's thread; beyond that they are refused with `Busy`.
+    /// How many requests (proposals, reads, changes of members) can wait for the node's thread. Further ones get `Busy`.
     pub inbox_proposals_max: usize,
-    /// Messages of peers that wait for the node's thread; beyond that they are dropped, as Raft allows.
+    /// How many messages of peers can wait for the node's thread. Further ones are dropped, which Raft allows.
     pub inbox_messages_max: usize,
-    /// Bytes of either kind that wait for the node's thread.
+    /// The size of the waiting requests, and of the waiting messages.
     pub inbox_bytes_max: usize,
-    /// Inputs taken in one turn, and so the largest batch behind one fsync.
+    /// How many inputs one turn handles. This limits the batch for one fsync.
     pub turn_inputs_max: usize,
-    /// Proposals appended but not yet applied; beyond that they are refused with `Busy`.
+    /// How many proposals can be appended but not applied. Further ones get `Busy`.
     pub pending_proposals_max: usize,
     pub pending_bytes_max: usize,
-    /// Reads that wait for their confirmation.
+    /// How many reads can wait for their confirmation.
     pub pending_reads_max: usize,
-    /// A proposal not applied after this long is answered `Unknown`.
+    /// A proposal that is not applied after this time gets `Unknown`.
     pub proposal_timeout_ms: u64,
     pub read_timeout_ms: u64,
-    /// A snapshot is taken after so many applied entries, or so many bytes of them, whichever comes first.
+    /// A snapshot is created after this many applied entries, or after this many bytes of them.
     pub snapshot_entries: u64,
     pub snapshot_bytes: u64,
-    /// A peer that was sent a snapshot and gives no sign for so long is sent another.
+    /// If a peer does not react to a snapshot for this long, it gets another one.
     pub snapshot_send_timeout_ms: u64,
-    /// Entries kept behind a snapshot for followers that lag a little; never more than what `log_cache_bytes` holds.
+    /// How many entries before a snapshot are kept, for followers that lag a little. Limited by `log_cache_bytes`.
     pub log_keep_entries: u64,
-    /// Entries at the end of the log that are kept in memory.
+    /// How much of the end of the log is kept in memory.
     pub log_cache_bytes: usize,
-    /// redb's page cache.
+    /// The size of redb's page cache.
     pub redb_cache_bytes: usize,
-    /// Entries in one message to a peer; a single larger entry still goes.
+    /// The size of the entries in one message to a peer. A single larger entry is still sent.
     pub message_bytes_max: u64,
-    /// Messages under way to a peer.
+    /// How many messages can be in flight to a peer.
     pub inflight_messages_max: usize,
-    /// Entries applied before the loop looks at its inbox again.
+    /// How many bytes of entries are applied before the loop checks its inbox again.
     pub apply_bytes_per_ready_max: u64,
     /// How long `stop` waits for the node's thread.
     pub stop_timeout_ms: u64,

@@ -1,5 +1,5 @@
-//! The node's thread: the clock, the inbox and the way out around [`Core`]. A thread, because an fsync blocks; one, because the order of
-//! what it does is the protocol.
+//! The thread of the node. It connects [`Core`] with the clock, the inbox and the transport. It is a separate thread because an fsync
+//! blocks, and only one because the order of its actions is part of the protocol.
 
 use std::any::Any;
 use std::collections::HashMap;
@@ -23,21 +23,21 @@ use super::storage::{Directory, Disk, StorageError};
 use super::transport::{Queued, Transport};
 use crate::model::NodeId;
 
-/// Why a node can't be started.
+/// The reason why a node can't start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    #[error("the consensus configuration is wrong: {0}")]
+    #[error("the consensus configuration is not valid: {0}")]
     Config(String),
     #[error(transparent)]
     Node(#[from] Failure),
     #[error("{}: reading it ended in a panic ({problem}), so it is damaged. {}", path.display(), super::storage::ADVICE_DAMAGED)]
     Panicked { path: PathBuf, problem: String },
-    #[error("cannot start a thread: {0}")]
+    #[error("can't start a thread: {0}")]
     Thread(#[source] std::io::Error),
 }
 
-/// Starts a node on the directory that `config` names. Returns when the directory is opened and checked and the snapshot is restored; what
-/// the log holds beyond that is applied on the node's own thread.
+/// Starts a node in the directory of `config`. Returns when the directory is open and checked, and the snapshot is restored. The node's
+/// thread then applies the rest of the log.
 pub fn start<S: StateMachine>(config: NodeConfig, machine: S, transport: impl Transport) -> Result<Handle<S::Outcome>, StartError> {
     config.validate().map_err(StartError::Config)?;
     let open_directory = |error| StorageError::io(&config.data_dir, "open it", error);
@@ -45,7 +45,7 @@ pub fn start<S: StateMachine>(config: NodeConfig, machine: S, transport: impl Tr
     start_on(disk, config, machine, transport)
 }
 
-/// The same on any disk.
+/// Like `start`, on any disk.
 pub fn start_on<S: StateMachine, D: Disk>(
     disk: D,
     config: NodeConfig,
@@ -55,14 +55,14 @@ pub fn start_on<S: StateMachine, D: Disk>(
     config.validate().map_err(StartError::Config)?;
     let path = config.data_dir.clone();
     let (seed, store) = (Uuid::new_v4().as_u64_pair().0, Uuid::new_v4());
-    // A file that was tampered with can make a library panic; that is no reason to end in a stack trace.
+    // A manipulated file can cause a panic in a library. The user should get an error message instead of a stack trace.
     let opened = catch_unwind(AssertUnwindSafe(|| Stepper::open(disk, config, machine, transport, seed, store, 0)));
     let (stepper, handle) = opened.map_err(|panic| StartError::Panicked { path, problem: panic_text(&*panic) })??;
     let stopped = stepper.stopped.clone();
     let worker = Worker::start(handle.inbox.clone()).map_err(StartError::Thread)?;
-    let driver = Driver { stepper, work: worker.sender.clone(), started: Instant::now() };
+    let node = NodeThread { stepper, work: worker.sender.clone(), started: Instant::now() };
     let run = move || {
-        driver.run();
+        node.run();
         worker.join();
         stopped.send_replace(true);
     };
@@ -78,7 +78,7 @@ struct Worker {
 
 impl Worker {
     fn start<O: Send + 'static>(inbox: Sender<O>) -> std::io::Result<Worker> {
-        // The node gives out one piece of work at a time.
+        // The node has only one task for it at a time.
         let (sender, receiver) = sync_channel::<Work>(1);
         let run = move || {
             for work in receiver {
@@ -89,28 +89,28 @@ impl Worker {
         Ok(Worker { sender, thread })
     }
 
-    /// Waits for a write that is under way: the next start of the same directory must not meet it.
+    /// Waits for the current write, because the next start in the same directory must not run in parallel with it.
     fn join(self) {
         drop(self.sender);
         let _ = self.thread.join();
     }
 }
 
-/// A node without a thread: whoever holds it lets it take its turns. [`start`] gives it a thread, a simulation its own time.
+/// A node without a thread. The caller runs its turns: [`start`] does it on a thread, and a simulation in virtual time.
 pub struct Stepper<S: StateMachine, D: Disk, T: Transport> {
     core: Core<S, D>,
     inbox: Receiver<S::Outcome>,
-    outbox: Outbox<S::Outcome, T>,
+    effects: EffectHandler<S::Outcome, T>,
     turn_inputs_max: usize,
     inputs: Vec<Input>,
     stopped: watch::Sender<bool>,
 }
 
-/// A node, and what the rest of the program holds of it.
+/// A node, and its handle for the rest of the program.
 type Opened<S, D, T> = (Stepper<S, D, T>, Handle<<S as StateMachine>::Outcome>);
 
 impl<S: StateMachine, D: Disk, T: Transport> Stepper<S, D, T> {
-    /// As [`Core::open`].
+    /// See [`Core::open`].
     pub fn open(
         disk: D,
         config: NodeConfig,
@@ -129,7 +129,7 @@ impl<S: StateMachine, D: Disk, T: Transport> Stepper<S, D, T> {
         let stepper = Stepper {
             core,
             inbox: receiver,
-            outbox: Outbox::new(transport, status_sender),
+            effects: EffectHandler::new(transport, status_sender),
             turn_inputs_max: limits.turn_inputs_max,
             inputs: Vec::new(),
             stopped: stopped_sender,
@@ -141,7 +141,7 @@ impl<S: StateMachine, D: Disk, T: Transport> Stepper<S, D, T> {
         &self.core
     }
 
-    /// Takes the mail that is there. Says whether to stop.
+    /// Takes all waiting mail. Returns whether to stop.
     pub fn take_mail(&mut self) -> bool {
         while self.inputs.len() < self.turn_inputs_max
             && let Ok(piece) = self.inbox.receiver.try_recv()
@@ -155,7 +155,7 @@ impl<S: StateMachine, D: Disk, T: Transport> Stepper<S, D, T> {
 
     fn take_piece(&mut self, piece: Mail<S::Outcome>) -> bool {
         self.inbox.taken(&piece);
-        match self.outbox.open(piece) {
+        match self.effects.open(piece) {
             None => true,
             Some(input) => {
                 self.inputs.push(input);
@@ -164,21 +164,21 @@ impl<S: StateMachine, D: Disk, T: Transport> Stepper<S, D, T> {
         }
     }
 
-    /// When the next turn is due.
+    /// The time of the next turn.
     pub fn next_turn_ms(&self, now_ms: u64) -> u64 {
         if self.inputs.is_empty() { self.core.next_turn_ms() } else { now_ms }
     }
 
-    /// A turn on what was taken in.
+    /// Runs a turn with the mail that was taken.
     pub fn turn(&mut self, now_ms: u64) -> Result<(), Failure> {
-        self.core.turn(now_ms, self.inputs.drain(..), &mut self.outbox)?;
-        self.inputs.append(&mut self.outbox.backlog);
+        self.core.turn(now_ms, self.inputs.drain(..), &mut self.effects)?;
+        self.inputs.append(&mut self.effects.backlog);
         Ok(())
     }
 
-    /// Work that the last turn gave out; its result is to come back by [`Stepper::done`].
+    /// A task from the last turn. Pass its result to [`Stepper::done`].
     pub fn take_work(&mut self) -> Option<Work> {
-        self.outbox.work.take()
+        self.effects.work.take()
     }
 
     pub fn done(&mut self, done: WorkDone) {
@@ -186,17 +186,17 @@ impl<S: StateMachine, D: Disk, T: Transport> Stepper<S, D, T> {
     }
 
     fn close(&mut self) -> Result<(), Failure> {
-        self.core.close(&mut self.outbox)
+        self.core.close(&mut self.effects)
     }
 }
 
-struct Driver<S: StateMachine, D: Disk, T: Transport> {
+struct NodeThread<S: StateMachine, D: Disk, T: Transport> {
     stepper: Stepper<S, D, T>,
     work: SyncSender<Work>,
     started: Instant,
 }
 
-impl<S: StateMachine, D: Disk, T: Transport> Driver<S, D, T> {
+impl<S: StateMachine, D: Disk, T: Transport> NodeThread<S, D, T> {
     fn run(mut self) {
         let served = catch_unwind(AssertUnwindSafe(|| self.serve()));
         let failure = match served {
@@ -206,8 +206,8 @@ impl<S: StateMachine, D: Disk, T: Transport> Driver<S, D, T> {
         };
         let panicked_or_failed = failure.is_some();
         if let Some(failure) = failure {
-            log::error!("the node has stopped: {failure}");
-            self.stepper.outbox.status.send_modify(|status| status.failed = Some(failure));
+            log::error!("this controller has failed: {failure}");
+            self.stepper.effects.status.send_modify(|status| status.failed = Some(failure));
         }
         let closed = catch_unwind(AssertUnwindSafe(|| self.stepper.close()));
         if let (Ok(Err(error)), false) = (closed, panicked_or_failed) {
@@ -224,7 +224,7 @@ impl<S: StateMachine, D: Disk, T: Transport> Driver<S, D, T> {
         loop {
             self.stepper.turn(self.now_ms())?;
             if let Some(work) = self.stepper.take_work() {
-                // One piece at a time fits in; the worker only ends after this thread.
+                // There is room, because there is only one task at a time. The worker ends after this thread.
                 let _ = self.work.try_send(work);
             }
             if self.fill() {
@@ -233,7 +233,7 @@ impl<S: StateMachine, D: Disk, T: Transport> Driver<S, D, T> {
         }
     }
 
-    /// Waits for mail or the next tick, then takes what is there. Says whether to stop.
+    /// Waits for mail or for the next tick, and then takes all waiting mail. Returns whether to stop.
     fn fill(&mut self) -> bool {
         let now_ms = self.now_ms();
         let wait_ms = self.stepper.next_turn_ms(now_ms).saturating_sub(now_ms);
@@ -249,24 +249,24 @@ impl<S: StateMachine, D: Disk, T: Transport> Driver<S, D, T> {
     }
 }
 
-/// Where a turn's effects go: answers to those who wait, frames to the transport, work to the worker.
-struct Outbox<O, T> {
+/// Carries out the effects of a turn: replies to callers, sends frames, and starts tasks.
+struct EffectHandler<O, T> {
     transport: T,
     status: watch::Sender<Status>,
-    /// The node gives out one piece at a time.
+    /// There is only one task at a time.
     work: Option<Work>,
     next_token: Token,
     proposals: HashMap<Token, ProposeReply<O>>,
     reads: HashMap<Token, ReadReply>,
     requests: HashMap<Token, RequestReply>,
-    /// What the transport lost: input of the next turn.
+    /// Messages that the transport has dropped. They are an input of the next turn.
     backlog: Vec<Input>,
     members: Vec<(NodeId, String)>,
 }
 
-impl<O, T: Transport> Outbox<O, T> {
-    fn new(transport: T, status: watch::Sender<Status>) -> Outbox<O, T> {
-        Outbox {
+impl<O, T: Transport> EffectHandler<O, T> {
+    fn new(transport: T, status: watch::Sender<Status>) -> EffectHandler<O, T> {
+        EffectHandler {
             transport,
             status,
             work: None,
@@ -279,7 +279,7 @@ impl<O, T: Transport> Outbox<O, T> {
         }
     }
 
-    /// Turns mail into an input, and remembers who waits for its answer; `None` is the word to stop.
+    /// Converts mail to an input, and remembers the caller. `None` means to stop.
     fn open(&mut self, mail: Mail<O>) -> Option<Input> {
         self.next_token += 1;
         let token = self.next_token;
@@ -315,7 +315,7 @@ impl<O, T: Transport> Outbox<O, T> {
     }
 }
 
-impl<O, T: Transport> Effects<O> for Outbox<O, T> {
+impl<O, T: Transport> Effects<O> for EffectHandler<O, T> {
     fn send(&mut self, to: NodeId, frame: Vec<u8>, is_snapshot: bool) {
         if let Queued::Dropped { snapshot } = self.transport.send(to, frame, is_snapshot) {
             let lost_snapshot = snapshot.then_some(Input::SnapshotSent { peer: to, arrived: false });
@@ -351,7 +351,7 @@ impl<O, T: Transport> Effects<O> for Outbox<O, T> {
     }
 }
 
-/// Answers mail that the node never saw.
+/// Replies to mail that the node will not process.
 fn refuse<O>(mail: Mail<O>) {
     match mail {
         Mail::Propose(_, reply) => drop(reply.send(Err(ProposeError::Stopped))),

@@ -1,4 +1,4 @@
-//! What the fuzz targets may call of this part: the readers of what peers send.
+//! Entry points for the fuzz targets: readers of data from peers.
 
 use bytes::Bytes;
 
@@ -6,7 +6,7 @@ use super::node::frame::{self, Body};
 use super::storage::Image;
 use crate::model::ClusterId;
 
-/// Reads a frame as it comes from a peer, and the snapshot in it if it carries one; whether it was a frame.
+/// Reads a frame from a peer, and the snapshot in it. Returns whether it was valid.
 pub fn read_frame(bytes: Vec<u8>) -> bool {
     let Some(frame) = frame::decode(bytes) else { return false };
     if let Body::Raft(message) = frame.body {
@@ -15,7 +15,7 @@ pub fn read_frame(bytes: Vec<u8>) -> bool {
     true
 }
 
-/// Reads a snapshot, its membership included; whether it was one of this cluster's.
+/// Reads a snapshot with its members. Returns whether it was a valid snapshot of this cluster.
 pub fn read_snapshot(cluster: ClusterId, bytes: Bytes) -> bool {
     Image::decode(cluster, bytes).is_ok_and(|image| {
         let (_, _, membership) = (image.body(), image.to_raft(), image.membership.to_string());

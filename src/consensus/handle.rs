@@ -1,4 +1,4 @@
-//! What the rest of the program holds of the node.
+//! The handle by which the rest of the program uses the node.
 
 use std::time::Duration;
 
@@ -12,11 +12,11 @@ use super::status::Status;
 use super::storage::Identity;
 use crate::model::NodeId;
 
-/// A running node. Clones are the same node; dropping them doesn't stop it.
+/// A running node. Clones refer to the same node. Dropping them does not stop it.
 pub struct Handle<O> {
     pub(super) inbox: Sender<O>,
     pub(super) status: watch::Receiver<Status>,
-    /// True once the node's thread has ended.
+    /// True when the node's thread has ended.
     pub(super) stopped: watch::Receiver<bool>,
     pub(super) identity: Identity,
     pub(super) limits: Limits,
@@ -35,8 +35,8 @@ impl<O> Clone for Handle<O> {
 }
 
 impl<O: Send + 'static> Handle<O> {
-    /// Has a command committed and applied, and gives what came of it. State published to readers is at least that new by then.
-    /// Dropping the future gives up the answer, not the command.
+    /// Proposes a command, and returns its outcome when it is committed and applied. By then, readers see at least this state. Dropping the
+    /// future does not cancel the command.
     pub async fn propose(&self, command: Vec<u8>) -> Result<Applied<O>, ProposeError> {
         let bytes_max = self.limits.command_bytes_max;
         if command.len() > bytes_max {
@@ -50,13 +50,13 @@ impl<O: Send + 'static> Handle<O> {
         answer.await.unwrap_or(Err(ProposeError::Unknown))
     }
 
-    /// Safe ReadIndex: an index that is applied here by now, and at or above everything that was committed before the call. Any member may
-    /// ask; it answers within `read_timeout_ms`.
+    /// Safe ReadIndex. Returns an index that includes everything that was committed before the call, when it is applied here. Any member
+    /// can call it. Takes at most `read_timeout_ms`.
     pub async fn read_index(&self) -> Result<u64, ReadError> {
         self.read(false).await.map(|at| at.index)
     }
 
-    /// Confirms that this node leads: a quorum has said so after the call (PROTOCOL C3). Gives the term, and an index as `read_index` does.
+    /// Confirms that this node leads: a quorum has said so after the call (PROTOCOL C3). Returns the term, and an index like `read_index`.
     pub async fn confirm_leader(&self) -> Result<ReadAt, ReadError> {
         self.read(true).await
     }
@@ -70,43 +70,44 @@ impl<O: Send + 'static> Handle<O> {
         answer.await.unwrap_or(Err(ReadError::Stopped))
     }
 
-    /// The newest status; it changes with every turn. The channel closes when the node has ended, `failed` then says why if it was an
-    /// error.
+    /// The current status, which changes with every turn. The channel closes when the node has ended. If that was because of an error,
+    /// `failed` has the reason.
     pub fn status(&self) -> watch::Receiver<Status> {
         self.status.clone()
     }
 
-    /// Whose directory the node works in.
+    /// The identity of the node's directory.
     pub fn identity(&self) -> Identity {
         self.identity
     }
 
-    /// A frame of a peer; dropped if too many wait, which false says.
+    /// Passes a frame from a peer to the node. Returns false if it was dropped because too many are waiting.
     pub fn receive(&self, frame: Vec<u8>) -> bool {
         self.inbox.post(Mail::Peer(Input::Frame(frame))).is_ok()
     }
 
-    /// The transport could not send to `peer`.
+    /// Reports that the transport could not reach `peer`.
     pub fn report_unreachable(&self, peer: NodeId) {
         let _ = self.inbox.post(Mail::Peer(Input::Unreachable { peer }));
     }
 
-    /// The transport has handed over a snapshot, or lost it.
+    /// Reports whether a snapshot has arrived.
     pub fn report_snapshot(&self, peer: NodeId, arrived: bool) {
         let _ = self.inbox.post(Mail::Peer(Input::SnapshotSent { peer, arrived }));
     }
 
-    /// Asks for an election now.
+    /// Starts an election.
     pub fn campaign(&self) {
         let _ = self.inbox.post(Mail::Peer(Input::Campaign));
     }
 
-    /// Hands leadership to `to`, or to the voter that lags least; ends when this node has stepped down, or after two election time-outs.
+    /// Transfers the leadership to `to`, or to the most up-to-date voter. Returns when this node has stepped down, or after two election
+    /// timeouts.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<(), RequestError> {
         self.request(|reply| Mail::Transfer(to, reply)).await
     }
 
-    /// Changes the members, all at once if there are several; ends when the change is applied here. One change at a time.
+    /// Changes one or several members in one step. Returns when the change is applied here. Only one change at a time is possible.
     pub async fn change_members(&self, changes: Vec<MemberChange>) -> Result<(), RequestError> {
         self.request(|reply| Mail::Change(changes, reply)).await
     }
@@ -120,7 +121,7 @@ impl<O: Send + 'static> Handle<O> {
         answer.await.unwrap_or(Err(RequestError::Unknown))
     }
 
-    /// Stops the node and waits until its log is closed, up to `stop_timeout_ms`. May be called again.
+    /// Stops the node, and waits up to `stop_timeout_ms` until its log is closed. Can be called repeatedly.
     pub async fn stop(&self) {
         let _ = self.inbox.post(Mail::Stop);
         let mut stopped = self.stopped.clone();

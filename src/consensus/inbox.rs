@@ -1,4 +1,4 @@
-//! The bounded way in to the node's thread. Requests and messages have limits of their own, so that a flood of proposals can't push out the
+//! The bounded inbox of the node's thread. Requests and messages have separate limits, so a flood of proposals can't displace the
 //! heartbeats that keep the leader in office.
 
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub(super) type ProposeReply<O> = oneshot::Sender<Result<Applied<O>, ProposeErro
 pub(super) type ReadReply = oneshot::Sender<Result<ReadAt, ReadError>>;
 pub(super) type RequestReply = oneshot::Sender<Result<(), RequestError>>;
 
-/// What comes in.
+/// An item in the inbox.
 pub(super) enum Mail<O> {
     Propose(Vec<u8>, ProposeReply<O>),
     Read {
@@ -25,9 +25,9 @@ pub(super) enum Mail<O> {
     },
     Change(Vec<MemberChange>, RequestReply),
     Transfer(Option<NodeId>, RequestReply),
-    /// A message of a peer, or news about one.
+    /// A message from a peer, or an event about one.
     Peer(Input),
-    /// Outside of the limits: there is one at most of each.
+    /// Not limited, because there is at most one of each kind.
     Own(Input),
     Stop,
 }
@@ -79,7 +79,7 @@ impl Loads {
     }
 }
 
-/// Why something was not taken in.
+/// The reason why an item was refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Refused {
     Full,
@@ -120,14 +120,14 @@ pub(super) fn inbox<O>(limits: &Limits) -> (Sender<O>, Receiver<O>) {
 }
 
 impl<O> Sender<O> {
-    /// Puts something in, if there is room.
+    /// Adds an item if there is room.
     pub fn post(&self, mail: Mail<O>) -> Result<(), Refused> {
         let (class, bytes) = (mail.class(), mail.bytes());
         let count_max = if class == Class::Request { self.requests_max } else { self.messages_max };
         if let Some(load) = self.loads.of(class) {
             let count = load.count.fetch_add(1, Ordering::Relaxed);
             let waiting = load.bytes.fetch_add(bytes, Ordering::Relaxed);
-            // A single piece larger than the limit still comes in alone.
+            // If the inbox is empty, it accepts one item above the limit.
             if count >= count_max || (waiting > 0 && waiting.saturating_add(bytes) > self.bytes_max) {
                 release(load, bytes);
                 return Err(Refused::Full);
@@ -138,7 +138,7 @@ impl<O> Sender<O> {
 }
 
 impl<O> Receiver<O> {
-    /// To be called for each piece of mail that was taken out.
+    /// Must be called for each item that was taken out.
     pub fn taken(&self, mail: &Mail<O>) {
         if let Some(load) = self.loads.of(mail.class()) {
             release(load, mail.bytes());

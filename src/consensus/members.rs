@@ -1,4 +1,4 @@
-//! Who belongs to the group: replicated state, changed by entries of the log only, and kept in every snapshot.
+//! The members of the group. They are replicated: only log entries change them, and every snapshot contains them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,15 +10,15 @@ use uuid::Uuid;
 use super::status::MemberRole;
 use crate::model::NodeId;
 
-/// One change of the membership.
+/// A change of one member.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum MemberChange {
-    /// A member with a vote: a new one, or a learner that is promoted.
+    /// A member that votes: a new one, or a learner that is promoted.
     Voter {
         id: NodeId,
         address: String,
     },
-    /// A member that follows without a vote.
+    /// A member that follows but does not vote.
     Learner {
         id: NodeId,
         address: String,
@@ -36,16 +36,16 @@ impl MemberChange {
     }
 }
 
-/// What the group knows of one member.
+/// The replicated data about a member.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct MemberRecord {
-    /// `name:port` at which its peers reach it.
+    /// The address for its peers, as `name:port`.
     pub address: String,
-    /// The directory it was first heard from: another one under the same id is a wiped disk (PROTOCOL G1).
+    /// The directory in which it was first seen. Another directory with the same node id means a wiped disk (PROTOCOL G1).
     pub store: Option<Uuid>,
 }
 
-/// The membership at one index of the log.
+/// The members at one index of the log.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Membership {
     voters: Vec<NodeId>,
@@ -57,7 +57,7 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// The members that found a group.
+    /// The members that found a cluster.
     pub fn founding(seed: &BTreeMap<NodeId, String>) -> Membership {
         let records = seed.iter().map(|(id, address)| (*id, MemberRecord { address: address.clone(), store: None })).collect();
         Membership { voters: seed.keys().copied().collect(), records, ..Membership::default() }
@@ -67,7 +67,7 @@ impl Membership {
         &self.records
     }
 
-    /// Whether the group consists of `id` alone.
+    /// Whether `id` is the only member.
     pub fn is_only(&self, id: NodeId) -> bool {
         self.voters == [id] && self.voters_outgoing.is_empty()
     }
@@ -84,12 +84,12 @@ impl Membership {
         if self.is_voter(id) { MemberRole::Voter } else { MemberRole::Learner }
     }
 
-    /// Whether a change of several members at once is half way (joint consensus).
+    /// Whether a change of several members is in progress (joint consensus).
     pub fn is_changing(&self) -> bool {
         !self.voters_outgoing.is_empty()
     }
 
-    /// Says what is wrong with a change, before it is proposed.
+    /// Checks a change before it is proposed. The error describes the problem.
     pub fn check(&self, changes: &[MemberChange]) -> Result<(), String> {
         if changes.is_empty() {
             return Err("the change names no member".to_owned());
@@ -99,18 +99,20 @@ impl Membership {
         for change in changes {
             let id = change.id();
             if id == 0 {
-                return Err("a member's id starts at 1".to_owned());
+                return Err("the id of a controller must be 1 or higher".to_owned());
             }
             if !seen.insert(id) {
-                return Err(format!("node {id} is named twice"));
+                return Err(format!("controller {id} is listed twice"));
             }
             match change {
                 MemberChange::Voter { .. } => voters.insert(id),
-                MemberChange::Remove { .. } if !self.contains(id) => return Err(format!("node {id} is no member of this cluster")),
+                MemberChange::Remove { .. } if !self.contains(id) => {
+                    return Err(format!("controller {id} is not a member of this cluster"));
+                }
                 MemberChange::Learner { .. } | MemberChange::Remove { .. } => voters.remove(&id),
             };
         }
-        if voters.is_empty() { Err("the cluster would be left without a voter".to_owned()) } else { Ok(()) }
+        if voters.is_empty() { Err("the cluster needs at least one voting controller".to_owned()) } else { Ok(()) }
     }
 
     pub fn conf_state(&self) -> ConfState {
@@ -124,7 +126,7 @@ impl Membership {
         }
     }
 
-    /// Takes over what raft made of an applied change, and the addresses that came with it.
+    /// Stores the configuration that raft has calculated for an applied change, and the new addresses.
     pub fn changed(&mut self, conf: &ConfState, changes: &[MemberChange]) {
         self.voters = sorted(&conf.voters);
         self.learners = sorted(&conf.learners);
@@ -141,7 +143,7 @@ impl Membership {
         self.records.retain(|id, _| voters.contains(id) || learners.contains(id) || outgoing.contains(id));
     }
 
-    /// Binds a member to the directory it was first heard from; what is bound stays until the member is removed.
+    /// Binds a member to the directory in which it was first seen. This lasts until the member is removed.
     pub fn bind(&mut self, id: NodeId, store: Uuid) {
         if let Some(record) = self.records.get_mut(&id) {
             record.store.get_or_insert(store);

@@ -1,31 +1,35 @@
-//! One replicated log, kept by raft-rs, and the state machine behind it.
+//! Consensus: a replicated log (raft-rs), and the state machine that it drives.
 //!
 //! ```text
 //!   Handle ──inbox (bounded)──► driver (one thread, clock) ──► node::Core (no thread, no clock) ──► storage (redb, snapshot files)
 //!   peers  ◄──Transport────────────────┘        └──► StateMachine::apply, publish
 //! ```
 //!
-//! The contract, step by step; `node::ready` is the one function that obeys it:
+//! Each turn has these steps. `node::ready` implements them:
 //!
-//! 1. Take in all mail; append all proposals as one batch; tick once if a tick is due. A stall is not charged to the leader.
-//! 2. Send what a leader may send before its own fsync.
-//! 3. Write snapshot, entries, term and vote in one commit, and sync it if raft says so. A commit index alone may be lost, except that of a
-//!    change of the members, which is on disk before it is applied.
-//! 4. Send what promises that they are written.
-//! 5. Tell raft, which may commit more; apply what is committed, in order.
+//! 1. Take all mail. Append all proposals as one batch. Tick at most once, so that a pause of this thread does not count against the
+//!    leader.
+//! 2. Send the messages that a leader may send before its own fsync.
+//! 3. Write snapshot, entries, term and vote in one commit, and sync it if raft requires it. A commit index alone may be lost. But for a
+//!    change of the members, it is on disk before the change is applied.
+//! 4. Send the messages that promise that this data is written.
+//! 5. Tell raft, which may then commit more. Apply the committed entries in order.
 //! 6. Step down if this leader has just applied its own removal.
-//! 7. Publish the state, and only then answer whoever waits for it.
+//! 7. Publish the state, and only then reply to the callers.
 //!
-//! What it promises
-//! - A proposal answered `Applied` is on the disks of a quorum, was applied exactly once, at that index, on every member.
-//! - `Lost`, `NotLeader`, `Busy`, `TooLarge`, `Stopped` mean that it never was and never will be applied; only `Unknown` leaves it open.
-//! - A read is confirmed by a quorum after it was asked (Safe ReadIndex, PROTOCOL C3), never by a lease.
-//! - Any error of the disk stops the node for good: `Status::failed` says why, the process is to end. Nothing goes on with a doubt.
-//! - A directory that is damaged, foreign or of a newer format is refused with a message that names the file and says what to do.
-//! - Messages carry the cluster's and the directory's id; a member that comes back with another directory is not listened to (PROTOCOL G1).
+//! Guarantees:
+//! - A proposal with the reply `Applied` is on the disks of a quorum. Every member applies it exactly once, at that index.
+//! - `Lost`, `NotLeader`, `Busy`, `TooLarge` and `Stopped` mean that the proposal was not applied and never will be. Only after `Unknown`
+//!   it may be.
+//! - A quorum confirms each read after it was requested (Safe ReadIndex, PROTOCOL C3). Leases are not used for that.
+//! - A disk error stops the node for good. `Status::failed` has the reason, and the process should end.
+//! - The node refuses a directory that is damaged, belongs to another cluster, or has a newer format. The message names the file and says
+//!   what to do.
+//! - Messages have the ids of the cluster and the directory. If a member returns with another directory, its messages are ignored (PROTOCOL
+//!   G1).
 //!
-//! Left out: connections (a [`Transport`] takes frames, [`Handle::receive`] brings them), the lock on the data directory, the check at the
-//! founding that all founders are empty (it needs the connections).
+//! Other modules make the connections (for [`Transport`] and [`Handle::receive`]), lock the data directory, and check at the founding that
+//! all founders are empty.
 
 mod config;
 mod driver;
@@ -53,7 +57,7 @@ pub use status::{Member, MemberRole, Role, Status};
 pub use storage::{Directory, Disk, Identity, StorageError};
 pub use transport::{NoPeers, PeerQueues, Queued, Transport};
 
-/// Whose directory `data_dir` is; `None` if no node was founded there yet. Must not be called while the node runs.
+/// The identity of the directory `data_dir`. `None` if it is empty. Must not be called while the node runs.
 pub fn describe(data_dir: &Path) -> Result<Option<Identity>, StorageError> {
     if !data_dir.is_dir() {
         return Ok(None);

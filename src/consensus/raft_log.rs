@@ -1,4 +1,4 @@
-//! raft's own log lines, under the target `raft`. What raft calls information is noise in ours: it is let through at `debug`.
+//! The log messages of raft, under the target `raft`. Its messages at level `info` are too many, so they become `debug`.
 
 use slog::{Discard, Drain, Level, Logger, Never, OwnedKVList, Record, o};
 
@@ -28,7 +28,7 @@ impl Drain for ToLog {
     }
 }
 
-/// The logger that raft is given.
+/// The logger for raft.
 pub(super) fn logger() -> Logger {
     if log::max_level() == log::LevelFilter::Off { Logger::root(Discard, o!()) } else { Logger::root(ToLog, o!()) }
 }

@@ -1,16 +1,16 @@
-//! What a node knows of itself and its group, for everyone who asks.
+//! The status of a node and its group.
 
 use uuid::Uuid;
 
 use crate::model::NodeId;
 
-/// This node's part in the current term.
+/// The role of this node in the current term.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Role {
     Leader,
     #[default]
     Follower,
-    /// Asks whether it could win before it disturbs anyone (Raft thesis, section 9.6).
+    /// The node asks whether it could win an election, before it starts one (Raft thesis, section 9.6).
     PreCandidate,
     Candidate,
 }
@@ -21,36 +21,35 @@ pub enum MemberRole {
     Learner,
 }
 
-/// One member as this node sees it.
+/// A member, as this node sees it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Member {
     pub id: NodeId,
     pub address: String,
     pub role: MemberRole,
-    /// The directory that it is bound to; none until a leader has heard from it (PROTOCOL G1).
+    /// The directory that the member is bound to. None until a leader has heard from it (PROTOCOL G1).
     pub store: Option<Uuid>,
-    /// Heard from within the last two election time-outs; always true for the node itself. A follower hears from its leader only.
+    /// Whether it was heard within the last two election timeouts. Always true for this node. A follower hears only its leader.
     pub reachable: bool,
-    /// The entries it is known to have on disk, as the leader counts them; on others 0, except for the node itself, which says what it
-    /// applied.
+    /// On the leader: the last entry that the member has on disk. On other nodes: 0, or the last applied entry for the node itself.
     pub applied: u64,
 }
 
-/// A node's state after a turn.
+/// The status of a node after a turn.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Status {
     pub node_id: NodeId,
     pub term: u64,
     pub role: Role,
-    /// Who leads this term, if this node knows.
+    /// The leader of this term, if it is known.
     pub leader: Option<NodeId>,
     pub commit: u64,
     pub applied: u64,
-    /// It leads, and has applied an entry of its own term: what it reads in the state machine is up to date with every earlier leader's
-    /// promises. The ground of the licence (PROTOCOL B1).
+    /// Whether this node leads and has applied an entry of its own term. Then its state machine includes everything that earlier leaders
+    /// have acknowledged. A condition for the licence (PROTOCOL B1).
     pub first_own_applied: bool,
     pub members: Vec<Member>,
-    /// Why the node has stopped, if it did so by itself. The process is to end then, non-zero.
+    /// The reason why the node has stopped, if there was an error. The process should then end with a failure.
     pub failed: Option<String>,
 }
 

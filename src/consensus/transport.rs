@@ -1,5 +1,5 @@
-//! The way out to the other members: frames as bytes, on one bounded queue a peer. A full queue drops its oldest frame, for Raft repeats
-//! what matters. Raft waits for word of a snapshot: the connection that takes it reports what became of it.
+//! Sends frames to the other members. Each peer has a bounded queue. A full queue drops its oldest frame, because Raft repeats everything
+//! important. But Raft waits for news about snapshots, so the connection reports whether they have arrived.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,29 +9,29 @@ use tokio::sync::{Notify, watch};
 use super::status::Member;
 use crate::model::NodeId;
 
-/// Frames that wait for one peer.
+/// Maximum number of frames that wait for one peer.
 const PEER_QUEUE_FRAMES_MAX: usize = 1_024;
-/// Bytes that wait for one peer; a single larger frame still waits alone.
+/// Maximum size of the frames that wait for one peer. A single frame may be larger.
 const PEER_QUEUE_BYTES_MAX: usize = 64 << 20;
 
-/// What became of frames handed to a transport.
+/// The result of passing a frame to a transport.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Queued {
     Kept,
-    /// Something for this peer was lost; `snapshot` says whether a snapshot was.
+    /// A frame for this peer was dropped. `snapshot` tells whether it had a snapshot.
     Dropped {
         snapshot: bool,
     },
 }
 
-/// Takes frames to the other members. Called on the node's thread: must not block.
+/// Sends frames to the other members. Called on the node's thread, so it must not block.
 pub trait Transport: Send + 'static {
     fn send(&mut self, to: NodeId, frame: Vec<u8>, is_snapshot: bool) -> Queued;
-    /// The members have changed: connections are to follow.
+    /// The members have changed, so the connections must follow.
     fn members(&mut self, members: &[Member]);
 }
 
-/// The transport of a group of one.
+/// The transport of a group with one member.
 pub struct NoPeers;
 
 impl Transport for NoPeers {
@@ -46,15 +46,15 @@ impl Transport for NoPeers {
 struct Queue {
     frames: VecDeque<Vec<u8>>,
     bytes: usize,
-    /// The newest one; raft has no use for an older one.
+    /// The newest snapshot. raft does not need older ones.
     snapshot: Option<Vec<u8>>,
-    /// Shared with whoever waits for frames, and for snapshots.
+    /// Shared with the tasks that wait for frames and snapshots.
     has_frames: Arc<Notify>,
     has_snapshot: Arc<Notify>,
 }
 
-/// One queue a peer, filled by the node's thread and emptied by one task a connection. Snapshots wait apart, for they travel apart. Clones
-/// share the queues.
+/// A queue for each peer. The node's thread fills it, and one task for each connection empties it. Snapshots wait separately, because they
+/// have their own connection. Clones share the queues.
 #[derive(Clone, Default)]
 pub struct PeerQueues {
     queues: Arc<Mutex<BTreeMap<NodeId, Queue>>>,
@@ -62,7 +62,7 @@ pub struct PeerQueues {
 }
 
 impl PeerQueues {
-    /// The next frames for `peer`, oldest first, as soon as there are some: as many as `bytes_max` allows, or a single larger one.
+    /// Waits for frames to `peer`. Returns the oldest ones, up to `bytes_max`, or a single larger one.
     pub async fn next_frames(&self, peer: NodeId, bytes_max: usize) -> Vec<Vec<u8>> {
         loop {
             let has_frames = {
@@ -78,7 +78,7 @@ impl PeerQueues {
         }
     }
 
-    /// The next frame for `peer` that holds a snapshot, as soon as there is one.
+    /// Waits for a frame with a snapshot for `peer`.
     pub async fn next_snapshot(&self, peer: NodeId) -> Vec<u8> {
         loop {
             let has_snapshot = {
@@ -93,7 +93,7 @@ impl PeerQueues {
         }
     }
 
-    /// Drops the frames that wait for a peer that can't be reached. Says whether there were any.
+    /// Drops the waiting frames for an unreachable peer. Returns whether there were any.
     pub fn discard_frames(&self, peer: NodeId) -> bool {
         let mut queues = self.lock();
         let Some(queue) = queues.get_mut(&peer) else { return false };
@@ -101,7 +101,7 @@ impl PeerQueues {
         !std::mem::take(&mut queue.frames).is_empty()
     }
 
-    /// The members and where they are, as the node knows them; nothing before its first turn, nor on one that waits to be added.
+    /// The members and their addresses, as the node knows them. Empty before its first turn, and while it waits to be added.
     pub fn watch_members(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
         self.members.subscribe()
     }
@@ -129,7 +129,7 @@ impl Transport for PeerQueues {
         let mut queues = self.lock();
         let queue = queues.entry(to).or_default();
         if is_snapshot {
-            // What becomes of this one is reported; the one whose place it takes needs no word.
+            // The connection reports about the new snapshot. The old one needs no report.
             queue.snapshot = Some(bytes);
             queue.has_snapshot.notify_one();
             return Queued::Kept;
@@ -150,7 +150,7 @@ impl Transport for PeerQueues {
         let is_member = |id: &NodeId| members.iter().any(|member| member.id == *id);
         let gone: Vec<Queue> = self.lock().extract_if(.., |id, _| !is_member(id)).map(|(_, queue)| queue).collect();
         for queue in gone {
-            // Whoever waits goes on with the peer's next queue, should it come back.
+            // Wakes the waiting tasks, so that they use the new queue if the peer returns.
             queue.has_frames.notify_one();
             queue.has_snapshot.notify_one();
         }

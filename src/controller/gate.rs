@@ -1,4 +1,4 @@
-//! Who connects to a controller, and what it gets: workers the engine, peers the consensus node and what they pass on.
+//! Passes incoming connections on: those of workers to the engine, those of peers to the consensus node and the engine.
 
 use std::io;
 use std::sync::Arc;
@@ -9,43 +9,47 @@ use async_trait::async_trait;
 use crate::engine::driver::{EngineHandle, Peers};
 use crate::model::NodeId;
 use crate::peers::{CallError, PeerCalls, PeerRequests, PeerServer};
-use crate::rpc::handshake::{Hello, Name, Service};
+use crate::rpc::credentials::{Caller, Credentials};
+use crate::rpc::handshake::{Name, Service};
 use crate::rpc::link::Connection;
 use crate::rpc::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::wire::Refusal;
 
+use super::admission::Desk;
 use super::late::LateEngine;
 
-/// The longest of the limits that the engine sets to its calls.
+/// Longer than any timeout that the engine sets for its calls.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 const PULSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Takes connections from the first moment on. Until the engine is there, workers are sent away: they come again.
+/// Accepts connections from the start of the process. Until the engine exists, workers are refused, and retry.
 pub struct Gate {
     pub peers: PeerServer,
     late: Arc<LateEngine>,
+    credentials: Arc<Credentials>,
 }
 
 impl Gate {
-    pub fn new(late: Arc<LateEngine>) -> Gate {
-        Gate { peers: PeerServer::default(), late }
+    pub fn new(late: Arc<LateEngine>, credentials: Arc<Credentials>) -> Gate {
+        Gate { peers: PeerServer::default(), late, credentials }
     }
 
-    /// Serves one connection until it ends.
-    pub async fn serve(self: Arc<Gate>, hello: Hello, stream: Connection) {
-        match hello.service {
-            Service::Controller => {
-                if let (Some(engine), Name::Worker(worker)) = (self.late.engine(), hello.from) {
-                    engine.serve_worker(worker, stream).await;
-                }
+    /// Serves one connection until it closes.
+    pub async fn serve(self: Arc<Gate>, caller: Caller, stream: Connection) {
+        let Caller { hello, key } = caller;
+        match (hello.service, hello.from, self.late.engine()) {
+            (Service::Controller, Name::Worker(worker), Some(engine)) => engine.serve_worker(worker, key, stream).await,
+            (Service::Join, Name::Worker(worker), Some(engine)) => {
+                let (engine, credentials) = (engine.clone(), self.credentials.clone());
+                Desk { engine, credentials, worker, key }.serve_connection(stream).await;
             }
-            Service::Peer | Service::PeerSnapshots => self.peers.serve(stream).await,
-            Service::Worker => {}
+            (Service::Peer | Service::PeerSnapshots, ..) => self.peers.serve(stream).await,
+            _ => {}
         }
     }
 }
 
-/// What peers may ask of this engine.
+/// Requests from peers to this engine.
 pub struct ForPeers(pub EngineHandle);
 
 #[async_trait]
@@ -61,8 +65,11 @@ impl PeerRequests for ForPeers {
     }
 }
 
-/// What this engine asks of its peers.
-pub struct ToPeers(pub PeerCalls);
+/// Requests from this engine to its peers.
+pub struct ToPeers {
+    pub calls: PeerCalls,
+    pub credentials: Arc<Credentials>,
+}
 
 fn answer<T>(result: Result<T, CallError>) -> io::Result<Result<T, Refusal>> {
     match result {
@@ -75,12 +82,15 @@ fn answer<T>(result: Result<T, CallError>) -> io::Result<Result<T, Refusal>> {
 #[async_trait]
 impl Peers for ToPeers {
     async fn propose(&self, to: NodeId, commands: Vec<u8>) -> io::Result<Result<Proposed, Refusal>> {
-        answer(self.0.propose(to, CALL_TIMEOUT, commands).await)
+        answer(self.calls.propose(to, CALL_TIMEOUT, commands).await)
     }
     async fn change_members(&self, to: NodeId, wish: MembersWish) -> io::Result<Result<(), Refusal>> {
-        answer(self.0.change_members(to, CALL_TIMEOUT, wish).await)
+        answer(self.calls.change_members(to, CALL_TIMEOUT, wish).await)
     }
     async fn pulse(&self, of: NodeId) -> io::Result<Pulse> {
-        self.0.pulse(of, PULSE_TIMEOUT).await.map_err(io::Error::other)
+        self.calls.pulse(of, PULSE_TIMEOUT).await.map_err(io::Error::other)
+    }
+    fn authority(&self) -> Option<[u8; 32]> {
+        self.credentials.authority()
     }
 }

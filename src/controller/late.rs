@@ -1,22 +1,24 @@
-//! The engine as the API sees it while the controller is being founded, or waits for what it needs to be: there is none yet, and the
-//! reason is said. Afterwards it is the real one.
+//! A placeholder for the engine while the controller is starting, for example while it waits for its peers. The API then answers with the
+//! reason. Later, it passes everything on to the real engine.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use uuid::Uuid;
 
+use crate::clock;
 use crate::engine::api::{
-    Asker, AuditEnd, Changed, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, MemberInfo, Plan, Readiness,
-    Triggered,
+    Asker, AuditEnd, Changed, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, MemberInfo,
+    Notifications, NotificationsChange, Plan, Triggered,
 };
 use crate::engine::driver::EngineHandle;
+use crate::engine::verdict::{Facts, troubles};
 use crate::model::{
-    ClusterId, Folder, FolderInfo, Job, JobId, JobRecord, NodeId, PausedBy, Run, RunId, Token, UnixMs, WorkerId, WorkerInfo,
+    AccessRule, ClusterId, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, NodeId, PausedBy, Run, RunId, Token, UnixMs, WorkerId,
+    WorkerInfo,
 };
-use crate::rpc::credentials::PlainPeers;
 use crate::store::{JobFilter, RunCursor, RunFilter};
 
 #[derive(Default)]
@@ -24,26 +26,25 @@ pub struct LateEngine {
     engine: OnceLock<EngineHandle>,
     waits_for: Mutex<String>,
     members: Vec<MemberInfo>,
-    plain_peers: Arc<PlainPeers>,
 }
 
 impl LateEngine {
-    /// `members`: as they are configured, for `/cluster` until the ledger says.
-    pub fn new(members: impl IntoIterator<Item = (NodeId, String)>, plain_peers: Arc<PlainPeers>) -> LateEngine {
+    /// `members` are the configured ones. `/cluster` shows them until there is a ledger.
+    pub fn new(members: impl IntoIterator<Item = (NodeId, String)>) -> LateEngine {
         let member = |(id, address)| MemberInfo { id, address, role: "follower", reachable: false, applied: None, level: None };
-        LateEngine { members: members.into_iter().map(member).collect(), plain_peers, ..LateEngine::default() }
+        LateEngine { members: members.into_iter().map(member).collect(), ..LateEngine::default() }
     }
 
     pub fn waits_for(&self, what: String) {
         *self.waits_for.lock().unwrap_or_else(PoisonError::into_inner) = what;
     }
 
-    /// It is there. The first one counts.
+    /// Sets the engine. Only the first call counts.
     pub fn came(&self, engine: EngineHandle) {
         let _ = self.engine.set(engine);
     }
 
-    /// None: it has not come yet.
+    /// None until there is an engine.
     pub fn engine(&self) -> Option<&EngineHandle> {
         self.engine.get()
     }
@@ -144,6 +145,15 @@ impl Engine for LateEngine {
     async fn forget_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError> {
         self.get()?.forget_worker(worker, asker).await
     }
+    async fn invite_worker(&self, invitation: Invitation, asker: Asker) -> Result<String, EngineError> {
+        self.get()?.invite_worker(invitation, asker).await
+    }
+    fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
+        self.engine().map(Engine::invitations).unwrap_or_default()
+    }
+    async fn revoke_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError> {
+        self.get()?.revoke_worker(worker, asker).await
+    }
     async fn token(&self, id: &str) -> Result<Option<Token>, EngineError> {
         self.get()?.token(id).await
     }
@@ -152,6 +162,21 @@ impl Engine for LateEngine {
     }
     async fn put_token(&self, id: &str, token: Option<Token>, asker: Asker) -> Result<(), EngineError> {
         self.get()?.put_token(id, token, asker).await
+    }
+    fn notifications(&self) -> Notifications {
+        self.engine().map(Engine::notifications).unwrap_or_default()
+    }
+    async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Result<(), EngineError> {
+        self.get()?.change_notifications(change, asker).await
+    }
+    async fn test_target(&self, name: &str, asker: Asker) -> Result<(), EngineError> {
+        self.get()?.test_target(name, asker).await
+    }
+    async fn access_rules(&self) -> Result<Vec<AccessRule>, EngineError> {
+        self.get()?.access_rules().await
+    }
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, asker: Asker) -> Result<(), EngineError> {
+        self.get()?.set_access_rule(name, rule, asker).await
     }
     fn audit(&self) -> AuditEnd {
         self.engine().map(Engine::audit).unwrap_or_default()
@@ -165,8 +190,15 @@ impl Engine for LateEngine {
             applied: 0,
             level: 0,
             members: self.members.clone(),
+            troubles: troubles(&Facts { now: clock::wall_now(), starting: Some(self.reason()), ..Facts::default() }),
         };
         self.engine().map_or_else(nobody, Engine::cluster)
+    }
+    async fn measure(&self, jobs_max: usize) -> Measures {
+        match self.engine() {
+            Some(engine) => engine.measure(jobs_max).await,
+            None => Measures::default(),
+        }
     }
     async fn add_member(&self, id: NodeId, address: String, asker: Asker) -> Result<(), EngineError> {
         self.get()?.add_member(id, address, asker).await
@@ -176,11 +208,5 @@ impl Engine for LateEngine {
     }
     async fn transfer_leadership(&self, to: Option<NodeId>, asker: Asker) -> Result<(), EngineError> {
         self.get()?.transfer_leadership(to, asker).await
-    }
-    fn readiness(&self) -> Readiness {
-        let starting = || Readiness { leader: Some(format!("starting: {}", self.reason())), ..Readiness::default() };
-        let mut readiness = self.engine().map_or_else(starting, Engine::readiness);
-        readiness.warnings.extend(self.plain_peers.warning());
-        readiness
     }
 }

@@ -1,9 +1,15 @@
-//! A controller of a cluster: API, engine, and its member of the Raft group, beside the other controllers and the workers.
+//! A controller of a cluster: the API, the engine, and a member of the Raft group.
 //!
-//! Start: lock the directory, bind both ports, serve the API and the peers at once (they are told what is waited for), find out which
-//! cluster this is, then consensus and the engine. What is late is waited for, with a word in the log: the database, the peers.
-//! Stop is the reverse; a leader hands over first.
+//! It starts in this order:
+//! 1. Lock the data directory, and bind both ports.
+//! 2. Serve the API and the peers. Until the controller is ready, they get the reason.
+//! 3. Find out which cluster this is.
+//! 4. Start consensus and the engine.
+//!
+//! If the database or a peer is missing, the controller waits, and the log says so. It stops in the reverse order. A leader first transfers
+//! its leadership.
 
+mod admission;
 mod gate;
 mod late;
 
@@ -17,94 +23,90 @@ use tokio::task::JoinHandle;
 use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
-use crate::config::{ControllerConfig, DatabaseConfig};
+use crate::config::ControllerConfig;
 use crate::consensus::{self, Handle, NodeConfig, PeerQueues};
-use crate::engine::driver::{self, EngineConfig, Machine};
+use crate::engine::driver::{self, Machine};
 use crate::http;
 use crate::ledger::Reply;
 use crate::model::{ClusterId, NodeId};
 use crate::peers::founding::{self, Founding};
 use crate::peers::{PeerCalls, PeerLinks};
+use crate::premises::Premises;
 use crate::role::{STOP_WAIT, Signals, api_certificate, block_on, cluster_secret, credentials, give_back_memory, take_data_dir};
+use crate::rpc::credentials::Credentials;
 use crate::rpc::dial::TcpDial;
 use crate::rpc::handshake::{Name, Service};
 use crate::rpc::listen::Listener;
 use crate::shutdown::Shutdown;
 use crate::store::postgres::{PostgresConfig, PostgresStore};
 use crate::store::{self, Store, StoreError};
+use crate::tls::certificate::ShownCertificate;
 
 use gate::{ForPeers, Gate, ToPeers};
 use late::LateEngine;
 
-/// What a controller serves.
-const SERVICES: &[Service] = &[Service::Controller, Service::Peer, Service::PeerSnapshots];
-/// How often the database is asked again while it is away, and how often that is said.
+/// The services of a controller.
+const SERVICES: &[Service] = &[Service::Controller, Service::Peer, Service::PeerSnapshots, Service::Join];
+/// The pause between attempts to reach the database, and between log messages about it.
 const STORE_AGAIN: Duration = Duration::from_millis(500);
 const STORE_SAID_EVERY: Duration = Duration::from_secs(10);
 
-/// Runs until a signal asks it to stop, or a part fails.
+/// Runs until a signal asks it to stop, or until a part fails.
 pub fn run(config: ControllerConfig) -> Result<()> {
     block_on(serve(config))
 }
 
-/// How the store is reached.
-fn postgres(database: &DatabaseConfig) -> PostgresConfig {
-    PostgresConfig {
-        password: database.password.clone(),
-        password_file: database.password_file.clone(),
-        ca_file: database.ca_file.clone(),
-        ..PostgresConfig::new(&database.url)
-    }
-}
-
-/// `chrono-flow migrate`; says what it did.
-pub fn migrate(database: &DatabaseConfig) -> Result<String> {
+/// `chrono-flow migrate`. Returns a message about the result.
+pub fn migrate(database: &PostgresConfig) -> Result<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("can't start the runtime")?;
-    runtime.block_on(store::postgres::migrate(&postgres(database)))
+    runtime.block_on(store::postgres::migrate(database))
 }
 
-/// What is there from the beginning.
+/// The parts that exist from the start.
 struct Surroundings {
     config: ControllerConfig,
     store: Arc<PostgresStore>,
+    credentials: Arc<Credentials>,
     dial: TcpDial,
     cluster: watch::Sender<Option<ClusterId>>,
     late: Arc<LateEngine>,
     gate: Arc<Gate>,
+    premises: Arc<Premises>,
 }
 
-/// What decides, once it is there.
+/// The parts that exist when the controller is ready.
 struct Running {
     node: Handle<Vec<Reply>>,
     tasks: Vec<JoinHandle<()>>,
     shutdown: Shutdown,
-    /// Ends with this.
+    /// The connections close when this is dropped.
     _links: PeerLinks,
+    _watching: AbortOnDropHandle<()>,
 }
 
 async fn serve(config: ControllerConfig) -> Result<()> {
     let _lock = take_data_dir(&config.data_dir)?;
     let mut signals = Signals::listen()?;
     let secret = cluster_secret(&config.cluster_secret)?;
-    let settings = http::Settings {
-        allowed_hosts: config.http.hosts.clone(),
-        time_zone: config.http.time_zone.clone(),
-        is_open: config.http.is_open,
-        ..http::Settings::default()
-    };
     let host = config.cluster[&config.node_id].rsplit_once(':').map_or("", |(host, _)| host);
     let certificate = api_certificate(&config.http, secret.as_deref(), host)?;
-    let server = http::Server::bind(&config.http.listen, settings).await?.with_certificate(certificate);
-    let (credentials, certificate) = credentials(&config.rpc, secret, Name::Controller(config.node_id))?;
-    let _renewal = certificate.map(|certificate| AbortOnDropHandle::new(tokio::spawn(certificate.keep_current())));
+    let (credentials, renewal) = credentials(&config.rpc, &config.cluster_secret, secret, Name::Controller(config.node_id))?;
+    let _renewal = AbortOnDropHandle::new(tokio::spawn(renewal));
+    let premises = Arc::new(Premises {
+        data_dir: config.data_dir.clone(),
+        is_open: config.http.settings.is_open,
+        api: certificate.as_ref().map(ShownCertificate::shown),
+        credentials: Some(credentials.clone()),
+    });
+    let server = http::Server::bind(&config.http.listen, config.http.settings.clone()).await?.with_certificate(certificate);
     let listener = Listener::bind(&config.rpc_listen, credentials.clone()).await?;
-    let store = Arc::new(PostgresStore::open(&postgres(&config.database)).context("the database can't be used")?);
+    let store = Arc::new(PostgresStore::open(&config.database).context("can't use the database")?);
     greet(&config, &server, &listener)?;
 
     let cluster = watch::Sender::new(None);
-    let late = Arc::new(LateEngine::new(config.cluster.clone(), credentials.plain_peers.clone()));
-    let dial = TcpDial::new(credentials, cluster.subscribe());
-    let gate = Arc::new(Gate::new(late.clone()));
+    let late = Arc::new(LateEngine::new(config.cluster.clone()));
+    let dial = TcpDial::new(credentials.clone(), cluster.subscribe());
+    let gate = Arc::new(Gate::new(late.clone(), credentials.clone()));
     let (stop_http, stop_rpc) = (Shutdown::default(), Shutdown::default());
     let api = {
         let (services, stop_http) = (http::Services { store: store.clone(), engine: late.clone() }, stop_http.clone());
@@ -112,10 +114,10 @@ async fn serve(config: ControllerConfig) -> Result<()> {
     };
     let rpc = {
         let (gate, known, stop_rpc) = (gate.clone(), cluster.subscribe(), stop_rpc.clone());
-        let handle = move |hello, stream| gate.clone().serve(hello, stream);
+        let handle = move |caller, stream| gate.clone().serve(caller, stream);
         tokio::spawn(async move { listener.run(SERVICES, known, handle, stop_rpc.requested()).await })
     };
-    let surroundings = Surroundings { config, store, dial, cluster, late, gate };
+    let surroundings = Surroundings { config, store, credentials, dial, cluster, late, gate, premises };
     let started = tokio::select! {
         started = surroundings.start() => Some(started),
         () = signals.next() => None,
@@ -139,20 +141,20 @@ async fn serve(config: ControllerConfig) -> Result<()> {
 }
 
 fn greet(config: &ControllerConfig, server: &http::Server, listener: &Listener) -> Result<()> {
-    let rpc = listener.local_addr().context("can't read the address that it listens on")?;
+    let rpc = listener.local_addr().context("can't read the address of the listener")?;
     let (api, id) = (server.local_addr(), config.node_id);
     log::info!("chrono-flow {}: controller {id} of {} starts", env!("CARGO_PKG_VERSION"), config.cluster.len());
     log::info!("  data  {}", config.data_dir.display());
     log::info!("  API   {}", server.url());
     log::info!("  RPC   {rpc}");
-    if config.http.is_open {
-        log::warn!("the API is open: whoever reaches {api} can have commands run (--http-open)");
+    if config.http.settings.is_open {
+        log::warn!("the API is open: everybody who reaches {api} can run commands (--http-open)");
     }
     Ok(())
 }
 
 impl Surroundings {
-    /// Brings up what decides; waits for what it needs as long as that takes.
+    /// Starts consensus and the engine. Waits until everything that they need is available.
     async fn start(&self) -> Result<Running> {
         let config = &self.config;
         let raft = config.data_dir.join("raft");
@@ -166,26 +168,22 @@ impl Surroundings {
             NodeConfig { election_timeout_ms: config.election_timeout_ms, ..NodeConfig::new(config.node_id, raft, cluster, seed_members) };
         let (machine, shared) = Machine::new();
         let queues = PeerQueues::default();
-        let node = consensus::start(node_config, machine, queues.clone()).context("the ledger can't be opened")?;
+        let node = consensus::start(node_config, machine, queues.clone()).context("can't open the ledger")?;
         let shutdown = Shutdown::default();
         let calls = PeerCalls::new(config.node_id, config.cluster.clone(), queues.watch_members(), self.dial.to(Service::Peer));
         let links = PeerLinks::start(config.node_id, config.cluster.clone(), queues, Arc::new(node.clone()), &self.dial);
-        let engine_config = EngineConfig {
-            cluster,
-            settings: config.engine.settings(),
-            history_days: config.engine.history_days,
-            history_runs: config.engine.history_runs,
-        };
+        let engine_config = config.engine.for_cluster(cluster);
         let workers = self.dial.to(Service::Worker);
-        let (engine, tasks) =
-            driver::start(engine_config, self.store.clone(), node.clone(), shared, workers, Arc::new(ToPeers(calls)), shutdown.clone());
+        let peers = Arc::new(ToPeers { calls, credentials: self.credentials.clone() });
+        let (engine, tasks) = driver::start(engine_config, self.store.clone(), node.clone(), shared, workers, peers, shutdown.clone());
         self.gate.peers.open(Arc::new(node.clone()), Arc::new(ForPeers(engine.clone())));
+        let watching = AbortOnDropHandle::new(tokio::spawn(self.premises.clone().watch(engine.clone())));
         self.late.came(engine);
         give_back_memory();
-        Ok(Running { node, tasks, shutdown, _links: links })
+        Ok(Running { node, tasks, shutdown, _links: links, _watching: watching })
     }
 
-    /// An empty directory: founds the cluster together with the others, or joins the one that is there (PROTOCOL G1).
+    /// The directory is empty: founds the cluster together with the others, or joins the existing one (PROTOCOL G1).
     async fn found(&self) -> Result<(ClusterId, BTreeMap<NodeId, String>)> {
         let config = &self.config;
         self.late.waits_for("waiting for the other controllers".into());
@@ -206,14 +204,14 @@ impl Surroundings {
         }
     }
 
-    /// The database says which cluster this is; a new one is named by whoever comes first.
+    /// Reads the id of the cluster from the database. The first controller of a new cluster sets it.
     async fn cluster_of_database(&self) -> Result<ClusterId> {
         let candidate = ClusterId(Uuid::new_v4());
         let mut said = None;
         loop {
             match self.store.found_cluster(candidate).await {
                 Ok(cluster) => return Ok(cluster),
-                Err(error @ StoreError::Refused(_)) => return Err(error).context("the database can't be used"),
+                Err(error @ StoreError::Refused(_)) => return Err(error).context("can't use the database"),
                 Err(error) => {
                     let waiting = format!("waiting for the database: {error}");
                     if said.is_none_or(|at: tokio::time::Instant| at.elapsed() >= STORE_SAID_EVERY) {
@@ -229,7 +227,7 @@ impl Surroundings {
 }
 
 impl Running {
-    /// Returns when a signal asks to stop; an error if a part has failed.
+    /// Returns when a signal asks to stop. Fails if a part has failed.
     async fn until_stop(&mut self, signals: &mut Signals) -> Result<()> {
         let status = self.node.status();
         let mut node_ends = status.clone();
@@ -242,12 +240,12 @@ impl Running {
         }
     }
 
-    /// Hands over what it leads, lets requests end, then stops deciding.
+    /// Transfers the leadership, waits for requests in progress, and then stops the engine.
     async fn stop(self, stop_http: &Shutdown, is_asked: bool) {
         if is_asked && self.node.status().borrow().is_leader() {
             match self.node.transfer_leadership(None).await {
-                Ok(()) => log::info!("stopping: leadership was handed over"),
-                Err(error) => log::warn!("stopping without a hand-over: {error}"),
+                Ok(()) => log::info!("stopping: another controller now leads"),
+                Err(error) => log::warn!("stopping, but can't transfer the leadership: {error}"),
             }
         } else if is_asked {
             log::info!("stopping");

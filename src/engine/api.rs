@@ -1,4 +1,5 @@
-//! What the rest of a controller may ask of its engine. Any controller answers all of it; what only the leader can do is passed on.
+//! The interface between the engine and the rest of a controller. Every controller implements all of it: a follower forwards requests that
+//! only the leader can fulfil.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,13 +9,14 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 pub use crate::engine::plan::{Peak, Plan};
+use crate::engine::verdict::Queue;
 use crate::model::{
-    AuditRecord, ClusterId, Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, NodeId, OutputPart, PausedBy, Revision, Run, RunId, Token,
-    UnixMs, WorkerId, WorkerInfo,
+    AccessRule, Announcements, AuditRecord, ClusterId, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, JobSpec, NodeId, OutputPart,
+    PausedBy, Revision, Run, RunId, Standing, Target, Token, Trouble, UnixMs, WorkerId, WorkerInfo,
 };
 use crate::store::{JobFilter, RunCursor, RunFilter};
 
-/// Why the engine does not do what it was asked.
+/// Why the engine refuses a request.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum EngineError {
     #[error("there is no such job")]
@@ -29,23 +31,23 @@ pub enum EngineError {
     /// The caller's revision is not the current one.
     #[error("the job is at revision {current}")]
     Stale { current: Revision },
-    #[error("the name `{name}` is taken by job {by}")]
+    #[error("job {by} already has the name `{name}`")]
     NameTaken { name: String, by: JobId },
-    /// Nobody leads, or the request was lost in a change of leader; it may be repeated.
-    #[error("no leader: {0}")]
+    /// There is no leader, or the request was lost during a takeover. The caller may retry.
+    #[error("temporarily unavailable: {0}")]
     NoLeader(String),
-    /// A named limit is reached; it may be repeated later.
+    /// A named limit is reached. The caller may retry later.
     #[error("too busy: {0}")]
     Busy(String),
-    /// What is needed for a sure answer is away (the database, a worker).
+    /// The database or a worker is needed for a correct answer, and is not available.
     #[error("unavailable: {0}")]
     Unavailable(String),
-    /// It can't be done as things are, and repeating it does not help.
+    /// The request conflicts with the current state. A retry does not help.
     #[error("{0}")]
     Conflict(String),
 }
 
-/// What a client wants of a job. `expected`: the revision that it means, if it named one.
+/// A change of a job. `expected` is the revision that the client has seen, if it named one.
 #[derive(Clone, PartialEq, Debug)]
 pub enum JobChange {
     Create(JobSpec),
@@ -54,7 +56,7 @@ pub enum JobChange {
         expected: Option<Revision>,
         spec: JobSpec,
     },
-    /// Replaces the job of this name, or creates it.
+    /// Replaces the job with this name, or creates it.
     PutByName {
         expected: Option<Revision>,
         spec: JobSpec,
@@ -65,25 +67,25 @@ pub enum JobChange {
     },
 }
 
-/// Who asks, and by which name the request is known if it is repeated.
+/// The sender of a request, for the audit and for idempotency.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Asker {
     pub author: String,
-    /// From where. Empty: nobody asked, and it is no matter for the audit.
+    /// The address of the client. Empty for requests that the program makes itself: the audit ignores them.
     pub address: String,
-    /// Names the request, if its client may repeat it: method, path and `Idempotency-Key`.
+    /// Identifies the request if the client may repeat it: method, path and `Idempotency-Key`.
     pub key: Option<String>,
 }
 
-/// What a change has done.
+/// The result of a change.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Changed {
-    /// The job as it is now; none if it was deleted.
+    /// The job after the change. None if it was deleted.
     pub job: Option<Job>,
-    /// This revision fires after this instant; the one before it up to there (PROTOCOL B3).
+    /// Fires after this instant use the new revision, earlier ones the previous revision (PROTOCOL B3).
     pub effective_from: UnixMs,
     pub is_new: bool,
-    /// Runs that a pause or a deletion takes back, and that may still start: their workers have not said yet that they will not.
+    /// Runs that a pause or a deletion takes back, but that may still start because their workers have not confirmed yet.
     pub pending: u32,
 }
 
@@ -91,30 +93,30 @@ pub struct Changed {
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct JobList {
     pub jobs: Vec<Job>,
-    /// Jobs that match the filter on all pages together.
+    /// Jobs on all pages that match the filter.
     pub total: u64,
     pub has_more: bool,
 }
 
-/// What came of a request for a run.
+/// The result of a request for a manual run.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Triggered {
     pub run: Run,
-    /// False: this Idempotency-Key has named this run before.
+    /// False if an earlier request with this `Idempotency-Key` created the run.
     pub is_new: bool,
 }
 
-/// A page of the output of a run that the store does not have yet.
+/// A page of output that is not in the database yet.
 #[derive(Clone, PartialEq, Debug)]
 pub struct LiveOutput {
     pub parts: Vec<OutputPart>,
-    /// Offset from which to go on.
+    /// The offset of the next page.
     pub next: u64,
-    /// The run has ended and nothing comes after `next`.
+    /// The run has ended, and there is no output after `next`.
     pub is_complete: bool,
 }
 
-/// When a job runs next.
+/// The next run of a job.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, JsonSchema)]
 pub struct Coming {
     /// When it is due.
@@ -125,12 +127,31 @@ pub struct Coming {
     pub job_name: String,
 }
 
+/// All settings of notifications, including their secrets.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Notifications {
+    /// Targets by name, with their delivery state.
+    pub targets: Vec<(String, Target, Standing)>,
+    pub announcements: Announcements,
+}
+
+/// A change of the notification settings.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum NotificationsChange {
+    /// None deletes the target.
+    Target {
+        name: String,
+        target: Option<Target>,
+    },
+    Announcements(Announcements),
+}
+
 /// The newest records of the audit.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct AuditEnd {
-    /// Ledger, number and hash of the very newest one.
+    /// Ledger number, record number and hash of the newest record.
     pub newest: (u64, u64, String),
-    /// Those that wait for the database.
+    /// Records that are not in the database yet.
     pub waiting: Vec<AuditRecord>,
 }
 
@@ -138,130 +159,167 @@ pub struct AuditEnd {
 pub struct ClusterInfo {
     /// The id of the cluster.
     pub cluster_id: ClusterId,
-    /// The controller that leads. null: none is known.
+    /// The `--node-id` of the leader. null: unknown.
     pub leader: Option<NodeId>,
-    /// How many elections there were.
+    /// The number of the current term. Each election raises it.
     pub term: u64,
-    /// The last entry of the log that a majority has.
+    /// The last log entry that a majority of the controllers has.
     pub commit: u64,
-    /// The last entry that this controller has applied.
+    /// The last log entry that this controller has applied.
     pub applied: u64,
-    /// What all controllers can read. It rises when the last one has been upgraded.
+    /// The feature level that all controllers support. It rises after the upgrade of the last controller.
     pub level: u32,
     /// The controllers.
     pub members: Vec<MemberInfo>,
+    /// The problems of the cluster. Empty: all is well.
+    pub troubles: Vec<Trouble>,
+}
+
+impl ClusterInfo {
+    /// Whether this controller can do its work.
+    pub fn is_ready(&self) -> bool {
+        self.troubles.iter().all(|trouble| trouble.blocks.is_none())
+    }
+}
+
+/// The values for `/metrics`.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Measures {
+    pub is_leader: bool,
+    pub jobs: u64,
+    /// Runs that were decided and have not ended.
+    pub open_runs: u64,
+    /// Data that is not in the database yet.
+    pub unrecorded_runs: Queue,
+    pub unrecorded_change_bytes: Queue,
+    /// Filled only on the leader. Jobs with problems come first.
+    pub of_jobs: Vec<JobMeasures>,
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub struct JobMeasures {
+    pub id: JobId,
+    pub name: String,
+    /// A scheduled run should have started by now, and neither it nor a later one has.
+    pub is_overdue: bool,
+    /// Failed runs since the last success.
+    pub failures: u32,
+    pub last_success_at: Option<UnixMs>,
+    pub next_run_at: Option<UnixMs>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, JsonSchema)]
 pub struct MemberInfo {
     /// The `--node-id` of the controller.
     pub id: NodeId,
-    /// Where the others reach it.
+    /// The address at which other controllers reach it.
     pub address: String,
     /// `leader`, `follower` or `learner`.
     pub role: &'static str,
-    /// Whether it was heard of just now.
+    /// Whether this controller reaches it.
     pub reachable: bool,
-    /// The last entry that it has applied.
+    /// The last log entry that it has applied.
     pub applied: Option<u64>,
-    /// What it can read.
+    /// The feature level that it supports.
     pub level: Option<u32>,
-}
-
-/// Whether this node does its part; each `Some` is a reason why not, for people.
-#[derive(Clone, PartialEq, Debug, Default, Serialize)]
-pub struct Readiness {
-    pub leader: Option<String>,
-    pub worker: Option<String>,
-    pub clock: Option<String>,
-    /// Deciding stands still: a limit is reached (PROTOCOL B10).
-    pub deciding: Option<String>,
-    /// What is wrong although this node does its part.
-    pub warnings: Vec<String>,
-}
-
-impl Readiness {
-    pub fn is_ready(&self) -> bool {
-        self.leader.is_none() && self.worker.is_none() && self.clock.is_none() && self.deciding.is_none()
-    }
 }
 
 #[async_trait]
 pub trait Engine: Send + Sync + 'static {
-    /// The checked clock (PROTOCOL H); an error if it may not be trusted now.
+    /// The time, if the clock is good (PROTOCOL H).
     fn now(&self) -> Result<UnixMs, EngineError>;
-    /// The same, for what it decides: waits, not for long, for a clock of which it is not known yet whether it may be trusted.
+    /// Like `now`, but waits briefly if the clock has not been compared yet.
     async fn checked_now(&self) -> Result<UnixMs, EngineError>;
-    /// Waits until this node has all that was answered anywhere before the call (PROTOCOL A4). False: nobody can say, since no leader is
-    /// known; what is read next may be old.
+    /// Waits until this node has applied everything that any controller answered before this call (PROTOCOL A4). Returns false if there is
+    /// no known leader: the next read may then be outdated.
     async fn catch_up(&self) -> bool;
 
-    /// Changes a job. Returns when the change is in force, and for a pause or a deletion once nothing is pending, or after a second.
+    /// Changes a job. Returns when the change is applied. After a pause or a deletion, also waits up to a second until no run is pending.
     async fn change(&self, change: JobChange, asker: Asker) -> Result<Changed, EngineError>;
-    /// Something has come of this request before: it is answered by that, whatever it says.
+    /// Whether the ledger remembers the result of this request. `change` then returns that result and ignores the content.
     fn is_repeated(&self, asker: &Asker) -> bool;
     fn job(&self, id: JobId) -> Option<Job>;
     fn job_named(&self, name: &str) -> Option<Job>;
-    /// Whether a job ever had this id.
+    /// Whether a job with this id exists or has existed.
     fn job_existed(&self, id: JobId) -> bool;
-    /// Jobs behind `after` that match.
+    /// Matching jobs with ids greater than `after`.
     async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobList, EngineError>;
-    /// As `Changed::pending`.
+    /// See `Changed::pending`.
     fn pending(&self, job: JobId) -> u32;
-    /// Versions of a job that the database does not have yet, newest first.
+    /// Revisions of a job that are not in the database yet, newest first.
     fn unrecorded_changes(&self, job: JobId) -> Vec<JobRecord>;
-    /// The next run of each job in a folder, or of all jobs: the earliest `count` of them.
+    /// The next run of each job, in one folder or in all: the earliest `count`.
     async fn coming(&self, folder: Option<String>, now: UnixMs, count: usize) -> Result<Vec<Coming>, EngineError>;
 
-    /// The next 24 hours. Looks at every job.
+    /// The plan for the next 24 hours. Reads every job.
     async fn plan(&self, now: UnixMs) -> Result<Plan, EngineError>;
 
-    /// All folders in which jobs lie or on which something is set, by path.
+    /// All folders that have jobs or settings, by path.
     async fn folders(&self) -> Result<Vec<FolderInfo>, EngineError>;
-    /// Sets what holds for a folder.
+    /// Replaces the settings of a folder.
     async fn set_folder(&self, path: String, folder: Folder, asker: Asker) -> Result<(), EngineError>;
-    /// The pause that holds for a job of this name.
+    /// The pause that applies to a job with this name.
     fn paused_by(&self, name: &str) -> Option<PausedBy>;
 
-    /// Asks for a run now. Answers once the request is applied; the run is then open (or, by overlap, waiting or skipped).
+    /// Requests a run. Returns when the request is applied. By then the run is open, waiting or skipped, as the job's `overlap` says.
     async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, asker: Asker) -> Result<Triggered, EngineError>;
-    /// Asks for an end of a run. Answers once the request is applied, with the run as it is then; a run that has ended stays as it is.
+    /// Asks a run to end. Returns the run when the request is applied. A run that has ended does not change.
     async fn cancel(&self, run: RunId, asker: Asker) -> Result<Run, EngineError>;
 
-    /// A run that is open or not recorded yet.
+    /// Returns a run that is open or not in the database yet.
     fn live_run(&self, id: RunId) -> Option<Run>;
-    /// The newest open and unrecorded runs that match and stand behind `after` in the history, newest first (by `scheduled_at`, then id);
-    /// at most `limit`. They go before the database's rows of the same id.
+    /// Matching runs that are open or not in the database yet, after the cursor `after`, newest first (by `scheduled_at`, then id), at most
+    /// `limit`. If the database has a run with the same id, this one is newer.
     async fn live_runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: usize) -> Vec<Run>;
-    /// The newest open or unrecorded run of each of these jobs that was launched (not `skipped`) and whose instant has come.
+    /// The latest open or unrecorded run of each job that was launched (not `skipped`) and is due by now.
     async fn live_last_runs(&self, jobs: &[JobId]) -> Vec<Run>;
-    /// Output of a run that is live, from `from` on; waits up to `wait` for more while it goes on. None: the run is not live, the database
-    /// has it.
+    /// Output of a run that is open or not recorded yet, beginning at `from`. Waits up to `wait` for more output. None means that the
+    /// database has the run.
     async fn live_output(&self, run: RunId, from: u64, bytes_max: u32, wait: Duration) -> Result<Option<LiveOutput>, EngineError>;
 
     fn workers(&self) -> Vec<WorkerInfo>;
-    /// Has a worker take no new runs and give back what it has not started, or ends that.
+    /// Starts or ends draining a worker: it gets no new runs, and returns those that it has not started.
     async fn drain_worker(&self, worker: WorkerId, is_drained: bool, asker: Asker) -> Result<(), EngineError>;
-    /// The worker is gone for good: what it may have run is lost, and its jobs go on. Refused while it may live.
+    /// Declares a worker as lost for good. Its open runs end as `lost`. Refused while the worker may be alive.
     async fn forget_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError>;
 
-    /// A token or session, expired or not. An error while nobody leads: then nobody knows whether it was revoked.
+    /// Creates an invitation for a worker, and returns its text.
+    async fn invite_worker(&self, invitation: Invitation, asker: Asker) -> Result<String, EngineError>;
+    /// All invitations, with the workers that have joined by them. They don't contain the secrets.
+    fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)>;
+    /// Revokes an invited worker. It can be invited again.
+    async fn revoke_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError>;
+
+    /// A token or session, even if it has expired. Fails without a leader, because the token may have been revoked.
     async fn token(&self, id: &str) -> Result<Option<Token>, EngineError>;
-    /// All of them, by id.
+    /// All tokens and sessions, by id.
     fn tokens(&self) -> Vec<(String, Token)>;
-    /// Keeps a token, or revokes it.
+    /// Stores a token. None revokes it.
     async fn put_token(&self, id: &str, token: Option<Token>, asker: Asker) -> Result<(), EngineError>;
 
-    /// The end of the audit, as far as the database may not have it.
+    /// All targets and rules of notifications.
+    fn notifications(&self) -> Notifications;
+    async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Result<(), EngineError>;
+    /// Sends a test message to a target. The error says why the target did not accept it.
+    async fn test_target(&self, name: &str, asker: Asker) -> Result<(), EngineError>;
+
+    /// The rights of people and programs that an identity provider has identified. Fails without a leader, like `token`.
+    async fn access_rules(&self) -> Result<Vec<AccessRule>, EngineError>;
+    /// Stores a rule. None deletes it.
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, asker: Asker) -> Result<(), EngineError>;
+
+    /// The newest audit records, which may not be in the database yet.
     fn audit(&self) -> AuditEnd;
 
+    /// The members of the cluster and its troubles.
     fn cluster(&self) -> ClusterInfo;
-    /// Makes a controller a member: a learner first, and a voter once it has caught up. Answers when it is one of both; a member with this
-    /// address stays as it is.
+    /// The values for `/metrics`, for at most `jobs_max` jobs.
+    async fn measure(&self, jobs_max: usize) -> Measures;
+    /// Adds a controller as a learner, and makes it a voter when it has caught up. Returns when it is a learner or voter. Does nothing if a
+    /// member has this address already.
     async fn add_member(&self, id: NodeId, address: String, asker: Asker) -> Result<(), EngineError>;
-    /// Answers when the members have agreed to go on without it.
+    /// Removes a controller. Returns when the members have agreed.
     async fn remove_member(&self, id: NodeId, asker: Asker) -> Result<(), EngineError>;
-    /// Hands leadership to `to`, or to the voter that lags least; answers when this has happened.
+    /// Transfers the leadership to `to`, or to the most up-to-date voter. Returns when the new leader is elected.
     async fn transfer_leadership(&self, to: Option<NodeId>, asker: Asker) -> Result<(), EngineError>;
-    fn readiness(&self) -> Readiness;
 }

@@ -1,32 +1,33 @@
-//! Whether this node's wall clock may be trusted with deciding (PROTOCOL H). Pure: readings and samples of other clocks go in.
+//! Judges whether this node's wall clock is good enough to decide by (PROTOCOL H). Pure: the caller passes readings of the clock and
+//! samples of other clocks.
 //!
-//! A clock is good if it is within the limit of a majority of the configured controllers, itself included; where that leaves a tie,
-//! workers break it (H2). With one controller that is always so. Where there are others, a clock is not good before they have said so: not
-//! in the first moments of a node's life, and not after a jump against BOOTTIME (H3). Once proved it stays good until it is contradicted,
-//! though nobody may be heard any more.
+//! Rules:
+//! - A clock is good if it agrees with a majority of the configured controllers, itself included. Workers break ties (H2). A single
+//!   controller is always right.
+//! - A clock is unproved until a majority has been heard: after the start of the node, and after a jump (H3). Once it is good, it stays
+//!   good until others contradict it.
+//! - The offset to another controller may be wrong by half the round trip. A good clock gets the benefit of the doubt.
+//! - A worker sends its time with each heartbeat. Because the message takes time, the worker's clock can only seem to be late.
 //!
-//! A sample of another controller's clock is off by half its round trip at most, which speaks in favour of the clock while it is good. A
-//! worker says its time with each heartbeat, which takes an unknown time to arrive: that only makes it look behind.
-//!
-//! Left out: whoever takes the samples, and what follows from a bad clock (`driver`).
+//! The driver takes the samples, and handles a bad clock.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use crate::model::{NodeId, SessionId, UnixMs};
 use crate::mutation::{self, Mutation};
 
-/// Samples of one source that count: the newest few, of the last seconds.
+/// Only the newest samples of each source count.
 const SAMPLES_MAX: usize = 8;
 const SAMPLE_AGE_MS_MAX: i64 = 10_000;
-/// Clocks that are further apart than 100 years are as good as that far apart.
+/// Larger offsets are cut to 100 years, so that calculations can't overflow.
 const OFFSET_MS_MAX: i64 = 100 * 366 * 86_400_000;
-/// A clock that was bad is good again after so long within half the limit.
+/// How long a bad clock must stay within half the limit to be good again.
 const REGAIN_MS: i64 = 10_000;
-/// After a jump, readings that go on steadily for so long show that it is over.
+/// How long the clock must run steadily after a jump.
 const STEADY_MS: i64 = 100;
-/// A clock that is not proved yet, and is contradicted by as many as agree, waits so long for others to speak before it counts as bad.
+/// How long an unproved clock waits for more votes if as many agree as disagree. Then it counts as bad.
 const TIE_PATIENCE_MS: i64 = 3_000;
-/// How long a heartbeat may be under way and still count as the worker's time.
+/// The longest transit time of a heartbeat that is not taken for a wrong clock.
 const HEARTBEAT_DELAY_MS_MAX: i64 = 500;
 
 /// One reading of both clocks of a node.
@@ -37,13 +38,13 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// By how much the wall has gone ahead of BOOTTIME since an earlier reading.
+    /// How much the wall clock has gained on BOOTTIME since `earlier`.
     fn since(self, earlier: Reading) -> i64 {
         self.wall.since(earlier.wall) - (self.boot_ms - earlier.boot_ms)
     }
 }
 
-/// Whose clock was looked at.
+/// The node that a sample comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Source {
     Controller(NodeId),
@@ -59,7 +60,7 @@ struct Sample {
 
 pub struct ClockJudge {
     skew_ms_max: i64,
-    /// The other voters; none while the configuration is not known.
+    /// The other voters. None until the configuration is known.
     others: Option<HashSet<NodeId>>,
     samples: HashMap<Source, VecDeque<Sample>>,
     last: Option<Reading>,
@@ -67,15 +68,16 @@ pub struct ClockJudge {
     standing: Standing,
 }
 
-/// What is known of this clock.
+/// The judgement about this clock.
 #[derive(Clone, Copy, PartialEq, Debug)]
 enum Standing {
-    /// Not compared with a majority since this node was started, or its clock jumped; since when those heard contradict it.
+    /// Not compared with a majority since the node started or the clock jumped. The field says since when the votes have been tied or
+    /// against it.
     Unproved {
         tied_since_boot_ms: Option<i64>,
     },
     Good,
-    /// The majority has another time; since when it has been well within the limit all the same.
+    /// The majority has another time. The field says since when the clock has been well within the limit again.
     Outvoted {
         well_since_boot_ms: Option<i64>,
     },
@@ -87,17 +89,17 @@ impl Standing {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Verdict {
-    /// A majority of the configured controllers agrees; or as many do as don't, and more of the workers.
+    /// A majority of the configured controllers agrees, or the votes are tied and most workers agree.
     With,
-    /// Too few have spoken.
+    /// Too few votes.
     Open,
-    /// More contradict than agree, or as many, and the workers don't help.
+    /// More votes against than for this clock but no majority, or a tie that the workers don't break.
     Tied,
-    /// A majority of the configured controllers has another time.
+    /// A majority of the configured controllers disagrees.
     Against,
 }
 
-/// What suspended deciding.
+/// A jump of the wall clock. It suspends deciding.
 #[derive(Clone, Copy)]
 struct Jump {
     ms: i64,
@@ -105,7 +107,7 @@ struct Jump {
     is_steady: bool,
 }
 
-/// What the other clocks say.
+/// How many other clocks agree with this one.
 #[derive(Clone, Copy, Default, PartialEq, Debug)]
 struct Votes {
     agree: usize,
@@ -123,25 +125,25 @@ impl ClockJudge {
         ClockJudge { skew_ms_max, others: None, samples: HashMap::new(), last: None, jump: None, standing: Standing::NEW }
     }
 
-    /// The voters besides this node: of their clocks and its own, a majority counts.
+    /// Sets the other voters. Together with this node, they form the majority.
     pub fn set_others(&mut self, others: impl IntoIterator<Item = NodeId>) {
         let others: HashSet<NodeId> = others.into_iter().collect();
         self.samples.retain(|source, _| !matches!(source, Source::Controller(id) if !others.contains(id)));
         self.others = Some(others);
     }
 
-    /// These sessions are over.
+    /// Forgets the samples of closed sessions.
     pub fn retain_workers(&mut self, is_open: impl Fn(SessionId) -> bool) {
         self.samples.retain(|source, _| !matches!(source, Source::Worker(id) if !is_open(*id)));
     }
 
-    /// By how much another clock is ahead of this node's wall, as it seemed, and how long asking took (0 for a heartbeat).
+    /// Adds a sample: how far another clock is ahead of this node's wall clock, and the round trip of the request (0 for a heartbeat).
     pub fn sample(&mut self, source: Source, offset_ms: i64, rtt_ms: i64, boot_ms: i64) {
         if self.jump.is_some_and(|jump| boot_ms <= jump.at_boot_ms) {
-            return; // taken by the clock as it was
+            return; // Taken before the jump.
         }
         let samples = self.samples.entry(source).or_default();
-        // Others may say whatever they like, and it is computed with.
+        // Other nodes can send any value.
         let offset_ms = offset_ms.clamp(-OFFSET_MS_MAX, OFFSET_MS_MAX);
         samples.push_back(Sample { offset_ms, rtt_ms, at_boot_ms: boot_ms });
         while samples.len() > SAMPLES_MAX {
@@ -149,8 +151,8 @@ impl ClockJudge {
         }
     }
 
-    /// Takes a reading; answers the jump of the wall clock that it shows, if it shows one. Deciding is suspended from then on, until later
-    /// readings show the clock going on steadily, and the other controllers have been asked anew (PROTOCOL H3).
+    /// Takes a reading. Returns the jump of the wall clock since the last reading, if there was one. A jump suspends deciding until the
+    /// clock runs steadily and the other controllers have been asked again (PROTOCOL H3).
     pub fn observe(&mut self, reading: Reading) -> Option<i64> {
         let jump_ms = self.observe_jump(reading);
         for samples in self.samples.values_mut() {
@@ -162,7 +164,7 @@ impl ClockJudge {
         jump_ms
     }
 
-    /// Whether the wall clock was set since it was last observed.
+    /// Whether the wall clock has jumped since the last reading.
     pub fn has_jumped(&self, reading: Reading) -> bool {
         self.last.is_some_and(|last| self.is_jump(reading.since(last)))
     }
@@ -181,7 +183,7 @@ impl ClockJudge {
         if self.is_jump(jump_ms) && !mutation::is(Mutation::JumpNotNoticed) {
             self.last = Some(reading);
             self.jump = Some(Jump { ms: jump_ms, at_boot_ms: reading.boot_ms, is_steady: false });
-            self.samples.clear(); // they were taken by the clock as it was
+            self.samples.clear(); // Taken before the jump.
             if !self.is_outvoted() {
                 self.standing = Standing::NEW;
             }
@@ -196,7 +198,7 @@ impl ClockJudge {
         None
     }
 
-    /// PROTOCOL H2: good when a majority says so, lost above the limit, regained below half of it for a while.
+    /// PROTOCOL H2: a majority makes a clock good. It turns bad above the limit, and good again after a while below half the limit.
     fn judge(&mut self, boot_ms: i64) {
         if mutation::is(Mutation::ClockNotCompared) {
             self.standing = Standing::Good;
@@ -225,7 +227,7 @@ impl ClockJudge {
         };
     }
 
-    /// What those that can be asked say of this clock.
+    /// Counts the votes of all nodes that were heard.
     fn verdict(&self, limit_ms: i64, distance_ms: impl Fn(Sample) -> i64) -> Verdict {
         let Some(others) = &self.others else { return Verdict::Open };
         let majority = others.len().div_ceil(2) + 1;
@@ -256,12 +258,12 @@ impl ClockJudge {
         if workers.agree > workers.differ { Verdict::With } else { Verdict::Tied }
     }
 
-    /// The sample with the least round trip; the newest of those.
+    /// The sample with the shortest round trip. Of several, the newest.
     fn best(&self, id: NodeId) -> Option<Sample> {
         self.samples.get(&Source::Controller(id))?.iter().rev().min_by_key(|sample| sample.rtt_ms).copied()
     }
 
-    /// By how much a worker's clock is ahead of this one, or (by its way here, at least) behind it.
+    /// How far a worker's clock is ahead of this one. Negative values include the transit time of the heartbeat.
     pub fn offset_of(&self, worker: SessionId) -> Option<i64> {
         self.samples.get(&Source::Worker(worker))?.iter().map(|sample| sample.offset_ms).max()
     }
@@ -270,7 +272,7 @@ impl ClockJudge {
         self.offset_of(worker).is_some_and(|offset_ms| offset_ms > limit_ms || offset_ms < -limit_ms - HEARTBEAT_DELAY_MS_MAX)
     }
 
-    /// Whether a worker's clock is off by more than the limit, as this clock sees it.
+    /// Whether a worker's clock differs from this one by more than the limit.
     pub fn is_worker_off(&self, worker: SessionId) -> bool {
         self.is_off(worker, self.skew_ms_max)
     }
@@ -279,30 +281,30 @@ impl ClockJudge {
         self.jump.is_none() && self.standing == Standing::Good
     }
 
-    /// The majority has another time: others should lead (PROTOCOL H1).
+    /// The majority has another time, so another controller should lead (PROTOCOL H1).
     pub fn is_outvoted(&self) -> bool {
         matches!(self.standing, Standing::Outvoted { .. })
     }
 
-    /// Too few other controllers were heard since this node was started, or its clock jumped.
+    /// Not compared with a majority since the node started or the clock jumped.
     pub fn is_unproved(&self) -> bool {
         matches!(self.standing, Standing::Unproved { .. })
     }
 
-    /// Why the clock may not be trusted, for people.
+    /// Why the clock is not good, as a message for people.
     pub fn trouble(&self) -> Option<String> {
         if self.is_outvoted() {
             let others = self.others.iter().flatten();
-            let offsets = others.filter_map(|id| Some(format!("{} ms off node {id}'s", -self.best(*id)?.offset_ms)));
+            let offsets = others.filter_map(|id| Some(format!("{} ms from controller {id}", -self.best(*id)?.offset_ms)));
             let mut offsets: Vec<String> = offsets.collect();
             offsets.sort();
             let limit_ms = self.skew_ms_max;
-            return Some(format!("this node's clock is not with the majority (limit {limit_ms} ms): {}", offsets.join(", ")));
+            return Some(format!("the clock of this controller is wrong: it differs by {} (allowed: {limit_ms} ms)", offsets.join(", ")));
         }
         if let Some(jump) = self.jump {
-            return Some(format!("the wall clock jumped by {} ms", jump.ms));
+            return Some(format!("the clock of this controller jumped by {} ms", jump.ms));
         }
-        self.is_unproved().then(|| "this node's clock has not been compared with those of a majority of the controllers yet".to_owned())
+        self.is_unproved().then(|| "the clock of this controller is not compared with a majority of the controllers yet".to_owned())
     }
 }
 
@@ -347,7 +349,7 @@ mod tests {
 
     const LIMIT: i64 = 500;
 
-    /// Samples (source, offset, round trip) taken just now, in a cluster with these other controllers.
+    /// Judges a clock in a cluster with these other controllers by fresh samples (source, offset, round trip).
     fn judged(others: &[NodeId], samples: &[(Source, i64, i64)]) -> bool {
         let mut judge = ClockJudge::new(LIMIT);
         judge.set_others(others.iter().copied());
@@ -368,27 +370,27 @@ mod tests {
             (true, &[2, 3], &[(node(2), -500, 0)]),
             (false, &[2, 3], &[(node(2), 501, 0), (node(3), -501, 0)]),
             (true, &[2, 3], &[(node(2), 9_000, 0), (node(2), 20, 1), (node(2), 700, 2), (node(3), 9_000, 0), (node(3), 1, 0)]),
-            // Nobody can be asked: workers don't make up for that.
+            // No other controller answers. Workers can't replace them.
             (false, &[2, 3], &[]),
             (false, &[2, 3], &[(worker(1), 0, 0), (worker(2), 0, 0)]),
-            // Only one of two can be asked, and contradicts.
+            // One of two others answers, and disagrees.
             (false, &[2, 3], &[(node(2), 9_000, 0)]),
             (true, &[2, 3], &[(node(2), 9_000, 0), (worker(1), -400, 0)]),
             (false, &[2, 3], &[(node(2), 9_000, 0), (worker(1), 9_000, 0)]),
             (false, &[2, 3], &[(node(2), 9_000, 0), (node(3), 9_000, 0), (worker(1), 0, 0), (worker(2), 0, 0)]),
-            // Two that disagree.
+            // A cluster of two that disagree.
             (false, &[2], &[]),
             (false, &[2], &[(node(2), 9_000, 0)]),
             (true, &[2], &[(node(2), 9_000, 0), (worker(1), 0, 0), (worker(2), 0, 0), (worker(3), 9_000, 0)]),
             (false, &[2], &[(node(2), 9_000, 0), (worker(1), 9_000, 0), (worker(2), 0, 0)]),
-            // Five.
+            // A cluster of five.
             (true, &[2, 3, 4, 5], &[(node(2), 9_000, 0), (node(3), 9_000, 0), (node(4), 0, 0), (node(5), 0, 0)]),
             (false, &[2, 3, 4, 5], &[(node(2), 9_000, 0), (node(3), 9_000, 0), (node(4), 9_000, 0), (node(5), 0, 0)]),
             (false, &[2, 3, 4, 5], &[(node(2), 9_000, 0), (node(3), 9_000, 0), (node(4), 0, 0)]),
-            // Two against one, or two alone, and nobody knows of the others.
+            // A cluster of five with too few votes.
             (false, &[2, 3, 4, 5], &[(node(2), 9_000, 0), (node(3), 0, 0)]),
             (false, &[2, 3, 4, 5], &[(node(2), 0, 0)]),
-            // A clock that is no voter's doesn't count.
+            // Clocks of nodes that are not voters don't count.
             (true, &[2], &[(node(2), 0, 0), (node(7), 9_000, 0), (node(8), 9_000, 0)]),
             (false, &[2], &[(node(7), 0, 0), (node(8), 0, 0)]),
         ] {
@@ -404,8 +406,8 @@ mod tests {
         judge.set_others([2, 3]);
         judge.observe(reading(1_060_000, 60_000));
         assert!(!judge.is_good() && judge.is_unproved() && !judge.is_outvoted(), "however long nobody answers");
-        assert!(judge.trouble().unwrap().contains("not been compared"));
-        // The wrong one speaks first: that is no verdict yet.
+        assert!(judge.trouble().unwrap().contains("is not compared"));
+        // The wrong clock answers first. That is not a majority yet.
         judge.sample(Source::Controller(3), 3_600_000, 0, 60_100);
         judge.observe(reading(1_060_100, 60_100));
         assert!(!judge.is_good(), "one against one");
@@ -456,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_lost_above_the_limit_and_regained_below_half_of_it_for_a_while() {
+    fn a_good_clock_turns_bad_above_the_limit_and_good_again_after_a_while_below_half_of_it() {
         let mut judge = ClockJudge::new(LIMIT);
         judge.set_others([2, 3]);
         let mut good_at = |from_s: i64, offset_ms: i64| -> Vec<bool> {
@@ -485,14 +487,14 @@ mod tests {
         judge.sample(Source::Controller(2), 0, 0, 100);
         judge.sample(Source::Controller(3), 0, 0, 100);
         assert!(judge.observe(reading(1_601_000, 1_000)).is_some());
-        judge.sample(Source::Controller(2), 0, 0, 1_000); // came in while the jump was being noticed
+        judge.sample(Source::Controller(2), 0, 0, 1_000); // Requested before the jump.
         judge.observe(reading(1_602_000, 2_000));
         assert!(!judge.is_good(), "steady, and nobody was asked since");
         for id in [2, 3] {
             judge.sample(Source::Controller(id), -600_000, 0, 2_100);
         }
         judge.observe(reading(1_602_200, 2_200));
-        assert!(judge.is_outvoted() && judge.trouble().unwrap().contains("600000 ms off node 2's"));
+        assert!(judge.is_outvoted() && judge.trouble().unwrap().contains("600000 ms from controller 2"));
 
         let mut judge = ClockJudge::new(LIMIT);
         judge.set_others([2, 3]);

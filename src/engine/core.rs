@@ -1,8 +1,8 @@
-//! The engine's core: from the ledger, the workers' health and the time to the commands that should be proposed next. Pure.
+//! The core of the engine: it reads the ledger, the health of the workers and the time, and returns the commands to propose next. Pure.
 //!
-//! It keeps an index of the ledger, renewed from the effects of applied commands and rebuilt from the ledger at any time: what is
-//! outstanding follows from the state, never from what was said before. The driver has one proposal in flight at a time and asks for the
-//! next one when the ledger has applied it, so that no plan is made twice.
+//! It keeps an index of the ledger. Applied commands update the index, and it can be rebuilt from the ledger at any time. So all plans
+//! follow from the current state, not from earlier plans. The driver has only one proposal in flight, and asks for the next plan when the
+//! ledger has applied it. So nothing is planned twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,17 +15,19 @@ use super::policy::{self, Span};
 use super::staging::Staging;
 use super::timers::{self, Timers};
 
-/// Fires and skips in one entry, roughly, at most.
+/// Approximate limit of fates in one entry.
 pub const FATES_PER_ENTRY_MAX: usize = 10_000;
-/// Deciding looks so much further than it must, so that fires a few milliseconds apart share an entry.
+/// How many jobs a message names if their runs use all slots.
+const HOLDERS_NAMED: usize = 3;
+/// A decision covers this much more time than necessary, so that fires a few milliseconds apart share an entry.
 const DECIDE_SLACK_MS: i64 = 250;
-/// A watermark that lies so much further ahead than deciding and two good clocks explain came from a wrong clock (PROTOCOL H4).
+/// If the watermark is further ahead than look-ahead and good clocks explain, by this margin, a wrong clock moved it there (PROTOCOL H4).
 const FAR_AHEAD_MS: i64 = 1_000;
-/// A run that waits for so long at a full worker goes to one that has room.
+/// How long a due run waits at a full worker before it moves to one with a free slot.
 const STUCK_MS: i64 = 1_000;
-/// A run that was moved like that stays where it is for so long.
+/// How long a moved run then stays with its new worker.
 const MOVE_AGAIN_MS: i64 = 10_000;
-/// Workers come back to a new leader within so long: before that it doesn't say that there is none.
+/// How long a new leader waits for workers before it reports that there are none.
 const WORKERS_COME_MS: i64 = 5_000;
 /// How long a manual run waits for a worker.
 const MANUAL_WAIT_MS: i64 = 10 * 60 * 1000;
@@ -33,19 +35,19 @@ const MANUAL_WAIT_MS: i64 = 10 * 60 * 1000;
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     pub lookahead_ms: i64,
-    /// How far a good clock may be off.
+    /// The clock limit.
     pub skew_ms_max: i64,
     pub unrecorded_max: u64,
-    /// Fates in one entry, roughly, at most; a larger decision goes in parts (PROTOCOL B2).
+    /// Approximate limit of fates in one entry. A larger decision is committed in parts (PROTOCOL B2).
     pub fates_max: usize,
 }
 
-/// The commands of one entry, with room for what callers want: behind the first one, before the others.
+/// The commands of the next entry. The driver inserts the callers' commands between `first` and the rest.
 #[derive(Default, Debug)]
 pub struct Plan {
-    /// A decision, or what takes the watermark back. It was made for the state as it is, so nothing comes before it.
+    /// A decision or a `Rewind`. It is valid only for the current state, so it comes first.
     pub first: Option<Command>,
-    /// The watermark stands far enough behind it that a change can't fire into the past.
+    /// After `first`, the watermark is far enough ahead for changes that could fire (PROTOCOL B3).
     pub takes_changes: bool,
     pub others: Vec<Command>,
 }
@@ -53,21 +55,22 @@ pub struct Plan {
 pub struct Core {
     settings: Settings,
     timers: Timers,
-    /// Jobs whose waiting fires may be ruled on now, and instants at which others may.
+    /// Jobs whose waiting fires can be resolved now. `rulings_at` has the instants at which others can.
     rulings: BTreeSet<JobId>,
     rulings_at: BTreeSet<(UnixMs, JobId)>,
-    /// Open runs that nobody has, by their start.
+    /// Open runs without a worker, by start time.
     unassigned: BTreeSet<(UnixMs, RunId)>,
     unassigned_starts: BTreeMap<RunId, UnixMs>,
-    /// What the workers have to be told.
+    /// The orders for each worker.
     pub staging: Staging,
-    /// Workers at which runs were stuck when that was last looked at: others get new work first.
+    /// Workers that had due runs waiting at the last check. Other workers get new runs first.
     pub full_workers: BTreeSet<SessionId>,
-    /// Runs that were moved from such a worker lately, and when.
+    /// Runs that moved away from a full worker recently, with the time of the move.
     moved: BTreeMap<RunId, UnixMs>,
-    /// Runs that did not start under these epochs, as their workers have said: kept until the ledger has it, since they say it once.
+    /// Runs that their workers reported as not started, with the epoch. Workers report this only once, so it is kept here until the ledger
+    /// has it.
     not_started: BTreeMap<RunId, Epoch>,
-    /// When this node made its first plan as the leader.
+    /// When this node made its first plan as leader.
     leads_since: Option<UnixMs>,
 }
 
@@ -97,20 +100,20 @@ impl Core {
         core
     }
 
-    /// Makes the index anew; the old one goes first, so that there are never two.
+    /// Rebuilds the index. Drops the old one first, so that there are never two in memory.
     pub fn rebuild(&mut self, ledger: &Ledger) {
         *self = Core::new(self.settings, &Ledger::default());
         *self = Core::new(self.settings, ledger);
     }
 
-    /// This node begins to lead, or has stopped: nobody was told anything, and nothing is planned. What follows from the ledger alone is
-    /// warm on every controller and stays, so that taking over costs what is due, not what exists.
+    /// Resets everything that belongs to a leader, when this node starts or stops leading. Keeps the timers, which every controller has up
+    /// to date. So the cost of a takeover depends on the number of open runs, not on the number of jobs.
     pub fn take_over(&mut self, ledger: &Ledger) {
         let timers = std::mem::take(&mut self.timers);
         *self = Core::with_timers(self.settings, timers, ledger);
     }
 
-    /// Renews the index after commands were applied.
+    /// Updates the index after commands were applied.
     pub fn absorb(&mut self, ledger: &Ledger, effects: &[Effect]) {
         for effect in effects {
             match *effect {
@@ -119,13 +122,13 @@ impl Core {
                 Effect::Waiting(id) => {
                     self.rulings.insert(id);
                 }
-                Effect::Session(_) | Effect::Unrecorded => {}
+                Effect::Decided(..) | Effect::Session(_) | Effect::Unrecorded => {}
             }
         }
         self.timers.advance(ledger);
     }
 
-    /// What was on its way is lost or void: plan anew.
+    /// A proposal was lost or refused: plans it again.
     pub fn forget_plans(&mut self, ledger: &Ledger) {
         self.rulings.extend(ledger.waiting().map(|fire| fire.job));
     }
@@ -142,22 +145,22 @@ impl Core {
         self.staging.look_at(id, run.map(|run| &**run));
     }
 
-    /// The worker says that this run did not start under this epoch, and never will (PROTOCOL D1).
+    /// A worker has confirmed that the run did not start under this epoch and never will (PROTOCOL D1).
     pub fn not_started(&mut self, run: RunId, epoch: Epoch) {
         self.not_started.insert(run, epoch);
     }
 
-    /// Whether deciding has to stand still (PROTOCOL B10).
+    /// Whether deciding must stop because the ledger is full (PROTOCOL B10).
     pub fn is_full(&self, ledger: &Ledger) -> bool {
         ledger.unrecorded_len() >= self.settings.unrecorded_max && !mutation::is(Mutation::NoBound)
     }
 
-    /// Runs that wait for a worker.
+    /// The number of runs without a worker.
     pub fn unassigned_len(&self) -> usize {
         self.unassigned.len()
     }
 
-    /// What should be proposed now. `has_changes`: changes of jobs wait that may only follow a decision (PROTOCOL B3).
+    /// Returns the commands to propose now. `has_changes`: changes are waiting that need a decision first (PROTOCOL B3).
     pub fn plan(&mut self, ledger: &Ledger, now: UnixMs, fleet: &mut Fleet, has_changes: bool) -> Plan {
         self.leads_since.get_or_insert(now);
         if let Some(rewind) = self.rewind(ledger, now) {
@@ -176,7 +179,7 @@ impl Core {
         Plan { first, takes_changes, others }
     }
 
-    /// When to plan again, if nothing happens before.
+    /// When to plan again if nothing happens before.
     pub fn wake_at(&self, ledger: &Ledger) -> Option<UnixMs> {
         let ahead = self.settings.lookahead_ms;
         let timer = self.timers.earliest().filter(|_| !self.is_full(ledger)).map(|due| due - ahead);
@@ -213,7 +216,7 @@ impl Core {
         }
     }
 
-    /// Gives runs to workers, and gives up those that wait for too long. Those that no worker may take don't hold up those behind them.
+    /// Assigns runs to workers, and ends those that have waited too long. A run that no worker can take does not block the runs behind it.
     fn plan_unassigned(&self, ledger: &Ledger, now: UnixMs, fleet: &mut Fleet, commands: &mut Vec<Command>) {
         let due = self.unassigned.iter().take_while(|(at, _)| *at <= now + self.settings.lookahead_ms);
         let mut by_job: BTreeMap<JobId, Vec<&OpenRun>> = BTreeMap::new();
@@ -221,19 +224,21 @@ impl Core {
             by_job.entry(run.job).or_default().push(run);
         }
         let (mut assign, mut given_up) = (Vec::new(), Vec::new());
+        let mut holders: BTreeMap<Option<BTreeSet<SessionId>>, Option<String>> = BTreeMap::new();
         let may_come = fleet.sessions.is_empty() && self.leads_since.is_none_or(|since| now.since(since) < WORKERS_COME_MS);
         for (job, runs) in by_job {
             let Some(job) = ledger.job(job) else { continue };
-            let selector = &job.spec.worker_selector;
             let missed: BTreeSet<RunId> = too_late(ledger, &job, &runs, now).into_iter().map(|run| run.id).collect();
             for run in &runs {
                 let is_late = now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000;
                 if missed.contains(&run.id) && may_come {
                     continue;
                 } else if missed.contains(&run.id) {
-                    let (reason, cause) = fleet.why_nobody(selector, now.since(run.start_at));
+                    let full = holders.entry(fleet.full_workers(&job.spec));
+                    let holders = full.or_insert_with_key(|full| holders_of_slots(ledger, full.as_ref()?));
+                    let (reason, cause) = fleet.why_nobody(&job.spec, now.since(run.start_at), holders.as_deref());
                     given_up.push((run.id, reason, cause));
-                } else if let Some(session) = if is_late { fleet.choose_with_room(selector) } else { fleet.choose(selector) } {
+                } else if let Some(session) = if is_late { fleet.choose_with_room(&job.spec) } else { fleet.choose(&job.spec) } {
                     assign.push(Assign { run: run.id, session, is_late });
                 }
             }
@@ -249,8 +254,7 @@ impl Core {
         }
     }
 
-    /// Asks runs back that have waited at a full worker since their instants: those that are too late there, and those for which another
-    /// worker has room.
+    /// Asks back due runs that wait at full workers: those that would start too late, and those for which another worker has a free slot.
     pub fn ask_back_stuck(&mut self, ledger: &Ledger, now: UnixMs, fleet: &Fleet, has_started: impl Fn(RunId) -> bool) {
         let stuck = self.staging.waiting_since(now - STUCK_MS).into_iter().filter(|(_, run)| !has_started(*run)).collect::<Vec<_>>();
         self.moved.retain(|_, at| now.since(*at) < MOVE_AGAIN_MS);
@@ -263,10 +267,10 @@ impl Core {
         for (session, id) in stuck {
             let Some(run) = ledger.open_run(id) else { continue };
             let Some(job) = run.job(ledger).map(|job| job.unpack()) else { continue };
-            // One that was given to its worker late was to be caught up, and has no deadline any more.
+            // A run that was assigned late is caught up on purpose, so it has no deadline.
             let is_late = run.trigger == Trigger::Schedule && now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000;
             let is_movable = !self.moved.contains_key(&id);
-            if is_late || is_movable && fleet.take_room_beside(session, &job.spec.worker_selector, &mut room) {
+            if is_late || is_movable && fleet.take_room_beside(session, &job.spec, &mut room) {
                 self.moved.insert(id, now);
                 self.staging.ask_back(id);
             }
@@ -275,18 +279,18 @@ impl Core {
 
     // ---- deciding
 
-    /// Whether fires wait for a decision.
+    /// Whether fires are due for a decision.
     pub fn has_due(&self, ledger: &Ledger, now: UnixMs) -> bool {
         let is_due = self.timers.earliest().is_some_and(|due| due <= now + self.settings.lookahead_ms);
         ledger.has_begun() && !self.is_full(ledger) && (ledger.half().is_some() || is_due)
     }
 
-    /// How far the watermark must have come for a change that is proposed now (PROTOCOL B3).
+    /// The instant that the watermark must have reached before a change is applied (PROTOCOL B3).
     pub fn beyond(&self, now: UnixMs) -> UnixMs {
         now + self.settings.lookahead_ms.max(self.settings.skew_ms_max)
     }
 
-    /// The next decision, or the next part of it. `up_to`: to be decided although nothing is due.
+    /// The next decision, or the next part of a large one. `up_to` asks for a decision up to that instant even if nothing is due.
     fn decide(&self, ledger: &Ledger, now: UnixMs, up_to: Option<UnixMs>, fleet: &mut Fleet) -> Option<Command> {
         let is_wanted = up_to.is_some_and(|up_to| ledger.watermark() < up_to) && ledger.has_begun() && !self.is_full(ledger);
         if !self.has_due(ledger, now) && !is_wanted {
@@ -316,7 +320,7 @@ impl Core {
         Some(Command::Decide(decide))
     }
 
-    /// Takes back what a wrong clock has decided ahead, or has begun to (PROTOCOL H4).
+    /// Sets the watermark back if a wrong clock moved it too far ahead (PROTOCOL H4).
     fn rewind(&self, ledger: &Ledger, now: UnixMs) -> Option<Command> {
         let explained = self.beyond(now) + DECIDE_SLACK_MS + 2 * self.settings.skew_ms_max + FAR_AHEAD_MS;
         let decided_up_to = ledger.half().map_or(ledger.watermark(), |half| half.to.max(ledger.watermark()));
@@ -325,7 +329,24 @@ impl Core {
     }
 }
 
-/// Runs of one job that have waited for a worker for too long, and are not to be started late.
+/// Names the jobs whose runs use the slots of these workers, those with most runs first.
+fn holders_of_slots(ledger: &Ledger, full: &BTreeSet<SessionId>) -> Option<String> {
+    let mut counts: BTreeMap<JobId, usize> = BTreeMap::new();
+    for run in ledger.open_runs().filter(|run| run.assigned.as_ref().is_some_and(|to| full.contains(&to.session))) {
+        *counts.entry(run.job).or_default() += 1;
+    }
+    let mut jobs: Vec<(usize, JobId)> = counts.into_iter().map(|(job, count)| (count, job)).collect();
+    jobs.sort_by_key(|(count, job)| (std::cmp::Reverse(*count), *job));
+    let named: Vec<JobId> = jobs.iter().take(HOLDERS_NAMED).map(|(_, job)| *job).collect();
+    let names: Vec<String> = named.iter().filter_map(|job| Some(format!("`{}`", ledger.job(*job)?.spec.name))).collect();
+    match (names.is_empty(), jobs.len() - named.len()) {
+        (true, _) => None,
+        (false, 0) => Some(names.join(", ")),
+        (false, others) => Some(format!("{} and {others} other jobs", names.join(", "))),
+    }
+}
+
+/// Runs of one job that have waited too long for a worker, and must not start late.
 fn too_late<'a>(ledger: &Ledger, job: &Job, runs: &[&'a OpenRun], now: UnixMs) -> Vec<&'a OpenRun> {
     let deadline = now - i64::from(job.spec.start_deadline_s) * 1000;
     let late: Vec<&OpenRun> = runs.iter().filter(|run| run.trigger == Trigger::Schedule && run.start_at < deadline).copied().collect();

@@ -1,5 +1,5 @@
-//! Which scheduled runs were due, by arithmetic over the versions of the jobs. It doesn't look at what was decided, so that the two can be
-//! compared. Pure.
+//! Calculates which scheduled runs were due, from the revisions of the jobs. It does not read the decisions, so the two can be compared.
+//! Pure.
 
 use std::collections::HashMap;
 
@@ -9,11 +9,11 @@ use crate::model::{Job, JobId, JobRecord, Run, Scope, Trigger, UnixMs};
 use crate::schedule::JobFires;
 use crate::store::PastRevision;
 
-/// Steps over which one row of skipped runs is spread, at most: about a year.
+/// Over how many five-minute steps one row of skipped runs can spread: about a year.
 const STEPS_MAX: i32 = 100_000;
 
-/// How many runs were due after `from` and up to `to`, by scope and five minutes. `past`: the versions that counted at some time in between
-/// and have been replaced since; those that the ledger still has are left out.
+/// The number of runs due in (`from`, `to`], by scope and five-minute step. `past` has the revisions that were in force during this time
+/// and are replaced by now. Those that the ledger still has are ignored.
 pub fn count(ledger: &Ledger, past: &[PastRevision], from: UnixMs, to: UnixMs) -> Vec<(Scope, i32, u64)> {
     let mut counts = HashMap::new();
     in_force(ledger, past, None, to, |job, until| {
@@ -27,7 +27,7 @@ pub fn count(ledger: &Ledger, past: &[PastRevision], from: UnixMs, to: UnixMs) -
     counts.into_iter().map(|((scope, step), count)| (scope, step, count)).collect()
 }
 
-/// The runs of one job that were due after `from` and up to `to`, in order.
+/// The runs of one job that were due in (`from`, `to`], in order.
 pub fn instants(ledger: &Ledger, past: &[PastRevision], job: JobId, from: UnixMs, to: UnixMs) -> Vec<UnixMs> {
     let mut instants = Vec::new();
     in_force(ledger, past, Some(job), to, |job, until| {
@@ -37,7 +37,7 @@ pub fn instants(ledger: &Ledger, past: &[PastRevision], job: JobId, from: UnixMs
     instants
 }
 
-/// Hands over the versions that counted before `to`, each with the instant up to which it did.
+/// Passes each revision that was in force before `to` to the closure, with the instant at which it ended.
 fn in_force(ledger: &Ledger, past: &[PastRevision], only: Option<JobId>, to: UnixMs, mut see: impl FnMut(Job, UnixMs)) {
     let is_wanted = |id: JobId| only.is_none_or(|only| only == id);
     let one = only.and_then(|id| ledger.packed_job(id));
@@ -53,14 +53,14 @@ fn in_force(ledger: &Ledger, past: &[PastRevision], only: Option<JobId>, to: Uni
     }
 }
 
-/// A version of a job; none if it was deleted, or can't be read.
+/// The job in this record. None if it was deleted or can't be read.
 pub fn read(record: &JobRecord) -> Option<Job> {
     let spec = record.spec.as_ref()?.read().ok()?;
     let JobRecord { id, revision, created_at, updated_at, effective_from, .. } = *record;
     Some(Job { id, revision, created_at, updated_at, effective_from, spec })
 }
 
-/// The fires after `from` and up to `to`, counted by five minutes.
+/// The number of fires in (`from`, `to`], by five-minute step.
 fn by_step(fires: &JobFires, from: UnixMs, to: UnixMs) -> Vec<(i32, u64)> {
     let mut counts = Vec::new();
     let mut next = fires.next_after(from).filter(|at| *at <= to);
@@ -73,14 +73,14 @@ fn by_step(fires: &JobFires, from: UnixMs, to: UnixMs) -> Vec<(i32, u64)> {
     counts
 }
 
-/// How many scheduled runs a row stands for, by five minutes. `fires`: those of the version that it names, if it is known.
+/// How many scheduled runs a row represents, by five-minute step. `fires` belongs to the job's revision in that row, if it is known.
 pub fn stood_for(run: &Run, fires: Option<&JobFires>) -> Vec<(i32, u64)> {
     let last = step_of(run.scheduled_at);
     let (Some(from), Some(count)) = (run.skipped_from, run.skipped_count) else { return vec![(last, 1)] };
     let first = step_of(from);
     let Some(fires) = fires.filter(|_| first < last && last - first <= STEPS_MAX) else { return vec![(last, count)] };
     let mut counts = by_step(fires, from - 1, run.scheduled_at);
-    // The row is right about their number.
+    // The row has the right total, even if the fires are not known.
     let counted: u64 = counts.iter().map(|(_, count)| count).sum();
     if counted < count {
         counts.push((last, count - counted));
@@ -88,7 +88,7 @@ pub fn stood_for(run: &Run, fires: Option<&JobFires>) -> Vec<(i32, u64)> {
     if counted > count { vec![(last, count)] } else { counts }
 }
 
-/// Those of the instants for which none of the rows stands.
+/// The instants that no row covers.
 pub fn without_row(instants: &[UnixMs], rows: &[Run]) -> Vec<UnixMs> {
     let stands = |run: &&Run| run.trigger != Trigger::Manual && run.retry_of.is_none();
     let spans: Vec<(UnixMs, UnixMs)> =
@@ -138,14 +138,14 @@ mod tests {
 
     #[test]
     fn each_run_counts_by_the_version_that_was_in_force() {
-        // Each minute, until minute 7 each 2 minutes; job 2 was deleted after minute 3; job 3 is paused.
+        // Job 1 runs each minute, and from minute 7 on every second minute. Job 2 was deleted after minute 3. Job 3 is paused.
         let mut paused = spec("c", "* * * * *");
         paused.is_enabled = false;
         let ledger = ledger(vec![(1, 2, UnixMs(7 * MINUTE), spec("f/a", "* * * * *")), (3, 1, UnixMs(0), paused)]);
         let replaced = [
             past(1, 1, UnixMs(0), UnixMs(7 * MINUTE), &spec("f/a", "*/2 * * * *")),
             past(2, 1, UnixMs(0), UnixMs(3 * MINUTE), &spec("b", "* * * * *")),
-            // Replaced after the ledger was looked at.
+            // Replaced after the ledger was read.
             past(1, 2, UnixMs(7 * MINUTE), UnixMs(11 * MINUTE), &spec("f/a", "* * * * *")),
         ];
         let counts = count(&ledger, &replaced, UnixMs(0), UnixMs(12 * MINUTE));
@@ -188,6 +188,8 @@ mod tests {
             state: RunState::Skipped,
             reason: None,
             worker_id: None,
+            decided_at: None,
+            staged_at: None,
             started_at: None,
             finished_at: None,
             exit_code: None,
@@ -215,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_row_stands_for_is_named() {
+    fn instants_without_a_row_are_named() {
         let due: Vec<UnixMs> = (1..=6).map(UnixMs).collect();
         let rows = [row(3, Some(2), Some(2), Trigger::Schedule), row(5, None, None, Trigger::CatchUp), row(6, None, None, Trigger::Manual)];
         assert_eq!(without_row(&due, &rows), [UnixMs(1), UnixMs(4), UnixMs(6)]);

@@ -1,67 +1,72 @@
-//! What a worker's silence proves (PROTOCOL C1, C4, C5, D1, D2). Pure: a leader notes when it heard of each session, and from that follows
-//! when its start permit, its lease and its commands are surely over.
+//! Calculates what a silent worker can still do (PROTOCOL C1, C4, C5, D1, D2). The leader notes when it last heard from each session. From
+//! that it calculates when the start permit, the lease and the commands have surely ended. Pure.
 //!
-//! A worker counts from when it *sent* a heartbeat, the leader from when it *received* it, which is later: what is over here is over there,
-//! within the drift of two clocks that count the same time. A new leader doesn't know what its predecessor granted, and so counts from its
-//! own election at the earliest (C4): a grant needs a quorum's word that was given after the heartbeat was sent (C3), and a quorum has
-//! since elected this leader.
+//! Invariants:
+//! - The worker counts from when it *sent* a heartbeat, the leader from when it *received* it, which is later. So when a permit has ended
+//!   here, it has ended on the worker, apart from the drift of the clocks.
+//! - A new leader does not know the last grants of its predecessor, so it counts from its own election (C4). This is safe: a grant needs a
+//!   quorum after the heartbeat was sent (C3), and a quorum has since elected this leader.
+//! - A session that is about to end gets no more grants, so no grant can arrive after its end is committed.
 //!
-//! A session that is about to be ended gets no grant any more, so that its end, once committed, can't meet a grant on its way.
-//!
-//! Left out: what to do with what is free (`core`), and what the session did (its worker tells, if it comes back).
+//! `core` moves the runs. A worker that comes back reports what it did.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::ledger::{Closing, Command, Ledger, OpenRun, Session};
 use crate::model::limits::{LOOKAHEAD_MS_DEFAULT, SESSION_LEASE_MS, START_PERMIT_MS};
-use crate::model::{Outcome, Reason, RunState, SessionId};
+use crate::model::{Outcome, Reason, RunState, SessionId, UnixMs};
 use crate::mutation::{self, Mutation};
 
 use super::clock::Reading;
 use super::staging::Staging;
 
-/// A worker that was silent for longer gets no work: its permit could be over before what is decided now has started.
+/// A worker that has been silent for longer gets no new runs: its permit could end before they start.
 pub const FRESH_MS: i64 = 2_500;
-/// Deciding looks ahead by the look-ahead and some more; a fresh worker's permit must cover that.
+/// The permit must cover look-ahead and `DECIDE_SLACK_MS`.
 const _: () = assert!(FRESH_MS + LOOKAHEAD_MS_DEFAULT + 250 < START_PERMIT_MS);
-/// Two clocks that measure the same span differ by no more than so many percent of it, and so many milliseconds.
+/// How much two clocks can differ when they measure the same time span: a percentage, plus some milliseconds.
 const DRIFT_PERCENT: i64 = 1;
 const DRIFT_MS: i64 = 300;
-/// How far apart two controllers' walls may be while both are good, and a worker's from theirs, in limits of skew: an instant is read on
-/// one clock, was staged by another, and is kept by a third that may start earlier by the limit (PROTOCOL C6).
-pub const SKEWS: i64 = 3;
-/// What a guardian may take, beyond the grace, to end a run whose lease is over.
+/// How many clock limits can add up between the clocks of two controllers and a worker. One controller reads the time, another one staged
+/// the run, and the worker may start it early by the clock limit (PROTOCOL C6).
+const SKEWS: i64 = 3;
+/// How long a guardian may need to kill a run after the lease and the grace.
 const KILL_MS_MAX: i64 = 2_000;
-/// A session that is over is shown for so long, if no run refers to it.
+/// How long a closed session is shown if no run refers to it.
 const ENDED_KEPT_MS: i64 = 24 * 3600 * 1000;
-/// The silent are looked at so often.
+/// How often to check for silent workers.
 const LOOK_EVERY_MS: i64 = 250;
-/// Runs that one entry closes as lost, at most.
+/// Maximum number of lost runs to close in one entry.
 const LOST_PER_ENTRY_MAX: usize = 10_000;
 
-/// A span by one clock, as another one may measure it.
+/// The longest time that another clock may measure for this span.
 const fn drifted(span_ms: i64) -> i64 {
     span_ms + span_ms * DRIFT_PERCENT / 100 + DRIFT_MS
 }
 
-/// How long after it was last heard of a session may start runs, and live, at the longest.
+/// The longest time after the last heartbeat in which a session can start runs, and in which it can live.
 pub const PERMIT_OVER_MS: i64 = drifted(START_PERMIT_MS);
 pub const LEASE_OVER_MS: i64 = drifted(SESSION_LEASE_MS);
+
+/// The start time after which a run has surely not started at `at`, whichever clock the worker used (PROTOCOL C6, D1).
+pub fn unstarted_after(at: UnixMs, skew_ms_max: i64) -> UnixMs {
+    at + SKEWS * skew_ms_max
+}
 
 #[derive(Default, Debug)]
 pub struct Leases {
     sessions: HashMap<SessionId, Lease>,
-    /// When this node began to lead; until then grants of others may have been given.
+    /// When this node began to lead. Until then, other leaders may have sent grants.
     leads_since_boot_ms: i64,
     looked_at_boot_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Lease {
-    /// When it was last heard of; when this node first knew of it, if it was not.
+    /// When the session was last heard, or first seen in the ledger.
     heard_boot_ms: i64,
-    /// Since when it is known to be over.
+    /// Since when the session is closed.
     over_boot_ms: Option<i64>,
     /// Its end is proposed.
     is_ending: bool,
@@ -75,7 +80,7 @@ impl Leases {
         self.sessions.values_mut().for_each(|lease| lease.is_ending = false);
     }
 
-    /// A session was heard of. False: it is over, or about to be, and may get no grant.
+    /// Notes a heartbeat. Returns false if the session is closed or about to be closed, and must get no grant.
     pub fn heard(&mut self, session: SessionId, boot_ms: i64) -> bool {
         let lease = self.sessions.entry(session).or_insert(Lease { heard_boot_ms: boot_ms, over_boot_ms: None, is_ending: false });
         if lease.is_ending || lease.over_boot_ms.is_some() {
@@ -85,7 +90,7 @@ impl Leases {
         true
     }
 
-    /// Renews what is known of sessions from the ledger.
+    /// Updates the sessions from the ledger.
     pub fn follow(&mut self, ledger: &Ledger, boot_ms: i64) {
         self.sessions.retain(|id, _| ledger.any_session(*id).is_some());
         let unheard = Lease { heard_boot_ms: boot_ms, over_boot_ms: None, is_ending: false };
@@ -97,22 +102,22 @@ impl Leases {
         }
     }
 
-    /// Whether its permit covers what would be given to it now.
+    /// Whether the permit of this session covers new runs.
     pub fn is_fresh(&self, session: SessionId, boot_ms: i64) -> bool {
         self.lease(session).is_some_and(|lease| !lease.is_ending && boot_ms - lease.heard_boot_ms <= FRESH_MS)
     }
 
-    /// Whether it may still start something that it is given, as far as this node has heard.
+    /// Whether the session may still start runs, as far as this node knows.
     pub fn has_permit(&self, session: SessionId, boot_ms: i64) -> bool {
         self.lease(session).is_some_and(|lease| boot_ms - lease.heard_boot_ms <= START_PERMIT_MS)
     }
 
-    /// Whether it has not been heard of for longer than its lease.
+    /// Whether the session has been silent for longer than its lease.
     pub fn is_silent(&self, session: SessionId, boot_ms: i64) -> bool {
         self.sessions.get(&session).is_some_and(|lease| boot_ms - lease.heard_boot_ms > SESSION_LEASE_MS)
     }
 
-    /// For how long a leader must count a session as silent: from when it began to lead, at the longest (PROTOCOL C4).
+    /// How long a session has been silent. A new leader counts from its own election (PROTOCOL C4).
     pub fn silence_ms(&self, session: SessionId, boot_ms: i64) -> Option<i64> {
         self.sessions.get(&session).map(|lease| boot_ms - lease.heard_boot_ms.max(self.leads_since_boot_ms))
     }
@@ -121,7 +126,7 @@ impl Leases {
         self.sessions.get(&session).filter(|lease| lease.over_boot_ms.is_none())
     }
 
-    /// What a leader should propose: ends of sessions whose lease is surely over, and of runs that went down with them.
+    /// Commands that end sessions with a lapsed lease, and close their lost runs.
     pub fn plan(&mut self, ledger: &Ledger, staging: &Staging, now: Reading, skew_ms_max: i64) -> Vec<Command> {
         if self.looked_at_boot_ms.is_some_and(|looked_at| now.boot_ms < looked_at + LOOK_EVERY_MS) {
             return Vec::new();
@@ -153,24 +158,24 @@ impl Leases {
             let silence_ms = now.boot_ms - lease.heard_boot_ms.max(leads_since);
             if silence_ms >= LEASE_OVER_MS {
                 lease.is_ending = true;
-                // No start of this session can lie after its last permit (PROTOCOL D1).
-                let unstarted_after = now.wall - (silence_ms - PERMIT_OVER_MS) + SKEWS * skew_ms_max;
+                // This session started nothing after the end of its last permit (PROTOCOL D1).
+                let unstarted_after = unstarted_after(now.wall - (silence_ms - PERMIT_OVER_MS), skew_ms_max);
                 ends.push(Command::EndSession { at: now.wall, session: session.id, unstarted_after });
             }
         }
         ends
     }
 
-    /// The end of an unreachable run, when it has come (PROTOCOL D2).
+    /// Closes an unreachable run as lost, if it is time (PROTOCOL D2).
     fn lost(&self, ledger: &Ledger, run: &OpenRun, now: Reading) -> Option<Closing> {
         let assigned = run.assigned.as_ref()?;
         let session = ledger.any_session(assigned.session)?;
         let (ended_at, lease, spec) = (session.ended_at?, self.sessions.get(&session.id)?, assigned.job.unpack().spec);
         let error = if assigned.dies_with_lease {
             let kill_grace_ms = i64::from(spec.kill_grace_s) * 1000;
-            // Whoever leads now, the session was over when its end was applied here.
+            // The session was closed when this node applied its end, regardless of the leader.
             let is_dead = now.boot_ms - lease.over_boot_ms? >= drifted(kill_grace_ms + KILL_MS_MAX);
-            (is_dead || mutation::is(Mutation::RetriesAtOnce)).then(|| "its worker has lost its lease, and has ended it by now".to_owned())
+            (is_dead || mutation::is(Mutation::RetriesAtOnce)).then(|| "its worker has lost the connection, and has stopped it".to_owned())
         } else {
             let silent_since = ended_at - SESSION_LEASE_MS;
             let is_given_up = now.wall.since(silent_since) >= i64::from(spec.lost_after_s) * 1000;

@@ -1,12 +1,14 @@
-//! The engine decides what is launched, when and where, and sees it through to history.
+//! The engine decides which runs are launched, when, and on which worker, and follows them until they are recorded.
 //!
-//! `core`, `timers`, `policy`, `placement`, `staging`, `leases`, `clock`, `search`, `due` and `plan` are pure: the ledger, what is known of
-//! the workers, and the time go in; commands and orders, or answers for people, come out. `driver` does what they say. `api` is what the
-//! HTTP side sees of it.
+//! - `core`, `timers`, `policy`, `placement`, `staging`, `leases`, `clock`, `search`, `due`, `upcoming`, `plan`, `desk` and `verdict` are
+//!   pure. They get the ledger, the state of the workers and the time, and return commands, orders, or data to show.
+//! - `driver` carries them out.
+//! - `api` is the interface for the HTTP server.
 
 pub mod api;
 pub mod clock;
 pub mod core;
+pub mod desk;
 pub mod driver;
 pub mod due;
 pub mod leases;
@@ -16,3 +18,5 @@ pub mod policy;
 pub mod search;
 pub mod staging;
 pub mod timers;
+pub mod upcoming;
+pub mod verdict;

@@ -1,17 +1,13 @@
-//! Which worker gets a run: of those that may take work and have the labels that the job asks for, the one with the least outstanding
-//! work a slot. One to which orders fail or that owes an answer to them gets work only if all are so; so does one whose slots are all
-//! taken. Pure.
+//! Chooses the worker for a run: the one with the fewest outstanding runs for each slot, among those that take runs, have the labels, and
+//! may run jobs of this folder. Workers that are full or don't acknowledge orders are used only if there is no other. Pure.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::ledger::Session;
-use crate::model::{Reason, SessionId};
+use crate::model::{JobSpec, Reason, SessionId, WorkerLimits, invitation};
 
-/// Labels with their values that a worker must have.
-pub type Selector = BTreeMap<String, String>;
-
-/// What the leader knows of the sessions that live, beyond the ledger.
+/// The state of the open sessions, in addition to the ledger.
 #[derive(Default, Clone, Debug)]
 pub struct Fleet {
     pub sessions: HashMap<SessionId, Health>,
@@ -20,36 +16,52 @@ pub struct Fleet {
 #[derive(Clone, PartialEq, Debug)]
 pub struct Health {
     pub session: Arc<Session>,
-    /// Was heard from just now, is not draining, has no trouble, and its clock is right.
+    /// Limits of an invited worker.
+    pub limits: Option<WorkerLimits>,
+    /// The worker is in contact, not draining, has no trouble, and its clock is right.
     pub takes_work: bool,
-    /// Nothing that it was told waits long for its answer: what is given to it arrives.
+    /// The worker acknowledges its orders in time.
     pub answers: bool,
-    /// Runs wait there although their instants have come.
+    /// Due runs are waiting there.
     pub is_full: bool,
     /// Open runs that are assigned to it.
     pub outstanding: u32,
 }
 
+/// Whether a worker with these labels and folders may run a job. No folders: all jobs. The plan counts slots by the same rule.
+pub fn may_run(job: &JobSpec, labels: &BTreeMap<String, String>, folders: &[Box<str>]) -> bool {
+    has_labels(job, labels) && invitation::allow(folders, &job.name)
+}
+
+fn has_labels(job: &JobSpec, labels: &BTreeMap<String, String>) -> bool {
+    job.worker_selector.iter().all(|(name, value)| labels.get(name) == Some(value))
+}
+
 impl Health {
-    fn may_take(&self, selector: &Selector) -> bool {
-        let labels = &self.session.labels;
-        self.takes_work && self.session.slots > 0 && selector.iter().all(|(name, value)| labels.get(name) == Some(value))
+    fn may_take(&self, job: &JobSpec) -> bool {
+        self.takes_work && self.session.slots > 0 && may_run(job, &self.session.labels, self.folders())
+    }
+
+    /// The folders whose jobs this worker may run. Empty: all jobs.
+    fn folders(&self) -> &[Box<str>] {
+        self.limits.as_ref().map(|limits| limits.folders.as_slice()).unwrap_or_default()
     }
 }
 
 impl Fleet {
-    /// Chooses a session, and counts one more run there.
-    pub fn choose(&mut self, selector: &Selector) -> Option<SessionId> {
-        self.choose_among(selector, |_| true)
+    /// Chooses a session, and adds a run to its count.
+    pub fn choose(&mut self, job: &JobSpec) -> Option<SessionId> {
+        self.choose_among(job, |_| true)
     }
 
-    /// The same, for a run that is late already: at a full worker it would wait on, and newer fires could not take its place.
-    pub fn choose_with_room(&mut self, selector: &Selector) -> Option<SessionId> {
-        self.choose_among(selector, |health| !health.is_full)
+    /// Like `choose`, for a run that is late: only workers that are not full. At a full worker it would wait even longer, and newer fires
+    /// could not replace it.
+    pub fn choose_with_room(&mut self, job: &JobSpec) -> Option<SessionId> {
+        self.choose_among(job, |health| !health.is_full)
     }
 
-    fn choose_among(&mut self, selector: &Selector, is_candidate: impl Fn(&Health) -> bool) -> Option<SessionId> {
-        let candidates = self.sessions.iter_mut().filter(|(_, health)| health.may_take(selector) && is_candidate(health));
+    fn choose_among(&mut self, job: &JobSpec, is_candidate: impl Fn(&Health) -> bool) -> Option<SessionId> {
+        let candidates = self.sessions.iter_mut().filter(|(_, health)| health.may_take(job) && is_candidate(health));
         let (id, health) = candidates.min_by(|(a_id, a), (b_id, b)| {
             let a_load = u64::from(a.outstanding) * u64::from(b.session.slots);
             let b_load = u64::from(b.outstanding) * u64::from(a.session.slots);
@@ -59,15 +71,15 @@ impl Fleet {
         Some(*id)
     }
 
-    /// How many commands each worker could start now; `due`: runs that it has and that are due.
+    /// The number of free slots of each worker. `due` returns how many due runs a session has.
     pub fn room(&self, due: impl Fn(SessionId) -> u32) -> BTreeMap<SessionId, u32> {
         let free = |(id, health): (&SessionId, &Health)| (*id, health.session.slots.saturating_sub(due(*id)));
         self.sessions.iter().filter(|(_, health)| health.takes_work && health.answers).map(free).collect()
     }
 
-    /// Takes a place of another worker than this one, if one has room for such a run.
-    pub fn take_room_beside(&self, session: SessionId, selector: &Selector, room: &mut BTreeMap<SessionId, u32>) -> bool {
-        let may_take = |id: &SessionId| *id != session && self.sessions.get(id).is_some_and(|health| health.may_take(selector));
+    /// Takes a free slot of another worker that can run this job. Returns whether there was one.
+    pub fn take_room_beside(&self, session: SessionId, job: &JobSpec, room: &mut BTreeMap<SessionId, u32>) -> bool {
+        let may_take = |id: &SessionId| *id != session && self.sessions.get(id).is_some_and(|health| health.may_take(job));
         match room.iter_mut().find(|(id, free)| **free > 0 && may_take(id)) {
             Some((_, free)) => {
                 *free -= 1;
@@ -77,17 +89,33 @@ impl Fleet {
         }
     }
 
-    /// Why nobody has taken a run that has waited for so long.
-    pub fn why_nobody(&self, selector: &Selector, waited_ms: i64) -> (Reason, String) {
-        let (has, s) =
-            (|health: &Health| selector.iter().all(|(name, value)| health.session.labels.get(name) == Some(value)), waited_ms / 1000);
-        if self.sessions.values().any(has) {
-            return (Reason::Missed, format!("no worker that may take it could start it within {s} s"));
-        }
-        let labels: Vec<String> = selector.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        let whom = if labels.is_empty() {
+    /// The workers that can run this job, if all of them are full.
+    pub fn full_workers(&self, job: &JobSpec) -> Option<BTreeSet<SessionId>> {
+        let able = || self.sessions.iter().filter(|(_, health)| health.may_take(job));
+        let is_full = able().next().is_some() && able().all(|(_, health)| health.outstanding >= health.session.slots);
+        is_full.then(|| able().map(|(id, _)| *id).collect())
+    }
+
+    /// Explains why no worker has taken a run. `holders` names the jobs that use all slots, if that is the reason.
+    pub fn why_nobody(&self, job: &JobSpec, waited_ms: i64, holders: Option<&str>) -> (Reason, String) {
+        let s = waited_ms / 1000;
+        let mut fitting = self.sessions.values().filter(|health| has_labels(job, &health.session.labels)).peekable();
+        let whom = if fitting.peek().is_some() {
+            if fitting.any(|health| invitation::allow(health.folders(), &job.name)) {
+                let cause = match holders {
+                    Some(holders) => format!("for {s} s, {holders} used all slots of the workers for this job"),
+                    None => format!("all workers for this job were busy for {s} s"),
+                };
+                return (Reason::Missed, cause);
+            }
+            match job.name.rsplit_once('/') {
+                Some((folder, _)) => format!("no connected worker may run jobs of the folder `{folder}`"),
+                None => "no connected worker may run jobs without a folder".into(),
+            }
+        } else if job.worker_selector.is_empty() {
             "no worker was connected".into()
         } else {
+            let labels: Vec<String> = job.worker_selector.iter().map(|(name, value)| format!("{name}={value}")).collect();
             format!("no connected worker has the labels {}", labels.join(", "))
         };
         (Reason::NoWorker, format!("{whom} for {s} s"))
@@ -101,8 +129,14 @@ mod tests {
     use super::*;
     use crate::model::{UnixMs, WorkerId};
 
-    fn labels(pairs: &[(&str, &str)]) -> Selector {
+    fn labels(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    }
+
+    fn job(name: &str, pairs: &[(&str, &str)]) -> JobSpec {
+        let mut job = JobSpec::new(name, "@daily", "true");
+        job.worker_selector = labels(pairs);
+        job
     }
 
     /// Session, slots, whether it takes work, labels.
@@ -120,7 +154,10 @@ mod tests {
                 opened_at: UnixMs(0),
                 ended_at: None,
             };
-            (SessionId(*id), Health { session: Arc::new(session), takes_work: *takes_work, answers: true, is_full: false, outstanding: 0 })
+            (
+                SessionId(*id),
+                Health { session: Arc::new(session), limits: None, takes_work: *takes_work, answers: true, is_full: false, outstanding: 0 },
+            )
         };
         Fleet { sessions: workers.iter().map(health).collect() }
     }
@@ -128,28 +165,43 @@ mod tests {
     #[test]
     fn the_least_work_a_slot_gets_the_next_run() {
         let mut fleet = fleet(&[(1, 2, true, &[]), (2, 4, true, &[]), (3, 64, false, &[]), (4, 0, true, &[])]);
-        let chosen: Vec<u64> = (0..6).map(|_| fleet.choose(&Selector::new()).unwrap().0).collect();
+        let chosen: Vec<u64> = (0..6).map(|_| fleet.choose(&job("x", &[])).unwrap().0).collect();
         assert_eq!(chosen, [1, 2, 2, 1, 2, 2]);
-        assert_eq!(Fleet::default().choose(&Selector::new()), None);
+        assert_eq!(Fleet::default().choose(&job("x", &[])), None);
     }
 
     #[test]
     fn one_that_owes_an_answer_comes_after_all_others_and_before_none() {
         let mut fleet = fleet(&[(1, 64, true, &[]), (2, 1, true, &[]), (3, 64, false, &[])]);
         fleet.sessions.get_mut(&SessionId(1)).unwrap().answers = false;
-        assert!((0..5).all(|_| fleet.choose(&Selector::new()) == Some(SessionId(2))));
+        assert!((0..5).all(|_| fleet.choose(&job("x", &[])) == Some(SessionId(2))));
         fleet.sessions.remove(&SessionId(2));
-        assert_eq!(fleet.choose(&Selector::new()), Some(SessionId(1)));
+        assert_eq!(fleet.choose(&job("x", &[])), Some(SessionId(1)));
     }
 
     #[test]
     fn a_worker_needs_every_label_with_its_value() {
         let mut fleet = fleet(&[(1, 1, true, &[("zone", "eu")]), (2, 1, true, &[("zone", "eu"), ("gpu", "yes")]), (3, 9, true, &[])]);
-        let mut choose = |pairs: &[(&str, &str)]| fleet.choose(&labels(pairs)).map(|id| id.0);
+        let mut choose = |pairs: &[(&str, &str)]| fleet.choose(&job("x", pairs)).map(|id| id.0);
         assert_eq!(choose(&[("zone", "eu"), ("gpu", "yes")]), Some(2));
         assert_eq!(choose(&[("zone", "eu"), ("gpu", "yes")]), Some(2), "there is no other, however busy it is");
         assert_eq!(choose(&[("zone", "eu")]), Some(1));
         assert_eq!(choose(&[("zone", "us")]), None);
         assert_eq!(choose(&[("zone", "")]), None);
+    }
+
+    #[test]
+    fn an_invited_worker_gets_the_jobs_of_its_folders_and_why_says_when_nobody_may() {
+        let mut fleet = fleet(&[(1, 9, true, &[]), (2, 1, true, &[("gpu", "yes")])]);
+        fleet.sessions.get_mut(&SessionId(1)).unwrap().limits = Some(WorkerLimits { folders: vec!["a".into()], ..WorkerLimits::default() });
+        assert_eq!((fleet.choose(&job("a/x", &[])), fleet.choose(&job("b/x", &[]))), (Some(SessionId(1)), Some(SessionId(2))));
+        assert_eq!(fleet.why_nobody(&job("b/x", &[]), 1, None).0, Reason::Missed);
+        fleet.sessions.remove(&SessionId(2));
+        assert_eq!((fleet.choose(&job("b/x", &[])), fleet.choose(&job("x", &[]))), (None, None));
+        let why = |name: &str, pairs: &[(&str, &str)]| fleet.why_nobody(&job(name, pairs), 30_000, None);
+        assert_eq!(why("b/c/x", &[]), (Reason::NoWorker, "no connected worker may run jobs of the folder `b/c` for 30 s".into()));
+        assert!(why("x", &[]).1.starts_with("no connected worker may run jobs without a folder"));
+        assert!(why("b/x", &[("gpu", "yes")]).1.contains("has the labels gpu=yes"));
+        assert_eq!(why("a/x", &[]).0, Reason::Missed);
     }
 }

@@ -1,33 +1,36 @@
-//! The next 24 hours: how many runs start in each minute, how many commands run at once if they take as long as usual, and whether the
-//! workers have room for them. Pure.
+//! The plan for the next 24 hours: how many runs start in each minute, how many run at the same time if they take as long as usual, and
+//! whether the workers have enough slots. Pure.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use crate::engine::placement::may_run;
 use crate::engine::search::as_it_fires;
 use crate::ledger::{Ledger, PackedJob};
+use crate::model::folder::folders_of;
 use crate::model::{Job, JobId, Overlap, UnixMs, WorkerInfo, WorkerState};
 use crate::schedule::JobFires;
 
 const MINUTE_MS: i64 = 60_000;
 const MINUTES: usize = 1_440;
-/// Fires that are looked at for all jobs together, about. Of jobs that fire very often, the rest of the day is taken to be like its begin.
+/// Approximate limit of fires to calculate for all jobs. For jobs that fire very often, the rest of the day is estimated from its
+/// beginning.
 const FIRES_MAX: usize = 20_000_000;
-/// What a command takes of which nothing is known.
+/// The assumed duration of a command that has not run yet.
 const UNKNOWN_MS: u64 = 1_000;
-/// Sorts of workers that are told apart: by the labels that most jobs ask for.
+/// Maximum number of groups of jobs that the same workers may run.
 const GROUPS_MAX: usize = 50;
 const PEAKS_MAX: usize = 5;
-/// Peaks lie so far apart at least.
+/// The minimum distance between two peaks.
 const PEAK_MINUTES: usize = 30;
-/// Names of jobs that a peak shows.
+/// How many jobs a peak names.
 const NAMES_MAX: usize = 10;
-/// From so many jobs in one minute on it is worth to spread them.
+/// From this many jobs in one minute, the plan suggests to spread them.
 const SPREAD_MIN: usize = 5;
 
-/// The next 24 hours.
+/// The forecast for the next 24 hours.
 #[derive(Clone, PartialEq, Debug, Serialize, JsonSchema)]
 pub struct Plan {
     /// The first minute.
@@ -36,13 +39,13 @@ pub struct Plan {
     pub due: u64,
     /// How many runs are due in each minute.
     pub starts: Vec<u32>,
-    /// How many commands run at once in each minute, if they take as long as usual.
+    /// How many commands run at once in each minute, based on their usual duration.
     pub at_once: Vec<u32>,
-    /// How many commands all workers together run at once.
+    /// How many commands all workers together can run at once.
     pub slots: u32,
-    /// The minutes in which most commands run, the fullest first.
+    /// The busiest minutes, in descending order.
     pub peaks: Vec<Peak>,
-    /// Jobs that ask for labels of workers, where there is no room for all of them at some time.
+    /// Jobs with too few slots on the workers that may run them.
     pub shortages: Vec<Shortage>,
 }
 
@@ -55,34 +58,45 @@ pub struct Peak {
     pub at_once: u32,
     /// How many jobs start in this minute.
     pub jobs: u32,
-    /// The names of some of them.
+    /// The names of some of these jobs.
     pub names: Vec<String>,
-    /// What would help.
+    /// A schedule that would spread the load.
     pub spread: Option<Spread>,
 }
 
-/// Jobs that start at the same minute of an hour, and could start at different ones.
+/// Jobs that start in the same minute of an hour, but could start in different ones.
 #[derive(Clone, PartialEq, Debug, Serialize, JsonSchema)]
 pub struct Spread {
-    /// How many jobs name this minute in their schedule.
+    /// How many jobs have this minute in their schedule.
     pub jobs: u32,
-    /// Such a schedule with `H` in place of the minute: each job then gets a minute of its own.
+    /// One of these schedules with `H` instead of the minute. Each job then gets its own minute.
     pub schedule: String,
-    /// How many commands would run at once in the fullest minute of that hour.
+    /// How many commands would then run at once in the busiest minute of that hour.
     pub at_once: u32,
 }
 
-/// Too little room on the workers that have certain labels.
+/// Jobs with too few slots on the workers that may run them.
 #[derive(Clone, PartialEq, Debug, Serialize, JsonSchema)]
 pub struct Shortage {
-    /// The labels that the jobs ask for.
+    /// The labels that the jobs need.
     pub labels: BTreeMap<String, String>,
-    /// The fullest minute.
+    /// The name of one of these jobs. Some workers may only run the jobs of their folders.
+    pub job: String,
+    /// The busiest minute.
     pub at: UnixMs,
     /// How many commands would run at once.
     pub at_once: u32,
-    /// How many the workers with these labels run at once. 0: there is no such worker.
+    /// How many commands the workers that may run these jobs can run at once. 0: there are no such workers.
     pub slots: u32,
+}
+
+/// Jobs that the same workers may run.
+struct Group {
+    /// The name of the first job.
+    job: String,
+    /// The slots of these workers.
+    slots: u32,
+    load: Load,
 }
 
 #[derive(Clone)]
@@ -100,7 +114,7 @@ impl Load {
     fn add(&mut self, job: &Job, fires: &JobFires, from: UnixMs, after: UnixMs, usual_ms: u64, fires_max: usize) {
         let took_ms = i64::try_from(usual_ms).unwrap_or(i64::MAX / 4).min(MINUTES as i64 * MINUTE_MS);
         let end = from + (MINUTES as i64 * MINUTE_MS - 1);
-        // How many run at once is what overlaps, not how many touch the same minute.
+        // Counts runs that overlap, not runs that touch the same minute.
         let (mut covered, mut running, mut most) = (vec![0i32; MINUTES + 1], VecDeque::new(), 0);
         let (mut count, mut last, mut in_last) = (0, 0, 0);
         for at in fires.between(after, end).take(fires_max) {
@@ -123,7 +137,7 @@ impl Load {
             self.at_once[minute] += now.clamp(0, most) as u32;
         }
         if count == fires_max {
-            // More of the same.
+            // Estimates the rest of the day from its beginning.
             let each = count.div_ceil(last + 1) as u32;
             self.starts[last] += each.saturating_sub(in_last);
             for minute in last + 1..MINUTES {
@@ -139,42 +153,48 @@ impl Load {
     }
 }
 
-/// Looks at every job. `usual_ms`: how long their commands take.
+/// Creates the plan from all jobs. `usual_ms` has the usual durations of their commands.
 pub fn plan(ledger: &Ledger, usual_ms: &HashMap<JobId, u64>, workers: &[WorkerInfo], now: UnixMs) -> Plan {
     let from = UnixMs(now.0.div_euclid(MINUTE_MS) * MINUTE_MS);
     let enabled = || ledger.jobs_after(JobId(i64::MIN)).filter(|job| job.head().is_enabled);
     let fires_max = (FIRES_MAX / enabled().count().max(1)).clamp(MINUTES, 86_400);
-    let mut groups: HashMap<BTreeMap<String, String>, Load> = HashMap::new();
+    let ready = || workers.iter().filter(|worker| worker.state == WorkerState::Ready);
+    let slots = |job: &Job| -> u32 {
+        ready().filter(|worker| may_run(&job.spec, &worker.labels, &worker.folders)).map(|worker| worker.slots).sum()
+    };
+    let folders: BTreeSet<&str> = ready().flat_map(|worker| &worker.folders).map(|folder| &**folder).collect();
+    // By labels, and by the innermost folder that a worker was invited for. Both together decide which workers may run a job.
+    let mut groups: HashMap<(BTreeMap<String, String>, Option<String>), Group> = HashMap::new();
     let mut all = Load::new();
     for packed in enabled() {
         let Some((job, fires, after)) = coming(ledger, packed, now) else { continue };
         let usual_ms = usual_ms.get(&job.id).copied().unwrap_or(UNKNOWN_MS);
         all.add(&job, &fires, from, after, usual_ms, fires_max);
-        if !job.spec.worker_selector.is_empty() && (groups.len() < GROUPS_MAX || groups.contains_key(&job.spec.worker_selector)) {
-            let group = groups.entry(job.spec.worker_selector.clone()).or_insert_with(Load::new);
-            group.add(&job, &fires, from, after, usual_ms, fires_max);
+        if job.spec.worker_selector.is_empty() && folders.is_empty() {
+            continue;
+        }
+        let folder = folders_of(&job.spec.name).find(|folder| folders.contains(*folder));
+        let key = (job.spec.worker_selector.clone(), folder.map(str::to_owned));
+        if groups.len() < GROUPS_MAX || groups.contains_key(&key) {
+            let new = || Group { job: job.spec.name.to_string(), slots: slots(&job), load: Load::new() };
+            groups.entry(key).or_insert_with(new).load.add(&job, &fires, from, after, usual_ms, fires_max);
         }
     }
-    let slots = |labels: &BTreeMap<String, String>| -> u32 {
-        let takes = |worker: &&WorkerInfo| {
-            worker.state == WorkerState::Ready && labels.iter().all(|(name, value)| worker.labels.get(name) == Some(value))
-        };
-        workers.iter().filter(takes).map(|worker| worker.slots).sum()
-    };
     let minute = |place: usize| from + place as i64 * MINUTE_MS;
     let mut shortages: Vec<Shortage> = groups
         .into_iter()
-        .map(|(labels, load)| (slots(&labels), labels, load.fullest()))
-        .filter(|(slots, _, (_, at_once))| at_once > slots)
-        .map(|(slots, labels, (place, at_once))| Shortage { labels, at: minute(place), at_once, slots })
+        .map(|((labels, _), Group { job, slots, load })| (labels, job, slots, load.fullest()))
+        .filter(|(_, _, slots, (_, at_once))| at_once > slots)
+        .map(|(labels, job, slots, (place, at_once))| Shortage { labels, job, at: minute(place), at_once, slots })
         .collect();
-    shortages.sort_by_key(|shortage| (shortage.at, shortage.labels.clone()));
+    shortages.sort_by_key(|shortage| (shortage.at, shortage.labels.clone(), shortage.job.clone()));
     let peaks = peaks(&all).into_iter().map(|place| peak(ledger, &all, now, place, minute(place))).collect();
     let due = all.starts.iter().map(|count| u64::from(*count)).sum();
-    Plan { from, due, starts: all.starts, at_once: all.at_once, slots: slots(&BTreeMap::new()), peaks, shortages }
+    let slots: u32 = ready().map(|worker| worker.slots).sum();
+    Plan { from, due, starts: all.starts, at_once: all.at_once, slots, peaks, shortages }
 }
 
-/// A job with its fires after `now`; none if its folder is paused until somebody ends that.
+/// A job with its fires after `now`. None if its folder is paused without an end.
 fn coming(ledger: &Ledger, packed: &PackedJob, now: UnixMs) -> Option<(Job, JobFires, UnixMs)> {
     let job = as_it_fires(ledger, packed);
     let after = match ledger.paused_until(&job.spec.name) {
@@ -186,7 +206,7 @@ fn coming(ledger: &Ledger, packed: &PackedJob, now: UnixMs) -> Option<(Job, JobF
     Some((job, fires, after))
 }
 
-/// The fullest minutes, some time apart, as far as they stand out.
+/// The fullest minutes, at a minimum distance, if they stand out.
 fn peaks(load: &Load) -> Vec<usize> {
     let sum: u64 = load.at_once.iter().map(|count| u64::from(*count)).sum();
     let stands_out = |minute: &usize| u64::from(load.at_once[*minute]) * MINUTES as u64 * 4 > sum * 5;
@@ -204,7 +224,7 @@ fn peaks(load: &Load) -> Vec<usize> {
     peaks
 }
 
-/// What starts in a minute, and whether that could be spread over its hour.
+/// The jobs that start in a minute, and whether they could be spread over the hour.
 fn peak(ledger: &Ledger, load: &Load, now: UnixMs, place: usize, at: UnixMs) -> Peak {
     let (mut jobs, mut names, mut fixed, mut schedule) = (0, Vec::new(), 0u32, String::new());
     for packed in ledger.jobs_after(JobId(i64::MIN)).filter(|job| job.head().is_enabled) {
@@ -231,7 +251,7 @@ fn peak(ledger: &Ledger, load: &Load, now: UnixMs, place: usize, at: UnixMs) -> 
     Peak { at, at_once: load.at_once[place], jobs, names, spread }
 }
 
-/// A schedule that names one minute of an hour, with `H` in its place.
+/// The schedule with `H` in place of its minute. None if it does not name exactly one minute.
 fn with_hash(schedule: &str) -> Option<String> {
     let fields: Vec<&str> = schedule.split_whitespace().collect();
     match fields[..] {
@@ -268,6 +288,7 @@ mod tests {
             id: WorkerId("w".into()),
             address: String::new(),
             labels: labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
+            folders: Vec::new(),
             slots,
             running: 0,
             staged: 0,
@@ -328,6 +349,23 @@ mod tests {
         let plan = plan(&ledger(specs), &HashMap::new(), &workers, UnixMs(1));
         let short: Vec<_> = plan.shortages.iter().map(|short| (short.labels["gpu"].as_str(), short.at_once, short.slots)).collect();
         assert_eq!(short, [("none", 1, 0), ("small", 2, 1)]);
+    }
+
+    #[test]
+    fn slots_of_workers_for_other_folders_do_not_count() {
+        let nightly = |name: &str| JobSpec::new(name, "0 3 * * *", "true");
+        let ledger = ledger(["a/x", "a/b/x", "a/b/y", "c/x", "x"].map(nightly).into());
+        let only = |slots, folder: &str| WorkerInfo { folders: vec![folder.into()], ..worker(slots, &[]) };
+        let short = |workers: &[WorkerInfo]| -> Vec<(String, u32, u32)> {
+            let plan = plan(&ledger, &HashMap::new(), workers, UnixMs(1));
+            assert_eq!(plan.slots, workers.iter().map(|worker| worker.slots).sum::<u32>());
+            plan.shortages.into_iter().map(|short| (short.job, short.at_once, short.slots)).collect()
+        };
+        assert!(short(&[worker(1, &[])]).is_empty(), "if every worker runs all jobs, `slots` says enough");
+        assert_eq!(short(&[only(9, "a"), worker(1, &[])]), [("c/x".to_owned(), 2, 1)]);
+        assert_eq!(short(&[only(1, "a"), only(9, "c")]), [("a/x".to_owned(), 3, 1), ("x".to_owned(), 1, 0)]);
+        let with_subfolder = short(&[only(1, "a"), only(1, "a/b"), only(9, "c")]);
+        assert_eq!(with_subfolder, [("x".to_owned(), 1, 0)], "both workers run the jobs in a/b");
     }
 
     #[test]

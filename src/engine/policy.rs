@@ -1,5 +1,5 @@
-//! What becomes of fires: late ones by `catch_up`, those that meet an open run by `overlap`. Pure. Always by the job as it is now
-//! (PROTOCOL B6).
+//! Decides the fates of fires: `catch_up` applies to late fires, `overlap` to fires during an open run. Always uses the current revision of
+//! the job (PROTOCOL B6). Pure.
 
 use std::sync::Arc;
 
@@ -9,14 +9,14 @@ use crate::schedule::JobFires;
 
 use super::placement::Fleet;
 
-/// The fates of one job's fires, to go into a `Decide`.
+/// The fates of one job's fires, for a `Decide`.
 #[derive(Default, Debug)]
 pub struct Fates {
     pub fires: Vec<Fire>,
     pub skips: Vec<Skip>,
 }
 
-/// Decides the fires of one job in (from, to].
+/// The fires of one job in (`from`, `to`].
 pub struct Span<'a> {
     pub job: &'a Job,
     pub fires: &'a JobFires,
@@ -27,7 +27,7 @@ pub struct Span<'a> {
 impl Span<'_> {
     pub fn decide(&self, ledger: &Ledger, fleet: &mut Fleet, now: UnixMs) -> Fates {
         let mut fates = Fates::default();
-        // A paused folder leaves only what comes after the pause.
+        // While a folder is paused, only fires after the pause are launched.
         let paused_to = ledger.paused_until(&self.job.spec.name).map_or(self.from, |until| (until - 1).clamp(self.from, self.to));
         fates.skips.extend(self.skip_span(self.from, paused_to, Reason::Paused));
         let span = Span { from: paused_to, ..*self };
@@ -36,15 +36,15 @@ impl Span<'_> {
         fates
     }
 
-    /// The fires in (after, to] as one row, if there are any.
+    /// One row for all fires in (`after`, `to`]. None if there are none.
     fn skip_span(&self, after: UnixMs, to: UnixMs, reason: Reason) -> Option<Skip> {
         let count = self.fires.count_between(after, to);
         let last = self.fires.last_between(after, to, 1).pop()?;
         Some(Skip { job: self.job.id, from: self.fires.next_after(after)?, to: last, count, reason })
     }
 
-    /// Tells fires in time from those that are late, and lets `catch_up` choose among the late ones (PROTOCOL B9). Returns what is to be
-    /// launched, in order; what is missed goes into `fates`.
+    /// Separates late fires from those in time, and applies `catch_up` to the late ones (PROTOCOL B9). Returns the fires to launch, in
+    /// order. Missed fires go into `fates`.
     fn sort(&self, now: UnixMs, fates: &mut Fates) -> Vec<(UnixMs, Trigger)> {
         let spec = &self.job.spec;
         let deadline = (now - i64::from(spec.start_deadline_s) * 1000 - 1).clamp(self.from, self.to);
@@ -61,8 +61,8 @@ impl Span<'_> {
         late.chain(self.fires.between(deadline, self.to).map(|at| (at, Trigger::Schedule))).collect()
     }
 
-    /// One launch at a time where `overlap` says so: the first goes if no run is open, further ones are ruled on at once if they are
-    /// due, else deferred to their instants (PROTOCOL B7).
+    /// Applies `overlap`. If it forbids parallel runs, the first fire is launched if no run is open. Further fires are resolved now if they
+    /// are due, otherwise at their instants (PROTOCOL B7).
     fn meet_overlap(&self, ledger: &Ledger, fleet: &mut Fleet, now: UnixMs, launches: Vec<(UnixMs, Trigger)>, fates: &mut Fates) {
         let (job, overlap) = (self.job, self.job.spec.overlap);
         let mut is_blocked = ledger.is_blocked(job.id, overlap);
@@ -75,7 +75,7 @@ impl Span<'_> {
                 let start_at = if trigger == Trigger::Schedule { start_at(ledger, job, scheduled_at) } else { scheduled_at };
                 fates.fires.push(fire(match start_at > scheduled_at {
                     true => Fate::Delay { start_at },
-                    false => Fate::Launch { session: fleet.choose(&job.spec.worker_selector) },
+                    false => Fate::Launch { session: fleet.choose(&job.spec) },
                 }));
                 continue;
             }
@@ -98,7 +98,7 @@ impl Span<'_> {
         }
     }
 
-    /// Adds to the last range if it goes on there.
+    /// Adds a skipped fire to the last range if it continues that range.
     fn skip_one(&self, fates: &mut Fates, at: UnixMs, reason: Reason) {
         match fates.skips.last_mut() {
             Some(last) if last.reason == reason && self.fires.next_after(last.to) == Some(at) => {
@@ -110,21 +110,21 @@ impl Span<'_> {
     }
 }
 
-/// How many runs of a job may wait for an open one.
+/// How many fires of a job may wait for an open run.
 fn queue_max(job: &Job) -> usize {
     if job.spec.overlap == Overlap::QueueAll { job.spec.queue_max as usize } else { 1 }
 }
 
-/// When a fire starts: at its instant, or up to `jitter_s` later. The same fire always gets the same delay (PROTOCOL B11).
+/// The start time of a fire: its instant, plus up to `jitter_s`. The same fire always gets the same delay (PROTOCOL B11).
 fn start_at(ledger: &Ledger, job: &Job, scheduled_at: UnixMs) -> UnixMs {
     let (Some(cluster), 1.., 3..) = (ledger.cluster(), job.spec.jitter_s, ledger.level()) else { return scheduled_at };
     let id = RunId::of_launch(cluster, ledger.number(), job.id, scheduled_at, 1);
-    // The last 62 bits of an id are those of a hash.
+    // The last 62 bits of a run id are random, because they come from a hash.
     let hash = id.0.as_u64_pair().1 & (u64::MAX >> 2);
     scheduled_at + (hash % (u64::from(job.spec.jitter_s) * 1000 + 1)) as i64
 }
 
-/// Rules on the fires of one job that wait, as far as they can be ruled on now.
+/// Decides about the waiting fires of one job, as far as that is possible now.
 pub fn resolve(ledger: &Ledger, id: JobId, fleet: &mut Fleet, now: UnixMs) -> Vec<(JobId, UnixMs, RunId, WaitingFate)> {
     let waiting: Vec<&Waiting> = ledger.waiting_of(id).collect();
     let Some(job) = ledger.job(id).filter(|_| !waiting.is_empty()) else { return Vec::new() };
@@ -138,8 +138,8 @@ pub fn resolve(ledger: &Ledger, id: JobId, fleet: &mut Fleet, now: UnixMs) -> Ve
     ruled.into_iter().map(|(fire, fate)| (id, fire.scheduled_at, fire.id, fate)).collect()
 }
 
-/// A run is open: fires whose instants have come are skipped, queued, or replace it. One that its worker can't be told to end, since the
-/// worker's session is over, can't be replaced (PROTOCOL B8).
+/// Decides about due fires while a run is open: they are skipped, queued, or replace the run. An unreachable run can't be replaced, because
+/// its worker can't be told to end it (PROTOCOL B8).
 fn rule_while_open<'a>(job: &Job, waiting: &[&'a Waiting], is_unreachable: bool, now: UnixMs) -> Vec<(&'a Waiting, WaitingFate)> {
     let mut queued = waiting.iter().filter(|fire| fire.kind == WaitingKind::Queued).count();
     let due = |fire: &&&Waiting| fire.kind == WaitingKind::Deferred && fire.scheduled_at <= now;
@@ -170,8 +170,8 @@ fn rule_while_open<'a>(job: &Job, waiting: &[&'a Waiting], is_unreachable: bool,
     ruled
 }
 
-/// Nothing is in the way: the first fire that may still launch does, and with `allow` all do; late ones before it are missed by the job's
-/// `catch_up`.
+/// Decides about waiting fires when no run blocks them. Launches the first that is still in time, or all of them with `allow`. Earlier ones
+/// are late, so `catch_up` applies to them.
 fn let_go_on<'a>(ledger: &Ledger, job: &Job, waiting: &[&'a Waiting], fleet: &mut Fleet, now: UnixMs) -> Vec<(&'a Waiting, WaitingFate)> {
     let deadline = now - i64::from(job.spec.start_deadline_s) * 1000;
     let is_late = |fire: &Waiting| fire.kind == WaitingKind::Deferred && fire.trigger != Trigger::Manual && fire.scheduled_at < deadline;
@@ -193,8 +193,8 @@ fn let_go_on<'a>(ledger: &Ledger, job: &Job, waiting: &[&'a Waiting], fleet: &mu
         let is_ahead = fire.trigger == Trigger::Schedule && start_at > now.max(fire.scheduled_at);
         let fate = match is_late(fire) {
             _ if is_ahead => WaitingFate::Delay { start_at },
-            true => WaitingFate::CatchUp { session: fleet.choose(&job.spec.worker_selector) },
-            false => WaitingFate::Launch { session: fleet.choose(&job.spec.worker_selector) },
+            true => WaitingFate::CatchUp { session: fleet.choose(&job.spec) },
+            false => WaitingFate::Launch { session: fleet.choose(&job.spec) },
         };
         ruled.push((fire, fate));
         if job.spec.overlap != Overlap::Allow {
@@ -204,10 +204,10 @@ fn let_go_on<'a>(ledger: &Ledger, job: &Job, waiting: &[&'a Waiting], fleet: &mu
     ruled
 }
 
-/// Scheduled runs that no worker could take in time: those of one job that are late together, in order. Returns which are missed.
+/// Decides which late runs of one job are skipped because no worker took them in time. `late` is in order.
 ///
-/// Newer fires of the job count as if all were missed together (PROTOCOL B9): those decided meanwhile, and those that will be decided
-/// next. Where `overlap` isn't `allow`, these give way to the late run, which is open.
+/// Newer fires of the job count as if all were missed together (PROTOCOL B9): those decided in the meantime, and those in the next
+/// decision. Unless `overlap` is `allow`, the newer ones are skipped instead, because the late run is open.
 pub fn missed_for_want_of_a_worker<'a>(ledger: &Ledger, job: &Job, late: &[&'a OpenRun], now: UnixMs) -> Vec<&'a OpenRun> {
     let Some(newest) = late.last() else { return Vec::new() };
     let spec = &job.spec;

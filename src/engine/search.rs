@@ -1,17 +1,17 @@
-//! Jobs as people read them, from the ledger alone. Pure.
+//! Searches and lists jobs in the ledger, without the database. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ledger::{Ledger, PackedJob};
+use crate::ledger::{Jobs, Ledger, PackedJob};
 use crate::model::folder::{folders_of, lies_in};
 use crate::model::limits::PAGE_BYTES_MAX;
-use crate::model::{FolderInfo, Job, JobId, Pause, UnixMs};
+use crate::model::{Folder, FolderInfo, Job, JobId, UnixMs};
 use crate::schedule::JobFires;
 use crate::store::JobFilter;
 
 use super::api::{Coming, JobList};
 
-/// A job for people: one that may have fired ahead by a wrong clock fires again after that (PROTOCOL H4).
+/// A job as users see it. If a wrong clock moved its watermark ahead, it fires again only after that instant (PROTOCOL H4).
 pub fn as_it_fires(ledger: &Ledger, job: &PackedJob) -> Job {
     let job = job.unpack();
     Job { effective_from: job.effective_from.max(ledger.floor(job.id)), ..job }
@@ -32,51 +32,45 @@ pub fn page(ledger: &Ledger, after: JobId, limit: usize) -> JobList {
     list
 }
 
-/// A page of the jobs that match. Looks at every job.
+/// A page of matching jobs. Reads every job.
 pub fn jobs(ledger: &Ledger, filter: &JobFilter, after: JobId, limit: usize) -> JobList {
-    let name = filter.name.as_ref().map(|name| name.to_ascii_lowercase());
     let (mut list, mut bytes) = (JobList::default(), 0);
     for packed in ledger.jobs_after(JobId(i64::MIN)) {
         let head = packed.head();
-        let is_seen = filter.within.as_ref().is_none_or(|folders| folders.iter().any(|folder| lies_in(head.name, folder)));
-        let lies_there = is_seen && filter.folder.as_ref().is_none_or(|folder| lies_in(head.name, folder));
-        let is_named = lies_there && name.as_ref().is_none_or(|name| head.name.to_ascii_lowercase().contains(name));
-        if !is_named || filter.is_enabled.is_some_and(|is_enabled| is_enabled != head.is_enabled) {
-            continue;
-        }
-        let job = as_it_fires(ledger, packed);
-        let has = |(name, value): &(String, Option<String>)| {
-            job.spec.labels.get(name).is_some_and(|given| value.as_ref().is_none_or(|wanted| given == wanted))
-        };
-        if !filter.labels.iter().all(has) {
+        if !filter.accepts(head.name, head.is_enabled) || !filter.labels.is_empty() && !filter.accepts_labels(&packed.unpack().spec) {
             continue;
         }
         list.total += 1;
-        if job.id <= after {
+        if head.id <= after {
             continue;
         }
         if list.has_more || list.jobs.len() == limit || bytes >= PAGE_BYTES_MAX {
             list.has_more = true;
         } else {
             bytes += packed.bytes();
-            list.jobs.push(job);
+            list.jobs.push(as_it_fires(ledger, packed));
         }
     }
     list
 }
 
-/// The earliest `count` of the next runs of all jobs, or of those in a folder. Looks at every job.
+/// The next run of a job after `after`. None if the job is paused without an end.
+pub fn next_run(ledger: &Ledger, job: &Job, after: UnixMs) -> Option<UnixMs> {
+    let after = match ledger.paused_until(&job.spec.name) {
+        Some(UnixMs::MAX) => return None,
+        Some(until) => after.max(until - 1),
+        None => after,
+    };
+    JobFires::of(job).ok().filter(|_| job.spec.is_enabled)?.next_after(after)
+}
+
+/// The next run of each job, in one folder or in all: the earliest `count`. Reads every job.
 pub fn coming(ledger: &Ledger, folder: Option<&str>, now: UnixMs, count: usize) -> Vec<Coming> {
     let mut earliest = BTreeSet::new();
     let jobs = ledger.jobs_after(JobId(i64::MIN)).filter(|job| job.head().is_enabled);
     for packed in jobs.filter(|job| folder.is_none_or(|folder| lies_in(job.head().name, folder))) {
         let job = as_it_fires(ledger, packed);
-        let after = match ledger.paused_until(&job.spec.name) {
-            Some(UnixMs::MAX) => continue,
-            Some(until) => now.max(until - 1),
-            None => now,
-        };
-        let Some(at) = JobFires::of(&job).ok().and_then(|fires| fires.next_after(after)) else { continue };
+        let Some(at) = next_run(ledger, &job, now) else { continue };
         earliest.insert(Coming { at, job_id: job.id, job_name: job.spec.name.into() });
         if earliest.len() > count {
             earliest.pop_last();
@@ -85,22 +79,50 @@ pub fn coming(ledger: &Ledger, folder: Option<&str>, now: UnixMs, count: usize) 
     earliest.into_iter().collect()
 }
 
-/// All folders, with the number of jobs in each.
-pub fn folders(ledger: &Ledger) -> Vec<FolderInfo> {
-    let mut folders: BTreeMap<&str, (u64, Option<Pause>)> = ledger.folders().map(|(path, folder)| (path, (0, folder.pause))).collect();
-    for job in ledger.jobs_after(JobId(i64::MIN)) {
-        folders_of(job.head().name).for_each(|folder| folders.entry(folder).or_default().0 += 1);
+/// The number of jobs in each folder.
+#[derive(Default)]
+pub struct FolderCounts {
+    of: Jobs,
+    counts: BTreeMap<String, u64>,
+}
+
+impl FolderCounts {
+    /// Only looks at jobs that were changed.
+    pub fn update(&mut self, ledger: &Ledger) {
+        for id in ledger.changed_since(&self.of) {
+            for folder in ledger.packed_job(id).into_iter().flat_map(|job| folders_of(job.head().name)) {
+                match self.counts.get_mut(folder) {
+                    Some(count) => *count += 1,
+                    None => drop(self.counts.insert(folder.to_owned(), 1)),
+                }
+            }
+            for folder in self.of.get(&id).into_iter().flat_map(|job| folders_of(job.head().name)) {
+                self.counts.entry(folder.to_owned()).and_modify(|count| *count -= 1);
+            }
+        }
+        self.counts.retain(|_, count| *count > 0);
+        self.of = ledger.all_jobs().clone();
     }
-    folders.into_iter().map(|(path, (jobs, pause))| FolderInfo { path: path.to_owned(), jobs, pause }).collect()
+}
+
+/// All folders, with the number of jobs in each.
+pub fn folders(ledger: &Ledger, counted: &FolderCounts) -> Vec<FolderInfo> {
+    let counts = counted.counts.iter().map(|(path, count)| (path.as_str(), (*count, Folder::default())));
+    let mut folders: BTreeMap<&str, (u64, Folder)> = counts.collect();
+    for (path, folder) in ledger.folders() {
+        folders.entry(path).or_default().1 = folder;
+    }
+    let info = |(path, (jobs, Folder { pause, notify })): (&str, (u64, Folder))| FolderInfo { path: path.to_owned(), jobs, pause, notify };
+    folders.into_iter().map(info).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::ledger::{Begin, Command, Definition, Import, Imported, Request};
-    use crate::model::{ClusterId, Folder, JobSpec, UnixMs};
+    use crate::model::{ClusterId, JobSpec, Pause};
 
-    /// Ten jobs, whose names begin so; every second one is enabled.
+    /// Ten jobs whose names begin with `prefix`. Every second one is enabled.
     fn ledger(prefix: &str) -> Ledger {
         let imported = |id: i64| {
             let mut spec = JobSpec::new(&format!("{prefix}{id}"), "@daily", "true");
@@ -149,7 +171,7 @@ mod tests {
         assert_eq!(earliest(&ledger, Some("f"), 9).len(), 5);
         assert_eq!(earliest(&ledger, Some("g"), 9), []);
         for (until, expected) in [(Some(UnixMs(3 * day)), vec![(3, 2)]), (None, vec![])] {
-            let value = serde_json::to_string(&Folder { pause: Some(Pause { until, ..Pause::default() }) }).unwrap();
+            let value = serde_json::to_string(&Folder { pause: Some(Pause { until, ..Pause::default() }), ..Folder::default() }).unwrap();
             let request = Request { id: uuid::Uuid::from_u128(ledger.applied().into()), is_named: false };
             let put = Command::Put { request, kind: "folder".into(), key: "f".into(), value: Some(value.into()) };
             ledger.apply(ledger.applied() + 1, vec![put], &mut Vec::new());

@@ -1,14 +1,14 @@
-//! What each worker session has to be told, and what it has acknowledged. Pure; an index of the ledger's open runs.
+//! The orders for each worker session, and which of them are acknowledged: an index of the open runs in the ledger. Pure.
 //!
-//! A stage without an acknowledgement proves nothing (PROTOCOL D1): it is repeated, to the same session only, which takes a repetition
-//! for what it is. So nothing here needs to survive a leader: the next one starts with every assigned run unsent.
+//! A stage without an acknowledgement proves nothing (PROTOCOL D1). It is repeated, and only to the same session, which notices the
+//! repetition. So this state may be lost with a leader: the next one sends all orders for assigned runs again.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::ledger::OpenRun;
 use crate::model::{Epoch, Reason, RunId, SessionId, UnixMs};
 
-/// Stages in one batch of orders, at most.
+/// Maximum number of stages in one batch of orders.
 pub const STAGES_PER_BATCH_MAX: usize = 1_000;
 
 #[derive(Default)]
@@ -19,9 +19,9 @@ pub struct Staging {
 
 #[derive(Default)]
 struct Told {
-    /// All of its open runs, by their start.
+    /// All its open runs, by start time.
     outstanding: BTreeSet<(UnixMs, RunId)>,
-    /// Its worker starts nothing more: all that it was given is asked back.
+    /// The worker starts nothing more, so all runs that it has not started are asked back.
     hands_back: bool,
     to_stage: BTreeSet<(UnixMs, RunId)>,
     to_revoke: BTreeSet<RunId>,
@@ -30,7 +30,7 @@ struct Told {
     cancelled: BTreeSet<RunId>,
 }
 
-/// What to tell one session now: first the stages, then the rest.
+/// The next orders for one session: first stages, then the others.
 #[derive(Default, Debug, PartialEq)]
 pub struct Orders {
     pub stage: Vec<RunId>,
@@ -45,7 +45,7 @@ impl Orders {
 }
 
 impl Staging {
-    /// A run may have been opened, assigned, marked or ended.
+    /// Updates the index after a run was opened, assigned, marked or closed.
     pub fn look_at(&mut self, id: RunId, run: Option<&OpenRun>) {
         let assigned = run.and_then(|run| run.assigned.as_ref());
         if self.runs.get(&id).map(|(session, epoch, _)| (*session, *epoch)) != assigned.map(|it| (it.session, it.epoch)) {
@@ -86,20 +86,20 @@ impl Staging {
         self.sessions.get(&session).map_or(0, |told| told.outstanding.len() as u32)
     }
 
-    /// Those of them whose instants have come.
+    /// Open runs of this session that are due.
     pub fn due(&self, session: SessionId, now: UnixMs) -> u32 {
         let due = |told: &Told| told.outstanding.iter().take_while(|(start_at, _)| *start_at <= now).count() as u32;
         self.sessions.get(&session).map_or(0, due)
     }
 
-    /// Assigned runs that were due at `since`, earliest first in each session.
+    /// Assigned runs that were due at `since`, the earliest first for each session.
     pub fn waiting_since(&self, since: UnixMs) -> Vec<(SessionId, RunId)> {
         let due =
             |told: &Told| told.outstanding.iter().take_while(|(start_at, _)| *start_at <= since).map(|(_, run)| *run).collect::<Vec<_>>();
         self.sessions.iter().flat_map(|(session, told)| due(told).into_iter().map(|run| (*session, run))).collect()
     }
 
-    /// Its worker can't start this run in time, or another one can start it earlier.
+    /// Asks a run back, because its worker can't start it in time, or another worker can start it earlier.
     pub fn ask_back(&mut self, id: RunId) {
         if let Some(told) =
             self.runs.get(&id).and_then(|(session, ..)| self.sessions.get_mut(session)).filter(|told| !told.revoked.contains(&id))
@@ -108,19 +108,19 @@ impl Staging {
         }
     }
 
-    /// Whether something is still to be told to this session, or told again.
+    /// Whether there are orders to send or repeat to this session.
     pub fn has_orders(&self, session: SessionId) -> bool {
         let has = |told: &Told| !told.to_stage.is_empty() || !told.to_revoke.is_empty() || !told.to_cancel.is_empty();
         self.sessions.get(&session).is_some_and(has)
     }
 
-    /// Open runs that were assigned to sessions, by session.
+    /// The sessions that have assigned runs.
     pub fn sessions(&self) -> impl Iterator<Item = SessionId> + '_ {
         self.sessions.keys().copied()
     }
 
-    /// The workers of these sessions drain: what they have not started is asked back, so that others can have it in time. What one has
-    /// started it says, and keeps.
+    /// Asks back the runs of these draining sessions that have not started, so that other workers get them in time. A worker keeps a run
+    /// that it has started, and says so.
     pub fn hand_back(&mut self, draining: &[SessionId]) {
         for (session, told) in &mut self.sessions {
             let hands_back = draining.contains(session);
@@ -132,15 +132,14 @@ impl Staging {
         }
     }
 
-    /// What was asked back, was not given back, and has not been heard to run, is asked back again: its start may have come to nothing, and
-    /// then it waits again.
+    /// Asks again for runs that were not given back and are not running. Their start may have failed, and then they wait again.
     pub fn ask_again(&mut self, has_started: impl Fn(RunId) -> bool) {
         for told in self.sessions.values_mut() {
             told.to_revoke.extend(told.revoked.extract_if(.., |id| !has_started(*id)));
         }
     }
 
-    /// Takes the next orders for a session. The caller says later what became of them: `failed`, or nothing.
+    /// Takes the next orders for a session. If they are not acknowledged, the caller passes them to `failed`.
     pub fn take_orders(&mut self, session: SessionId) -> Orders {
         let Some(told) = self.sessions.get_mut(&session) else { return Orders::default() };
         let runs = &self.runs;
@@ -152,7 +151,7 @@ impl Staging {
             orders.stage.push(id);
         }
         if !told.to_stage.is_empty() {
-            return orders; // a run is taken back only after it was given
+            return orders; // The worker must get a run before it is asked to give it back.
         }
         for id in std::mem::take(&mut told.to_revoke) {
             told.revoked.insert(id);
@@ -165,7 +164,7 @@ impl Staging {
         orders
     }
 
-    /// These orders were not acknowledged; they are to be repeated, as far as they still hold.
+    /// Repeats orders that were not acknowledged, as far as they are still needed.
     pub fn failed(&mut self, orders: &Orders) {
         let (runs, sessions) = (&self.runs, &mut self.sessions);
         let mut told_of = |id: &RunId, repeat: &mut dyn FnMut(&mut Told, UnixMs)| {

@@ -1,7 +1,7 @@
-//! The timer queue: each enabled job's next fire that has no fate yet. Warm on every controller, so that taking over costs what is due, not
-//! what exists. Pure.
+//! The timer queue: the next undecided fire of each enabled job. Every controller keeps it up to date, so a new leader does not have to
+//! build it. Pure.
 //!
-//! A schedule is read when its job is due, and not kept: that takes a microsecond, and keeping it would double what a job costs.
+//! The queue does not keep parsed schedules. Parsing takes a microsecond, and a parsed schedule would double the memory of a job.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -24,7 +24,7 @@ impl Timers {
         timers
     }
 
-    /// A job may have come, changed or gone.
+    /// Updates the timer of a job that was created, changed or deleted.
     pub fn refresh(&mut self, ledger: &Ledger, id: JobId) {
         if let Some(next) = self.next.remove(&id) {
             self.queue.remove(&(next, id));
@@ -41,7 +41,7 @@ impl Timers {
         }
     }
 
-    /// The watermark has moved: timers that it has passed go on to their next fire.
+    /// Moves the timers behind the watermark to their next fire.
     pub fn advance(&mut self, ledger: &Ledger) {
         while let Some((_, id)) = self.queue.first().copied().filter(|(due, _)| *due <= ledger.watermark()) {
             self.refresh(ledger, id);
@@ -52,20 +52,20 @@ impl Timers {
         self.queue.first().map(|(due, _)| *due)
     }
 
-    /// Jobs with a fire at or before `to`, by their first one.
+    /// Jobs with a fire at or before `to`, in the order of their first fires.
     pub fn due(&self, to: UnixMs) -> impl Iterator<Item = JobId> {
         self.queue.iter().take_while(move |(due, _)| *due <= to).map(|(_, id)| *id)
     }
 }
 
-/// None for a job that does not fire.
+/// The fires of a job. None if it does not fire.
 pub fn fires(job: &Job) -> Option<JobFires> {
     if !job.spec.is_enabled {
         return None;
     }
     let fires = JobFires::of(job);
     if let Err(error) = &fires {
-        log::error!("job {} ({}) never fires: its schedule can't be read: {error}", job.id, job.spec.name);
+        log::error!("job {} ({}) never runs, because its schedule is not valid: {error}", job.id, job.spec.name);
     }
     fires.ok()
 }

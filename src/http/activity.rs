@@ -1,5 +1,5 @@
-//! What a connection is doing: whether the server works for its client, or waits for it. A client that keeps the server waiting is not
-//! waited for without end, and makes room for others when room is short.
+//! Tracks for each connection whether the server is working or waiting for the client. The server closes connections on which it waits too
+//! long, and earlier if it needs their places.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,14 +14,14 @@ pub struct Activity {
 }
 
 struct State {
-    /// Requests whose answers are not sent yet.
+    /// Requests without a complete response.
     under_way: usize,
-    /// Those of them whose bodies the client still sends.
+    /// Requests whose bodies are still arriving.
     arriving: usize,
-    /// Answers of which the client has to take a piece before they go on: since when, and a number to tell them apart.
+    /// Responses that the client must read before they continue: since when, and a unique number.
     untaken: BTreeSet<(Instant, u64)>,
     pieces: u64,
-    /// Since when it has been the client's turn: nothing is under way that does not wait for it. None while the server works.
+    /// Since when the server waits for the client. None while the server is working.
     waits_since: Option<Instant>,
 }
 
@@ -33,19 +33,19 @@ impl Default for Activity {
 }
 
 impl Activity {
-    /// A request has come.
+    /// A request has arrived.
     pub fn begin(self: &Arc<Self>) -> Busy {
         self.change(|state| state.under_way += 1);
         Busy(self.clone())
     }
 
-    /// A request has come without all of its body.
+    /// A request has arrived, but not all of its body.
     pub fn await_body(self: &Arc<Self>) -> Arriving {
         self.change(|state| state.arriving += 1);
         Arriving(self.clone())
     }
 
-    /// A piece of an answer is on its way.
+    /// A part of a response is being sent.
     pub fn hand_over(self: &Arc<Self>) -> Untaken {
         let mut piece = (Instant::now(), 0);
         self.change(|state| {
@@ -56,17 +56,18 @@ impl Activity {
         Untaken { activity: self.clone(), piece }
     }
 
-    /// Since when the server has waited for the client; none while it works for it.
+    /// Since when the server waits for the client. None while the server is working.
     pub fn waits_since(&self) -> Option<Instant> {
         self.lock().waits_since
     }
 
-    /// Since when the client has not taken an answer, which holds memory; the server may work for it besides.
+    /// Since when the client has not read a response, which uses memory. The server may be working on other requests of the client at the
+    /// same time.
     pub fn untaken_since(&self) -> Option<Instant> {
         self.lock().untaken.first().map(|(since, _)| *since)
     }
 
-    /// Returns when the client has kept the server waiting for `limit`.
+    /// Waits until the server has waited for the client for `limit`.
     pub async fn waited_for(&self, limit: Duration) {
         loop {
             let change = self.changed.notified();
@@ -96,7 +97,7 @@ impl Activity {
     }
 }
 
-/// Counts as a request under way while it lives.
+/// Counts as a request in progress until it is dropped.
 pub struct Busy(Arc<Activity>);
 
 impl Drop for Busy {
@@ -105,7 +106,7 @@ impl Drop for Busy {
     }
 }
 
-/// Counts as a body that the client still sends while it lives.
+/// Counts as an arriving body until it is dropped.
 pub struct Arriving(Arc<Activity>);
 
 impl Drop for Arriving {
@@ -114,7 +115,7 @@ impl Drop for Arriving {
     }
 }
 
-/// Counts as a piece that the client has not taken while it lives.
+/// Counts as an unread part of a response until it is dropped.
 pub struct Untaken {
     activity: Arc<Activity>,
     piece: (Instant, u64),

@@ -1,4 +1,4 @@
-//! `/audit`: who has changed what, newest first. The ledger has what the database does not have yet.
+//! `/audit`: all changes with their authors, newest first. Records that are not in the database yet come from the ledger.
 
 use std::sync::Arc;
 
@@ -16,12 +16,12 @@ use super::request::Request;
 use super::router::Answer;
 use super::{Context, reply};
 
-/// `LEDGER.NUMBER.HASH` of the newest record, by the ledger: the others must lead to it.
+/// The newest record according to the ledger, as `LEDGER.NUMBER.HASH`. The chain of records must lead to it.
 const NEWEST: HeaderName = HeaderName::from_static("x-chrono-flow-audit-newest");
-/// Records that the page shows.
+/// How many records the page shows.
 const SHOWN: u32 = 200;
 
-/// A record's place in the list: its ledger and number.
+/// The position of a record: its ledger and number.
 type Place = (u64, u64);
 
 struct Page {
@@ -46,7 +46,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
 }
 
 async fn page(context: &Context, before: Option<Place>, limit: u32) -> Result<Page, Problem> {
-    // The ledger first: what is recorded in between is then found in the database.
+    // Reads the ledger first. A record that is written in between is then in the database.
     let mut records = context.engine.audit().waiting;
     records.retain(|record| before.is_none_or(|before| place(record) < before));
     records.sort_unstable_by_key(|record| std::cmp::Reverse(place(record)));
@@ -70,11 +70,11 @@ fn place(record: &AuditRecord) -> Place {
 fn read_cursor(text: &str) -> Result<Place, Problem> {
     let read = || {
         let (ledger, number) = text.strip_prefix('a')?.split_once('.')?;
-        // What no column holds is no record.
+        // Larger numbers don't fit into a column, so no such record exists.
         let number_of = |text: &str| text.parse::<i64>().ok().and_then(|number| u64::try_from(number).ok());
         Some((number_of(ledger)?, number_of(number)?))
     };
-    read().ok_or_else(|| not_allowed("cursor", text, "one that a page of this list gave"))
+    read().ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
 }
 
 /// `GET /ui/audit`

@@ -1,4 +1,4 @@
-//! The bodies of requests and answers on their way, between hyper and the handlers.
+//! The bodies of requests and responses, between hyper and the handlers.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -15,17 +15,17 @@ use tokio::time::timeout_at;
 
 use super::activity::{Activity, Arriving, Busy, Untaken};
 
-/// Bytes of a request's body that are read although nobody wants them.
+/// How much of an unread request body is read and dropped.
 const UNWANTED_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Bytes of an answer that are handed over at once.
+/// How much of a response is sent at once.
 const PIECE_BYTES: usize = 64 * 1024;
 
-/// A request's body. If it is dropped before its end, the rest is read and thrown away, within bounds: its sender can then finish and read
-/// the answer, which many do only then. To close the connection, or to reset the request's stream, could lose the answer.
+/// The body of a request. If it is dropped before its end, the rest is read and discarded, up to a limit. Many clients read the response
+/// only after they have sent everything. If the server closed the connection or reset the stream instead, they could lose the response.
 pub struct RequestBody<B: Body + Send + Unpin + 'static> {
-    /// None when all of it is there.
+    /// None when the body is complete.
     rest: Option<(B, Arriving)>,
-    /// Its sender waits to be asked for it (`Expect: 100-continue`), and has not been.
+    /// The client waits for permission to send the body (`Expect: 100-continue`), and has not got it yet.
     is_held_back: bool,
     /// How long the rest is read.
     until: Instant,
@@ -78,19 +78,19 @@ impl<B: Body + Send + Unpin + 'static> Body for RequestBody<B> {
     }
 }
 
-/// An answer's body, handed over piece by piece, so that it is known whether its client takes it.
+/// The body of a response. It is sent in parts, so that the server notices whether the client reads it.
 pub struct AnswerBody<B> {
     body: B,
-    /// What is left of the body's last frame.
+    /// The rest of the last frame.
     rest: Bytes,
-    /// From the time that a piece was taken until the next one is asked for.
+    /// Set from when a part was taken until the next one is requested.
     untaken: Option<Untaken>,
     activity: Arc<Activity>,
-    /// What lives until the answer is sent.
+    /// Dropped when the response is sent.
     _kept: (Busy, Extensions),
 }
 
-/// An answer whose request is under way, and whose extensions live, until it is sent.
+/// Keeps a request in progress, and the extensions of its response alive, until the response is sent.
 pub fn until_sent<B>(response: Response<B>, activity: Arc<Activity>, busy: Busy) -> Response<AnswerBody<B>> {
     let (mut head, body) = response.into_parts();
     let kept = (busy, std::mem::take(&mut head.extensions));

@@ -1,4 +1,4 @@
-//! Memory that clients make the server hold: a number of bytes for all of them together.
+//! The memory limit for all clients together, as a number of bytes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ pub struct Budget {
     free: Arc<Semaphore>,
 }
 
-/// What one of them holds; given back when it is dropped.
+/// The memory of one client. Released when it is dropped.
 pub struct Share {
     free: Arc<Semaphore>,
     bytes: usize,
@@ -21,14 +21,14 @@ impl Budget {
         Budget { free: Arc::new(Semaphore::new(bytes)) }
     }
 
-    /// A share of nothing yet.
+    /// An empty share.
     pub fn share(&self) -> Share {
         Share { free: self.free.clone(), bytes: 0 }
     }
 }
 
 impl Share {
-    /// Makes it at least so many bytes, if there is room now; false if there is none.
+    /// Grows the share to at least this size. Returns false if there is no room now.
     pub fn grow_to(&mut self, bytes: u32) -> bool {
         let more = bytes.saturating_sub(self.bytes as u32);
         let is_there = self.free.try_acquire_many(more).map(SemaphorePermit::forget).is_ok();
@@ -36,7 +36,7 @@ impl Share {
         is_there
     }
 
-    /// The same, in turn and with patience.
+    /// Like `grow_to`, but waits in a queue until there is room.
     pub async fn grow_in_turn(&mut self, bytes: u32, patience: Duration) -> bool {
         let more = bytes.saturating_sub(self.bytes as u32);
         let taken = timeout(patience, self.free.acquire_many(more)).await;
@@ -45,7 +45,7 @@ impl Share {
         is_there
     }
 
-    /// Gives back what is beyond so many bytes.
+    /// Releases everything above this size.
     pub fn shrink_to(&mut self, bytes: usize) {
         let surplus = self.bytes.saturating_sub(bytes);
         self.free.add_permits(surplus);

@@ -1,35 +1,43 @@
-//! Who asks: decided once for each request, before anything else of it counts.
+//! The caller of a request. It is identified before the request is processed.
 //!
-//! A bearer token or a browser's session says who it is. Without either, a process of the server's own user on this machine may do
-//! everything: it could read the server's files and talk to its workers anyway. All others are nobody.
+//! A bearer token or the session of a browser identifies the caller. So does an ID token from an identity provider. Without any of them, a
+//! local process of the server's own user may do everything, because it could read the server's files anyway. All other callers are
+//! unknown, and have no rights.
 
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
 
 use hyper::StatusCode;
 use hyper::header::{AUTHORIZATION, COOKIE, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
+use serde_json::Value;
 
 use crate::engine::api::Asker;
-use crate::model::{Rights, Role, Token, UnixMs, token};
+use crate::model::identity::granted;
+use crate::model::{AccessRule, Identity, Rights, Role, Token, UnixMs, token};
+use crate::oidc::Trouble;
 
 use super::Context;
 use super::origin;
 use super::peer::Peer;
 use super::problem::Problem;
+use super::tokens::SESSION_MS;
 
-/// The cookie of a session: the first one where the browser speaks TLS, which then lets no other site and no plain text set it.
+/// The cookies of a session. The first one is for TLS: browsers don't accept it from other sites or over plain text.
 pub const SESSION_COOKIES: [&str; 2] = ["__Host-cflow", "cflow"];
-/// What proxies add. Who sends one of these speaks for somebody else.
+/// The headers of proxies. A request with one of them comes from somebody else than the connection.
 const OF_PROXIES: [&str; 3] = ["forwarded", "via", "x-real-ip"];
 const OF_PROXIES_PREFIX: &str = "x-forwarded-";
 
 #[derive(Clone, PartialEq, Debug)]
 pub struct Caller {
-    /// Stands in revisions and in the audit.
+    /// The name in revisions and in the audit.
     pub name: Box<str>,
     pub address: IpAddr,
     /// The id of the token.
     pub token: Option<Box<str>>,
-    /// It is a browser's session.
+    /// Set if an identity provider has identified the caller, so that there is no token of this server.
+    pub identity: Option<Arc<Identity>>,
+    /// Whether this is the session of a browser.
     pub is_session: bool,
     pub expires_at: Option<UnixMs>,
     pub rights: Rights,
@@ -37,18 +45,21 @@ pub struct Caller {
 
 impl Caller {
     fn without_token(name: &str, address: IpAddr, rights: Rights) -> Caller {
-        Caller { name: name.into(), address, token: None, is_session: false, expires_at: None, rights }
+        Caller { name: name.into(), address, token: None, identity: None, is_session: false, expires_at: None, rights }
     }
 
     pub fn nobody() -> Caller {
         Caller::without_token("nobody", Ipv4Addr::UNSPECIFIED.into(), Rights::default())
     }
 
-    /// Who a request comes from.
+    /// Identifies the caller of a request.
     pub async fn of(context: &Context, method: &str, headers: &HeaderMap, peer: Option<Peer>) -> Result<Caller, Problem> {
         let address = peer.map_or(Ipv4Addr::UNSPECIFIED.into(), |peer| peer.address);
         if let Some(text) = bearer(headers)? {
-            return Caller::by_token(context, text, address).await;
+            return match token::is_of_provider(text) {
+                true => Caller::by_id_token(context, text, address).await,
+                false => Caller::by_token(context, text, address).await,
+            };
         }
         for text in cookies(headers, &SESSION_COOKIES) {
             match Caller::by_token(context, text, address).await {
@@ -56,7 +67,7 @@ impl Caller {
                     origin::check_session(method, headers)?;
                     return Ok(caller);
                 }
-                // One that is over says nothing; whether it is must be known.
+                // An expired session has no effect. But if the ledger can't be asked, the request fails.
                 Err(problem) if problem.status != StatusCode::UNAUTHORIZED => return Err(problem),
                 _ => {}
             }
@@ -69,13 +80,13 @@ impl Caller {
         })
     }
 
-    /// Who a token stands for.
+    /// Identifies the owner of a token.
     pub async fn by_token(context: &Context, text: &str, address: IpAddr) -> Result<Caller, Problem> {
         let Some(parts) = token::read(text) else {
-            return Err(refused("this is not a token, or not all of it: compare it with the one that you were given"));
+            return Err(refused("this is not a valid token. Check that you have copied all of it"));
         };
         let valid = valid_token(context, parts.id).await?.filter(|known| known.has_secret(parts.secret));
-        let unknown = || refused("this token is not valid: it has expired, was revoked, or belongs to another cluster");
+        let unknown = || refused("this token has expired, was revoked, or belongs to another cluster");
         let own = valid.ok_or_else(unknown)?;
         let rights = match &own.session_of {
             Some(id) => valid_token(context, id).await?.ok_or_else(unknown)?.grants,
@@ -85,14 +96,49 @@ impl Caller {
             name: own.name,
             address,
             token: Some(parts.id.into()),
-            is_session: own.session_of.is_some(),
+            identity: None,
+            is_session: own.session_of.is_some() || own.subject.is_some(),
             expires_at: Some(own.expires_at),
             rights: Rights::of(rights),
         })
     }
 
-    /// Whether the token, by which the caller was let in, still counts.
+    /// Identifies a program by an ID token from an identity provider.
+    async fn by_id_token(context: &Context, text: &str, address: IpAddr) -> Result<Caller, Problem> {
+        let rules = context.unguarded.engine.access_rules().await?;
+        let issuers = rules.iter().filter_map(|rule| rule.issuer.as_deref());
+        let identity = context.providers.bearer(text, issuers).await.map_err(|trouble| match trouble {
+            Trouble::Refused(why) => refused(&why),
+            Trouble::Away(why) => Problem::unavailable(format!("can't check this ID token now: {why}")),
+        })?;
+        let expires_at = identity.claims.get("exp").and_then(Value::as_f64).map(|seconds| UnixMs::from_secs(seconds as i64));
+        Ok(Caller { expires_at, ..Caller::of_identity(&rules, identity, address)? })
+    }
+
+    /// A caller with the rights that the rules give to this identity.
+    pub fn of_identity(rules: &[AccessRule], identity: Identity, address: IpAddr) -> Result<Caller, Problem> {
+        let (name, grants) = (identity.name(), granted(rules, &identity));
+        if grants.is_empty() {
+            let groups = identity.groups();
+            let groups = if groups.is_empty() { "no groups".to_owned() } else { format!("the groups {}", groups.join(", ")) };
+            return Err(forbidden(format!("no access rule is for {name}, with {groups}. Ask an admin to create one")));
+        }
+        Ok(Caller { identity: Some(Arc::new(identity)), ..Caller::without_token(&name, address, Rights::of(grants)) })
+    }
+
+    /// Whether the caller was identified by a token, a session or a provider, which can expire.
+    pub fn is_known(&self) -> bool {
+        self.token.is_some() || self.identity.is_some()
+    }
+
+    /// Whether the caller's token, session or identity is still valid.
     pub async fn is_still_welcome(&self, context: &Context) -> Result<bool, Problem> {
+        if let Some(identity) = &self.identity {
+            // ID tokens are valid for a few minutes. A caller may wait longer than that for a job.
+            let is_over = self.expires_at.is_some_and(|expires_at| context.now_to_show().since(expires_at) >= SESSION_MS);
+            let rules = context.unguarded.engine.access_rules().await?;
+            return Ok(!is_over && Rights::of(granted(&rules, identity)) == self.rights);
+        }
         let Some(id) = &self.token else { return Ok(true) };
         match valid_token(context, id).await?.map(|token| token.session_of) {
             Some(Some(id)) => Ok(valid_token(context, &id).await?.is_some()),
@@ -100,26 +146,27 @@ impl Caller {
         }
     }
 
-    /// Refuses who has this role nowhere. On which folders it counts is up to what is asked for (`guard`).
+    /// Refuses callers that have this role on no folder. `guard` checks the folder later.
     pub fn check(&self, role: Role) -> Result<(), Problem> {
-        // An admin's work concerns everybody.
+        // The role `admin` must apply to everything, because its actions affect all users.
         let own = if role == Role::Admin { self.rights.everywhere() } else { self.rights.somewhere() };
         match own {
             Some(own) if own >= role => Ok(()),
-            None if self.token.is_none() => Err(stranger()),
+            None if !self.is_known() => Err(stranger()),
             _ => Err(forbidden(format!("this needs the role `{}`, which {} does not have", role.name(), self.name))),
         }
     }
 
-    /// Whether nothing is hidden from the caller, and nothing refused.
+    /// Whether the caller may see and do everything.
     pub fn may_do_all(&self) -> bool {
         self.rights.everywhere() == Some(Role::Admin)
     }
 
-    /// `request`: method, path and `Idempotency-Key`. The same key of somebody else names another request.
+    /// `request` is method, path and `Idempotency-Key`. The same key of another caller means another request.
     pub fn asker(&self, request: Option<String>) -> Asker {
-        let key = match &self.token {
-            Some(id) => request.map(|request| format!("{id} {request}")),
+        let own = self.token.as_deref().map(str::to_owned).or_else(|| self.identity.as_ref().map(|identity| identity.subject()));
+        let key = match own {
+            Some(own) => request.map(|request| format!("{own} {request}")),
             None => request,
         };
         Asker { author: self.name.to_string(), address: self.address.to_string(), key }
@@ -131,19 +178,19 @@ async fn valid_token(context: &Context, id: &str) -> Result<Option<Token>, Probl
     Ok(context.engine.token(id).await?.filter(|token| token.expires_at > now))
 }
 
-/// The token in `Authorization`. Other schemes are for a proxy in between.
+/// The token in `Authorization`. Ignores other schemes, which are for proxies.
 fn bearer(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
     let mut values = headers.get_all(AUTHORIZATION).iter();
     let (first, second) = (values.next(), values.next());
     if second.is_some() {
-        return Err(Problem::malformed("a request has one `Authorization` header"));
+        return Err(Problem::malformed("the request has more than one `Authorization` header"));
     }
     let parts = first.and_then(|value| value.to_str().ok()).and_then(|text| text.split_once(' '));
     Ok(parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, token)| token.trim()))
 }
 
 /// The values of these cookies, in this order.
-fn cookies<'a>(headers: &'a HeaderMap, names: &[&'static str]) -> Vec<&'a str> {
+pub fn cookies<'a>(headers: &'a HeaderMap, names: &[&'static str]) -> Vec<&'a str> {
     let all = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok()).flat_map(|text| text.split(';'));
     let pairs: Vec<(&str, &str)> = all.filter_map(|pair| pair.trim().split_once('=')).collect();
     names.iter().filter_map(|wanted| pairs.iter().find(|(name, _)| name == wanted)).map(|(_, value)| *value).collect()
@@ -163,7 +210,7 @@ fn refused(detail: &str) -> Problem {
 }
 
 fn stranger() -> Problem {
-    unauthenticated("token_needed", "this needs a token, in the header `Authorization: Bearer cflow_…`")
+    unauthenticated("token_needed", "this request needs a token. Send it in the header `Authorization: Bearer cflow_…`")
 }
 
 pub fn forbidden(detail: impl Into<String>) -> Problem {
@@ -198,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn who_speaks_for_somebody_else_is_known_by_its_headers() {
+    fn proxies_are_recognized_by_their_headers() {
         for name in ["forwarded", "via", "x-real-ip", "x-forwarded-for", "x-forwarded-proto", "x-forwarded-anything"] {
             assert!(is_passed_on(&headers(&[(name, "")])), "{name}");
         }

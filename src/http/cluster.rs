@@ -1,4 +1,4 @@
-//! `/workers` and `/cluster`: who takes part, and changes of the members.
+//! `/workers` and `/cluster`: the nodes of the cluster, and changes of its members.
 
 use std::sync::Arc;
 
@@ -15,23 +15,23 @@ use super::request::Request;
 use super::router::Answer;
 use super::{Context, json, reply};
 
-/// A controller that is to become a member.
+/// A controller to add to the cluster.
 #[derive(Deserialize, JsonSchema)]
 #[schemars(example = json!({"id": 4, "address": "controller-4:12000"}))]
 pub struct NewMember {
-    /// Its `--node-id`.
+    /// The `--node-id` of the controller.
     #[schemars(range(min = 1))]
     pub id: NodeId,
-    /// Where the other controllers reach it.
+    /// The address at which other controllers reach it.
     #[schemars(extend("format" = "host-port", "x-max-bytes" = 260))]
     pub address: String,
 }
 
-/// Who is to lead.
+/// The new leader.
 #[derive(Deserialize, JsonSchema)]
 #[schemars(example = json!({"to": 3}))]
 pub struct Transfer {
-    /// The id of a member. null: one that is up to date.
+    /// The `--node-id` of the new leader. null: the controller that is most up to date.
     #[serde(default)]
     #[schemars(range(min = 1))]
     to: Option<NodeId>,
@@ -42,7 +42,7 @@ pub async fn workers(context: Arc<Context>, _: Request) -> Answer {
     reply::json(StatusCode::OK, &context.engine.workers())
 }
 
-/// `POST /workers/{worker}/drain`: it takes no new runs, and gives back what it has not started.
+/// `POST /workers/{worker}/drain`: the worker gets no new runs, and returns those that it has not started.
 pub async fn drain_worker(context: Arc<Context>, request: Request) -> Answer {
     set_drained(context, request, true).await
 }
@@ -58,7 +58,7 @@ async fn set_drained(context: Arc<Context>, mut request: Request, is_drained: bo
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
-/// `DELETE /workers/{name}`: its machine is gone for good. Refused while the worker may live.
+/// `DELETE /workers/{name}`: declares the worker as lost for good. Refused while it may be alive.
 pub async fn forget_worker(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
     context.engine.forget_worker(WorkerId(request.path_value().to_owned()), request.asker()?).await?;
@@ -70,7 +70,7 @@ pub async fn cluster(context: Arc<Context>, _: Request) -> Answer {
     reply::json(StatusCode::OK, &context.engine.cluster())
 }
 
-/// `POST /cluster/members`: answers when the new member is a voter; 503 while it has not caught up, and the request may be repeated.
+/// `POST /cluster/members`: returns when the new member is a voter. Returns 503 if it has not caught up in time, and the client may retry.
 pub async fn add_member(context: Arc<Context>, mut request: Request) -> Answer {
     let NewMember { id, address } = json::read(request.object().await?)?;
     context.engine.add_member(id, address, request.asker()?).await?;
@@ -82,13 +82,14 @@ pub async fn add_member(context: Arc<Context>, mut request: Request) -> Answer {
 /// `DELETE /cluster/members/{id}`
 pub async fn remove_member(context: Arc<Context>, mut request: Request) -> Answer {
     let id = request.path_value().parse().ok().filter(|id| *id >= 1);
-    let id = id.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_member", "a member's id is a whole number from 1"))?;
+    let id =
+        id.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_member", "the id of a controller must be a whole number from 1"))?;
     request.no_body().await?;
     context.engine.remove_member(id, request.asker()?).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
-/// `POST /cluster/transfer`: to the member `to`, or to the voter that lags least.
+/// `POST /cluster/transfer`: transfers the leadership to the member `to`, or to the most up-to-date voter.
 pub async fn transfer(context: Arc<Context>, mut request: Request) -> Answer {
     let Transfer { to } = json::read(request.object_or_none().await?)?;
     context.engine.transfer_leadership(to, request.asker()?).await?;

@@ -1,4 +1,4 @@
-//! `/ui/cluster`: who takes part, and what can be changed about that.
+//! `/ui/cluster`: the nodes of the cluster, with buttons to change its members.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ const PAGE: &str = "/ui/cluster";
 /// `GET /ui/cluster`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let (visit, engine) = (Visit::of(&context, &request.headers), &context.engine);
-    let main = ui::cluster(&engine.cluster(), &engine.workers(), &engine.readiness(), &visit.clock);
+    let main = ui::cluster(&engine.cluster(), &engine.workers(), &visit.clock);
     visit.show("cluster", "Cluster", &main)
 }
 
@@ -28,13 +28,13 @@ pub async fn confirm_forgetting(context: Arc<Context>, request: Request) -> Answ
     let worker = request.query.one("worker")?.unwrap_or_default().to_owned();
     let question = Question {
         title: &format!("Is the machine of {worker} gone for good?"),
-        text: "Its runs then count as lost, and the jobs that wait for them go on. If a command still runs there after all, it may run twice. \
-               This is refused while the worker may live.",
+        text: "Its open runs will count as lost, and jobs that wait for them continue. If a command is still running there, it may run twice. \
+               You can't forget a worker that is still connected.",
         names: &[],
         action: PAGE,
         fields: &[("do", "forget".to_owned()), ("worker", worker)],
         yes: "Forget the worker",
-        no: "Wait for it",
+        no: "Cancel",
         back: PAGE,
     };
     Visit::of(&context, &request.headers).show("cluster", "Forget a worker", &ui::confirm(&question))
@@ -45,13 +45,13 @@ pub async fn confirm_removal(context: Arc<Context>, request: Request) -> Answer 
     let member: NodeId = request.query.value("member", "the number of a controller")?.unwrap_or_default();
     let question = Question {
         title: &format!("Remove controller {member}?"),
-        text: "It no longer votes, and decisions are kept on one disk less. If it leads, another controller takes over first. Stop it \
-               afterwards. To come back, it needs an empty data directory.",
+        text: "The cluster then has one copy of its data less. If this controller is the leader, another one takes over first. Stop its \
+               process afterwards. To add it again, start it with an empty data directory.",
         names: &[],
         action: PAGE,
         fields: &[("do", "remove".to_owned()), ("member", member.to_string())],
-        yes: "Remove it",
-        no: "Keep it",
+        yes: "Remove the controller",
+        no: "Cancel",
         back: PAGE,
     };
     Visit::of(&context, &request.headers).show("cluster", "Remove a controller", &ui::confirm(&question))
@@ -63,7 +63,11 @@ pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
     let given = |wanted: &str| pairs.iter().find(|(name, _)| name == wanted).map_or("", |(_, value)| value.trim());
     let worker = || WorkerId(given("worker").to_owned());
     let member = || {
-        given("member").parse::<NodeId>().ok().filter(|id| *id > 0).ok_or_else(|| Problem::malformed("a controller has a number from 1"))
+        given("member")
+            .parse::<NodeId>()
+            .ok()
+            .filter(|id| *id > 0)
+            .ok_or_else(|| Problem::malformed("the id of a controller must be a whole number from 1"))
     };
     let (engine, asker) = (&context.engine, context.caller.asker(None));
     match given("do") {
@@ -78,7 +82,7 @@ pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
         "remove" => engine.remove_member(member()?, asker).await?,
         "lead" => engine.transfer_leadership(Some(member()?), asker).await?,
         "hand_over" => engine.transfer_leadership(None, asker).await?,
-        _ => return Err(Problem::malformed("there is no such button")),
+        _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
     }
     Ok(redirect(PAGE))
 }

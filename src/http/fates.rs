@@ -1,4 +1,4 @@
-//! Scheduled runs, counted: how many were due, and what became of them.
+//! The counts of scheduled runs: how many were due, and how they ended.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,29 +20,29 @@ use super::{Context, folders, history, reply};
 
 const DAY_MS: i64 = 86_400_000;
 const STEP_S: u32 = (STEP_MS / 1_000) as u32;
-/// Steps of one answer, at most: 30 days by five minutes, and some.
+/// Maximum number of steps in one response. Five-minute steps for 30 days fit.
 const STEPS_MAX: i32 = 10_000;
-/// How long one step may be: all steps in one.
+/// The longest step.
 const STEP_S_MAX: u32 = STEP_S * STEPS_MAX as u32;
-/// Runs of which nothing is recorded that are named.
+/// How many runs without a record are named.
 const UNEXPLAINED_MAX: u32 = 100;
 
-/// Scheduled runs, counted.
+/// Counts of scheduled runs.
 #[derive(Serialize, JsonSchema)]
 pub struct FatesView {
-    /// Up to when runs that were due are counted. null: none are yet.
+    /// Runs that were due up to this time are counted. null: no runs are counted yet.
     counted_to: Option<UnixMs>,
-    /// All steps together.
+    /// The sum of all steps.
     total: Fates,
-    /// By time. Steps without runs are left out.
+    /// The counts per interval. Intervals without runs are missing.
     steps: Vec<StepView>,
-    /// Runs that were due, and of which nothing is recorded: there should be none. The newest 100.
+    /// The newest 100 runs that were due, but are missing in the history. Normally, there are none.
     unexplained: Vec<Unexplained>,
 }
 
 #[derive(Serialize, JsonSchema)]
 pub struct StepView {
-    /// When the step begins.
+    /// The start of the interval.
     at: UnixMs,
     #[serde(flatten)]
     fates: Fates,
@@ -72,7 +72,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     reply::json(StatusCode::OK, &FatesView { counted_to: context.store.due_up_to().await?, total, steps, unexplained })
 }
 
-/// How many steps of five minutes are counted together.
+/// How many five-minute steps are combined.
 fn width(query: &Query) -> Result<i32, Problem> {
     let step_s = query.count("step_s", STEP_S, STEP_S_MAX)?;
     match step_s % STEP_S {
@@ -84,14 +84,14 @@ fn width(query: &Query) -> Result<i32, Problem> {
 fn scope(query: &Query) -> Result<Scope, Problem> {
     let job: Option<i64> = query.value("job", "the id of a job")?;
     match (job, query.one("folder")?) {
-        (Some(_), Some(folder)) => Err(not_allowed("folder", folder, "nothing, where `job` is given")),
+        (Some(_), Some(folder)) => Err(not_allowed("folder", folder, "no `folder` together with `job`")),
         (Some(job), None) => Ok(Scope::Job(JobId(job))),
         (None, Some(folder)) => Ok(Scope::Folder(folders::path(folder, "folder")?)),
         (None, None) => Ok(Scope::All),
     }
 }
 
-/// The last 24 hours of each scope, for the pages. While the database is away, they are empty.
+/// The last 24 hours of each scope, for the pages. Empty while the database is down.
 pub async fn last_days(context: &Context, scopes: &[Scope]) -> Result<Vec<Day>, Problem> {
     let (first, end) = last_day(context.now_to_show());
     let rows = match context.store.fates(scopes, first, end).await {
@@ -105,7 +105,7 @@ pub async fn last_days(context: &Context, scopes: &[Scope]) -> Result<Vec<Day>, 
     Ok(days)
 }
 
-/// How many runs of the last 24 hours were due, and nothing is recorded of them.
+/// How many runs were due in the last 24 hours and have no record.
 pub async fn unexplained(context: &Context) -> usize {
     let (first, end) = last_day(context.now_to_show());
     context.store.unexplained(start_of(first), start_of(end), UNEXPLAINED_MAX).await.map_or(0, |runs| runs.len())

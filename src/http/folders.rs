@@ -1,11 +1,12 @@
-//! `/folders`: how many jobs lie in each, and pauses that hold for all of them.
+//! `/folders`: the number of jobs in each folder, and pauses of whole folders.
 
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use serde_json::{Map, Value};
 
 use crate::model::folder::lies_in;
-use crate::model::{Folder, FolderInfo, Misfit, limits};
+use crate::model::{Folder, FolderInfo, Misfit, Notify, limits};
 
 use super::problem::Problem;
 use super::request::Request;
@@ -35,16 +36,40 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 /// `PUT /folders/{path}`
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let path = path(request.path_value(), "path")?;
-    let folder: Folder = json::read(request.object().await?)?;
-    let now = context.now_to_show();
-    if let Some(until) = folder.pause.as_ref().and_then(|pause| pause.until).filter(|until| *until <= now) {
-        return Err(Misfit::value("pause.until", format!("`{until}`; it is `{now}`"), "a time that is still to come").into());
-    }
+    let folder = checked(&context, request.object().await?)?;
     context.engine.set_folder(path.clone(), folder, request.asker()?).await?;
     reply::json(StatusCode::OK, &find(&context, path).await?)
 }
 
-/// `DELETE /folders/{path}`: takes away what is set on it. The jobs stay.
+/// `PATCH /folders/{path}`: fields that are not in the patch don't change.
+pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
+    let path = path(request.path_value(), "path")?;
+    let patch = request.object().await?;
+    context.engine.catch_up().await;
+    let set = serde_json::to_value(set_on(&context, &path).await?).map_err(Problem::internal)?;
+    let mut fields = set.as_object().cloned().unwrap_or_default();
+    json::merge(&mut fields, patch);
+    let folder = checked(&context, fields)?;
+    context.engine.set_folder(path.clone(), folder, request.asker()?).await?;
+    reply::json(StatusCode::OK, &find(&context, path).await?)
+}
+
+fn checked(context: &Context, fields: Map<String, Value>) -> Result<Folder, Problem> {
+    let folder: Folder = json::read(fields)?;
+    let now = context.now_to_show();
+    match folder.pause.as_ref().and_then(|pause| pause.until).filter(|until| *until <= now) {
+        Some(until) => Err(Misfit::value("pause.until", format!("`{until}`; it is `{now}`"), "a time that is still to come").into()),
+        None => Ok(folder),
+    }
+}
+
+/// The settings of a folder.
+pub async fn set_on(context: &Context, path: &str) -> Result<Folder, Problem> {
+    let known = context.engine.folders().await?.into_iter().find(|folder| folder.path == path);
+    Ok(known.map(|FolderInfo { pause, notify, .. }| Folder { pause, notify }).unwrap_or_default())
+}
+
+/// `DELETE /folders/{path}`: deletes the settings. The jobs stay.
 pub async fn clear(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
     let path = path(request.path_value(), "path")?;
@@ -52,13 +77,13 @@ pub async fn clear(context: Arc<Context>, mut request: Request) -> Answer {
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
-/// A folder without jobs is one in which nothing lies yet.
+/// Every valid path is a folder, even if it has no jobs yet.
 async fn find(context: &Context, path: String) -> Result<FolderInfo, Problem> {
     let known = context.engine.folders().await?.into_iter().find(|folder| folder.path == path);
-    Ok(known.unwrap_or(FolderInfo { path, jobs: 0, pause: None }))
+    Ok(known.unwrap_or(FolderInfo { path, jobs: 0, pause: None, notify: Notify::default() }))
 }
 
-/// The path of a folder. One slash at the end says that it is one.
+/// The path of a folder. May end with one slash.
 pub fn path(text: &str, parameter: &str) -> Result<String, Problem> {
     let path = text.strip_suffix('/').unwrap_or(text);
     let is_path = path.split('/').all(|part| !part.trim().is_empty()) && !path.chars().any(char::is_control);

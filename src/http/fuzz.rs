@@ -1,4 +1,4 @@
-//! What the fuzz targets may call of this part: the readers of what clients send.
+//! Entry points for the fuzz targets: readers of data from clients.
 
 use crate::model::{Job, JobSpec, UnixMs};
 
@@ -10,27 +10,27 @@ fn reading(now: UnixMs) -> Reading<'static> {
     Reading { now, time_zone: "UTC" }
 }
 
-/// Reads a body of `POST /jobs` or, of a job that is there, of `PUT`.
+/// Reads the body of `POST /jobs`, or of `PUT` if there is a current job.
 pub fn read_job(body: &[u8], current: Option<&Job>, now: UnixMs) -> Option<JobSpec> {
     job_json::parse(&json::parse_object(body).ok()?, current, reading(now)).ok()
 }
 
-/// Reads a body of `PATCH /jobs/{id}`.
+/// Reads the body of `PATCH /jobs/{id}`.
 pub fn read_patch(body: &[u8], current: &Job, now: UnixMs) -> Option<JobSpec> {
     job_json::parse_patch(json::parse_object(body).ok()?, current, reading(now)).ok()
 }
 
-/// The answer that shows a job.
+/// The response with a job.
 pub fn show_job(job: &Job, now: UnixMs) -> Vec<u8> {
     serde_json::to_vec(&JobView::new(job, None, now, None)).unwrap_or_default()
 }
 
-/// Reads a body of `POST /schedules/preview`; answers how many fires it shows.
+/// Reads the body of `POST /schedules/preview`. Returns the number of fires.
 pub fn read_preview(body: &[u8], now: UnixMs) -> Option<usize> {
     schedules::of_text(json::read(json::parse_object(body).ok()?).ok()?, reading(now)).ok().map(|told| told.next.len())
 }
 
-/// Reads a query, every parameter of which any list knows, and a path's value.
+/// Reads a query with the parameters of all lists, and a value from a path.
 pub fn read_query(text: &str) {
     let _ = query::decode(text, false);
     let known = ["name", "enabled", "label", "state", "since", "until", "cursor", "limit", "count"];
@@ -39,7 +39,7 @@ pub fn read_query(text: &str) {
     if let Ok(Some(cursor)) = query.one("cursor") {
         let _ = history::read_cursor(cursor);
     }
-    // What is shown as the next page's query reads back.
+    // The query for the next page must be readable.
     let next = Query::parse(&query.with_cursor("j7"), &known);
     assert!(next.is_ok_and(|next| next.one("cursor") == Ok(Some("j7"))), "{text:?}");
 }

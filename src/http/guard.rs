@@ -1,11 +1,11 @@
-//! What somebody sees of engine and store who may not do everything: handlers of routes and pages ask these as usual, and get what the
-//! caller may see, and a refusal for what it may not do.
+//! Restricts engine and store to the rights of the caller. Handlers call them as usual. They get only what the caller may see, and a
+//! refusal for everything that the caller may not do.
 //!
 //! Invariants:
-//! - What counts is the folder in which a job lies now, by the ledger, never what a request says. A job that is moved needs the right in
-//!   both folders. What was deleted lies in no folder: it concerns those with rights on all.
-//! - What one may not see does not exist for one.
-//! - Only editors see secrets, and what others send back in their place changes nothing.
+//! - The current folder of a job counts, according to the ledger, not the folder in the request. To move a job, the caller needs the right
+//!   in both folders. A deleted job is in no folder, so only callers with rights on everything can see it.
+//! - An object that the caller may not see does not exist for the caller.
+//! - Only editors see secrets. If others send back the placeholder of a secret, the secret stays.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -15,12 +15,13 @@ use async_trait::async_trait;
 use hyper::StatusCode;
 
 use crate::engine::api::{
-    Asker, AuditEnd, Changed, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Plan, Readiness, Triggered,
+    Asker, AuditEnd, Changed, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, Notifications,
+    NotificationsChange, Plan, Triggered,
 };
 use crate::model::folder::lies_in;
 use crate::model::{
-    Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, NodeId, PausedBy, Revision, Role, Run, RunId, SpecText, Token, UnixMs, WorkerId,
-    WorkerInfo,
+    AccessRule, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, JobSpec, NodeId, PausedBy, Revision, Role, Run, RunId, SpecText,
+    Token, UnixMs, WorkerId, WorkerInfo,
 };
 use crate::store::{JobFilter, RunCursor, RunFilter, Store};
 
@@ -29,7 +30,7 @@ use super::caller::{Caller, forbidden};
 use super::problem::Problem;
 use super::routes::Route;
 
-/// Runs of the ledger that are looked at to find those that the caller may see.
+/// How many runs of the ledger are searched for those that the caller may see.
 const LIVE_MAX: usize = 10_000;
 
 pub struct Guard {
@@ -39,8 +40,8 @@ pub struct Guard {
 }
 
 impl Context {
-    /// Refuses a route that needs a greater role than the caller has on the job or folder that its path names. A job that the caller may
-    /// not see is not there for the handler either.
+    /// Refuses the request if the route needs a higher role on the job or folder in its path. If the caller may not see the job, the
+    /// handler answers that it does not exist.
     pub fn check_path(&self, route: &Route, path_values: &[String]) -> Result<(), Problem> {
         let (Some(needed), Some(value)) = (route.role, path_values.first()) else { return Ok(()) };
         if route.pattern.starts_with("/folders/") {
@@ -64,7 +65,7 @@ impl Context {
 
 type Outcome<T> = Result<T, EngineError>;
 
-/// A change is for the version whose folder was looked at: the next one may lie in another.
+/// The revision for a change. It must be the one whose folder was checked, because the next one may be in another folder.
 fn pinned(job: &Job, expected: Option<Revision>) -> Outcome<Option<Revision>> {
     match expected {
         Some(expected) if expected != job.revision => Err(EngineError::Stale { current: job.revision }),
@@ -73,7 +74,7 @@ fn pinned(job: &Job, expected: Option<Revision>) -> Outcome<Option<Revision>> {
 }
 
 impl Guard {
-    /// The role on a job that is there, or was. None: the caller must not know that there is one.
+    /// The role on an existing or deleted job. None if the caller must not know that it exists.
     pub fn on_job(&self, id: JobId) -> Option<Role> {
         match self.engine.job(id) {
             Some(job) => self.caller.rights.on_job(&job.spec.name),
@@ -85,7 +86,7 @@ impl Guard {
         self.caller.rights.everywhere().is_some()
     }
 
-    /// The folders that the caller may see. None: all of them.
+    /// The folders that the caller may see. None for all.
     pub fn within(&self) -> Option<Vec<String>> {
         Some(self.caller.rights.folders()?.into_iter().map(str::to_owned).collect())
     }
@@ -112,7 +113,7 @@ impl Guard {
         self.need(self.caller.rights.everywhere(), Role::Admin, "everything")
     }
 
-    /// A job as the caller may see it.
+    /// The job without the parts that the caller may not see.
     fn show(&self, job: Job) -> Option<Job> {
         match self.caller.rights.on_job(&job.spec.name)? {
             Role::Viewer | Role::Operator => Some(Job { spec: job.spec.without_secrets(), ..job }),
@@ -123,7 +124,7 @@ impl Guard {
     pub fn show_records(&self, job: JobId, records: Vec<JobRecord>) -> Vec<JobRecord> {
         let without_secrets = |text: SpecText| {
             let text = text.read().and_then(|spec| SpecText::of(&spec.without_secrets()));
-            // One that can't be read is not shown.
+            // A text that can't be read is not shown.
             text.unwrap_or_else(|_| SpecText::from_text(""))
         };
         match self.on_job(job) {
@@ -141,7 +142,7 @@ impl Guard {
         runs
     }
 
-    /// A run that the caller may see, wherever it is.
+    /// Returns a run from the ledger or the database, if the caller may see it.
     async fn run_seen(&self, id: RunId) -> Outcome<Run> {
         let run = match self.engine.live_run(id) {
             Some(run) => Some(run),
@@ -150,7 +151,7 @@ impl Guard {
         run.filter(|run| self.on_job(run.job_id).is_some()).ok_or(EngineError::NoSuchRun)
     }
 
-    /// What a caller may change who has these roles: an operator pauses and resumes, and the rest stays as it is.
+    /// The specification that the caller may write. An operator can only pause and resume a job, so the other fields don't change.
     fn allowed(&self, job: Job, spec: JobSpec) -> Outcome<JobSpec> {
         if self.caller.rights.on_job(&job.spec.name) >= Some(Role::Editor) {
             self.need_name(&spec.name)?;
@@ -245,7 +246,10 @@ impl Engine for Guard {
         Ok(folders)
     }
     async fn set_folder(&self, path: String, folder: Folder, asker: Asker) -> Outcome<()> {
-        self.need(self.caller.rights.on_folder(&path), Role::Operator, &format!("the folder `{path}`"))?;
+        let known = self.engine.folders().await?.into_iter().find(|known| known.path == path);
+        let is_told_otherwise = known.map(|known| known.notify).unwrap_or_default() != folder.notify;
+        let needed = if is_told_otherwise { Role::Editor } else { Role::Operator };
+        self.need(self.caller.rights.on_folder(&path), needed, &format!("the folder `{path}`"))?;
         self.engine.set_folder(path, folder, asker).await
     }
     fn paused_by(&self, name: &str) -> Option<PausedBy> {
@@ -275,7 +279,7 @@ impl Engine for Guard {
         self.show_runs(self.engine.live_last_runs(jobs).await)
     }
     async fn live_output(&self, run: RunId, from: u64, bytes_max: u32, wait: Duration) -> Outcome<Option<LiveOutput>> {
-        // Open answers go on by this: the job may have moved.
+        // Streams check this regularly, because the job may have moved to another folder.
         match self.engine.live_run(run) {
             Some(run) if self.on_job(run.job_id).is_none() => Err(EngineError::NoSuchRun),
             _ => self.engine.live_output(run, from, bytes_max, wait).await,
@@ -294,15 +298,28 @@ impl Engine for Guard {
         self.engine.forget_worker(worker, asker).await
     }
 
+    async fn invite_worker(&self, invitation: Invitation, asker: Asker) -> Outcome<String> {
+        self.need_all()?;
+        self.engine.invite_worker(invitation, asker).await
+    }
+    fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
+        if self.need_all().is_ok() { self.engine.invitations() } else { Vec::new() }
+    }
+    async fn revoke_worker(&self, worker: WorkerId, asker: Asker) -> Outcome<()> {
+        self.need_all()?;
+        self.engine.revoke_worker(worker, asker).await
+    }
+
     async fn token(&self, id: &str) -> Outcome<Option<Token>> {
         self.engine.token(id).await
     }
     fn tokens(&self) -> Vec<(String, Token)> {
         if self.need_all().is_ok() { self.engine.tokens() } else { Vec::new() }
     }
-    /// Without the right to do everything, one begins and ends sessions of one's own.
+    /// Callers without the right to do everything can only begin and end their own sessions.
     async fn put_token(&self, id: &str, token: Option<Token>, asker: Asker) -> Outcome<()> {
         let is_own = match &token {
+            Some(Token { subject: Some(subject), .. }) => self.caller.identity.as_ref().is_some_and(|who| *who.subject() == **subject),
             Some(token) => token.session_of.is_some() && token.session_of == self.caller.token,
             None => self.caller.is_session && self.caller.token.as_deref() == Some(id),
         };
@@ -312,12 +329,44 @@ impl Engine for Guard {
         self.engine.put_token(id, token, asker).await
     }
 
+    /// Authors of jobs must know the targets. The secrets are removed.
+    fn notifications(&self) -> Notifications {
+        if self.caller.rights.somewhere() < Some(Role::Editor) {
+            return Notifications::default();
+        }
+        let all = self.engine.notifications();
+        let targets = all.targets.into_iter().map(|(name, target, standing)| (name, target.without_secrets(), standing));
+        Notifications { targets: targets.collect(), announcements: all.announcements.without_secrets() }
+    }
+    async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Outcome<()> {
+        self.need_all()?;
+        self.engine.change_notifications(change, asker).await
+    }
+    async fn test_target(&self, name: &str, asker: Asker) -> Outcome<()> {
+        self.need_all()?;
+        self.engine.test_target(name, asker).await
+    }
+
+    async fn access_rules(&self) -> Outcome<Vec<AccessRule>> {
+        self.need_all()?;
+        self.engine.access_rules().await
+    }
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, asker: Asker) -> Outcome<()> {
+        self.need_all()?;
+        self.engine.set_access_rule(name, rule, asker).await
+    }
+
     fn audit(&self) -> AuditEnd {
         if self.need_all().is_ok() { self.engine.audit() } else { AuditEnd::default() }
     }
 
     fn cluster(&self) -> ClusterInfo {
         self.engine.cluster()
+    }
+    async fn measure(&self, jobs_max: usize) -> Measures {
+        let mut measures = self.engine.measure(jobs_max).await;
+        measures.of_jobs.retain(|job| self.caller.rights.on_job(&job.name).is_some());
+        measures
     }
     async fn add_member(&self, id: NodeId, address: String, asker: Asker) -> Outcome<()> {
         self.need_all()?;
@@ -330,8 +379,5 @@ impl Engine for Guard {
     async fn transfer_leadership(&self, to: Option<NodeId>, asker: Asker) -> Outcome<()> {
         self.need_all()?;
         self.engine.transfer_leadership(to, asker).await
-    }
-    fn readiness(&self) -> Readiness {
-        self.engine.readiness()
     }
 }

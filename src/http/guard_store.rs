@@ -1,4 +1,4 @@
-//! The history as the caller may see it: the other half of `guard`.
+//! Restricts the history to the rights of the caller. This is the second part of `guard`.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +15,11 @@ use crate::store::{
 
 use super::guard::Guard;
 
-/// Up to so many jobs, the history of each is read, so many at once; with more, the history of all.
+/// If the caller may see at most this many jobs, reads the history of each, several at a time. Otherwise, reads the whole history and
+/// filters it.
 const JOBS_MAX: u32 = 200;
 const AT_ONCE: usize = 4;
-/// Pages of that which are read for one answer, at most, and their rows.
+/// How many pages of the history one request reads, and how many rows each has.
 const PAGES_MAX: usize = 100;
 const PAGE_ROWS: u32 = 1_000;
 
@@ -47,12 +48,12 @@ impl Guard {
                 return Ok(seen);
             }
         }
-        Err(StoreError::Unavailable("too many runs of other folders lie in between: ask for one job, or a shorter time".into()))
+        Err(StoreError::Unavailable("there are too many runs of other folders. Select one job, or a shorter time".into()))
     }
 }
 
 impl Guard {
-    /// What of this scope the caller may see. No run counts twice: a folder within another one is left out.
+    /// The parts of this scope that the caller may see. Leaves out folders inside other folders, so that no run counts twice.
     fn seen_of(&self, scope: &Scope) -> Vec<Scope> {
         let is_seen = match scope {
             Scope::Job(job) => self.on_job(*job).is_some(),
@@ -79,7 +80,7 @@ fn place(run: &Run) -> RunCursor {
     RunCursor { scheduled_at: run.scheduled_at, id: run.id }
 }
 
-/// Who asks by the API writes no history.
+/// The API writes no history.
 fn refused<T>() -> Result<T> {
     Err(StoreError::Refused("the API does not write to the database".into()))
 }
@@ -112,7 +113,7 @@ impl Store for Guard {
         Ok(self.show_runs(self.store.last_runs(jobs).await?))
     }
     async fn output(&self, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput> {
-        // The output of a run may be there before its row is.
+        // The output of a run may be stored before its row.
         match Engine::live_run(self, run).or(Store::run(self, run).await?) {
             Some(_) => self.store.output(run, offset, bytes_max).await,
             None => Ok(StoredOutput::default()),
@@ -121,7 +122,7 @@ impl Store for Guard {
     async fn due_up_to(&self) -> Result<Option<UnixMs>> {
         self.store.due_up_to().await
     }
-    /// All runs are those of the caller's folders.
+    /// Adds up the caller's folders, because they contain all runs that the caller may see.
     async fn fates(&self, scopes: &[Scope], from: i32, to: i32) -> Result<Vec<(usize, i32, Fates)>> {
         let (mut places, mut asked) = (Vec::new(), Vec::new());
         for (place, scope) in scopes.iter().enumerate() {
@@ -149,6 +150,9 @@ impl Store for Guard {
     }
     async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
         if self.caller.may_do_all() { self.store.audit(before, limit).await } else { Ok(Vec::new()) }
+    }
+    async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
+        if self.run(run).await?.is_some() { self.store.audit_of_run(run).await } else { Ok(Vec::new()) }
     }
     async fn record_audit(&self, _: Vec<AuditRecord>) -> Result<()> {
         refused()

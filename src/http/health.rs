@@ -1,22 +1,23 @@
-//! Whether the process lives (`/healthz`), whether it does its part (`/readyz`), and a word of welcome (`/`).
+//! Health checks: whether the process is alive (`/healthz`), and whether it can do its work (`/readyz`). Also the start page of the API
+//! (`/`).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::problem::Problem;
 use super::request::Request;
 use super::router::Answer;
 use super::{Context, reply};
 
-/// The code of the answer of a node that is not ready.
+/// The error code of a node that is not ready.
 pub const NOT_READY: &str = "not_ready";
-const OPEN: &str = "the API is open: whoever reaches it can run commands (--http-open)";
-/// Seconds after which it is worth asking again.
+/// After how many seconds the client may retry.
 const RETRY_S: u32 = 1;
 
-/// Whether this path is answered even if nothing else is.
+/// Whether this path is answered even when all connections are in use.
 pub fn is_probe(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz")
 }
@@ -32,29 +33,22 @@ pub async fn alive(_: Arc<Context>, _: Request) -> Answer {
     reply::json(StatusCode::OK, &json!({"status": "ok"}))
 }
 
-/// `GET /readyz`: the reasons stand under the names of the parts that are not ready. Warnings are for people: this node does its part.
+/// `GET /readyz`: lists the parts of this controller that don't work, with the reasons. Warnings don't matter here.
 pub async fn ready(context: Arc<Context>, _: Request) -> Answer {
-    let mut readiness = context.engine.readiness();
-    if context.settings.is_open {
-        readiness.warnings.push(OPEN.to_owned());
-    }
-    // Probes have no token. What is wrong concerns only those who may see something.
+    let cluster = context.engine.cluster();
+    // Probes have no token. They get only the status, because the reasons are for callers with rights.
     let is_stranger = context.caller.rights.somewhere().is_none();
-    if is_stranger {
-        readiness.warnings.clear();
-    }
-    if readiness.is_ready() {
+    if cluster.is_ready() {
+        let warnings: Vec<&String> = cluster.troubles.iter().map(|trouble| &trouble.summary).collect();
         let mut body = json!({"status": "ready"});
-        if !readiness.warnings.is_empty() {
-            body["warnings"] = json!(readiness.warnings);
+        if !is_stranger && !warnings.is_empty() {
+            body["warnings"] = json!(warnings);
         }
         return reply::json(StatusCode::OK, &body);
     }
-    let mut reasons = serde_json::to_value(&readiness).map_err(Problem::internal)?;
-    if let Value::Object(reasons) = &mut reasons {
-        reasons.retain(|_, reason| reason.is_string());
-    }
-    let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, NOT_READY, "this node can't do its part now");
-    let problem = if is_stranger { problem } else { problem.with("reasons", reasons) };
+    let reasons: BTreeMap<&str, &String> =
+        cluster.troubles.iter().rev().filter_map(|trouble| Some((trouble.blocks?, &trouble.summary))).collect();
+    let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, NOT_READY, "this controller is not ready");
+    let problem = if is_stranger { problem } else { problem.with("reasons", json!(reasons)) };
     Err(problem.retry_after(RETRY_S))
 }

@@ -1,4 +1,4 @@
-//! Runs, newest first, from two sources as one list: the ledger's open and unrecorded ones, and the store's recorded ones.
+//! The list of runs, newest first. Combines open and unrecorded runs from the ledger with recorded ones from the database.
 
 use std::collections::HashSet;
 
@@ -9,30 +9,34 @@ use crate::store::{RunCursor, RunFilter, Store, StoreError};
 use super::problem::Problem;
 use super::query::{Query, not_allowed};
 
-/// Some runs of the history.
+/// A page of the history.
 #[derive(Debug, PartialEq)]
 pub struct Page {
     pub runs: Vec<Run>,
-    /// Where the next page begins; none if this is the last.
+    /// The position of the next page. None if this is the last page.
     pub next: Option<RunCursor>,
-    /// The store was away: older runs are missing.
+    /// The database was down, so older runs are missing.
     pub is_from_ledger: bool,
 }
 
-/// One run, wherever it is.
+/// Finds a run in the ledger or in the database.
 pub async fn run(store: &dyn Store, engine: &dyn Engine, id: RunId) -> Result<Option<Run>, StoreError> {
     match known(store, engine, id).await {
         Ok(None) => {
-            // Another controller may have answered for it already.
+            // Another controller may already have shown this run.
             engine.catch_up().await;
             known(store, engine, id).await
+        }
+        Err(error) => {
+            engine.catch_up().await;
+            engine.live_run(id).map(Some).ok_or(error)
         }
         found => found,
     }
 }
 
 async fn known(store: &dyn Store, engine: &dyn Engine, id: RunId) -> Result<Option<Run>, StoreError> {
-    // The ledger first: what is recorded in between is then found in the store.
+    // Reads the ledger first. A run that is recorded in between is then in the database.
     match engine.live_run(id) {
         Some(run) => Ok(Some(run)),
         None => store.run(id).await,
@@ -47,7 +51,7 @@ pub async fn page(
     limit: u32,
 ) -> Result<Page, StoreError> {
     let limit_rows = limit as usize;
-    // The ledger first, as above; one more than asked for tells whether there is a next page.
+    // Reads the ledger first, as above. One more row than requested shows whether there is a next page.
     let live = engine.live_runs(filter, after, limit_rows + 1).await;
     let (stored, is_from_ledger) = match store.runs(filter, after, limit + 1).await {
         Ok(runs) => (runs, false),
@@ -59,8 +63,8 @@ pub async fn page(
     Ok(Page { runs, next, is_from_ledger })
 }
 
-/// One list of both. Rows of the store that are live are left out: their live version is in `live`, or doesn't match any more.
-/// `stored_end` is where the store's rows were cut: what is live behind that waits for the next page.
+/// Merges both lists. Leaves out rows of the database that are live, because `live` has their current version, or that version does not
+/// match the filter. `stored_end` is the end of the database's page. Live runs after it belong to the next page.
 fn merge(
     live: Vec<Run>,
     stored: Vec<Run>,
@@ -90,10 +94,10 @@ pub fn read_cursor(text: &str) -> Result<RunCursor, Problem> {
     let parts = text.strip_prefix('r').and_then(|rest| rest.split_once('.'));
     let read =
         |(ms, id): (&str, &str)| Some(RunCursor { scheduled_at: UnixMs(ms.parse().ok()?), id: RunId(uuid::Uuid::try_parse(id).ok()?) });
-    parts.and_then(read).ok_or_else(|| not_allowed("cursor", text, "one that a page of this list gave"))
+    parts.and_then(read).ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
 }
 
-/// An instant in a query. Whoever writes `+01:00` there without escaping it gets a blank, which is meant as the plus.
+/// Reads an instant from a query. If the client has not escaped `+01:00`, the plus arrives as a blank, which is accepted.
 pub fn read_instant(query: &Query, name: &str) -> Result<Option<UnixMs>, Problem> {
     let read = |text: &str| {
         let instant = text.replace(' ', "+").parse();
@@ -120,6 +124,8 @@ mod tests {
             state,
             reason: None,
             worker_id: None,
+            decided_at: None,
+            staged_at: None,
             started_at: None,
             finished_at: None,
             exit_code: None,
@@ -133,7 +139,7 @@ mod tests {
         }
     }
 
-    /// Reads all pages of both lists, `limit` rows each.
+    /// Reads all pages of both lists, with `limit` rows each.
     fn all_pages(live: &[Run], stored: &[Run], hidden: &[u128], limit: usize) -> Vec<(i64, RunState)> {
         let is_live = |id: RunId| live.iter().any(|run| run.id == id) || hidden.contains(&id.0.as_u128());
         let mut after = None;

@@ -1,4 +1,4 @@
-//! A job as JSON: read from clients by the schema of `JobSpec`, and written for them with what the server knows besides.
+//! A job as JSON. Reads it from clients by the schema of `JobSpec`, and writes it with additional data from the server.
 
 use std::sync::LazyLock;
 
@@ -11,14 +11,14 @@ use crate::schedule::{self, JobFires, Schedule};
 
 use super::problem::Problem;
 
-/// What a job is read with: the time, and the time zone of jobs that don't name one.
+/// The context for reading a job: the time, and the default time zone.
 #[derive(Clone, Copy)]
 pub struct Reading<'a> {
     pub now: UnixMs,
     pub time_zone: &'a str,
 }
 
-/// Reads a whole job: what is not given takes its default. `current` is the job that it replaces, whose read-only fields may come back
+/// Reads a complete job. Missing fields get their defaults. `current` is the job that it replaces. Its read-only fields may be sent back
 /// unchanged.
 pub fn parse(object: &Map<String, Value>, current: Option<&Job>, reading: Reading) -> Result<JobSpec, Problem> {
     let is_written = |name: &str| JobSpec::schema()["properties"].get(name).is_some();
@@ -31,68 +31,61 @@ pub fn parse(object: &Map<String, Value>, current: Option<&Job>, reading: Readin
     given.iter().try_for_each(|(name, value)| check_read_only(name, value, current))?;
     let written = Value::Object(written);
     form::check(JobSpec::schema(), &written, "")?;
-    let unreadable = |error: serde_json::Error| Problem::unprocessable("invalid_value", format!("the job can't be read: {error}"));
+    let unreadable = |error: serde_json::Error| Problem::unprocessable("invalid_value", format!("the job is not valid: {error}"));
     let mut spec = JobSpec::deserialize(&written).map_err(unreadable)?;
     job_rules::check(&mut spec, object, current.map(|job| &job.spec), reading.now)?;
     if let Some(kind) = kind.filter(|kind| kind != spec.kind() && current.is_none_or(|job| kind != job.spec.kind())) {
-        return Err(form::Misfit::value("kind", form::shown(&kind), format!("`{}`, which follows from the job", spec.kind())).into());
+        return Err(
+            form::Misfit::value("kind", form::shown(&kind), format!("`{}`, which the server derives from the job", spec.kind())).into()
+        );
     }
     let anchor = spec.starts_at.unwrap_or(current.map_or(reading.now, |job| job.created_at));
     spec.time_zone = time_zone(&spec, object.contains_key("time_zone"), anchor, reading.time_zone)?;
     Ok(spec)
 }
 
-/// Checks the schedule, and returns the time zone as its database spells it.
+/// Checks the schedule. Returns the time zone in its official spelling.
 fn time_zone(spec: &JobSpec, is_given: bool, anchor: UnixMs, default: &str) -> Result<Box<str>, Problem> {
-    // Without a schedule, any one tells whether there is such a zone.
+    // Without a schedule, any expression can check the time zone.
     let expression = spec.schedule.as_deref().unwrap_or("@daily");
-    let zone = zone(expression, Some(&*spec.time_zone).filter(|_| is_given), default);
+    let zone = schedule::zone_of(expression, Some(&*spec.time_zone).filter(|_| is_given), default);
     Ok(Schedule::parse(expression, zone, schedule::seed(&spec.name), anchor)?.zone_name().into())
 }
 
-/// The time zone that goes with an expression: the given one, none if the expression names one, or else the default.
-pub fn zone<'a>(expression: &str, given: Option<&'a str>, default: &'a str) -> Option<&'a str> {
-    given.or(Some(default).filter(|_| !names_zone(expression)))
-}
-
-fn names_zone(expression: &str) -> bool {
-    ["CRON_TZ=", "TZ="].iter().any(|prefix| expression.trim_start().starts_with(prefix))
-}
-
-/// Applies a merge patch (RFC 7396) to a job and reads the result like a whole one.
+/// Applies a merge patch (RFC 7396) to a job, and reads the result like a complete job.
 pub fn parse_patch(patch: Map<String, Value>, current: &Job, reading: Reading) -> Result<JobSpec, Problem> {
     let Value::Object(mut object) = serde_json::to_value(&current.spec).map_err(Problem::internal)? else {
-        return Err(Problem::internal("a job is no JSON object"));
+        return Err(Problem::internal("a job is not a JSON object"));
     };
     job_rules::make_way(&current.spec, &mut object, &patch);
-    // A new expression that names its own time zone decides it, unless the patch does.
-    if patch.get("schedule").and_then(Value::as_str).is_some_and(names_zone) {
+    // If the new expression has its own time zone, that replaces the old one, unless the patch has a time zone.
+    if patch.get("schedule").and_then(Value::as_str).is_some_and(schedule::names_zone) {
         object.shift_remove("time_zone");
     }
     super::json::merge(&mut object, patch);
     parse(&object, Some(current), reading)
 }
 
-/// What the server says of a job may come back. What only changes with the job must be as it is.
+/// Checks a read-only field that was sent back. Fields that change only together with the job must have their current value.
 fn check_read_only(name: &str, value: &Value, current: Option<&Job>) -> Result<(), Problem> {
     let refuse = |detail: String| Err(Problem::unprocessable("read_only", detail).field(name));
-    let Some(job) = current else { return refuse(format!("the field `{name}` is set by the server")) };
+    let Some(job) = current else { return refuse(format!("the server sets the field `{name}`. Remove it from the request")) };
     let is_instant = |expected: UnixMs| value.as_str().and_then(|text| text.parse::<UnixMs>().ok()) == Some(expected);
     let is_right = match name {
         "id" => *value == json!(job.id),
         "revision" => *value == json!(job.revision),
         "created_at" => is_instant(job.created_at),
         "updated_at" => is_instant(job.updated_at),
-        // These move by themselves.
+        // The other fields change without an edit, so any value of the right type is accepted.
         _ => value.is_null() || form::has_type(&JobView::schema()["properties"][name], value),
     };
-    if is_right { Ok(()) } else { refuse(format!("the field `{name}` is set by the server and can't be changed")) }
+    if is_right { Ok(()) } else { refuse(format!("the server sets the field `{name}`, so you can't change it")) }
 }
 
-/// A job, with what the server knows of it.
+/// A job with its state.
 #[derive(Serialize, JsonSchema)]
 pub struct JobView<'a> {
-    /// The number of the job. It is never used again.
+    /// The id of the job. It is never reused.
     id: JobId,
     #[serde(flatten)]
     spec: &'a JobSpec,
@@ -104,17 +97,17 @@ pub struct JobView<'a> {
     created_at: UnixMs,
     /// When the job was last changed.
     updated_at: UnixMs,
-    /// How often the job was written.
+    /// The number of the current version. Each change raises it.
     revision: Revision,
-    /// This version of the job counts after this time. Up to then, the previous one does.
+    /// This version applies to runs that are due after this time. Earlier runs use the previous version.
     effective_from: UnixMs,
-    /// When the job runs next. null: it doesn't.
+    /// When the job runs next. null: no run is due.
     next_fire_at: Option<UnixMs>,
-    /// The pause of a folder that holds for the job.
+    /// The folder pause that applies to the job.
     paused_by: Option<PausedBy>,
-    /// Whether the job has no more runs ahead, because `at` or `ends_at` has passed.
+    /// Whether the job has had its last run, because `at` or `ends_at` has passed.
     is_done: bool,
-    /// The newest run that was started or is to start.
+    /// The newest run that was not skipped.
     last_run: Option<LastRun>,
     /// How many runs of a paused job may still start, because their workers have not confirmed that they won't.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -125,7 +118,7 @@ fn is_zero(value: &u32) -> bool {
     *value == 0
 }
 
-/// The newest run of a job, in short.
+/// A summary of the newest run of a job.
 #[derive(Serialize, JsonSchema)]
 pub struct LastRun {
     id: RunId,
@@ -150,7 +143,7 @@ impl From<&Run> for LastRun {
 }
 
 impl JobView<'_> {
-    /// The JSON schema of a job as the server returns it.
+    /// The JSON schema of a job in responses.
     pub fn schema() -> &'static Value {
         static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<JobView>);
         &SCHEMA
@@ -178,22 +171,22 @@ impl JobView<'_> {
     }
 }
 
-/// `Weekdays at 08:00, Berlin time`
+/// For example `Weekdays at 08:00, Berlin time`.
 pub fn in_words(spec: &JobSpec) -> Option<String> {
     schedule::in_words(spec.schedule.as_deref()?, &spec.time_zone, schedule::seed(&spec.name)).ok()
 }
 
-/// From when on a job may run: now, or when the pause of its folder ends.
+/// The earliest time at which a job may run: now, or the end of its folder's pause.
 pub fn after_pause(now: UnixMs, pause: Option<&PausedBy>) -> UnixMs {
     pause.map_or(now, |pause| now.max(pause.until.map_or(UnixMs::MAX, |until| until - 1)))
 }
 
-/// The next times at which the job runs after `now`, at most `count`. None for a paused job.
+/// The next runs after `now`, at most `count`. None for a paused job.
 pub fn next_fires(job: &Job, now: UnixMs, count: usize) -> Vec<UnixMs> {
     if !job.spec.is_enabled {
         return Vec::new();
     }
-    // What the store holds was parsed before; a text that an older version took and this one does not has no fires.
+    // Stored jobs are valid. If an older version accepted a schedule that this one can't read, the list is empty.
     JobFires::of(job).map_or(Vec::new(), |fires| fires.between(now, UnixMs::MAX).take(count).collect())
 }
 
@@ -258,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_server_sets_is_listed_for_the_client() {
+    fn fields_that_the_server_sets_are_listed_for_the_client() {
         let of = |schema: &'static Value| form::properties(schema).map(|(name, _)| name).collect::<Vec<_>>();
         let written = of(JobSpec::schema());
         let given: Vec<&str> = of(JobView::schema()).into_iter().filter(|name| !written.contains(name)).collect();
@@ -272,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_field_is_told_the_right_one() {
+    fn a_misspelt_field_gets_the_right_one_suggested() {
         for (typed, meant) in [
             ("timezone", "time_zone"),
             ("timeZone", "time_zone"),
@@ -284,7 +277,7 @@ mod tests {
         ] {
             let problem = read(json!({typed: 1})).unwrap_err();
             assert_eq!(problem.member("suggestion"), Some(&json!(meant)), "{typed}");
-            assert!(problem.detail.ends_with(&format!("`{typed}` is not known here: did you mean `{meant}`?")), "{}", problem.detail);
+            assert!(problem.detail.ends_with(&format!("`{typed}` is unknown: did you mean `{meant}`?")), "{}", problem.detail);
         }
         assert_eq!(read(json!({"retry": {"backof": 1}})).unwrap_err().member("suggestion"), Some(&json!("retry.backoff_s")));
         for odd in ["", "x", "colour", "\u{0}", "retry.attempts"] {
@@ -293,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_server_gives_is_refused_in_a_new_job() {
+    fn read_only_fields_are_refused_in_a_new_job() {
         for name in ["id", "created_at", "updated_at", "revision", "effective_from", "next_fire_at", "last_run"] {
             assert_eq!(refused(json!({name: null})), ("read_only", name.into()));
         }
@@ -389,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn of_the_two_waits_of_a_retry_the_one_that_is_not_given_fits_the_other() {
+    fn the_delay_of_a_retry_that_is_not_given_is_adapted_to_the_other() {
         let waits = |spec: JobSpec| (spec.retry.backoff_s, spec.retry.max_backoff_s);
         let current = |backoff_s, max_backoff_s| {
             let spec = JobSpec::new("n", "* * * * *", "true");

@@ -1,4 +1,4 @@
-//! `/jobs`: reading and writing jobs. The ledger has them; the database adds their last runs, as far as it can be asked.
+//! `/jobs`: reads and writes jobs. They come from the ledger. The last runs come from the database, if it is available.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use super::router::Answer;
 use super::{Context, folders, reply};
 
 const TOTAL_COUNT: HeaderName = HeaderName::from_static("x-total-count");
-/// How often a patch is tried again when somebody else writes the job in between.
+/// How often a patch is retried if somebody else changes the job at the same time.
 const PATCH_ATTEMPTS_MAX: u32 = 5;
 
 /// `GET /jobs`
@@ -78,8 +78,8 @@ async fn answer_read(context: &Context, job: Job, is_current: bool) -> Answer {
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let (id, tags) = (request.job_id()?, request.if_match()?);
     let object = request.object().await?;
-    let (asker, (current, _)) = (request.asker()?, load(&context, id).await?);
-    check(&context, &asker, tags.as_ref(), Some(&current))?;
+    let (asker, (current, is_current)) = (request.asker()?, load(&context, id).await?);
+    check(&context, &asker, tags.as_ref(), Some(&current), is_current)?;
     let spec = job_json::parse(&object, Some(&current), context.reading())?;
     let expected = expected(tags.as_ref(), &object, &current);
     change(&context, asker, JobChange::Replace { id, expected, spec }).await
@@ -91,19 +91,19 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
     let patch = request.patch().await?;
     for attempt in 1..=PATCH_ATTEMPTS_MAX {
         let mut asker = request.asker()?;
-        // Each is a request of its own, with the same name if all is repeated.
+        // Each attempt is a separate request. If the client repeats the whole request, the attempts have the same names.
         asker.key = asker.key.map(|key| format!("{key} {attempt}"));
-        let (current, _) = load(&context, id).await?;
-        check(&context, &asker, tags.as_ref(), Some(&current))?;
+        let (current, is_current) = load(&context, id).await?;
+        check(&context, &asker, tags.as_ref(), Some(&current), is_current)?;
         let spec = job_json::parse_patch(patch.clone(), &current, context.reading())?;
         let change = JobChange::Replace { id, expected: Some(current.revision), spec };
         match context.engine.change(change, asker).await {
-            // A patch means the job as it is; one that names a revision finds out in the next round that it is too late.
+            // A patch applies to the current job, so it is retried. If it names a revision, the next attempt notices that it is outdated.
             Err(EngineError::Stale { .. }) => {}
             outcome => return answer_changed(&context, outcome?).await,
         }
     }
-    Err(Problem::unavailable("others keep writing this job"))
+    Err(Problem::unavailable("other clients keep changing this job. Try again"))
 }
 
 /// `PUT /jobs/by-name/{name}`
@@ -113,16 +113,16 @@ pub async fn put_by_name(context: Arc<Context>, mut request: Request) -> Answer 
     let mut object = request.object().await?;
     let given = object.entry("name").or_insert_with(|| Value::String(name.clone()));
     if given.as_str() != Some(&name) {
-        return Err(Misfit::value("name", "another name than in the path", "the same, or none").into());
+        return Err(Misfit::value("name", "another name than in the path", "the name in the path, or no `name`").into());
     }
-    context.engine.catch_up().await;
+    let is_current = context.engine.catch_up().await;
     let (asker, current) = (request.asker()?, context.engine.job_named(&name));
-    check(&context, &asker, tags.as_ref(), current.as_ref())?;
+    check(&context, &asker, tags.as_ref(), current.as_ref(), is_current)?;
     let spec = job_json::parse(&object, current.as_ref(), context.reading())?;
     if is_create_only {
         let created = context.engine.change(JobChange::Create(spec), asker).await;
         return match created {
-            Err(EngineError::NameTaken { .. }) => Err(Problem::stale("a job of this name exists")),
+            Err(EngineError::NameTaken { .. }) => Err(Problem::stale("a job with this name already exists")),
             outcome => answer_changed(&context, outcome?).await,
         };
     }
@@ -136,8 +136,8 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
     let (asker, mut revision) = (request.asker()?, None);
     if tags.is_some() && !context.engine.is_repeated(&asker) {
-        let (current, _) = load(&context, id).await?;
-        check_match(tags.as_ref(), Some(current.revision))?;
+        let (current, is_current) = load(&context, id).await?;
+        check(&context, &asker, tags.as_ref(), Some(&current), is_current)?;
         revision = expected(tags.as_ref(), &Map::new(), &current);
     }
     let changed = context.engine.change(JobChange::Delete { id, expected: revision }, asker).await?;
@@ -147,23 +147,32 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
     }
 }
 
-/// A job, and whether it is surely as it is now.
+/// Returns a job, and whether it is surely up to date.
 pub async fn load(context: &Context, id: JobId) -> Result<(Job, bool), Problem> {
     let is_current = context.engine.catch_up().await;
     context.engine.job(id).map(|job| (job, is_current)).ok_or_else(|| absent(is_current))
 }
 
-/// While nobody leads, it is not known that there is no such job.
+/// Without a leader, it is not certain that the job does not exist.
 pub fn absent(is_current: bool) -> Problem {
-    if is_current { Problem::no_such_job() } else { EngineError::NoLeader("whether there is such a job is not known".into()).into() }
+    if is_current {
+        Problem::no_such_job()
+    } else {
+        EngineError::NoLeader("this controller can't tell whether the job exists".into()).into()
+    }
 }
 
-/// What the client expects of the job as it is. A request that is repeated has met that before.
-fn check(context: &Context, asker: &Asker, tags: Option<&Tags>, current: Option<&Job>) -> Result<(), Problem> {
-    if context.engine.is_repeated(asker) { Ok(()) } else { check_match(tags, current.map(|job| job.revision)) }
+/// Checks the conditions of the client against the current job. A repeated request has already passed this check.
+fn check(context: &Context, asker: &Asker, tags: Option<&Tags>, current: Option<&Job>, is_current: bool) -> Result<(), Problem> {
+    match check_match(tags, current.map(|job| job.revision)) {
+        Err(_) if context.engine.is_repeated(asker) => Ok(()),
+        // The client may know a newer revision than this controller.
+        Err(_) if !is_current => Err(EngineError::NoLeader("this controller can't tell which revision the job has".into()).into()),
+        checked => checked,
+    }
 }
 
-/// The revision that a write must find: the one that the client named in a header or in the body.
+/// The revision that the client expects, from a header or from the body.
 fn expected(tags: Option<&Tags>, object: &Map<String, Value>, current: &Job) -> Option<Revision> {
     let is_named = matches!(tags, Some(Tags::Revisions(_))) || object.contains_key("revision");
     is_named.then_some(current.revision)
@@ -174,7 +183,7 @@ async fn change(context: &Context, asker: Asker, change: JobChange) -> Answer {
 }
 
 async fn answer_changed(context: &Context, changed: Changed) -> Answer {
-    // Somebody may have deleted it since.
+    // The job may have been deleted in the meantime.
     let job = changed.job.ok_or_else(Problem::no_such_job)?;
     let last_runs = last_runs(context, std::slice::from_ref(&job)).await?;
     let mut view = view(context, &job, last_runs.newest.get(&job.id), context.now_to_show());
@@ -197,18 +206,18 @@ fn tag(response: &mut Response, revision: Revision) {
 
 pub struct LastRuns {
     pub newest: HashMap<JobId, Run>,
-    /// The database was away: older ones are missing.
+    /// The database was down, so older runs are missing.
     pub is_from_ledger: bool,
 }
 
-/// The newest launch of each job: the ledger's, or the database's where that is newer or the only one.
+/// The latest launch of each job, from the ledger or from the database.
 pub async fn last_runs(context: &Context, jobs: &[Job]) -> Result<LastRuns, Problem> {
     let mut found = LastRuns { newest: HashMap::new(), is_from_ledger: false };
     if jobs.is_empty() {
         return Ok(found);
     }
     let ids: Vec<JobId> = jobs.iter().map(|job| job.id).collect();
-    // The ledger first: what is recorded in between is then found in the database.
+    // Reads the ledger first. A run that is recorded in between is then in the database.
     let live = context.engine.live_last_runs(&ids).await;
     match context.store.last_runs(&ids).await {
         Ok(runs) => found.newest.extend(runs.into_iter().map(|run| (run.job_id, run))),
@@ -244,7 +253,7 @@ fn filter(query: &Query) -> Result<JobFilter, Problem> {
 
 pub fn read_cursor(text: &str) -> Result<JobId, Problem> {
     let id = text.strip_prefix('j').and_then(|id| id.parse().ok());
-    id.map(JobId).ok_or_else(|| not_allowed("cursor", text, "one that a page of this list gave"))
+    id.map(JobId).ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! JSON as it comes from clients: one object, no key twice, and an error that points at the place.
+//! Parses JSON from clients: one object, without duplicate keys. Errors name the position.
 
 use std::cell::Cell;
 use std::fmt;
@@ -11,7 +11,7 @@ use crate::model::form;
 
 use super::problem::Problem;
 
-/// Values in one body, at most: each takes some thirty times the memory of its text, if that is short.
+/// Maximum number of values in one body. A short value needs about thirty times the memory of its text.
 const VALUES_MAX: u32 = 32 * 1024;
 
 /// Reads a body that must be one JSON object.
@@ -27,7 +27,7 @@ pub fn parse_object(body: &[u8]) -> Result<Map<String, Value>, Problem> {
     }
 }
 
-/// Applies an RFC 7396 merge patch: null removes, objects merge, everything else replaces.
+/// Applies a merge patch (RFC 7396): null removes a field, objects are merged, and other values replace the old ones.
 pub fn merge(target: &mut Map<String, Value>, patch: Map<String, Value>) {
     for (name, change) in patch {
         match change {
@@ -54,10 +54,10 @@ pub fn merge(target: &mut Map<String, Value>, patch: Map<String, Value>) {
 pub fn read<T: DeserializeOwned + JsonSchema>(object: Map<String, Value>) -> Result<T, Problem> {
     let value = Value::Object(object);
     form::check(&form::schema_of::<T>(), &value, "")?;
-    serde_json::from_value(value).map_err(|error| Problem::unprocessable("invalid_value", format!("the body can't be read: {error}")))
+    serde_json::from_value(value).map_err(|error| Problem::unprocessable("invalid_value", format!("the body is not valid: {error}")))
 }
 
-/// Reads values in which no object has a key twice (serde_json's own reader would keep the last one and say nothing), and not too many.
+/// Reads values, but refuses duplicate keys and too many values. serde_json would silently keep the last of duplicate keys.
 #[derive(Clone, Copy)]
 struct Strict<'a> {
     left: &'a Cell<u32>,
@@ -68,7 +68,7 @@ impl<'de> DeserializeSeed<'de> for Strict<'_> {
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
         let left = self.left.get().checked_sub(1);
-        self.left.set(left.ok_or_else(|| de::Error::custom(format!("more than {VALUES_MAX} values")))?);
+        self.left.set(left.ok_or_else(|| de::Error::custom(format!("it has more than {VALUES_MAX} values")))?);
         deserializer.deserialize_any(self)
     }
 }
@@ -92,7 +92,7 @@ impl<'de> Visitor<'de> for Strict<'_> {
         Ok(value.into())
     }
     fn visit_f64<E: de::Error>(self, value: f64) -> Result<Value, E> {
-        Number::from_f64(value).map(Value::Number).ok_or_else(|| E::custom("a number out of range"))
+        Number::from_f64(value).map(Value::Number).ok_or_else(|| E::custom("a number is out of range"))
     }
     fn visit_str<E>(self, value: &str) -> Result<Value, E> {
         Ok(value.into())
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_json_object_is_refused_with_its_place() {
+    fn invalid_json_objects_are_refused_with_the_position() {
         let problem = parse_object(b"{\n  \"name\": oops}").unwrap_err();
         assert_eq!((problem.status.as_u16(), problem.code), (400, "malformed"));
         assert_eq!((problem.member("line"), problem.member("column")), (Some(&json!(2)), Some(&json!(11))));

@@ -1,16 +1,18 @@
-//! The HTTP API (docs/api.md): JSON over warp, any controller serves all of it.
+//! The HTTP API (docs/api.md): JSON over warp. Every controller serves all of it.
 //!
-//! `server` accepts connections and bounds them, `router` finds the handler of a request and turns whatever comes of it into an answer,
-//! one file for each noun holds its handlers. What a handler can't do is a [`problem::Problem`], and nothing else is.
+//! `server` accepts connections and limits them. `router` finds the handler of a request and converts its result to a response. The
+//! handlers are in one file for each topic. All errors are a [`problem::Problem`].
 //!
 //! Invariants:
-//! - Every byte that a client sends is bounded in number and in time before it is looked at, and so is every wait for a client.
-//! - Places and memory are bounded for all clients together. When they run short, a client makes room that keeps the server waiting.
-//! - No request ends a connection other than by an answer, and none panics the process' thread: a panic is answered with 500.
-//! - Reads and writes of jobs go on while the database is away; older runs are missing then, and the answer says so.
+//! - Everything that a client sends is limited in size and time before it is processed. So is every wait for a client.
+//! - The limits for connections and memory apply to all clients together. If they are reached, the server closes connections of clients
+//!   that keep it waiting.
+//! - Every request gets a response. If a handler panics, the response is 500, and the process continues.
+//! - Jobs can be read and written while the database is down. Older runs are missing then, and the response says so.
 //!
-//! Who asks is decided in `caller`, once for each request. `routes` says which role each route needs.
+//! `caller` identifies the caller of each request. `routes` has the role that each route needs.
 
+mod access;
 mod activity;
 mod audit;
 mod bodies;
@@ -27,10 +29,12 @@ mod guard;
 mod guard_store;
 mod health;
 mod history;
+mod invitations;
 mod job_json;
 mod jobs;
 mod jobs_found;
 mod json;
+mod metrics;
 mod openapi;
 mod origin;
 mod output;
@@ -40,6 +44,7 @@ mod places;
 mod plan;
 mod problem;
 mod query;
+mod refreshes;
 mod refusals;
 mod reply;
 mod request;
@@ -54,8 +59,11 @@ mod secure;
 mod server;
 mod sign_in;
 mod sse;
+mod targets;
+mod targets_page;
 mod tokens;
 mod why;
+mod zone;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -64,8 +72,9 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::engine::api::{Coming, Engine};
-use crate::model::{Role, UnixMs};
+use crate::engine::api::Engine;
+use crate::model::{Role, UnixMs, limits};
+use crate::oidc::{self, Providers};
 use crate::store::Store;
 use crate::ui::Clock;
 
@@ -78,30 +87,30 @@ use refusals::Refusals;
 
 pub use server::Server;
 
-/// All routes and pages: method, path, and the role that one needs.
+/// All routes and pages: method, path, and the required role.
 pub fn routes() -> impl Iterator<Item = (&'static str, &'static str, Option<Role>)> {
     routes::all().map(|route| (route.method, route.pattern, route.role))
 }
 
-/// Connections at once. For one more, one has to go that keeps the server waiting; while it works for all, only probes are answered.
+/// Maximum number of connections. To accept another one, the server closes one on which it waits for the client. If there is none, only
+/// health checks are answered.
 pub const CONNECTIONS_MAX_DEFAULT: usize = 512;
-/// Followers of output at once: fewer than connections, so that they lock nobody out.
+/// Maximum number of clients that follow output. Lower than the number of connections, so that others can still connect.
 pub const FOLLOWERS_MAX_DEFAULT: usize = 256;
-/// Bytes of all requests' bodies at once, but for the small ones.
+/// Maximum size of all request bodies together, without small ones.
 pub const BODIES_BYTES_MAX_DEFAULT: usize = 32 * 1024 * 1024;
-/// Bytes of all lists and outputs at once, while they are made and until they are sent.
+/// Maximum memory for all lists and outputs, until they are sent.
 pub const ANSWERS_BYTES_MAX_DEFAULT: usize = 128 * 1024 * 1024;
-/// A client that keeps the server waiting for so long is cut off: it asks for nothing, or takes nothing of its answer. A request's head
-/// must have come within as long.
+/// The timeout for a client that sends no request or does not read its response. Also the timeout for the head of a request.
 pub const IDLE_MS_DEFAULT: u64 = 30_000;
-/// A request's body must have come within so long after its head.
+/// The timeout for the body of a request, after its head.
 pub const BODY_MS_DEFAULT: u64 = 30_000;
-/// How long a stopping server waits for answers that are under way.
+/// How long a stopping server waits for responses in progress.
 pub const DRAIN_MS_DEFAULT: u64 = 5_000;
-/// A followed output that prints nothing gets a comment this often, so that nobody in between takes the connection for dead.
+/// How often a followed output sends a comment if there is nothing new, so that proxies don't close the connection.
 pub const FOLLOW_COMMENT_MS_DEFAULT: u64 = 15_000;
 
-/// What an operator may set of the server.
+/// The settings of the server.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Settings {
     pub connections_max: usize,
@@ -112,12 +121,17 @@ pub struct Settings {
     pub body_ms: u64,
     pub drain_ms: u64,
     pub follow_comment_ms: u64,
-    /// Names (without port) that a `Host` header may have, beside `localhost`, IP addresses and the name that the server listens on.
+    /// Names (without port) that are allowed in the `Host` header, in addition to `localhost`, IP addresses and the name that the server
+    /// listens on.
     pub allowed_hosts: Vec<String>,
-    /// Of jobs that don't name one.
+    /// The time zone of jobs that don't name one.
     pub time_zone: String,
-    /// Whoever reaches the server may do everything.
+    /// Everybody who can reach the server may do everything.
     pub is_open: bool,
+    /// The identity providers for people and programs.
+    pub oidc: oidc::Settings,
+    /// How many jobs have their own metrics.
+    pub metrics_jobs_max: usize,
 }
 
 impl Default for Settings {
@@ -134,50 +148,52 @@ impl Default for Settings {
             allowed_hosts: Vec::new(),
             time_zone: "UTC".into(),
             is_open: false,
+            oidc: oidc::Settings::default(),
+            metrics_jobs_max: limits::METRICS_JOBS_MAX_DEFAULT,
         }
     }
 }
 
-/// What the API speaks for.
+/// The engine and the database behind the API.
 #[derive(Clone)]
 pub struct Services {
     pub store: Arc<dyn Store>,
     pub engine: Arc<dyn Engine>,
 }
 
-/// What a handler may use, for one caller.
+/// Everything that a handler needs, restricted to one caller.
 pub(crate) struct Context {
     pub store: Arc<dyn Store>,
     pub engine: Arc<dyn Engine>,
     pub caller: Arc<Caller>,
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
 }
 
 impl Deref for Context {
-    type Target = Shared;
+    type Target = ServerState;
 
-    fn deref(&self) -> &Shared {
+    fn deref(&self) -> &ServerState {
         &self.shared
     }
 }
 
-/// What all callers share.
-pub(crate) struct Shared {
-    /// For those who may do everything. Handlers take what their context has instead.
+/// State that all callers share.
+pub(crate) struct ServerState {
+    /// Without restrictions. Handlers must use the services in their context instead.
     unguarded: Services,
-    /// The next runs of all jobs, and when they were looked up: every open overview asks for them, and that looks at every job.
-    coming: tokio::sync::Mutex<Option<(UnixMs, Vec<Coming>)>>,
     plan: plan::Kept,
+    refreshes: refreshes::Refreshes,
     pub settings: Settings,
-    /// Nobody on another machine reaches the server.
+    pub providers: Providers,
+    /// The server can't be reached from other machines.
     pub is_loopback_only: bool,
     pub places: Places,
     pub refusals: Refusals,
-    /// A place for each follower of output.
+    /// A place for each client that follows output.
     pub followers: Arc<Semaphore>,
     pub bodies: Budget,
     pub answers: Budget,
-    /// Cancelled when the server stops: streams that would go on for long end.
+    /// Cancelled when the server stops, to end long streams.
     pub stopping: CancellationToken,
 }
 
@@ -187,24 +203,24 @@ impl Context {
         let places = Places::new(settings.connections_max);
         let followers = Arc::new(Semaphore::new(settings.followers_max));
         let (bodies, answers) = (Budget::new(settings.bodies_bytes_max), Budget::new(settings.answers_bytes_max));
-        let coming = tokio::sync::Mutex::default();
-        let shared = Shared {
+        let shared = ServerState {
             unguarded: services,
             refusals: Refusals::default(),
+            providers: Providers::new(settings.oidc.clone()),
             settings,
             is_loopback_only,
             places,
             followers,
             bodies,
             answers,
-            coming,
             plan: plan::Kept::default(),
+            refreshes: refreshes::Refreshes::default(),
             stopping,
         };
         Context { store, engine, caller: Arc::new(Caller::nobody()), shared: Arc::new(shared) }
     }
 
-    /// The same for this caller.
+    /// The context for this caller.
     fn of(&self, caller: Caller) -> Context {
         let Services { store, engine } = self.unguarded.clone();
         let (caller, shared) = (Arc::new(caller), self.shared.clone());
@@ -215,17 +231,17 @@ impl Context {
         Context { store: guard.clone(), engine: guard, caller, shared }
     }
 
-    /// What jobs are read with.
+    /// The context for reading jobs.
     pub fn reading(&self) -> Reading<'_> {
         Reading { now: self.now_to_show(), time_zone: &self.settings.time_zone }
     }
 
-    /// Tells people the time.
-    pub fn clock(&self) -> Clock {
-        Clock::new(self.now_to_show(), &self.settings.time_zone)
+    /// Formats times for people, in this zone or in the zone of the server.
+    pub fn clock(&self, zone: Option<&str>) -> Clock {
+        Clock::new(self.now_to_show(), zone.unwrap_or(self.settings.time_zone.as_str()))
     }
 
-    /// The time for what is only shown; decisions take `engine.checked_now()` and refuse where it is not sure.
+    /// The time for display. Decisions must use `engine.checked_now()`, which fails if the clock is not good.
     pub fn now_to_show(&self) -> UnixMs {
         self.engine.now().unwrap_or_else(|_| {
             let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or(Duration::ZERO);

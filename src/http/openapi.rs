@@ -1,4 +1,4 @@
-//! `/openapi.json`: the table of routes as OpenAPI 3.1. Schemas are those of the Rust types.
+//! `/openapi.json`: describes the routes as OpenAPI 3.1, with the schemas of the Rust types.
 
 use std::sync::{Arc, LazyLock};
 
@@ -12,24 +12,24 @@ use super::router::Answer;
 use super::routes::{Content, ROUTES, Route};
 use super::{Context, reply};
 
-/// Statuses that any route may answer, with what they mean.
+/// The statuses that every route can return, with their meanings.
 const ERRORS: &[(u16, &str)] = &[
-    (400, "The request can't be read, or a parameter is wrong."),
-    (401, "There is no token, or it is not valid."),
-    (403, "The token may not do this, or a web page of another site asks for it."),
-    (404, "There is no such thing."),
+    (400, "The request or a parameter is not valid."),
+    (401, "The token is missing or not valid."),
+    (403, "The role of the caller is too low, or the request comes from a page of another site."),
+    (404, "It does not exist."),
     (408, "The body did not arrive in time."),
-    (409, "It is not possible as things are."),
-    (412, "The job has changed since."),
+    (409, "The request conflicts with the current state."),
+    (412, "The job has changed in the meantime."),
     (413, "The body is too large."),
     (415, "The body is not JSON."),
-    (421, "The server doesn't know the name in the `Host` header."),
-    (422, "A field is missing, unknown or wrong. `field` names it."),
-    (500, "Something failed inside the server."),
-    (503, "It can't be done at the moment. `Retry-After` says when to try again."),
+    (421, "The host name in the `Host` header is not allowed."),
+    (422, "A field is missing, unknown or not valid. `field` names it."),
+    (500, "An internal error. The log of the server has the details."),
+    (503, "Temporarily unavailable. Try again after the seconds in `Retry-After`."),
 ];
 const OF_ALL: &[u16] = &[400, 401, 403, 421, 500, 503];
-/// Also of routes that want no body: one is refused there.
+/// Also for routes without a body, because they refuse one.
 const OF_CHANGES: &[u16] = &[408, 413, 415, 422];
 
 /// `GET /openapi.json`
@@ -38,7 +38,7 @@ pub async fn read(_: Arc<Context>, _: Request) -> Answer {
     reply::json(StatusCode::OK, &*DOCUMENT)
 }
 
-/// The whole description.
+/// The complete document.
 pub fn document() -> Value {
     let mut paths: Map<String, Value> = Map::new();
     for route in ROUTES {
@@ -47,19 +47,19 @@ pub fn document() -> Value {
     }
     let problem = json!({
         "type": "object",
-        "description": "What went wrong (RFC 9457).",
+        "description": "An error (RFC 9457).",
         "required": ["type", "title", "status", "detail", "code"],
         "properties": {
             "type": {"type": "string"},
             "title": {"type": "string"},
             "status": {"type": "integer"},
-            "detail": {"type": "string", "description": "A sentence for people."},
-            "code": {"type": "string", "description": "A word for programs. It never changes."},
-            "field": {"type": "string", "description": "The path of the field that is wrong."},
-            "suggestion": {"type": "string", "description": "The field that was probably meant."},
+            "detail": {"type": "string", "description": "The explanation for people."},
+            "code": {"type": "string", "description": "The code for programs. It never changes."},
+            "field": {"type": "string", "description": "The path of the field with the error."},
+            "suggestion": {"type": "string", "description": "The nearest valid name."},
         },
     });
-    let about = "A job scheduler: cron for many machines. docs/api.md explains what is not in here, such as how changes take effect.";
+    let about = "A distributed job scheduler: cron for many machines. docs/api.md explains the concepts, such as when changes take effect.";
     json!({
         "openapi": "3.1.0",
         "info": {"title": "Chrono-Flow", "version": env!("CARGO_PKG_VERSION"), "description": about, "license": {"name": "MIT OR Apache-2.0"}},
@@ -109,7 +109,7 @@ fn schema_needs_something(schema: &Value) -> bool {
 fn success(status: u16, content: Content) -> Value {
     let meaning = match status {
         201 => "It was created.",
-        202 => "It is under way.",
+        202 => "It was accepted, and is in progress.",
         204 => "Done.",
         _ => "OK",
     };
@@ -126,67 +126,88 @@ fn success(status: u16, content: Content) -> Value {
     json!({"description": meaning, "content": content})
 }
 
-/// `get_jobs_id_runs`
+/// For example `get_jobs_id_runs`.
 fn operation_id(route: &Route) -> String {
     let words = route.pattern.split(['/', '{', '}', '-', '.']).filter(|word| !word.is_empty());
     std::iter::once(route.method.to_lowercase().as_str()).chain(words).collect::<Vec<_>>().join("_")
 }
 
-/// `pattern`: of the route that takes it.
+/// `pattern` is the route with this parameter.
 fn parameter(pattern: &str, name: &str, place: &str) -> Value {
     let (description, schema, example) = match name {
-        "id" => ("The number of the job.", json!({"type": "integer", "minimum": 1}), json!(1)),
+        "id" => ("The id of the job.", json!({"type": "integer", "minimum": 1}), json!(1)),
         "run" => ("The id of the run.", json!({"type": "string", "format": "uuid"}), json!("01a0c450-6c00-7284-8c8e-07f8315b646c")),
         "name" if place == "path" => ("The name of the job.", json!({"type": "string", "minLength": 1}), json!("billing/invoices")),
-        "path" => ("The path of the folder. Its slashes are written as %2F.", json!({"type": "string", "minLength": 1}), json!("billing")),
+        "path" => ("The path of the folder. Write its slashes as %2F.", json!({"type": "string", "minLength": 1}), json!("billing")),
         "worker" => ("The name of the worker.", json!({"type": "string", "minLength": 1}), json!("worker-1")),
-        "token" => ("The id of the token: the 8 characters behind `cflow_`.", json!({"type": "string"}), json!("4Kq0ZtB9")),
+        "token" => ("The id of the token: the 8 characters after `cflow_`.", json!({"type": "string"}), json!("4Kq0ZtB9")),
+        "target" => ("The name of the target.", json!({"type": "string", "minLength": 1}), json!("ops")),
+        "rule" => ("The name of the access rule.", json!({"type": "string", "minLength": 1}), json!("billing-team")),
+        "person" => ("The name of the person, from `GET /tokens`.", json!({"type": "string", "minLength": 1}), json!("alice@example.com")),
         "member" => ("The id of the controller.", json!({"type": "integer", "minimum": 1}), json!(2)),
         "name" => ("Only jobs whose names contain this text.", json!({"type": "string"}), json!("invoice")),
-        "enabled" => ("Only jobs that run by their schedules, or only paused ones.", json!({"type": "boolean"}), json!(true)),
+        "enabled" => ("Only enabled jobs (`true`), or only paused jobs (`false`).", json!({"type": "boolean"}), json!(true)),
         "label" => {
             let many = json!({"type": "array", "items": {"type": "string", "minLength": 1}});
             ("Only jobs with this label, as `name` or `name=value`. Repeatable.", many, json!(["team=ops"]))
         }
-        "folder" => ("Only what lies in this folder and beneath it.", json!({"type": "string", "minLength": 1}), json!("billing/")),
+        "folder" => ("Only this folder and its subfolders.", json!({"type": "string", "minLength": 1}), json!("billing/")),
         "state" => {
             let states: Vec<&str> = RunState::ALL.map(RunState::name).to_vec();
             ("Only runs in these states. Repeatable.", json!({"type": "array", "items": {"enum": states}}), json!(["failed"]))
         }
         "at" => {
             let at = json!({"type": "string", "format": "date-time"});
-            ("The time that you ask about. A whole minute stands for all of its seconds.", at, json!("2026-01-31T08:00:00Z"))
+            ("The time to explain. A whole minute includes all of its seconds.", at, json!("2026-01-31T08:00:00Z"))
         }
         "from" | "to" if pattern == "/fates" => {
             let at = json!({"type": "string", "format": "date-time"});
-            let about = if name == "from" { "Counts runs that were due then or later." } else { "Counts runs that were due before." };
+            let about = if name == "from" {
+                "Counts runs that were due at or after this time."
+            } else {
+                "Counts runs that were due before this time."
+            };
             (about, at, json!("2026-01-31T00:00:00Z"))
         }
         "step_s" => {
             let step = json!({"type": "integer", "minimum": 300, "multipleOf": 300});
-            ("How many seconds are counted together.", step, json!(3_600))
+            ("The length of each interval in seconds.", step, json!(3_600))
         }
-        "job" => ("Only runs of the job with this number.", json!({"type": "integer", "minimum": 1}), json!(1)),
+        "job" => ("Only runs of the job with this id.", json!({"type": "integer", "minimum": 1}), json!(1)),
         "since" | "until" => {
             let at = json!({"type": "string", "format": "date-time"});
-            let about = if name == "since" { "Only runs that were due then or later." } else { "Only runs that were due before." };
+            let about = if name == "since" {
+                "Only runs that were due at or after this time."
+            } else {
+                "Only runs that were due before this time."
+            };
             (about, at, json!("2026-01-31T00:00:00Z"))
         }
-        "limit" => ("How many rows a page has.", json!({"type": "integer", "minimum": 1, "maximum": limits::PAGE_ROWS_MAX}), json!(100)),
-        "cursor" => ("Where the page begins. The `Link` header of the page before has it.", json!({"type": "string"}), Value::Null),
-        "count" => ("How many runs to show.", json!({"type": "integer", "minimum": 1, "maximum": limits::PREVIEW_FIRES_MAX}), json!(3)),
-        "stream" => ("Only one of both streams.", json!({"enum": ["stdout", "stderr"]}), json!("stderr")),
-        "from" => ("Skips so many bytes.", json!({"type": "integer", "minimum": 0}), json!(0)),
-        "follow" => ("Goes on until the run has ended, as server-sent events.", json!({"type": "boolean"}), json!(false)),
-        "If-Match" => {
-            ("The `ETag` of the job as you know it. If it has changed since, the answer is 412.", json!({"type": "string"}), json!("\"3\""))
+        "limit" => (
+            "The maximum number of rows on the page.",
+            json!({"type": "integer", "minimum": 1, "maximum": limits::PAGE_ROWS_MAX}),
+            json!(100),
+        ),
+        "cursor" => ("The start of the page, from the `Link` header of the previous page.", json!({"type": "string"}), Value::Null),
+        "count" => {
+            ("The maximum number of runs.", json!({"type": "integer", "minimum": 1, "maximum": limits::PREVIEW_FIRES_MAX}), json!(3))
         }
-        "If-None-Match" => ("`*`: only creates.", json!({"type": "string"}), json!("*")),
+        "stream" => ("Only this stream.", json!({"enum": ["stdout", "stderr"]}), json!("stderr")),
+        "from" => ("Skips this number of bytes.", json!({"type": "integer", "minimum": 0}), json!(0)),
+        "follow" => ("Sends the output as server-sent events until the run ends.", json!({"type": "boolean"}), json!(false)),
+        "If-Match" => (
+            "The `ETag` of the version that you have read. If the job has changed in the meantime, the request fails with 412.",
+            json!({"type": "string"}),
+            json!("\"3\""),
+        ),
+        "If-None-Match" => ("`*`: creates the job, but never replaces one.", json!({"type": "string"}), json!("*")),
         "Idempotency-Key" => {
             let key = json!({"type": "string", "minLength": 1, "maxLength": limits::IDEMPOTENCY_KEY_BYTES_MAX});
-            ("Names the request, so that a repetition does nothing twice.", key, json!("deploy-42"))
+            ("Makes it safe to repeat the request: the same key never starts a second run.", key, json!("deploy-42"))
         }
-        "Last-Event-ID" => ("Where to go on after a broken connection.", json!({"type": "string"}), Value::Null),
+        "Last-Event-ID" => {
+            ("The last event that you have received. The output continues after it.", json!({"type": "string"}), Value::Null)
+        }
         _ => ("", json!({}), Value::Null),
     };
     let mut parameter = json!({"name": name, "in": place, "required": place == "path", "description": description, "schema": schema});
@@ -205,7 +226,7 @@ mod tests {
     use crate::http::job_json::{self, Reading};
     use crate::model::{Job, JobId, SpecText, UnixMs};
 
-    /// `JobSpec::probe_count` is there in test builds only, as a field that somebody has just added.
+    /// `JobSpec::probe_count` exists only in tests. It represents a new field.
     #[test]
     fn a_new_field_of_a_job_shows_up_everywhere() {
         const NAME: &str = "probe_count";

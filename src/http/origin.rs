@@ -1,10 +1,10 @@
-//! Keeps other sites' pages, open in a browser on this machine, from using the API as if they were its user.
+//! Protects the API from pages of other sites in a browser on this machine.
 //!
-//! - Cross-site requests: a browser sends `Origin` with every request that may change something. One that differs from `Host` is refused.
-//!   (Bodies must be `application/json` besides, which a page can't send to another site without asking first.)
-//! - DNS rebinding: a page whose name was made to point at this server has the right `Origin`, but a `Host` that is not ours. Whatever the
-//!   server listens on, it answers only to IP addresses, `localhost` and the names that it was given: a published port or a port-forward
-//!   brings pages from a browser to any address.
+//! - Cross-site requests: with every request that may change something, a browser sends `Origin`. If it differs from `Host`, the request is
+//!   refused. Besides, bodies must be `application/json`, and a page can't send that to another site without permission.
+//! - DNS rebinding: an attacker can let the name of a page point to this server. Then `Origin` is right, but `Host` has a foreign name. So
+//!   the server accepts only IP addresses, `localhost` and its configured names. This applies to every address, because published ports and
+//!   port forwards make the server reachable for browsers.
 
 use std::net::IpAddr;
 
@@ -16,11 +16,11 @@ use super::problem::Problem;
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// Refuses a request that is not meant for an IP address, `localhost` or one of the names `allowed`. `authority` is what the target or
-/// the `Host` header says.
+/// Refuses a request if its host is not an IP address, `localhost` or one of the `allowed` names. `authority` comes from the target or the
+/// `Host` header.
 pub fn check_host(headers: &HeaderMap, authority: Option<&Authority>, allowed: &[String]) -> Result<(), Problem> {
     let Some(authority) = authority.filter(|_| headers.get_all(HOST).iter().count() <= 1) else {
-        return Err(Problem::malformed("a request needs one `Host` header"));
+        return Err(Problem::malformed("the request must have exactly one `Host` header"));
     };
     let host = authority.host();
     let name = host.strip_suffix('.').unwrap_or(host);
@@ -30,11 +30,11 @@ pub fn check_host(headers: &HeaderMap, authority: Option<&Authority>, allowed: &
         return Ok(());
     }
     let shown: String = name.chars().take(100).collect();
-    let detail = format!("this server does not answer to the name `{shown}`; start it with --http-host {shown} to allow that");
+    let detail = format!("the host name `{shown}` is not allowed. To allow it, start the server with --http-host {shown}");
     Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "unknown_host", detail))
 }
 
-/// Refuses a request that changes something and comes from another site's page.
+/// Refuses a change that comes from a page of another site.
 pub fn check_origin(method: &str, headers: &HeaderMap, authority: Option<&Authority>) -> Result<(), Problem> {
     if matches!(method, "GET" | "HEAD" | "OPTIONS") {
         return Ok(());
@@ -46,17 +46,17 @@ pub fn check_origin(method: &str, headers: &HeaderMap, authority: Option<&Author
     if headers.get_all(ORIGIN).iter().all(|origin| origin.to_str().is_ok_and(is_same)) {
         return Ok(());
     }
-    let detail = "a page of another site may not change anything here: `Origin` differs from `Host`";
+    let detail = "pages of other sites may not send changes to this server: `Origin` differs from `Host`";
     Err(Problem::new(StatusCode::FORBIDDEN, "cross_origin", detail))
 }
 
-/// Refuses a change in the name of a browser's session, unless the browser says that a page of this site asks for it.
+/// Refuses a change by the session of a browser, unless the browser confirms that it comes from a page of this site.
 pub fn check_session(method: &str, headers: &HeaderMap) -> Result<(), Problem> {
     let is_own_page = || headers.contains_key(ORIGIN) || headers.get(FETCH_SITE).is_some_and(|site| site == "same-origin");
     if matches!(method, "GET" | "HEAD" | "OPTIONS") || is_own_page() {
         return Ok(());
     }
-    Err(Problem::new(StatusCode::FORBIDDEN, "cross_origin", "a request with a session must say by `Origin` which page it comes from"))
+    Err(Problem::new(StatusCode::FORBIDDEN, "cross_origin", "a request with a browser session needs the header `Origin`"))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
-//! `/runs/{id}/output`: what a command printed, as plain text or followed live as server-sent events.
+//! `/runs/{id}/output`: the output of a command, as plain text or as a stream of server-sent events.
 //!
-//! Output is read page by page, so that no request holds more than a page of it; a page comes from the worker while the run is live
-//! and from the store afterwards.
+//! The output is read in pages, so a request needs memory for only a few of them. The pages come from the worker while the run is live, and
+//! later from the database.
 
 use std::io;
 use std::sync::Arc;
@@ -22,24 +22,24 @@ use super::router::Answer;
 use super::sse::{self, PartEvents};
 use super::{Context, history, reply};
 
-/// Bytes of output that one page has, about.
+/// The approximate size of a page.
 const PAGE_BYTES: u32 = 256 * 1024;
-/// Pages that wait for a client to take them.
+/// How many pages wait for the client.
 const PAGES_WAITING_MAX: usize = 2;
-/// Bytes of output that one answer holds at once: the pages that wait, and the one that is being read.
+/// The memory of one response: the waiting pages, and the one that is being read.
 pub const TEXT_BYTES: u32 = (PAGES_WAITING_MAX as u32 + 1) * PAGE_BYTES;
-/// How long a follower rests after a page without anything in it, and between looks for a run's end.
+/// The pause after an empty page, and between checks for the end of the run.
 const PAUSE_MS: u64 = 50;
-/// How long it waits for output of a run that no worker has yet: what assigns it does not wake the wait.
+/// How long to wait for output if the run has no worker yet. Its assignment does not end the wait.
 const QUEUED_WAIT_MS: u64 = 200;
-/// How long it rests after an error, and how many errors in a row end it; its client then comes back by itself.
+/// The pause after an error, and after how many consecutive errors the stream ends. The client then reconnects.
 const ERROR_PAUSE_MS: u64 = 1_000;
 const ERRORS_MAX: u32 = 30;
-/// How long a follower whose output is complete waits for the ledger to say how the run ended.
+/// When the output is complete, how long to wait until the ledger has the end of the run.
 const END_WAIT_MS: u64 = 5_000;
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
-/// Asks proxies to pass events on as they come.
+/// Asks proxies to pass on events immediately.
 const NO_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 type Sender = mpsc::Sender<Result<Bytes, io::Error>>;
@@ -60,7 +60,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     if follow {
         let from = last_event_id(&request)?.unwrap_or(from);
         let Ok(place) = context.followers.clone().try_acquire_owned() else {
-            let detail = format!("{} clients follow output already, which is the most there may be", context.settings.followers_max);
+            let detail = format!("{} clients already follow output, which is the limit", context.settings.followers_max);
             return Err(Problem::crowded("too_many_followers", detail));
         };
         return Ok(follow_run(context, run, from, stream, place));
@@ -68,14 +68,14 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     as_text(Reader::new(context, run, from), stream).await
 }
 
-/// The offset at which a client that lost its connection goes on.
+/// The offset at which a client continues after it has lost its connection.
 fn last_event_id(request: &Request) -> Result<Option<u64>, Problem> {
     let Some(value) = request.headers.get(LAST_EVENT_ID) else { return Ok(None) };
     let offset = value.to_str().ok().and_then(|text| text.parse().ok());
-    offset.map(Some).ok_or_else(|| Problem::malformed("Last-Event-ID must be the id of an event of this run's output"))
+    offset.map(Some).ok_or_else(|| Problem::malformed("`Last-Event-ID` must be the id of an event from the output of this run"))
 }
 
-/// Reads a run's output from an offset on.
+/// Reads the output of a run from an offset on.
 pub struct Reader {
     context: Arc<Context>,
     run: RunId,
@@ -84,7 +84,7 @@ pub struct Reader {
 
 pub struct Page {
     pub parts: Vec<OutputPart>,
-    /// Nothing comes behind these parts, now or later.
+    /// There is no output after these parts, and there never will be.
     pub is_complete: bool,
 }
 
@@ -93,7 +93,7 @@ impl Reader {
         Reader { context, run, at }
     }
 
-    /// The next page; waits up to `wait` for it while the run goes on.
+    /// Returns the next page. While the run continues, waits up to `wait` for it.
     pub async fn next(&mut self, wait: Duration) -> Result<Page, Problem> {
         let live = self.context.engine.live_output(self.run, self.at, PAGE_BYTES, wait).await?;
         let (parts, next, is_complete) = match live {
@@ -114,7 +114,7 @@ impl Reader {
     }
 }
 
-/// What of `parts` lies behind `offset`: pages begin where a part does, which may be before what was asked for.
+/// The parts after `offset`. A page may begin earlier than requested, because it begins with a complete part.
 fn behind(parts: Vec<OutputPart>, offset: u64) -> Vec<OutputPart> {
     let cut = |mut part: OutputPart| {
         if part.offset < offset {
@@ -126,7 +126,7 @@ fn behind(parts: Vec<OutputPart>, offset: u64) -> Vec<OutputPart> {
     parts.into_iter().filter(|part| part.end() > offset).map(cut).collect()
 }
 
-/// Everything there is by now. The first page comes before the answer's head, so that an error has its status.
+/// The current output as text. The first page is read before the head is sent, so that an error gets its status code.
 async fn as_text(mut reader: Reader, stream: Option<Stream>) -> Answer {
     let mut text = TextPages { expected: reader.at, last: None, stream };
     let page = reader.next(Duration::ZERO).await?;
@@ -154,10 +154,10 @@ async fn as_text(mut reader: Reader, stream: Option<Stream>) -> Answer {
     Ok(reply::stream("text/plain; charset=utf-8", ReceiverStream::new(receiver)))
 }
 
-/// Renders page after page as one text.
+/// Renders several pages as one text.
 struct TextPages {
     expected: u64,
-    /// The last byte so far: a marker of dropped bytes begins on a line of its own.
+    /// The last byte so far. A marker for dropped output must begin on a new line.
     last: Option<u8>,
     stream: Option<Stream>,
 }
@@ -189,7 +189,7 @@ fn follow_run(context: Arc<Context>, run: RunId, from: u64, stream: Option<Strea
     response
 }
 
-/// Sends a run's output as it comes, and how the run ended.
+/// Sends the output of a run as it comes, and then how the run ended.
 struct Follower {
     reader: Reader,
     events: PartEvents,
@@ -237,7 +237,7 @@ impl Follower {
         self.sender.send(Ok(Bytes::from(std::mem::take(text)))).await.map_err(|_| ())
     }
 
-    /// The last events: the rest of the text, and the run. Without a run to show, the client comes back for it.
+    /// Sends the last events: the rest of the text, and the run. If the run is not available yet, the client reconnects for it.
     async fn end(mut self, mut text: String) {
         self.events.finish(&mut text);
         if let Some(run) = self.final_run().await

@@ -1,4 +1,4 @@
-//! The web UI at `/ui/`: fetches what the pages show, and does what their forms ask for. `crate::ui` makes the HTML.
+//! The web UI at `/ui/`: fetches the data for the pages, and handles their forms. `crate::ui` creates the HTML.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::{Arc, LazyLock};
@@ -13,22 +13,23 @@ use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 use warp::reply::Response;
 
-use crate::engine::api::{Coming, JobChange};
+use crate::engine::api::JobChange;
 use crate::model::{Folder, Job, JobId, JobSpec, Pause, Reason, Revision, Role, Run, RunId, RunState, Scope, UnixMs};
 use crate::store::{JobFilter, RunFilter};
 use crate::ui::{self, Clock, Draft, Frame, JobPage, JobRow, JobsPage, Overview, RunsPage, Tab};
 
 use super::problem::Problem;
 use super::query::{self, Query};
+use super::refreshes::Key;
 use super::request::Request;
 use super::router::Answer;
-use super::{Context, draft, fates, folders, history, job_json, jobs, jobs_found, plan, reply, revisions, schedules, why};
+use super::{Context, draft, fates, folders, history, job_json, jobs, jobs_found, plan, reply, revisions, schedules, sign_in, why, zone};
 
 const HOUR_MS: i64 = 3_600_000;
-/// Rows of a page of jobs.
+/// How many jobs a page shows.
 const JOBS_SHOWN: u32 = 25;
 const RUNS_SHOWN: u32 = 100;
-/// Runs of a job that its own page looks at.
+/// How many runs the page of a job reads.
 const RUNS_OF_WEEK: u32 = 2_000;
 const TROUBLE_LOOKED_AT: u32 = 500;
 const TROUBLE_SHOWN: usize = 20;
@@ -36,11 +37,10 @@ const MARKS_SHOWN: usize = 100;
 const RUNNING_SHOWN: usize = 50;
 const CHANGES_SHOWN: usize = 50;
 const COMING_SHOWN: usize = 10;
-const COMING_KEPT_MS: i64 = 5_000;
-/// Versions of a job among which one is looked for.
+/// How many revisions of a job are searched for one.
 const VERSIONS_MAX: u32 = 1_000;
 const BAD: [RunState; 5] = [RunState::Failed, RunState::TimedOut, RunState::Skipped, RunState::Lost, RunState::Unreachable];
-/// Nothing comes from elsewhere, and nothing is written into a page that could run.
+/// Pages load nothing from other sites, and contain no inline scripts.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; \
                       base-uri 'none'; frame-ancestors 'none'";
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -51,14 +51,14 @@ fn hash(text: &str) -> String {
     Sha256::digest(text).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// `GET /`: browsers go to the pages.
+/// `GET /`: redirects browsers to the pages.
 pub async fn front(context: Arc<Context>, request: Request) -> Answer {
     let is_browser = request.headers.get(ACCEPT).is_some_and(|accept| accept.to_str().is_ok_and(|accept| accept.contains("text/html")));
     if is_browser { Ok(redirect("/ui/")) } else { super::health::index(context, request).await }
 }
 
-/// `GET /ui/assets/{version}/{file}`: the look, and the scripts. Browsers keep them, as the address names their version. Another version
-/// is asked for while controllers are upgraded one by one.
+/// `GET /ui/assets/{version}/{file}`: styles and scripts. Browsers cache them, because the address contains their version. During an
+/// upgrade, browsers may request another version.
 pub async fn asset(_: Arc<Context>, request: Request) -> Answer {
     let nothing = || Problem::no_such_path(&request.name);
     let [version, file] = &request.path_values[..] else { return Err(nothing()) };
@@ -81,13 +81,14 @@ pub fn redirect(to: &str) -> Response {
 
 // ---- documents
 
-/// What all pages need to know of a request.
+/// The data of a request that all pages need.
 pub struct Visit<'a> {
     context: &'a Arc<Context>,
     theme: Option<String>,
     pub clock: Clock,
+    wants_zone_of_job: bool,
     known: Option<String>,
-    /// What the reader may do with what the page is about.
+    /// The reader's role on the object of the page.
     role: Option<Role>,
 }
 
@@ -96,26 +97,36 @@ impl<'a> Visit<'a> {
         let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
         let theme = text(COOKIE).into_iter().flat_map(|cookies| cookies.split(';')).find_map(|cookie| cookie.trim().strip_prefix("theme="));
         let theme = theme.filter(|theme| ["light", "dark"].contains(theme)).map(str::to_owned);
-        let (clock, role) = (context.clock(), context.caller.rights.somewhere());
-        Visit { context, theme, clock, known: text(IF_NONE_MATCH).map(str::to_owned), role }
+        let chosen = zone::chosen(headers);
+        let wants_zone_of_job = chosen.as_deref() == Some(zone::OF_JOB);
+        let (clock, role) = (context.clock(chosen.as_deref().filter(|_| !wants_zone_of_job)), context.caller.rights.somewhere());
+        Visit { context, theme, clock, wants_zone_of_job, known: text(IF_NONE_MATCH).map(str::to_owned), role }
     }
 
-    /// The same for a page about this job.
-    fn about(mut self, job: &str) -> Visit<'a> {
-        self.role = self.context.caller.rights.on_job(job);
+    /// Sets the role and the time zone for a page about this job.
+    fn about(mut self, job: &JobSpec) -> Visit<'a> {
+        self.role = self.context.caller.rights.on_job(&job.name);
+        self.offer_zone(&job.time_zone);
         self
+    }
+
+    /// Switches to the time zone of the page's job, if the reader has chosen that.
+    pub fn offer_zone(&mut self, of_job: &str) {
+        if self.wants_zone_of_job {
+            self.clock = Clock::new(self.now(), of_job);
+        }
     }
 
     pub fn show(&self, page: &str, title: &str, main: &Markup) -> Answer {
         self.answer(StatusCode::OK, page, title, main)
     }
 
-    /// What went wrong, as a page.
-    pub fn refuse(&self, problem: &Problem) -> Answer {
+    /// Shows an error as a page.
+    pub fn refuse(&self, headers: &HeaderMap, problem: &Problem) -> Answer {
         if problem.status == StatusCode::UNAUTHORIZED {
-            return self.answer(problem.status, "none", "Sign in", &ui::sign_in(None));
+            return sign_in::show_form(self.context, headers, problem.status, None);
         }
-        let title = if problem.status == StatusCode::NOT_FOUND { "There is nothing here" } else { "That did not work" };
+        let title = if problem.status == StatusCode::NOT_FOUND { "Not found" } else { "This did not work" };
         self.answer(problem.status, "none", title, &ui::empty(title, &problem.detail))
     }
 
@@ -156,7 +167,7 @@ impl<'a> Visit<'a> {
 /// `GET /ui/`
 pub async fn overview(context: Arc<Context>, request: Request) -> Answer {
     let visit = Visit::of(&context, &request.headers);
-    visit.show("", "Overview", &overview_main(&visit).await?)
+    visit.show("", "Overview", &context.refreshes.share(Key::of(&request), overview_main(&visit)).await?)
 }
 
 async fn overview_main(visit: &Visit<'_>) -> Result<Markup, Problem> {
@@ -171,7 +182,7 @@ async fn overview_main(visit: &Visit<'_>) -> Result<Markup, Problem> {
         [] => Vec::new(),
         jobs => visit.context.store.usual_ms(jobs, JobId(0), RUNNING_SHOWN as u32).await.unwrap_or_default(),
     };
-    let next = coming(visit).await?;
+    let next = engine.coming(None, visit.now(), COMING_SHOWN).await?;
     let plan = plan::known(visit.context);
     let page = Overview {
         has_jobs: jobs.total > 0,
@@ -185,28 +196,11 @@ async fn overview_main(visit: &Visit<'_>) -> Result<Markup, Problem> {
         next: &next,
         cluster: &engine.cluster(),
         workers: &engine.workers(),
-        readiness: &engine.readiness(),
     };
     Ok(ui::overview(&page, &visit.clock))
 }
 
-/// The next runs. All who ask within a few seconds share one look at the jobs.
-async fn coming(visit: &Visit<'_>) -> Result<Vec<Coming>, Problem> {
-    if !visit.context.caller.may_do_all() {
-        return Ok(visit.context.engine.coming(None, visit.now(), COMING_SHOWN).await?);
-    }
-    let (mut kept, now) = (visit.context.coming.lock().await, visit.now());
-    match &*kept {
-        Some((at, coming)) if now.since(*at).abs() < COMING_KEPT_MS => Ok(coming.clone()),
-        _ => {
-            let coming = visit.context.engine.coming(None, now, COMING_SHOWN).await?;
-            *kept = Some((now, coming.clone()));
-            Ok(coming)
-        }
-    }
-}
-
-/// The newest bad ending of each job that has not run well since, and the newest bad endings of all.
+/// The last failure of each job that has not succeeded since, and the latest failures of all jobs.
 async fn trouble(visit: &Visit<'_>) -> Result<(Vec<Run>, Vec<Run>), Problem> {
     let filter = RunFilter { states: BAD.to_vec(), since: Some(visit.now() - 24 * HOUR_MS), ..RunFilter::default() };
     let mut seen = HashSet::new();
@@ -214,20 +208,43 @@ async fn trouble(visit: &Visit<'_>) -> Result<(Vec<Run>, Vec<Run>), Problem> {
     let runs = visit.runs(&filter, TROUBLE_LOOKED_AT).await?;
     let marks = runs.iter().take(MARKS_SHOWN).cloned().collect();
     let newest: Vec<Run> = runs.into_iter().filter(|run| is_wanted(run) && seen.insert(run.job_id)).collect();
-    let jobs: Vec<Job> = newest.iter().filter_map(|run| visit.context.engine.job(run.job_id)).collect();
-    let last = jobs::last_runs(visit.context, &jobs).await?.newest;
-    let has_recovered = |run: &Run| {
-        last.get(&run.job_id)
-            .is_some_and(|last| last.scheduled_at >= run.scheduled_at && last.id != run.id && last.state == RunState::Succeeded)
-    };
-    let exists = |run: &Run| jobs.iter().any(|job| job.id == run.job_id);
-    Ok((newest.into_iter().filter(|run| exists(run) && !has_recovered(run)).take(TROUBLE_SHOWN).collect(), marks))
+    let mut trouble = Vec::new();
+    // The last runs of many jobs take long to find, so this stops as soon as the page is full.
+    for some in newest.chunks(TROUBLE_SHOWN) {
+        let jobs: Vec<Job> = some.iter().filter_map(|run| visit.context.engine.job(run.job_id)).collect();
+        let last = jobs::last_runs(visit.context, &jobs).await?.newest;
+        // An open or cancelled run says nothing about its job, so earlier runs decide.
+        let unclear: Vec<JobId> =
+            last.values().filter(|run| !run.state.is_final() || run.state == RunState::Cancelled).map(|run| run.job_id).collect();
+        let recorded = if unclear.is_empty() { Vec::new() } else { visit.context.store.last_runs(&unclear).await.unwrap_or_default() };
+        for run in some {
+            let mut has_recovered = last.values().chain(&recorded).any(|other| is_recovery(other, run));
+            // Few jobs need their own query: those that still fail, and those with a success that is not the last recorded run.
+            if !has_recovered && unclear.contains(&run.job_id) {
+                let successes =
+                    RunFilter { job: Some(run.job_id), states: vec![RunState::Succeeded], since: Some(run.scheduled_at), until: None };
+                has_recovered = !visit.runs(&successes, 1).await?.is_empty();
+            }
+            if !has_recovered && jobs.iter().any(|job| job.id == run.job_id) {
+                trouble.push(run.clone());
+            }
+        }
+        if trouble.len() >= TROUBLE_SHOWN {
+            break;
+        }
+    }
+    trouble.truncate(TROUBLE_SHOWN);
+    Ok((trouble, marks))
+}
+
+fn is_recovery(run: &Run, failure: &Run) -> bool {
+    run.job_id == failure.job_id && run.scheduled_at >= failure.scheduled_at && run.id != failure.id && run.state == RunState::Succeeded
 }
 
 /// `GET /ui/jobs`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let visit = Visit::of(&context, &request.headers);
-    visit.show("jobs", "Jobs", &list_main(&visit, &request.query).await?)
+    visit.show("jobs", "Jobs", &context.refreshes.share(Key::of(&request), list_main(&visit, &request.query)).await?)
 }
 
 async fn list_main(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
@@ -248,7 +265,7 @@ async fn list_main(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> 
         within: None,
     };
     let after = query.one("cursor")?.map(jobs::read_cursor).transpose()?;
-    let page = jobs_found::find(context, &filter, query, after, JOBS_SHOWN).await?;
+    let (page, next) = jobs_found::find(context, &filter, query, after, JOBS_SHOWN).await?;
     let scopes: Vec<Scope> = page.jobs.iter().map(|job| Scope::Job(job.id)).collect();
     let mut newest = jobs::last_runs(context, &page.jobs).await?.newest;
     let mut rows = Vec::new();
@@ -258,7 +275,7 @@ async fn list_main(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> 
         let is_paused = !job.spec.is_enabled || paused_by.is_some();
         rows.push(JobRow { job, in_words: job_json::in_words(&job.spec), next, is_paused, last: newest.remove(&job.id), day });
     }
-    let next = page.jobs.last().filter(|_| page.has_more).map(|last| query.with_cursor(&format!("j{}", last.id)));
+    let next = next.map(|after| query.with_cursor(&format!("j{after}")));
     let all = context.engine.folders().await?;
     Ok(ui::jobs(
         &JobsPage {
@@ -276,7 +293,7 @@ async fn list_main(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> 
     ))
 }
 
-/// `GET /ui/jobs/{id}`, and its tabs.
+/// `GET /ui/jobs/{id}` and its tabs.
 pub async fn job(context: Arc<Context>, request: Request) -> Answer {
     job_tab(&context, request, Tab::Runs).await
 }
@@ -291,8 +308,8 @@ pub async fn changes(context: Arc<Context>, request: Request) -> Answer {
 
 async fn job_tab(context: &Arc<Context>, request: Request, tab: Tab) -> Answer {
     let (job, _) = jobs::load(context, request.job_id()?).await?;
-    let visit = Visit::of(context, &request.headers).about(&job.spec.name);
-    visit.show("jobs", &job.spec.name, &job_main(&visit, &job, tab).await?)
+    let visit = Visit::of(context, &request.headers).about(&job.spec);
+    visit.show("jobs", &job.spec.name, &context.refreshes.share(Key::of(&request), job_main(&visit, &job, tab)).await?)
 }
 
 async fn job_main(visit: &Visit<'_>, job: &Job, tab: Tab) -> Result<Markup, Problem> {
@@ -317,7 +334,7 @@ async fn job_main(visit: &Visit<'_>, job: &Job, tab: Tab) -> Result<Markup, Prob
 /// The fields that differ from their defaults.
 fn written(spec: &JobSpec) -> Result<Map<String, Value>, Problem> {
     let (spec, default) = (serde_json::to_value(spec), serde_json::to_value(JobSpec::default()));
-    let (Ok(Value::Object(mut spec)), Ok(default)) = (spec, default) else { return Err(Problem::internal("a job is no JSON object")) };
+    let (Ok(Value::Object(mut spec)), Ok(default)) = (spec, default) else { return Err(Problem::internal("a job is not a JSON object")) };
     spec.retain(|name, value| name == "time_zone" || default.get(name.as_str()) != Some(value));
     Ok(spec)
 }
@@ -325,7 +342,7 @@ fn written(spec: &JobSpec) -> Result<Map<String, Value>, Problem> {
 /// `GET /ui/runs`
 pub async fn runs(context: Arc<Context>, request: Request) -> Answer {
     let visit = Visit::of(&context, &request.headers);
-    visit.show("runs", "Runs", &runs_main(&visit, &request.query).await?)
+    visit.show("runs", "Runs", &context.refreshes.share(Key::of(&request), runs_main(&visit, &request.query)).await?)
 }
 
 async fn runs_main(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
@@ -346,11 +363,12 @@ async fn runs_main(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> 
 
 /// `GET /ui/why`
 pub async fn ask(context: Arc<Context>, request: Request) -> Answer {
-    let visit = Visit::of(&context, &request.headers);
-    visit.show("why", "Why?", &ask_main(&visit, &request.query).await?)
+    let mut visit = Visit::of(&context, &request.headers);
+    let main = ask_main(&mut visit, &request.query).await?;
+    visit.show("why", "Why?", &main)
 }
 
-async fn ask_main(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
+async fn ask_main(visit: &mut Visit<'_>, query: &Query) -> Result<Markup, Problem> {
     let engine = &visit.context.engine;
     let (typed, at) = (query.one("job")?.unwrap_or_default().trim(), query.one("at")?.unwrap_or_default().trim());
     if typed.is_empty() {
@@ -358,16 +376,21 @@ async fn ask_main(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
     }
     let by_id = typed.parse().ok().and_then(|id| engine.job(JobId(id)));
     let Some(job) = by_id.or_else(|| engine.job_named(typed)) else {
-        return Ok(ui::why(typed, at, None, Some("There is no job with this name or number."), &visit.clock));
+        return Ok(ui::why(typed, at, None, Some("There is no job with this name or id."), &visit.clock));
     };
-    // Without a time, it is about the newest run.
+    visit.offer_zone(&job.spec.time_zone);
+    // Without a time, explains the latest run.
     let newest = RunFilter { job: Some(job.id), until: Some(visit.now() + 1), ..RunFilter::default() };
     let newest = if at.is_empty() { visit.runs(&newest, 1).await?.first().map(|run| run.scheduled_at) } else { None };
-    let instant = if at.is_empty() { Ok(newest.unwrap_or(visit.now())) } else { at.replace(' ', "+").parse::<UnixMs>() };
+    let instant = if at.is_empty() {
+        Ok(newest.unwrap_or(visit.now()))
+    } else {
+        visit.clock.read_typed(at).or_else(|error| at.replace(' ', "+").parse::<UnixMs>().map_err(|_| error))
+    };
     let at = &newest.map_or(at.to_owned(), |at| at.to_string());
     let told = match instant {
         Ok(at) => why::of(visit.context, job.id, at).await?,
-        Err(error) => return Ok(ui::why(typed, at, None, Some(&error.to_string()), &visit.clock)),
+        Err(error) => return Ok(ui::why(typed, at, None, Some(error.as_str()), &visit.clock)),
     };
     let told = told.as_ref().map(|told| ui::Told {
         answer: &told.answer,
@@ -393,8 +416,9 @@ pub async fn new(context: Arc<Context>, request: Request) -> Answer {
 
 /// `GET /ui/jobs/{id}/edit`
 pub async fn edit(context: Arc<Context>, request: Request) -> Answer {
-    let visit = Visit::of(&context, &request.headers);
+    let mut visit = Visit::of(&context, &request.headers);
     let (job, _) = jobs::load(&context, request.job_id()?).await?;
+    visit.offer_zone(&job.spec.time_zone);
     let fields = written(&job.spec)?;
     let ahead = draft::ahead(&context, &fields).ok().flatten();
     let draft = Draft { id: Some(job.id.0), revision: Some(job.revision), fields: &fields, wrong: None, ahead: ahead.as_ref() };
@@ -407,10 +431,10 @@ pub async fn confirm_deletion(context: Arc<Context>, request: Request) -> Answer
     jobs_found::ask(&Visit::of(&context, &request.headers), "delete", &[id], &format!("/ui/jobs/{id}"))
 }
 
-/// What a form sends. Browsers say where it stood: without that, it is none of our pages.
+/// The fields of a form. Browsers send the page of the form as `Referer`. Without it, the form does not come from this UI.
 pub async fn form(request: &mut Request) -> Result<Vec<(String, String)>, Problem> {
     if !request.headers.contains_key(ORIGIN) {
-        return Err(Problem::new(StatusCode::FORBIDDEN, "cross_origin", "a form must say by `Origin` which page it stands on"));
+        return Err(Problem::new(StatusCode::FORBIDDEN, "cross_origin", "a form needs the header `Origin`"));
     }
     let body = request.text_of_type(FORM).await?;
     let pair = |pair: &str| {
@@ -421,7 +445,7 @@ pub async fn form(request: &mut Request) -> Result<Vec<(String, String)>, Proble
     pairs.ok_or_else(|| Problem::malformed("the form is not percent-encoded UTF-8"))
 }
 
-/// The page on which the form stood.
+/// The page of the form.
 pub fn back(request: &Request) -> String {
     let referer = request.headers.get(REFERER).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let path = referer.split_once("://").and_then(|(_, rest)| rest.find('/').map(|at| &rest[at..]));
@@ -438,7 +462,7 @@ pub async fn theme(_: Arc<Context>, mut request: Request) -> Answer {
     Ok(response)
 }
 
-/// `POST /ui/save`: creates a job, or replaces the one with the `id`.
+/// `POST /ui/save`: creates a job, or replaces the job with this `id`.
 pub async fn save(context: Arc<Context>, mut request: Request) -> Answer {
     let pairs = form(&mut request).await?;
     let id: Option<i64> = request.query.value("id", "the number of a job")?;
@@ -447,12 +471,16 @@ pub async fn save(context: Arc<Context>, mut request: Request) -> Answer {
         None => None,
     };
     let known = current.as_ref().map(|job| written(&job.spec)).transpose()?.unwrap_or_default();
-    let fields = ui::fields_of_form(&pairs, &known);
+    let mut fields = ui::fields_of_form(&pairs, &known);
+    let mut visit = Visit::of(&context, &request.headers);
+    if let Some((_, of_job)) = pairs.iter().find(|(name, value)| name == "time_zone" && !value.is_empty()) {
+        visit.offer_zone(of_job);
+    }
+    draft::read_times(&mut fields, &visit.clock);
     let revision = pairs.iter().find(|(name, _)| name == "revision").and_then(|(_, revision)| revision.parse().ok());
     match save_job(&context, current.as_ref(), revision, fields.clone()).await {
         Ok(job) => Ok(redirect(&format!("/ui/jobs/{job}"))),
         Err(problem) => {
-            let visit = Visit::of(&context, &request.headers);
             let (ahead, mut revision) = (draft::ahead(&context, &fields).ok().flatten(), revision);
             let mut wrong = draft::wrong(&problem);
             if problem.status == StatusCode::PRECONDITION_FAILED {
@@ -483,7 +511,7 @@ async fn save_job(
     changed.job.map(|job| job.id).ok_or_else(Problem::no_such_job)
 }
 
-/// `POST /ui/do`: a button.
+/// `POST /ui/do`: handles a button.
 pub async fn act(context: Arc<Context>, mut request: Request) -> Answer {
     let pairs = form(&mut request).await?;
     let all = |wanted: &str| pairs.iter().filter(|(name, _)| name == wanted).map(|(_, value)| value.clone()).collect::<Vec<_>>();
@@ -492,12 +520,16 @@ pub async fn act(context: Arc<Context>, mut request: Request) -> Answer {
     let action = one("do").unwrap_or_default();
     if let Some(folder) = one("folder") {
         let text = |name| one(name).map(|text: String| text.trim().to_owned()).filter(|text| !text.is_empty());
+        // The form names the zone that it showed, because another tab may have changed the cookie since.
+        let shown = one("zone");
         let until = text("until")
-            .map(|typed| context.clock().read_typed(&typed))
+            .map(|typed| context.clock(shown.as_deref()).read_typed(&typed))
             .transpose()
             .map_err(|why| Problem::invalid_parameter("until", why))?;
         let pause = (action == "pause").then(|| Pause { reason: text("reason").map(Into::into), until });
-        engine.set_folder(folders::path(&folder, "folder")?, Folder { pause }, context.caller.asker(None)).await?;
+        let path = folders::path(&folder, "folder")?;
+        let folder = Folder { pause, ..folders::set_on(&context, &path).await? };
+        engine.set_folder(path, folder, context.caller.asker(None)).await?;
     }
     if let Some(run) = one("run") {
         let id = uuid::Uuid::parse_str(&run).map_err(|_| Problem::no_such_run())?;
@@ -510,8 +542,20 @@ pub async fn act(context: Arc<Context>, mut request: Request) -> Answer {
         return jobs_found::ask(&Visit::of(&context, &request.headers), &action, &jobs, &back);
     }
     let mut started = None;
+    let mut failed: Vec<(JobId, Problem)> = Vec::new();
     for id in &jobs {
-        started = act_on(&context, *id, &action, version).await?;
+        let result = match failed.last() {
+            // Without a leader, each further job would wait for seconds and then fail, too.
+            Some((_, problem)) if problem.code == "no_leader" => Err(problem.clone()),
+            _ => act_on(&context, *id, &action, version).await,
+        };
+        match result {
+            Ok(run) => started = run,
+            Err(problem) => failed.push((*id, problem)),
+        }
+    }
+    if !failed.is_empty() {
+        return jobs_found::report(&Visit::of(&context, &request.headers), &failed, jobs.len(), &back);
     }
     Ok(match (started, jobs.as_slice(), action.as_str()) {
         (Some(run), [_], _) => redirect(&format!("/ui/runs/{run}")),
@@ -520,7 +564,7 @@ pub async fn act(context: Arc<Context>, mut request: Request) -> Answer {
     })
 }
 
-/// Returns the run that it has started.
+/// Returns the started run, if there is one.
 async fn act_on(context: &Context, id: JobId, action: &str, version: Revision) -> Result<Option<RunId>, Problem> {
     let engine = &context.engine;
     match action {
@@ -531,16 +575,16 @@ async fn act_on(context: &Context, id: JobId, action: &str, version: Revision) -
             let spec = JobSpec { is_enabled: action == "resume", ..job.spec };
             engine.change(JobChange::Replace { id, expected: Some(job.revision), spec }, context.caller.asker(None)).await?;
         }
-        // What the job said then, as a new version. Whether it is paused stays as it is.
+        // Writes the old revision as a new one. Whether the job is paused does not change.
         "restore" => {
             let (job, _) = jobs::load(context, id).await?;
             let records = revisions::records(context, id, VERSIONS_MAX).await?;
             let old = records.iter().find(|record| record.revision == version).and_then(revisions::spec);
-            let old = old.ok_or_else(|| Problem::malformed("this version of the job is not known any more"))?;
+            let old = old.ok_or_else(|| Problem::malformed("this version of the job is no longer available"))?;
             let spec = JobSpec { is_enabled: job.spec.is_enabled, ..old };
             engine.change(JobChange::Replace { id, expected: Some(job.revision), spec }, context.caller.asker(None)).await?;
         }
-        _ => return Err(Problem::malformed("there is no such button")),
+        _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
     }
     Ok(None)
 }

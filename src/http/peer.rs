@@ -1,10 +1,12 @@
-//! Who is at the other end of a connection, by the kernel's word: its address, and whether it is a process of the server's own user on
-//! this machine.
+//! Identifies the other end of a connection with the help of the kernel: its address, and whether it is a local process of the server's own
+//! user.
 //!
-//! The kernel tells the owner of any socket of this machine (`sock_diag(7)`, over netlink, without privileges, in about 0.1 ms). The traps:
-//! - The socket of a client that has closed already belongs to uid 0. So only one that is connected and still has an inode counts.
-//! - Root's proxies come as root, and so does `kubectl port-forward`. So a server of root trusts root only if it listens on loopback alone.
-//! - In a user namespace, all users that it doesn't know share one uid. That one is nobody's own.
+//! The kernel knows the owner of every local socket (`sock_diag(7)`, over netlink, without privileges, in about 0.1 ms). There are some
+//! traps:
+//! - A socket that the client has already closed belongs to uid 0. So only connected sockets with an inode count.
+//! - Proxies often run as root, and `kubectl port-forward` does, too. So a server that runs as root trusts root only if it listens on
+//!   loopback alone.
+//! - In a user namespace, all unknown users have the same uid. So this uid is never trusted.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -12,28 +14,29 @@ use std::net::{IpAddr, SocketAddr};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink, recv, send, socket_with};
 use tokio::net::TcpStream;
 
-/// `SOCK_DIAG_BY_FAMILY`, `NLM_F_REQUEST`, `IPPROTO_TCP` and `TCP_ESTABLISHED` of the kernel.
+/// Constants of the kernel: `SOCK_DIAG_BY_FAMILY`, `NLM_F_REQUEST`, `IPPROTO_TCP` and `TCP_ESTABLISHED`.
 const BY_FAMILY: u16 = 20;
 const IS_REQUEST: u16 = 1;
 const TCP: u8 = 6;
 const ESTABLISHED: u8 = 1;
-/// A netlink header; then the question, or the answer up to its inode.
+/// The size of a netlink header, of the request, and of the reply up to its inode.
 const HEAD_BYTES: usize = 16;
 const QUESTION_BYTES: usize = 56;
 const ANSWER_BYTES: usize = 72;
-/// What the kernel shows in place of a user that a namespace does not know (`/proc/sys/kernel/overflowuid`).
+/// The uid of users that a namespace does not know (`/proc/sys/kernel/overflowuid`).
 const UNKNOWN_UID: u32 = 65_534;
 
 /// The other end of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Peer {
     pub address: IpAddr,
-    /// It is a process of the user that runs this server.
+    /// Whether it is a process of the user that runs this server.
     pub is_own_user: bool,
 }
 
 impl Peer {
-    /// Has to be asked while the client surely waits for an answer: at once. `is_loopback_only`: whether the server listens there alone.
+    /// Must be called immediately, while the client certainly waits for a response. `is_loopback_only`: the server listens only on
+    /// loopback.
     pub fn of(stream: &TcpStream, is_loopback_only: bool) -> io::Result<Peer> {
         let (client, server) = (stream.peer_addr()?, stream.local_addr()?);
         let own = rustix::process::geteuid().as_raw();
@@ -42,24 +45,24 @@ impl Peer {
             UNKNOWN_UID => knows_all_users(),
             _ => true,
         };
-        // Without an answer, a token is needed.
+        // If the kernel does not answer, the caller needs a token.
         let is_own_user = may_be_trusted && matches!(owner(client, server), Ok(Some(uid)) if uid == own);
         Ok(Peer { address: client.ip().to_canonical(), is_own_user })
     }
 }
 
-/// Whether this process is in no user namespace, or in one that has all users: then `nobody` is one of them.
+/// Whether this process sees all users: it is in no user namespace, or in one with all of them. Then `nobody` is a normal user.
 fn knows_all_users() -> bool {
     let map = std::fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
     map.split_whitespace().eq(["0", "0", "4294967295"])
 }
 
-/// The user whose process has the socket that is connected from `client` to `server`, if that process is on this machine.
+/// The owner of the socket that is connected from `client` to `server`, if it is on this machine.
 fn owner(client: SocketAddr, server: SocketAddr) -> io::Result<Option<u32>> {
     let socket = socket_with(AddressFamily::NETLINK, SocketType::DGRAM, SocketFlags::CLOEXEC, Some(netlink::SOCK_DIAG))?;
     send(&socket, &question(client, server), SendFlags::empty())?;
     let mut answer = [0; 1024];
-    // The kernel has answered when `send` returns.
+    // The kernel has replied when `send` returns.
     let (bytes, _) = recv(&socket, &mut answer, RecvFlags::DONTWAIT)?;
     Ok(read(&answer[..bytes]))
 }
@@ -70,13 +73,13 @@ fn question(client: SocketAddr, server: SocketAddr) -> Vec<u8> {
     let mut text = Vec::with_capacity(HEAD_BYTES + QUESTION_BYTES);
     text.extend(((HEAD_BYTES + QUESTION_BYTES) as u32).to_ne_bytes());
     text.extend([BY_FAMILY, IS_REQUEST].map(u16::to_ne_bytes).concat());
-    text.extend([0; 8]); // sequence, port
+    text.extend([0; 8]); // Sequence and port.
     text.extend([family.as_raw() as u8, TCP, 0, 0]);
-    text.extend(u32::MAX.to_ne_bytes()); // any state: the answer says which
+    text.extend(u32::MAX.to_ne_bytes()); // Any state. The reply contains it.
     text.extend([client.port(), server.port()].map(u16::to_be_bytes).concat());
     text.extend([from, to].map(octets).concat());
-    text.extend([0; 4]); // any interface
-    text.extend([0xff; 8]); // no cookie
+    text.extend([0; 4]); // Any interface.
+    text.extend([0xff; 8]); // No cookie.
     text
 }
 
@@ -89,7 +92,7 @@ fn octets(address: IpAddr) -> [u8; 16] {
     octets
 }
 
-/// The user in the kernel's answer, if it is about a socket that a process has and that is connected.
+/// The user in the kernel's reply, if the socket is connected and belongs to a process.
 fn read(answer: &[u8]) -> Option<u32> {
     let (head, socket) = answer.split_at_checked(HEAD_BYTES)?;
     let number = |at: usize| socket.get(at..at + 4)?.try_into().ok().map(u32::from_ne_bytes);
@@ -122,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_has_closed_is_nobody_although_the_kernel_calls_it_root() {
+    fn a_closed_client_is_not_trusted_although_the_kernel_reports_root() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (client, served) = connect(&listener);
         client.shutdown(Shutdown::Write).unwrap();
@@ -151,7 +154,7 @@ mod tests {
         for bytes in 0..answer.len() {
             assert_eq!(read(&answer[..bytes]), None, "{bytes}");
         }
-        answer[4] = 2; // NLMSG_ERROR
+        answer[4] = 2; // NLMSG_ERROR.
         assert_eq!(read(&answer), None);
     }
 }

@@ -1,5 +1,6 @@
-//! Places for connections. When all are taken, one makes room that keeps the server waiting: of the origin with the most such connections,
-//! the one that has done so for longest. Whoever wants to keep others out has to connect faster than they ask, and all the time.
+//! Limits the number of connections. If the limit is reached, the server closes a connection on which it waits for the client. It chooses
+//! the origin with the most such connections, and of those the one that has waited longest. To keep others out, an attacker would have to
+//! connect faster than they send requests, permanently.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -10,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::activity::Activity;
 
-/// Where a connection comes from: an IPv4 address, or an IPv6 network of 64 bits, of which one machine has all addresses.
+/// The origin of a connection: an IPv4 address, or an IPv6 network of 64 bits, because one machine can have all addresses in it.
 type Origin = u128;
 
 fn origin(address: IpAddr) -> Origin {
@@ -27,7 +28,7 @@ pub struct Places {
 
 #[derive(Default)]
 struct Taken {
-    /// Counts those who have come.
+    /// The number of the next connection.
     next: u64,
     guests: BTreeMap<u64, Guest>,
 }
@@ -38,7 +39,7 @@ struct Guest {
     has_to_go: CancellationToken,
 }
 
-/// A connection's place, until it is dropped.
+/// The place of a connection, until it is dropped.
 pub struct Place {
     number: u64,
     taken: Arc<Mutex<Taken>>,
@@ -51,7 +52,7 @@ impl Places {
         Places { max, taken: Arc::default() }
     }
 
-    /// A place for one more; none if all are taken by connections that the server works for.
+    /// Returns a place for another connection. None if the server is working for all existing ones.
     pub fn enter(&self, from: IpAddr) -> Option<Place> {
         let mut taken = lock(&self.taken);
         if taken.guests.len() >= self.max {
@@ -65,7 +66,7 @@ impl Places {
         Some(Place { number, taken: self.taken.clone(), activity, has_to_go })
     }
 
-    /// Sends one away, if there is one, that has not taken its answer for `limit`: others need the memory.
+    /// Closes one connection whose client has not read its response for `limit`, to free memory.
     pub fn free_memory(&self, limit: Duration) {
         lock(&self.taken).send_away(|activity| activity.untaken_since().filter(|since| since.elapsed() >= limit));
     }
@@ -77,7 +78,7 @@ fn lock(taken: &Mutex<Taken>) -> MutexGuard<'_, Taken> {
 }
 
 impl Taken {
-    /// Sends the most tiresome one away of those that `since` says have kept the server waiting.
+    /// Closes one connection. `since` returns since when a connection keeps the server waiting.
     fn send_away(&mut self, since: impl Fn(&Activity) -> Option<Instant>) -> Option<()> {
         let mut tiresome: HashMap<Origin, Vec<_>> = HashMap::new();
         for (number, guest) in &self.guests {
@@ -92,7 +93,7 @@ impl Taken {
 }
 
 impl Place {
-    /// Returns when the connection has to make room for another.
+    /// Waits until the connection must close for another one.
     pub async fn has_to_go(&self) {
         self.has_to_go.cancelled().await;
     }
@@ -113,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn of_the_origin_that_keeps_the_server_waiting_most_the_oldest_makes_room() {
+    fn the_origin_with_the_most_waiting_connections_loses_its_oldest() {
         let places = Places::new(5);
         let quiet = places.enter(from(1)).unwrap();
         let many: Vec<Place> = (0..4).map(|_| places.enter(from(2)).unwrap()).collect();
@@ -130,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_taken_from_who_does_not_take_its_answer() {
+    fn clients_that_do_not_read_their_response_lose_their_memory() {
         let places = Places::new(9);
         let (idle, served, deaf) = (places.enter(from(1)).unwrap(), places.enter(from(1)).unwrap(), places.enter(from(2)).unwrap());
         let _under_way = (served.activity.begin(), deaf.activity.begin(), deaf.activity.begin(), deaf.activity.hand_over());
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_served_is_not_sent_away() {
+    fn connections_with_requests_in_progress_are_not_closed() {
         let places = Places::new(2);
         let served: Vec<_> = (0..2).map(|_| places.enter(from(1)).unwrap()).map(|place| (place.activity.begin(), place)).collect();
         assert!(places.enter(from(2)).is_none());

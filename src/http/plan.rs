@@ -1,4 +1,4 @@
-//! The next 24 hours. Making that takes a look at every job, so everybody who asks within some minutes gets the same.
+//! The plan for the next 24 hours. Calculating it reads every job, so all callers within some minutes get the same plan.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -14,7 +14,7 @@ use super::request::Request;
 use super::router::Answer;
 use super::{Context, reply};
 
-/// How old a plan may be. An older one is still shown while the next one is made.
+/// The maximum age of a plan. An older one is still shown while a new one is calculated.
 const FRESH_MS: i64 = 300_000;
 const SHOWN_MS: i64 = 3_600_000;
 
@@ -31,7 +31,7 @@ impl Kept {
     }
 }
 
-/// The plan, or the last one while a new one is made.
+/// Returns the plan, or the last one while a new one is calculated.
 pub async fn current(context: &Arc<Context>) -> Result<Arc<Plan>, Problem> {
     let now = context.now_to_show();
     if let Some(known) = known(context) {
@@ -44,9 +44,9 @@ pub async fn current(context: &Arc<Context>) -> Result<Arc<Plan>, Problem> {
     }
 }
 
-/// The last plan, at once. If it is old, or there is none, one is made in the background.
+/// Returns the last plan immediately. If it is old or missing, starts a new one in the background.
 pub fn known(context: &Arc<Context>) -> Option<Arc<Plan>> {
-    // It is about all jobs.
+    // Callers need rights on all jobs.
     context.caller.rights.everywhere()?;
     let now = context.now_to_show();
     if context.plan.get(now, FRESH_MS).is_none()
@@ -55,7 +55,7 @@ pub fn known(context: &Arc<Context>) -> Option<Arc<Plan>> {
         let context = context.clone();
         tokio::spawn(async move {
             if let Err(problem) = make(&context, now).await {
-                log::debug!("the plan was not made: {}", problem.detail);
+                log::debug!("can't calculate the plan: {}", problem.detail);
             }
             drop(making);
         });

@@ -1,4 +1,4 @@
-//! What went wrong, as RFC 9457 `application/problem+json`: the one place where errors become HTTP.
+//! Errors as `application/problem+json` (RFC 9457). This is the only place that converts errors to HTTP.
 
 use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderName, HeaderValue, RETRY_AFTER};
@@ -14,12 +14,12 @@ use crate::store::StoreError;
 use super::caller::forbidden;
 use super::reply;
 
-/// Seconds after which a client may try again: a leader is found, or a limit has room again.
+/// After how many seconds a client may retry if there is no leader, or if a limit is reached.
 const RETRY_SOON_S: u32 = 1;
-/// The same where the store is away.
+/// After how many seconds a client may retry if the database is down.
 const RETRY_STORE_S: u32 = 5;
 
-/// The answer to a request that can't be done. `code` is stable; `detail` is a sentence for people.
+/// An error response. `code` never changes. `detail` is a sentence for people.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Problem {
     pub status: StatusCode,
@@ -34,7 +34,7 @@ impl Problem {
         Problem { status, code, detail: detail.into(), members: Vec::new(), headers: Vec::new() }
     }
 
-    /// Adds a member beyond RFC 9457's own.
+    /// Adds a field that is not in RFC 9457.
     pub fn with(mut self, name: &str, value: impl Into<Value>) -> Problem {
         self.members.push((name.to_owned(), value.into()));
         self
@@ -44,12 +44,12 @@ impl Problem {
         self.with("field", name)
     }
 
-    /// The value of a member beyond RFC 9457's own.
+    /// The value of a field that is not in RFC 9457.
     pub fn member(&self, name: &str) -> Option<&Value> {
         self.members.iter().find(|(known, _)| known == name).map(|(_, value)| value)
     }
 
-    /// The path of the field that is wrong.
+    /// The path of the wrong field.
     pub fn field_named(&self) -> Option<&str> {
         self.member("field").and_then(Value::as_str)
     }
@@ -85,15 +85,15 @@ impl Problem {
 
     pub fn no_such_path(path: &str) -> Problem {
         let shown: String = path.chars().take(200).collect();
-        Problem::new(StatusCode::NOT_FOUND, "no_such_path", format!("there is nothing at `{shown}`"))
+        Problem::new(StatusCode::NOT_FOUND, "no_such_path", format!("there is no route `{shown}`. `GET /` lists all routes"))
     }
 
-    /// A method that the path does not have; `allowed` is the list for the `Allow` header.
+    /// The path does not support this method. `allowed` is for the `Allow` header.
     pub fn method_not_allowed(method: &str, allowed: &str) -> Problem {
         let mut problem = Problem::new(
             StatusCode::METHOD_NOT_ALLOWED,
             "method_not_allowed",
-            format!("{method} is not possible here; allowed: {allowed}"),
+            format!("the method {method} is not allowed here; allowed: {allowed}"),
         );
         if let Ok(value) = HeaderValue::from_str(allowed) {
             problem.headers.push((ALLOW, value));
@@ -109,18 +109,18 @@ impl Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", detail).retry_after(RETRY_SOON_S)
     }
 
-    /// A limit on what is done at once is reached.
+    /// Too many of these requests are in progress.
     pub fn crowded(code: &'static str, detail: impl Into<String>) -> Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, detail).retry_after(RETRY_SOON_S)
     }
 
-    /// Something that should not happen. The cause goes to the log, not to the client.
+    /// An unexpected error. The log gets the cause, the client does not.
     pub fn internal(cause: impl std::fmt::Display) -> Problem {
         error!("a request failed: {cause}");
-        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "this failed inside the server; its log says more")
+        Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "internal error. The log of the server has the details")
     }
 
-    /// The document.
+    /// The JSON text.
     pub fn body(&self) -> String {
         let mut body = json!({
             "type": "about:blank",
@@ -164,7 +164,7 @@ impl From<StoreError> for Problem {
                 Problem::new(StatusCode::SERVICE_UNAVAILABLE, "store_unavailable", error.to_string()).retry_after(RETRY_STORE_S)
             }
             StoreError::Refused(_) | StoreError::ClaimedBy(_) => {
-                error!("the store refuses to work: {error}");
+                error!("can't use the database: {error}");
                 Problem::new(StatusCode::SERVICE_UNAVAILABLE, "store_refused", error.to_string()).retry_after(RETRY_STORE_S)
             }
             StoreError::Internal(_) => Problem::internal(error),
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_inside_is_not_told_to_the_client() {
+    fn internal_errors_are_not_shown_to_the_client() {
         let problem = Problem::from(StoreError::Internal("/secret/path".into()));
         assert!(!problem.detail.contains("secret"));
     }

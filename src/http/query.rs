@@ -1,4 +1,4 @@
-//! Query strings and path segments: percent-decoding, and parameters that are refused by name when unknown or wrong.
+//! Parses query strings and path segments: decodes them, and refuses unknown or wrong parameters by name.
 
 use std::str::FromStr;
 
@@ -6,56 +6,59 @@ use crate::model::limits;
 
 use super::problem::Problem;
 
-/// Parameters of one request beside its cursor, at most.
+/// Maximum number of parameters in one request, without the cursor.
 const PARAMETERS_MAX: usize = 64;
 
-/// The decoded parameters of a request, all of them among those that its route has.
+/// The parameters of a route that other programs call. They may add any parameter.
+pub const ANY: &[&str] = &["*"];
+
+/// The decoded parameters of a request. The route knows all of them.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Query {
     pairs: Vec<(String, String)>,
 }
 
 impl Query {
-    /// Reads the text behind `?`.
+    /// Parses the text after `?`.
     pub fn parse(text: &str, allowed: &[&str]) -> Result<Query, Problem> {
         let mut pairs = Vec::new();
         for pair in text.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let decoded = decode(name, true).zip(decode(value, true));
             let (name, value) = decoded.ok_or_else(|| Problem::malformed("the query is not percent-encoded UTF-8"))?;
-            if !allowed.contains(&name.as_str()) {
+            if allowed != ANY && !allowed.contains(&name.as_str()) {
                 return Err(unknown(&name, allowed));
             }
-            // The reference to the next page has all of a query's parameters and a cursor.
+            // The link to the next page has all parameters and an additional cursor.
             if pairs.len() > PARAMETERS_MAX || pairs.len() == PARAMETERS_MAX && name != "cursor" {
-                return Err(Problem::malformed(format!("more than {PARAMETERS_MAX} parameters")));
+                return Err(Problem::malformed(format!("the request has more than {PARAMETERS_MAX} parameters")));
             }
             pairs.push((name, value));
         }
         Ok(Query { pairs })
     }
 
-    /// All values of a parameter that may be repeated.
+    /// All values of a parameter that can be repeated.
     pub fn all(&self, name: &str) -> impl Iterator<Item = &str> {
         self.pairs.iter().filter(move |(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// The value of a parameter that may be given once.
+    /// The value of a parameter that can occur once.
     pub fn one(&self, name: &str) -> Result<Option<&str>, Problem> {
         let mut values = self.all(name);
         let first = values.next();
         if values.next().is_some() {
-            return Err(Problem::invalid_parameter(name, format!("the parameter `{name}` may be given once only")));
+            return Err(Problem::invalid_parameter(name, format!("the parameter `{name}` is repeated; allowed: once")));
         }
         Ok(first)
     }
 
-    /// The same, read as `T`; `allowed` says what would be right.
+    /// The value of a parameter, parsed as `T`. `allowed` describes the valid values.
     pub fn value<T: FromStr>(&self, name: &str, allowed: &str) -> Result<Option<T>, Problem> {
         self.one(name)?.map(|text| text.parse().map_err(|_| not_allowed(name, text, allowed))).transpose()
     }
 
-    /// A count from 1 to `max`.
+    /// A number from 1 to `max`.
     pub fn count(&self, name: &str, default: u32, max: u32) -> Result<u32, Problem> {
         let allowed = format!("a whole number from 1 to {max}");
         match self.value::<u32>(name, &allowed)? {
@@ -65,12 +68,12 @@ impl Query {
         }
     }
 
-    /// Rows of a page.
+    /// The number of rows on a page.
     pub fn limit(&self) -> Result<u32, Problem> {
         self.count("limit", limits::PAGE_ROWS_DEFAULT, limits::PAGE_ROWS_MAX)
     }
 
-    /// This query as text with another cursor: the reference to the next page.
+    /// This query with another cursor, for the link to the next page.
     pub fn with_cursor(&self, cursor: &str) -> String {
         let kept = self.pairs.iter().filter(|(name, _)| name != "cursor").map(|(name, value)| (name.as_str(), value.as_str()));
         let pairs: Vec<String> =
@@ -87,11 +90,11 @@ pub fn not_allowed(name: &str, found: &str, allowed: &str) -> Problem {
 fn unknown(name: &str, allowed: &[&str]) -> Problem {
     let shown: String = name.chars().take(64).collect();
     let known = if allowed.is_empty() { "none".to_owned() } else { allowed.join(", ") };
-    Problem::new(hyper::StatusCode::BAD_REQUEST, "unknown_parameter", format!("the parameter `{shown}` is not known here; known: {known}"))
+    Problem::new(hyper::StatusCode::BAD_REQUEST, "unknown_parameter", format!("the parameter `{shown}` is unknown; allowed: {known}"))
         .with("parameter", shown)
 }
 
-/// Percent-decodes; none if that is not UTF-8 or an escape is broken.
+/// Decodes percent escapes. None if an escape is invalid, or if the result is not UTF-8.
 pub fn decode(text: &str, plus_is_space: bool) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -112,7 +115,7 @@ pub fn decode(text: &str, plus_is_space: bool) -> Option<String> {
     String::from_utf8(bytes).ok()
 }
 
-/// Percent-encodes all but RFC 3986's unreserved characters.
+/// Escapes all characters except the unreserved ones of RFC 3986.
 pub fn encode(text: &str) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {

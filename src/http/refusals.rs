@@ -1,4 +1,4 @@
-//! Who was refused, in the log (target `audit`). Strangers can't fill it: in each while only the first ones are told one by one.
+//! Logs refused callers (target `audit`). An attacker can't flood the log: in each period, only the first ones are logged individually.
 
 use std::fmt::Display;
 use std::sync::{Mutex, PoisonError};
@@ -11,7 +11,7 @@ const TOLD_MAX: u32 = 20;
 
 #[derive(Default)]
 pub struct Refusals {
-    /// When this while began, and how many there were in it.
+    /// The beginning of the current period, and the number of refusals in it.
     current: Mutex<Option<(Instant, u32)>>,
 }
 
@@ -19,14 +19,14 @@ impl Refusals {
     pub fn tell(&self, what: impl Display) {
         let (is_told, left_out) = self.count(Instant::now());
         if left_out > 0 {
-            warn!(target: "audit", "{left_out} more requests were refused");
+            warn!(target: "audit", "refused {left_out} more requests");
         }
         if is_told {
             warn!(target: "audit", "refused: {what}");
         }
     }
 
-    /// Whether this one is told, and how many of the while before were not.
+    /// Whether to log this one, and how many were not logged in the last period.
     fn count(&self, now: Instant) -> (bool, u32) {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let (began, count) = current.unwrap_or((now, 0));
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_flood_is_counted_and_not_told() {
+    fn a_flood_is_counted_but_not_logged_individually() {
         let (refusals, start) = (Refusals::default(), Instant::now());
         let told = (0..1_000).filter(|_| refusals.count(start).0).count();
         assert_eq!(told, TOLD_MAX as usize);

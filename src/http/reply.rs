@@ -1,4 +1,4 @@
-//! Answers: bodies with their headers.
+//! Creates responses: bodies with their headers.
 
 use bytes::Bytes;
 use hyper::StatusCode;
@@ -9,9 +9,9 @@ use warp::reply::Response;
 
 use super::problem::Problem;
 
-/// Says that an answer came from the ledger alone because the database is away: it has all jobs, but only recent runs.
+/// Says that the response comes only from the ledger, because the database is down. It has all jobs, but only recent runs.
 const SOURCE: HeaderName = HeaderName::from_static("x-chrono-flow-source");
-/// Says that an answer may be old: no leader was known who could say.
+/// Says that the response may be outdated, because there was no leader to ask.
 const STALE: HeaderName = HeaderName::from_static("x-chrono-flow-stale");
 
 pub fn bytes(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response {
@@ -23,7 +23,7 @@ pub fn bytes(status: StatusCode, content_type: &'static str, body: impl Into<Byt
 
 pub fn json(status: StatusCode, body: &impl Serialize) -> Result<Response, Problem> {
     let mut text = serde_json::to_vec(body).map_err(Problem::internal)?;
-    // For those who read it in a terminal.
+    // For terminals.
     text.push(b'\n');
     Ok(bytes(status, "application/json", text))
 }
@@ -32,7 +32,8 @@ pub fn empty(status: StatusCode) -> Response {
     status.into_response()
 }
 
-/// A body that is made while it is sent. An error in the stream cuts the answer off, so that the client sees that it is not whole.
+/// A body that is created while it is sent. An error in the stream breaks off the response, so that the client notices that it is
+/// incomplete.
 pub fn stream<S>(content_type: &'static str, body: S) -> Response
 where
     S: futures::Stream<Item = Result<Bytes, std::io::Error>> + Send + Sync + 'static,
@@ -49,14 +50,14 @@ fn describe(response: &mut Response, content_type: &'static str) {
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
 }
 
-/// Adds a header whose text is our own; one that can't be a header is left out.
+/// Adds a header with a text of this program. Leaves it out if it is not a valid header.
 pub fn set(response: &mut Response, name: HeaderName, value: &str) {
     if let Ok(value) = HeaderValue::from_str(value) {
         response.headers_mut().insert(name, value);
     }
 }
 
-/// Says where an answer comes from, if that matters to who reads it.
+/// Adds the headers about outdated or incomplete data.
 pub fn mark(response: &mut Response, is_current: bool, is_from_ledger: bool) {
     if is_from_ledger {
         response.headers_mut().insert(SOURCE, HeaderValue::from_static("ledger"));

@@ -1,4 +1,4 @@
-//! A request as handlers see it: what its path and query said, and its body, read only by those that want it.
+//! A request, as handlers see it: the values of its path and query, and its body, which is read only when a handler needs it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::json;
 use super::problem::Problem;
 use super::query::Query;
 
-/// Bytes of a body that don't count against the budget of all bodies: large ones leave room for ordinary requests.
+/// Smaller bodies don't count for the memory limit, so that large ones leave room for normal requests.
 const SMALL_BODY_BYTES: usize = 16 * 1024;
 
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
@@ -34,12 +34,12 @@ pub struct Request {
     pub name: String,
     pub headers: HeaderMap,
     pub query: Query,
-    /// What stood in the places of the route's `{…}`, decoded.
+    /// The decoded values for the route's `{…}`.
     pub path_values: Vec<String>,
     pub body: BodyStream,
-    /// How long the body may take.
+    /// The timeout for the body.
     pub body_ms: u64,
-    /// The memory that it takes, until the request is done with.
+    /// The memory of the body, until the request is done.
     pub share: Share,
     pub caller: Arc<Caller>,
 }
@@ -50,7 +50,7 @@ impl Request {
         self.path_values.first().map_or("", String::as_str)
     }
 
-    /// The job named in the path; what can't be a job's id is no job.
+    /// The job in the path. If the value is not a valid id, there is no such job.
     pub fn job_id(&self) -> Result<JobId, Problem> {
         let id: i64 = self.path_value().parse().map_err(|_| Problem::no_such_job())?;
         if id > 0 { Ok(JobId(id)) } else { Err(Problem::no_such_job()) }
@@ -72,7 +72,7 @@ impl Request {
         json::parse_object(&self.read_body().await?)
     }
 
-    /// The body as a JSON object; no body says as much as `{}`.
+    /// The body as a JSON object. An empty body means `{}`.
     pub async fn object_or_none(&mut self) -> Result<Map<String, Value>, Problem> {
         let body = self.read_body().await?;
         if body.is_empty() {
@@ -82,7 +82,7 @@ impl Request {
         json::parse_object(&body)
     }
 
-    /// Reads the body of a request that asks for nothing in it: none, or `{}`.
+    /// Reads the body of a request that needs none: it must be empty or `{}`.
     pub async fn no_body(&mut self) -> Result<(), Problem> {
         match self.object_or_none().await?.keys().next() {
             None => Ok(()),
@@ -90,7 +90,7 @@ impl Request {
         }
     }
 
-    /// The body as text of this type.
+    /// The body as text of this content type.
     pub async fn text_of_type(&mut self, kind: &'static str) -> Result<String, Problem> {
         self.check_type(&[kind])?;
         String::from_utf8(self.read_body().await?).map_err(|_| Problem::malformed("the body is not UTF-8"))
@@ -100,7 +100,7 @@ impl Request {
     pub fn idempotency_key(&self) -> Result<Option<String>, Problem> {
         let refuse = || {
             let allowed = format!("1 to {} visible ASCII characters, once", limits::IDEMPOTENCY_KEY_BYTES_MAX);
-            Problem::malformed(format!("the Idempotency-Key must be {allowed}"))
+            Problem::malformed(format!("the header `Idempotency-Key` must be {allowed}"))
         };
         let Some(key) = single(&self.headers, &IDEMPOTENCY_KEY).map_err(|()| refuse())? else { return Ok(None) };
         if key.is_empty() || key.len() > limits::IDEMPOTENCY_KEY_BYTES_MAX {
@@ -109,7 +109,7 @@ impl Request {
         Ok(Some(key.to_owned()))
     }
 
-    /// Who asks. The same key means something else with another method or path.
+    /// The sender for the engine. The same key with another method or path means another request.
     pub fn asker(&self) -> Result<Asker, Problem> {
         Ok(self.caller.asker(self.idempotency_key()?.map(|key| format!("{} {key}", self.name))))
     }
@@ -124,7 +124,7 @@ impl Request {
 
     fn check_type(&self, allowed: &[&str]) -> Result<(), Problem> {
         let refuse = || {
-            let detail = format!("the body must be of another type: send it with the header `Content-Type: {}`", allowed[0]);
+            let detail = format!("the type of the body is not allowed. Send the header `Content-Type: {}`", allowed[0]);
             Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported_type", detail)
         };
         if self.headers.get(CONTENT_ENCODING).is_some_and(|coding| coding != "identity") {
@@ -151,18 +151,18 @@ impl Request {
         let mut body = Vec::new();
         loop {
             let chunk = match timeout_at(deadline, self.body.next()).await {
-                Err(_) => return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "body_timeout", "the body took too long to arrive")),
-                Ok(Some(Err(_))) => return Err(Problem::malformed("the body broke off")),
+                Err(_) => return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "body_timeout", "the body did not arrive in time")),
+                Ok(Some(Err(_))) => return Err(Problem::malformed("the connection was lost while reading the body")),
                 Ok(Some(Ok(chunk))) => chunk,
                 Ok(None) => return Ok(body),
             };
             let bytes = body.len() + chunk.len();
-            // What is still to come is read and thrown away after the answer.
+            // The rest is read and discarded after the response.
             if bytes > limits::BODY_BYTES_MAX {
                 return Err(too_large());
             }
             if !self.share.grow_to(bytes.saturating_sub(SMALL_BODY_BYTES) as u32) {
-                return Err(Problem::crowded("busy", "too many large requests are being read"));
+                return Err(Problem::crowded("busy", "the server is reading too many large requests"));
             }
             body.extend_from_slice(&chunk);
         }
@@ -170,11 +170,11 @@ impl Request {
 }
 
 fn too_large() -> Problem {
-    let detail = format!("the body has more than {} bytes", limits::BODY_BYTES_MAX);
+    let detail = format!("the body is too large; allowed: {} bytes", limits::BODY_BYTES_MAX);
     Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", detail).with("bytes_max", limits::BODY_BYTES_MAX)
 }
 
-/// The value of a header that may stand once; an error if it stands twice or is not ASCII.
+/// The value of a header that can occur once. Fails if it occurs twice or is not ASCII.
 fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a str>, ()> {
     let mut values = headers.get_all(name).iter();
     let Some(value) = values.next() else { return Ok(None) };
@@ -184,11 +184,11 @@ fn single<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a st
     value.to_str().map(Some).map_err(|_| ())
 }
 
-/// The entity tags of an `If-Match` or `If-None-Match` (RFC 9110, section 13.1). A job's tag is its revision in quotes.
+/// The entity tags of `If-Match` or `If-None-Match` (RFC 9110, section 13.1). The tag of a job is its revision in quotes.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Tags {
     Any,
-    /// The revisions among them. Tags that are weak or no revision match nothing, and are left out.
+    /// The revisions in the tags. Leaves out weak tags and other texts, because they match nothing.
     Revisions(Vec<Revision>),
 }
 
@@ -214,7 +214,7 @@ impl Tags {
         Ok(is_given.then_some(Tags::Revisions(revisions)))
     }
 
-    /// Whether what has this revision now (none: doesn't exist) is among them.
+    /// Whether the tags match the current revision. None means that the object does not exist.
     pub fn matches(&self, current: Option<Revision>) -> bool {
         match (self, current) {
             (_, None) => false,
@@ -224,7 +224,7 @@ impl Tags {
     }
 }
 
-/// Refuses a write of what is at `current` if an `If-Match` asks for another revision.
+/// Refuses a change if `If-Match` names another revision than `current`.
 pub fn check_match(tags: Option<&Tags>, current: Option<Revision>) -> Result<(), Problem> {
     if tags.is_none_or(|tags| tags.matches(current)) {
         return Ok(());

@@ -1,4 +1,4 @@
-//! `GET /jobs/{id}/revisions`: what a job has said, who changed it, and since when that counts.
+//! `GET /jobs/{id}/revisions`: the revisions of a job, with author and start time.
 
 use std::sync::Arc;
 
@@ -19,23 +19,23 @@ use super::{Context, jobs, reply};
 pub struct RevisionView {
     /// The number of the version.
     pub revision: Revision,
-    /// Who wrote it.
+    /// The author of the version.
     pub author: String,
-    /// When it was written.
+    /// When the version was saved.
     pub written_at: UnixMs,
-    /// This version counts after this time. Up to then, the previous one does.
+    /// This version applies to runs that are due after this time. Earlier runs use the previous version.
     pub effective_from: UnixMs,
-    /// The fields that differ from the version before.
+    /// The fields that differ from the previous version.
     pub changed: Vec<String>,
-    /// The job. null: this version deleted it.
+    /// The fields of the job. null: this version deleted the job.
     pub job: Option<JobSpec>,
 }
 
-/// `GET /jobs/{id}/revisions`: also of a job that was deleted.
+/// `GET /jobs/{id}/revisions`: also works for deleted jobs.
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let (id, limit) = (request.job_id()?, request.query.limit()?);
     let is_current = context.engine.catch_up().await;
-    // One more than asked for: what the oldest one changed is told by the one before it.
+    // Reads one more than requested. The oldest one on the page is compared with it.
     let records = records(&context, id, limit + 1).await?;
     if records.is_empty() && !context.engine.job_existed(id) {
         return Err(jobs::absent(is_current));
@@ -45,9 +45,9 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     Ok(response)
 }
 
-/// The versions of a job, newest first: those that the database has, and what it does not have yet.
+/// The revisions of a job, newest first, from the ledger and the database.
 pub async fn records(context: &Context, id: JobId, limit: u32) -> Result<Vec<JobRecord>, Problem> {
-    // The ledger first: what is recorded in between is then found in the database.
+    // Reads the ledger first. A revision that is recorded in between is then in the database.
     let mut records = context.engine.unrecorded_changes(id);
     let oldest = records.last().map(|record| record.revision);
     records.extend(context.store.revisions(id, oldest, limit).await?);
@@ -68,7 +68,7 @@ pub fn views(records: &[JobRecord], limit: usize) -> Vec<RevisionView> {
     records.iter().enumerate().take(limit).map(view).collect()
 }
 
-/// One that can't be read was written by a later version of the program.
+/// None if a later version of the program wrote it and this one can't read it.
 pub fn spec(record: &JobRecord) -> Option<JobSpec> {
     record.spec.as_ref()?.read().ok()
 }

@@ -1,4 +1,4 @@
-//! Ends an answer that goes on when the token counts no more by which its caller was let in.
+//! Ends a long response when the caller's token is revoked or expires.
 
 use std::io;
 use std::pin::Pin;
@@ -15,15 +15,16 @@ use warp::reply::Response;
 
 use super::{Context, reply};
 
-/// How often it is looked at: a stream has to end within a second.
+/// How often to check. A stream must end within a second.
 const LOOK: Duration = Duration::from_millis(250);
-/// While nobody leads, nobody knows whether a token was revoked. After so many looks the answer ends; its client asks again elsewhere.
+/// Without a leader, it is unknown whether a token was revoked. After this many checks, the response ends, and the client retries at
+/// another controller.
 const UNKNOWN_MAX: u32 = 20;
 
-/// The answer, cut off as soon as the caller's token is revoked or expires. Answers whose length is known are over soon, and stay as they
-/// are.
+/// Breaks off the response as soon as the caller's token is revoked or expires. Does not check responses with a known length, because they
+/// end soon.
 pub fn until_revoked(context: Arc<Context>, response: Response) -> Response {
-    if context.caller.token.is_none() || response.body().size_hint().exact().is_some() {
+    if !context.caller.is_known() || response.body().size_hint().exact().is_some() {
         return response;
     }
     let (head, mut body) = response.into_parts();
@@ -31,7 +32,7 @@ pub fn until_revoked(context: Arc<Context>, response: Response) -> Response {
     tokio::spawn(async move {
         tokio::select! {
             () = revoked(&context) => {}
-            // The answer is over by itself.
+            // The response has ended.
             () = watcher.closed() => {}
         }
     });

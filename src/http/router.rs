@@ -1,12 +1,12 @@
-//! Finds the handler of a request in one table, and turns what comes of it into an answer.
+//! Finds the handler of a request in a table, and converts its result to a response.
 //!
-//! warp hands every request over whole: a table gives exact answers to a wrong path (404) and a wrong method (405 with `Allow`), which a
-//! chain of filters does not.
+//! warp passes on every request unchanged. With a table, a wrong path gets 404, and a wrong method gets 405 with `Allow`. A chain of warp's
+//! filters can't do that exactly.
 
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
@@ -21,6 +21,7 @@ use warp::host::Authority;
 use warp::reply::Response;
 use warp::{Filter, Rejection, Reply};
 
+use crate::metrics;
 use crate::model::limits;
 
 use super::budget::Share;
@@ -34,22 +35,22 @@ use super::revocation::until_revoked;
 use super::routes::Route;
 use super::{Context, health, origin, output, reply, routes};
 
-/// Bytes of memory that a list may take while it is made: its rows, and its text.
+/// The maximum memory for creating a list: its rows and its text.
 const LIST_BYTES: u32 = 2 * limits::PAGE_BYTES_MAX as u32;
-/// How long a large answer waits for others to be done with.
+/// How long a large response waits for memory.
 const ANSWER_WAIT_MS_MAX: u64 = 10_000;
-/// While one waits, others make room that have taken nothing of their answers for so long; so often one.
+/// While it waits, clients that have not read their responses for this long are disconnected, one at a time at this interval.
 const STALL_MS_MAX: u64 = 1_000;
 const FREE_MEMORY_EVERY_MS: u64 = 50;
 
-/// Characters of a path that the log tells.
+/// How much of a path the log shows.
 const PATH_TOLD_MAX: usize = 200;
 
 pub type Answer = Result<Response, Problem>;
 
-/// The API as warp's filter.
+/// The API as a filter of warp.
 pub fn filter(context: Arc<Context>) -> impl Filter<Extract = (impl Reply + use<>,), Error = Infallible> + Clone + use<> {
-    // The method comes first: warp's path filter panics on CONNECT, whose target is no path.
+    // Checks the method first, because warp's path filter panics on CONNECT, whose target is not a path.
     let method = warp::method().and_then(async |method: Method| match method {
         Method::CONNECT => Err(warp::reject::custom(NoTunnels)),
         method => Ok(method),
@@ -83,16 +84,16 @@ fn whole_chunk(chunk: Result<impl Buf, warp::Error>) -> Result<Bytes, warp::Erro
 struct NoTunnels;
 impl warp::reject::Reject for NoTunnels {}
 
-/// What warp itself refuses: CONNECT, and a `Host` that is none or that contradicts the target.
+/// Handles requests that warp refuses: CONNECT, and an invalid or contradictory `Host`.
 async fn refuse(rejection: Rejection) -> Result<Response, Infallible> {
     let problem = match rejection.find::<NoTunnels>() {
         Some(NoTunnels) => Problem::method_not_allowed("CONNECT", "GET, HEAD, OPTIONS, POST, PUT, PATCH, DELETE"),
-        None => Problem::malformed("the `Host` header is not valid, or not that of the target"),
+        None => Problem::malformed("the `Host` header is not valid, or differs from the URL of the request"),
     };
     Ok(problem.into_response())
 }
 
-/// A request as warp took it apart.
+/// The parts of a request from warp.
 struct Incoming {
     method: Method,
     path: String,
@@ -107,8 +108,9 @@ async fn answer(context: Arc<Context>, incoming: Incoming) -> Response {
     let started = Instant::now();
     let (method, path) = (incoming.method.clone(), incoming.path.clone());
     let (shared, peer) = (context.clone(), incoming.peer);
-    // Handlers share nothing that a panic could leave half done: what they touch is behind the store and the engine.
-    let outcome = match AssertUnwindSafe(dispatch(context, incoming)).catch_unwind().await {
+    let found = OnceLock::new();
+    // A panic can't leave handlers with inconsistent state, because their state is in the database and in the engine.
+    let outcome = match AssertUnwindSafe(dispatch(context, incoming, &found)).catch_unwind().await {
         Ok(outcome) => outcome,
         Err(_) => Err(Problem::internal(format_args!("{method} {path} panicked"))),
     };
@@ -120,6 +122,8 @@ async fn answer(context: Arc<Context>, incoming: Incoming) -> Response {
         let path: String = path.chars().take(PATH_TOLD_MAX).collect();
         shared.refusals.tell(format_args!("{method} {path} from {from}: {}", status.as_u16()));
     }
+    let (known, route) = found.get().map_or(("", ""), |route: &&Route| (route.method, route.pattern));
+    metrics::request_answered(known, route, status.as_u16(), started.elapsed());
     let ms = started.elapsed().as_millis();
     if status.is_server_error() && !is_probe {
         warn!("{method} {path} {} {ms} ms", status.as_u16());
@@ -129,18 +133,19 @@ async fn answer(context: Arc<Context>, incoming: Incoming) -> Response {
     response
 }
 
-async fn dispatch(context: Arc<Context>, incoming: Incoming) -> Answer {
+/// Calls the handler. Stores the route in `found`.
+async fn dispatch(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'static Route>) -> Answer {
     if !incoming.path.starts_with("/ui/") {
-        return call(context, incoming).await;
+        return call(context, incoming, found).await;
     }
     let headers = incoming.headers.clone();
-    match call(context.clone(), incoming).await {
-        Err(problem) => Visit::of(&context, &headers).refuse(&problem),
+    match call(context.clone(), incoming, found).await {
+        Err(problem) => Visit::of(&context, &headers).refuse(&headers, &problem),
         answer => answer,
     }
 }
 
-async fn call(context: Arc<Context>, incoming: Incoming) -> Answer {
+async fn call(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'static Route>) -> Answer {
     origin::check_host(&incoming.headers, incoming.authority.as_ref(), &context.settings.allowed_hosts)?;
     let (route, path_values) = match find(incoming.method.as_str(), &incoming.path)? {
         Found::Handler(route, path_values) => (route, path_values),
@@ -150,6 +155,7 @@ async fn call(context: Arc<Context>, incoming: Incoming) -> Answer {
             return Ok(response);
         }
     };
+    let _ = found.set(route);
     origin::check_origin(incoming.method.as_str(), &incoming.headers, incoming.authority.as_ref())?;
     let caller = Caller::of(&context, incoming.method.as_str(), &incoming.headers, incoming.peer).await?;
     route.role.map_or(Ok(()), |role| caller.check(role))?;
@@ -168,22 +174,22 @@ async fn call(context: Arc<Context>, incoming: Incoming) -> Answer {
     handle(context, route, request).await
 }
 
-/// Has the handler make the answer, in turn with others that take much memory.
+/// Calls the handler when there is enough memory for its response.
 async fn handle(context: Arc<Context>, route: &Route, request: Request) -> Answer {
     let mut share = context.answers.share();
     if !grow(&context, &mut share, bytes_held(route, &request.query)).await {
-        return Err(Problem::crowded("busy", "too many large answers are being made or sent"));
+        return Err(Problem::crowded("busy", "the server is sending too many large responses"));
     }
     let mut response = until_revoked(context.clone(), (route.handler)(context, request).await?);
     if let Some(bytes) = response.body().size_hint().exact() {
         share.shrink_to(bytes as usize);
     }
-    // Its share goes with it, and is given back when it is sent.
+    // The memory is released when the response is sent.
     response.extensions_mut().insert(Arc::new(share));
     Ok(response)
 }
 
-/// Waits for memory. Others who have answers and don't take them have to go for it, one after the other.
+/// Waits for memory. Disconnects clients that don't read their responses, one after the other.
 async fn grow(context: &Context, share: &mut Share, bytes: u32) -> bool {
     let mut growing = pin!(share.grow_in_turn(bytes, Duration::from_millis(ANSWER_WAIT_MS_MAX)));
     loop {
@@ -194,7 +200,7 @@ async fn grow(context: &Context, share: &mut Share, bytes: u32) -> bool {
     }
 }
 
-/// Bytes of memory that an answer may take while it is made and sent, if that is much. Followers of output are bounded in number instead.
+/// The memory that a response needs until it is sent, if it is large. Streams of output don't count here, because their number is limited.
 fn bytes_held(route: &Route, query: &Query) -> u32 {
     let takes = |parameter| route.parameters.contains(&parameter);
     match query.one("follow") {
@@ -207,7 +213,7 @@ fn bytes_held(route: &Route, query: &Query) -> u32 {
 
 enum Found {
     Handler(&'static Route, Vec<String>),
-    /// The methods of the path, for who asks for them.
+    /// The methods of the path, for an OPTIONS request.
     Options(String),
 }
 
@@ -231,7 +237,7 @@ fn find(method: &str, path: &str) -> Result<Found, Problem> {
     if method == "OPTIONS" { Ok(Found::Options(allowed)) } else { Err(Problem::method_not_allowed(method, &allowed)) }
 }
 
-/// What stands in the places of the pattern's braces, if the path fits it.
+/// The values for the braces in the pattern. None if the path does not match.
 fn matched<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
     let mut values = Vec::new();
     let mut segments = path.split('/');
@@ -295,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_is_no_utf8_is_malformed() {
+    fn a_path_with_invalid_utf8_is_refused() {
         for path in ["/jobs/%ff", "/jobs/%", "/jobs/by-name/%zz"] {
             let method = if path.contains("by-name") { "PUT" } else { "GET" };
             assert_eq!(found(method, path), Err((400, String::new())), "{path}");

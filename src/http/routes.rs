@@ -1,4 +1,4 @@
-//! All routes, each with what `/openapi.json` and docs/api.md say of it.
+//! The table of all routes, with their descriptions for `/openapi.json` and docs/api.md.
 
 use std::sync::Arc;
 
@@ -6,53 +6,55 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::engine::api::{ClusterInfo, Coming, Plan};
-use crate::model::{AuditRecord, Folder, FolderInfo, JobSpec, Role, Run, WorkerInfo, form};
+use crate::model::{AccessRule, Announcements, AuditRecord, Folder, FolderInfo, JobSpec, Role, Run, Target, WorkerInfo, form};
 
 use super::cluster::{NewMember, Transfer};
 use super::fates::FatesView;
+use super::invitations::{InvitationView, ListedInvitation, NewInvitation};
 use super::job_json::JobView;
 use super::request::Request;
 use super::revisions::RevisionView;
 use super::router::Answer;
 use super::runs::RunNow;
 use super::schedules::{Next, Preview};
+use super::targets::TargetView;
 use super::tokens::{NewToken, TokenView, WhoAmI};
 use super::why::Explanation;
 use super::{
-    Context, audit, cluster, cluster_page, draft, fates, folders, health, jobs, openapi, output, pages, plan, revisions, run_page, runs,
-    schedules, sign_in, tokens, why,
+    Context, access, audit, cluster, cluster_page, draft, fates, folders, health, invitations, jobs, metrics, openapi, output, pages, plan,
+    query, revisions, run_page, runs, schedules, sign_in, targets, targets_page, tokens, why, zone,
 };
 
 pub type Handler = fn(Arc<Context>, Request) -> BoxFuture<'static, Answer>;
-/// Makes the schema of a body.
+/// Creates the schema of a body.
 type Schema = fn() -> Value;
 
 pub struct Route {
     pub method: &'static str,
-    /// Segments in braces take any value.
+    /// Segments in braces match any value.
     pub pattern: &'static str,
-    /// What one has to be to use it, on the folder that it is about. None: anyone may.
+    /// The required role on the folder of the request. None if everybody may use the route.
     pub role: Option<Role>,
-    /// What it does, in a sentence.
+    /// A description in one sentence.
     pub about: &'static str,
-    /// The query parameters that it knows.
+    /// The supported query parameters.
     pub parameters: &'static [&'static str],
-    /// The headers that matter to it.
+    /// The supported headers.
     pub headers: &'static [&'static str],
     pub body: Option<Schema>,
-    /// Statuses of success, with what the body is then.
+    /// The statuses of successful responses, with their bodies.
     pub answers: &'static [(u16, Content)],
-    /// Statuses of errors, beside those that any route may answer.
+    /// The statuses of errors, in addition to those of all routes.
     pub errors: &'static [u16],
     pub handler: Handler,
 }
 
-/// The body of an answer.
+/// The body of a response.
 #[derive(Clone, Copy)]
 pub enum Content {
     None,
     Json(Schema),
-    /// An array of them, page by page.
+    /// An array, in pages.
     Page(Schema),
     Text,
 }
@@ -115,9 +117,9 @@ fn job() -> Value {
 fn job_body() -> Value {
     JobSpec::schema().clone()
 }
-/// A merge patch: any field may be left out, and null restores its default.
+/// A merge patch: all fields are optional, and null restores the default.
 fn job_patch() -> Value {
-    json!({"type": "object", "description": "Fields of a job to change. null restores a default.", "examples": [{"is_enabled": false}]})
+    json!({"type": "object", "description": "The fields of the job to change. null resets a field to its default.", "examples": [{"is_enabled": false}]})
 }
 /// The name is in the path.
 fn job_body_by_name() -> Value {
@@ -135,14 +137,15 @@ fn object() -> Value {
     json!({"type": "object"})
 }
 
-/// Of two patterns that fit a path, the first one counts.
+/// If two patterns match a path, the first one counts.
 pub const ROUTES: &[Route] = &[
     route("GET", "/jobs", VIEWER, "Lists jobs, by id.", by!(jobs::list)).takes(JOB_FILTERS).answers(&[(200, Page(job))]),
     route("POST", "/jobs", EDITOR, "Creates a job.", by!(jobs::create))
         .heeds(KEY)
         .reads(job_body)
         .answers(&[(201, Json(job))])
-        .fails(&[409]),
+        // If the request is repeated with its key after the job was deleted.
+        .fails(&[404, 409]),
     route("GET", "/jobs/by-name/{name}", VIEWER, "Returns the job with exactly this name.", by!(jobs::read_by_name))
         .answers(&[(200, Json(job))])
         .fails(&[404]),
@@ -175,7 +178,7 @@ pub const ROUTES: &[Route] = &[
         .takes(RUN_FILTERS)
         .answers(&[(200, Page(form::schema_of::<Run>))])
         .fails(&[404]),
-    route("GET", "/jobs/{id}/next", VIEWER, "Shows when a job runs next.", by!(schedules::next_of_job))
+    route("GET", "/jobs/{id}/next", VIEWER, "Lists the next runs of a job.", by!(schedules::next_of_job))
         .takes(&["count"])
         .answers(&[(200, Json(form::schema_of::<Next>))])
         .fails(&[404]),
@@ -183,20 +186,20 @@ pub const ROUTES: &[Route] = &[
         "GET",
         "/jobs/{id}/revisions",
         VIEWER,
-        "Lists the versions of a job, newest first: who changed what, and since when it counts.",
+        "Lists all versions of a job, newest first, with their authors and changes.",
         by!(revisions::list),
     )
     .takes(&["limit"])
     .answers(&[(200, Page(form::schema_of::<RevisionView>))])
     .fails(&[404]),
-    route("GET", "/jobs/{id}/explain", VIEWER, "Says why a job ran, or did not run, at a time.", by!(why::explain))
+    route("GET", "/jobs/{id}/explain", VIEWER, "Explains why a job ran, or did not run, at a given time.", by!(why::explain))
         .takes(&["at"])
         .answers(&[(200, Json(form::schema_of::<Explanation>))])
         .fails(&[404]),
-    route("GET", "/next", VIEWER, "Shows which jobs run next, each job once.", by!(schedules::next))
+    route("GET", "/next", VIEWER, "Lists the jobs that run next. Each job is listed once.", by!(schedules::next))
         .takes(&["folder", "count"])
         .answers(&[(200, Page(form::schema_of::<Coming>))]),
-    route("GET", "/fates", VIEWER, "Counts the scheduled runs that were due, and what became of them, by time.", by!(fates::read))
+    route("GET", "/fates", VIEWER, "Counts scheduled runs and their results per interval.", by!(fates::read))
         .takes(&["from", "to", "step_s", "folder", "job"])
         .answers(&[(200, Json(form::schema_of::<FatesView>))])
         .fails(&[503]),
@@ -204,7 +207,7 @@ pub const ROUTES: &[Route] = &[
         "GET",
         "/plan",
         VIEWER,
-        "Shows how many commands will run at once in the next 24 hours, and whether there is room.",
+        "Forecasts how many commands run at once in the next 24 hours, compared with the slots of the workers.",
         by!(plan::read),
     )
     .answers(&[(200, Json(form::schema_of::<Plan>))]),
@@ -212,12 +215,17 @@ pub const ROUTES: &[Route] = &[
         .takes(&["folder"])
         .answers(&[(200, Page(form::schema_of::<FolderInfo>))]),
     route("GET", "/folders/{path}", VIEWER, "Returns a folder.", by!(folders::read)).answers(&[(200, Json(form::schema_of::<FolderInfo>))]),
-    route("PUT", "/folders/{path}", OPERATOR, "Pauses a folder, or ends its pause.", by!(folders::replace))
+    route("PUT", "/folders/{path}", OPERATOR, "Replaces the settings of a folder: its pause and its notifications.", by!(folders::replace))
         .heeds(KEY)
         .reads(form::schema_of::<Folder>)
         .answers(&[(200, Json(form::schema_of::<FolderInfo>))])
         .fails(&[409]),
-    route("DELETE", "/folders/{path}", OPERATOR, "Removes what is set on a folder. Its jobs stay.", by!(folders::clear))
+    route("PATCH", "/folders/{path}", OPERATOR, "Changes the settings of a folder by a merge patch (RFC 7396).", by!(folders::patch))
+        .heeds(KEY)
+        .reads(form::schema_of::<Folder>)
+        .answers(&[(200, Json(form::schema_of::<FolderInfo>))])
+        .fails(&[409]),
+    route("DELETE", "/folders/{path}", OPERATOR, "Removes the settings of a folder. Its jobs stay.", by!(folders::clear))
         .heeds(KEY)
         .answers(&[(204, Content::None)])
         .fails(&[409]),
@@ -229,7 +237,7 @@ pub const ROUTES: &[Route] = &[
         "POST",
         "/runs/{run}/cancel",
         OPERATOR,
-        "Stops a run, or keeps it from starting. One that has ended stays as it is.",
+        "Cancels a run. If its command is running, it is stopped. A run that has ended doesn't change.",
         by!(runs::cancel),
     )
     .answers(&[(202, Json(form::schema_of::<Run>))])
@@ -238,14 +246,14 @@ pub const ROUTES: &[Route] = &[
         "GET",
         "/runs/{run}/output",
         VIEWER,
-        "Returns what a run has printed. With `follow=true`, goes on until it ends.",
+        "Returns the output of a run. With `follow=true`, the response continues until the run ends.",
         by!(output::read),
     )
     .takes(&["stream", "from", "follow"])
     .heeds(&["Last-Event-ID"])
     .answers(&[(200, Content::Text)])
     .fails(&[404]),
-    route("POST", "/schedules/preview", VIEWER, "Shows when a schedule fires.", by!(schedules::preview))
+    route("POST", "/schedules/preview", VIEWER, "Lists the next times of a schedule.", by!(schedules::preview))
         .reads(form::schema_of::<Preview>)
         .answers(&[(200, Json(form::schema_of::<Next>))]),
     route("GET", "/workers", VIEWER, "Lists workers.", by!(cluster::workers)).answers(&[(200, Page(form::schema_of::<WorkerInfo>))]),
@@ -253,7 +261,7 @@ pub const ROUTES: &[Route] = &[
         "DELETE",
         "/workers/{worker}",
         ADMIN,
-        "Says that a worker is gone for good. Its runs count as lost.",
+        "Confirms that a worker is gone for good. Its open runs count as lost.",
         by!(cluster::forget_worker),
     )
     .answers(&[(204, Content::None)])
@@ -262,45 +270,118 @@ pub const ROUTES: &[Route] = &[
         "POST",
         "/workers/{worker}/drain",
         ADMIN,
-        "Gives a worker no new runs, and takes back what it has not started.",
+        "Drains a worker: it gets no new runs, and returns the runs that it has not started.",
         by!(cluster::drain_worker),
     )
     .answers(&[(204, Content::None)])
     .fails(&[404, 409]),
-    route("DELETE", "/workers/{worker}/drain", ADMIN, "Gives a worker new runs again.", by!(cluster::undrain_worker))
+    route("DELETE", "/workers/{worker}/drain", ADMIN, "Ends the drain of a worker. It gets new runs again.", by!(cluster::undrain_worker))
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
+    route(
+        "POST",
+        "/workers/{worker}/invitation",
+        ADMIN,
+        "Creates an invitation, so that a worker can join without the cluster secret. It is shown only once.",
+        by!(invitations::invite),
+    )
+    .reads(form::schema_of::<NewInvitation>)
+    .answers(&[(201, Json(form::schema_of::<InvitationView>))])
+    .fails(&[409]),
+    route(
+        "DELETE",
+        "/workers/{worker}/invitation",
+        ADMIN,
+        "Removes an invited worker from the cluster, and revokes its invitation.",
+        by!(invitations::revoke),
+    )
+    .answers(&[(204, Content::None)])
+    .fails(&[404, 409]),
+    // Not below `/workers/`, where `invitations` can be the name of a worker.
+    route("GET", "/invitations", ADMIN, "Lists invitations, and the workers that have joined by them.", by!(invitations::list))
+        .answers(&[(200, Page(form::schema_of::<ListedInvitation>))]),
     route("GET", "/cluster", VIEWER, "Shows the controllers.", by!(cluster::cluster))
         .answers(&[(200, Json(form::schema_of::<ClusterInfo>))]),
-    route("POST", "/cluster/members", ADMIN, "Adds a controller, once it has caught up.", by!(cluster::add_member))
+    route("POST", "/cluster/members", ADMIN, "Adds a controller after it has caught up.", by!(cluster::add_member))
         .reads(form::schema_of::<NewMember>)
         .answers(&[(201, Json(form::schema_of::<ClusterInfo>))])
         .fails(&[409]),
     route("DELETE", "/cluster/members/{member}", ADMIN, "Removes a controller.", by!(cluster::remove_member))
         .answers(&[(204, Content::None)])
         .fails(&[404, 409]),
-    route("POST", "/cluster/transfer", ADMIN, "Lets another controller lead.", by!(cluster::transfer))
+    route("POST", "/cluster/transfer", ADMIN, "Makes another controller the leader.", by!(cluster::transfer))
         .reads(form::schema_of::<Transfer>)
         .answers(&[(200, Json(form::schema_of::<ClusterInfo>))])
         .fails(&[404, 409]),
-    route("GET", "/tokens", ADMIN, "Lists tokens, the newest first.", by!(tokens::list))
+    route("GET", "/tokens", ADMIN, "Lists tokens and browser sessions, newest first.", by!(tokens::list))
         .answers(&[(200, Page(form::schema_of::<TokenView>))]),
-    route("POST", "/tokens", ADMIN, "Makes a token, and shows it. That happens only once.", by!(tokens::create))
+    route("POST", "/tokens", ADMIN, "Creates a token. It is shown only once.", by!(tokens::create))
         .reads(form::schema_of::<NewToken>)
         .answers(&[(201, Json(form::schema_of::<TokenView>))])
         .fails(&[409]),
-    route("DELETE", "/tokens/{token}", ADMIN, "Revokes a token, and ends what is open by it.", by!(tokens::revoke))
+    route("DELETE", "/tokens/{token}", ADMIN, "Revokes a token, and closes its connections.", by!(tokens::revoke))
         .answers(&[(204, Content::None)])
         .fails(&[404]),
-    route("GET", "/audit", ADMIN, "Lists who has changed what, newest first.", by!(audit::list))
+    route("GET", "/targets", EDITOR, "Lists notification targets with their latest errors.", by!(targets::list))
+        .answers(&[(200, Page(form::schema_of::<TargetView>))]),
+    route("GET", "/targets/{target}", EDITOR, "Returns a notification target.", by!(targets::read))
+        .answers(&[(200, Json(form::schema_of::<TargetView>))])
+        .fails(&[404]),
+    route("PUT", "/targets/{target}", ADMIN, "Creates or replaces a notification target.", by!(targets::replace))
+        .reads(form::schema_of::<Target>)
+        .answers(&[(200, Json(form::schema_of::<TargetView>)), (201, Json(form::schema_of::<TargetView>))])
+        .fails(&[409]),
+    route(
+        "DELETE",
+        "/targets/{target}",
+        ADMIN,
+        "Deletes a notification target. Messages that still wait for it are dropped.",
+        by!(targets::delete),
+    )
+    .answers(&[(204, Content::None)])
+    .fails(&[404]),
+    route("POST", "/targets/{target}/test", ADMIN, "Sends a test message to a target, and returns the result.", by!(targets::test))
+        .answers(&[(204, Content::None)])
+        .fails(&[404, 409]),
+    route("GET", "/notifications", EDITOR, "Returns the notification rules for all jobs and for the cluster.", by!(targets::announcements))
+        .answers(&[(200, Json(form::schema_of::<Announcements>))]),
+    route("PUT", "/notifications", ADMIN, "Sets the notification rules for all jobs and for the cluster.", by!(targets::announce))
+        .reads(form::schema_of::<Announcements>)
+        .answers(&[(200, Json(form::schema_of::<Announcements>))])
+        .fails(&[409]),
+    route("DELETE", "/sessions/{person}", ADMIN, "Signs a person out of all browsers.", by!(tokens::sign_out))
+        .answers(&[(204, Content::None)])
+        .fails(&[404]),
+    route(
+        "GET",
+        "/access",
+        ADMIN,
+        "Lists access rules, which give roles to people and CI systems of identity providers.",
+        by!(access::list),
+    )
+    .answers(&[(200, Page(form::schema_of::<AccessRule>))]),
+    route("GET", "/access/{rule}", ADMIN, "Returns an access rule.", by!(access::read))
+        .answers(&[(200, Json(form::schema_of::<AccessRule>))])
+        .fails(&[404]),
+    route("PUT", "/access/{rule}", ADMIN, "Creates or replaces an access rule.", by!(access::replace))
+        .reads(form::schema_of::<AccessRule>)
+        .answers(&[(200, Json(form::schema_of::<AccessRule>))])
+        .fails(&[409]),
+    route("DELETE", "/access/{rule}", ADMIN, "Deletes an access rule. People who are signed in stay signed in.", by!(access::delete))
+        .answers(&[(204, Content::None)])
+        .fails(&[404]),
+    route("GET", "/audit", ADMIN, "Lists all changes with their authors, newest first.", by!(audit::list))
         .takes(&["limit", "cursor"])
         .answers(&[(200, Page(form::schema_of::<AuditRecord>))]),
-    route("GET", "/whoami", VIEWER, "Says who you are, and what you may do.", by!(tokens::whoami))
+    route("GET", "/whoami", VIEWER, "Returns your identity and your rights.", by!(tokens::whoami))
         .answers(&[(200, Json(form::schema_of::<WhoAmI>))]),
-    route("GET", "/healthz", ANYONE, "Answers while the process lives.", by!(health::alive)).answers(&[(200, Json(object))]),
-    route("GET", "/readyz", ANYONE, "Says whether this controller can do its part.", by!(health::ready)).answers(&[(200, Json(object))]),
-    route("GET", "/openapi.json", ANYONE, "Describes this API.", by!(openapi::read)).answers(&[(200, Json(object))]),
-    route("GET", "/", ANYONE, "Lists the paths. Browsers are sent to `/ui/`.", by!(pages::front)).answers(&[(200, Json(object))]),
+    route("GET", "/metrics", VIEWER, "Returns metrics in the text format of Prometheus.", by!(metrics::read))
+        .answers(&[(200, Content::Text)]),
+    route("GET", "/healthz", ANYONE, "Returns 200 while the process runs.", by!(health::alive)).answers(&[(200, Json(object))]),
+    route("GET", "/readyz", ANYONE, "Returns 200 if this controller is ready, otherwise 503 with the reasons.", by!(health::ready))
+        .answers(&[(200, Json(object))]),
+    route("GET", "/openapi.json", ANYONE, "Returns this description of the API.", by!(openapi::read)).answers(&[(200, Json(object))]),
+    route("GET", "/", ANYONE, "Lists all routes. Browsers are redirected to `/ui/`.", by!(pages::front)).answers(&[(200, Json(object))]),
 ];
 
 const fn page(
@@ -313,7 +394,7 @@ const fn page(
     route(method, pattern, role, "", handler).takes(parameters)
 }
 
-/// The web UI. It is for people, and no part of the API.
+/// The pages of the web UI. They are not a part of the API.
 pub const PAGES: &[Route] = &[
     page("GET", "/ui/", VIEWER, &[], by!(pages::overview)),
     page("GET", "/ui/plan", VIEWER, &[], by!(plan::page)),
@@ -336,10 +417,17 @@ pub const PAGES: &[Route] = &[
     page("POST", "/ui/save", EDITOR, &["id"], by!(pages::save)),
     page("POST", "/ui/do", OPERATOR, &[], by!(pages::act)),
     page("POST", "/ui/theme", ANYONE, &[], by!(pages::theme)),
+    page("POST", "/ui/zone", ANYONE, &[], by!(zone::choose)),
+    page("GET", "/ui/targets", ADMIN, &["target"], by!(targets_page::read)),
+    page("POST", "/ui/targets", ADMIN, &[], by!(targets_page::change)),
     page("GET", "/ui/audit", ADMIN, &[], by!(audit::show)),
     page("GET", "/ui/sign-in", ANYONE, &[], by!(sign_in::ask)),
     page("POST", "/ui/sign-in", ANYONE, &[], by!(sign_in::begin)),
+    page("POST", "/ui/sign-in/provider", ANYONE, &[], by!(sign_in::leave)),
+    page("GET", "/ui/sign-in/back", ANYONE, query::ANY, by!(sign_in::come_back)),
     page("POST", "/ui/sign-out", ANYONE, &[], by!(sign_in::end)),
+    page("GET", "/ui/access", ADMIN, &["folder"], by!(access::page)),
+    page("POST", "/ui/access", ADMIN, &[], by!(access::change)),
     page("GET", "/ui/tokens", ADMIN, &[], by!(sign_in::list)),
     page("POST", "/ui/tokens", ADMIN, &[], by!(sign_in::change)),
 ];

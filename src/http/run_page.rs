@@ -1,4 +1,4 @@
-//! `/ui/runs/{run}`: a run's story, and a sheet of what it printed.
+//! `/ui/runs/{run}`: the history of a run, and a part of its output.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,29 +14,35 @@ use super::request::Request;
 use super::router::Answer;
 use super::{Context, history, revisions};
 
-/// Versions of a job among which that of a run is looked for.
+/// How many revisions of a job are searched for that of the run.
 const VERSIONS_MAX: u32 = 1_000;
 
-/// The query says which lines are shown: `at` a place, around a `line`, `before` one, or where it says what to `find`, `after` a line.
+/// The query selects the lines to show: from the place `at`, around a `line`, `before` a line, or the next one with the text `find`,
+/// `after` a line.
 pub const PARAMETERS: &[&str] = &["at", "line", "before", "find", "after"];
 
 /// `GET /ui/runs/{run}`
 pub async fn run(context: Arc<Context>, request: Request) -> Answer {
-    let visit = Visit::of(&context, &request.headers);
+    let mut visit = Visit::of(&context, &request.headers);
     let id = request.run_id()?;
     let (from, goal) = wanted(&request.query)?;
     let run = history::run(&*context.store, &*context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
     let records = revisions::records(&context, run.job_id, VERSIONS_MAX).await.unwrap_or_default();
     let spec = records.iter().find(|record| record.revision == run.job_revision).and_then(revisions::spec);
+    if let Some(spec) = &spec {
+        visit.offer_zone(&spec.time_zone);
+    }
     let output = sheet(&context, id, from, &goal).await.map_err(|problem| problem.detail);
     let find = request.query.one("find")?.unwrap_or_default();
-    let page = RunPage { run: &run, spec: spec.as_ref(), output: output.as_ref().map_err(String::as_str), find };
+    // Without the database, the page does not show who started the run.
+    let audit = context.store.audit_of_run(id).await.unwrap_or_default();
+    let page = RunPage { run: &run, spec: spec.as_ref(), audit: &audit, output: output.as_ref().map_err(String::as_str), find };
     let main = ui::run(&page, &visit.clock);
     visit.show("runs", &format!("{}, {}", run.job_name, visit.clock.when(run.scheduled_at)), &main)
 }
 
 fn wanted(query: &Query) -> Result<(Place, Goal), Problem> {
-    let from = query.value("at", "a place that a page has named")?.unwrap_or(Place::START);
+    let from = query.value("at", "a place from a link of this page")?.unwrap_or(Place::START);
     let line = |name: &str| query.value::<u64>(name, "the number of a line");
     let goal = match (query.one("find")?.filter(|text| !text.is_empty()), query.one("before")?) {
         (Some(text), _) => Goal::Text { text: text.to_owned(), after: line("after")?.unwrap_or(0) },
@@ -47,7 +53,7 @@ fn wanted(query: &Query) -> Result<(Place, Goal), Problem> {
     Ok((from, goal))
 }
 
-/// Reads the output until it has the lines that are wanted, and holds no more of it than a page at a time.
+/// Reads the output until the requested lines are found. Only one page is in memory at a time.
 async fn sheet(context: &Arc<Context>, run: RunId, from: Place, goal: &Goal) -> Result<Sheet, Problem> {
     let mut search = Search::new(from, goal.clone());
     let mut reader = Reader::new(context.clone(), run, from.offset);
@@ -57,7 +63,7 @@ async fn sheet(context: &Arc<Context>, run: RunId, from: Place, goal: &Goal) -> 
         if !page.is_complete && !page.parts.is_empty() && !search.is_done() {
             tokio::task::yield_now().await;
         } else if let (Goal::Text { text, .. }, true) = (goal, search.must_begin_anew()) {
-            // Behind the last match comes the first one.
+            // After the last match, continues with the first one.
             search = Search::new(Place::START, Goal::Text { text: text.clone(), after: 0 });
             reader = Reader::new(context.clone(), run, 0);
         } else {

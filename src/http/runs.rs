@@ -1,4 +1,4 @@
-//! `/runs`, and what concerns the runs of one job.
+//! `/runs`, and the runs of one job.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use super::request::Request;
 use super::router::Answer;
 use super::{Context, history, jobs, json, reply};
 
-/// Stands in the answer to a request whose Idempotency-Key had named this run before.
+/// Says that an earlier request with this Idempotency-Key created the run.
 const REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");
 
-/// What a manual run is given.
+/// Options of a manual run.
 #[derive(Deserialize, JsonSchema)]
 #[schemars(example = json!({"parameters": {"DAY": "2026-01-31"}}))]
 pub struct RunNow {
@@ -31,7 +31,7 @@ pub struct RunNow {
     parameters: BTreeMap<String, String>,
 }
 
-/// A job takes the parameters that it declares, and no others.
+/// Refuses parameters that the job does not declare.
 fn check_declared(given: &BTreeMap<String, String>, job: &Job) -> Result<(), Problem> {
     let known: Vec<&str> = job.spec.parameters.keys().map(String::as_str).collect();
     match given.keys().find(|name| !known.contains(&name.as_str())) {
@@ -62,7 +62,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     answer_page(&context, &request.query, None, "/runs").await
 }
 
-/// `GET /jobs/{id}/runs`: also of a job that was deleted.
+/// `GET /jobs/{id}/runs`: also works for deleted jobs.
 pub async fn list_of_job(context: Arc<Context>, request: Request) -> Answer {
     let id = request.job_id()?;
     answer_page(&context, &request.query, Some(id), &format!("/jobs/{id}/runs")).await
@@ -74,7 +74,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     reply::json(StatusCode::OK, &run.ok_or_else(Problem::no_such_run)?)
 }
 
-/// `POST /runs/{id}/cancel`: a run that has ended stays as it is.
+/// `POST /runs/{id}/cancel`: does not change a run that has ended.
 pub async fn cancel(context: Arc<Context>, mut request: Request) -> Answer {
     let id = request.run_id()?;
     request.no_body().await?;
@@ -86,7 +86,7 @@ async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path:
     let after = query.one("cursor")?.map(history::read_cursor).transpose()?;
     let is_current = context.engine.catch_up().await;
     let page = history::page(&*context.store, &*context.engine, &filter, after, query.limit()?).await?;
-    // An empty history is that of a job without runs, or of no job at all.
+    // If the history is empty, checks whether the job exists or has existed.
     if job.is_some_and(|job| page.runs.is_empty() && !context.engine.job_existed(job)) {
         return Err(jobs::absent(is_current));
     }

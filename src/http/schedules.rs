@@ -1,4 +1,4 @@
-//! Coming fires: of a job, and of an expression that is being written.
+//! The next runs of a job, of all jobs, or of a new expression.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::request::Request;
 use super::router::Answer;
 use super::{Context, folders, job_json, jobs, json, reply};
 
-/// Changes of the clock that are told.
+/// How many clock changes are described.
 const CLOCK_CHANGES: usize = 2;
 
 /// `GET /next`: each job once.
@@ -29,14 +29,16 @@ pub async fn next(context: Arc<Context>, request: Request) -> Answer {
     Ok(response)
 }
 
-/// Coming runs.
+/// The next runs of a schedule.
 #[derive(Serialize, JsonSchema)]
 pub struct Next {
     /// The schedule in words. null: the job has none.
     pub in_words: Option<String>,
-    /// When they are due.
+    /// The time zone of the schedule.
+    pub time_zone: Box<str>,
+    /// The times of the next runs.
     pub next: Vec<UnixMs>,
-    /// The next two changes of the clock that touch the schedule, however distant.
+    /// The next two clock changes (daylight saving time) that affect the schedule.
     pub clock_changes: Vec<ClockChange>,
 }
 
@@ -49,12 +51,17 @@ pub async fn next_of_job(context: Arc<Context>, request: Request) -> Answer {
     Ok(response)
 }
 
-/// What is ahead of a job. A pause hides its runs, but not how the clock changes.
+/// The next runs of a job. While it is paused, there are none, but the clock changes are still shown.
 pub fn of_job(context: &Context, job: &Job, count: u32) -> Next {
     let now = context.now_to_show();
     let from = job_json::after_pause(now, context.engine.paused_by(&job.spec.name).as_ref());
     let clock_changes = JobFires::of(job).map_or(Vec::new(), |fires| fires.clock_changes(now, CLOCK_CHANGES));
-    Next { in_words: job_json::in_words(&job.spec), next: job_json::next_fires(job, from, count as usize), clock_changes }
+    Next {
+        in_words: job_json::in_words(&job.spec),
+        time_zone: job.spec.time_zone.clone(),
+        next: job_json::next_fires(job, from, count as usize),
+        clock_changes,
+    }
 }
 
 /// `POST /schedules/preview`
@@ -62,7 +69,7 @@ pub async fn preview(context: Arc<Context>, mut request: Request) -> Answer {
     reply::json(StatusCode::OK, &of_text(json::read(request.object().await?)?, context.reading())?)
 }
 
-/// A schedule to look at.
+/// A schedule to test.
 #[derive(Deserialize, JsonSchema)]
 #[schemars(example = json!({"schedule": "0 9 * * MON", "time_zone": "Europe/Berlin"}))]
 pub struct Preview {
@@ -73,14 +80,14 @@ pub struct Preview {
     #[serde(default)]
     #[schemars(length(min = 1, max = limits::NAME_CHARS_MAX))]
     pub time_zone: Option<String>,
-    /// The name of the job, which decides what `H` stands for.
+    /// The name of the job. The value of `H` depends on it.
     #[serde(default)]
     #[schemars(length(max = limits::NAME_CHARS_MAX))]
     pub name: String,
-    /// Shows runs after this time. `@every` counts from it. null: now.
+    /// List runs after this time. `@every` counts from it. null: now.
     #[serde(default)]
     pub from: Option<UnixMs>,
-    /// How many runs to show.
+    /// The maximum number of runs.
     #[serde(default = "preview_count")]
     #[schemars(range(min = 1, max = limits::PREVIEW_FIRES_MAX))]
     pub count: u32,
@@ -90,15 +97,16 @@ fn preview_count() -> u32 {
     limits::PREVIEW_FIRES_DEFAULT
 }
 
-/// What an expression comes to.
+/// The next runs of an expression.
 pub fn of_text(preview: Preview, reading: Reading) -> Result<Next, Problem> {
     let Preview { schedule: text, time_zone, name, from, count } = preview;
-    let (from, zone) = (from.unwrap_or(reading.now), job_json::zone(&text, time_zone.as_deref(), reading.time_zone));
+    let (from, zone) = (from.unwrap_or(reading.now), schedule::zone_of(&text, time_zone.as_deref(), reading.time_zone));
     let seed = schedule::seed(&name);
     let schedule = Schedule::parse(&text, zone, seed, from)?;
     let fires = std::iter::successors(schedule.next_after(from), |fire| schedule.next_after(*fire));
     Ok(Next {
         in_words: schedule::in_words(&text, schedule.zone_name(), seed).ok(),
+        time_zone: schedule.zone_name().into(),
         next: fires.take(count as usize).collect(),
         clock_changes: schedule.clock_changes(from, CLOCK_CHANGES),
     })

@@ -1,4 +1,4 @@
-//! The accept loop: takes connections up to a limit, serves them with hyper, and ends them in bounded time.
+//! Accepts connections up to a limit, serves them with hyper, and closes them in limited time.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -31,31 +31,32 @@ use super::problem::Problem;
 use super::{Context, Services, Settings, health, router, secure};
 use crate::tls::certificate::ShownCertificate;
 
-/// Headers of one request, at most.
+/// Maximum number of headers in one request.
 const HEADERS_MAX: usize = 100;
-/// Bytes of a request's head, at most.
+/// Maximum size of a request's head.
 const HEAD_BYTES_MAX: usize = 64 * 1024;
-/// Requests at once on one HTTP/2 connection.
+/// Maximum number of concurrent requests on one HTTP/2 connection.
 const HTTP2_STREAMS_MAX: u32 = 64;
-/// Bytes that one HTTP/2 connection, and each request on it, may send ahead of their reader; and bytes of an answer that wait to be sent.
+/// How much an HTTP/2 connection and each of its requests may send before the server reads it. Also how much of a response may wait to be
+/// sent.
 const HTTP2_WINDOW_BYTES: u32 = 65_535;
-/// How often the other end of an HTTP/2 connection must show that it lives.
+/// How often an HTTP/2 connection is checked.
 const HTTP2_PING_MS: u64 = 20_000;
-/// How long an idle connection has to end in order, and a client to read an answer that its body came too late for.
+/// How long an idle connection may take to close, and how long a client may take to read the response after its body was too late.
 const LINGER_MS: u64 = 1_000;
-/// How long the accept loop rests when the process has no file descriptors left.
+/// The pause if the process has no free file descriptors.
 const ACCEPT_PAUSE_MS: u64 = 100;
-/// Connections beyond the limit that are heard for a moment: probes get their answers, and others are told to come back.
+/// How many connections above the limit are accepted briefly. Health checks get their answers, and other clients are told to retry.
 const PROBES_MAX: usize = 64;
-/// How often it is said that there are too many connections.
+/// How often the log says that there are too many connections.
 const CROWDED_SAID_EVERY: Duration = Duration::from_secs(60);
 
-/// The router's filter as hyper calls it.
+/// The router's filter, as hyper calls it.
 trait Api: Service<Request<RequestBody<Incoming>>, Response = Response, Error = Infallible, Future: Send + 'static> + 'static {}
 impl<S> Api for S where S: Service<Request<RequestBody<Incoming>>, Response = Response, Error = Infallible, Future: Send + 'static> + 'static
 {}
 
-/// A listening server that does not serve yet.
+/// A server that listens but does not serve yet.
 pub struct Server {
     listener: TcpListener,
     local_addr: SocketAddr,
@@ -64,11 +65,11 @@ pub struct Server {
 }
 
 impl Server {
-    /// Listens on `listen` (`host:port`; port 0 takes a free one). The error names the address.
+    /// Listens on `listen` (`host:port`). Port 0 chooses a free port. The error names the address.
     pub async fn bind(listen: &str, mut settings: Settings) -> io::Result<Server> {
         let named = |error: io::Error| {
             let cause = match error.kind() {
-                io::ErrorKind::AddrInUse => "the address is in use by another process".to_owned(),
+                io::ErrorKind::AddrInUse => "another process uses this address. Stop it, or choose another address".to_owned(),
                 _ => error.to_string(),
             };
             io::Error::new(error.kind(), format!("can't listen for HTTP on {listen}: {cause}"))
@@ -79,22 +80,22 @@ impl Server {
         Ok(Server { listener, local_addr, settings, certificate: None })
     }
 
-    /// Speaks TLS, if there is a certificate.
+    /// Uses TLS if there is a certificate.
     pub fn with_certificate(self, certificate: Option<ShownCertificate>) -> Server {
         Server { certificate, ..self }
     }
 
-    /// The address that it listens on.
+    /// The address that the server listens on.
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
 
-    /// The same, as clients write it.
+    /// The address as a URL for clients.
     pub fn url(&self) -> String {
         format!("{}://{}", if self.certificate.is_some() { "https" } else { "http" }, self.local_addr)
     }
 
-    /// Serves until `shutdown` is ready, then lets answers that are under way end, for a bounded time.
+    /// Serves until `shutdown` is ready. Then waits for responses in progress, up to a limit.
     pub async fn run(self, services: Services, shutdown: impl Future<Output = ()>) {
         let stopping = CancellationToken::new();
         let context = Arc::new(Context::new(services, self.settings, self.local_addr.ip().is_loopback(), stopping.clone()));
@@ -109,7 +110,7 @@ impl Server {
         stopping.cancel();
         let drained = timeout(Duration::from_millis(context.settings.drain_ms), async { while connections.join_next().await.is_some() {} });
         if drained.await.is_err() {
-            warn!("{} HTTP connections are cut off: they did not end within {} ms", connections.len(), context.settings.drain_ms);
+            warn!("closing {} HTTP connections that did not end within {} ms", connections.len(), context.settings.drain_ms);
             connections.shutdown().await;
         }
     }
@@ -128,12 +129,12 @@ async fn accept_loop(listener: TcpListener, tls: Option<TlsAcceptor>, context: &
             }
         };
         while connections.try_join_next().is_some() {}
-        // At once, before the client may have gone again.
+        // Immediately, while the client is certainly still connected.
         let peer = Peer::of(&stream, context.is_loopback_only).ok();
         let place = context.places.enter(from.ip());
         let is_probe = place.is_none();
         if is_probe && said_at.is_none_or(|at| at.elapsed() >= CROWDED_SAID_EVERY) {
-            warn!("HTTP requests are refused: {} connections are being served", context.settings.connections_max);
+            warn!("refusing HTTP requests, because {} connections are open", context.settings.connections_max);
             said_at = Some(Instant::now());
         }
         let Some(place) = place.or_else(|| probes.enter(from.ip())) else { continue };
@@ -142,16 +143,16 @@ async fn accept_loop(listener: TcpListener, tls: Option<TlsAcceptor>, context: &
     }
 }
 
-/// A connection that broke before it was taken is nobody's loss; anything else, such as too few file descriptors, may last.
+/// If a connection was closed before it was accepted, continues immediately. Other errors may last, such as a lack of file descriptors.
 async fn rest_after(error: io::Error) {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
     if !matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset) {
-        warn!("can't take HTTP connections: {error}");
+        warn!("can't accept HTTP connections: {error}");
         sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
     }
 }
 
-/// Serves a connection until it ends, or has to make room for another. Where `is_probe`, there is room for probes only.
+/// Serves a connection until it closes or must make room for another one. With `is_probe`, only answers health checks.
 async fn serve<S: Api>(
     (stream, peer): (TcpStream, Option<Peer>),
     tls: Option<TlsAcceptor>,
@@ -172,7 +173,7 @@ async fn serve<S: Api>(
         async move { answer.await.map(|response| bodies::until_sent(response, activity, busy)) }
     });
     let idle_ms = if is_probe { LINGER_MS.min(settings.idle_ms) } else { settings.idle_ms };
-    // A client that does not end the TLS handshake keeps the server waiting like any other.
+    // The time for the TLS handshake is limited in the same way as for other clients that keep the server waiting.
     let stream = tokio::select! {
         stream = secure::accept(stream, tls) => stream,
         () = place.has_to_go() => return debug!("an HTTP connection made room for another"),
@@ -202,7 +203,7 @@ async fn serve<S: Api>(
     }
 }
 
-/// Hands a request to the API, if there is room for it. Of a body that nobody wants the rest is read, until that time.
+/// Passes a request to the API if there is room. Reads and discards an unread body until this time.
 fn ask<S: Api>(
     api: &S,
     request: Request<Incoming>,
@@ -217,7 +218,7 @@ fn ask<S: Api>(
     async move {
         let mut response = match answer {
             Some(answer) => answer.await?,
-            None => Problem::crowded("too_many_connections", "too many connections are being served").into_response(),
+            None => Problem::crowded("too_many_connections", "too many connections are open").into_response(),
         };
         if is_probe {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));

@@ -1,15 +1,22 @@
-//! Pages for who comes in: a browser's session is a token of its own, made from one that somebody has pasted.
+//! The pages to sign in. The session of a browser is a separate token. It is created after the user has entered a token, or has signed in
+//! at the identity provider.
+//!
+//! Browsers send the cookie of the session only from pages of this server (`SameSite=Strict`). So a browser that returns from the provider
+//! gets the cookie, and then a page that leads on to its destination. The cookie of a sign-in in progress must also be sent when the
+//! browser returns from the provider (`Lax`).
 
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use hyper::header::{HeaderValue, ORIGIN, SET_COOKIE};
+use hyper::header::{HeaderMap, HeaderValue, ORIGIN, REFRESH, SET_COOKIE};
 use warp::reply::Response;
 
-use crate::model::{Grant, Role, UnixMs};
-use crate::ui::{self, TokensPage};
+use crate::engine::api::Asker;
+use crate::model::{Grant, UnixMs};
+use crate::oidc::{ATTEMPT_S_MAX, Attempt, Trouble};
+use crate::ui::{self, SignIn, TokensPage};
 
-use super::caller::{Caller, SESSION_COOKIES};
+use super::caller::{Caller, SESSION_COOKIES, cookies, forbidden};
 use super::pages::{Visit, back, form, redirect};
 use super::problem::Problem;
 use super::request::Request;
@@ -18,10 +25,17 @@ use super::tokens::{self, SESSION_MS};
 use super::{Context, folders};
 
 const DAY_MS: i64 = 86_400_000;
+const ATTEMPT_COOKIES: [&str; 2] = ["__Host-cflow-sign-in", "cflow-sign-in"];
 
 /// `GET /ui/sign-in`
 pub async fn ask(context: Arc<Context>, request: Request) -> Answer {
-    Visit::of(&context, &request.headers).answer(StatusCode::OK, "none", "Sign in", &ui::sign_in(None))
+    show_form(&context, &request.headers, StatusCode::OK, None)
+}
+
+/// The page to sign in. `wrong` is the reason why the last attempt failed.
+pub fn show_form(context: &Arc<Context>, headers: &HeaderMap, status: StatusCode, wrong: Option<&str>) -> Answer {
+    let page = SignIn { wrong, provider: context.providers.name(), is_away: context.providers.is_away() };
+    Visit::of(context, headers).answer(status, "none", "Sign in", &ui::sign_in(&page))
 }
 
 /// `POST /ui/sign-in`
@@ -29,22 +43,99 @@ pub async fn begin(context: Arc<Context>, mut request: Request) -> Answer {
     let pairs = form(&mut request).await?;
     let text = pairs.iter().find(|(name, _)| name == "token").map_or("", |(_, text)| text.trim());
     let session = match Caller::by_token(&context, text, context.caller.address).await {
-        Ok(caller) if !caller.is_session => tokens::begin_session(&context.of(caller)).await,
-        Ok(_) => Err(Problem::malformed("this belongs to another browser: use the token itself")),
+        Ok(caller) if !caller.is_session => {
+            let asker = caller.asker(None);
+            tokens::begin_session(&context.of(caller), asker).await
+        }
+        Ok(_) => Err(Problem::malformed("this session belongs to another browser. Use the token itself")),
         Err(problem) => Err(problem),
     };
     match session {
         Ok(session) => {
             let mut response = redirect(&back(&request));
-            let is_secret = request.headers.get(ORIGIN).is_some_and(|origin| origin.as_bytes().starts_with(b"https://"));
-            set_cookie(&mut response, is_secret, &session, SESSION_MS / 1_000);
+            set_cookie(&mut response, SESSION_COOKIES, origin(&request), "Strict", &session, SESSION_MS / 1_000);
             Ok(response)
         }
-        Err(problem) => {
-            let page = ui::sign_in(Some(&problem.detail));
-            Visit::of(&context, &request.headers).answer(problem.status, "none", "Sign in", &page)
+        Err(problem) => show_form(&context, &request.headers, problem.status, Some(&problem.detail)),
+    }
+}
+
+/// `POST /ui/sign-in/provider`: redirects the browser to the identity provider.
+pub async fn leave(context: Arc<Context>, mut request: Request) -> Answer {
+    form(&mut request).await?;
+    let attempt = Attempt::new(tokens::random()?, origin(&request), &back(&request));
+    match context.providers.begin(&attempt).await {
+        Ok(address) => {
+            let mut response = send_on(&context, &request, &address)?;
+            set_cookie(&mut response, ATTEMPT_COOKIES, &attempt.origin, "Lax", &attempt.cookie(), ATTEMPT_S_MAX);
+            Ok(response)
+        }
+        Err(trouble) => {
+            let problem = problem(trouble);
+            show_form(&context, &request.headers, problem.status, Some(&problem.detail))
         }
     }
+}
+
+/// `GET /ui/sign-in/back`: the browser returns from the provider.
+pub async fn come_back(context: Arc<Context>, request: Request) -> Answer {
+    let given = |name| request.query.one(name).ok().flatten().unwrap_or_default();
+    let mut attempts = cookies(&request.headers, &ATTEMPT_COOKIES).into_iter().filter_map(Attempt::read);
+    let Some(attempt) = attempts.find(|attempt| attempt.state() == given("state")) else {
+        let why = "this sign-in started in another browser, or more than ten minutes ago. Try again";
+        return show_form(&context, &request.headers, StatusCode::BAD_REQUEST, Some(why));
+    };
+    let mut response = match come_in(&context, &attempt, given("code"), given("error")).await {
+        Ok(session) => {
+            let mut response = send_on(&context, &request, &attempt.page)?;
+            set_cookie(&mut response, SESSION_COOKIES, &attempt.origin, "Strict", &session, SESSION_MS / 1_000);
+            response
+        }
+        Err(problem) => show_form(&context, &request.headers, problem.status, Some(&problem.detail))?,
+    };
+    set_cookie(&mut response, ATTEMPT_COOKIES, &attempt.origin, "Lax", "", 0);
+    Ok(response)
+}
+
+/// Begins a session after the provider has identified the user. Each attempt creates at most one session, on all controllers together.
+async fn come_in(context: &Context, attempt: &Attempt, code: &str, error: &str) -> Result<String, Problem> {
+    if !error.is_empty() {
+        let said: String = error.chars().filter(|c| c.is_ascii_graphic()).take(50).collect();
+        return Err(forbidden(format!("the identity provider has refused your sign-in: {said}")));
+    }
+    let key = Some(format!("sign-in {}", attempt.state()));
+    let engine = &context.unguarded.engine;
+    if engine.is_repeated(&Asker { key: key.clone(), ..Asker::default() }) {
+        return Err(forbidden("this sign-in has already been used. Try again"));
+    }
+    let identity = context.providers.finish(attempt, code).await.map_err(problem)?;
+    let caller = Caller::of_identity(&engine.access_rules().await?, identity, context.caller.address)?;
+    let asker = Asker { key, ..caller.asker(None) };
+    tokens::begin_session(&context.of(caller), asker).await
+}
+
+fn problem(trouble: Trouble) -> Problem {
+    match trouble {
+        Trouble::Refused(why) => forbidden(why),
+        Trouble::Away(why) => {
+            log::warn!("nobody can sign in, because the identity provider fails: {why}");
+            Problem::unavailable(
+                "the identity provider has sent an invalid response. Try again, or use a token. The log of the server has the details",
+            )
+        }
+    }
+}
+
+/// A page that leads on automatically. A redirect would count as a part of the previous form, or of the other site.
+fn send_on(context: &Arc<Context>, request: &Request, address: &str) -> Answer {
+    let mut response = Visit::of(context, &request.headers).answer(StatusCode::OK, "none", "Sign in", &ui::going_on(address))?;
+    super::reply::set(&mut response, REFRESH, &format!("0;url={address}"));
+    Ok(response)
+}
+
+/// The address of this server for the browser. It was checked against `Host`.
+fn origin(request: &Request) -> &str {
+    request.headers.get(ORIGIN).and_then(|origin| origin.to_str().ok()).unwrap_or_default()
 }
 
 /// `POST /ui/sign-out`
@@ -54,14 +145,16 @@ pub async fn end(context: Arc<Context>, mut request: Request) -> Answer {
         context.engine.put_token(id, None, context.caller.asker(None)).await?;
     }
     let mut response = redirect("/ui/");
-    [true, false].into_iter().for_each(|is_secret| set_cookie(&mut response, is_secret, "", 0));
+    for origin in ["https://", "http://"] {
+        set_cookie(&mut response, SESSION_COOKIES, origin, "Strict", "", 0);
+    }
     Ok(response)
 }
 
-/// No script reads it, and no other site's page sends it. The browser sends the first one over TLS only.
-fn set_cookie(response: &mut Response, is_secret: bool, value: &str, age_s: i64) {
-    let (name, secure) = if is_secret { (SESSION_COOKIES[0], "; Secure") } else { (SESSION_COOKIES[1], "") };
-    let cookie = format!("{name}={value}; Path=/; Max-Age={age_s}; HttpOnly; SameSite=Strict{secure}");
+/// Sets a cookie that scripts can't read. The first of the two names is for TLS: browsers never send it over plain text.
+fn set_cookie(response: &mut Response, names: [&str; 2], origin: &str, same_site: &str, value: &str, age_s: i64) {
+    let (name, secure) = if origin.starts_with("https://") { (names[0], "; Secure") } else { (names[1], "") };
+    let cookie = format!("{name}={value}; Path=/; Max-Age={age_s}; HttpOnly; SameSite={same_site}{secure}");
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {
         response.headers_mut().append(SET_COOKIE, cookie);
     }
@@ -79,7 +172,7 @@ fn show(context: &Arc<Context>, request: &Request, status: StatusCode, made: Opt
     visit.answer(status, "tokens", "Tokens", &ui::tokens(&TokensPage { tokens: &tokens, made, wrong }, &visit.clock))
 }
 
-/// `POST /ui/tokens`: makes a token, or revokes one.
+/// `POST /ui/tokens`: creates or revokes a token.
 pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
     let pairs = form(&mut request).await?;
     let given = |wanted: &str| pairs.iter().find(|(name, _)| name == wanted).map_or("", |(_, value)| value.trim());
@@ -87,15 +180,19 @@ pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
         context.engine.put_token(given("revoke"), None, context.caller.asker(None)).await?;
         return Ok(redirect("/ui/tokens"));
     }
+    if !given("person").is_empty() {
+        tokens::end_sessions(&context, given("person")).await?;
+        return Ok(redirect("/ui/tokens"));
+    }
     match make(&context, given("name"), given("role"), given("folder"), given("days")).await {
-        // Shown in the answer itself: it must stand in no address and no history.
+        // Shown directly in the response, because the token must not appear in an address or in the history of the browser.
         Ok(text) => show(&context, &request, StatusCode::OK, Some(&text), None),
         Err(problem) => show(&context, &request, problem.status, None, Some(&problem.detail)),
     }
 }
 
 async fn make(context: &Context, name: &str, role: &str, folder: &str, days: &str) -> Result<String, Problem> {
-    let role = Role::ALL.into_iter().find(|known| known.name() == role).ok_or_else(|| Problem::malformed("there is no such role"))?;
+    let role = tokens::role(role)?;
     let folder = if folder.is_empty() { None } else { Some(folders::path(folder, "folder")?.into()) };
     let days: i64 = days.parse().ok().filter(|days| (1..=3_660).contains(days)).unwrap_or(90);
     let now: UnixMs = context.engine.checked_now().await?;

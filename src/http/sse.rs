@@ -1,15 +1,15 @@
-//! Server-sent events (WHATWG HTML, section 9.2): how output parts become events.
+//! Server-sent events (WHATWG HTML, section 9.2): converts parts of output to events.
 
 use crate::model::{OutputPart, Stream};
 
-/// Milliseconds after which a client whose connection broke connects again.
+/// After how many milliseconds a client reconnects.
 pub const RECONNECT: &str = "retry: 1000\n\n";
-/// What keeps a silent connection alive.
+/// Keeps an idle connection open.
 pub const COMMENT: &str = ": nothing new\n\n";
-/// Bytes of a UTF-8 sequence without its last one, at most.
+/// Maximum length of an incomplete UTF-8 character.
 const CUT_BYTES_MAX: usize = 3;
 
-/// One event. A reader gets `data` back with its line ends as `\n`, be they `\n`, `\r\n` or `\r`: the format knows no other.
+/// Formats an event. In `data`, the reader gets `\n` for all kinds of line ends (`\n`, `\r\n`, `\r`), because the format has no others.
 pub fn event(kind: &str, id: u64, data: &str) -> String {
     let mut text = format!("id: {id}\nevent: {kind}\n");
     let lines = data.replace("\r\n", "\n").replace('\r', "\n");
@@ -29,19 +29,19 @@ pub fn stream_name(stream: Stream) -> &'static str {
     }
 }
 
-/// Turns consecutive parts into events. An event's id is the offset behind what has been shown, from where a reader may go on.
+/// Converts consecutive parts to events. The id of an event is the offset after its text, from which a reader can continue.
 ///
-/// Bytes that are no UTF-8 become U+FFFD; a character that lies across two parts is kept whole.
+/// Invalid UTF-8 becomes U+FFFD. A character in two parts stays complete.
 pub struct PartEvents {
     wanted: Option<Stream>,
-    /// The offset behind the last part.
+    /// The offset after the last part.
     expected: u64,
-    /// The beginning of a character whose rest has not come yet.
+    /// The beginning of an incomplete character.
     held: Option<(Stream, Vec<u8>)>,
 }
 
 impl PartEvents {
-    /// `from` is the offset of the first part to come, if nothing before it was dropped.
+    /// `from` is the offset of the first part, if nothing before it was dropped.
     pub fn new(from: u64, wanted: Option<Stream>) -> PartEvents {
         PartEvents { wanted, expected: from, held: None }
     }
@@ -69,20 +69,20 @@ impl PartEvents {
         self.held = (!held.is_empty()).then_some((part.stream, held));
     }
 
-    /// Appends what was held back, if something was: its rest does not come any more.
+    /// Appends the incomplete character, if there is one, because the output has ended.
     pub fn finish(&mut self, text: &mut String) {
         if let Some((stream, held)) = self.held.take() {
             text.push_str(&event(stream_name(stream), self.expected, &String::from_utf8_lossy(&held)));
         }
     }
 
-    /// The offset behind the last part.
+    /// The offset after the last part.
     pub fn offset(&self) -> u64 {
         self.expected
     }
 }
 
-/// How many bytes at the end are the beginning of a character that is not whole.
+/// How many bytes at the end are an incomplete character.
 fn cut_bytes(bytes: &[u8]) -> usize {
     let tail = &bytes[bytes.len().saturating_sub(CUT_BYTES_MAX)..];
     let Some(lead) = tail.iter().rposition(|byte| byte & 0b1100_0000 != 0b1000_0000) else { return 0 };
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_utf8_is_replaced_and_never_held_for_long() {
+    fn invalid_utf8_is_replaced_and_never_held_back_for_long() {
         let parts = [part(0, Stream::Stdout, b"a\xff\xfe"), part(3, Stream::Stdout, b"b\xe2"), part(5, Stream::Stderr, b"c")];
         let text = events(0, None, &parts);
         assert_eq!(text.matches("data: ").count(), 4);

@@ -1,4 +1,4 @@
-//! `GET /jobs/{id}/explain`: why a job ran, or did not, at an instant: one sentence, what proves it, and what to do.
+//! `GET /jobs/{id}/explain`: explains why a job ran or did not run at an instant, with the evidence and advice.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use hyper::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::model::{CatchUp, Job, JobId, JobRecord, JobSpec, PausedBy, Reason, Run, RunState, Trigger, UnixMs};
+use crate::model::{CatchUp, Job, JobId, JobRecord, JobSpec, PausedBy, Reason, Run, RunState, Trigger, UnixMs, ending};
 use crate::schedule::{self, JobFires};
 use crate::store::RunFilter;
 
@@ -16,35 +16,37 @@ use super::request::Request;
 use super::router::Answer;
 use super::{Context, history, jobs, reply, revisions};
 
-/// Runs that are looked at around an instant, at most.
+/// How many runs around an instant are read.
 const RUNS_MAX: u32 = 1_000;
 const REVISIONS_MAX: u32 = 1_000;
-/// An instant without seconds means its whole minute.
+/// An instant without seconds stands for its whole minute.
 const MINUTE_MS: i64 = 60_000;
-/// How far back the run is looked for that was in the way.
+/// A clock change within this time of an instant is part of its explanation.
+const CLOCK_CHANGE_MS: i64 = 2 * 3_600_000;
+/// How far back to search for the run that blocked this one.
 const LONG_RUN_MS: i64 = 7 * 86_400_000;
 
-/// Why a job ran, or did not run, at an instant.
+/// Explains why a job ran, or did not run, at a given time.
 #[derive(Clone, PartialEq, Debug, Serialize, JsonSchema)]
 pub struct Explanation {
-    /// The instant: the one that you asked for, or the run that was due within that minute.
+    /// The time that is explained: the one in the request, or that of the run in this minute.
     pub at: UnixMs,
     /// The answer, in one sentence.
     pub answer: String,
-    /// What shows that it is so.
+    /// The facts behind the answer.
     pub evidence: Vec<String>,
     /// What you can do.
     pub advice: Vec<String>,
-    /// The run that was due then, if there is one.
+    /// The run that was due at that time.
     pub run: Option<Run>,
-    /// The run that was in the way.
+    /// The previous run that was still running.
     pub blocked_by: Option<Run>,
 }
 
 /// `GET /jobs/{id}/explain?at=`
 pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
     let id = request.job_id()?;
-    let at = history::read_instant(&request.query, "at")?.ok_or_else(|| not_allowed("at", "", "the time that you ask about"))?;
+    let at = history::read_instant(&request.query, "at")?.ok_or_else(|| not_allowed("at", "", "a time, such as 2026-01-31T12:00:00Z"))?;
     let is_current = context.engine.catch_up().await;
     let explanation = of(&context, id, at).await?.ok_or_else(|| jobs::absent(is_current))?;
     let mut response = reply::json(StatusCode::OK, &explanation)?;
@@ -52,38 +54,79 @@ pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
     Ok(response)
 }
 
-/// None: there never was such a job.
+/// None if the job has never existed.
 pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Explanation>, Problem> {
     let records = revisions::records(context, id, REVISIONS_MAX).await?;
     let Some(newest) = records.first() else { return Ok(None) };
-    let filter = RunFilter { job: Some(id), since: Some(at - LONG_RUN_MS), until: None, states: Vec::new() };
-    let name = revisions::spec(newest).map(|spec| spec.name);
-    let paused_by = name.and_then(|name| context.engine.paused_by(&name));
-    let mut story = Story { records: &records, at, now: context.now_to_show(), runs: Vec::new(), paused_by };
+    let paused_by = revisions::spec(newest).and_then(|spec| context.engine.paused_by(&spec.name));
+    let records = back_to(context, records, at).await?;
+    let mut story = Story { records: &records, at, now: context.now_to_show(), runs: Vec::new(), paused_by, last_start: None };
     story.at = story.due().unwrap_or(at);
-    // Rows for several skipped runs stand at the last of them, so what covers this instant may be much later.
-    let later = RunFilter { since: Some(story.at), ..filter.clone() };
-    let before = RunFilter { until: Some(story.at), ..filter };
-    let skipped = RunFilter { states: vec![RunState::Skipped], ..later.clone() };
-    let exact = RunFilter { until: Some(story.at + 1), ..later };
-    for filter in [exact, skipped, before] {
+    let exact = RunFilter { job: Some(id), since: Some(story.at), until: Some(story.at + 1), states: Vec::new() };
+    let launched = RunState::ALL.into_iter().filter(|state| *state != RunState::Skipped).collect();
+    let before = RunFilter { job: Some(id), since: Some(at - LONG_RUN_MS), until: Some(story.at), states: launched };
+    for filter in [exact, before] {
         story.runs.extend(history::page(&*context.store, &*context.engine, &filter, None, RUNS_MAX).await?.runs);
+    }
+    if story.run().is_none() {
+        story.runs.extend(first_skips(context, id, story.at).await?);
+    }
+    if story.run().is_some_and(ending::is_of_outage) {
+        let states = vec![RunState::Succeeded, RunState::Failed, RunState::TimedOut];
+        let before = RunFilter { job: None, since: Some(at - LONG_RUN_MS), until: Some(story.at), states };
+        let newest = history::page(&*context.store, &*context.engine, &before, None, 1).await?.runs.pop();
+        story.last_start = newest.and_then(|run| run.started_at);
     }
     Ok(Some(story.tell()))
 }
 
-/// What is known of a job around an instant. Pure.
+/// Reads older revisions until one was in force at `at`. Drops those that are too new to matter.
+async fn back_to(context: &Context, mut records: Vec<JobRecord>, at: UnixMs) -> Result<Vec<JobRecord>, Problem> {
+    while let Some(oldest) = records.last().filter(|oldest| oldest.effective_from >= at) {
+        let older = context.store.revisions(oldest.id, Some(oldest.revision), REVISIONS_MAX).await?;
+        if older.is_empty() {
+            break;
+        }
+        records.retain(|record| record.effective_from < at + MINUTE_MS);
+        records.extend(older);
+    }
+    Ok(records)
+}
+
+/// The first skipped rows from `at` on. A row for several runs has the instant of the last one, so the row for `at` may be much later.
+/// The history lists the newest rows first, so this halves the time span until its rows fit on one page.
+async fn first_skips(context: &Context, job: JobId, at: UnixMs) -> Result<Vec<Run>, Problem> {
+    let mut filter = RunFilter { job: Some(job), since: Some(at), until: None, states: vec![RunState::Skipped] };
+    let (mut found, mut empty_until) = (Vec::new(), at);
+    loop {
+        let page = history::page(&*context.store, &*context.engine, &filter, None, RUNS_MAX).await?;
+        match filter.until {
+            Some(until) if page.runs.is_empty() => empty_until = until,
+            _ if page.next.is_none() => return Ok(page.runs),
+            _ => found = page.runs,
+        }
+        let unknown_ms = found.last().map_or(0, |oldest| oldest.scheduled_at.since(empty_until));
+        if unknown_ms <= 0 {
+            return Ok(found);
+        }
+        filter.until = Some(empty_until + (unknown_ms + 1) / 2);
+    }
+}
+
+/// The known facts about a job around an instant. Pure.
 struct Story<'a> {
-    /// Newest first.
+    /// The newest first.
     records: &'a [JobRecord],
     at: UnixMs,
     now: UnixMs,
     runs: Vec<Run>,
     paused_by: Option<PausedBy>,
+    /// The last start of any job before an outage.
+    last_start: Option<UnixMs>,
 }
 
 impl Story<'_> {
-    /// The version of the job that counted for a run that was due at `at`.
+    /// The revision that was in force for a run at `at`.
     fn in_force(&self, at: UnixMs) -> Option<&JobRecord> {
         self.records.iter().find(|record| record.effective_from < at)
     }
@@ -94,11 +137,16 @@ impl Story<'_> {
         Some(Job { id, revision, created_at, updated_at, effective_from, spec })
     }
 
-    /// The run that was due at this instant or, if that is a whole minute, within it.
+    /// The run that was due at this instant. If the instant is a whole minute, any run within it.
     fn due(&self) -> Option<UnixMs> {
         let end = if self.at.0 % MINUTE_MS == 0 { self.at + (MINUTE_MS - 1) } else { self.at };
-        let job = Story::job(self.in_force(end)?)?;
-        JobFires::of(&job).ok()?.next_after(self.at - 1).filter(|due| *due <= end)
+        // Each revision applies from its own instant up to that of the next one.
+        let untils = [end].into_iter().chain(self.records.iter().map(|record| record.effective_from.min(end)));
+        let mut in_order = self.records.iter().zip(untils).collect::<Vec<_>>().into_iter().rev();
+        in_order.find_map(|(record, until)| {
+            let job = Story::job(record).filter(|_| record.effective_from < until && self.at <= until)?;
+            JobFires::of(&job).ok()?.next_after(record.effective_from.max(self.at - 1)).filter(|due| *due <= until)
+        })
     }
 
     fn tell(&self) -> Explanation {
@@ -107,27 +155,35 @@ impl Story<'_> {
             answer: String::new(),
             evidence: Vec::new(),
             advice: Vec::new(),
-            run: self.runs.iter().filter(|run| self.is_about(run)).min_by_key(|run| run.attempt).cloned(),
+            run: self.run().cloned(),
             blocked_by: None,
         };
-        let Some(record) = self.in_force(self.at) else {
+        // A manual run uses the newest revision, even before that is in force for the schedule.
+        let manual = self.run().filter(|run| run.trigger == Trigger::Manual);
+        let used = manual.and_then(|run| self.records.iter().find(|record| record.revision == run.job_revision));
+        let Some(record) = used.or_else(|| self.in_force(self.at)) else {
             let first = self.records.last().map_or(self.at, |record| record.effective_from);
-            told.answer = format!("The job did not exist yet: its first version counts from {first}.");
+            told.answer = match self.records.last().filter(|record| record.revision > 1) {
+                Some(_) => format!("The history of this job begins later, at {first}."),
+                None => format!("The job did not exist yet. It was created at {first}."),
+            };
             return told;
         };
-        let author = format!("version {}, written by {} at {}", record.revision, record.author, record.updated_at);
+        let author = format!("version {}, by {} at {}", record.revision, record.author, record.updated_at);
         let Some(job) = Story::job(record) else {
-            told.answer = format!("The job had been deleted, by {} at {}.", record.author, record.updated_at);
+            told.answer = format!("The job was deleted by {} at {}.", record.author, record.updated_at);
             return told;
         };
+        let change = JobFires::of(&job).ok().and_then(|fires| fires.clock_changes(self.at - CLOCK_CHANGE_MS, 1).pop());
+        told.evidence.extend(change.filter(|change| change.at <= self.at + CLOCK_CHANGE_MS).map(|change| change.in_words));
         if let Some(run) = told.run.clone() {
             told.evidence.push(format!("{}: {author}.", said(&job.spec)));
             self.tell_run(&mut told, &run, &job.spec);
             return told;
         }
         if !job.spec.is_enabled {
-            told.answer = format!("The job was paused, by {} at {}.", record.author, record.updated_at);
-            told.advice.push(format!("To let it run again: `chrono-flow job resume {}`.", job.id));
+            told.answer = self.who_paused(record);
+            told.advice.push(format!("To resume it: `chrono-flow job resume {}`.", job.id));
             return told;
         }
         told.evidence.push(format!("{}: {author}.", said(&job.spec)));
@@ -135,63 +191,80 @@ impl Story<'_> {
         told
     }
 
-    /// Whether a row stands for a run that was due at this instant.
-    fn is_about(&self, run: &Run) -> bool {
-        run.trigger != Trigger::Manual && run.scheduled_at >= self.at && run.skipped_from.unwrap_or(run.scheduled_at) <= self.at
+    fn is_paused(record: &JobRecord) -> bool {
+        revisions::spec(record).is_some_and(|spec| !spec.is_enabled)
     }
 
-    /// Nothing is recorded for this instant.
+    /// Names the author who began the pause that this revision is part of. Others may have edited the job since.
+    fn who_paused(&self, paused: &JobRecord) -> String {
+        let older = self.records.iter().filter(|record| record.revision < paused.revision);
+        let first = older.take_while(|record| Story::is_paused(record)).last().unwrap_or(paused);
+        if first.revision == 1 || self.records.iter().any(|record| record.revision + 1 == first.revision) {
+            format!("The job was paused by {} at {}.", first.author, first.updated_at)
+        } else {
+            format!("The job was paused at {} or earlier.", first.updated_at)
+        }
+    }
+
+    /// Describes the current pause of a folder. The ledger keeps neither its start nor its author, and no earlier pauses.
+    fn tell_folder_pause(&self, told: &mut Explanation) {
+        if let Some(pause) = self.paused_by.as_ref().filter(|pause| pause.until.is_none_or(|until| self.now < until)) {
+            let until = pause.until.map(|until| format!(", until {until}")).unwrap_or_default();
+            let reason = pause.reason.as_deref().map(|reason| format!(": {}", reason.trim_end_matches('.'))).unwrap_or_default();
+            told.evidence.push(format!("The folder `{}` is paused now{until}{reason}.", pause.folder));
+        }
+        told.advice.push("Admins can see who changed a folder: `chrono-flow audit list`.".to_owned());
+    }
+
+    /// Whether a row represents the run at this instant. A row for several runs stands only for the instants at which the job was due.
+    fn is_about(&self, run: &Run) -> bool {
+        let is_within = run.skipped_from.is_some_and(|from| (from..run.scheduled_at).contains(&self.at));
+        let is_due = || self.due() == Some(self.at);
+        match run.trigger {
+            // If a scheduled run has the same instant, the question is about that one.
+            Trigger::Manual => run.scheduled_at == self.at && !is_due(),
+            _ => run.scheduled_at == self.at || (is_within && is_due()),
+        }
+    }
+
+    /// The last attempt.
+    fn run(&self) -> Option<&Run> {
+        self.runs.iter().filter(|run| self.is_about(run)).max_by_key(|run| run.attempt)
+    }
+
+    /// Explains why there is no record for this instant.
     fn tell_absence(&self, told: &mut Explanation, job: &Job) {
         let fires = JobFires::of(job).ok();
         let is_due = fires.as_ref().is_some_and(|fires| fires.has(self.at));
         if is_due && self.at > self.now {
-            told.answer = "It is due then, and has not run yet.".to_owned();
+            told.answer = "It is due at that time, and has not run yet.".to_owned();
             if let Some(pause) = &self.paused_by
                 && pause.until.is_none_or(|until| self.at < until)
             {
                 told.answer = format!("It will be skipped: the folder `{}` is paused.", pause.folder);
+                self.tell_folder_pause(told);
             }
         } else if is_due {
-            told.answer = "It was due, and nothing is recorded for it: the history of that time is gone, or not written yet.".to_owned();
+            told.answer =
+                "It was due, but the history has no run for this time. The history is already deleted, or not written yet.".to_owned();
         } else {
             told.answer = match (job.spec.schedule.is_some(), job.spec.at) {
-                (false, None) => "The job has no schedule: it runs only when somebody starts it.".to_owned(),
-                (false, Some(at)) => format!("It was not due then: the job runs once, at {at}."),
-                (true, _) => "It was not due then.".to_owned(),
+                (false, None) => "The job has no schedule. It runs only when somebody starts it.".to_owned(),
+                (false, Some(at)) => format!("It was not due at that time. The job runs once, at {at}."),
+                (true, _) => "It was not due at that time.".to_owned(),
             };
             let Some(fires) = fires.filter(|_| job.spec.schedule.is_some()) else { return };
             let before = fires.last_between(UnixMs::MIN, self.at, 1).pop();
-            told.evidence.extend(before.map(|before| format!("Due before that: {before}.")));
-            told.evidence.extend(fires.next_after(self.at).map(|next| format!("Due after that: {next}.")));
+            told.evidence.extend(before.map(|before| format!("It was due before, at {before}.")));
+            told.evidence.extend(fires.next_after(self.at).map(|next| format!("It is due next at {next}.")));
         }
     }
 
     fn tell_run(&self, told: &mut Explanation, run: &Run, spec: &JobSpec) {
-        let output = format!("To see what it printed: `chrono-flow run logs {}`.", run.id);
-        let took = |run: &Run| match (run.started_at, run.finished_at) {
-            (Some(started), Some(finished)) => format!(" after {}", span(finished.since(started))),
-            _ => String::new(),
-        };
-        let worker = run.worker_id.as_ref().map_or("a worker".to_owned(), |worker| worker.to_string());
-        let cause = run.error.as_deref().map(|error| format!(": {error}")).unwrap_or_default();
+        let output = format!("To see its output: `chrono-flow run logs {}`.", run.id);
         told.answer = match run.state {
-            RunState::Succeeded => format!("It ran on {worker}, and succeeded{}.", took(run)),
-            RunState::Failed => match (run.exit_code, run.signal) {
-                (Some(code), _) => format!("It ran on {worker}, and failed{} with exit code {code}.", took(run)),
-                (_, Some(signal)) => format!("It ran on {worker}, and signal {signal} ended it{}.", took(run)),
-                _ => format!("It could not start{cause}."),
-            },
-            RunState::TimedOut => format!("It ran on {worker}, and was stopped{}, because `timeout_s` was over.", took(run)),
-            RunState::Cancelled if run.reason == Some(Reason::Replaced) => {
-                "A newer run of the job stopped it (`overlap: replace`).".to_owned()
-            }
-            RunState::Cancelled => "Somebody cancelled it.".to_owned(),
-            RunState::Running => format!("It is running on {worker}."),
-            RunState::Staged => format!("{worker} has it, and starts it when it is due{cause}."),
-            RunState::Queued => "It waits: for a previous run, for the time of a retry, or for a worker.".to_owned(),
-            RunState::Unreachable => format!("{worker} has it, and is silent. The command may still run."),
-            RunState::Lost => format!("It was lost with {worker}{cause}."),
             RunState::Skipped => self.tell_skip(told, run, spec),
+            _ => ending::sentence(run),
         };
         if run.started_at.is_some() {
             told.advice.push(output);
@@ -199,9 +272,16 @@ impl Story<'_> {
         if let Some(started) = run.started_at {
             told.evidence.push(format!("It started at {started}, {} ms after it was due.", started.since(run.scheduled_at)));
         }
+        let mut earlier: Vec<&Run> = self.runs.iter().filter(|other| self.is_about(other) && other.attempt < run.attempt).collect();
+        earlier.sort_by_key(|run| run.attempt);
+        earlier.dedup_by_key(|run| run.attempt);
+        for run in earlier {
+            let reason = run.reason.map_or(String::new(), |reason| format!(" ({})", reason.name()));
+            told.evidence.push(format!("Attempt {} {}{reason}: {}.", run.attempt, run.state.name(), run.id));
+        }
         if let Some(count) = run.skipped_count {
             let from = run.skipped_from.unwrap_or(run.scheduled_at);
-            told.evidence.push(format!("It is one of {count} that were skipped for the same reason, from {from} to {}.", run.scheduled_at));
+            told.evidence.push(format!("{count} runs were skipped for the same reason, from {from} to {}.", run.scheduled_at));
         }
     }
 
@@ -215,14 +295,11 @@ impl Story<'_> {
                         && other.finished_at.is_none_or(|at| at >= self.at)
                 };
                 told.blocked_by = self.runs.iter().find(goes_on).cloned();
-                told.advice = vec![run_now, "To let it wait instead of skipping it: `--overlap queue_one`.".to_owned()];
-                match &told.blocked_by {
-                    Some(other) => {
-                        let until = other.finished_at.map_or("still goes on".to_owned(), |at| format!("went on until {at}"));
-                        told.evidence.push(format!("The run of {} {until}: {}.", other.scheduled_at, other.id));
-                        format!("It was skipped, because the run of {} was still going.", other.scheduled_at)
-                    }
-                    None => "It was skipped, because a previous run was still going.".to_owned(),
+                told.advice = vec![run_now, "To let it wait for the previous run: `--overlap queue_one`.".to_owned()];
+                if let Some(other) = &told.blocked_by {
+                    let until = other.finished_at.map_or("is still running".to_owned(), |at| format!("ended at {at}"));
+                    told.evidence.push(format!("The run of {} {until}: {}.", other.scheduled_at, other.id));
+                    return format!("It was skipped, because the run of {} was still running.", other.scheduled_at);
                 }
             }
             Some(Reason::Missed) => {
@@ -230,34 +307,104 @@ impl Story<'_> {
                 if spec.catch_up == CatchUp::None {
                     told.advice.push("To start missed runs late: `--catch-up last`.".to_owned());
                 }
-                let deadline = spec.start_deadline_s;
-                format!("It was missed: it could not start within {deadline} s, because nothing was deciding, or no worker had room.")
+                if !ending::is_of_outage(run) {
+                    told.advice.push("Raise `--slots` of the workers, or add workers. The page Plan shows when they are full.".to_owned());
+                } else if let Some(decided_at) = run.finished_at {
+                    told.evidence.extend(self.last_start.map(|at| format!("The previous start of any job was at {at}.")));
+                    let (late, allowed) = (ending::span(decided_at.since(self.at)), spec.start_deadline_s);
+                    told.evidence.push(format!(
+                        "The scheduler decided about it at {decided_at}, {late} after it was due. `start_deadline_s` allows {allowed} s."
+                    ));
+                }
             }
             Some(Reason::NoWorker) => {
-                told.advice = vec!["Look at `chrono-flow worker list`.".to_owned(), run_now];
-                let cause = run.error.as_deref().unwrap_or("none had the labels that the job asks for");
-                format!("It was skipped, because no worker could take it: {cause}.")
+                told.advice = vec!["To see the workers and their labels: `chrono-flow worker list`.".to_owned(), run_now]
             }
             Some(Reason::Paused) => {
                 told.advice.push(run_now);
-                "It was skipped, because the job or its folder was paused.".to_owned()
+                // A pause of the job takes back runs that are decided already. So its revision counts only after their instants.
+                let took_it_back = |record: &&JobRecord| {
+                    record.effective_from >= self.at
+                        && run.finished_at.is_some_and(|at| record.updated_at <= at)
+                        && Story::is_paused(record)
+                };
+                match self.records.iter().rfind(took_it_back) {
+                    Some(record) => told.evidence.push(self.who_paused(record)),
+                    None => self.tell_folder_pause(told),
+                }
             }
-            Some(Reason::Deleted) => "It was taken back, because the job was deleted.".to_owned(),
-            Some(Reason::Superseded) => "It was skipped, because a newer run took its place.".to_owned(),
-            reason => format!("It was skipped: {}.", reason.map_or("nobody knows why", Reason::name)),
+            _ => {}
         }
+        ending::sentence(run)
     }
 }
 
-fn span(ms: i64) -> String {
-    if ms < 1_000 { format!("{ms} ms") } else { format!("{:.1} s", ms as f64 / 1_000.0) }
-}
-
-/// When a job runs, in words.
+/// Describes when a job runs.
 fn said(spec: &JobSpec) -> String {
     match (&spec.schedule, spec.at) {
         (Some(text), _) => schedule::in_words(text, &spec.time_zone, schedule::seed(&spec.name)).unwrap_or_else(|_| text.to_string()),
         (None, Some(at)) => format!("Once, at {at}"),
         (None, None) => "Without a schedule".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::SpecText;
+
+    #[test]
+    fn a_minute_means_its_first_run_by_the_version_that_counted_then() {
+        let minute = UnixMs(1_790_000_040_000);
+        let record = |revision, from_ms: i64, schedule: &str, is_enabled| {
+            let at = minute + from_ms;
+            let spec = JobSpec { is_enabled, ..JobSpec::new("a", schedule, "true") };
+            let spec = Some(SpecText::of(&spec).unwrap());
+            JobRecord { id: JobId(1), revision, created_at: at, updated_at: at, effective_from: at, author: "x".into(), spec }
+        };
+        let due = |records: &[JobRecord], at_ms: i64| {
+            let story = Story { records, at: minute + at_ms, now: minute, runs: Vec::new(), paused_by: None, last_start: None };
+            story.due().map(|due| due.since(minute))
+        };
+        let each_second = record(1, -9_500, "* * * * * *", true);
+        let paused_later = [record(2, 26_500, "* * * * * *", false), each_second.clone()];
+        assert_eq!([due(&paused_later, 0), due(&paused_later, 30_000), due(&paused_later, 100)], [Some(0), Some(30_000), None]);
+        let moved = [record(2, 10_500, "40 * * * * *", true), record(1, -9_500, "30 * * * * *", true)];
+        assert_eq!([due(&moved, 0), due(&moved, 30_000)], [Some(40_000), None], "the run at 30 s was not due any more");
+        assert_eq!(due(&[each_second], -60_000), Some(-9_000), "the minute in which the job was created");
+    }
+
+    #[test]
+    fn a_pause_names_its_author_and_not_the_last_editor() {
+        let now = UnixMs(1_790_000_040_000);
+        let record = |revision, ago_ms: i64, author: &str, is_enabled| {
+            let at = now - ago_ms;
+            let spec = Some(SpecText::of(&JobSpec { is_enabled, ..JobSpec::new("a", "* * * * *", "true") }).unwrap());
+            JobRecord { id: JobId(1), revision, created_at: at, updated_at: at, effective_from: at, author: author.into(), spec }
+        };
+        let answer = |records: &[JobRecord]| {
+            let story = Story { records, at: now, now, runs: Vec::new(), paused_by: None, last_start: None };
+            story.tell().answer
+        };
+        let records = [record(4, 10, "dora", false), record(3, 20, "carl", false), record(2, 30, "bob", true), record(1, 40, "ann", false)];
+        assert_eq!(answer(&records), format!("The job was paused by carl at {}.", now - 20));
+        assert_eq!(answer(&records[3..]), format!("The job was paused by ann at {}.", now - 40));
+        assert_eq!(answer(&records[..1]), format!("The job was paused at {} or earlier.", now - 10));
+    }
+
+    #[test]
+    fn a_time_that_daylight_saving_skips_or_repeats_names_the_rule() {
+        let at: UnixMs = "2026-01-01T00:00:00Z".parse().unwrap();
+        let spec = Some(SpecText::of(&JobSpec { time_zone: "Europe/Berlin".into(), ..JobSpec::new("a", "30 2 * * *", "true") }).unwrap());
+        let records =
+            [JobRecord { id: JobId(1), revision: 1, created_at: at, updated_at: at, effective_from: at, author: "x".into(), spec }];
+        let evidence = |text: &str| {
+            let story =
+                Story { records: &records, at: text.parse().unwrap(), now: at, runs: Vec::new(), paused_by: None, last_start: None };
+            story.tell().evidence.join(" ")
+        };
+        assert!(evidence("2026-03-29T02:30:00+01:00").contains("runs at 03:00 and not at 02:30"));
+        assert!(evidence("2026-10-25T02:30:00+01:00").contains("runs at 02:30 the first time only"));
+        assert!(!evidence("2026-03-28T02:31:00+01:00").contains("the clock"));
     }
 }

@@ -1,4 +1,4 @@
-//! `apply`: one command, what it answers, what it touched. Also the small steps that the commands are made of.
+//! `apply` changes the ledger by one command. Also the small steps that several commands share.
 
 use std::sync::Arc;
 
@@ -9,15 +9,15 @@ use super::command::{Command, Effect, Lane, Reply};
 use super::packed::PackedJob;
 use super::state::{Assignment, Ledger, OpenRun, Output, Waiting, WaitingKind, blank};
 
-/// Attempts of one launch, at most: those that fail, and those that are lost with their workers.
+/// Maximum number of attempts of one launch: those that failed, and those that were lost with their workers.
 const ATTEMPTS_MAX: u32 = limits::RETRY_MAX_ATTEMPTS_MAX + limits::WORKER_STOPS_MAX;
-/// Recorded runs that may wait for their output, at most; the oldest are forgotten first.
+/// Maximum number of recorded runs with missing output. The oldest are forgotten first.
 const OUTPUTS_MAX: usize = 100_000;
 
-/// Where a command stands in the log, and what it has touched so far.
+/// The position of a command in the log, and the effects so far.
 pub(super) struct Turn<'a> {
     pub index: u64,
-    /// Counts the rows that the entry leaves for the database.
+    /// Counts the rows that this entry creates for the database.
     row: u32,
     pub effects: &'a mut Vec<Effect>,
 }
@@ -27,7 +27,7 @@ impl Turn<'_> {
         self.effects.push(effect);
     }
 
-    /// The next row's place in its lane.
+    /// The position of the next row in its lane.
     pub fn place(&mut self) -> (u64, u32) {
         self.row += 1;
         self.touch(Effect::Unrecorded);
@@ -36,7 +36,7 @@ impl Turn<'_> {
 }
 
 impl Ledger {
-    /// Applies the commands of one entry, in order. `effects` gets what they touched.
+    /// Applies the commands of one entry in order. Appends to `effects` what they changed.
     pub fn apply(&mut self, index: u64, commands: Vec<Command>, effects: &mut Vec<Effect>) -> Vec<Reply> {
         let mut turn = Turn { index, row: 0, effects };
         let mut replies = Vec::with_capacity(commands.len());
@@ -85,12 +85,14 @@ impl Ledger {
             Command::Put { request, kind, key, value } => self.put(turn, &request, kind, key, value),
             Command::Audit(asked) => self.record_audit(&Before::default(), &Reply::Done, *asked),
             Command::ForgetAudit { up_to } => self.forget_audit(up_to),
+            Command::Join { at, invitation, worker, key } => self.join(at, invitation, &worker, key),
             Command::SetParameters { run, parameters } => {
                 if self.open.contains_key(&run) || self.waiting_runs.contains_key(&run) {
                     self.parameters.insert(run, Arc::new(parameters));
                 }
                 Reply::Done
             }
+            Command::Tell(tell) => self.apply_tell(tell),
         }
     }
 
@@ -101,12 +103,12 @@ impl Ledger {
         Reply::Done
     }
 
-    /// Whether a further run of this job has to wait (PROTOCOL B7): one is open, or another fire waits already.
+    /// Whether a further run of this job must wait (PROTOCOL B7): a run is open, or another fire is waiting.
     pub fn is_blocked(&self, job: JobId, overlap: Overlap) -> bool {
         overlap != Overlap::Allow && (self.open_runs_of(job).next().is_some() || self.waiting_of(job).next().is_some())
     }
 
-    /// Opens a run, for `session` if it still stands, else for nobody.
+    /// Opens a run, and assigns it to `session` if that is still open.
     pub(super) fn open(&mut self, turn: &mut Turn, mut run: OpenRun, session: Option<SessionId>) {
         run.assigned = None;
         self.assign_to(&mut run, session);
@@ -115,7 +117,7 @@ impl Ledger {
         self.open.insert(run.id, Arc::new(run));
     }
 
-    /// What the worker gets is the job as it is now (PROTOCOL B6). The epoch tells this assignment from earlier ones.
+    /// Assigns the current revision of the job (PROTOCOL B6), with a new epoch.
     fn assign_to(&self, run: &mut OpenRun, session: Option<SessionId>) {
         let Some(session) = session.filter(|session| self.session(*session).is_some()) else { return };
         let Some(job) = self.jobs.get(&run.job).cloned() else { return };
@@ -124,7 +126,7 @@ impl Ledger {
         run.assigned = Some(Assignment { session, epoch: run.epoch, job, dies_with_lease });
     }
 
-    /// Takes a run out of the open ones and leaves its row for the database. Whoever waits for it may go on.
+    /// Closes an open run, and creates its row for the database. Fires that wait for it can go on.
     pub(super) fn end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
         let mut row = run.to_run(self);
         if outcome.started_at.is_none() && matches!(outcome.state, RunState::Skipped | RunState::Cancelled) {
@@ -151,16 +153,17 @@ impl Ledger {
         turn.touch(Effect::Waiting(waiting.job));
     }
 
-    /// The waiting fire ends here, unlaunched.
+    /// Ends a waiting fire without a launch.
     pub(super) fn end_waiting(&mut self, turn: &mut Turn, waiting: &Waiting, state: RunState, reason: Reason, at: UnixMs) {
         let mut row = waiting.to_run(self);
         self.stop_waiting(turn, waiting);
         self.parameters.remove(&waiting.id);
         row.close(&Outcome::unstarted(state, Some(reason), at));
         self.leave_row(turn, row);
+        self.tell_end(waiting.id);
     }
 
-    /// A row for the database; of one run the newest counts.
+    /// Creates a row for the database. It replaces an earlier row of the same run.
     pub(super) fn leave_row(&mut self, turn: &mut Turn, row: Run) {
         let place = turn.place();
         if let Some(older) = self.unrecorded_runs.insert(row.id, place) {
@@ -193,11 +196,11 @@ impl Ledger {
         Reply::Done
     }
 
-    /// Its worker keeps the output of a run until the database has that too.
+    /// Notes a run whose worker must keep the output until the database has it.
     fn keep_output(&mut self, run: &Run, closed_at: u64, is_missing: bool) {
         match run.worker_id.clone().filter(|_| is_missing) {
             Some(worker) => {
-                // A row that was written again counts from its run's end.
+                // If the row was written again, the index of the run's end stays.
                 let closed_at = self.outputs.get(&run.id).map_or(closed_at, |known| known.closed_at);
                 self.outputs.insert(run.id, Output { worker, closed_at });
                 if let Some(oldest) = self.outputs.get_min().map(|(run, _)| *run).filter(|_| self.outputs.len() > OUTPUTS_MAX) {
@@ -208,7 +211,7 @@ impl Ledger {
         }
     }
 
-    /// A run as its first attempt begins.
+    /// Creates the first attempt of a run.
     pub(super) fn first_attempt(id: RunId, job: JobId, trigger: Trigger, scheduled_at: UnixMs) -> OpenRun {
         OpenRun {
             id,
@@ -238,7 +241,7 @@ impl Ledger {
         row
     }
 
-    /// Whether a run, or the one that it repeats, came from the schedule, and not from somebody. The ids of attempts tell.
+    /// Whether a run or the first of its attempts was scheduled, not manual. Its id shows that.
     pub fn is_of_schedule(&self, run: &Run) -> bool {
         match run.trigger {
             Trigger::Schedule | Trigger::CatchUp => true,
@@ -256,12 +259,12 @@ impl Ledger {
     }
 }
 
-/// The id of an attempt that follows another one, for all but the second attempt of a scheduled run.
+/// The id of the next attempt. The second attempt of a scheduled run has another kind of id.
 pub(super) fn retry_id(scheduled_at: UnixMs, previous: RunId, attempt: u32) -> RunId {
     RunId::at(scheduled_at, uuid::Uuid::new_v5(&previous.0, &attempt.to_be_bytes()).as_u128())
 }
 
-/// What a change that waits to be recorded counts for.
+/// The size of an unrecorded change.
 pub(super) fn change_bytes(change: &crate::model::JobRecord) -> u64 {
     100 + change.author.len() as u64 + change.spec.as_ref().map_or(0, |spec| spec.as_str().len() as u64)
 }

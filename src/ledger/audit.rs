@@ -1,6 +1,7 @@
-//! The audit in the ledger: a record for each command that did something for somebody, until the database has it.
+//! The audit in the ledger: one record for each command that changed something at a user's request. The records stay until the database has
+//! them.
 //!
-//! Records and the hash of the newest one are settings, so that snapshots have them.
+//! Records, and the hash of the newest one, are settings, so they are part of snapshots.
 
 use std::sync::Arc;
 
@@ -16,10 +17,11 @@ use super::state::{Ledger, Made};
 /// The kinds of settings.
 const RECORD: &str = "audit";
 const NEWEST: &str = "audit_newest";
-/// Records that wait for the database, at most. Beyond, the oldest ones go, and whoever verifies the audit finds the gap.
+/// Maximum number of records that wait for the database. Beyond that, the oldest are dropped, and a check of the audit reports the gap.
 const WAITING_MAX: u64 = 100_000;
 
-/// Who asked for the command that stands before this one in its entry. Alone, it is about something that is not in the ledger.
+/// Names the user who requested the previous command in the same entry. If it is the only command, it describes an action outside the
+/// ledger.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Audit {
     pub request: Request,
@@ -27,11 +29,11 @@ pub struct Audit {
     pub actor: Box<str>,
     pub address: Box<str>,
     pub action: Box<str>,
-    /// Of a job, the ledger knows it itself.
+    /// Empty for jobs, because the ledger knows the job.
     pub object: Box<str>,
 }
 
-/// What was there before a command.
+/// The state before a command.
 #[derive(Default)]
 pub(super) struct Before {
     job: Option<PackedJob>,
@@ -39,14 +41,12 @@ pub(super) struct Before {
 }
 
 impl Ledger {
-    /// Records that the database does not have yet, oldest first.
+    /// Records that are not in the database yet, oldest first.
     pub fn audit(&self) -> impl Iterator<Item = AuditRecord> {
-        let first: (Box<str>, Box<str>) = (RECORD.into(), "".into());
-        let records = self.settings.range(first..).take_while(|((kind, _), _)| **kind == *RECORD);
-        records.filter_map(|(_, text)| serde_json::from_str(text).ok())
+        self.settings_of(RECORD).filter_map(|(_, text)| serde_json::from_str(text).ok())
     }
 
-    /// The newest record's number and hash: the database must lead to it.
+    /// Number and hash of the newest record. The chain in the database must lead to it.
     pub fn audit_newest(&self) -> (u64, &str) {
         let newest = self.setting(NEWEST, "").and_then(|text| text.split_once(' '));
         newest.and_then(|(number, hash)| Some((number.parse().ok()?, hash))).unwrap_or((0, ""))
@@ -100,14 +100,15 @@ impl Ledger {
         Reply::Done
     }
 
-    /// The database has all records up to this one.
+    /// Removes the records up to this one, because the database has them.
     pub(super) fn forget_audit(&mut self, up_to: u64) -> Reply {
         let numbers: Vec<u64> = self.audit().map(|record| record.number).take_while(|number| *number <= up_to).collect();
         numbers.into_iter().for_each(|number| self.keep(RECORD, &key(number), None));
         Reply::Done
     }
 
-    fn keep(&mut self, kind: &str, key: &str, value: Option<String>) {
+    /// Sets or deletes a setting.
+    pub(super) fn keep(&mut self, kind: &str, key: &str, value: Option<String>) {
         let old = self.setting(kind, key).map_or(0, |old| setting_bytes(kind, key, old));
         let new = value.as_deref().map_or(0, |new| setting_bytes(kind, key, new));
         self.configured_bytes = self.configured_bytes + new - old;
@@ -119,7 +120,7 @@ impl Ledger {
     }
 }
 
-/// In the order of the numbers.
+/// Keeps the numeric order.
 fn key(number: u64) -> String {
     format!("{number:020}")
 }

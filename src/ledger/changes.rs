@@ -1,4 +1,4 @@
-//! Changes of configuration: they are checked here, take effect at the watermark, and leave a record (PROTOCOL A1 to A3, B3, B5).
+//! Changes of jobs and settings: checks them, lets them take effect at the watermark, and records them (PROTOCOL A1 to A3, B3, B5).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use super::command::{Change, Effect, Reply, Request, Write, Written};
 use super::packed::{Definition, Head, PackedJob};
 use super::state::{FOLDER, Ledger, Made, OpenRun, Waiting, name_hash};
 
-/// Bytes of all jobs and settings together, at most: a snapshot must hold them.
+/// Maximum size of all jobs and settings. They are part of each snapshot.
 const CONFIGURED_BYTES_MAX: u64 = 512 * 1024 * 1024;
-/// Requests that are remembered, at most; those that would be forgotten first make room.
+/// Maximum number of remembered requests. Those that expire first are dropped first.
 const REQUESTS_MAX: usize = 1_000_000;
 
 impl Ledger {
@@ -35,7 +35,7 @@ impl Ledger {
             },
             Change::Delete { job, expected } => self.delete(turn, &write, *job, *expected),
         };
-        // A refusal too: the client may have gone another way since.
+        // Remembers refusals, too. After a refusal, the client may have done something else, so a repetition must not succeed.
         let made = match reply {
             Reply::Written(written) => Made::Job(written),
             Reply::Stale { current } => Made::Stale(current),
@@ -49,7 +49,8 @@ impl Ledger {
 
     // ---- requests
 
-    /// What this request has come to already (PROTOCOL A3). Their age is told by the watermark: only good clocks move it.
+    /// The result of this request, if it was applied before (PROTOCOL A3). The watermark tells the age of requests, because only good
+    /// clocks move it.
     pub(super) fn made(&mut self, request: &Request) -> Option<Made> {
         let now = self.watermark;
         while let Some((until, id)) = self.requests_by_age.get_min().filter(|(until, _)| *until < now).copied() {
@@ -59,7 +60,7 @@ impl Ledger {
         self.requests.get(&request.id).map(|(_, made)| *made).filter(|_| !mutation::is(Mutation::ForgetsRequests))
     }
 
-    /// The same, without forgetting anything.
+    /// Like `made`, but does not delete expired requests.
     pub fn has_made(&self, request: &Request) -> bool {
         self.requests.get(&request.id).is_some_and(|(until, _)| *until >= self.watermark)
     }
@@ -140,7 +141,7 @@ impl Ledger {
         }
     }
 
-    /// Why a job can't become this now.
+    /// The reason why the job can't get this definition now.
     fn refuses(&self, write: &Write, id: JobId, definition: &Definition) -> Option<Reply> {
         if let Some(by) = self.job_named(&definition.name).map(|job| job.head().id).filter(|by| *by != id) {
             return Some(Reply::NameTaken { by });
@@ -152,7 +153,7 @@ impl Ledger {
         (definition.is_enabled && is_early).then_some(Reply::NotYet)
     }
 
-    /// Takes the job in as it is from now on, and leaves its record.
+    /// Stores a new revision, and creates its record.
     fn enter(&mut self, turn: &mut Turn, head: &Head, definition: &Definition, author: &str) {
         let job = PackedJob::new(head, &definition.text);
         self.leave_change(turn, job.record(author));
@@ -167,7 +168,7 @@ impl Ledger {
         self.names.insert((hash, id));
         self.jobs.insert(id, job);
         turn.touch(Effect::Job(id));
-        turn.touch(Effect::Waiting(id)); // what waits is ruled on by the current revision
+        turn.touch(Effect::Waiting(id)); // Waiting fires follow the new revision.
     }
 
     fn let_go(&mut self, id: JobId) {
@@ -187,6 +188,7 @@ impl Ledger {
         let effective_from = missed_up_to.map_or(self.decided_up_to(id), |up_to| self.decided_up_to(id).max(up_to));
         self.take_back(turn, write.at, id, Reason::Deleted);
         self.let_go(id);
+        self.forget_trouble(id);
         turn.touch(Effect::Job(id));
         let revision = head.revision + 1;
         let updated_at = write.at.max(head.updated_at);
@@ -195,15 +197,16 @@ impl Ledger {
         Reply::Written(Written { job: id, revision, effective_from, is_new: false, is_changed: true })
     }
 
-    /// Fires that were due before the job is switched off, and were not decided: deciding stood still. Answers up to where they are told.
+    /// Skips the due fires of a job that is being paused or deleted, if deciding has stopped. Returns the instant up to which they are
+    /// skipped.
     fn miss(&mut self, turn: &mut Turn, write: &Write, id: JobId) -> Option<UnixMs> {
         let skip = write.missed.filter(|skip| skip.job == id && skip.from > self.decided_up_to(id))?;
         self.decide_skip(turn, &skip, write.at);
         Some(skip.to)
     }
 
-    /// Takes back what has not started (PROTOCOL B5): at once what no worker holds, else once it is proved. Runs that somebody asked for
-    /// are taken back by a deletion only.
+    /// Takes back runs that have not started (PROTOCOL B5): immediately if no worker has them, otherwise when the worker confirms it. Only
+    /// a deletion takes back manual runs.
     fn take_back(&mut self, turn: &mut Turn, at: UnixMs, id: JobId, reason: Reason) {
         let is_deleted = reason == Reason::Deleted;
         let waiting: Vec<Waiting> = self.waiting_of(id).filter(|fire| is_deleted || fire.trigger != Trigger::Manual).copied().collect();
@@ -232,7 +235,7 @@ impl Ledger {
         self.changes.insert(turn.place(), Arc::new(change));
     }
 
-    // ---- everything else
+    // ---- settings
 
     pub(super) fn put(&mut self, turn: &mut Turn, request: &Request, kind: Box<str>, key: Box<str>, value: Option<Box<str>>) -> Reply {
         if let Some(made) = self.made(request) {
@@ -259,7 +262,8 @@ impl Ledger {
 }
 
 impl Ledger {
-    /// A pause takes back what has not started, as that of a job does (PROTOCOL B5). Decisions from before count no more.
+    /// A pause takes back runs that have not started, like the pause of a job (PROTOCOL B5). It invalidates decisions that were made before
+    /// it.
     fn put_folder(&mut self, turn: &mut Turn, path: &str, value: Option<&str>) {
         self.last_change = turn.index;
         let pause = value.and_then(|value| serde_json::from_str::<Folder>(value).ok()?.pause);
@@ -273,13 +277,13 @@ impl Ledger {
     }
 }
 
-/// What a setting counts for.
+/// The size of a setting.
 pub(super) fn setting_bytes(kind: &str, key: &str, value: &str) -> u64 {
     (kind.len() + key.len() + value.len()) as u64
 }
 
 impl Made {
-    /// What a repeated request is answered.
+    /// The reply to a repeated request.
     pub(super) fn reply(self) -> Reply {
         match self {
             Made::Run(run) => Reply::Triggered { run, is_new: false },

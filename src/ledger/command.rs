@@ -1,4 +1,4 @@
-//! The commands, what they answer, and what they touch.
+//! The commands of the ledger, their replies, and their effects.
 
 use std::collections::BTreeMap;
 
@@ -9,37 +9,38 @@ use crate::model::{ClusterId, Epoch, JobId, Origin, Outcome, Reason, Revision, R
 
 use super::audit::Audit;
 use super::packed::Definition;
+use super::told::Tell;
 
-/// One change of the ledger. The order of variants and fields is a format (`entry`): a new variant goes to the end, with a new level; what
-/// stands here never changes.
+/// A change of the ledger. The order of variants and fields is a format (see `entry`): never change existing ones, and add new variants at
+/// the end, with a new level.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum Command {
-    /// Names the cluster and this ledger; the first one counts.
+    /// Sets the id of the cluster and the number of this ledger. Only the first one counts.
     Found {
         cluster: ClusterId,
         number: u64,
     },
-    /// The database knew of a greater ledger number. Only before anything was imported (PROTOCOL A5).
+    /// Takes a higher ledger number, because the database knows a higher one. Allowed only before the import (PROTOCOL A5).
     Renumber {
         number: u64,
     },
-    /// The next jobs of the database (PROTOCOL A5).
+    /// Imports the next jobs from the database (PROTOCOL A5).
     Import(Import),
-    /// A change of a job, or of several for one client each.
+    /// Changes a job.
     Write(Write),
     Decide(Decide),
-    /// Takes back a watermark that a wrong clock has left ahead (PROTOCOL H4).
+    /// Sets the watermark back after a wrong clock moved it too far ahead (PROTOCOL H4).
     Rewind {
-        /// As in `Decide`.
+        /// See `Decide`.
         after: u64,
         to: UnixMs,
     },
-    /// Rules on fires that wait for an open run.
+    /// Decides about fires that wait for an open run.
     Resolve {
         at: UnixMs,
         fires: Vec<(JobId, UnixMs, RunId, WaitingFate)>,
     },
-    /// Begins a life of a worker; its session is named by this entry's index. Says what the worker's journal proves of earlier lives.
+    /// Opens a session. Its id is the index of this entry. The journal of the worker proves what happened to the runs of earlier sessions.
     OpenSession {
         at: UnixMs,
         worker: WorkerId,
@@ -49,38 +50,38 @@ pub enum Command {
         slots: u32,
         not_started: Vec<(RunId, Epoch)>,
         held: Vec<(RunId, Epoch)>,
-        /// Runs that are not named, and whose start lies beyond this instant, can't have started (PROTOCOL D1): all of them if the journal
-        /// is whole.
+        /// Runs that are not listed have not started if they start after this instant (PROTOCOL D1). If the journal is complete, that
+        /// applies to all of them.
         unstarted_after: UnixMs,
-        /// The session that this one follows, in the same data directory. Refused if there has been a newer one since: what is said was
-        /// true before that (PROTOCOL C1).
+        /// The previous session in the same data directory. Refused if there is a newer one, because then the request is outdated (PROTOCOL
+        /// C1).
         previous: Option<SessionId>,
-        /// Runs that another ledger has started on this worker (PROTOCOL C7).
+        /// Runs of another ledger on this worker (PROTOCOL C7).
         strangers: Vec<Stranger>,
     },
-    /// A session's lease is surely out. Its runs whose start lies beyond this instant can't have started (PROTOCOL D1); of the others
-    /// only the worker knows.
+    /// Ends a session after its lease has surely lapsed. Its runs that start after this instant have not started (PROTOCOL D1). The others
+    /// become unreachable.
     EndSession {
         at: UnixMs,
         session: SessionId,
         unstarted_after: UnixMs,
     },
-    /// Gives open runs that nobody has to sessions.
+    /// Assigns open runs to sessions.
     Assign {
         runs: Vec<Assign>,
     },
-    /// Runs are proved not to have started under these epochs, and never to start under them (PROTOCOL D1).
+    /// These runs have not started under these epochs, and never will (PROTOCOL D1).
     Unstarted {
         at: UnixMs,
         runs: Vec<(RunId, Epoch)>,
     },
-    /// Runs that no worker has and that are too late.
+    /// Ends runs that no worker took in time.
     GiveUp {
         at: UnixMs,
-        /// With the reason, and its cause for people.
+        /// Each run with its reason and an explanation for people.
         runs: Vec<(RunId, Reason, String)>,
     },
-    /// A manual run (PROTOCOL B12).
+    /// Starts a manual run (PROTOCOL B12).
     Trigger {
         at: UnixMs,
         request: Request,
@@ -88,78 +89,89 @@ pub enum Command {
         run: RunId,
         session: Option<SessionId>,
     },
-    /// Somebody wants a run to end.
+    /// Cancels a run.
     Cancel {
         at: UnixMs,
         run: RunId,
         reason: Reason,
     },
-    /// Runs have ended.
+    /// Closes runs that have ended.
     Close {
         at: UnixMs,
         runs: Vec<Closing>,
     },
-    /// How the row of a run that has ended should read by now: the true outcome of a lost one (PROTOCOL F3), or one whose output has come.
+    /// Corrects the row of a run that has ended: a lost run has reported its true outcome (PROTOCOL F3), or missing output has arrived.
     Correct {
         at: UnixMs,
         run: Box<Run>,
     },
-    /// The database has everything of a lane that was written at or below this index (PROTOCOL F2).
+    /// The database has this lane up to this index (PROTOCOL F2).
     Recorded {
         lane: Lane,
         up_to: u64,
-        /// Runs whose output is still with their workers.
+        /// Runs whose output is not in the database yet.
         without_output: Vec<RunId>,
     },
-    /// Sessions that are over and that no run refers to.
+    /// Forgets closed sessions that no run refers to.
     ForgetSessions {
         sessions: Vec<SessionId>,
     },
-    /// A worker is gone for good, as somebody says who knows: what it may have run is lost.
+    /// A user has declared a worker as lost for good. Its runs end as `lost`.
     ForgetWorker {
         at: UnixMs,
         worker: WorkerId,
         author: Box<str>,
     },
-    /// All members can read what this level adds.
+    /// Raises the level, because all members support it.
     Raise {
         level: u32,
     },
-    /// Level 2. Sets a piece of configuration of another kind than jobs, or removes it.
+    /// Level 2. Sets or deletes a setting, which is any configuration other than jobs.
     Put {
         request: Request,
         kind: Box<str>,
         key: Box<str>,
         value: Option<Box<str>>,
     },
-    /// Level 3. The parameters of a manual run that an earlier command of the same entry has opened.
+    /// Level 3. Sets the parameters of a manual run that an earlier command in the same entry has opened.
     SetParameters {
         run: RunId,
         parameters: BTreeMap<String, String>,
     },
-    /// Level 3. Who asked for the command before it in the same entry.
+    /// Level 3. Names the user who requested the previous command in the same entry.
     Audit(Box<Audit>),
     /// Level 3. The database has the audit up to this record.
     ForgetAudit {
         up_to: u64,
     },
+    /// Level 3. Admits a worker that shows an invitation.
+    Join {
+        at: UnixMs,
+        /// The hash of the invitation's secret.
+        invitation: Box<str>,
+        worker: WorkerId,
+        /// The public key of the worker, in hexadecimal.
+        key: Box<str>,
+    },
+    /// Level 3. Reports from the leader about notifications.
+    Tell(Tell),
 }
 
-/// One client's request, told from its repetitions (PROTOCOL A3).
+/// The id of a client's request, by which repetitions are recognized (PROTOCOL A3).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Request {
     pub id: Uuid,
-    /// The client has named it, and may repeat it for a day; else only the controller does, for a moment.
+    /// The client chose the id, and may repeat the request for a day. Otherwise only the controller repeats it, for a few minutes.
     pub is_named: bool,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Import {
-    /// Compared with the id up to which jobs have been imported, which then becomes `up_to`.
+    /// Must be the id up to which jobs are imported. That then becomes `up_to`.
     pub after: JobId,
     pub up_to: JobId,
     pub jobs: Vec<Imported>,
-    /// These are the last ones: deciding begins.
+    /// Set in the last chunk. Deciding begins with it.
     pub begin: Option<Begin>,
 }
 
@@ -183,25 +195,25 @@ pub struct Begin {
 pub struct Write {
     pub request: Request,
     pub author: Box<str>,
-    /// The leader's clock; entered when it is proposed, as is the next.
+    /// The time of the leader. The leader sets this and the next field when it proposes the command.
     pub at: UnixMs,
-    /// The watermark must have come so far, so that nothing fires into the past (PROTOCOL B3).
+    /// The watermark must have reached this instant, so that no fire is in the past (PROTOCOL B3).
     pub beyond: UnixMs,
     pub change: Change,
-    /// Of a job that is switched off while nothing is decided: its fires that were due until now. Entered by the leader, too.
+    /// Due fires without a decision, for a job that is paused or deleted while deciding has stopped. Also set by the leader.
     pub missed: Option<Skip>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum Change {
     Create(Definition),
-    /// `expected`: the revision that it replaces, if the client named one.
+    /// `expected` is the revision that the client has seen, if it named one.
     Replace {
         job: JobId,
         expected: Option<Revision>,
         definition: Definition,
     },
-    /// Replaces the job of this name, or creates it.
+    /// Replaces the job with this name, or creates it.
     PutByName {
         expected: Option<Revision>,
         definition: Definition,
@@ -213,7 +225,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// Whether the job may fire by it. What may not needs no good clock and no decision (PROTOCOL B5).
+    /// Whether the job may fire after this change. If not, the change needs neither a good clock nor a decision (PROTOCOL B5).
     pub fn may_fire(&self) -> bool {
         match self {
             Change::Create(definition) | Change::Replace { definition, .. } | Change::PutByName { definition, .. } => definition.is_enabled,
@@ -222,16 +234,16 @@ impl Change {
     }
 }
 
-/// All fires in (watermark, to] get their fate (PROTOCOL B2). A batch that is too large for one entry goes in parts, in the order of the
-/// jobs' ids.
+/// Decides all fires from the watermark up to `to` (PROTOCOL B2). A decision that is too large for one entry is split into parts, in the
+/// order of job ids.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub struct Decide {
-    /// The proposer's clock.
+    /// The time of the leader.
     pub at: UnixMs,
-    /// Compared with the index of the last entry that decided anything or changed a job.
+    /// Must be the index of the last entry that decided anything or changed a job.
     pub after: u64,
     pub to: UnixMs,
-    /// A part that others follow: jobs up to this id are decided herewith.
+    /// Set if more parts follow. This part decides the jobs up to this id.
     pub part: Option<JobId>,
     pub fires: Vec<Fire>,
     pub skips: Vec<Skip>,
@@ -248,43 +260,43 @@ pub struct Fire {
 
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 pub enum Fate {
-    /// Open a run, for this session if it still stands.
+    /// Opens a run, for this session if it is still open.
     Launch { session: Option<SessionId> },
-    /// Its fate depends on a run that is open; decide at its instant.
+    /// The fate depends on an open run, and is decided at the instant of the fire.
     Defer,
-    /// Level 3. Open a run that starts later than it is due (PROTOCOL B11). It gets a worker when that time comes near.
+    /// Level 3. Opens a run that starts later than its instant (PROTOCOL B11). It gets a worker shortly before it starts.
     Delay { start_at: UnixMs },
 }
 
-/// Consecutive fires of a job that are not launched, one row for all (PROTOCOL B9).
+/// Consecutive fires of a job that are skipped. They share one row (PROTOCOL B9).
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Skip {
     pub job: JobId,
-    /// The first and the last fire's instants.
+    /// The instants of the first and the last fire.
     pub from: UnixMs,
     pub to: UnixMs,
     pub count: u64,
     pub reason: Reason,
 }
 
-/// What becomes of a fire that waits.
+/// The decision about a waiting fire.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 pub enum WaitingFate {
     Launch {
         session: Option<SessionId>,
     },
-    /// Launch, as one that comes late by `catch_up`.
+    /// Launch it late, as `catch_up` says.
     CatchUp {
         session: Option<SessionId>,
     },
     Skip {
         reason: Reason,
     },
-    /// Wait until the open run has ended (`queue_one`).
+    /// Wait until the open run has ended (`queue_one`, `queue_all`).
     Queue,
-    /// End the open run, then launch (`replace`, PROTOCOL B8).
+    /// End the open run, and then launch (`replace`, PROTOCOL B8).
     Replace,
-    /// Level 3. As in `Fate`.
+    /// Level 3. See `Fate`.
     Delay {
         start_at: UnixMs,
     },
@@ -294,7 +306,7 @@ pub enum WaitingFate {
 pub struct Assign {
     pub run: RunId,
     pub session: SessionId,
-    /// Its deadline has passed: it is caught up.
+    /// The deadline has passed, so the run is caught up.
     pub is_late: bool,
 }
 
@@ -305,74 +317,76 @@ pub struct Closing {
     pub outcome: Outcome,
 }
 
-/// A run as its worker knows it.
+/// A run of another ledger, as its worker describes it.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Stranger {
     pub run: RunId,
     pub epoch: Epoch,
-    /// The other ledger may have begun its next attempt.
+    /// The other ledger may have started the next attempt.
     pub has_ended: bool,
     pub origin: Origin,
 }
 
-/// What waits to be recorded goes in two lanes, so that a change never waits behind a backlog of runs (PROTOCOL F2).
+/// The two lanes to the database. A change never waits behind a backlog of runs (PROTOCOL F2).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Lane {
     Changes,
     Runs,
 }
 
-/// What a command answers to its proposer. A format: a follower passes commands on to the leader, and gets the replies back.
+/// The reply to a command. A format: a follower forwards commands to the leader, and receives the replies.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum Reply {
     Done,
-    /// The premise does not hold; nothing was changed. For `Decide`: something else was decided or changed before.
+    /// The command is outdated, and has changed nothing. For `Decide`: there was another decision or a change in the meantime.
     Refused,
     Session(SessionId),
-    /// Of a `Trigger`: the run that the request has named, and whether it is new.
+    /// For `Trigger`: the run, and whether this request created it.
     Triggered {
         run: RunId,
         is_new: bool,
     },
     NoSuchJob,
     NoSuchRun,
-    /// Of a `Close`: for each run the index at which it closed; 0 where the ledger no longer knows the run.
+    /// For `Close`: the index at which each run was closed. 0 if the ledger no longer knows the run.
     Closed(Vec<u64>),
     Written(Written),
-    /// The job is at another revision than the client named.
+    /// The job has another revision than the client expected.
     Stale {
         current: Revision,
     },
     NameTaken {
         by: JobId,
     },
-    /// The watermark has not come far enough: the leader decides first, then it may be repeated (PROTOCOL B3).
+    /// The watermark is not far enough ahead. The leader decides first, and then the caller may retry (PROTOCOL B3).
     NotYet,
-    /// A limit of the ledger is reached.
+    /// The ledger has reached a limit.
     Full,
 }
 
-/// What a write of a job did.
+/// The result of a change of a job.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Written {
     pub job: JobId,
     pub revision: Revision,
-    /// The revision fires after this instant, the one before it up to there.
+    /// Fires after this instant use the new revision, earlier ones the previous revision.
     pub effective_from: UnixMs,
     /// The job did not exist before.
     pub is_new: bool,
-    /// False: the job was already as asked; its revision stays.
+    /// False if the job had these values already. Then there is no new revision.
     pub is_changed: bool,
 }
 
-/// Something that a command touched; whoever is told looks at the ledger for what it is now.
+/// An object that a command may have changed. The receiver reads its current state from the ledger.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Debug)]
 pub enum Effect {
     Job(JobId),
     Run(RunId),
-    /// The waiting fires of a job, or whether something lets them go on.
+    /// The leader decided about a new run at this time. The ledger does not keep the time.
+    Decided(RunId, UnixMs),
+    /// The waiting fires of a job have changed, or can go on.
     Waiting(JobId),
     Session(SessionId),
-    /// Something waits to be recorded, or no longer does.
+    /// The data for the database has changed.
     Unrecorded,
 }

@@ -1,4 +1,4 @@
-//! Deciding: the fates of fires (PROTOCOL B2, B4, B7, B9), and of those that wait.
+//! Applies decisions: the fates of fires (PROTOCOL B2, B4, B7, B9), and of waiting fires.
 
 use crate::model::{JobId, Reason, RunId, RunState, Trigger, UnixMs};
 use crate::mutation::{self, Mutation};
@@ -18,7 +18,7 @@ impl Ledger {
             self.decide_skip(turn, skip, decide.at);
         }
         for fire in &decide.fires {
-            self.decide_fire(turn, fire);
+            self.decide_fire(turn, fire, decide.at);
         }
         self.last_change = turn.index;
         self.half = decide.part.map(|up_to| Half { to: decide.to, up_to });
@@ -30,9 +30,10 @@ impl Ledger {
         Reply::Done
     }
 
-    fn decide_fire(&mut self, turn: &mut Turn, fire: &Fire) {
+    fn decide_fire(&mut self, turn: &mut Turn, fire: &Fire, at: UnixMs) {
         let Some(overlap) = self.jobs.get(&fire.job).map(|job| job.head().overlap) else { return };
         let id = self.launch_id(fire.job, fire.scheduled_at, 1);
+        turn.touch(Effect::Decided(id, at));
         match fire.fate {
             Fate::Launch { session } if !self.is_blocked(fire.job, overlap) || mutation::is(Mutation::OverlapNotChecked) => {
                 self.open(turn, Ledger::first_attempt(id, fire.job, fire.trigger, fire.scheduled_at), session);
@@ -54,10 +55,13 @@ impl Ledger {
             row.skipped_from = Some(skip.from);
             row.skipped_count = Some(skip.count);
         }
+        let id = row.id;
+        turn.touch(Effect::Decided(id, at));
         self.leave_row(turn, row);
+        self.tell_end(id);
     }
 
-    /// The jobs that are there now may have fired already, up to where they were decided: they wait for that time (PROTOCOL H4).
+    /// Sets the watermark back. The existing jobs may have fired up to the old watermark, so they wait until that time (PROTOCOL H4).
     pub(super) fn rewind(&mut self, turn: &mut Turn, after: u64, to: UnixMs) -> Reply {
         let decided_up_to = self.half.map_or(self.watermark, |half| half.to.max(self.watermark));
         if after != self.last_change || to >= decided_up_to {
@@ -74,7 +78,7 @@ impl Ledger {
         Reply::Done
     }
 
-    /// One that another one covers says nothing more.
+    /// Drops floors that another one covers.
     fn add_floor(&mut self, floor: Floor) {
         let covers = |one: &Floor, other: &Floor| one.until >= other.until && one.up_to >= other.up_to;
         if !self.floors.iter().any(|known| covers(known, &floor)) {

@@ -1,4 +1,4 @@
-//! Manual runs, and how runs end: cancelled, closed by their worker, given up, corrected.
+//! Manual runs, and the ends of runs: cancelled, closed by the worker, given up, or corrected.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use crate::model::{Epoch, JobId, JobSpec, Outcome, Reason, Run, RunId, RunState,
 use crate::mutation::{self, Mutation};
 
 use super::apply::{Turn, retry_id};
-use super::command::{Closing, Reply, Request};
+use super::command::{Closing, Effect, Reply, Request};
 use super::packed::PackedJob;
 use super::state::{Ledger, Made, OpenRun};
 
@@ -31,6 +31,7 @@ impl Ledger {
             return Reply::NoSuchJob;
         };
         self.remember(&request, Made::Run(run));
+        turn.touch(Effect::Decided(run, at));
         if self.is_blocked(job, overlap) && !mutation::is(Mutation::OverlapNotChecked) {
             self.wait(turn, Ledger::deferred(run, job, Trigger::Manual, at));
         } else {
@@ -63,11 +64,12 @@ impl Ledger {
             let Some(run) = self.open.get(&id).filter(|run| run.assigned.is_none()).cloned() else { continue };
             let outcome = Outcome { error: Some(cause), ..Outcome::unstarted(RunState::Skipped, Some(reason), at) };
             self.end(turn, &run, &outcome);
+            self.tell_end(id);
         }
         Reply::Done
     }
 
-    // ---- what workers say
+    // ---- reports of workers
 
     pub(super) fn unstarted(&mut self, turn: &mut Turn, at: UnixMs, runs: &[(RunId, Epoch)]) -> Reply {
         for (id, epoch) in runs {
@@ -78,10 +80,11 @@ impl Ledger {
         Reply::Done
     }
 
-    /// A run is proved not to have started. What becomes of it is up to the state as it is now, whatever was planned (PROTOCOL B5).
+    /// Handles a run that has surely not started. The current state of its job decides what happens to it, not an earlier plan (PROTOCOL
+    /// B5).
     pub(super) fn take_in(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) {
         let recalled = run.recalled.filter(|_| !mutation::is(Mutation::RelaunchesRecalled));
-        // A run of another ledger may be of a job that is gone.
+        // The job of a run from another ledger may not exist here.
         let recalled = recalled.or_else(|| (!self.jobs.contains_key(&run.job)).then_some(Reason::Deleted));
         match (run.cancel, recalled) {
             (Some(reason), _) => self.end(turn, run, &Outcome::unstarted(RunState::Cancelled, Some(reason), at)),
@@ -97,14 +100,14 @@ impl Ledger {
     fn close_one(&mut self, turn: &mut Turn, at: UnixMs, closing: Closing) -> u64 {
         let Some(run) = self.open.get(&closing.run).cloned() else { return self.close_again(turn, at, &closing) };
         if run.assigned.as_ref().is_none_or(|assigned| assigned.epoch != closing.epoch) {
-            // The end of an assignment that was proved not to have started; the run lives on elsewhere.
+            // This assignment had not started, and the run continues under another one.
             return 0;
         }
         self.finish(turn, &run, closing.outcome);
         turn.index
     }
 
-    /// Ends a run, and opens the next attempt if there is to be one.
+    /// Closes a run, and opens the next attempt if there is one.
     pub(super) fn finish(&mut self, turn: &mut Turn, run: &OpenRun, mut outcome: Outcome) {
         let next = self.next_attempt(run, &outcome);
         let parameters = self.parameters.get(&run.id).cloned();
@@ -114,11 +117,14 @@ impl Ledger {
         self.end(turn, run, &outcome);
         if let Next::Attempt(next) = next {
             parameters.map(|parameters| self.parameters.insert(next.id, parameters));
+            turn.touch(Effect::Decided(next.id, outcome.finished_at));
             self.open(turn, *next, None);
+        } else {
+            self.tell_end(run.id);
         }
     }
 
-    /// An end of a run that has ended: the same report again, or the true outcome of a lost run (PROTOCOL F3).
+    /// Handles the end of a run that is already closed: a repeated report, or the true outcome of a lost run (PROTOCOL F3).
     fn close_again(&mut self, turn: &mut Turn, at: UnixMs, closing: &Closing) -> u64 {
         let Some(place) = self.unrecorded_runs.get(&closing.run).copied() else { return 0 };
         let Some(row) = self.unrecorded.get(&place).cloned() else { return 0 };
@@ -142,14 +148,15 @@ impl Ledger {
                 self.end(turn, &retry, &Outcome::unstarted(RunState::Skipped, Some(Reason::Superseded), at));
             }
         }
-        self.leave_row(turn, row);
+        self.leave_row(turn, row.clone());
+        self.tell_correction(&row);
         Reply::Done
     }
 
     // ---- retries
 
-    /// What follows an attempt, by the job as it is now (PROTOCOL B6, D2). A paused job gets no retries, except of what somebody
-    /// asked for.
+    /// Decides whether another attempt follows, by the current revision of the job (PROTOCOL B6, D2). A paused job gets retries only for
+    /// manual runs.
     fn next_attempt(&self, run: &OpenRun, outcome: &Outcome) -> Next {
         let is_repeated = matches!(outcome.state, RunState::Failed | RunState::TimedOut | RunState::Lost);
         let job = self.jobs.get(&run.job).filter(|_| is_repeated && run.cancel.is_none());
@@ -158,11 +165,11 @@ impl Ledger {
         let is_on = |job: &&PackedJob| run.is_by_hand || !is_paused(job) || mutation::is(Mutation::RetriesPaused);
         let Some(spec) = job.filter(is_on).map(|job| job.unpack().spec) else { return Next::Nothing };
         let Some((losses, wait_ms)) = waits(run, outcome, &spec) else {
-            // One that takes its workers down must not go on to the next.
+            // A command that crashes its workers must not move to another one.
             let is_loss = outcome.state == RunState::Lost && run.dies_with_lease() && run.losses > 0;
             return if is_loss { Next::Quarantine } else { Next::Nothing };
         };
-        // The numbers may come from a snapshot that says anything.
+        // A snapshot can contain any number.
         let attempt = run.attempt.saturating_add(1);
         let id = if run.is_by_hand || run.retry_of.is_some() {
             retry_id(run.scheduled_at, run.id, attempt)
@@ -173,7 +180,7 @@ impl Ledger {
             id,
             trigger: Trigger::Retry,
             retry_of: Some(run.id),
-            // One that is lost with its machine may end before its instant.
+            // A run can be lost with its worker before its instant.
             start_at: (outcome.finished_at + wait_ms).max(run.scheduled_at),
             attempt,
             losses,
@@ -187,15 +194,16 @@ impl Ledger {
 enum Next {
     Nothing,
     Attempt(Box<OpenRun>),
-    /// It was lost with its worker too often.
+    /// The run was lost with its worker too often.
     Quarantine,
 }
 
-/// How many losses the next attempt has behind it, and how long it waits; none: there is to be no further one.
+/// How many losses the next attempt has behind it, and how long it waits. None if there is no further attempt.
 ///
-/// A failed attempt counts against `max_attempts`. One that was lost with its worker doesn't, where the job says `on_worker_lost: retry`,
-/// for the first two; and one that was ended because its worker was told to stop never does. Where the job says `wait`, an attempt that
-/// has surely ended with its worker counts as a failed one, and of any other nobody knows enough to repeat it.
+/// - A failed attempt counts for `max_attempts`.
+/// - An attempt that ended because its worker was stopped does not count.
+/// - With `on_worker_lost: retry`, the first two attempts that are lost with a worker don't count.
+/// - With `on_worker_lost: wait`, a lost attempt counts as failed if it has surely ended. Otherwise it is not repeated.
 fn waits(run: &OpenRun, outcome: &Outcome, spec: &JobSpec) -> Option<(u32, i64)> {
     if outcome.state == RunState::Lost {
         let free = if outcome.reason == Some(Reason::Drained) { limits::WORKER_STOPS_MAX } else { limits::WORKER_LOSSES_FREE };

@@ -1,25 +1,26 @@
-//! How commands are written into a log entry: a version, then the commands.
+//! The format of a log entry: a version, followed by the commands.
 //!
-//! The version stays while the format grows: a new command is a new variant with a new level, and it is proposed only once all members can
-//! read it (`Command::Raise`). So a cluster works while its members are upgraded one by one, and each can go back until the level has
-//! moved.
+//! New commands are new variants with a new level, and don't change the version. They are proposed only when all members can read them
+//! (`Command::Raise`). So members can be upgraded one by one, and each can go back until the level rises.
 
 use crate::level::level_max;
 
 use super::command::{Change, Command, Fate, WaitingFate};
-use super::state::{FOLDER, TOKEN};
+use super::invitations::{INVITATION, INVITED_WORKER};
+use super::state::{ACCESS, FOLDER, TOKEN};
+use super::told::{ANNOUNCEMENTS, TARGET};
 
-/// First byte of every entry. A member refuses to start on a log that holds a version it can't read.
+/// The first byte of every entry. A controller does not start if it can't read the version of an entry in its log.
 const ENTRY_VERSION: u8 = 5;
 
 impl Command {
-    /// The level that a member needs to read it.
+    /// The level that a member needs to read this command.
     pub fn level(&self) -> u32 {
         match self {
             Command::Raise { level } => *level,
-            Command::Put { kind, .. } if [FOLDER, TOKEN].contains(&&**kind) => 3,
+            Command::Put { kind, .. } if [ACCESS, ANNOUNCEMENTS, FOLDER, INVITATION, INVITED_WORKER, TARGET, TOKEN].contains(&&**kind) => 3,
             Command::Put { .. } => 2,
-            Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } => 3,
+            Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } | Command::Tell(_) => 3,
             Command::Decide(decide) if decide.fires.iter().any(|fire| matches!(fire.fate, Fate::Delay { .. })) => 3,
             Command::Resolve { fires, .. } if fires.iter().any(|(.., fate)| matches!(fate, WaitingFate::Delay { .. })) => 3,
             Command::Write(write) => match &write.change {
@@ -44,7 +45,7 @@ pub enum EntryError {
 }
 
 pub fn encode_entry(commands: &[Command]) -> Vec<u8> {
-    // postcard fails only on types that have no length or on a full buffer; commands are plain data and a Vec grows.
+    // postcard fails only for types without a length, or if the buffer is full. Commands have lengths, and a Vec grows.
     postcard::to_extend(commands, vec![ENTRY_VERSION]).expect("commands are plain data")
 }
 

@@ -1,4 +1,4 @@
-//! A ledger begins with what its cluster's database has: nothing, or the jobs of a ledger that was lost (PROTOCOL A5).
+//! Imports the jobs of the database when a new ledger begins. There are none, or those of a lost ledger (PROTOCOL A5).
 
 use crate::model::JobId;
 use crate::mutation::{self, Mutation};
@@ -22,7 +22,7 @@ impl Ledger {
             return Reply::Refused;
         }
         for Imported { id, revision, created_at, updated_at, effective_from, definition } in import.jobs {
-            // Two jobs of one name: somebody wrote to the database by hand. The first one keeps it.
+            // Two jobs with the same name: somebody changed the database by hand. The first one keeps the name.
             if self.job_named(&definition.name).is_some() {
                 continue;
             }

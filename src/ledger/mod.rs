@@ -1,17 +1,19 @@
-//! The ledger: the state that Raft replicates, and the commands that change it. Pure.
+//! The ledger: the replicated state, and the commands that change it. Pure.
 //!
-//! It is the authority on what is configured, on *that* a launch was decided and for which worker, and on how it ended (docs/protocol.md).
-//! `Ledger::apply` is total and depends on nothing but the state and the command, so that equal logs make equal ledgers; where a command
-//! needs to know the time, its proposer wrote it in. A command whose premises no longer hold changes nothing and says so.
+//! It is the authority for the configuration, and for each launch: that it was decided, for which worker, and how it ended
+//! (docs/protocol.md).
+//!
+//! `Ledger::apply` never fails, and depends only on the state and the command. So all controllers that apply the same log have the same
+//! ledger. If a command needs the time, its sender includes it. An outdated command changes nothing and returns a refusal.
 //!
 //! Invariants:
-//! - Every fire up to a job's watermark (`decided_up_to`) has one fate, and is never decided again (PROTOCOL B4). A change of a job counts
-//!   for the fires behind it (B3).
-//! - A job with another `overlap` than `allow` has at most one open run (B7), pending retries and unreachable ones included.
+//! - Every fire up to a job's watermark (`decided_up_to`) has one fate, and is never decided again (PROTOCOL B4). A change of a job applies
+//!   to later fires (B3).
+//! - Unless `overlap` is `allow`, a job has at most one open run (B7). Unreachable runs and waiting retries count, too.
 //! - An open run is assigned to one session under one epoch, or to none.
-//! - What has closed or changed stays in `unrecorded` or `changes` until the database has it.
+//! - Closed runs and changes stay in `unrecorded` and `changes` until the database has them.
 //!
-//! Left out: whose turn it is to act on the state (`engine`), and what a process is doing right now (the worker knows).
+//! `engine` decides what to do with this state. The workers know the state of running processes.
 
 mod apply;
 mod audit;
@@ -21,10 +23,12 @@ mod decide;
 mod ends;
 mod entry;
 mod import;
+mod invitations;
 mod packed;
 mod sessions;
 mod snapshot;
 mod state;
+mod told;
 
 pub use audit::Audit;
 pub use command::{
@@ -32,6 +36,8 @@ pub use command::{
     WaitingFate, Write, Written,
 };
 pub use entry::{EntryError, decode_entry, encode_entry};
+pub use invitations::{INVITATION, INVITED_WORKER};
 pub use packed::{Definition, Head, PackedJob};
 pub use snapshot::SnapshotError;
-pub use state::{Assignment, DRAINED, FOLDER, Floor, Half, Ledger, OpenRun, Output, Session, TOKEN, Waiting, WaitingKind};
+pub use state::{ACCESS, Assignment, DRAINED, FOLDER, Floor, Half, Jobs, Ledger, OpenRun, Output, Session, TOKEN, Waiting, WaitingKind};
+pub use told::{ANNOUNCEMENTS, About, Message, TARGET, Tell};

@@ -1,5 +1,5 @@
-//! A job as the ledger keeps it: what `apply` looks at, then the specification's text. A ledger holds every job, and reads few of them at a
-//! time.
+//! The compact form of a job in the ledger: the fields that `apply` reads, followed by the text of the specification. The ledger has every
+//! job, but reads few at a time.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::model::{Job, JobId, JobRecord, JobSpec, OnWorkerLost, Overlap, Revision, SpecText, UnixMs};
 
-/// What a job is to be. What `apply` needs is said beside the text, so that nodes of neighbouring versions read the same out of it.
+/// The definition of a job. The fields that `apply` reads are stored beside the text, so that neighbouring versions read the same values.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Definition {
     pub name: Box<str>,
@@ -18,7 +18,7 @@ pub struct Definition {
 }
 
 impl Definition {
-    /// `replaced`: the text that it takes the place of, whose unknown fields stay. Fails on what would not read back.
+    /// Creates a definition. Keeps the unknown fields of `replaced`, the previous text. Fails if the result could not be read again.
     pub fn of(spec: &JobSpec, replaced: Option<&SpecText>) -> Result<Definition, serde_json::Error> {
         let text = match replaced {
             Some(replaced) => replaced.replacing(spec)?,
@@ -27,7 +27,7 @@ impl Definition {
         Ok(Definition::with_text(spec, text))
     }
 
-    /// The definition that a text holds; an error if it can't be read.
+    /// Reads the definition from a text.
     pub fn read(text: SpecText) -> Result<Definition, serde_json::Error> {
         Ok(Definition::with_text(&text.read()?, text))
     }
@@ -43,7 +43,7 @@ impl Definition {
     }
 }
 
-/// What is read of a job without its specification.
+/// The fields of a job that can be read without its specification.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Head<'a> {
     pub id: JobId,
@@ -85,8 +85,8 @@ impl PackedJob {
         self.0.len()
     }
 
-    /// The job. A specification that this version can't read is that of a paused job: nothing proposes one before all members can
-    /// (`Ledger::level`).
+    /// Parses the job. If this version can't read the specification, the job is paused. That should not happen, because new fields need a
+    /// level that all members support (`Ledger::level`).
     pub fn unpack(&self) -> Job {
         let (head, text) = self.parts();
         let unreadable = || JobSpec { name: head.name.into(), is_enabled: false, ..JobSpec::default() };
@@ -95,7 +95,7 @@ impl PackedJob {
         Job { id, revision, created_at, updated_at, effective_from, spec }
     }
 
-    /// As the database keeps it.
+    /// The record for the database.
     pub fn record(&self, author: &str) -> JobRecord {
         let (head, text) = self.parts();
         JobRecord {
@@ -123,7 +123,7 @@ impl Serialize for PackedJob {
 }
 
 impl<'de> Deserialize<'de> for PackedJob {
-    /// Checks what everybody relies on: the bytes may come from a damaged or hostile snapshot.
+    /// Checks the structure, because a snapshot can be damaged or hostile.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PackedJob, D::Error> {
         let bytes: serde_bytes::ByteBuf = Deserialize::deserialize(deserializer)?;
         let (_, text) = postcard::take_from_bytes::<Head>(&bytes).map_err(serde::de::Error::custom)?;
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_job_are_refused() {
+    fn bytes_without_a_valid_job_are_refused() {
         let job = packed(r#"{"command":"c","name":"n","schedule":"@daily"}"#);
         for end in 0..12 {
             let bytes = postcard::to_stdvec(serde_bytes::Bytes::new(&job.0[..end])).unwrap();

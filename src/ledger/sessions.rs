@@ -1,4 +1,4 @@
-//! Sessions: who holds what (PROTOCOL C1, C7, D1).
+//! Sessions: opens and ends them, and moves their runs (PROTOCOL C1, C7, D1).
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -8,16 +8,19 @@ use crate::mutation::{self, Mutation};
 
 use super::apply::Turn;
 use super::command::{Assign, Command, Effect, Reply, Stranger};
+use super::invitations::INVITED_WORKER;
 use super::packed::{Head, PackedJob};
 use super::state::{Assignment, DRAINED, Ledger, OpenRun, Session};
 
 impl Ledger {
-    /// Begins a life of a worker. Of the lives before it, in the same data directory, the journal proves what became of their runs:
-    /// listed as not started, they are free; held, they go over to the new session; not mentioned by a journal that is whole, they
-    /// never arrived, and can't any more, since their session is over; else they may have started, and are lost.
+    /// Opens a session. The journal in the data directory proves what happened to the runs of earlier sessions:
+    /// - Runs listed as not started are free.
+    /// - Runs that the worker still has move to the new session.
+    /// - Runs that a complete journal does not mention never arrived. They can't arrive later, because their session is closed.
+    /// - All others may have started, and are lost.
     ///
-    /// Compared with the newest of those lives: a request that is older than that one, and was overtaken on its way, would end it without
-    /// knowing of it. A worker that only missed the answer is told which session is the newest, and asks again.
+    /// The request must name the newest of these sessions. Otherwise a delayed request could end a session that it does not know. A worker
+    /// that missed an answer gets the id of the newest session, and retries.
     pub(super) fn open_session(&mut self, turn: &mut Turn, command: Command) -> Reply {
         let Command::OpenSession { at, worker, data_dir, address, labels, slots, not_started, held, unstarted_after, previous, strangers } =
             command
@@ -26,7 +29,7 @@ impl Ledger {
         };
         let id = SessionId(turn.index);
         if self.sessions.contains_key(&id) {
-            return Reply::Refused; // one a batch: the index names it
+            return Reply::Refused; // The index is the session's id, so an entry can open only one.
         }
         if self.newest_session(data_dir) > previous && !mutation::is(Mutation::StaleSessionOpens) {
             return Reply::Refused;
@@ -37,7 +40,7 @@ impl Ledger {
         let runs: Vec<Arc<OpenRun>> = self.open.values().filter(is_theirs).cloned().collect();
         let is_rival = |session: &Session| session.ended_at.is_none() && session.worker == worker && session.data_dir != data_dir;
         if self.sessions.values().any(|session| is_rival(session)) {
-            return Reply::Refused; // another process of this name may still run (PROTOCOL C1)
+            return Reply::Refused; // Another process with this name may still run (PROTOCOL C1).
         }
         let (held, not_started): (HashSet<_>, HashSet<_>) = (held.into_iter().collect(), not_started.into_iter().collect());
         for session in before {
@@ -69,14 +72,14 @@ impl Ledger {
         Reply::Session(id)
     }
 
-    /// A run that another ledger has started: it goes on under this one, at its worker's word (PROTOCOL C7).
+    /// Takes over a run of another ledger, as its worker describes it (PROTOCOL C7).
     fn take_over(&mut self, turn: &mut Turn, session: SessionId, stranger: Stranger) {
         if self.run(stranger.run).is_some() {
             return;
         }
         let Stranger { run: id, epoch, has_ended, origin } = stranger;
         let Origin { job, job_name, revision, trigger, is_by_hand, retry_of, scheduled_at, attempt, dies_with_lease } = origin;
-        // Its job may be gone, or another one by now: what the row says of it is what its worker says.
+        // The job may be deleted or replaced, so the row uses the data from the worker.
         let known = self.jobs.get(&job).map(|job| job.head());
         let head = Head {
             id: job,
@@ -94,14 +97,15 @@ impl Ledger {
         let mut run = Ledger::first_attempt(id, head.id, trigger, scheduled_at);
         (run.is_by_hand, run.retry_of, run.attempt, run.epoch) = (is_by_hand, retry_of, attempt, epoch);
         run.assigned = Some(Assignment { session, epoch, job, dies_with_lease });
-        // What follows it, if anything, was begun by the ledger that was lost: it gets no further attempt here.
+        // The lost ledger may have started the next attempt, so this one does not.
         run.cancel = has_ended.then_some(Reason::Superseded);
         turn.touch(Effect::Run(id));
         self.open_of_job.insert((run.job, id));
         self.open.insert(id, Arc::new(run));
     }
 
-    /// The session gets no grant ever again. What provably has not started is free (PROTOCOL D1); the rest is unreachable.
+    /// Ends a session, which then gets no more grants. Runs that have surely not started are free (PROTOCOL D1). The others become
+    /// unreachable.
     pub(super) fn end_session(&mut self, turn: &mut Turn, at: UnixMs, id: SessionId, unstarted_after: UnixMs) -> Reply {
         let Some(session) = self.session(id).cloned() else { return Reply::Refused };
         self.sessions.insert(id, Arc::new(Session { ended_at: Some(at), ..Session::clone(&session) }));
@@ -117,8 +121,8 @@ impl Ledger {
         Reply::Done
     }
 
-    /// Whether a run can't have started because its instant lies beyond `unstarted_after`. By a clock that was wrong it may have, all the
-    /// same (PROTOCOL H4); a worker's own word needs no clock.
+    /// Whether a run has not started because its instant is after `unstarted_after`. If a clock was wrong, it may have started after all
+    /// (PROTOCOL H4). The journal of the worker needs no clock.
     fn is_unstarted(&self, run: &OpenRun, unstarted_after: UnixMs) -> bool {
         run.start_at > unstarted_after && (unstarted_after == UnixMs::MIN || run.start_at > self.floor(run.job))
     }
@@ -144,7 +148,7 @@ impl Ledger {
         Reply::Done
     }
 
-    /// Somebody says that this worker's machine is gone. Refused while it may live: its lease decides that, and nobody's word.
+    /// Declares a worker as lost for good, at a user's request. Refused while its lease may be valid.
     pub(super) fn forget_worker(&mut self, turn: &mut Turn, at: UnixMs, worker: &WorkerId, author: &str) -> Reply {
         if self.sessions().any(|session| session.worker == *worker) {
             return Reply::Refused;
@@ -159,6 +163,7 @@ impl Ledger {
         let outputs: Vec<RunId> = self.outputs.iter().filter(|(_, output)| output.worker == *worker).map(|(run, _)| *run).collect();
         outputs.iter().for_each(|run| drop(self.outputs.remove(run)));
         self.settings.remove(&(DRAINED.into(), worker.0.as_str().into()));
+        self.keep(INVITED_WORKER, &worker.0, None);
         self.forget_sessions(turn, &sessions)
     }
 

@@ -1,7 +1,7 @@
-//! The whole state as bytes, and back.
+//! Snapshots: writes the whole ledger as bytes, and reads it.
 //!
-//! The first byte says which levels' parts follow, each read by itself: a snapshot holds what the cluster's level has, so that every member
-//! can read it, and a member reads those of earlier levels.
+//! The first byte is the version. It says which levels have parts in the snapshot. A snapshot has the parts of the cluster's level, so
+//! every member can read it. Members also read snapshots of earlier levels.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,8 +16,9 @@ use crate::mutation::{self, Mutation};
 use super::apply::change_bytes;
 use super::packed::PackedJob;
 use super::state::{Assignment, Floor, Half, Ledger, Made, OpenRun, Output, Positions, Session, Waiting, name_hash};
+use super::told::Told;
 
-/// The first byte of a snapshot of level 1; one more for each further level.
+/// The first byte of a snapshot of level 1. Each further level adds one.
 const VERSION_OF_LEVEL_1: u8 = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -77,21 +78,22 @@ struct OpenImage {
 struct AssignedImage {
     session: SessionId,
     epoch: Epoch,
-    /// None: the job's current revision.
+    /// None for the current revision of the job.
     job: Option<PackedJob>,
     dies_with_lease: bool,
 }
 
-/// What level 2 added.
+/// The part of level 2.
 #[derive(Serialize, Deserialize)]
 struct ImageOfLevel2 {
     settings: Vec<(Box<str>, Box<str>, Arc<str>)>,
 }
 
-/// What level 3 added.
+/// The part of level 3.
 #[derive(Serialize, Deserialize)]
 struct ImageOfLevel3 {
     parameters: Vec<(RunId, Arc<BTreeMap<String, String>>)>,
+    told: Told,
 }
 
 impl Ledger {
@@ -130,7 +132,7 @@ impl Ledger {
             return bytes;
         }
         let parameters = self.parameters.iter().map(|(run, parameters)| (*run, parameters.clone())).collect();
-        postcard::to_extend(&ImageOfLevel3 { parameters }, bytes).expect("the image is plain data")
+        postcard::to_extend(&ImageOfLevel3 { parameters, told: self.told.clone() }, bytes).expect("the image is plain data")
     }
 
     fn open_image(&self, run: &OpenRun) -> OpenImage {
@@ -177,6 +179,7 @@ impl Ledger {
             if *version > VERSION_OF_LEVEL_1 + 1 {
                 let (image, _) = postcard::take_from_bytes::<ImageOfLevel3>(rest).map_err(malformed)?;
                 ledger.parameters = image.parameters.into_iter().collect();
+                ledger.told = image.told;
             }
         }
         Ok(ledger)

@@ -1,103 +1,111 @@
-//! The ledger's state. Every map shares its structure with its clones, so that a clone is a snapshot and costs nothing.
+//! The state of the ledger. All maps share their structure with their clones, so a clone is a cheap snapshot.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::model::folder::folders_of;
 use crate::model::{
-    ClusterId, Epoch, Folder, Job, JobId, JobRecord, PausedBy, Reason, Revision, Run, RunId, RunState, SessionId, Token, Trigger, UnixMs,
-    WorkerId,
+    AccessRule, ClusterId, Epoch, Folder, Job, JobId, JobRecord, PausedBy, Reason, Revision, Run, RunId, RunState, SessionId, Token,
+    Trigger, UnixMs, WorkerId,
 };
 use crate::mutation::{self, Mutation};
 
 use super::command::{Lane, Written};
 use super::packed::{Head, PackedJob};
+use super::told::Told;
 
-/// The kind of setting that stands for a worker that is drained.
+/// The kind of settings for drained workers.
 pub const DRAINED: &str = "drained_worker";
-/// The kind of setting that says what is set on a folder: `model::Folder`, by its path.
+/// The kind of settings for folders: `model::Folder`, by path.
 pub const FOLDER: &str = "folder";
-/// The kind of setting that is a token: `model::Token`, by its id.
+/// The kind of settings for tokens: `model::Token`, by id.
 pub const TOKEN: &str = "token";
+/// The kind of settings for the rights of people and programs from identity providers: `model::AccessRule`, by name.
+pub const ACCESS: &str = "access";
+
+pub type Jobs = OrdMap<JobId, PackedJob>;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Ledger {
     pub(super) cluster: Option<ClusterId>,
-    /// Which ledger of its cluster this is: each founding takes a greater one (PROTOCOL C7).
+    /// The number of this ledger. Each founding takes a higher one (PROTOCOL C7).
     pub(super) number: u64,
-    /// What all members can read (`Command::Raise`); 0 counts as 1.
+    /// The level that all members support (`Command::Raise`). 0 means 1.
     pub(super) level: u32,
-    /// Index of the last entry applied.
+    /// The index of the last applied entry.
     pub(super) applied: u64,
 
-    /// The id up to which the database's jobs have been imported; deciding begins with the last of them (PROTOCOL A5).
+    /// The id up to which jobs are imported. Deciding begins after the last import (PROTOCOL A5).
     pub(super) imported: JobId,
     pub(super) has_begun: bool,
     pub(super) next_job: i64,
-    pub(super) jobs: OrdMap<JobId, PackedJob>,
-    /// Jobs by a hash of their names.
+    pub(super) jobs: Jobs,
+    /// Jobs by the hash of their names.
     pub(super) names: OrdSet<(u64, JobId)>,
-    /// Of all jobs and settings.
+    /// The size of all jobs and settings.
     pub(super) configured_bytes: u64,
-    /// Configuration of other kinds, by kind and key.
+    /// Configuration other than jobs, by kind and key.
     pub(super) settings: OrdMap<(Box<str>, Box<str>), Arc<str>>,
-    /// What came of recent requests (PROTOCOL A3), with the instant until which it is remembered.
+    /// The results of recent requests (PROTOCOL A3), with the time when each is forgotten.
     pub(super) requests: OrdMap<Uuid, (UnixMs, Made)>,
     pub(super) requests_by_age: OrdSet<(UnixMs, Uuid)>,
 
-    /// Every fire of every job up to here has its fate.
+    /// All fires of all jobs up to this instant are decided.
     pub(super) watermark: UnixMs,
-    /// A decision of which parts are still to come.
+    /// Set while parts of a decision are missing.
     pub(super) half: Option<Half>,
-    /// Index of the last entry that decided anything or changed a job (PROTOCOL B2).
+    /// The index of the last entry that decided anything or changed a job (PROTOCOL B2).
     pub(super) last_change: u64,
-    /// What a watermark that was taken back had decided already (PROTOCOL H4).
+    /// The fires that were already decided when the watermark was set back (PROTOCOL H4).
     pub(super) floors: Vec<Floor>,
 
     pub(super) open: OrdMap<RunId, Arc<OpenRun>>,
     pub(super) open_of_job: OrdSet<(JobId, RunId)>,
     pub(super) waiting: OrdMap<(JobId, UnixMs, RunId), Waiting>,
     pub(super) waiting_runs: OrdMap<RunId, (JobId, UnixMs)>,
-    /// Parameters of manual runs that are open or wait.
+    /// Parameters of manual runs that are open or waiting.
     pub(super) parameters: OrdMap<RunId, Arc<BTreeMap<String, String>>>,
     pub(super) sessions: OrdMap<SessionId, Arc<Session>>,
 
-    /// Closed and skipped runs that the database does not have yet, by (index, place in the entry).
+    /// Closed and skipped runs that are not in the database yet, by index and position in the entry.
     pub(super) unrecorded: OrdMap<(u64, u32), Arc<Run>>,
     pub(super) unrecorded_runs: OrdMap<RunId, (u64, u32)>,
-    /// Changes of jobs that it does not have yet.
+    /// Changes of jobs that are not in the database yet.
     pub(super) changes: OrdMap<(u64, u32), Arc<JobRecord>>,
     pub(super) changes_bytes: u64,
-    /// Up to where the database has each lane.
+    /// The position of each lane in the database.
     pub(super) recorded: Positions,
-    /// Recorded runs whose output is still with their workers.
+    /// Recorded runs whose output is not in the database yet.
     pub(super) outputs: OrdMap<RunId, Output>,
+
+    pub(super) told: Told,
 }
 
-/// All jobs up to an id are decided up to an instant.
+/// A decision with missing parts: all jobs up to `up_to` are decided up to `to`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Half {
     pub to: UnixMs,
     pub up_to: JobId,
 }
 
-/// Jobs up to this id may have fired up to this instant, although the watermark lies before it.
+/// Jobs up to this id may have fired up to this instant, although the watermark is earlier.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Floor {
     pub until: UnixMs,
     pub up_to: JobId,
 }
 
-/// What came of a request.
+/// The result of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Made {
     Run(RunId),
     Job(Written),
-    /// It was refused, and its client was told so.
+    /// The request was refused, because the job had this revision.
     Stale(Revision),
     NameTaken(JobId),
     NoSuchJob,
@@ -113,31 +121,31 @@ pub struct Positions {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Output {
     pub worker: WorkerId,
-    /// The index at which its run closed.
+    /// The index at which the run was closed.
     pub closed_at: u64,
 }
 
-/// A run that was decided and has not ended.
+/// A run that is launched and has not ended.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OpenRun {
     pub id: RunId,
     pub job: JobId,
     pub trigger: Trigger,
-    /// Somebody asked for it, or for the run that it repeats.
+    /// This run, or the first of its attempts, is a manual run.
     pub is_by_hand: bool,
     pub retry_of: Option<RunId>,
     pub scheduled_at: UnixMs,
-    /// Not before: the instant, or the end of a retry's back-off.
+    /// The earliest start: the instant, or the end of the delay before a retry.
     pub start_at: UnixMs,
     pub attempt: u32,
-    /// Attempts before this one that were lost with their workers.
+    /// Earlier attempts that were lost with their workers.
     pub losses: u32,
     pub assigned: Option<Assignment>,
-    /// The last epoch that was given out, 0 for none.
+    /// The last epoch of an assignment. 0 if there was none.
     pub epoch: Epoch,
-    /// Somebody wants it to end.
+    /// Set when the run was asked to end.
     pub cancel: Option<Reason>,
-    /// Its job was paused or deleted: it is taken back, unless it has started (PROTOCOL B5).
+    /// Set when the job was paused or deleted: the run is taken back unless it has started (PROTOCOL B5).
     pub recalled: Option<Reason>,
 }
 
@@ -145,9 +153,9 @@ pub struct OpenRun {
 pub struct Assignment {
     pub session: SessionId,
     pub epoch: Epoch,
-    /// The revision that the worker was given; it stays until the assignment ends (PROTOCOL B6).
+    /// The revision that the worker got. It stays until the assignment ends (PROTOCOL B6).
     pub job: PackedJob,
-    /// Its worker ends it with its lease (PROTOCOL C5).
+    /// The guardian kills the run when the lease lapses (PROTOCOL C5).
     pub dies_with_lease: bool,
 }
 
@@ -163,15 +171,15 @@ pub struct Waiting {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum WaitingKind {
-    /// Its fate is decided at its instant.
+    /// It is decided at its instant.
     Deferred,
-    /// Launches when the open run has ended.
+    /// It launches when the open run has ended.
     Queued,
-    /// Likewise; the open run was asked to end.
+    /// It launches when the open run has ended, and that run was asked to end.
     Replacing,
 }
 
-/// One life of a worker. One that is over is kept while a run refers to it: only its worker knows what became of that run.
+/// A session of a worker. A closed session is kept while a run refers to it, because only its worker knows what happened to that run.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Session {
     pub id: SessionId,
@@ -181,7 +189,7 @@ pub struct Session {
     pub labels: BTreeMap<String, String>,
     pub slots: u32,
     pub opened_at: UnixMs,
-    /// When it was entered that its lease is surely out.
+    /// The time at which the session was closed.
     pub ended_at: Option<UnixMs>,
 }
 
@@ -201,16 +209,26 @@ impl Ledger {
 
     // ---- configuration
 
-    /// Whether it has all jobs; until then nothing is decided or changed.
+    /// Whether the import of jobs is complete. Until then, nothing is decided or changed.
     pub fn has_begun(&self) -> bool {
         self.has_begun
     }
     pub fn imported(&self) -> JobId {
         self.imported
     }
-    /// All jobs in the order of their ids, behind `after`.
+    /// All jobs with ids greater than `after`, in order.
     pub fn jobs_after(&self, after: JobId) -> impl Iterator<Item = &PackedJob> {
         self.jobs.range((std::ops::Bound::Excluded(after), std::ops::Bound::Unbounded)).map(|(_, job)| job)
+    }
+    /// All jobs. As long as none has changed, it is the same map (`ptr_eq`).
+    pub fn all_jobs(&self) -> &Jobs {
+        &self.jobs
+    }
+    /// The jobs that differ from those in an earlier `all_jobs`. Skips what both share.
+    pub fn changed_since(&self, earlier: &Jobs) -> impl Iterator<Item = JobId> {
+        earlier.diff(&self.jobs).map(|change| match change {
+            DiffItem::Add(id, _) | DiffItem::Remove(id, _) | DiffItem::Update { new: (id, _), .. } => *id,
+        })
     }
     pub fn job_count(&self) -> usize {
         self.jobs.len()
@@ -221,7 +239,7 @@ impl Ledger {
     pub fn packed_job(&self, id: JobId) -> Option<&PackedJob> {
         self.jobs.get(&id)
     }
-    /// A job's current revision, unpacked for this call.
+    /// The current revision of a job, parsed for this call.
     pub fn job(&self, id: JobId) -> Option<Job> {
         self.jobs.get(&id).map(PackedJob::unpack)
     }
@@ -230,32 +248,32 @@ impl Ledger {
         let same = self.names.range((hash, JobId(i64::MIN))..=(hash, JobId(i64::MAX)));
         same.filter_map(|(_, id)| self.jobs.get(id)).find(|job| job.head().name == name)
     }
-    /// Whether a job ever had this id.
+    /// Whether a job with this id exists or has existed.
     pub fn job_existed(&self, id: JobId) -> bool {
         id.0 >= 1 && id.0 < self.next_job
     }
-    /// Whether somebody has said that this worker is to take no new runs.
+    /// Whether this worker is drained at a user's request.
     pub fn is_drained(&self, worker: &WorkerId) -> bool {
         !self.settings.is_empty() && self.setting(DRAINED, &worker.0).is_some()
     }
-    /// Folders on which something is set, by path.
+    /// Folders with settings, by path.
     pub fn folders(&self) -> impl Iterator<Item = (&str, Folder)> {
-        let first: (Box<str>, Box<str>) = (FOLDER.into(), "".into());
-        let folders = self.settings.range(first..).take_while(|((kind, _), _)| **kind == *FOLDER);
-        // One that a later version wrote has nothing that this one understands.
-        folders.map(|((_, path), value)| (&**path, serde_json::from_str(value).unwrap_or_default()))
+        // If a later version wrote the settings and this one can't read them, they have no effect here.
+        self.settings_of(FOLDER).map(|(path, value)| (path, serde_json::from_str(value).unwrap_or_default()))
     }
-    /// One that a later version wrote, and that can't be read, opens nothing.
+    /// A token. None if a later version wrote it and this one can't read it, so it gives no access.
     pub fn token(&self, id: &str) -> Option<Token> {
         serde_json::from_str(self.setting(TOKEN, id)?).ok()
     }
     /// All tokens, by id.
     pub fn tokens(&self) -> impl Iterator<Item = (&str, Token)> {
-        let first: (Box<str>, Box<str>) = (TOKEN.into(), "".into());
-        let tokens = self.settings.range(first..).take_while(|((kind, _), _)| **kind == *TOKEN);
-        tokens.filter_map(|((_, id), value)| Some((&**id, serde_json::from_str(value).ok()?)))
+        self.settings_of(TOKEN).filter_map(|(id, value)| Some((id, serde_json::from_str(value).ok()?)))
     }
-    /// The pause that holds for a job of this name: of several, the one that ends last.
+    /// All access rules, by name. Leaves out rules of a later version that this one can't read, so they grant nothing.
+    pub fn access_rules(&self) -> impl Iterator<Item = AccessRule> {
+        self.settings_of(ACCESS).filter_map(|(_, value)| serde_json::from_str(value).ok())
+    }
+    /// The pause that applies to a job with this name. Of several, the one that ends last.
     pub fn paused_by(&self, name: &str) -> Option<PausedBy> {
         if self.settings.is_empty() {
             return None;
@@ -265,12 +283,18 @@ impl Ledger {
         let last = paused.max_by_key(|(_, pause)| pause.until.unwrap_or(UnixMs::MAX))?;
         Some(PausedBy { folder: last.0.to_owned(), reason: last.1.reason, until: last.1.until })
     }
-    /// Up to when the fires of a job are skipped, because a folder is paused.
+    /// The instant up to which the fires of a job are skipped because a folder is paused.
     pub fn paused_until(&self, name: &str) -> Option<UnixMs> {
         self.paused_by(name).map(|pause| pause.until.unwrap_or(UnixMs::MAX))
     }
     pub fn setting(&self, kind: &str, key: &str) -> Option<&Arc<str>> {
         self.settings.get(&(kind.into(), key.into()))
+    }
+    /// All settings of a kind, by key.
+    pub(super) fn settings_of(&self, wanted: &'static str) -> impl Iterator<Item = (&str, &Arc<str>)> {
+        let first: (Box<str>, Box<str>) = (wanted.into(), "".into());
+        let found = self.settings.range(first..).take_while(move |((kind, _), _)| **kind == *wanted);
+        found.map(|((_, key), value)| (&**key, value))
     }
 
     // ---- deciding
@@ -281,22 +305,25 @@ impl Ledger {
     pub fn half(&self) -> Option<Half> {
         self.half
     }
-    /// Index of the last entry that decided anything or changed a job; 0: none has.
+    /// The index of the last entry that decided anything or changed a job. 0 if there was none.
     pub fn last_change(&self) -> u64 {
         self.last_change
     }
-    /// Up to where this job's fires have their fates. Later ones are for its current revision (PROTOCOL B3, B4).
+    /// The instant up to which this job's fires are decided. The current revision applies to later ones (PROTOCOL B3, B4).
     pub fn decided_up_to(&self, job: JobId) -> UnixMs {
         let by_parts = self.half.filter(|half| job <= half.up_to && !mutation::is(Mutation::HalfNotNoted));
         by_parts.map_or(self.watermark, |half| half.to).max(self.floor(job))
     }
-    /// Up to where a job may have fired by a clock that was wrong (PROTOCOL H4); before the watermark for all others.
+    /// The instant up to which this job may have fired because of a wrong clock (PROTOCOL H4). For other jobs, it is before the watermark.
     pub fn floor(&self, job: JobId) -> UnixMs {
         let floors = self.floors.iter().filter(|floor| job <= floor.up_to && !mutation::is(Mutation::NoFloor));
         floors.map(|floor| floor.until).max().unwrap_or(UnixMs(i64::MIN))
     }
+    pub fn floors(&self) -> &[Floor] {
+        &self.floors
+    }
 
-    /// Until when some jobs wait because a clock was wrong, if that is still to come (PROTOCOL H4).
+    /// The time until which some jobs wait because a clock was wrong (PROTOCOL H4). None if it has passed.
     pub fn waits_until(&self, now: UnixMs) -> Option<UnixMs> {
         self.floors.iter().map(|floor| floor.until).max().filter(|until| *until > now)
     }
@@ -312,7 +339,7 @@ impl Ledger {
     pub fn open_run(&self, id: RunId) -> Option<&Arc<OpenRun>> {
         self.open.get(&id)
     }
-    /// What a manual run was given.
+    /// The parameters of a manual run.
     pub fn parameters(&self, run: RunId) -> Option<&Arc<BTreeMap<String, String>>> {
         self.parameters.get(&run)
     }
@@ -320,77 +347,86 @@ impl Ledger {
     pub fn open_runs_of(&self, job: JobId) -> impl DoubleEndedIterator<Item = &Arc<OpenRun>> {
         self.open_of_job.range((job, RunId(Uuid::nil()))..=(job, RunId(Uuid::max()))).filter_map(|(_, run)| self.open.get(run))
     }
-    /// Fires of all jobs that wait.
+    /// The waiting fires of all jobs.
     pub fn waiting(&self) -> impl Iterator<Item = &Waiting> {
         self.waiting.values()
     }
-    /// Fires of one job that wait, earliest instant first.
+    /// The waiting fires of one job, by instant.
     pub fn waiting_of(&self, job: JobId) -> impl DoubleEndedIterator<Item = &Waiting> {
         self.waiting
             .range((job, UnixMs(i64::MIN), RunId(Uuid::nil()))..=(job, UnixMs(i64::MAX), RunId(Uuid::max())))
             .map(|(_, waiting)| waiting)
     }
-    /// Whether only a worker that may never come back knows what became of this run.
+    /// Whether the run's session is closed, so that only its silent worker knows what happened to it.
     pub fn is_unreachable(&self, run: &OpenRun) -> bool {
         run.assigned.as_ref().is_some_and(|assigned| self.session(assigned.session).is_none())
     }
 
     // ---- sessions
 
-    /// Sessions that are not over.
+    /// Open sessions.
     pub fn sessions(&self) -> impl Iterator<Item = &Arc<Session>> {
         self.sessions.values().filter(|session| session.ended_at.is_none())
     }
-    /// A session that is not over.
+    /// An open session.
     pub fn session(&self, id: SessionId) -> Option<&Arc<Session>> {
         self.sessions.get(&id).filter(|session| session.ended_at.is_none())
     }
-    /// Sessions that are over and not forgotten.
+    /// Closed sessions that are still remembered.
     pub fn ended_sessions(&self) -> impl Iterator<Item = &Arc<Session>> {
         self.sessions.values().filter(|session| session.ended_at.is_some())
     }
-    /// A session, over or not.
+    /// An open or closed session.
     pub fn any_session(&self, id: SessionId) -> Option<&Arc<Session>> {
         self.sessions.get(&id)
     }
-    /// The session that was opened last in this data directory, over or not; none if it is forgotten.
+    /// The last session in this data directory, open or closed. None if it is forgotten.
     pub fn newest_session(&self, data_dir: Uuid) -> Option<SessionId> {
         self.sessions.values().filter(|session| session.data_dir == data_dir).map(|session| session.id).max()
     }
 
     // ---- the record
 
-    /// Runs that the database has to get, oldest first: (index, run).
+    /// Runs that are not in the database yet, oldest first, with their index.
     pub fn unrecorded(&self) -> impl DoubleEndedIterator<Item = (u64, &Arc<Run>)> {
         self.unrecorded.iter().map(|((index, _), run)| (*index, run))
+    }
+    /// Like `unrecorded`, but only those after this index.
+    pub fn unrecorded_after(&self, index: u64) -> impl Iterator<Item = &Arc<Run>> {
+        self.unrecorded.range((index.saturating_add(1), 0)..).map(|(_, run)| run)
     }
     pub fn unrecorded_len(&self) -> u64 {
         self.unrecorded.len() as u64
     }
-    /// Changes that it has to get, oldest first.
+    /// Changes that are not in the database yet, oldest first, with their index.
     pub fn changes(&self) -> impl DoubleEndedIterator<Item = (u64, &Arc<JobRecord>)> {
         self.changes.iter().map(|((index, _), change)| (*index, change))
     }
     pub fn changes_bytes(&self) -> u64 {
         self.changes_bytes
     }
-    /// Index of the newest change of a job.
+    /// The index of the newest change of a job.
     pub fn newest_change(&self) -> u64 {
         self.changes.get_max().map_or(self.recorded.changes, |((index, _), _)| *index)
     }
-    /// Up to which index the database has this lane.
+    /// The index up to which the database has this lane.
     pub fn recorded_up_to(&self, lane: Lane) -> u64 {
         match lane {
             Lane::Changes => self.recorded.changes,
             Lane::Runs => self.recorded.runs,
         }
     }
-    /// Recorded runs whose output is still with their workers.
+    /// Recorded runs whose output is not in the database yet.
     pub fn missing_outputs(&self) -> impl Iterator<Item = (RunId, &Output)> {
         self.outputs.iter().map(|(run, output)| (*run, output))
     }
 
-    /// A run that is open, waiting or not yet recorded, as users read it: by the ledger alone, without what its worker knows.
+    /// Whether a run is open, waiting, or not recorded yet.
+    pub fn has_run(&self, id: RunId) -> bool {
+        self.open.contains_key(&id) || self.waiting_runs.contains_key(&id) || self.unrecorded_runs.contains_key(&id)
+    }
+
+    /// A run that is open, waiting or not recorded yet, as users see it. Does not include the state that its worker has reported.
     pub fn run(&self, id: RunId) -> Option<Run> {
         if let Some(run) = self.open.get(&id) {
             return Some(run.to_run(self));
@@ -402,19 +438,19 @@ impl Ledger {
         self.waiting.get(&(*job, *at, id)).map(|waiting| waiting.to_run(self))
     }
 
-    /// The index at which a run that is not recorded yet closed.
+    /// The index at which an unrecorded run was closed.
     pub fn closed_at(&self, id: RunId) -> Option<u64> {
         self.unrecorded_runs.get(&id).map(|(index, _)| *index)
     }
 }
 
-/// Names are looked up by this; two that share it are told apart by the jobs.
+/// The key for finding a job by its name. If two names have the same hash, the jobs themselves tell.
 pub(super) fn name_hash(name: &str) -> u64 {
     Uuid::new_v5(&Uuid::nil(), name.as_bytes()).as_u64_pair().0
 }
 
 impl OpenRun {
-    /// The revision that its worker was given, else the current one: that is what it will get.
+    /// The revision that the worker got. If there is no worker yet, the current one.
     pub fn job<'a>(&'a self, ledger: &'a Ledger) -> Option<&'a PackedJob> {
         self.assigned.as_ref().map(|assigned| &assigned.job).or_else(|| ledger.jobs.get(&self.job))
     }
@@ -444,7 +480,7 @@ impl Waiting {
     }
 }
 
-/// A run of which nothing is known but its decision.
+/// The row of a run that is decided, without further data.
 pub(super) fn blank(id: RunId, job: JobId, head: Option<Head>, trigger: Trigger, scheduled_at: UnixMs, state: RunState) -> Run {
     let (job_name, job_revision): (String, Revision) = head.map_or((String::new(), 0), |head| (head.name.to_owned(), head.revision));
     Run {
@@ -459,6 +495,8 @@ pub(super) fn blank(id: RunId, job: JobId, head: Option<Head>, trigger: Trigger,
         state,
         reason: None,
         worker_id: None,
+        decided_at: None,
+        staged_at: None,
         started_at: None,
         finished_at: None,
         exit_code: None,

@@ -1,4 +1,4 @@
-//! Who may do what: roles on folders. Pure.
+//! Rights: roles on folders. Pure.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,17 +6,17 @@ use serde::{Deserialize, Serialize};
 use super::folder::lies_in;
 use super::limits;
 
-/// What one may do. Each role may do all that the ones before it may.
+/// A role. Each role includes the ones before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Sees jobs without their secrets, runs, and what they print.
+    /// See jobs without their secrets, runs and their output.
     Viewer,
-    /// Also runs, cancels and pauses.
+    /// Also run jobs, cancel runs, and pause jobs and folders.
     Operator,
-    /// Also writes jobs.
+    /// Also create, change and delete jobs, and see their secrets.
     Editor,
-    /// Also changes tokens, workers and controllers. Only for all folders.
+    /// Also manage tokens, workers and controllers. Only for all folders.
     Admin,
 }
 
@@ -33,10 +33,10 @@ impl Role {
     }
 }
 
-/// A role on a folder and all that lies beneath it.
+/// A role on a folder and its subfolders.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Grant {
-    /// What the token may do.
+    /// The role.
     pub role: Role,
     /// The path of the folder. null: all folders.
     #[serde(default)]
@@ -44,7 +44,7 @@ pub struct Grant {
     pub folder: Option<Box<str>>,
 }
 
-/// All that somebody may do.
+/// All rights of a caller.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Rights(Vec<Grant>);
 
@@ -57,12 +57,12 @@ impl Rights {
         self.0
     }
 
-    /// Everything.
+    /// The rights to do everything.
     pub fn all() -> Rights {
         Rights(vec![Grant { role: Role::Admin, folder: None }])
     }
 
-    /// The role on a job of this name.
+    /// The role on a job with this name.
     pub fn on_job(&self, name: &str) -> Option<Role> {
         self.best(|folder| lies_in(name, folder))
     }
@@ -72,17 +72,17 @@ impl Rights {
         self.best(|folder| path == folder || lies_in(path, folder))
     }
 
-    /// The role on everything that there is.
+    /// The role on all folders.
     pub fn everywhere(&self) -> Option<Role> {
         self.best(|_| false)
     }
 
-    /// The greatest role that there is on any folder.
+    /// The highest role on any folder.
     pub fn somewhere(&self) -> Option<Role> {
         self.best(|_| true)
     }
 
-    /// The folders on which there is a right. None: all of them.
+    /// The folders with rights. None for all folders.
     pub fn folders(&self) -> Option<Vec<&str>> {
         self.0.iter().map(|grant| grant.folder.as_deref()).collect()
     }

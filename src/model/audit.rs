@@ -1,64 +1,71 @@
-//! The audit: who has changed what. Each record has the hash of the one before it, so that none can be changed or taken out unseen. Pure.
+//! The audit: a record of every change, with its author. Each record has the hash of the previous one, so a changed or missing record is
+//! noticed. Pure.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
-use super::{Revision, SpecText, UnixMs};
+use super::{Revision, RunId, SpecText, UnixMs};
 
-/// Names of changed fields in one record, at most.
+/// How many changed fields one record names.
 const CHANGED_MAX: usize = 100;
 
-/// Something that somebody has changed.
+/// A change in the audit log.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct AuditRecord {
-    /// The ledger that has the record. A cluster that is founded anew begins another one.
+    /// The number of the ledger. A new cluster with the same database has a higher one.
     pub ledger: u64,
-    /// The number of the record in its ledger, from 1.
+    /// The number of the record in this ledger, from 1.
     pub number: u64,
-    /// When it was done.
+    /// When the change was made.
     pub at: UnixMs,
-    /// Who did it: the name of a token, or `local`.
+    /// The author: the name of a token or a person, or `local`.
     pub actor: Box<str>,
-    /// From where.
+    /// The IP address of the author.
     pub address: Box<str>,
-    /// What was done.
+    /// The action.
     pub action: Box<str>,
-    /// What it was done to.
+    /// The object that was changed.
     pub object: Box<str>,
-    /// The version of the job before. null: there was none.
+    /// The previous version of the job. null: there was none.
     pub revision_before: Option<Revision>,
-    /// The version of the job since.
+    /// The new version of the job.
     pub revision: Option<Revision>,
-    /// The fields that changed. Of `env`, only names.
+    /// The fields that have changed. For `env`, only the names of variables.
     pub changed: Vec<Box<str>>,
-    /// The hash of the record before it. Empty: this is the first one.
+    /// The hash of the previous record. Empty: this is the first record.
     pub previous: Box<str>,
-    /// The SHA-256 of this record, as the server writes it, with this field empty.
+    /// The SHA-256 of this record in the form in which the server returns it, with this field empty.
     pub hash: Box<str>,
 }
 
 impl AuditRecord {
-    /// The record behind the one with this hash.
+    /// Links this record to the previous one, which has this hash.
     pub fn behind(self, previous: &str) -> AuditRecord {
         let record = AuditRecord { previous: previous.into(), hash: "".into(), ..self };
         AuditRecord { hash: record.digest().into(), ..record }
     }
 
-    /// Whether it is as it was written.
+    /// The run that was started or cancelled. For `cancel_run`, it is the object. For `run_job`, it comes after the job.
+    pub fn run(&self) -> Option<RunId> {
+        let is_of_run = matches!(&*self.action, "run_job" | "cancel_run");
+        self.object.rsplit(' ').next().filter(|_| is_of_run)?.parse().ok().map(RunId)
+    }
+
+    /// Whether the record matches its hash.
     pub fn is_whole(&self) -> bool {
         AuditRecord { hash: "".into(), ..self.clone() }.digest() == *self.hash
     }
 
     fn digest(&self) -> String {
-        // Plain data: numbers, texts and lists of them.
+        // Serializing can't fail, because a record has only numbers, texts and lists of them.
         let text = serde_json::to_vec(self).unwrap_or_default();
         Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
     }
 }
 
-/// The names of the fields in which two versions of a job differ. By their texts, so that every version of the program finds the same.
+/// The names of the fields that differ between two revisions. Compares the texts, so that every version of the program has the same result.
 pub fn changed(old: Option<&SpecText>, new: Option<&SpecText>) -> Vec<Box<str>> {
     let fields = |text: Option<&SpecText>| -> Map<String, Value> {
         text.and_then(|text| serde_json::from_str(text.as_str()).ok()).unwrap_or_default()
@@ -67,7 +74,7 @@ pub fn changed(old: Option<&SpecText>, new: Option<&SpecText>) -> Vec<Box<str>> 
     let mut names = Vec::new();
     for name in differing(&old, &new) {
         match (name.as_str(), old.get(&name), new.get(&name)) {
-            // What marks a text for older workers is no field.
+            // This is the mark for older workers, not a field.
             ("kind", ..) => {}
             ("env", old, new) => {
                 let pairs = |env: Option<&Value>| env.and_then(Value::as_object).cloned().unwrap_or_default();
@@ -108,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn of_the_environment_only_names_are_told() {
+    fn only_the_names_of_environment_variables_are_shown() {
         let text = |env: &[(&str, &str)], command: &str| {
             let mut spec = JobSpec::new("n", "@daily", command);
             spec.env = env.iter().map(|(name, value)| ((*name).to_owned(), (*value).into())).collect();

@@ -1,4 +1,4 @@
-//! A number of processor cores, to a thousandth: 0.5 is half of one.
+//! A number of processor cores with three decimals. 0.5 is half a core.
 
 use std::borrow::Cow;
 
@@ -41,7 +41,7 @@ impl<'de> Deserialize<'de> for Cores {
         let cores = f64::deserialize(deserializer)?;
         match (CORES_MIN..=f64::from(CORES_MAX)).contains(&cores) {
             true => Ok(Cores { thousandths: (cores * 1000.0).round() as u32 }),
-            false => Err(serde::de::Error::custom(format!("{cores} is no number of cores"))),
+            false => Err(serde::de::Error::custom(format!("{cores} is not a valid number of cores"))),
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The value of an environment variable of a job: a text, or the name of a secret. A secret is a file on the worker, so its content is in
-//! no job, no log and no database.
+//! The value of an environment variable of a job: a text, or the name of a secret. The secret itself is in a file on the worker, so it is
+//! never in a job, a log or a database.
 
 use schemars::{Schema, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -9,11 +9,11 @@ use super::limits;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum EnvValue {
     Text(String),
-    /// The name of a secret: `{"secret": "db"}`.
+    /// The name of a secret, as in `{"secret": "db"}`.
     Secret(String),
 }
 
-/// As people write it.
+/// The form in JSON.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Written<'a> {
@@ -21,7 +21,7 @@ enum Written<'a> {
     Secret { secret: std::borrow::Cow<'a, str> },
 }
 
-/// For formats that don't describe themselves: whether it is a secret, and the text.
+/// The form in binary formats: whether it is a secret, and the text.
 type Compact<T> = (bool, T);
 
 impl EnvValue {

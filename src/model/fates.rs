@@ -1,4 +1,4 @@
-//! Scheduled runs, counted by what became of them: how many were due, and how many are recorded as what.
+//! Counts of scheduled runs: how many were due, and how they ended.
 
 use std::ops::AddAssign;
 
@@ -8,10 +8,10 @@ use serde::Serialize;
 use super::folder::folders_of;
 use super::{JobId, RunState, UnixMs};
 
-/// Runs are counted by five minutes.
+/// The length of a step: five minutes.
 pub const STEP_MS: i64 = 300_000;
 
-/// The five minutes in which an instant lies, numbered from the Unix epoch.
+/// The step that contains an instant. Steps are numbered from 1970.
 pub fn step_of(at: UnixMs) -> i32 {
     at.0.div_euclid(STEP_MS).clamp(i64::from(i32::MIN), i64::from(i32::MAX)) as i32
 }
@@ -21,10 +21,10 @@ pub fn start_of(step: i32) -> UnixMs {
     UnixMs(i64::from(step) * STEP_MS)
 }
 
-/// How many scheduled runs were due, and what became of them. A run counts by its first attempt.
+/// The number of scheduled runs by result. A run with retries counts once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, JsonSchema)]
 pub struct Fates {
-    /// How many runs were due, by the schedules that counted at the time.
+    /// How many runs were due, by the schedules at that time.
     pub due: i64,
     /// How many succeeded.
     pub succeeded: i64,
@@ -38,17 +38,17 @@ pub struct Fates {
     pub skipped: i64,
     /// How many were lost.
     pub lost: i64,
-    /// How many did not succeed at once, but with a later attempt.
+    /// How many succeeded only after a retry.
     pub recovered: i64,
 }
 
 impl Fates {
-    /// Runs that have ended, or were skipped.
+    /// The number of runs that have ended or were skipped.
     pub fn recorded(&self) -> i64 {
         self.succeeded + self.failed + self.timed_out + self.cancelled + self.skipped + self.lost
     }
 
-    /// How the runs stand after all their attempts: one that succeeded with a later attempt has succeeded.
+    /// The counts after all retries: if a later attempt has succeeded, the run counts as successful.
     pub fn after_retries(mut self) -> Fates {
         for place in [&mut self.failed, &mut self.timed_out, &mut self.lost] {
             let recovered = self.recovered.min(*place);
@@ -57,7 +57,7 @@ impl Fates {
         self
     }
 
-    /// Where a first attempt with this state counts; nowhere while it goes on.
+    /// The counter for a first attempt with this state. None while it is open.
     fn of_state(&mut self, state: RunState) -> Option<&mut i64> {
         match state {
             RunState::Succeeded => Some(&mut self.succeeded),
@@ -70,7 +70,7 @@ impl Fates {
         }
     }
 
-    /// Counts `count` attempts that ended so; a negative number takes them back.
+    /// Adds `count` attempts with this end. A negative number subtracts them.
     pub fn count(&mut self, state: RunState, is_retry: bool, count: i64) {
         let place = match is_retry {
             false => self.of_state(state),
@@ -95,17 +95,17 @@ impl AddAssign for Fates {
     }
 }
 
-/// Whose runs are counted together.
+/// The runs that are counted together.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub enum Scope {
     All,
-    /// A folder, by its path, and all beneath it.
+    /// A folder with all its subfolders, by path.
     Folder(String),
     Job(JobId),
 }
 
 impl Scope {
-    /// The scope as databases name it. No two share a name: that of a job has no slash.
+    /// The name of the scope in the database. It is unique, because only the names of folders have a slash.
     pub fn key(&self) -> String {
         match self {
             Scope::All => "/".to_owned(),
@@ -114,18 +114,18 @@ impl Scope {
         }
     }
 
-    /// All scopes in which the runs of a job count.
+    /// All scopes that include the runs of a job.
     pub fn of_job(id: JobId, name: &str) -> impl Iterator<Item = Scope> + '_ {
         [Scope::All, Scope::Job(id)].into_iter().chain(folders_of(name).map(|folder| Scope::Folder(folder.to_owned())))
     }
 }
 
-/// A run that was due, and of which nothing is recorded.
+/// A run that was due, but is missing in the history.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
 pub struct Unexplained {
     /// The job.
     pub job_id: JobId,
-    /// The name that the job had.
+    /// The name of the job at that time.
     pub job_name: String,
     /// When the run was due.
     pub at: UnixMs,

@@ -1,28 +1,30 @@
-//! Folders. A job's name is a path, and a folder is there as soon as a job lies in it. What is set on it holds for all that lies beneath.
+//! Folders. The name of a job is a path, and a folder exists as soon as it has a job. The settings of a folder apply to everything in it.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{UnixMs, limits};
+use super::{Notify, UnixMs, limits};
 
-/// What is set on a folder.
+/// The settings of a folder.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(example = json!({"pause": {"reason": "the bank is closed", "until": "2027-01-04T08:00:00Z"}}))]
 pub struct Folder {
-    /// Jobs in a paused folder don't run. null: not paused.
+    /// The pause of the folder. Its jobs don't start. null: not paused.
     pub pause: Option<Pause>,
+    /// The notifications for the jobs in the folder.
+    pub notify: Notify,
 }
 
 /// A pause of a folder.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Pause {
-    /// Why the folder is paused, for people.
+    /// The reason for the pause, for people.
     #[schemars(extend("x-max-bytes" = limits::DESCRIPTION_BYTES_MAX))]
     pub reason: Option<Box<str>>,
-    /// When the pause ends. null: when somebody ends it.
+    /// When the pause ends. null: when somebody resumes the folder.
     pub until: Option<UnixMs>,
 }
 
@@ -31,29 +33,31 @@ pub struct Pause {
 pub struct FolderInfo {
     /// The path of the folder, without a slash at the end.
     pub path: String,
-    /// How many jobs lie in it and beneath it.
+    /// The number of jobs in the folder and its subfolders.
     pub jobs: u64,
-    /// The pause that is set on this folder.
+    /// The pause of the folder. null: not paused.
     pub pause: Option<Pause>,
+    /// The notification rules for the jobs in the folder.
+    pub notify: Notify,
 }
 
-/// The pause that holds for a job.
+/// The pause that applies to a job.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
 pub struct PausedBy {
-    /// The folder that is paused.
+    /// The paused folder.
     pub folder: String,
-    /// Why, for people.
+    /// The reason for the pause, for people.
     pub reason: Option<Box<str>>,
-    /// When the pause ends. null: when somebody ends it.
+    /// When the pause ends. null: when somebody resumes the folder.
     pub until: Option<UnixMs>,
 }
 
-/// The folders in which a job lies, the innermost first.
+/// The folders that contain a job, the innermost first.
 pub fn folders_of(name: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(name.rsplit_once('/'), |(folder, _)| folder.rsplit_once('/')).map(|(folder, _)| folder)
 }
 
-/// Whether a job lies in a folder or beneath it.
+/// Whether a job is in a folder or its subfolders.
 pub fn lies_in(name: &str, folder: &str) -> bool {
     name.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'))
 }

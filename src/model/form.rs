@@ -1,7 +1,9 @@
-//! Checks JSON by the schema of a Rust type, and says in words what a schema allows. Errors name the path of the field.
+//! Checks JSON by the schema of a Rust type, and describes schemas in words. Errors have the path of the field.
 //!
-//! It knows those parts of JSON Schema that our types use, and three keywords more: `x-max-bytes` (of a text, or of all names and values of
-//! an object), `x-secret` (errors never repeat the value), and in `format` the names of [`FORMATS`].
+//! It supports the parts of JSON Schema that our types use, and three additional keywords:
+//! - `x-max-bytes`: the maximum size of a text, or of all names and values of an object.
+//! - `x-secret`: errors never repeat the value.
+//! - `format`: one of the names in [`FORMATS`].
 
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -9,12 +11,12 @@ use serde_json::{Map, Value};
 
 use super::UnixMs;
 
-/// Characters of a wrong value that an error repeats.
+/// How much of a wrong value an error repeats.
 const FOUND_CHARS_MAX: usize = 60;
-/// How much a known field must look like an unknown one to be suggested, from 0 (nothing in common) to 1 (the same).
+/// How similar a known field must be to an unknown one to be suggested, from 0 (different) to 1 (equal).
 const LIKENESS_MIN: f64 = 0.8;
 
-/// What a text must be like: the name of the format, how to say it, and whether a text is like that.
+/// A format of texts: its name, its description, and its check.
 type Format = (&'static str, &'static str, fn(&str) -> bool);
 
 const FORMATS: &[Format] = &[
@@ -22,20 +24,19 @@ const FORMATS: &[Format] = &[
     ("not-blank", "text that is not blank", |text| !is_blank(text)),
     ("date-time", "an RFC 3339 timestamp such as 2026-01-31T12:00:00Z", |text| text.parse::<UnixMs>().is_ok()),
     ("absolute-path", "an absolute path", |text| text.starts_with('/')),
-    ("http-url", "a URL that begins with http:// or https://", is_http_url),
+    ("http-url", "a URL that starts with http:// or https://", is_http_url),
+    ("private-url", "a URL that starts with https://", is_private_url),
     ("host-port", "host:port, such as controller-4:12000 or [::1]:12000", is_host_and_port),
     ("label-name", "names without `=` and control characters", |text| !text.contains('=') && has_no_control(text)),
     ("label-value", "text without control characters", has_no_control),
-    ("env-name", "names without `=` that don't begin with CHRONO_FLOW_, which the run sets itself", |text| {
-        !text.contains('=') && !text.starts_with("CHRONO_FLOW_")
-    }),
-    ("secret-name", "letters, digits, `.`, `_` and `-`, without a dot in front", |text| {
+    ("env-name", "names without `=` that don't start with CHRONO_FLOW_", |text| !text.contains('=') && !text.starts_with("CHRONO_FLOW_")),
+    ("secret-name", "letters, digits, `.`, `_` and `-`, not starting with a dot", |text| {
         !text.starts_with('.') && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
     }),
     ("header-name", "names of letters, digits and hyphens", |text| {
         text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
     }),
-    ("header-value", "text of one line", |text| text.bytes().all(|byte| byte == b'\t' || byte >= b' ' && byte != 0x7f)),
+    ("header-value", "text without line breaks", |text| text.bytes().all(|byte| byte == b'\t' || byte >= b' ' && byte != 0x7f)),
 ];
 
 fn is_blank(text: &str) -> bool {
@@ -52,7 +53,19 @@ fn is_http_url(text: &str) -> bool {
     rest.is_some_and(has_host) && text.bytes().all(|byte| byte > b' ' && byte != 0x7f)
 }
 
-/// An IPv6 address stands in brackets.
+/// Whether a URL is safe from eavesdropping: it uses TLS, or stays on this machine.
+pub fn is_private_url(text: &str) -> bool {
+    let Some(rest) = text.strip_prefix("http://") else { return is_http_url(text) };
+    let place = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    let host = match place.strip_prefix('[') {
+        Some(rest) => rest.split(']').next().unwrap_or_default(),
+        None => place.split(':').next().unwrap_or_default(),
+    };
+    let is_loopback = || host.parse::<core::net::IpAddr>().is_ok_and(|address| address.to_canonical().is_loopback());
+    is_http_url(text) && !place.contains('@') && (host.eq_ignore_ascii_case("localhost") || is_loopback())
+}
+
+/// An IPv6 address needs brackets.
 fn is_host_and_port(text: &str) -> bool {
     let is_host = |host: &str| match host.strip_prefix('[') {
         Some(rest) => rest.strip_suffix(']').is_some_and(|ip| ip.parse::<core::net::Ipv6Addr>().is_ok()),
@@ -62,15 +75,15 @@ fn is_host_and_port(text: &str) -> bool {
     text.rsplit_once(':').is_some_and(|(host, port)| is_host(host) && is_port(port))
 }
 
-/// What is wrong with a document, and where.
+/// An error in a document, with its position.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Misfit {
-    #[error("the field `{path}` is not known here{}", suggestion.as_ref().map(|name| format!(": did you mean `{name}`?")).unwrap_or_default())]
+    #[error("the field `{path}` is unknown{}", suggestion.as_ref().map(|name| format!(": did you mean `{name}`?")).unwrap_or_default())]
     Unknown { path: String, suggestion: Option<String> },
     #[error("the field `{path}`{instead} is missing")]
     Missing {
         path: String,
-        /// Other fields that would do as well.
+        /// Other fields that are possible instead.
         instead: &'static str,
     },
     #[error("`{path}`: found {found}; allowed: {allowed}")]
@@ -89,7 +102,7 @@ impl Misfit {
     }
 }
 
-/// The schema of a type, whole: without references.
+/// The complete schema of a type, without references.
 pub fn schema_of<T: JsonSchema>() -> Value {
     let settings = SchemaSettings::draft2020_12().with(|settings| {
         settings.inline_subschemas = true;
@@ -113,7 +126,7 @@ pub fn properties(schema: &Value) -> impl Iterator<Item = (&str, &Value)> {
     schema["properties"].as_object().into_iter().flatten().map(|(name, schema)| (name.as_str(), schema))
 }
 
-/// Whether a value of this type (`object`, `integer`, …) fits. Whoever takes any number takes a whole one.
+/// Whether the schema accepts values of this type (`object`, `integer`, …). `number` includes `integer`.
 pub fn takes(schema: &Value, kind: &str) -> bool {
     let is_kind = |one: &Value| one == kind || kind == "integer" && one == "number";
     match &schema["type"] {
@@ -123,7 +136,7 @@ pub fn takes(schema: &Value, kind: &str) -> bool {
     }
 }
 
-/// Whether a value is of the right type, whatever it says.
+/// Whether a value has the right type. Does not check its content.
 pub fn has_type(schema: &Value, value: &Value) -> bool {
     let kind = match value {
         Value::Null => "null",
@@ -136,9 +149,9 @@ pub fn has_type(schema: &Value, value: &Value) -> bool {
     takes(schema, kind)
 }
 
-/// The texts that a schema allows, with their descriptions, if it allows only certain ones.
+/// The allowed texts with their descriptions, if the schema has a fixed list.
 pub fn choices(schema: &Value) -> Vec<(&str, &str)> {
-    // Of an optional choice, the other way is null.
+    // The other alternative of an optional field is null.
     let schema = schema["anyOf"].get(0).unwrap_or(schema);
     let plain = schema["enum"].as_array().into_iter().flatten().filter_map(|text| Some((text.as_str()?, "")));
     let described = schema["oneOf"].as_array().into_iter().flatten();
@@ -178,7 +191,7 @@ fn is_within(schema: &Value, value: &Value) -> bool {
     value.as_i64().is_some_and(|number| (min..=max).contains(&number))
 }
 
-/// The whole numbers that a schema allows.
+/// The range of allowed integers.
 fn range(schema: &Value) -> (i64, i64) {
     let max = if schema["format"] == "uint32" { i64::from(u32::MAX) } else { i64::MAX };
     (schema["minimum"].as_i64().unwrap_or(i64::MIN), schema["maximum"].as_i64().unwrap_or(max))
@@ -203,7 +216,7 @@ fn check_text(schema: &Value, text: &str, path: &str, is_secret: bool) -> Result
     if is_chosen && is_formed {
         return Ok(());
     }
-    Err(Misfit::value(path, if is_secret { "text of another form".to_owned() } else { shown(&text.into()) }, allowed(schema)))
+    Err(Misfit::value(path, if is_secret { "text in another format".to_owned() } else { shown(&text.into()) }, allowed(schema)))
 }
 
 fn check_object(schema: &Value, object: &Map<String, Value>, path: &str, is_secret: bool) -> Result<(), Misfit> {
@@ -245,17 +258,20 @@ fn check_length(schema: &Value, min: &str, max: &str, length: usize, path: &str,
     }
 }
 
-/// The error for a field that is none of `known`, with the one that was probably meant.
+/// An error for a field that is not in `known`, with the most similar known name.
 pub fn unknown(parent: &str, name: &str, known: &[&str]) -> Misfit {
     let join = |name: &str| if parent.is_empty() { name.to_owned() } else { format!("{parent}.{name}") };
     Misfit::Unknown { path: join(&cut(name)), suggestion: nearest(name, known).map(join) }
 }
 
-/// The known name that looks most like `name`, whatever its case and separators: `timeZone` is close to `time_zone`.
+/// The known name that is most similar to `name`. Ignores case and separators, so `timeZone` is close to `time_zone`.
 fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let plain = |name: &str| name.chars().filter(|c| c.is_alphanumeric()).collect::<String>().to_lowercase();
     let name = plain(&cut(name));
-    let alike = known.iter().map(|known| (strsim::jaro(&name, &plain(known)), *known));
+    // In short names, Jaro's measure does not recognize two swapped letters.
+    let is_slip = |known: &str| name.len() > 2 && strsim::osa_distance(&name, known) == 1;
+    let likeness = |known: &str| if is_slip(known) { 1.0 } else { strsim::jaro(&name, known) };
+    let alike = known.iter().map(|known| (likeness(&plain(known)), *known));
     alike.filter(|(likeness, _)| *likeness >= LIKENESS_MIN).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, known)| known)
 }
 
@@ -264,7 +280,7 @@ fn format(schema: &Value) -> Option<&'static Format> {
     FORMATS.iter().find(|(known, ..)| *known == name)
 }
 
-/// What a schema allows, in words.
+/// Describes the allowed values in words.
 pub fn allowed(schema: &Value) -> String {
     let choices = choices(schema);
     if !choices.is_empty() {
@@ -299,7 +315,7 @@ pub fn allowed(schema: &Value) -> String {
     }
 }
 
-/// The value that somebody wrote behind `NAME=`: a text, or an object in JSON where one is allowed, as in `PASSWORD={"secret": "db"}`.
+/// The value after `NAME=`: a text, or a JSON object if the schema allows one, as in `PASSWORD={"secret": "db"}`.
 pub fn value_of_pair(schema: &Value, text: &str) -> Value {
     let inner = &schema["additionalProperties"];
     let is_allowed = |value: &Value| value.is_object() && check(inner, value, "").is_ok();
@@ -307,7 +323,7 @@ pub fn value_of_pair(schema: &Value, text: &str) -> Value {
     object.unwrap_or_else(|| text.into())
 }
 
-/// What kind of value it is, for people; never the value itself.
+/// The type of a value, for messages. Never the value itself.
 pub fn kind(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
@@ -319,7 +335,7 @@ pub fn kind(value: &Value) -> &'static str {
     }
 }
 
-/// A value with its type: the text `60` is not the number `60`.
+/// A value in a form that shows its type: the text `60` differs from the number `60`.
 pub fn shown(value: &Value) -> String {
     match value {
         Value::Null | Value::Array(_) | Value::Object(_) => kind(value).to_owned(),
@@ -422,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_allowed_is_said_in_words() {
+    fn allowed_values_are_described_in_words() {
         let of = |name: &str| allowed(&JobSpec::schema()["properties"][name]);
         assert_eq!(of("timeout_s"), "a whole number from 1 to 31622400");
         assert_eq!(of("is_enabled"), "true or false");

@@ -1,4 +1,4 @@
-//! Identifiers. Each kind has its own type, so that one is never passed for another.
+//! Identifiers. Each kind has its own type, so they can't be mixed up.
 
 use std::fmt;
 
@@ -6,24 +6,30 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::UnixMs;
+use super::{UnixMs, limits};
 
 /// A job's number: given by the ledger, positive, never used twice.
 #[derive(Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct JobId(pub i64);
 
-/// How often a job was written: 1 at its creation, one more with each edit.
+/// The revision of a job. 1 at its creation, and one more with each edit.
 pub type Revision = u64;
-/// A controller's number within its cluster, from 1.
+/// The number of a controller in its cluster, from 1.
 pub type NodeId = u64;
-/// Counts the assignments of one run. An order that names a lower one than the last is stale (PROTOCOL C2).
+/// Counts the assignments of a run. An order with a lower epoch than the last one is outdated (PROTOCOL C2).
 pub type Epoch = u64;
 
 /// A worker's name (`--node-id`).
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct WorkerId(pub String);
+
+impl WorkerId {
+    pub fn is_name(text: &str) -> bool {
+        (1..=limits::NAME_CHARS_MAX).contains(&text.chars().count()) && !text.chars().any(|c| c.is_control() || c == '/')
+    }
+}
 
 /// One life of a worker: the ledger index of the `OpenSession` that began it (PROTOCOL C1).
 #[derive(Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize, JsonSchema)]
@@ -41,9 +47,9 @@ pub struct ClusterId(#[schemars(with = "String")] pub Uuid);
 pub struct RunId(#[schemars(with = "String")] pub Uuid);
 
 impl RunId {
-    /// The id of a scheduled launch: the layout of UUID version 7 (RFC 9562, section 5.7), with the scheduled instant's milliseconds
-    /// in front and a hash of (cluster, ledger, job, instant, attempt) behind. Every member of a ledger computes the same one, and another
-    /// ledger another one (PROTOCOL C7).
+    /// The id of a scheduled launch. It has the form of UUID version 7 (RFC 9562, section 5.7): first the instant in milliseconds, then a
+    /// hash of cluster, ledger, job, instant and attempt. All controllers with the same ledger calculate the same id, and another ledger
+    /// gives another id (PROTOCOL C7).
     pub fn of_launch(cluster: ClusterId, ledger: u64, job: JobId, scheduled_at: UnixMs, attempt: u32) -> RunId {
         let mut name = [0u8; 28];
         name[..8].copy_from_slice(&ledger.to_be_bytes());
@@ -53,7 +59,12 @@ impl RunId {
         RunId::at(scheduled_at, Uuid::new_v5(&cluster.0, &name).as_u128())
     }
 
-    /// An id in the layout of UUID version 7 whose 74 free bits come from `bits`.
+    /// The span of the command in the trace of its run. The trace has the id of the run (W3C Trace Context).
+    pub fn command_span(self) -> u64 {
+        self.0.as_u128() as u64
+    }
+
+    /// An id in the form of UUID version 7. Its 74 free bits come from `bits`.
     pub fn at(instant: UnixMs, bits: u128) -> RunId {
         let ms = (instant.0.clamp(0, (1 << 48) - 1)) as u128;
         let free = bits & !(0xFFFF_FFFF_FFFF_F000_C000_0000_0000_0000_u128);

@@ -1,7 +1,7 @@
-//! What a job is. [`JobSpec`] is the one place that says what a job may say: its fields, their defaults, limits and descriptions.
+//! The definition of a job. [`JobSpec`] has all its fields, with their defaults, limits and descriptions.
 //!
-//! The API, the flags of the client, docs/api.md and `/openapi.json` follow from it by its JSON schema ([`form`](super::form)). A new
-//! field is one edit here. If fields depend on each other, `job_rules` has the rule.
+//! The API, the flags of the client, docs/api.md and `/openapi.json` are generated from its JSON schema ([`form`](super::form)). To add a
+//! field, add it here. `job_rules` has the rules for fields that depend on each other.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -10,12 +10,12 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Cores, EnvValue, JobId, Revision, SpecText, UnixMs, form, limits};
+use super::{Cores, EnvValue, JobId, Notify, Revision, SpecText, UnixMs, form, limits};
 
-/// Stands in place of a secret.
+/// The placeholder for a secret.
 const HIDDEN: &str = "***";
 
-/// What happens if a previous run of the job still goes on.
+/// What happens if a previous run of the job is still running.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Overlap {
@@ -24,11 +24,11 @@ pub enum Overlap {
     Allow,
     /// The new run is skipped.
     Skip,
-    /// One run waits, and further ones are skipped.
+    /// One run waits for the previous one. Others are skipped.
     QueueOne,
-    /// The previous run is stopped, then the new one starts.
+    /// The previous run is stopped. Then the new one starts.
     Replace,
-    /// Up to `queue_max` runs wait, and start one after the other.
+    /// Up to `queue_max` runs wait, and start one after another.
     QueueAll,
 }
 
@@ -45,14 +45,14 @@ pub enum CatchUp {
     All,
 }
 
-/// What happens to a run whose worker doesn't answer any more.
+/// What happens to a run if its worker does not respond.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum OnWorkerLost {
-    /// It waits for its worker, for up to `lost_after_s`.
+    /// It waits for its worker, up to `lost_after_s`. Then it is `lost`.
     #[default]
     Wait,
-    /// It starts again on another worker, once it has surely ended on the first one.
+    /// It starts again on another worker, after it has certainly ended on the first one.
     Retry,
 }
 
@@ -60,13 +60,13 @@ pub enum OnWorkerLost {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Retry {
-    /// How often a run is tried in all. 1: no retries.
+    /// The maximum number of attempts, including the first one. 1: no retries.
     #[schemars(range(min = 1, max = limits::RETRY_MAX_ATTEMPTS_MAX))]
     pub max_attempts: u32,
-    /// How many seconds to wait before the second attempt. The wait doubles each time.
+    /// How many seconds to wait before the second attempt. The wait doubles with each attempt.
     #[schemars(range(min = 0, max = limits::RETRY_BACKOFF_S_MAX))]
     pub backoff_s: u32,
-    /// How many seconds to wait at most.
+    /// The longest wait between two attempts, in seconds.
     #[schemars(range(min = 0, max = limits::RETRY_BACKOFF_S_MAX))]
     pub max_backoff_s: u32,
 }
@@ -82,7 +82,7 @@ impl Default for Retry {
 }
 
 impl Retry {
-    /// The wait before attempt number `attempt` (2 or more), in milliseconds.
+    /// The delay before attempt number `attempt` (2 or more), in milliseconds.
     pub fn backoff_ms(&self, attempt: u32) -> i64 {
         let doublings = attempt.saturating_sub(2).min(31);
         let wait_s = (u64::from(self.backoff_s) << doublings).min(u64::from(self.max_backoff_s));
@@ -102,20 +102,20 @@ pub enum Method {
     Delete,
 }
 
-/// An HTTP request. The run succeeds if the server answers with an expected status.
+/// An HTTP request. The run succeeds if the response has an expected status.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(extend("required" = ["url"]))]
 pub struct HttpRequest {
-    /// The address.
+    /// The URL of the request.
     #[schemars(extend("format" = "http-url", "x-max-bytes" = limits::URL_BYTES_MAX))]
     pub url: Box<str>,
-    /// The method.
+    /// The method of the request.
     pub method: Method,
-    /// Headers of the request. `Idempotency-Key` is the id of the run, unless you set it.
+    /// The headers of the request. `Idempotency-Key` is the id of the run, unless you set it.
     #[schemars(schema_with = "headers")]
     pub headers: BTreeMap<String, String>,
-    /// The body. Without a `Content-Type`, it is sent as JSON if it is JSON, or else as plain text.
+    /// The body of the request. Without a `Content-Type`, it is sent as JSON if it is valid JSON, otherwise as plain text.
     #[schemars(extend("x-max-bytes" = limits::STDIN_BYTES_MAX, "x-secret" = true))]
     pub body: Option<Box<str>>,
     /// The statuses that mean success. Empty: 200 to 299.
@@ -132,54 +132,55 @@ pub struct HttpRequest {
 #[serde(default)]
 #[schemars(extend("required" = ["name"]), example = example())]
 pub struct JobSpec {
-    /// The name, which no other job has. It is a path: `billing/invoices` lies in the folder `billing`.
+    /// The unique name of the job. It is a path: `billing/invoices` is in the folder `billing`.
     #[schemars(length(max = limits::NAME_CHARS_MAX), extend("format" = "name"))]
     pub name: Box<str>,
-    /// When the job runs: five or six cron fields, `@daily`, `@every 1h30m` and so on. Without a schedule, it runs when somebody starts it.
+    /// When the job runs: five or six cron fields, `@daily`, `@every 1h30m` and so on. Without a schedule, the job runs only when somebody
+    /// starts it.
     #[schemars(length(min = 1), extend("x-max-bytes" = limits::SCHEDULE_BYTES_MAX))]
     pub schedule: Option<Box<str>>,
-    /// When the job runs, if it is to run only once.
+    /// Run the job only once, at this time, instead of by a schedule.
     pub at: Option<UnixMs>,
-    /// The time zone of the schedule, such as `Europe/Berlin`. Without it, the one that `CRON_TZ=` in the schedule names, or else that of
-    /// `--default-time-zone`.
+    /// The time zone of the schedule, such as `Europe/Berlin`. Default: `CRON_TZ=` in the schedule, otherwise `--default-time-zone` of the
+    /// server.
     #[schemars(length(min = 1, max = limits::NAME_CHARS_MAX))]
     pub time_zone: Box<str>,
-    /// The text that the shell runs.
+    /// The command to run, as text for a shell.
     #[schemars(extend("format" = "not-blank", "x-max-bytes" = limits::COMMAND_BYTES_MAX))]
     pub command: Option<Box<str>>,
     /// The program that runs `command`, such as `/bin/bash -eu -o pipefail` or `python3`. Default: `/bin/sh`.
     #[schemars(extend("format" = "not-blank", "x-max-bytes" = limits::SHELL_BYTES_MAX))]
     pub shell: Option<Box<str>>,
-    /// A program and its arguments, which run without a shell.
+    /// The program to run and its arguments, without a shell.
     #[schemars(schema_with = "arguments")]
     pub exec: Option<Vec<Box<str>>>,
-    /// An HTTP request to send.
+    /// An HTTP request to send instead of a command.
     pub http: Option<Box<HttpRequest>>,
-    /// What the command reads as its standard input.
+    /// The standard input of the command.
     #[schemars(extend("x-max-bytes" = limits::STDIN_BYTES_MAX, "x-secret" = true))]
     pub stdin: Option<Box<str>>,
     /// Environment variables that a manual run may set, with their defaults. null: not set.
     #[schemars(schema_with = "parameters")]
     pub parameters: BTreeMap<String, Option<String>>,
-    /// Whether the job runs by its schedule. false pauses it.
+    /// Whether the schedule starts runs. false: the job is paused.
     pub is_enabled: bool,
-    /// A note for people.
+    /// A description for people.
     #[schemars(extend("x-max-bytes" = limits::DESCRIPTION_BYTES_MAX))]
     pub description: Option<Box<str>>,
-    /// Labels, to find the job by: names with values.
+    /// Labels with which you can find the job: names and values.
     #[schemars(schema_with = "labels")]
     pub labels: BTreeMap<String, String>,
-    /// Environment variables of the command. `{"secret": "db"}` as a value is the content of the file `db` in the worker's `--secrets-dir`.
+    /// Environment variables of the command. The value `{"secret": "db"}` reads the file `db` in the `--secrets-dir` of the worker.
     #[schemars(schema_with = "env_of_job")]
     pub env: BTreeMap<String, EnvValue>,
-    /// The user as whom the command runs: one that the worker allows in the job's folder (`--run-as`). null: the first of them.
+    /// The user that runs the command. The worker must allow it for the folder of the job (`--run-as`). null: the first allowed user.
     #[schemars(extend("format" = "name"), length(max = limits::NAME_CHARS_MAX))]
     pub user: Option<Box<str>>,
-    /// The directory in which the command starts. null: the home of the user, if the worker has `--run-as`, or else the directory in which
+    /// The directory in which the command starts. null: with `--run-as`, the home directory of the user, otherwise the directory in which
     /// the worker was started.
     #[schemars(extend("format" = "absolute-path", "x-max-bytes" = limits::WORKING_DIR_BYTES_MAX))]
     pub working_dir: Option<Box<str>>,
-    /// How many bytes of memory a run may use, with all of its processes. If it needs more, it is killed. null: no limit.
+    /// How many bytes of memory all processes of a run may use together. If they use more, the run is killed. null: no limit.
     #[schemars(range(min = limits::MEMORY_MAX_BYTES_MIN, max = limits::MEMORY_MAX_BYTES_MAX))]
     pub memory_max_bytes: Option<u64>,
     /// How many processor cores a run may use, such as 0.5. null: no limit.
@@ -190,7 +191,7 @@ pub struct JobSpec {
     /// How many seconds a run may take before it is stopped. null: no limit.
     #[schemars(range(min = 1, max = limits::TIMEOUT_S_MAX))]
     pub timeout_s: Option<u32>,
-    /// How many seconds a run that is stopped has between SIGTERM and SIGKILL.
+    /// When a run is stopped: how many seconds it has between SIGTERM and SIGKILL.
     #[schemars(range(min = 0, max = limits::KILL_GRACE_S_MAX))]
     pub kill_grace_s: u32,
     /// The exit codes that mean success.
@@ -198,26 +199,26 @@ pub struct JobSpec {
     pub success_exit_codes: Vec<u8>,
     /// Whether and when a failed run starts again.
     pub retry: Retry,
-    /// What happens if a previous run of the job still goes on.
+    /// What happens if a previous run of the job is still running.
     pub overlap: Overlap,
-    /// How many runs may wait, with `"overlap": "queue_all"`.
+    /// With `"overlap": "queue_all"`: how many runs may wait.
     #[schemars(range(min = 1, max = limits::QUEUE_MAX_MAX))]
     pub queue_max: u32,
     /// Which missed runs start late.
     pub catch_up: CatchUp,
-    /// How many seconds ago a missed run may have been due to start late.
+    /// How old a missed run may be to start late, in seconds.
     #[schemars(range(min = 0, max = limits::CATCH_UP_WINDOW_S_MAX))]
     pub catch_up_window_s: u32,
-    /// How many missed runs start late at most, with `"catch_up": "all"`.
+    /// With `"catch_up": "all"`: the maximum number of missed runs that start late.
     #[schemars(range(min = 1, max = limits::CATCH_UP_MAX_MAX))]
     pub catch_up_max: u32,
     /// How many seconds late a run may start before it counts as missed.
     #[schemars(range(min = 1, max = limits::START_DEADLINE_S_MAX))]
     pub start_deadline_s: u32,
-    /// Labels that a worker must have to get the runs.
+    /// Run the job only on workers with these labels.
     #[schemars(schema_with = "labels")]
     pub worker_selector: BTreeMap<String, String>,
-    /// What happens to a run whose worker doesn't answer any more.
+    /// What happens to a run if its worker does not respond.
     pub on_worker_lost: OnWorkerLost,
     /// How many seconds a worker may be silent before its runs count as lost.
     #[schemars(range(min = 1, max = limits::LOST_AFTER_S_MAX))]
@@ -226,9 +227,11 @@ pub struct JobSpec {
     pub starts_at: Option<UnixMs>,
     /// The job doesn't run at or after this time.
     pub ends_at: Option<UnixMs>,
-    /// Spreads the starts: each run starts up to so many seconds after it is due.
+    /// Delay each start by a random time up to this number of seconds, to spread the load.
     #[schemars(range(min = 0, max = limits::JITTER_S_MAX))]
     pub jitter_s: u32,
+    /// Notifications if the job fails, does not run, or takes too long.
+    pub notify: Notify,
     /// How many probes there are. Only in test builds: a new field needs no other edit.
     #[cfg(test)]
     #[schemars(range(min = 0, max = 9))]
@@ -276,6 +279,7 @@ impl Default for JobSpec {
             starts_at: None,
             ends_at: None,
             jitter_s: 0,
+            notify: Notify::default(),
             #[cfg(test)]
             probe_count: 0,
             max_output_bytes: limits::MAX_OUTPUT_BYTES_DEFAULT,
@@ -284,9 +288,10 @@ impl Default for JobSpec {
 }
 
 impl JobSpec {
-    /// The job for those who may not read its secrets: names stay, values don't. Parameters are for whoever runs the job.
+    /// The job for readers who may not see its secrets: keeps the names of variables, but hides their values. Doesn't hide parameters,
+    /// because everybody who runs the job needs them.
     pub fn without_secrets(mut self) -> JobSpec {
-        // The name of a secret is none.
+        // The name of a secret is not secret.
         self.env.values_mut().filter(|value| !value.is_secret()).for_each(|value| *value = HIDDEN.into());
         self.stdin = self.stdin.map(|_| HIDDEN.into());
         if let Some(request) = &mut self.http {
@@ -310,7 +315,8 @@ fn arguments(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-fn labels(_: &mut SchemaGenerator) -> Schema {
+/// Names and values of labels.
+pub fn labels(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
         "maxProperties": limits::LABELS_MAX,
@@ -357,7 +363,7 @@ fn headers(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Fields that the server sets, beside those of [`JobSpec`].
+/// Fields that the server sets, in addition to those of [`JobSpec`].
 pub const GIVEN: &[&str] = &[
     "id",
     "in_words",
@@ -373,7 +379,7 @@ pub const GIVEN: &[&str] = &[
     "pending_revocations",
 ];
 
-/// What a job does: exactly one of these.
+/// The action of a job: exactly one of these.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Action<'a> {
     Command(&'a str),
@@ -382,18 +388,18 @@ pub enum Action<'a> {
 }
 
 impl JobSpec {
-    /// A new job with the defaults of the public interface.
+    /// A new job with the defaults for new jobs.
     pub fn new(name: &str, schedule: &str, command: &str) -> JobSpec {
         JobSpec { name: name.into(), schedule: Some(schedule.into()), command: Some(command.into()), ..JobSpec::default() }
     }
 
-    /// The JSON schema of a job as users write it.
+    /// The JSON schema of a job, as users write it.
     pub fn schema() -> &'static Value {
         static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<JobSpec>);
         &SCHEMA
     }
 
-    /// None for a job that was never checked.
+    /// None if the job is invalid and was never checked.
     pub fn action(&self) -> Option<Action<'_>> {
         match self {
             JobSpec { http: Some(http), .. } => Some(Action::Http(http)),
@@ -403,7 +409,7 @@ impl JobSpec {
         }
     }
 
-    /// The action's name, as clients know it.
+    /// The name of the action in the API.
     pub fn kind(&self) -> &'static str {
         match self.action() {
             Some(Action::Exec(_)) => "exec",
@@ -424,7 +430,7 @@ pub struct Job {
     pub revision: Revision,
     pub created_at: UnixMs,
     pub updated_at: UnixMs,
-    /// This revision fires at instants after this one only (PROTOCOL B3).
+    /// This revision applies only to fires after this instant (PROTOCOL B3).
     pub effective_from: UnixMs,
     pub spec: JobSpec,
 }
@@ -436,7 +442,7 @@ impl Job {
     }
 }
 
-/// A revision of a job as the database keeps it.
+/// A revision of a job in the database.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct JobRecord {
     pub id: JobId,
@@ -445,9 +451,9 @@ pub struct JobRecord {
     /// When this revision was written.
     pub updated_at: UnixMs,
     pub effective_from: UnixMs,
-    /// Who wrote it.
+    /// The author of this revision.
     pub author: Box<str>,
-    /// None: the job was deleted.
+    /// None if the job was deleted.
     pub spec: Option<SpecText>,
 }
 

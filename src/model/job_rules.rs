@@ -1,15 +1,15 @@
-//! Rules about fields of a job that depend on each other. What one field allows by itself is in [`JobSpec`].
+//! Rules for fields of a job that depend on each other. [`JobSpec`] has the rules for single fields.
 
 use serde_json::{Map, Value};
 
 use super::{Action, JobSpec, Method, Misfit, Retry, UnixMs};
 
-/// Fields of which a job has one at most. A patch that gives one of them takes the others away.
+/// In each of these groups, a job can have only one field. If a patch sets one of them, the others are removed.
 const ALTERNATIVES: &[&[&str]] = &[&["command", "exec", "http"], &["schedule", "at"]];
-/// A job that is to run once needs so much time to reach its worker.
+/// How early a job with `at` must be created, so that it reaches its worker in time.
 const AT_AHEAD_MS: i64 = 5_000;
 
-/// Checks a job whose fields are right by themselves. `given`: what its author wrote. `old`: the job that it replaces.
+/// Checks a job whose single fields are valid. `given` is the text of its author, and `old` is the job that it replaces.
 pub fn check(spec: &mut JobSpec, given: &Map<String, Value>, old: Option<&JobSpec>, now: UnixMs) -> Result<(), Misfit> {
     check_name(&spec.name, old)?;
     check_action(spec)?;
@@ -18,7 +18,7 @@ pub fn check(spec: &mut JobSpec, given: &Map<String, Value>, old: Option<&JobSpe
     Ok(())
 }
 
-/// A name is a path of folders. A job that has another name already may keep it.
+/// A name is a path of folders. An existing job may keep an invalid name.
 fn check_name(name: &str, old: Option<&JobSpec>) -> Result<(), Misfit> {
     let is_path = name.split('/').all(|part| !part.trim().is_empty());
     match is_path || old.is_some_and(|old| &*old.name == name) {
@@ -62,13 +62,13 @@ fn check_times(spec: &JobSpec, old: Option<&JobSpec>, now: UnixMs) -> Result<(),
         return Err(Misfit::value("at", "`schedule` too", "one of `schedule` and `at`"));
     }
     if old.and_then(|old| old.at) != Some(at) && at < now + AT_AHEAD_MS {
-        let allowed = "a time at least 5 seconds ahead; to run a job now, start it by hand";
+        let allowed = "a time at least 5 seconds ahead. To run a job now, use `job run`";
         return Err(Misfit::value("at", format!("`{at}`; it is `{now}`"), allowed));
     }
     Ok(())
 }
 
-/// Of the two waits of a retry, a default gives way to what is given.
+/// Adjusts the two delays of a retry: if only one is given, the default of the other is adapted to it.
 fn settled(retry: Retry, given: Option<&Value>) -> Result<Retry, Misfit> {
     let is_given = |name: &str| given.is_some_and(|given| given.get(name).is_some());
     let Retry { backoff_s, max_backoff_s, .. } = retry;
@@ -76,14 +76,14 @@ fn settled(retry: Retry, given: Option<&Value>) -> Result<Retry, Misfit> {
         (_, false) => Ok(Retry { max_backoff_s: max_backoff_s.max(backoff_s), ..retry }),
         (false, true) => Ok(Retry { backoff_s: backoff_s.min(max_backoff_s), ..retry }),
         (true, true) if max_backoff_s < backoff_s => {
-            let allowed = format!("no less than `backoff_s`, which is {backoff_s}");
+            let allowed = format!("at least `backoff_s`, which is {backoff_s}");
             Err(Misfit::value("retry.max_backoff_s", format!("the number `{max_backoff_s}`"), allowed))
         }
         (true, true) => Ok(retry),
     }
 }
 
-/// Takes out of a stored job what contradicts a merge patch: a patch is not refused for what its sender did not write.
+/// Removes fields of a stored job that contradict a merge patch. So a patch is refused only for its own content.
 pub fn make_way(stored: &JobSpec, object: &mut Map<String, Value>, patch: &Map<String, Value>) {
     let is_given = |name: &&str| patch.get(*name).is_some_and(|value| !value.is_null());
     let mut in_the_way = Vec::new();
@@ -97,7 +97,7 @@ pub fn make_way(stored: &JobSpec, object: &mut Map<String, Value>, patch: &Map<S
         in_the_way.push("stdin");
     }
     object.retain(|name, _| !in_the_way.contains(&name.as_str()));
-    // Of the two waits, the one that the patch leaves alone fits the one that it names.
+    // Adapts the delay that is not in the patch to the one that is.
     let wait = |name: &str| u32::try_from(patch.get("retry")?.get(name)?.as_u64()?).ok();
     let Some(Value::Object(retry)) = object.get_mut("retry") else { return };
     if let Some(max_backoff_s) = wait("max_backoff_s") {

@@ -1,52 +1,68 @@
-//! The defaults and limits of the public interface, in one table (docs/api.md and docs/flags.md say the same).
+//! All defaults and limits of the public interface. docs/api.md and docs/flags.md repeat them.
 
-/// Characters in a job's name, at most.
+/// Maximum length of a job's name.
 pub const NAME_CHARS_MAX: usize = 255;
-/// Bytes of a job's schedule expression, at most.
+/// Maximum length of a schedule.
 pub const SCHEDULE_BYTES_MAX: usize = 1024;
-/// Bytes of a job's description, at most.
+/// Maximum length of a job's description.
 pub const DESCRIPTION_BYTES_MAX: usize = 16 * 1024;
-/// Bytes of a job's command, at most.
+/// Maximum length of a command.
 pub const COMMAND_BYTES_MAX: usize = 256 * 1024;
-/// Bytes of what a command reads as standard input, and of the body of an HTTP request, at most.
+/// Maximum size of a command's standard input, and of the body of an HTTP request.
 pub const STDIN_BYTES_MAX: usize = 256 * 1024;
-/// Bytes of the shell's own command line, at most.
+/// Maximum length of the command line of a shell.
 pub const SHELL_BYTES_MAX: usize = 4096;
-/// Arguments of a program that runs without a shell, and bytes in each, at most (Linux allows 128 KiB).
+/// Maximum number of arguments of a program without a shell, and the maximum length of each. Linux allows 128 KiB.
 pub const ARGUMENTS_MAX: usize = 1_000;
 pub const ARGUMENT_BYTES_MAX: usize = 100 * 1024;
-/// Bytes of a URL, at most.
+/// Maximum length of a URL.
 pub const URL_BYTES_MAX: usize = 8 * 1024;
-/// Parameters that a job declares, at most.
+/// Maximum number of parameters that a job declares.
 pub const PARAMETERS_MAX: usize = 64;
-/// Bytes of all names and values of a job's environment together, at most.
+/// Maximum size of all names and values in a job's environment.
 pub const ENV_BYTES_MAX: usize = 64 * 1024;
-/// Characters in the name of a secret, at most.
+/// Maximum length of a secret's name.
 pub const SECRET_NAME_CHARS_MAX: usize = 255;
-/// Limits that a run may have: processor cores, bytes of memory, processes. With less, no shell starts.
+/// The lowest limits of a run: processor cores, memory and processes. A shell can't start with less.
 pub const CORES_MIN: f64 = 0.01;
 pub const CORES_MAX: u32 = 4_096;
 pub const MEMORY_MAX_BYTES_MIN: u64 = 1024 * 1024;
 pub const MEMORY_MAX_BYTES_MAX: u64 = 1 << 50;
 pub const PROCESSES_MAX_MAX: u32 = 4_194_304;
-/// Bytes of a working directory's path, at most (PATH_MAX without its NUL).
+/// Maximum length of a working directory (PATH_MAX without its NUL).
 pub const WORKING_DIR_BYTES_MAX: usize = 4095;
-/// Labels of a job, at most.
+/// Maximum number of labels of a job.
 pub const LABELS_MAX: usize = 64;
-/// Characters in a label's name, at most; and in its value.
+/// Maximum length of a label's name, and of its value.
 pub const LABEL_NAME_CHARS_MAX: usize = 63;
 pub const LABEL_VALUE_CHARS_MAX: usize = 255;
-/// Bytes of a request's body, at most.
+/// Maximum size of a request's body.
 pub const BODY_BYTES_MAX: usize = 1024 * 1024;
-/// Bytes of an Idempotency-Key, at most.
+/// Maximum length of an Idempotency-Key.
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
-/// How long the ledger remembers what came of a request with an Idempotency-Key (PROTOCOL A3).
+/// How long the ledger remembers the result of a request with an Idempotency-Key (PROTOCOL A3).
 pub const IDEMPOTENCY_KEY_KEPT_MS: i64 = 24 * 3600 * 1000;
-/// The same of any other request, which only its controller repeats.
+/// The same for other requests, which only their controller repeats.
 pub const REQUEST_KEPT_MS: i64 = 10 * 60 * 1000;
-/// Characters in a token's name, at most, and grants that it has.
+/// Maximum length of a token's name, and maximum number of its grants.
 pub const TOKEN_NAME_CHARS_MAX: usize = 100;
 pub const GRANTS_MAX: usize = 100;
+/// Maximum number of notification targets in a cluster and in one rule, and maximum length of a target's name.
+pub const TARGETS_MAX: usize = 100;
+pub const NOTIFY_TARGETS_MAX: usize = 10;
+pub const TARGET_NAME_CHARS_MAX: usize = 100;
+pub const AFTER_FAILURES_MAX: u32 = 1_000;
+/// After how many seconds a run counts as late, long or overdue, unless a rule has another value.
+pub const LATE_AFTER_S_DEFAULT: u32 = 60;
+pub const LONG_RUNNING_AFTER_S_DEFAULT: u32 = 3_600;
+pub const OVERDUE_AFTER_S_DEFAULT: u32 = 3_600;
+pub const NOTIFY_AFTER_S_MAX: u32 = 31 * 86_400;
+/// How many lines of output a message has.
+pub const OUTPUT_LINES_DEFAULT: u32 = 20;
+pub const OUTPUT_LINES_MAX: u32 = 100;
+/// Maximum number of claims in a rule, and maximum length of a claim's name or value.
+pub const CLAIMS_MAX: usize = 20;
+pub const CLAIM_CHARS_MAX: usize = 500;
 
 pub const CATCH_UP_WINDOW_S_DEFAULT: u32 = 86_400;
 pub const CATCH_UP_WINDOW_S_MAX: u32 = 31 * 86_400;
@@ -67,36 +83,39 @@ pub const RETRY_MAX_ATTEMPTS_MAX: u32 = 100;
 pub const RETRY_BACKOFF_S_DEFAULT: u32 = 5;
 pub const RETRY_MAX_BACKOFF_S_DEFAULT: u32 = 3_600;
 pub const RETRY_BACKOFF_S_MAX: u32 = 86_400;
-/// Attempts of a launch that may be lost with their workers without counting as failed ones (`on_worker_lost: retry`).
+/// How many attempts can be lost with their workers before such a loss counts as a failure (`on_worker_lost: retry`).
 pub const WORKER_LOSSES_FREE: u32 = 2;
-/// The same where the worker was told to stop: that is not the command's doing.
+/// The same for workers that were told to stop, because that is not the fault of the command.
 pub const WORKER_STOPS_MAX: u32 = 100;
 pub const MAX_OUTPUT_BYTES_DEFAULT: u32 = 1024 * 1024;
 pub const MAX_OUTPUT_BYTES_MAX: u32 = 64 * 1024 * 1024;
 
-/// Rows of one page of a list, by default and at most.
+/// The default and the maximum number of rows on a page.
 pub const PAGE_ROWS_DEFAULT: u32 = 1_000;
 pub const PAGE_ROWS_MAX: u32 = 10_000;
-/// Bytes of the jobs on one page, about.
+/// The approximate maximum size of the jobs on one page.
 pub const PAGE_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Coming fires that one preview shows, by default and at most.
+/// The default and the maximum number of fires in a preview.
 pub const PREVIEW_FIRES_DEFAULT: u32 = 10;
 pub const PREVIEW_FIRES_MAX: u32 = 1_000;
+
+/// How many jobs have their own metrics.
+pub const METRICS_JOBS_MAX_DEFAULT: usize = 1_000;
 
 pub const WORKER_SLOTS_DEFAULT: u32 = 64;
 pub const WORKER_SLOTS_MAX: u32 = 100_000;
 /// How often a worker sends a heartbeat.
 pub const HEARTBEAT_MS: i64 = 1_000;
-/// How long after a heartbeat was sent its grant lets the worker start runs (PROTOCOL C5).
+/// How long a grant allows the worker to start runs, from when the heartbeat was sent (PROTOCOL C5).
 pub const START_PERMIT_MS: i64 = 5_000;
-/// How long after a heartbeat was sent its grant keeps the worker's session open (PROTOCOL C5).
+/// How long a grant keeps the session open, from when the heartbeat was sent (PROTOCOL C5).
 pub const SESSION_LEASE_MS: i64 = 15_000;
-/// How far ahead of its instant a fire is decided and staged.
+/// How early before its instant a fire is decided and staged.
 pub const LOOKAHEAD_MS_DEFAULT: i64 = 2_000;
-/// How far a clock may be off the majority's (PROTOCOL H2).
+/// How much a good clock may differ from the majority (PROTOCOL H2).
 pub const CLOCK_SKEW_MS_DEFAULT: i64 = 500;
-/// Decisions that the ledger holds while the store can't take them; at this many, deciding stops (PROTOCOL B10).
+/// How many runs may wait for the database before deciding stops (PROTOCOL B10).
 pub const UNRECORDED_MAX_DEFAULT: u64 = 1_000_000;
-/// History: kept for so long, and so many runs.
+/// How long the history is kept, and how many runs it has.
 pub const HISTORY_DAYS_DEFAULT: u32 = 30;
 pub const HISTORY_RUNS_DEFAULT: u64 = 10_000_000;

@@ -1,22 +1,28 @@
-//! The words that every part shares: job, run, worker, output, identifiers and instants. Pure: no clock, no IO, no randomness.
+//! Types that all parts share: jobs, runs, workers, output, identifiers and instants. Pure: no clock, no IO, no randomness.
 
 pub mod access;
 pub mod audit;
 pub mod cores;
+pub mod ending;
 pub mod env_value;
 pub mod fates;
 pub mod folder;
 pub mod form;
+pub mod identity;
 pub mod ids;
+pub mod invitation;
 pub mod job;
 pub mod job_rules;
 pub mod limits;
+pub mod notify;
 pub mod output;
 pub mod run;
 pub mod spec_text;
+pub mod target;
 pub mod text;
 pub mod time;
 pub mod token;
+pub mod trouble;
 pub mod worker;
 
 pub use access::{Grant, Rights, Role};
@@ -26,11 +32,16 @@ pub use env_value::EnvValue;
 pub use fates::{Fates, Scope, Unexplained};
 pub use folder::{Folder, FolderInfo, Pause, PausedBy};
 pub use form::Misfit;
+pub use identity::{AccessRule, Identity};
 pub use ids::{ClusterId, Epoch, JobId, NodeId, Revision, RunId, SessionId, WorkerId};
+pub use invitation::{Invitation, InvitedWorker, NotInvited, WorkerLimits};
 pub use job::{Action, CatchUp, HttpRequest, Job, JobRecord, JobSpec, Method, OnWorkerLost, Overlap, Retry};
+pub use notify::{ClusterTrouble, Event, JobTrouble, Notify, Rule};
 pub use output::{OutputPart, Stream};
 pub use run::{Origin, Outcome, Reason, Run, RunState, Trigger};
 pub use spec_text::SpecText;
+pub use target::{Announcements, Standing, Target, TargetKind};
 pub use time::UnixMs;
 pub use token::Token;
+pub use trouble::Trouble;
 pub use worker::{WorkerInfo, WorkerState};

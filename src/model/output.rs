@@ -1,9 +1,9 @@
-//! What a command printed: parts in the order in which they were captured. A part's offset counts every byte that the command wrote,
-//! kept or not, so that a hole between two parts is exactly what was dropped.
+//! The output of a command: parts in the order in which they were captured. The offset of a part counts all bytes that the command has
+//! written, even if they were not kept. So a gap between two parts shows how many bytes were dropped.
 
 use serde::{Deserialize, Serialize};
 
-/// Which of the command's two outputs a part came from.
+/// The output stream of a part.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Stream {
@@ -14,7 +14,7 @@ pub enum Stream {
 /// Consecutive bytes of one stream.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OutputPart {
-    /// Bytes that the command had written, to both streams together, before this part.
+    /// How many bytes the command had written before this part, to both streams together.
     pub offset: u64,
     pub stream: Stream,
     #[serde(with = "serde_bytes")]
@@ -22,14 +22,14 @@ pub struct OutputPart {
 }
 
 impl OutputPart {
-    /// The offset just behind this part.
+    /// The offset after this part.
     pub fn end(&self) -> u64 {
         self.offset + self.bytes.len() as u64
     }
 }
 
-/// Appends `parts` to `text`, only those of `stream` if one is named, with a line of its own wherever bytes were dropped. `expected`
-/// is the offset at which the text so far ends; the new one is returned, to go on from.
+/// Appends `parts` to `text`, or only those of `stream`. Adds a line wherever bytes were dropped. `expected` is the end offset of the
+/// previous parts. Returns the new one, for the next call.
 pub fn render(text: &mut Vec<u8>, mut expected: u64, parts: &[OutputPart], stream: Option<Stream>) -> u64 {
     for part in parts {
         if part.offset > expected {

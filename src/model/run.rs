@@ -1,33 +1,33 @@
-//! A run: one attempt at one launch, from its decision to its end. Also fires that were never launched, as `skipped`.
+//! A run: one attempt to execute a launch, from its decision to its end. Skipped fires are also runs, with the state `skipped`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{JobId, Revision, RunId, UnixMs, WorkerId};
 
-/// Where a run stands.
+/// The state of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RunState {
-    /// It waits for a previous run, for the time of a retry, or for a worker.
+    /// It waits for a previous run, for a retry, or for a worker.
     Queued,
     /// A worker has it, and starts it when it is due.
     Staged,
-    /// The command runs.
+    /// The command is running.
     Running,
-    /// The command ended with an exit code that means success.
+    /// The command ended with an exit code in `success_exit_codes`.
     Succeeded,
-    /// The command ended with another exit code or by a signal, or could not start.
+    /// The command ended with another exit code or by a signal, or it could not start.
     Failed,
     /// The command was stopped after `timeout_s`.
     TimedOut,
-    /// Somebody, or a newer run, stopped it.
+    /// Somebody or a newer run stopped it.
     Cancelled,
-    /// It never started. `reason` says why.
+    /// It never started. `reason` has the cause.
     Skipped,
-    /// Its worker is silent, and it may still run.
+    /// Its worker does not respond. The command may still be running.
     Unreachable,
-    /// It ended with its worker, or nobody knows how.
+    /// It ended with its worker, or its result is unknown.
     Lost,
 }
 
@@ -45,12 +45,12 @@ impl RunState {
         RunState::Lost,
     ];
 
-    /// Whether the run has ended. Only `lost` may still be corrected, by its true outcome (PROTOCOL F3).
+    /// Whether the run has ended. Only `lost` can still change, to the true outcome (PROTOCOL F3).
     pub fn is_final(self) -> bool {
         !matches!(self, RunState::Queued | RunState::Staged | RunState::Running | RunState::Unreachable)
     }
 
-    /// Whether a run in this state may be seen in `next` afterwards.
+    /// Whether a run can later have the state `next`.
     pub fn may_become(self, next: RunState) -> bool {
         use RunState::*;
         match self {
@@ -84,7 +84,7 @@ impl RunState {
     }
 }
 
-/// What asked for a run.
+/// What started a run.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Trigger {
@@ -92,7 +92,7 @@ pub enum Trigger {
     Schedule,
     /// Somebody.
     Manual,
-    /// An attempt before it failed.
+    /// The previous attempt failed.
     Retry,
     /// The run was missed, and starts late.
     CatchUp,
@@ -115,25 +115,25 @@ impl Trigger {
     }
 }
 
-/// Why a fire was not launched, or why a run ended other than by itself.
+/// Why a run did not start, or did not end by itself.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Reason {
-    /// A previous run still went on (`overlap`).
+    /// A previous run was still running (`overlap`).
     Overlap,
-    /// It could not start within `start_deadline_s`, and `catch_up` did not ask for it.
+    /// It could not start within `start_deadline_s`, and `catch_up` did not start it late.
     Missed,
     /// A newer run took its place.
     Superseded,
-    /// The job was paused or deleted before the run started, in histories of earlier versions.
+    /// The job was paused or deleted before the run started. Only in the history of earlier versions.
     Revoked,
-    /// As many runs waited as may wait (`overlap`).
+    /// Too many runs were already waiting (`overlap`).
     QueueFull,
     /// A newer run stopped it (`"overlap": "replace"`).
     Replaced,
     /// Somebody cancelled it.
     Requested,
-    /// Its worker was told to stop.
+    /// Its worker was stopped.
     Drained,
     /// Its worker ended while the command may have been running.
     WorkerRestarted,
@@ -145,7 +145,7 @@ pub enum Reason {
     Deleted,
     /// No worker could take it in time.
     NoWorker,
-    /// It was lost with its worker again and again, and is not repeated any more.
+    /// Its workers died several times while it was running, so there are no more retries.
     Quarantined,
 }
 
@@ -191,24 +191,24 @@ impl Reason {
     }
 }
 
-/// What a run is, beside its id: enough for a ledger that has never heard of it (PROTOCOL C7).
+/// The origin of a run. A ledger that does not know the run can take it over with this data (PROTOCOL C7).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Origin {
     pub job: JobId,
     pub job_name: String,
-    /// The revision that runs.
+    /// The revision of the job that runs.
     pub revision: Revision,
     pub trigger: Trigger,
-    /// Somebody asked for it, or for the run that it repeats.
+    /// This run, or the first of its attempts, is a manual run.
     pub is_by_hand: bool,
     pub retry_of: Option<RunId>,
     pub scheduled_at: UnixMs,
     pub attempt: u32,
-    /// It is ended with its worker's lease, since another worker gets a new attempt then (PROTOCOL C5, D2).
+    /// The guardian kills it when the session's lease lapses, because another worker then gets a new attempt (PROTOCOL C5, D2).
     pub dies_with_lease: bool,
 }
 
-/// How an attempt ended, as its worker (or, for what never reached one, the ledger) says.
+/// The end of an attempt, as reported by its worker. If no worker had the run, the ledger creates it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Outcome {
     /// A final state.
@@ -218,15 +218,15 @@ pub struct Outcome {
     pub finished_at: UnixMs,
     pub exit_code: Option<i32>,
     pub signal: Option<i32>,
-    /// What went wrong, for people, where exit code and signal don't say it.
+    /// An explanation for people, if exit code and signal are not enough.
     pub error: Option<String>,
-    /// Bytes that the command wrote, kept or not.
+    /// How many bytes the command has written, including those that were not kept.
     pub output_bytes: u64,
     pub output_truncated: bool,
 }
 
 impl Outcome {
-    /// The end of what never started.
+    /// The outcome of a run that never started.
     pub fn unstarted(state: RunState, reason: Option<Reason>, at: UnixMs) -> Outcome {
         Outcome {
             state,
@@ -249,24 +249,33 @@ pub struct Run {
     pub id: RunId,
     /// The job.
     pub job_id: JobId,
-    /// The name that the job had.
+    /// The name of the job at that time.
     pub job_name: String,
     /// The version of the job that ran.
     pub job_revision: Revision,
     /// What started the run.
     pub trigger: Trigger,
-    /// The run that this one repeats.
+    /// The run that this one retries.
     pub retry_of: Option<RunId>,
-    /// When the run was due. If the row stands for several skipped runs: when the last one was.
+    /// When the run was due. If the row is for several skipped runs: when the last one was due.
     pub scheduled_at: UnixMs,
-    /// Which attempt it is, from 1.
+    /// The number of the attempt, from 1.
     pub attempt: u32,
-    /// How the run is doing, or how it ended.
+    /// The state of the run.
     pub state: RunState,
-    /// Why it has this state: a word for programs.
+    /// The reason for the state, as a code for programs.
     pub reason: Option<Reason>,
     /// The worker that has the run.
     pub worker_id: Option<WorkerId>,
+    /// When the leader decided about this attempt. null: not known, for example after a restart of the controller.
+    #[serde(default, with = "outside_ledger")]
+    #[schemars(with = "Option<UnixMs>")]
+    pub decided_at: Option<UnixMs>,
+    /// When the leader sent the run to its worker. Only this leader knows it until the run is in the database. null: not sent, or not
+    /// known.
+    #[serde(default, with = "outside_ledger")]
+    #[schemars(with = "Option<UnixMs>")]
+    pub staged_at: Option<UnixMs>,
     /// When the command started.
     pub started_at: Option<UnixMs>,
     /// When the run ended.
@@ -275,22 +284,22 @@ pub struct Run {
     pub exit_code: Option<i32>,
     /// The signal that ended the command.
     pub signal: Option<i32>,
-    /// Why it has this state: a sentence for people. While the run is `staged`, why its start hangs.
+    /// The reason for the state, as a text for people. While the run is `staged`: why its start hangs.
     pub error: Option<String>,
-    /// How many bytes the command has printed.
+    /// The size of the output in bytes.
     pub output_bytes: u64,
-    /// Whether some of the output was not kept.
+    /// Whether a part of the output is missing, because it was longer than `max_output_bytes`.
     pub output_truncated: bool,
-    /// Why the output can't be read at the moment, while only the worker has it.
+    /// Why the output is temporarily unavailable. Until it is in the database, only the worker has it.
     pub output_missing: Option<String>,
-    /// If the row stands for several skipped runs: when the first one was due.
+    /// If the row is for several skipped runs: when the first one was due.
     pub skipped_from: Option<UnixMs>,
-    /// If the row stands for several skipped runs: how many they are.
+    /// If the row is for several skipped runs: their number.
     pub skipped_count: Option<u64>,
 }
 
 impl Run {
-    /// Enters an outcome.
+    /// Applies an outcome to the run.
     pub fn close(&mut self, outcome: &Outcome) {
         self.state = outcome.state;
         self.reason = outcome.reason;
@@ -302,6 +311,21 @@ impl Run {
         self.output_bytes = outcome.output_bytes;
         self.output_truncated = outcome.output_truncated;
         self.output_missing = None;
+    }
+}
+
+/// Writes a time in JSON, but not in log entries and snapshots. No decision depends on it, and their formats are frozen.
+mod outside_ledger {
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::UnixMs;
+
+    pub fn serialize<S: Serializer>(at: &Option<UnixMs>, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() { at.serialize(serializer) } else { serializer.serialize_unit() }
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<UnixMs>, D::Error> {
+        if deserializer.is_human_readable() { Option::deserialize(deserializer) } else { <()>::deserialize(deserializer).map(|()| None) }
     }
 }
 

@@ -1,11 +1,11 @@
-//! A job's specification as it is stored, replicated and sent to workers: JSON that names its fields. So a node keeps the fields that a
-//! newer version added, although it does not know them.
+//! The stored form of a job's specification: JSON with the names of its fields. The database, the ledger and the workers use it. So a node
+//! keeps fields of a newer version, although it does not know them.
 //!
-//! A field is left out where it has its original default. That default never changes; new defaults for new jobs belong into
-//! `JobSpec::new`, which then writes them out. So a job keeps the defaults with which it was written.
+//! The text leaves out fields that have their original default. This default never changes. Different defaults for new jobs are set in
+//! `JobSpec::new`, and are then part of the text. So an existing job keeps its defaults.
 //!
-//! Fields come with levels (`crate::level`). A node of a lower level must not run a job as if it had no such field. So the text of a job
-//! that needs a level above 2 has a mark that those nodes refuse: `"kind":"level 3"`. They know only the kind `shell`.
+//! Each field belongs to a level (`crate::level`). A node of a lower level must not run a job without this field. So the text of a job that
+//! needs a level above 2 has a mark that those nodes refuse: `"kind":"level 3"`. They know only the kind `shell`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,7 +19,7 @@ use super::{EnvValue, JobSpec, Overlap};
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SpecText(Arc<str>);
 
-/// The first level that the mark is for.
+/// The first level with a mark.
 const MARKED_FROM: u32 = 3;
 const MARK: &str = "kind";
 const MARK_OF_LEVEL: &str = "level ";
@@ -27,7 +27,7 @@ const MARK_OF_LEVEL: &str = "level ";
 /// All fields that this version knows, with their original defaults.
 static ORIGINAL: LazyLock<Map<String, Value>> = LazyLock::new(|| object(&JobSpec::default()).unwrap_or_default());
 
-/// The same by the levels that brought them, frozen.
+/// The original defaults by level. They must never change.
 static FROZEN: LazyLock<BTreeMap<u32, Map<String, Value>>> =
     LazyLock::new(|| serde_json::from_str(include_str!("original_defaults.json")).unwrap_or_default());
 
@@ -47,13 +47,13 @@ fn level(spec: &JobSpec, fields: &Map<String, Value>) -> u32 {
     fields.keys().map(of_field).max().unwrap_or(1).max(of_overlap).max(of_env)
 }
 
-/// The level that the mark of a text names; 1 for a text without one. An error: this program knows no such mark.
+/// The level in the mark of a text. 1 if there is no mark. Fails if this program does not know the mark.
 fn marked(text: &str) -> Result<u32, serde_json::Error> {
     #[derive(Deserialize)]
     struct Marked {
         kind: Option<String>,
     }
-    // Nearly no text has a mark, and every job that is due is read.
+    // A fast check, because every due job is read, and almost none has a mark.
     if !text.contains("\"kind\"") {
         return Ok(1);
     }
@@ -63,19 +63,19 @@ fn marked(text: &str) -> Result<u32, serde_json::Error> {
     level.ok_or_else(|| serde::de::Error::custom(format!("it needs a newer version of the program (`{mark}`)")))
 }
 
-/// Reads a specification.
+/// Parses a specification.
 pub fn read(text: &str) -> Result<JobSpec, serde_json::Error> {
     marked(text)?;
     serde_json::from_str(text)
 }
 
 impl SpecText {
-    /// Fails on what would not read back: an instant outside of the calendar.
+    /// Fails if the result could not be read again, as with an instant outside the calendar.
     pub fn of(spec: &JobSpec) -> Result<SpecText, serde_json::Error> {
         SpecText::with_fields(spec, Map::new())
     }
 
-    /// The new text of a job that is edited: fields of the old text that this version does not know stay.
+    /// The new text of an edited job. Keeps fields of the old text that this version does not know.
     pub fn replacing(&self, spec: &JobSpec) -> Result<SpecText, serde_json::Error> {
         let mut unknown: Map<String, Value> = serde_json::from_str(&self.0)?;
         unknown.retain(|name, _| !ORIGINAL.contains_key(name) && name != MARK);
@@ -101,14 +101,14 @@ impl SpecText {
         marked(&self.0).unwrap_or(u32::MAX)
     }
 
-    /// The job with these values for its parameters. One that can't be read stays as it is: its worker says so.
+    /// The job with these values for its parameters. If the text can't be read, it does not change, and the worker reports the error.
     pub fn with_parameters(&self, parameters: &BTreeMap<String, String>) -> SpecText {
         let Ok(mut spec) = self.read() else { return self.clone() };
         spec.parameters.extend(parameters.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
         self.replacing(&spec).unwrap_or_else(|_| self.clone())
     }
 
-    /// Takes a text from a database or the wire, whatever it holds; `read` says whether it is a specification.
+    /// Accepts any text from a database or another node. `read` checks whether it is a specification.
     pub fn from_text(text: &str) -> SpecText {
         SpecText(text.into())
     }
@@ -122,7 +122,7 @@ impl SpecText {
     }
 }
 
-/// Without its content: environments may hold secrets, and this goes to logs.
+/// Omits the content, because it may contain secrets, and this is for logs.
 impl fmt::Debug for SpecText {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "SpecText({} bytes)", self.0.len())
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_node_that_does_not_know_a_field_refuses_the_job() {
-        /// What nodes of level 2 read.
+        /// The kinds that nodes of level 2 know.
         #[derive(Deserialize, Debug)]
         #[serde(rename_all = "snake_case")]
         enum Kind {

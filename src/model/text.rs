@@ -1,9 +1,9 @@
-//! Text from elsewhere, made fit to be shown.
+//! Makes text from other sources safe to display.
 
 use std::borrow::Cow;
 
-/// Characters of Unicode's category Cf (format): invisible ones, and those that turn the direction of text; with the separators of lines
-/// and paragraphs.
+/// The characters of Unicode's category Cf (format), which are invisible or change the direction of text, and the separators of lines and
+/// paragraphs.
 const FORMAT: &[(char, char)] = &[
     ('\u{ad}', '\u{ad}'),
     ('\u{600}', '\u{605}'),
@@ -26,12 +26,12 @@ const FORMAT: &[(char, char)] = &[
     ('\u{e0001}', '\u{e007f}'),
 ];
 
-/// Whether a character could steer a terminal, break a line, or make text read as something that it is not. A tab does none of this.
+/// Whether a character can control a terminal, break a line, or make text look different. A tab is allowed.
 pub fn is_deceptive(c: char) -> bool {
     c.is_control() && c != '\t' || !c.is_ascii() && FORMAT.iter().any(|(first, last)| (*first..=*last).contains(&c))
 }
 
-/// The text with every deceptive character written as an escape, such as `\n` or `\u{202e}`.
+/// Replaces each deceptive character by an escape, such as `\n` or `\u{202e}`.
 pub fn visible(text: &str) -> Cow<'_, str> {
     if !text.contains(is_deceptive) {
         return Cow::Borrowed(text);
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_steers_a_terminal_or_deceives_a_reader_is_escaped_and_other_text_stays() {
+    fn control_characters_and_deceptive_ones_are_escaped_and_other_text_stays() {
         for (text, shown) in [
             ("\u{1b}[2J\u{1b}]0;x\u{7}", "\\u{1b}[2J\\u{1b}]0;x\\u{7}"),
             ("a\nERROR b\r", "a\\nERROR b\\r"),

@@ -1,4 +1,4 @@
-//! Instants of civil time: whole milliseconds since the Unix epoch, written as RFC 3339 in UTC for people.
+//! Instants: whole milliseconds since 1970. In text, RFC 3339 in UTC.
 
 use std::fmt;
 use std::ops::{Add, Sub};
@@ -6,22 +6,21 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// Milliseconds since 1970-01-01T00:00:00Z. In JSON it is an RFC 3339 string in UTC (RFC 9557's subset without a zone name);
-/// in binary formats a plain integer.
+/// Milliseconds since 1970-01-01T00:00:00Z. In JSON, a text in RFC 3339 and UTC. In binary formats, an integer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct UnixMs(pub i64);
 
 impl UnixMs {
-    /// The earliest instant that the calendar covers: -9999-01-02T01:59:59Z.
+    /// The earliest supported instant: -9999-01-02T01:59:59Z.
     pub const MIN: UnixMs = UnixMs(-377_705_023_201_000);
-    /// The latest instant that the calendar covers: 9999-12-30T22:00:00Z.
+    /// The latest supported instant: 9999-12-30T22:00:00Z.
     pub const MAX: UnixMs = UnixMs(253_402_207_200_000);
 
     pub const fn from_secs(secs: i64) -> UnixMs {
         UnixMs(secs.saturating_mul(1000))
     }
 
-    /// This instant moved by `ms` milliseconds; stays inside the integer's range.
+    /// This instant plus `ms` milliseconds. Stops at the limits of the integer.
     pub const fn plus_ms(self, ms: i64) -> UnixMs {
         UnixMs(self.0.saturating_add(ms))
     }
@@ -30,7 +29,7 @@ impl UnixMs {
         UnixMs(self.0.saturating_add(secs.saturating_mul(1000)))
     }
 
-    /// Milliseconds from `earlier` to this instant; negative if this one comes first.
+    /// Milliseconds from `earlier` to this instant. Negative if this one is earlier.
     pub const fn since(self, earlier: UnixMs) -> i64 {
         self.0.saturating_sub(earlier.0)
     }
@@ -51,7 +50,7 @@ impl Sub<i64> for UnixMs {
 }
 
 impl fmt::Display for UnixMs {
-    /// RFC 3339 in UTC; a fraction only where there is one.
+    /// RFC 3339 in UTC. Has a fraction only if it is not 0.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match jiff::Timestamp::from_millisecond(self.0) {
             Ok(timestamp) => timestamp.fmt(f),
@@ -66,14 +65,14 @@ impl fmt::Debug for UnixMs {
     }
 }
 
-/// A text that is no RFC 3339 timestamp with an offset, or one outside of the calendar's range.
+/// The text is not an RFC 3339 timestamp with an offset, or is outside the supported range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not an RFC 3339 timestamp such as 2026-01-31T12:00:00Z")]
 pub struct NotATimestamp(pub String);
 
 impl FromStr for UnixMs {
     type Err = NotATimestamp;
-    /// Reads RFC 3339 with any offset; what is finer than a millisecond is cut off.
+    /// Parses RFC 3339 with any offset. Drops everything below a millisecond.
     fn from_str(text: &str) -> Result<UnixMs, NotATimestamp> {
         let timestamp: jiff::Timestamp = text.parse().map_err(|_| NotATimestamp(text.chars().take(64).collect()))?;
         Ok(UnixMs(timestamp.as_millisecond()))

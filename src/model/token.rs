@@ -1,7 +1,7 @@
-//! Tokens: `cflow_`, 8 characters that name it, 43 that are its secret, and 6 that tell a typing error. Pure: whoever makes one brings the
-//! random bits.
+//! Tokens. The text is `cflow_`, followed by 8 characters for the id, 43 for the secret, and 6 for a checksum against typing errors. Pure:
+//! the caller provides the random bytes.
 //!
-//! The ledger has a hash of the secret. It needs no slow one: nobody guesses 256 random bits.
+//! The ledger has a hash of the secret. A fast hash is enough, because nobody can guess 256 random bits.
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -9,49 +9,58 @@ use sha2::{Digest, Sha256};
 use super::{Grant, UnixMs};
 
 pub const PREFIX: &str = "cflow_";
-const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+pub(super) const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const ID_CHARS: usize = 8;
 const SECRET_CHARS: usize = 43;
 const CHECK_CHARS: usize = 6;
 
-/// A token as the ledger has it.
+/// A token in the ledger.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Token {
     pub name: Box<str>,
-    /// SHA-256 of the secret, in hexadecimal digits.
+    /// SHA-256 of the secret, in hexadecimal.
     pub hash: Box<str>,
     pub grants: Vec<Grant>,
     pub created_at: UnixMs,
     pub expires_at: UnixMs,
     pub made_by: Box<str>,
-    /// A browser's session: the id of the token that somebody signed in with. It has that one's rights, and ends with it.
+    /// For a browser session: the id of the token by which the user has signed in. The session has its rights, and ends with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_of: Option<Box<str>>,
+    /// For the session of a person from the identity provider: `Identity::subject`. The session keeps the rights that the person had when
+    /// it began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<Box<str>>,
 }
 
 impl Token {
-    /// Whether this is its secret. Takes as long for any.
+    /// Whether this is a browser session.
+    pub fn is_session(&self) -> bool {
+        self.session_of.is_some() || self.subject.is_some()
+    }
+
+    /// Checks the secret in constant time.
     pub fn has_secret(&self, secret: &str) -> bool {
         let hash = hash(secret);
         hash.len() == self.hash.len() && hash.bytes().zip(self.hash.bytes()).fold(0, |differs, (a, b)| differs | (a ^ b)) == 0
     }
 }
 
-/// What stands in a token's text.
+/// The parts of a token's text.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Parts<'a> {
     pub id: &'a str,
     pub secret: &'a str,
 }
 
-/// The text of a new token, made of random bytes.
+/// The text of a new token, from random bytes.
 pub fn write(random: [u8; 40]) -> String {
     let (id, secret) = random.split_at(8);
     let named = format!("{}{}", digits(id, ID_CHARS), digits(secret, SECRET_CHARS));
     format!("{PREFIX}{named}{}", check(&named))
 }
 
-/// None: this is not a token, or it was not copied as it is.
+/// None if this is not a token, or if it was not copied completely.
 pub fn read(text: &str) -> Option<Parts<'_>> {
     let rest = text.strip_prefix(PREFIX).filter(|rest| rest.bytes().all(|byte| byte.is_ascii_alphanumeric()))?;
     let (named, given) = rest.split_at_checked(ID_CHARS + SECRET_CHARS)?;
@@ -59,16 +68,22 @@ pub fn read(text: &str) -> Option<Parts<'_>> {
     (given == check(named)).then_some(Parts { id, secret })
 }
 
+/// Whether this looks like a token of an identity provider: three parts in base64url (RFC 7519).
+pub fn is_of_provider(text: &str) -> bool {
+    let is_part = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    text.split('.').count() == 3 && text.split('.').all(is_part)
+}
+
 pub fn hash(secret: &str) -> String {
     Sha256::digest(secret).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn check(named: &str) -> String {
+pub(super) fn check(named: &str) -> String {
     digits(&crc32fast::hash(named.as_bytes()).to_be_bytes(), CHECK_CHARS)
 }
 
 /// The last `count` digits of a number in base 62.
-fn digits(number: &[u8], count: usize) -> String {
+pub(super) fn digits(number: &[u8], count: usize) -> String {
     let mut number = number.to_vec();
     let mut digits = vec![0; count];
     for digit in digits.iter_mut().rev() {
@@ -106,7 +121,7 @@ mod tests {
     fn all_bits_of_a_secret_are_in_its_text() {
         assert_eq!(digits(&[255; 4], 6), "4gfFC3");
         assert_eq!((digits(&[255; 32], 43).len(), digits(&[0; 32], 43)), (43, "0".repeat(43)));
-        // 62^43 is greater than 2^256: nothing is cut off, so the highest digit of the greatest number is not the highest that there is.
+        // 62^43 is greater than 2^256, so nothing is cut off. That is also why the largest number does not begin with the highest digit.
         assert!(digits(&[255; 32], 44).starts_with('0'));
     }
 
@@ -120,6 +135,7 @@ mod tests {
             expires_at: UnixMs(1),
             made_by: "n".into(),
             session_of: None,
+            subject: None,
         };
         assert!(token.has_secret("right"));
         assert!(!token.has_secret("wrong") && !token.has_secret(""));

@@ -1,4 +1,4 @@
-//! A worker as users read it.
+//! A worker, as the API shows it.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +12,13 @@ use super::{UnixMs, WorkerId};
 pub enum WorkerState {
     /// It takes runs.
     Ready,
-    /// It takes no new runs, because it stops or somebody drains it.
+    /// It takes no new runs, because it is stopping or somebody drains it.
     Draining,
     /// Its clock is wrong, so it gets no runs.
     BadClock,
-    /// It is silent.
+    /// It does not respond.
     Unreachable,
-    /// It takes no new runs. `trouble` says why.
+    /// It takes no new runs. `trouble` has the reason.
     Blocked,
 }
 
@@ -27,20 +27,22 @@ pub enum WorkerState {
 pub struct WorkerInfo {
     /// The name of the worker.
     pub id: WorkerId,
-    /// Where the controllers reach it.
+    /// The address at which controllers reach the worker.
     pub address: String,
-    /// Its labels.
+    /// The labels of the worker.
     pub labels: BTreeMap<String, String>,
-    /// How many commands it runs at once.
+    /// The worker may only run the jobs of these folders. Empty: all jobs.
+    pub folders: Vec<Box<str>>,
+    /// How many commands the worker runs at once.
     pub slots: u32,
-    /// How many commands run there.
+    /// How many commands are running on the worker.
     pub running: u32,
-    /// How many runs it has that have not started.
+    /// How many runs wait on the worker for their start.
     pub staged: u32,
-    /// Whether it takes runs.
+    /// The state of the worker.
     pub state: WorkerState,
-    /// Why it takes none, if it says so.
+    /// Why the worker takes no runs.
     pub trouble: Option<String>,
-    /// When its session ends, unless it is heard of before.
+    /// When the lease of the worker ends. Each heartbeat renews it.
     pub lease_expires_at: Option<UnixMs>,
 }

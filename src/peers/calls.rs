@@ -1,4 +1,4 @@
-//! What this controller asks of its peers: one connection to each, opened when it is needed and kept.
+//! Calls from this controller to its peers. There is one connection to each, opened when it is needed.
 
 use std::collections::HashMap;
 use std::io;
@@ -8,35 +8,35 @@ use std::time::{Duration, Instant};
 
 use serde_bytes::ByteBuf;
 use tarpc::client::RpcError;
-use tarpc::context::{self, Context};
+use tarpc::context::Context;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Addresses, client, peers_of};
 use crate::model::NodeId;
-use crate::rpc::PeerClient;
 use crate::rpc::link::Dial;
 use crate::rpc::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::wire::Refusal;
+use crate::rpc::{PeerClient, bounded, within};
 
-/// Why a call brought no answer.
+/// The reason why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// Surely not done.
-    #[error("node {0} is no member that this controller knows")]
+    /// Not done.
+    #[error("this controller knows no controller {0}")]
     Unknown(NodeId),
-    /// Surely not done.
-    #[error("node {peer} can't be reached: {error}")]
+    /// Not done.
+    #[error("can't reach controller {peer}: {error}")]
     Unreachable { peer: NodeId, error: io::Error },
     /// It may have been done.
-    #[error("the connection to node {peer} broke: {error}")]
+    #[error("the connection to controller {peer} was lost: {error}")]
     Broken { peer: NodeId, error: RpcError },
-    /// Surely not done, unless the refusal says otherwise.
-    #[error("node {peer} refused: {refusal}")]
+    /// Not done, unless the refusal says otherwise.
+    #[error("controller {peer} has refused: {refusal}")]
     Refused { peer: NodeId, refusal: Refusal },
 }
 
-/// Clones share the connections.
+/// The connections to the peers. Clones share them.
 #[derive(Clone)]
 pub struct PeerCalls {
     own: NodeId,
@@ -46,7 +46,7 @@ pub struct PeerCalls {
     places: Arc<Mutex<HashMap<NodeId, Place>>>,
 }
 
-/// Where the connection to one peer is kept; locked while it is opened.
+/// The connection to one peer. Locked while it is being opened.
 type Place = Arc<tokio::sync::Mutex<Option<Open>>>;
 
 struct Open {
@@ -57,12 +57,12 @@ struct Open {
 }
 
 impl PeerCalls {
-    /// `members` as `PeerQueues::watch_members` has them, `configured` for the time before there are any; `dial` is for `Service::Peer`.
+    /// `members` comes from `PeerQueues::watch_members`. `configured` is used until there are any. `dial` must be for `Service::Peer`.
     pub fn new(own: NodeId, configured: Addresses, members: watch::Receiver<Addresses>, dial: Arc<dyn Dial>) -> PeerCalls {
         PeerCalls { own, configured: Arc::new(configured), members, dial, places: Arc::default() }
     }
 
-    /// Has commands proposed by `peer`, the leader.
+    /// Forwards commands to `peer`, the leader.
     pub async fn propose(&self, peer: NodeId, limit: Duration, commands: Vec<u8>) -> Result<Proposed, CallError> {
         let commands = ByteBuf::from(commands);
         let answer = self.call(peer, limit, |client, context| async move { client.propose(context, commands).await }).await?;
@@ -78,22 +78,20 @@ impl PeerCalls {
         self.call(peer, limit, |client, context| async move { client.pulse(context).await }).await
     }
 
-    /// Calls `peer` within `limit`, connecting included. A call that fails gives its connection up, for nothing on it can be trusted to
-    /// arrive.
+    /// Calls `peer`. `limit` includes the time to connect. If the call fails, closes the connection, because it may be dead.
     pub async fn call<T, F>(&self, peer: NodeId, limit: Duration, call: impl FnOnce(PeerClient, Context) -> F) -> Result<T, CallError>
     where
         F: Future<Output = Result<T, RpcError>>,
     {
         let deadline = Instant::now() + limit;
-        let late = || Err(io::Error::new(io::ErrorKind::TimedOut, "connecting took too long"));
+        let late = || Err(io::Error::new(io::ErrorKind::TimedOut, "the connection has timed out"));
         let connecting = tokio::time::timeout_at(deadline.into(), self.client(peer)).await.unwrap_or_else(|_| late());
         let (client, has_ended) = connecting.map_err(|error| match error.kind() {
             io::ErrorKind::NotFound => CallError::Unknown(peer),
             _ => CallError::Unreachable { peer, error },
         })?;
-        let mut context = context::current();
-        context.deadline = deadline;
-        call(client, context).await.map_err(|error| {
+        let rest = deadline.saturating_duration_since(Instant::now());
+        bounded(rest, call(client, within(rest))).await.map_err(|error| {
             has_ended.store(true, Ordering::Relaxed);
             CallError::Broken { peer, error }
         })

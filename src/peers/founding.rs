@@ -1,4 +1,4 @@
-//! What a controller with an empty directory is: a founder, one that joins, or one whose disk was wiped (PROTOCOL G1).
+//! Decides what a controller with an empty directory is: a founder, a new member, or a member with a wiped disk (PROTOCOL G1).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,42 +11,42 @@ use super::{Addresses, client};
 use crate::model::{ClusterId, NodeId};
 use crate::rpc::link::Dial;
 use crate::rpc::peer::{AskerStanding, Standing};
+use crate::rpc::within;
 
-/// How long one peer may take to answer.
+/// The timeout for the answer of one peer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
-/// Between two rounds of asking.
+/// The pause between two rounds of questions.
 const ASK_EVERY: Duration = Duration::from_millis(300);
-/// How often it is said whom this controller waits for.
+/// How often the log names the controllers that this one waits for.
 const SAY_EVERY: Duration = Duration::from_secs(10);
 
-/// What to start as.
+/// The role in which to start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Founding {
-    /// With all configured controllers as voters. The cluster that a peer has founded already, if one has.
+    /// Found a cluster, with all configured controllers as voters. `cluster` is set if a peer has founded it already.
     Found { cluster: Option<ClusterId> },
-    /// Empty and without itself among the seed members, until the leader has sent what there is.
+    /// Join a cluster: start empty, without being a seed member, and wait for data from the leader.
     Join { cluster: ClusterId },
 }
 
-/// Why it must not start at all.
+/// The reason why this controller must not start.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum FoundingError {
     #[error(
-        "controller {own} is known to the cluster with another data directory ({store}, says node {by}), and this one is empty: its disk \
-         was wiped or replaced. Under its old identity it must not vote, as it has forgotten what it promised. If the old directory still \
-         exists, start with that one. Otherwise replace this member: run `chrono-flow cluster replace {own}` against a living controller, \
-         then start this one again"
+        "the data directory of controller {own} is empty, but the cluster knows this controller with another one ({store}, says controller \
+         {by}). If the old directory still exists, start with it. Otherwise run `chrono-flow cluster replace {own}` against a running \
+         controller, and start this one again"
     )]
     Wiped { own: NodeId, by: NodeId, store: Uuid },
     #[error(
-        "the configured controllers belong to different clusters: node {} to {}, node {} to {}. Correct --cluster",
+        "the controllers in --cluster belong to different clusters: {} to {}, {} to {}. Correct --cluster",
         one.0, one.1, other.0, other.1
     )]
     Mixed { one: (NodeId, ClusterId), other: (NodeId, ClusterId) },
 }
 
-/// Asks every configured peer until it is clear what controller `own` is. `dial` is for `Service::Peer`. Meanwhile this controller's own
-/// listener must answer that it is empty.
+/// Asks all configured peers until the role of controller `own` is clear. `dial` must be for `Service::Peer`. Meanwhile, the listener of
+/// this controller must answer that it is empty.
 pub async fn decide(own: NodeId, configured: &Addresses, dial: Arc<dyn Dial>) -> Result<Founding, FoundingError> {
     let peers: Vec<(NodeId, &String)> = configured.iter().filter(|(id, _)| **id != own).map(|(id, address)| (*id, address)).collect();
     let mut said: Option<Instant> = None;
@@ -64,8 +64,8 @@ pub async fn decide(own: NodeId, configured: &Addresses, dial: Arc<dyn Dial>) ->
         if said.is_none_or(|at| at.elapsed() >= SAY_EVERY) {
             said = Some(Instant::now());
             let silent = answers.iter().filter_map(|(id, answer)| Some((id, answer.as_ref().err()?)));
-            let silent: Vec<String> = silent.map(|(id, error)| format!("node {id} at {} ({error})", configured[id])).collect();
-            log::warn!("controller {own} has an empty data directory, and waits to hear what it is from {}", silent.join(", "));
+            let silent: Vec<String> = silent.map(|(id, error)| format!("controller {id} at {} ({error})", configured[id])).collect();
+            log::warn!("controller {own} has an empty data directory. Waiting for the other controllers: {}", silent.join(", "));
         }
         tokio::time::sleep(ASK_EVERY).await;
     }
@@ -73,30 +73,28 @@ pub async fn decide(own: NodeId, configured: &Addresses, dial: Arc<dyn Dial>) ->
 
 fn describe(founding: &Founding) -> String {
     match founding {
-        Founding::Found { cluster: None } => "all configured controllers are empty too, and found a cluster together".to_owned(),
-        Founding::Found { cluster: Some(cluster) } => format!("it is one of the founders of cluster {cluster}"),
-        Founding::Join { cluster } => format!("it joins cluster {cluster}, and waits for the leader"),
+        Founding::Found { cluster: None } => "all controllers are empty, so they create a new cluster".to_owned(),
+        Founding::Found { cluster: Some(cluster) } => format!("it belongs to the new cluster {cluster}"),
+        Founding::Join { cluster } => format!("it joins cluster {cluster}, and waits for its leader"),
     }
 }
 
 async fn ask(own: NodeId, dial: &dyn Dial, address: &str) -> Result<Standing, String> {
     let asking = async {
         let (client, ended) = client(dial.dial(address).await.map_err(|error| error.to_string())?);
-        let mut context = tarpc::context::current();
-        context.deadline = Instant::now() + ASK_TIMEOUT;
         tokio::select! {
             biased;
-            answer = client.standing(context, own) => answer.map_err(|error| error.to_string()),
+            answer = client.standing(within(ASK_TIMEOUT), own) => answer.map_err(|error| error.to_string()),
             reason = ended => Err(reason),
         }
     };
-    tokio::time::timeout(ASK_TIMEOUT, asking).await.unwrap_or_else(|_| Err("no answer yet".to_owned()))
+    tokio::time::timeout(ASK_TIMEOUT, asking).await.unwrap_or_else(|_| Err("no response yet".to_owned()))
 }
 
-/// What follows from the answers so far; `None` where a peer gave none. Nothing, if it takes more of them.
+/// Decides by the answers so far. `None` stands for a peer without an answer. Returns nothing if more answers are needed.
 ///
-/// One peer that knows another directory is enough to refuse, one that knows a newcomer to join. To found takes the word of all: a single
-/// member may have missed that the cluster has heard from this controller before.
+/// One peer that knows this controller with another directory is enough to refuse the start. One that knows it as a new member is enough to
+/// join. Founding needs the answers of all, because a single member may not know that the cluster has heard from this controller before.
 pub fn judge(own: NodeId, answers: &BTreeMap<NodeId, Option<&Standing>>) -> Result<Option<Founding>, FoundingError> {
     let founded = answers.iter().filter_map(|(id, answer)| match answer {
         Some(Standing::Founded { cluster, asker }) => Some((*id, *cluster, *asker)),

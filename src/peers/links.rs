@@ -1,4 +1,4 @@
-//! The way out: for each peer a connection for frames and, when needed, one for a snapshot.
+//! Sends data to the peers. Each peer has a connection for frames and, if needed, one for a snapshot.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -15,36 +15,34 @@ use super::node::Node;
 use super::{Addresses, client, peers_of, snapshots};
 use crate::consensus::PeerQueues;
 use crate::model::NodeId;
-use crate::rpc::PeerClient;
 use crate::rpc::dial::TcpDial;
 use crate::rpc::handshake::Service;
 use crate::rpc::link::{Backoff, Connection, Dial};
 use crate::rpc::peer::FRAMES_BYTES_MAX;
+use crate::rpc::{PeerClient, within};
 
-/// Calls under way to one peer, at most; tarpc's own queue has room for 100.
+/// Maximum number of calls in flight to one peer. The queue of tarpc has room for 100.
 const CALLS_MAX: usize = 64;
-/// Bytes under way to one peer, roughly, at most.
+/// Approximate limit of data in flight to one peer.
 const BYTES_UNDER_WAY_MAX: usize = 2 * FRAMES_BYTES_MAX;
-/// A call that takes longer has broken its connection; on a slow line each mebibyte under way gets as long again.
+/// The timeout of a call, after which the connection is closed. Each MiB in flight adds the same time again, for slow networks.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// A connection that lived so long was a good one: the next attempt comes soon.
-const GOOD_CONNECTION: Duration = Duration::from_secs(1);
 
-/// Keeps connections to all peers, whoever they are at the time. Dropping it ends them.
+/// Keeps connections to all current peers. They close when this is dropped.
 pub struct PeerLinks {
     _supervisor: AbortOnDropHandle<()>,
 }
 
 impl PeerLinks {
-    /// Carries what `queues` hold. `configured` says where peers are until the node knows its members: one that is to be added must be able
-    /// to answer.
+    /// Sends the frames in `queues`. `configured` has the addresses until the node knows its members, because a node that is about to be
+    /// added must be able to answer.
     pub fn start(own: NodeId, configured: Addresses, queues: PeerQueues, node: Arc<dyn Node>, dial: &TcpDial) -> PeerLinks {
         let ways = Ways { queues, node, frames: dial.to(Service::Peer), snapshots: dial.to(Service::PeerSnapshots) };
         PeerLinks { _supervisor: AbortOnDropHandle::new(tokio::spawn(supervise(own, configured, ways))) }
     }
 }
 
-/// What all links share.
+/// State that all links share.
 #[derive(Clone)]
 struct Ways {
     queues: PeerQueues,
@@ -53,7 +51,7 @@ struct Ways {
     snapshots: Arc<dyn Dial>,
 }
 
-/// One link for each peer at its present address.
+/// Keeps one link to each peer, at its current address.
 async fn supervise(own: NodeId, configured: Addresses, ways: Ways) {
     let mut members = ways.queues.watch_members();
     let mut links: BTreeMap<NodeId, (String, AbortOnDropHandle<()>)> = BTreeMap::new();
@@ -62,22 +60,22 @@ async fn supervise(own: NodeId, configured: Addresses, ways: Ways) {
         links.retain(|id, (address, _)| peers.get(id) == Some(address));
         for (id, address) in peers {
             links.entry(id).or_insert_with(|| {
-                let link = Link { peer: id, address: address.clone(), ways: ways.clone() };
+                let link = PeerLink { peer: id, address: address.clone(), ways: ways.clone() };
                 (address, AbortOnDropHandle::new(tokio::spawn(link.run())))
             });
         }
-        // The sender lives with the queues that are held here.
+        // The sender lives as long as the queues, which this task holds.
         let _ = members.changed().await;
     }
 }
 
-pub(super) struct Link {
+pub(super) struct PeerLink {
     pub peer: NodeId,
     pub address: String,
     ways: Ways,
 }
 
-impl Link {
+impl PeerLink {
     async fn run(self) {
         tokio::join!(self.carry_frames(), self.carry_snapshots());
     }
@@ -95,8 +93,8 @@ impl Link {
                     node.report_snapshot(peer, true);
                 }
                 Err(error) => {
-                    log::warn!("a snapshot of {} KiB did not reach node {peer} at {}: {error}", bytes / 1024, self.address);
-                    // Raft sends another one as soon as it hears of it.
+                    log::warn!("can't send a snapshot of {} KiB to node {peer} at {}: {error}", bytes / 1024, self.address);
+                    // Raft sends another snapshot as soon as it learns of the loss.
                     backoff.wait().await;
                     node.report_snapshot(peer, false);
                 }
@@ -115,26 +113,24 @@ impl Link {
                     let since = Instant::now();
                     let reason = self.converse(connection).await;
                     node.report_unreachable(peer);
-                    log::warn!("the connection to node {peer} at {address} broke: {reason}");
+                    log::warn!("the connection to controller {peer} at {address} was lost: {reason}");
                     is_said = false;
-                    if since.elapsed() >= GOOD_CONNECTION {
-                        backoff.reset();
-                    }
+                    backoff.reset_after(since.elapsed());
                 }
                 Err(error) => {
-                    // What waits is stale by the time that the peer is back.
+                    // Waiting frames are outdated when the peer returns.
                     if queues.discard_frames(peer) {
                         node.report_unreachable(peer);
                     }
                     let level = if std::mem::replace(&mut is_said, true) { log::Level::Debug } else { log::Level::Warn };
-                    log::log!(level, "node {peer} at {address} can't be reached, trying on: {error}");
+                    log::log!(level, "can't reach controller {peer} at {address}, retrying: {error}");
                 }
             }
             backoff.wait().await;
         }
     }
 
-    /// Sends frames until the connection breaks, and says why it did.
+    /// Sends frames until the connection fails. Returns the reason.
     async fn converse(&self, connection: Connection) -> String {
         let (client, ended) = client(connection);
         let mut ended = pin!(ended);
@@ -154,8 +150,8 @@ impl Link {
                     let bytes: usize = frames.iter().map(Vec::len).sum();
                     bytes_under_way += bytes;
                     let mut call = Box::pin(call(client.clone(), frames, bytes, bytes_under_way));
-                    // The first poll hands the call to the connection: it must happen here, for the next batch is not to overtake it. It
-                    // is not ready, as this task drives the connection, unless that has ended.
+                    // The first poll passes the call to the connection. It must happen here, so that the next batch can't overtake it. The
+                    // call can't finish yet, because this task drives the connection, unless that has closed.
                     match futures::poll!(call.as_mut()) {
                         Poll::Pending => calls.push(call),
                         Poll::Ready(_) => return "it has ended".to_owned(),
@@ -167,7 +163,6 @@ impl Link {
 }
 
 async fn call(client: PeerClient, frames: Vec<Vec<u8>>, bytes: usize, under_way: usize) -> (usize, Result<(), tarpc::client::RpcError>) {
-    let mut context = tarpc::context::current();
-    context.deadline = Instant::now() + CALL_TIMEOUT + CALL_TIMEOUT * (under_way >> 20) as u32;
-    (bytes, client.frames(context, frames.into_iter().map(ByteBuf::from).collect()).await)
+    let timeout = CALL_TIMEOUT + CALL_TIMEOUT * (under_way >> 20) as u32;
+    (bytes, client.frames(within(timeout), frames.into_iter().map(ByteBuf::from).collect()).await)
 }

@@ -1,4 +1,4 @@
-//! What this part needs of the consensus node, whatever its state machine.
+//! The consensus node, as this module uses it, for any state machine.
 
 use crate::consensus::{Handle, Status};
 use crate::model::{ClusterId, NodeId};
@@ -7,7 +7,7 @@ use tokio::sync::watch;
 pub trait Node: Send + Sync + 'static {
     fn cluster(&self) -> ClusterId;
     fn status(&self) -> watch::Receiver<Status>;
-    /// Takes in a peer's frame; false if there is no room.
+    /// Accepts a frame from a peer. Returns false if there is no room.
     fn receive(&self, frame: Vec<u8>) -> bool;
     fn report_unreachable(&self, peer: NodeId);
     fn report_snapshot(&self, peer: NodeId, arrived: bool);

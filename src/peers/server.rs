@@ -1,4 +1,4 @@
-//! What a controller does for its peers.
+//! The service for other controllers.
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -21,23 +21,23 @@ use crate::rpc::link::Io;
 use crate::rpc::peer::{AskerStanding, MembersWish, PEER_CALL_BYTES_MAX, Proposed, Pulse, SnapshotChunk, Standing};
 use crate::rpc::wire::Refusal;
 
-/// Calls of one connection that are worked on at once, at most.
+/// Maximum number of concurrent calls on one connection.
 const CALLS_MAX: usize = 256;
-/// Snapshots that come in at once, at most: only a leader sends them, and one connection may outlive its sender for a while.
+/// Maximum number of concurrent incoming snapshots. Only a leader sends them, but a connection may outlive its sender for a while.
 const TRANSFERS_MAX: usize = 4;
-/// A transfer whose next piece takes longer has ended.
+/// If the next chunk takes longer, the transfer has failed.
 const TRANSFER_IDLE: Duration = Duration::from_secs(30);
 
-/// What peers ask of the engine.
+/// Requests of other controllers to the engine.
 #[async_trait]
 pub trait PeerRequests: Send + Sync + 'static {
-    /// Brings encoded commands into the ledger, as leader.
+    /// Proposes encoded commands as leader.
     async fn propose(&self, commands: Vec<u8>) -> Result<Proposed, Refusal>;
     async fn change_members(&self, change: MembersWish) -> Result<(), Refusal>;
     fn pulse(&self) -> Pulse;
 }
 
-/// Serves peers from the first moment on; until it is opened, this controller's directory counts as empty. Clones are the same server.
+/// Serves peers from the start of the process. Until `open` is called, it answers that the directory is empty. Clones share the server.
 #[derive(Clone)]
 pub struct PeerServer {
     open: Arc<OnceLock<Open>>,
@@ -56,15 +56,15 @@ impl Default for PeerServer {
 }
 
 impl PeerServer {
-    /// The node runs: from now on it takes frames and requests. Only the first call counts.
+    /// The node is running, so the server can pass on frames and requests. Only the first call counts.
     pub fn open(&self, node: Arc<dyn Node>, requests: Arc<dyn PeerRequests>) {
         let _ = self.open.set(Open { node, requests });
     }
 
-    /// Serves one connection, of either kind, until it ends.
+    /// Serves one connection of either kind until it closes.
     pub async fn serve(&self, io: impl Io) {
         let channel = BaseChannel::with_defaults(serving(io, PEER_CALL_BYTES_MAX)).max_concurrent_requests(CALLS_MAX);
-        let service = Service { server: self.clone(), transfer: Arc::default() };
+        let service = PeerService { server: self.clone(), transfer: Arc::default() };
         let mut calls = std::pin::pin!(channel.execute(service.clone().serve()));
         let mut running = JoinSet::new();
         loop {
@@ -75,7 +75,7 @@ impl PeerServer {
             };
             let Some(call) = call else { return };
             while running.try_join_next().is_some() {}
-            // Polled once right here: frames and pieces of snapshots are done then, in the order in which they came.
+            // Polling once here handles frames and chunks immediately, so they keep their order.
             let mut call = Box::pin(call);
             if futures::poll!(call.as_mut()).is_pending() {
                 running.spawn(call);
@@ -88,9 +88,9 @@ impl PeerServer {
     }
 }
 
-/// One connection's side of the service.
+/// The service for one connection.
 #[derive(Clone)]
-struct Service {
+struct PeerService {
     server: PeerServer,
     transfer: Arc<Mutex<Transfer>>,
 }
@@ -101,9 +101,9 @@ struct Transfer {
     place: Option<OwnedSemaphorePermit>,
 }
 
-impl Service {
+impl PeerService {
     fn is_receiving(&self) -> bool {
-        // A panic in the code under this lock leaves a transfer that its next piece ends.
+        // After a panic under this lock, the next chunk ends the transfer.
         self.transfer.lock().unwrap_or_else(PoisonError::into_inner).place.is_some()
     }
 
@@ -123,9 +123,9 @@ impl Service {
     }
 }
 
-impl Peer for Service {
+impl Peer for PeerService {
     async fn frames(self, _: Context, frames: Vec<ByteBuf>) {
-        // Before the founding nobody knows this node as a member; what comes is dropped, as Raft allows.
+        // Before the founding, no node knows this one as a member. Frames are dropped, which Raft allows.
         let Some(open) = self.server.open.get() else { return };
         for frame in frames {
             open.node.receive(frame.into_vec());
@@ -138,7 +138,7 @@ impl Peer for Service {
 
     async fn standing(self, _: Context, asker: NodeId) -> Standing {
         let Some(open) = self.server.open.get() else { return Standing::Empty };
-        // A node that knows no members yet has nothing to say: the asker gets no answer, and asks again.
+        // A node that does not know its members can't answer yet. The caller gets no answer and retries.
         let mut status = open.node.status();
         let known = status.wait_for(|status| !status.members.is_empty()).await.ok().map(|status| asker_standing(&status, asker));
         match known {
@@ -162,8 +162,8 @@ impl Peer for Service {
     }
 }
 
-/// What this member knows of the one that asks (PROTOCOL G1). A voter that was never heard from can only be a founder: every other member
-/// was a learner first.
+/// The caller as this member knows it (PROTOCOL G1). A voter that was never heard must be a founder, because every other member was a
+/// learner first.
 fn asker_standing(status: &Status, asker: NodeId) -> AskerStanding {
     match status.members.iter().find(|member| member.id == asker) {
         Some(member) => match (member.store, member.role) {

@@ -1,7 +1,7 @@
-//! Frames with snapshots: cut into chunks by the sender, put together again by the receiver.
+//! Sends frames with snapshots in chunks, and joins them at the receiver.
 
 use std::io;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_bytes::ByteBuf;
 use tarpc::client::RpcError;
@@ -11,24 +11,25 @@ use super::client;
 use crate::rpc::link::Dial;
 use crate::rpc::peer::{SNAPSHOT_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX, SnapshotChunk};
 use crate::rpc::wire::Refusal;
+use crate::rpc::within;
 
-/// How long one chunk may take.
+/// The timeout for one chunk.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why a snapshot did not arrive.
+/// The reason why a snapshot did not arrive.
 #[derive(Debug, thiserror::Error)]
 pub enum Lost {
     #[error("it is larger than {} MiB", SNAPSHOT_BYTES_MAX >> 20)]
     TooLarge,
     #[error("{0}")]
     Unreachable(#[from] io::Error),
-    #[error("the connection broke: {0}")]
+    #[error("the connection was lost: {0}")]
     Broken(#[from] RpcError),
     #[error("it was refused: {0}")]
     Refused(#[from] Refusal),
 }
 
-/// Sends a frame over a connection of its own; returns when the receiver's node has taken it in.
+/// Sends a frame over its own connection. Returns when the receiver's node has accepted it.
 pub async fn send(frame: Vec<u8>, dial: &dyn Dial, address: &str) -> Result<(), Lost> {
     let bytes_total = frame.len() as u64;
     if bytes_total > SNAPSHOT_BYTES_MAX {
@@ -40,31 +41,29 @@ pub async fn send(frame: Vec<u8>, dial: &dyn Dial, address: &str) -> Result<(), 
         for (number, bytes) in frame.chunks(SNAPSHOT_CHUNK_BYTES_MAX).enumerate() {
             let offset = (number * SNAPSHOT_CHUNK_BYTES_MAX) as u64;
             let chunk = SnapshotChunk { transfer, offset, bytes_total, bytes: ByteBuf::from(bytes) };
-            let mut context = tarpc::context::current();
-            context.deadline = Instant::now() + CHUNK_TIMEOUT;
-            client.snapshot(context, chunk).await??;
+            client.snapshot(within(CHUNK_TIMEOUT), chunk).await??;
         }
         Ok(())
     };
     tokio::select! {
-        // The last answer may come together with the end of the connection.
+        // The last answer may arrive together with the end of the connection.
         biased;
         result = chunks => result,
         reason = ended => Err(Lost::Unreachable(io::Error::new(io::ErrorKind::ConnectionReset, reason))),
     }
 }
 
-/// The frame that one connection is bringing.
+/// The frame that is arriving on one connection.
 #[derive(Default)]
 pub struct Assembly {
     transfer: Uuid,
     bytes_total: u64,
-    /// Grows with what has come, whatever was announced.
+    /// Grows with the received data, regardless of the announced size.
     bytes: Vec<u8>,
 }
 
 impl Assembly {
-    /// Adds a chunk; gives the frame when it is whole. What doesn't fit ends the transfer.
+    /// Adds a chunk. Returns the frame when it is complete. A chunk that does not match ends the transfer.
     pub fn add(&mut self, chunk: SnapshotChunk) -> Result<Option<Vec<u8>>, Refusal> {
         if chunk.offset == 0 {
             *self = Assembly { transfer: chunk.transfer, bytes_total: chunk.bytes_total, bytes: Vec::new() };
@@ -108,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_refused_and_ends_the_transfer() {
+    fn a_wrong_chunk_is_refused_and_ends_the_transfer() {
         let large = vec![0; SNAPSHOT_CHUNK_BYTES_MAX + 1];
         let wrong = [
             chunk(1, 3, 9, b"c"),

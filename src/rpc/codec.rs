@@ -1,4 +1,4 @@
-//! Frames: a length and a postcard body, over any byte stream.
+//! Frames on a byte stream: a length, followed by postcard.
 
 use std::io;
 use std::marker::PhantomData;
@@ -13,20 +13,20 @@ use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use super::wire::FRAME_BYTES_MAX;
 
-/// How long a caller may let the called side work, at most. tarpc computes with what the caller says, and panics at large numbers.
+/// The longest deadline that a caller may set. tarpc calculates with this value, and panics if it is very large.
 pub const CALL_DEADLINE_MAX: Duration = Duration::from_secs(3600);
 
-/// How tarpc's `ClientMessage` begins.
+/// The beginning of tarpc's `ClientMessage`.
 #[derive(Deserialize)]
 enum Call {
-    /// The deadline comes first.
+    /// The deadline is the first field.
     Request(Duration),
     Cancel,
 }
 
-/// postcard as a codec of tokio-serde.
+/// postcard as a codec for tokio-serde.
 pub struct Postcard<Item, SinkItem> {
-    /// What comes in are calls.
+    /// The incoming frames are calls.
     is_served: bool,
     _items: PhantomData<fn() -> (Item, SinkItem)>,
 }
@@ -59,7 +59,7 @@ impl<Item, SinkItem: Serialize> tokio_serde::Serializer<SinkItem> for Postcard<I
     }
 }
 
-/// A tarpc transport over `io`, for the side that calls.
+/// A tarpc transport over `io` for the calling side.
 pub fn transport<S, Item, SinkItem>(io: S) -> Transport<S, Item, SinkItem, Postcard<Item, SinkItem>>
 where
     S: AsyncRead + AsyncWrite,
@@ -69,7 +69,7 @@ where
     transport_of(io, FRAME_BYTES_MAX)
 }
 
-/// The same with frames of up to `frame_bytes_max`, on which both sides must agree: a larger one breaks the connection.
+/// Like `transport`, with frames of up to `frame_bytes_max`. Both sides must use the same limit. A larger frame closes the connection.
 pub fn transport_of<S, Item, SinkItem>(io: S, frame_bytes_max: usize) -> Transport<S, Item, SinkItem, Postcard<Item, SinkItem>>
 where
     S: AsyncRead + AsyncWrite,
@@ -79,7 +79,7 @@ where
     serde_transport::new(framed(io, frame_bytes_max), Postcard::new(false))
 }
 
-/// The same for the side that is called: a call that asks for more time than `CALL_DEADLINE_MAX` breaks the connection.
+/// Like `transport_of`, for the called side. A call with a longer deadline than `CALL_DEADLINE_MAX` closes the connection.
 pub fn serving<S, Item, SinkItem>(io: S, frame_bytes_max: usize) -> Transport<S, Item, SinkItem, Postcard<Item, SinkItem>>
 where
     S: AsyncRead + AsyncWrite,

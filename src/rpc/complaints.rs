@@ -1,19 +1,19 @@
-//! Warnings about peers, said once in a while for each: a misconfigured one tries again several times a second.
+//! Limits repeated warnings about a peer, because a misconfigured one retries several times a second.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The same is said again after so long.
+/// The same warning is repeated after this time.
 const AGAIN_AFTER: Duration = Duration::from_secs(60);
-/// Different warnings remembered; beyond that, nothing new is said until the oldest have passed.
+/// How many different warnings are remembered. If there are more, new ones wait until the oldest have expired.
 const REMEMBERED_MAX: usize = 256;
 
 #[derive(Default)]
 pub struct Complaints(Mutex<HashMap<(String, String), Instant>>);
 
 impl Complaints {
-    /// Warns of `problem` with `peer`, or says it for those who debug if it was said lately.
+    /// Warns about a `problem` with `peer`. If the same warning was logged recently, uses the level `debug`.
     pub fn warn(&self, peer: &str, problem: &str) {
         if self.is_news(peer, problem, Instant::now()) {
             log::warn!("{peer}: {problem}");

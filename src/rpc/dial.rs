@@ -1,4 +1,4 @@
-//! The way out: names are resolved anew for each connection, so that a peer whose address has changed is found again.
+//! Opens connections. Resolves the name again for each one, because the address may have changed.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,13 +17,13 @@ use super::link::{Connection, Dial};
 use super::socket;
 use crate::model::{ClusterId, WorkerId};
 
-/// How long a name may take to resolve, and one of its addresses to answer.
+/// The timeout for resolving a name, and for connecting to one address.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Addresses of one name that are tried.
+/// How many addresses of a name are tried.
 const ADDRESSES_MAX: usize = 8;
 
-/// Dials as one member of a cluster. Clones share what they have complained about.
+/// Opens connections for a member of the cluster. Clones share the list of logged warnings.
 #[derive(Clone)]
 pub struct TcpDial {
     credentials: Arc<Credentials>,
@@ -32,18 +32,18 @@ pub struct TcpDial {
 }
 
 impl TcpDial {
-    /// `cluster` is looked at anew for each connection: it is not known before the founding.
+    /// `cluster` is read for each connection, because it is not known before the founding.
     pub fn new(credentials: Arc<Credentials>, cluster: watch::Receiver<Option<ClusterId>>) -> TcpDial {
         TcpDial { credentials, cluster, complaints: Arc::default() }
     }
 
-    /// A connection to `address` (`host:port`) on which `service` is served. A refusal by name comes as a `HandshakeError` within the
-    /// error, and is logged.
+    /// Connects to `address` (`host:port`) for `service`. If the other side refuses, the error contains a `HandshakeError`, and the log has
+    /// it.
     pub async fn connect(&self, address: &str, service: Service) -> io::Result<Connection> {
         self.connect_to(address, service, None).await
     }
 
-    /// The same, if it is `whom` that answers.
+    /// Like `connect`, but accepts only the node `whom`.
     async fn connect_to(&self, address: &str, service: Service, whom: Option<&Name>) -> io::Result<Connection> {
         let hello = Hello { cluster: *self.cluster.borrow(), from: self.credentials.name.clone(), service };
         match self.credentials.dial(|| reach(address), &hello, whom).await {
@@ -57,7 +57,7 @@ impl TcpDial {
         }
     }
 
-    /// The same, for one service.
+    /// A dialler for one service.
     pub fn to(&self, service: Service) -> Arc<dyn Dial> {
         Arc::new(ToService { dial: self.clone(), service })
     }
@@ -80,7 +80,7 @@ impl Dial for ToService {
 }
 
 async fn reach(address: &str) -> io::Result<TcpStream> {
-    let timed_out = |what: &str| io::Error::new(io::ErrorKind::TimedOut, format!("{what} took too long"));
+    let timed_out = |what: &str| io::Error::new(io::ErrorKind::TimedOut, format!("{what} has timed out"));
     let resolved = timeout(RESOLVE_TIMEOUT, lookup_host(address)).await.unwrap_or_else(|_| Err(timed_out("resolving the name")))?;
     let addresses: Vec<SocketAddr> = resolved.take(ADDRESSES_MAX).collect();
     let mut last_error = io::Error::new(io::ErrorKind::NotFound, format!("{address} has no address"));

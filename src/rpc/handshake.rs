@@ -1,21 +1,22 @@
-//! What the two sides of a connection say first: that they speak the same protocol, who dials, and what for. By TLS they have proved who
-//! they are already (`credentials`). In plain text, with a node of the version before, both prove here that they know the cluster's secret.
+//! The first messages on a connection: both sides check the protocol version, and the caller sends its name and the service that it wants.
+//! With TLS, both are already identified (`credentials`). In plain text, which is for nodes of the previous version, both prove here that
+//! they know the cluster secret.
 //!
 //! ```text
-//! each side   magic 8 · version u32 · nonce 32                     the dialler first
-//! each side   proof 32 = HMAC-SHA256(secret, role · version · dialler's nonce · acceptor's nonce)
-//! dialler     length u16 · Hello (postcard)
-//! acceptor    length u16 · Answer (postcard)
+//! each side   magic 8 · version u32 · nonce 32                     the caller first
+//! each side   proof 32 = HMAC-SHA256(secret, role · version · caller's nonce · acceptor's nonce)
+//! caller      length u16 · Hello (postcard)
+//! acceptor    length u16 · HelloReply (postcard)
 //! ```
 //!
-//! Numbers are little endian. A side without a secret proves with an empty key, so that a secret on one side only is refused like a wrong
-//! one. The dialler proves first, and who fails is sent zeros: a stranger gets nothing to guess the secret from. A proof is worth nothing
-//! on another connection, for both nonces are in it, nor in the other direction, for the role is.
+//! - Numbers are little endian.
+//! - A side without a secret uses an empty key. So if only one side has a secret, the proof fails.
+//! - The caller proves first. If it fails, it gets zeros, so an unknown caller gets no data to guess the secret from.
+//! - A proof is valid only for this connection and direction, because it includes both nonces and the role.
+//! - A side that supports TLS says so at the end of its nonce. The proofs protect it, so an attacker can't force two nodes with TLS to use
+//!   plain text.
 //!
-//! A side that speaks TLS says so by the end of its nonce, which the proofs protect. So who breaks TLS off between two that speak it gets
-//! no plain text either.
-//!
-//! Left out: in plain text, what follows is neither encrypted nor authenticated.
+//! After a handshake in plain text, the connection is neither encrypted nor authenticated.
 
 use std::fmt;
 use std::io;
@@ -31,23 +32,23 @@ use super::secret::ClusterSecret;
 use super::wire::PROTOCOL_VERSION;
 use crate::model::{ClusterId, NodeId, WorkerId};
 
-/// How long a peer may take until it is known.
+/// The timeout of the handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Bytes of a hello or of its answer, at most.
+/// Maximum size of a hello or its reply.
 pub const HELLO_BYTES_MAX: usize = 1024;
 const MAGIC: [u8; 8] = *b"chronofl";
 const NONCE_BYTES: usize = 32;
 const PROOF_BYTES: usize = 32;
-/// How the nonce of a side ends that speaks TLS. The rest is random.
+/// The end of the nonce if a side supports TLS. The rest is random.
 const SPEAKS_TLS: [u8; 8] = *b"\0and TLS";
 
-/// Who dials, and what for.
+/// The caller, and the service that it wants.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Hello {
-    /// None: not founded yet, or a worker that has not joined.
+    /// None before the founding, and for a worker that has not joined a cluster.
     pub cluster: Option<ClusterId>,
     pub from: Name,
-    /// What the dialler wants of the acceptor.
+    /// The service that the caller wants.
     pub service: Service,
 }
 
@@ -68,71 +69,80 @@ impl fmt::Display for Name {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Service {
-    /// A controller's for workers.
+    /// A controller's service for workers.
     Controller,
-    /// A worker's for the leader.
+    /// A worker's service for the leader.
     Worker,
-    /// A controller's for its peers.
+    /// A controller's service for other controllers.
     Peer,
-    /// The same, on a connection for nothing but snapshots.
+    /// Like `Peer`, on a separate connection for snapshots.
     PeerSnapshots,
+    /// A controller's service for workers that show an invitation or need their next certificate.
+    Join,
 }
 
-/// The acceptor's answer.
+/// The acceptor's reply to a hello.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-enum Answer {
+enum HelloReply {
     Welcome,
     OtherCluster { ours: ClusterId },
     NotHere,
     NotForYou,
 }
 
-/// How one side proves that it is a member.
+/// The proof of one side.
 #[derive(Clone, Copy)]
 pub(super) struct Side<'a> {
     pub secret: Option<&'a ClusterSecret>,
-    /// It would rather speak TLS, and must not be kept from it.
+    /// This side supports TLS, so plain text must be refused if the other side does, too.
     pub speaks_tls: bool,
 }
 
 impl Side<'_> {
-    /// By TLS, before.
+    /// For TLS, which has already identified both sides.
     pub const PROVED: Side<'static> = Side { secret: None, speaks_tls: false };
 }
 
-/// Why two sides don't talk.
+/// The reason why a handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
-    #[error("the other side does not speak chrono-flow's RPC")]
+    #[error("the other side is not a Chrono-Flow node")]
     NotOurs,
-    #[error("the other side speaks version {theirs} of the protocol, and this one version {ours}")]
+    #[error("the other node uses version {theirs} of the protocol, but this one uses version {ours}. Upgrade the older node")]
     OtherVersion { ours: u32, theirs: u32 },
-    #[error("the cluster secrets differ: --cluster-secret-file must hold the same secret on both sides, or be given on neither")]
+    #[error("the cluster secrets differ. Use the same secret on all nodes, or none (--cluster-secret-file)")]
     OtherSecret,
-    #[error("the two sides belong to different clusters: this is {ours}, and the other one {theirs}")]
+    #[error("the other node belongs to another cluster: {theirs}, not {ours}")]
     OtherCluster { ours: ClusterId, theirs: ClusterId },
-    #[error("the service {service:?} is not served at this address")]
+    #[error("this address does not serve {service:?}")]
     NotHere { service: Service },
     #[error("{from} may not use the service {service:?}")]
     NotForYou { from: Name, service: Service },
-    #[error("the other side speaks no TLS, and --rpc-plain=false refuses plain text: upgrade it")]
+    #[error("the other node doesn't support TLS, and --rpc-plain=false forbids plain text. Upgrade it")]
     Plain,
-    #[error("both sides speak TLS, and yet it was broken off: somebody between them may want to read along")]
+    #[error("both nodes support TLS, but something between them prevents it. This may be an attack")]
     BrokenOff,
-    #[error("somebody else answers at this address: {found}")]
+    #[error("another node has this address: {found}")]
     SomebodyElse { found: String },
-    #[error("the two sides don't take each other's certificates: {0}")]
+    #[error("there is no controller of the cluster that this invitation is for")]
+    OtherInvitation,
+    #[error(
+        "the certificate of this worker is not valid any more: it has expired, or the cluster secret was replaced. Invite the worker \
+         again: chrono-flow worker invite"
+    )]
+    InvitationOver,
+    #[error("the nodes don't accept each other's certificates: {0}")]
     Untrusted(tokio_rustls::rustls::Error),
-    #[error("the other side's hello is malformed or longer than {HELLO_BYTES_MAX} bytes")]
+    #[error("the first message of the other side is not valid, or longer than {HELLO_BYTES_MAX} bytes")]
     Malformed,
     #[error("the other side did not finish the handshake within {} s", HANDSHAKE_TIMEOUT.as_secs())]
     TimedOut,
-    #[error("the connection broke in the handshake: {0}")]
+    #[error("the connection was lost in the handshake: {0}")]
     Io(#[from] io::Error),
 }
 
 impl HandshakeError {
-    /// Somebody has to look at it: no waiting makes it better.
+    /// Whether somebody must fix the problem, because retrying does not help.
     pub fn is_lasting(&self) -> bool {
         !matches!(self, HandshakeError::TimedOut | HandshakeError::Io(_))
     }
@@ -149,6 +159,8 @@ impl From<HandshakeError> for io::Error {
             | HandshakeError::Plain
             | HandshakeError::BrokenOff
             | HandshakeError::SomebodyElse { .. }
+            | HandshakeError::OtherInvitation
+            | HandshakeError::InvitationOver
             | HandshakeError::Untrusted(_) => io::ErrorKind::PermissionDenied,
             HandshakeError::TimedOut => io::ErrorKind::TimedOut,
             HandshakeError::Io(cause) => cause.kind(),
@@ -157,7 +169,7 @@ impl From<HandshakeError> for io::Error {
     }
 }
 
-/// The dialler's side: returns when the acceptor has said welcome.
+/// The handshake of the caller. Returns when the acceptor has accepted it.
 pub async fn dial<S>(stream: &mut S, secret: Option<&ClusterSecret>, hello: &Hello) -> Result<(), HandshakeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
@@ -184,19 +196,19 @@ where
         side.check_tls(&theirs)?;
         write_small(stream, hello).await?;
         match read_small(stream).await? {
-            Answer::Welcome => Ok(()),
-            // It refuses only a cluster that was named.
-            Answer::OtherCluster { ours: theirs } => {
+            HelloReply::Welcome => Ok(()),
+            // The acceptor refuses only if the caller has named a cluster.
+            HelloReply::OtherCluster { ours: theirs } => {
                 Err(hello.cluster.map_or(HandshakeError::Malformed, |ours| HandshakeError::OtherCluster { ours, theirs }))
             }
-            Answer::NotHere => Err(HandshakeError::NotHere { service: hello.service }),
-            Answer::NotForYou => Err(HandshakeError::NotForYou { from: hello.from.clone(), service: hello.service }),
+            HelloReply::NotHere => Err(HandshakeError::NotHere { service: hello.service }),
+            HelloReply::NotForYou => Err(HandshakeError::NotForYou { from: hello.from.clone(), service: hello.service }),
         }
     })
     .await
 }
 
-/// The acceptor's side: returns the hello of a peer that it has welcomed.
+/// The handshake of the acceptor. Returns the hello of the accepted caller.
 pub async fn accept<S>(
     stream: &mut S,
     secret: Option<&ClusterSecret>,
@@ -209,7 +221,7 @@ where
     accept_as(stream, Side { secret, speaks_tls: false }, cluster, services, |_| true).await
 }
 
-/// The same; `may_ask` says whether the service is for the dialler.
+/// Like `accept`. `may_ask` decides whether the caller may use the service.
 pub(super) async fn accept_as<S>(
     stream: &mut S,
     side: Side<'_>,
@@ -223,7 +235,7 @@ where
     in_time(async {
         let theirs = read_greeting(stream).await?;
         let ours = side.nonce()?;
-        // Sent even to another version, so that the dialler too can say what is wrong.
+        // Also sent to other versions, so that the caller can explain the problem.
         stream.write_all(&greeting(&ours)).await?;
         stream.flush().await?;
         theirs.check_version()?;
@@ -240,14 +252,14 @@ where
         let hello: Hello = read_small(stream).await?;
         let (answer, result) = match (cluster, hello.cluster) {
             (Some(ours), Some(theirs)) if ours != theirs => {
-                (Answer::OtherCluster { ours }, Err(HandshakeError::OtherCluster { ours, theirs }))
+                (HelloReply::OtherCluster { ours }, Err(HandshakeError::OtherCluster { ours, theirs }))
             }
-            _ if !services.contains(&hello.service) => (Answer::NotHere, Err(HandshakeError::NotHere { service: hello.service })),
+            _ if !services.contains(&hello.service) => (HelloReply::NotHere, Err(HandshakeError::NotHere { service: hello.service })),
             _ if !may_ask(&hello) => {
                 let Hello { from, service, .. } = hello;
-                (Answer::NotForYou, Err(HandshakeError::NotForYou { from, service }))
+                (HelloReply::NotForYou, Err(HandshakeError::NotForYou { from, service }))
             }
-            _ => (Answer::Welcome, Ok(hello)),
+            _ => (HelloReply::Welcome, Ok(hello)),
         };
         write_small(stream, &answer).await?;
         result
@@ -262,7 +274,7 @@ pub(super) async fn in_time<T>(handshake: impl Future<Output = Result<T, Handsha
 impl Side<'_> {
     fn nonce(&self) -> io::Result<[u8; NONCE_BYTES]> {
         let mut nonce = [0; NONCE_BYTES];
-        // Up to 256 bytes come at once or not at all (getrandom(2)).
+        // Up to 256 bytes are never a partial read (getrandom(2)).
         getrandom(&mut nonce, GetRandomFlags::empty())?;
         if self.speaks_tls {
             nonce[NONCE_BYTES - SPEAKS_TLS.len()..].copy_from_slice(&SPEAKS_TLS);
@@ -270,7 +282,7 @@ impl Side<'_> {
         Ok(nonce)
     }
 
-    /// To be asked once the other side's proof has shown that its nonce is its own.
+    /// Refuses plain text if both sides support TLS. Call it after the proof, which protects the nonce.
     fn check_tls(&self, theirs: &Greeting) -> Result<(), HandshakeError> {
         if self.speaks_tls && theirs.nonce.ends_with(&SPEAKS_TLS) { Err(HandshakeError::BrokenOff) } else { Ok(()) }
     }
@@ -280,7 +292,7 @@ fn greeting(nonce: &[u8; NONCE_BYTES]) -> Vec<u8> {
     [MAGIC.as_slice(), &PROTOCOL_VERSION.to_le_bytes(), nonce].concat()
 }
 
-/// The same size in every version.
+/// Has the same size in every version.
 struct Greeting {
     version: u32,
     nonce: [u8; NONCE_BYTES],
@@ -332,7 +344,7 @@ impl Proofs<'_> {
         self.mac(role).finalize().into_bytes().into()
     }
 
-    /// In constant time.
+    /// Compares in constant time.
     fn check(&self, role: Role, proof: &[u8; PROOF_BYTES]) -> Result<(), HandshakeError> {
         self.mac(role).verify_slice(proof).map_err(|_| HandshakeError::OtherSecret)
     }
@@ -377,6 +389,7 @@ mod tests {
         assert_eq!(hex(&postcard::to_stdvec(&hello).unwrap()), format!("0110{id}000203"));
         let hello = Hello { cluster: None, from: Name::Worker(WorkerId("w".into())), service: Service::Controller };
         assert_eq!(hex(&postcard::to_stdvec(&hello).unwrap()), "0001017700");
-        assert_eq!(hex(&postcard::to_stdvec(&Answer::OtherCluster { ours: ClusterId(Uuid::from_u128(1)) }).unwrap()), format!("0110{id}"));
+        let reply = HelloReply::OtherCluster { ours: ClusterId(Uuid::from_u128(1)) };
+        assert_eq!(hex(&postcard::to_stdvec(&reply).unwrap()), format!("0110{id}"));
     }
 }

@@ -1,4 +1,4 @@
-//! The accept loop of a role's RPC address: greets whoever dials, within bounds, and hands the connection over.
+//! Accepts connections at the RPC address: checks the callers, within limits, and passes the connections on.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,36 +8,42 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
+use super::callers::Call;
 use super::complaints::Complaints;
-use super::credentials::{Credentials, PlainPeer};
-use super::handshake::{HandshakeError, Hello, Service};
+use super::credentials::{Accepted, Caller, Credentials};
+use super::handshake::{HandshakeError, Service};
 use super::link::Connection;
 use super::socket;
 use super::strangers::Strangers;
 use crate::model::ClusterId;
 
-/// Connections at once, at most: three for each peer and one for each worker, with room to spare.
+/// Maximum number of connections. Each peer needs three, and each worker one.
 const CONNECTIONS_MAX: usize = 4_096;
-/// Connections at once whose peer is not known yet; beyond that, the most tiresome one makes room.
+/// Maximum number of connections of one caller, so that one worker can't use all of them.
+const CONNECTIONS_OF_ONE_MAX: usize = 64;
+/// Maximum number of callers that are not identified yet. If there are more, one of them is disconnected (`strangers`).
 const HANDSHAKES_MAX: usize = 256;
-/// How long the loop rests when no connection can be taken, as when the process has no file descriptors left.
+/// How long a worker may take to show its invitation and get a certificate. Until then it counts as unknown.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
+/// The pause if no connection can be accepted, for example because the process has no free file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// An address that is listened on.
+/// An address that accepts connections.
 pub struct Listener {
     listener: TcpListener,
     credentials: Arc<Credentials>,
 }
 
 impl Listener {
-    /// Listens on `address` (`host:port`; port 0 takes a free one). Without a secret only on loopback: whoever reaches this address could
-    /// have commands executed.
+    /// Listens on `address` (`host:port`). Port 0 chooses a free port. Without a secret, only loopback is allowed, because everybody who
+    /// reaches this address can execute commands.
     pub async fn bind(address: &str, credentials: Arc<Credentials>) -> io::Result<Listener> {
         let named = |error: io::Error| io::Error::new(error.kind(), format!("can't listen for RPC on {address}: {error}"));
         let addresses: Vec<SocketAddr> = lookup_host(address).await.map_err(named)?.collect();
         if !credentials.are_any() && !addresses.iter().all(|address| address.ip().is_loopback()) {
-            let what = "without --cluster-secret-file it may only listen on a loopback address, such as 127.0.0.1";
+            let what = "other addresses than loopback need --cluster-secret-file, or --invitation-file on a worker";
             return Err(named(io::Error::new(io::ErrorKind::PermissionDenied, what)));
         }
         let listener = TcpListener::bind(addresses.as_slice()).await.map_err(named)?;
@@ -48,8 +54,8 @@ impl Listener {
         self.listener.local_addr()
     }
 
-    /// Hands every connection for one of `services` to `handle`, until `stop` is ready; then all connections are cut. A connection counts
-    /// against the limit until its handler ends. `cluster` is looked at anew for each connection.
+    /// Passes connections for `services` to `handle`. When `stop` is ready, closes all connections. A connection counts for the limit until
+    /// its handler ends. `cluster` is read for each connection.
     pub async fn run<H, F>(
         self,
         services: &'static [Service],
@@ -57,7 +63,7 @@ impl Listener {
         handle: H,
         stop: impl Future<Output = ()>,
     ) where
-        H: Fn(Hello, Connection) -> F + Send + Sync + 'static,
+        H: Fn(Caller, Connection) -> F + Send + Sync + 'static,
         F: Future<Output = ()> + Send + 'static,
     {
         let greeter = Arc::new(Greeter {
@@ -90,7 +96,7 @@ struct Greeter<H> {
 
 async fn accept<H, F>(listener: &TcpListener, greeter: &Arc<Greeter<H>>, connections: &mut JoinSet<()>)
 where
-    H: Fn(Hello, Connection) -> F + Send + Sync + 'static,
+    H: Fn(Caller, Connection) -> F + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
     loop {
@@ -103,17 +109,25 @@ where
         };
         while connections.try_join_next().is_some() {}
         let Ok(place) = greeter.places.clone().try_acquire_owned() else {
-            greeter.complaints.warn("RPC", "connections are refused: too many are open");
+            greeter.complaints.warn("RPC", "refusing connections, because too many are open");
             continue;
         };
         let (stranger, is_crowded) = greeter.strangers.enter(peer.ip());
         if is_crowded {
-            greeter.complaints.warn("RPC", "connections are cut off: too many have not said who they are");
+            greeter.complaints.warn("RPC", "closing connections, because too many are not authenticated");
         }
         let greeter = greeter.clone();
         connections.spawn(async move {
-            if let Some((hello, connection, _plain)) = stranger.unless_sent_away(greeter.greet(stream, peer)).await {
-                (greeter.handle)(hello, connection).await;
+            let getting_known = async {
+                let (caller, connection, call) = greeter.greet(stream, peer).await?;
+                if caller.hello.service != Service::Join {
+                    return Some((caller, connection, call));
+                }
+                let _ = timeout(JOIN_TIMEOUT, (greeter.handle)(caller, connection)).await;
+                None
+            };
+            if let Some((caller, connection, _call)) = stranger.unless_sent_away(getting_known).await {
+                (greeter.handle)(caller, connection).await;
             }
             drop(place);
         });
@@ -121,17 +135,21 @@ where
 }
 
 impl<H> Greeter<H> {
-    async fn greet(&self, stream: TcpStream, peer: SocketAddr) -> Option<(Hello, Connection, Option<PlainPeer>)> {
+    async fn greet(&self, stream: TcpStream, peer: SocketAddr) -> Option<(Caller, Connection, Call)> {
         if let Err(error) = socket::tune(&stream) {
             log::debug!("{peer}: the socket's options can't be set: {error}");
         }
         let cluster = *self.cluster.borrow();
         match self.credentials.accept(stream, cluster, self.services).await {
-            Ok((hello, connection, is_plain)) => {
-                let plain = is_plain.then(|| self.credentials.plain_peers.enter(&hello.from));
-                Some((hello, connection, plain))
+            Ok(Accepted { caller, connection, lag }) => {
+                let (call, count) = self.credentials.callers.enter(&caller.hello.from, lag);
+                if count > CONNECTIONS_OF_ONE_MAX {
+                    self.complaints.warn("RPC", &format!("refusing a connection of {}, which has too many", caller.hello.from));
+                    return None;
+                }
+                Some((caller, connection, call))
             }
-            // A probe of the port, or a peer that has died.
+            // A port scan, or a peer that has died.
             Err(HandshakeError::Io(error)) => {
                 log::debug!("{peer}: the connection broke in the handshake: {error}");
                 None
@@ -143,11 +161,11 @@ impl<H> Greeter<H> {
         }
     }
 
-    /// A connection that broke before it was taken is nobody's loss; anything else, such as too few file descriptors, may last.
+    /// If a connection was closed before it was accepted, continues immediately. Other errors may last, such as a lack of file descriptors.
     async fn rest_after(&self, error: io::Error) {
         use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
         if !matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset) {
-            self.complaints.warn("RPC", &format!("connections can't be taken: {error}"));
+            self.complaints.warn("RPC", &format!("can't accept connections: {error}"));
             tokio::time::sleep(ACCEPT_PAUSE).await;
         }
     }

@@ -1,6 +1,9 @@
-//! What controllers and workers say to each other: the tarpc services, their words, how frames are coded, and the TCP connections that they
-//! travel on. The words and the handshake are formats that two versions of the program must agree on.
+//! RPC between controllers and workers: services, messages, format of frames, and TCP connections. Messages and handshake are formats that
+//! different versions of the program must understand.
 
+pub mod admission;
+pub mod callers;
+mod certificates;
 pub mod codec;
 mod complaints;
 pub mod credentials;
@@ -15,5 +18,25 @@ mod socket;
 mod strangers;
 pub mod wire;
 
+use std::time::{Duration, Instant};
+
+use tarpc::client::RpcError;
+use tarpc::context::{self, Context};
+
 pub use peer::{Peer, PeerClient};
 pub use wire::{Controller, ControllerClient, Worker, WorkerClient};
+
+/// The context of a call that fails if there is no answer within `timeout`.
+pub fn within(timeout: Duration) -> Context {
+    let mut context = context::current();
+    context.deadline = Instant::now() + timeout;
+    context
+}
+
+/// Waits for the answer to a call, but no longer than `timeout`.
+///
+/// tarpc ends a call at its deadline, or when the connection closes. But if the connection closes at the very moment when tarpc passes the
+/// call on, the call can stay in a channel that nobody reads (tokio issue 7714). Then neither happens, and the caller would wait forever.
+pub async fn bounded<T>(timeout: Duration, call: impl Future<Output = Result<T, RpcError>>) -> Result<T, RpcError> {
+    tokio::time::timeout(timeout, call).await.unwrap_or(Err(RpcError::DeadlineExceeded))
+}

@@ -1,4 +1,4 @@
-//! What controllers say to each other.
+//! The service between controllers.
 
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -7,67 +7,67 @@ use uuid::Uuid;
 use super::wire::Refusal;
 use crate::model::{ClusterId, NodeId, UnixMs};
 
-/// Bytes of one chunk of a snapshot, at most.
+/// Maximum size of a chunk of a snapshot.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 1024 * 1024;
-/// Bytes of one frame with a snapshot, all its chunks together, at most.
+/// Maximum size of a frame with a snapshot.
 pub const SNAPSHOT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
-/// Bytes of one call or answer between controllers, at most: the largest command, with room to spare.
+/// Maximum size of a call or answer between controllers. Larger than the largest command.
 pub const PEER_CALL_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Bytes of raft frames in one call, roughly, at most (a single larger frame goes alone).
+/// Approximate limit of raft frames in one call. A single frame may be larger.
 pub const FRAMES_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The service of a controller for its peers.
+/// The service of a controller for other controllers.
 #[tarpc::service]
 pub trait Peer {
-    /// Raft messages, oldest first. The answer says that they were taken in, not what came of them.
+    /// Raft messages, oldest first. The answer only confirms that they were received.
     async fn frames(frames: Vec<ByteBuf>);
-    /// A piece of a frame that holds a snapshot; pieces come in order, on a connection of their own.
+    /// A chunk of a frame with a snapshot. Chunks are sent in order, on a separate connection.
     async fn snapshot(chunk: SnapshotChunk) -> Result<(), Refusal>;
-    /// What this controller is, for one that has not been founded yet (PROTOCOL G1).
+    /// The state of this controller, for one that is not founded yet (PROTOCOL G1).
     async fn standing(asker: NodeId) -> Standing;
-    /// Commands (`ledger::encode_entry`) that only the leader can bring into the ledger; `replies` are its answers, encoded alike.
+    /// Commands for the leader, in the format of `ledger::encode_entry`. `replies` has the replies in the same format.
     async fn propose(commands: ByteBuf) -> Result<Proposed, Refusal>;
     async fn change_members(change: MembersWish) -> Result<(), Refusal>;
     async fn pulse() -> Pulse;
 }
 
-/// A sign of life.
+/// The regular status message of a controller.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Pulse {
-    /// The wall clock (PROTOCOL H2).
+    /// The wall-clock time (PROTOCOL H2).
     pub now: UnixMs,
-    /// The last entry applied.
+    /// The index of the last applied entry.
     pub applied: u64,
-    /// What it can read of what the cluster replicates (`level`).
+    /// The highest level that this controller supports (see `level`).
     pub level: u32,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SnapshotChunk {
-    /// Tells this transfer from others by the same sender.
+    /// Identifies this transfer.
     pub transfer: Uuid,
     pub offset: u64,
     pub bytes_total: u64,
     pub bytes: ByteBuf,
 }
 
-/// What a controller is.
+/// The state of a controller.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Standing {
-    /// Its data directory is empty, and it waits to be founded.
+    /// Its data directory is empty, and it waits for the founding.
     Empty,
     /// It belongs to a cluster.
     Founded { cluster: ClusterId, asker: AskerStanding },
 }
 
-/// What a founded controller knows of the one that asks.
+/// The caller, as a founded controller knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum AskerStanding {
-    /// A founder that was never heard from.
+    /// A founder that was never heard.
     Founder,
-    /// Not a member, or one that was added and never heard from: it starts empty, and waits for the leader.
+    /// Not a member, or a member that was added and never heard. It starts empty and waits for the leader.
     Newcomer,
-    /// A member that was heard from with this data directory.
+    /// A member that was heard with this data directory.
     Known { store: Uuid },
 }
 
@@ -78,10 +78,10 @@ pub struct Proposed {
     pub replies: ByteBuf,
 }
 
-/// A change of the membership, or of who leads.
+/// A change of the members or of the leader.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum MembersWish {
-    /// As a learner first; as a voter once it has caught up.
+    /// Adds a learner, which becomes a voter when it has caught up.
     Add {
         id: NodeId,
         address: String,
@@ -89,7 +89,7 @@ pub enum MembersWish {
     Remove {
         id: NodeId,
     },
-    /// None: to the voter that lags least.
+    /// None for the most up-to-date voter.
     Transfer {
         to: Option<NodeId>,
     },

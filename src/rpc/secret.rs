@@ -1,59 +1,86 @@
-//! The secret that controllers and workers of one cluster share.
+//! The cluster secret. Controllers and workers share it, except invited workers.
+//!
+//! While it is being replaced, the first line of the file has the new secret, followed by a line with `old: ` and the old one.
 
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-/// Bytes of a secret, at least: a shorter one could be guessed from one overheard handshake.
+/// The minimum length. A shorter secret could be guessed from one recorded handshake.
 pub const SECRET_BYTES_MIN: usize = 16;
-/// Bytes of a secret, at most.
+/// The maximum length.
 pub const SECRET_BYTES_MAX: usize = 4 * 1024;
 
-/// Known to every member, and shown to nobody.
-#[derive(Clone, PartialEq, Eq)]
-pub struct ClusterSecret(Vec<u8>);
+/// Precedes the old secret. A secret may have several lines, but is unlikely to contain this.
+const OLD: &[u8] = b"\nold: ";
 
-/// Why a file holds no secret.
+/// Its `Debug` output does not contain the secret.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ClusterSecret {
+    current: Vec<u8>,
+    old: Option<Vec<u8>>,
+}
+
+/// The reason why a file has no valid secret.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretError {
-    #[error("the cluster secret {} can't be read: {error}", path.display())]
+    #[error("can't read the cluster secret {}: {error}", path.display())]
     Unreadable { path: PathBuf, error: io::Error },
-    #[error("the cluster secret in {place} has {bytes} bytes; it needs at least {SECRET_BYTES_MIN}, best random ones")]
+    #[error("the cluster secret in {place} has {bytes} bytes; allowed: at least {SECRET_BYTES_MIN}. Use 32 random bytes")]
     TooShort { place: String, bytes: usize },
-    #[error("the cluster secret in {place} has more than {SECRET_BYTES_MAX} bytes; is it the right one?")]
+    #[error("the cluster secret in {place} is too long; allowed: up to {SECRET_BYTES_MAX} bytes. Check that it is the right file")]
     TooLong { place: String },
 }
 
 impl ClusterSecret {
-    /// The content of a file, without the end of its last line.
+    /// Reads the secret from a file, without the line ends.
     pub fn read(path: &Path) -> Result<ClusterSecret, SecretError> {
         let unreadable = |error| SecretError::Unreadable { path: path.to_owned(), error };
         let mut bytes = Vec::new();
-        let room = SECRET_BYTES_MAX as u64 + b"\r\n!".len() as u64;
+        let room = 2 * SECRET_BYTES_MAX as u64 + OLD.len() as u64 + b"\r\r\n!".len() as u64;
         File::open(path).and_then(|file| file.take(room).read_to_end(&mut bytes)).map_err(unreadable)?;
         if bytes.last() == Some(&b'\n') {
             bytes.pop();
             bytes.pop_if(|byte| *byte == b'\r');
         }
-        ClusterSecret::check(bytes, &path.display().to_string())
+        ClusterSecret::parse(&bytes, &path.display().to_string())
     }
 
-    /// The secret as the variable `place` of the environment has it.
+    /// The secret from the environment variable `place`.
     pub fn from_text(text: &str, place: &str) -> Result<ClusterSecret, SecretError> {
-        ClusterSecret::check(text.as_bytes().to_vec(), place)
+        ClusterSecret::parse(text.as_bytes(), place)
     }
 
-    fn check(bytes: Vec<u8>, place: &str) -> Result<ClusterSecret, SecretError> {
-        match bytes.len() {
+    fn parse(bytes: &[u8], place: &str) -> Result<ClusterSecret, SecretError> {
+        let check = |bytes: &[u8]| match bytes.len() {
             0..SECRET_BYTES_MIN => Err(SecretError::TooShort { place: place.to_owned(), bytes: bytes.len() }),
-            SECRET_BYTES_MIN..=SECRET_BYTES_MAX => Ok(ClusterSecret(bytes)),
+            SECRET_BYTES_MIN..=SECRET_BYTES_MAX => Ok(bytes.to_vec()),
             _ => Err(SecretError::TooLong { place: place.to_owned() }),
-        }
+        };
+        let Some(at) = bytes.windows(OLD.len()).position(|part| part == OLD) else {
+            return Ok(ClusterSecret { current: check(bytes)?, old: None });
+        };
+        let current = bytes[..at].strip_suffix(b"\r").unwrap_or(&bytes[..at]);
+        Ok(ClusterSecret { current: check(current)?, old: Some(check(&bytes[at + OLD.len()..])?) })
     }
 
+    /// The secret that this node uses.
     pub(crate) fn bytes(&self) -> &[u8] {
-        &self.0
+        &self.current
+    }
+
+    /// The old secret, which other nodes may still use.
+    pub(crate) fn old(&self) -> Option<&[u8]> {
+        self.old.as_deref()
+    }
+}
+
+impl ClusterSecret {
+    /// Whether nodes with this secret and nodes with `before` trust each other.
+    pub fn follows(&self, before: &ClusterSecret) -> bool {
+        let all = |secret: &ClusterSecret| [Some(secret.current.clone()), secret.old.clone()];
+        all(self).iter().flatten().any(|one| all(before).iter().flatten().any(|other| one == other))
     }
 }
 

@@ -1,4 +1,4 @@
-//! The settings of every TCP connection between controllers and workers.
+//! The settings of all TCP connections between nodes.
 
 use std::io;
 use std::time::Duration;
@@ -6,9 +6,9 @@ use std::time::Duration;
 use rustix::net::sockopt;
 use tokio::net::TcpStream;
 
-/// What was sent and not acknowledged for so long breaks the connection: a machine that lost its power says no goodbye.
+/// If sent data is not acknowledged for this long, the connection is closed. So a node notices that the other machine has lost its power.
 const UNACKNOWLEDGED_MS_MAX: u32 = 5_000;
-/// An idle connection is probed after, and every.
+/// How long a connection is idle before it is probed, and the pause between probes.
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(5);
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(2);
 const KEEPALIVE_PROBES: u32 = 3;

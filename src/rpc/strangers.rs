@@ -1,6 +1,6 @@
-//! Those who have connected and are not known yet. There is room for so many; when it is full, the one that has been here longest of those
-//! from the address with the most makes room. Whoever knows the secret is done within milliseconds: to keep it out, others would have to
-//! connect faster than that, and all the time.
+//! Callers that have connected but are not identified yet. Their number is limited. If there are too many, the address with the most of
+//! them loses its oldest one. A caller with valid credentials needs only milliseconds. To keep it out, an attacker would have to connect
+//! faster than that, permanently.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::oneshot;
 
-/// Where a stranger comes from: an IPv4 address, or an IPv6 network of 64 bits, of which one machine has all addresses.
+/// The origin of a caller: an IPv4 address, or an IPv6 network of 64 bits, because one machine can have all addresses in it.
 type Origin = u128;
 
 fn origin(address: IpAddr) -> Origin {
@@ -18,7 +18,7 @@ fn origin(address: IpAddr) -> Origin {
     }
 }
 
-/// Clones are the same room.
+/// Clones share the list.
 #[derive(Clone)]
 pub struct Strangers {
     present: Arc<Mutex<Present>>,
@@ -27,13 +27,13 @@ pub struct Strangers {
 
 #[derive(Default)]
 struct Present {
-    /// Counts those who have come.
+    /// The number of the next caller.
     next: u64,
     by_number: BTreeMap<u64, (Origin, oneshot::Sender<()>)>,
     by_origin: BTreeMap<Origin, BTreeSet<u64>>,
 }
 
-/// One of them, until it is dropped.
+/// One caller, until it is dropped.
 pub struct Stranger {
     number: u64,
     strangers: Strangers,
@@ -45,7 +45,7 @@ impl Strangers {
         Strangers { present: Arc::default(), max }
     }
 
-    /// Takes one more in. The second value says that another one had to go for it.
+    /// Adds a caller. The second value tells whether another one was disconnected.
     pub fn enter(&self, from: IpAddr) -> (Stranger, bool) {
         let mut present = self.lock();
         let is_full = present.by_number.len() >= self.max;
@@ -73,7 +73,7 @@ impl Present {
         most.first().copied()
     }
 
-    /// Whoever waits for its handshake is told by the end of its channel.
+    /// Closes the caller's channel, which ends its handshake.
     fn remove(&mut self, number: u64) {
         let Some((origin, _)) = self.by_number.remove(&number) else { return };
         if let Some(numbers) = self.by_origin.get_mut(&origin) {
@@ -86,7 +86,7 @@ impl Present {
 }
 
 impl Stranger {
-    /// What comes of the handshake, unless this one has to go before.
+    /// Returns the result of the handshake, unless the caller is disconnected before that.
     pub async fn unless_sent_away<T>(mut self, handshake: impl Future<Output = Option<T>>) -> Option<T> {
         tokio::select! {
             outcome = handshake => outcome,
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_of_the_most_makes_room_and_nobody_else() {
+    fn only_the_oldest_caller_of_the_most_frequent_address_is_disconnected() {
         let room = Strangers::new(4);
         let address = |n: u8| IpAddr::from([10, 0, 0, n]);
         let (mut quiet, is_full) = room.enter(address(1));

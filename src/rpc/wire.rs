@@ -1,7 +1,7 @@
-//! The two services. Orders go from the leader to a worker; heartbeats and reports go from a worker to the controllers.
+//! The services between workers and controllers. The leader sends orders to workers. Workers send heartbeats and reports to controllers.
 //!
-//! Instants of civil time (`UnixMs`) mean nothing on another machine unless a reading of the sender's clock stands beside them;
-//! everything that must hold in spite of a clock being set is a duration, counted on CLOCK_BOOTTIME by its receiver.
+//! Clocks differ between machines. So a message with a `UnixMs` also has the current time of its sender. If something must work even if
+//! somebody sets a clock, the message has a duration, which the receiver measures on CLOCK_BOOTTIME.
 
 use std::collections::BTreeMap;
 
@@ -10,21 +10,22 @@ use uuid::Uuid;
 
 use crate::model::{ClusterId, Epoch, NodeId, Origin, Outcome, OutputPart, RunId, SessionId, SpecText, UnixMs, WorkerId};
 
-/// Version of these words; a peer with another one is refused at the handshake.
+/// The version of these messages. The handshake refuses nodes with another version.
 pub const PROTOCOL_VERSION: u32 = 2;
-/// Bytes of one frame, at most: a full stage batch or a page of output with room to spare.
+/// Maximum size of a frame. Larger than a full batch of stages or a page of output.
 pub const FRAME_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Bytes of output in one answer, at most.
+/// Maximum size of output in one answer.
 pub const OUTPUT_PAGE_BYTES_MAX: u32 = 1024 * 1024;
-/// Bytes of a run's output that travel in its report; more is fetched by `read_output`.
+/// Output up to this size is part of the report. Larger output is read by `read_output`.
 pub const INLINE_OUTPUT_BYTES_MAX: usize = 16 * 1024;
-/// Bytes of specifications (commands, environments) in one stage call, at most; and runs in it.
+/// Maximum size of the job specifications in one stage call, and maximum number of runs.
 pub const STAGE_BATCH_BYTES_MAX: usize = 4 * 1024 * 1024;
 pub const STAGE_BATCH_RUNS_MAX: usize = 1_000;
-/// Runs in one report, at most.
+/// Maximum number of runs in one report.
 pub const REPORT_BATCH_RUNS_MAX: usize = 1_000;
 
-/// An order to a worker names who gives it and whom it is for; a worker refuses what is lower or other than it knows (PROTOCOL C2).
+/// An order to a worker, with its sender and the intended session. A worker refuses orders for another cluster or session, and orders with
+/// a lower ledger number or term than it knows (PROTOCOL C2).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Order<T> {
     pub cluster: ClusterId,
@@ -34,7 +35,7 @@ pub struct Order<T> {
     pub body: T,
 }
 
-/// Why a peer does not do what it was asked.
+/// The reason why a node refuses a call.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     #[error("this is cluster {ours}, not {theirs}")]
@@ -43,76 +44,76 @@ pub enum Refusal {
     OldTerm { seen: u64, given: u64 },
     #[error("session {given} is not open here (ours: {ours:?})")]
     OtherSession { ours: Option<SessionId>, given: SessionId },
-    /// `address`: where the leader is, for who doesn't know it.
-    #[error("not the leader ({})", known_leader(leader, address))]
+    /// `address` is the address of the leader, for callers that don't know it.
+    #[error("this controller is not the leader ({})", known_leader(leader, address))]
     NotLeader { leader: Option<NodeId>, address: Option<String> },
-    /// May be repeated soon. Also a worker's answer to an order for a session that is being opened: the leader has applied it, and its
-    /// answer has not arrived there yet.
+    /// The caller may retry soon. Workers also return this for an order to a session that is just being opened: the leader has applied it,
+    /// but its answer has not arrived at the worker.
     #[error("too busy: {what}")]
     Busy { what: String },
     #[error("unknown run {0}")]
     UnknownRun(RunId),
     #[error("{0}")]
     Failed(String),
-    /// It can't be done as things are.
+    /// The request conflicts with the current state.
     #[error("{0}")]
     Conflict(String),
-    /// Of a session that is to be opened: this data directory has had one since the one that is to be followed. Perhaps its answer was
-    /// lost, and it is to be followed now.
+    /// For a request to open a session: there is a newer session in this data directory than the request names. The worker may have missed
+    /// the answer. It can retry with this id.
     #[error("session {newest} has been opened since")]
     NewerSession { newest: SessionId },
-    /// The cluster was founded anew, or the other side does not know yet that it was (PROTOCOL C7).
+    /// The cluster has another ledger, and one side does not know about it yet (PROTOCOL C7).
     #[error("this is ledger {ours} of the cluster, not {theirs}")]
     OtherLedger { ours: u64, theirs: u64 },
 }
 
 fn known_leader(leader: &Option<NodeId>, address: &Option<String>) -> String {
     match (leader, address) {
-        (None, _) => "none is known".into(),
-        (Some(leader), None) => format!("node {leader} leads"),
-        (Some(leader), Some(address)) => format!("node {leader} at {address} leads"),
+        (None, _) => "there is no leader".into(),
+        (Some(leader), None) => format!("controller {leader} is the leader"),
+        (Some(leader), Some(address)) => format!("controller {leader} at {address} is the leader"),
     }
 }
 
 /// The service of a worker.
 #[tarpc::service]
 pub trait Worker {
-    /// Takes runs to start at their instants. Repeating a stage with the same epoch changes nothing.
+    /// Accepts runs, to start them at their instants. Repeating a stage with the same epoch changes nothing.
     async fn stage(order: Order<Vec<Stage>>) -> Result<Vec<StageAck>, Refusal>;
-    /// Takes runs back, if they have not started.
+    /// Takes back runs that have not started.
     async fn revoke(order: Order<Vec<RunRef>>) -> Result<Vec<RevokeAck>, Refusal>;
-    /// Ends runs: one that has not started never will, one that runs is stopped.
+    /// Cancels runs. A run that has not started never will, and a running one is stopped.
     async fn cancel(order: Order<Vec<Cancel>>) -> Result<(), Refusal>;
-    /// All that this session holds.
+    /// All runs of this session.
     async fn list(order: Order<()>) -> Result<Vec<HeldRun>, Refusal>;
-    /// A page of a run's output, running or in the spool. Waits up to `wait_ms` for more while the run goes on.
+    /// A page of a run's output, while it is running or until it is recorded. While it is running, waits up to `wait_ms` for more output.
     async fn read_output(request: ReadOutput) -> Result<OutputPage, Refusal>;
-    /// How it is; for whoever looks after the process.
+    /// The health of the worker, for monitoring.
     async fn health() -> WorkerHealth;
 }
 
-/// What a worker says of itself.
+/// The health of a worker, as it sees it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WorkerHealth {
-    /// None: no controller has taken it yet, or its lease is over.
+    /// None if no controller has accepted the worker yet, or if its lease has lapsed.
     pub session: Option<SessionId>,
     pub is_draining: bool,
-    /// Why it takes no work, if it can't.
+    /// The reason why it takes no runs.
     pub trouble: Option<String>,
 }
 
-/// One run to start.
+/// A run to start.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Stage {
     pub run: RunId,
     pub epoch: Epoch,
     pub origin: Origin,
-    /// When to start by the wall clock, and the same as a duration from when this message was sent (negative: overdue). The worker
-    /// converts once to BOOTTIME and starts no earlier than receipt + `in_ms` − `max_skew_ms` (PROTOCOL C6).
+    /// The start as wall-clock time. `in_ms` is the same as a duration from the time of sending (negative if overdue). The worker converts
+    /// it once to BOOTTIME. It starts the run no earlier than receipt + `in_ms` − `max_skew_ms` (PROTOCOL C6).
     pub start_at: UnixMs,
     pub in_ms: i64,
     pub max_skew_ms: i64,
-    /// The job as it runs.
+    /// The job in the revision that runs.
     pub spec: SpecText,
 }
 
@@ -122,7 +123,7 @@ pub struct RunRef {
     pub epoch: Epoch,
 }
 
-/// The answer to one staged run.
+/// The answer for one staged run.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StageAck {
     pub run: RunId,
@@ -132,12 +133,12 @@ pub struct StageAck {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum StageResult {
-    /// It is in the journal and will start at its instant; also the answer to a repetition, whatever became of the run since.
+    /// The run is in the journal, and will start at its instant. A repeated stage gets the same answer, even if the run has ended by now.
     Accepted,
-    /// This (run, epoch) or a later one was revoked here, or lies below the floor: it did not and will not start.
+    /// This epoch or a later one was revoked here. The run has not started, and never will.
     Revoked,
-    /// Drain, full spool or journal error: it did not start under this epoch, and will not. Nothing is kept of that: orders come in their
-    /// order, so that this one has no copy that could come later.
+    /// The worker is draining, its spool is full, or the journal has an error. The run has not started under this epoch, and never will.
+    /// The worker remembers nothing, because orders arrive in sequence, so no copy of this one can follow.
     Declined(String),
 }
 
@@ -145,12 +146,12 @@ pub enum StageResult {
 pub struct RevokeAck {
     pub run: RunId,
     pub epoch: Epoch,
-    /// True proves that the run did not start under this epoch and never will in this session (PROTOCOL D1, E1); false: it may have
-    /// started.
+    /// True proves that the run has not started under this epoch, and never will in this session (PROTOCOL D1, E1). False means that it may
+    /// have started.
     pub not_started: bool,
 }
 
-/// An end that somebody asked for.
+/// A run to cancel.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Cancel {
     pub run: RunId,
@@ -158,7 +159,7 @@ pub struct Cancel {
     pub reason: crate::model::Reason,
 }
 
-/// What a session holds of one run.
+/// A run, as a session knows it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct HeldRun {
     pub run: RunId,
@@ -168,12 +169,12 @@ pub struct HeldRun {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum HeldPhase {
-    /// Accepted, not started.
+    /// Accepted but not started.
     Waiting,
     Running {
         started_at: UnixMs,
     },
-    /// Ended; its report is not acknowledged, or its record not confirmed.
+    /// Ended, but not acknowledged or not recorded.
     Ended,
     /// A tombstone.
     Revoked,
@@ -183,9 +184,9 @@ pub enum HeldPhase {
 pub struct ReadOutput {
     pub cluster: ClusterId,
     pub run: RunId,
-    /// Offset of the first byte wanted (see `model::output`).
+    /// The offset of the first byte (see `model::output`).
     pub from: u64,
-    /// At most OUTPUT_PAGE_BYTES_MAX are sent, whatever is asked.
+    /// At most OUTPUT_PAGE_BYTES_MAX.
     pub bytes_max: u32,
     pub wait_ms: u32,
 }
@@ -193,55 +194,54 @@ pub struct ReadOutput {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct OutputPage {
     pub parts: Vec<OutputPart>,
-    /// Offset from which to go on.
+    /// The offset of the next page.
     pub next: u64,
-    /// The run has ended and nothing comes after `next`.
+    /// The run has ended, and there is no output after `next`.
     pub is_complete: bool,
 }
 
 /// The service of a controller.
 #[tarpc::service]
 pub trait Controller {
-    /// Begins a life of a worker; answered when `OpenSession` is applied (PROTOCOL C1). Only the leader can.
+    /// Opens a session. Only the leader can do it. Returns when `OpenSession` is applied (PROTOCOL C1).
     async fn open_session(request: OpenSession) -> Result<SessionOpened, Refusal>;
-    /// Says that a session lives. Every controller takes it; only the leader grants.
+    /// Shows that a session is alive. Every controller notes it, but only the leader returns a grant.
     async fn heartbeat(heartbeat: Heartbeat) -> Result<Grant, Refusal>;
-    /// Brings what has happened to runs. Only the leader takes it (PROTOCOL E5); answered when the ends are applied.
+    /// Reports events of runs. Only the leader accepts it (PROTOCOL E5). Returns when the ends are applied.
     async fn report(report: Report) -> Result<ReportAck, Refusal>;
-    /// Ends a session for good: its worker stops, nothing of it runs, all ends are acknowledged, and it starts nothing more. Only the
-    /// leader takes it; a session that is not known is over already.
+    /// Closes a session for good. The worker is stopping: nothing is running, all ends are acknowledged, and nothing more starts. Only the
+    /// leader accepts it. An unknown session counts as closed.
     async fn close_session(request: CloseSession) -> Result<(), Refusal>;
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct OpenSession {
-    /// None: a worker that has never belonged to a cluster; it joins the one that answers.
+    /// None for a worker that has never belonged to a cluster. It joins the one that answers.
     pub cluster: Option<ClusterId>,
-    /// The newest ledger that it has heard of; 0: none.
+    /// The newest ledger that the worker knows. 0 if there is none.
     pub ledger: u64,
     pub protocol_version: u32,
     pub worker: WorkerId,
     /// The UUID of the worker's data directory.
     pub data_dir: Uuid,
-    /// Where the leader reaches it.
+    /// The address of the worker for the leader.
     pub address: String,
     pub labels: BTreeMap<String, String>,
     pub slots: u32,
-    /// The worker's wall clock when it sent this.
+    /// The worker's wall-clock time when it sent this.
     pub now: UnixMs,
-    /// The last session of this data directory that the worker has heard of; it is over. The new one is opened only if no other has been
-    /// opened since.
+    /// The last session of this data directory that the worker knows. It is closed. The leader refuses the request if there is a newer one.
     pub previous: Option<SessionId>,
-    /// What the journal proves of earlier lives (PROTOCOL D1, E2): every run that was accepted and not started.
+    /// Runs that were accepted and surely not started, according to the journal (PROTOCOL D1, E2).
     pub not_started: Vec<RunRef>,
-    /// Runs whose process lives on under this agent (its lease lapsed, the process did not end): adopted.
+    /// Runs that are still running although the lease has lapsed. They move to the new session.
     pub adopted: Vec<RunRef>,
-    /// Runs that have ended or may have started in an earlier life come by `report`; listed so that the leader expects them.
+    /// Runs that have ended, or that may have started before a restart. Their ends follow by `report`. They are listed so that the leader
+    /// waits for them.
     pub to_report: Vec<RunRef>,
-    /// False after another boot of the machine: the journal may lack its last records, so that a run that it doesn't mention may have
-    /// been accepted and started (PROTOCOL E1).
+    /// False after a reboot. Then the journal may lack its last records, and runs that it does not mention may have started (PROTOCOL E1).
     pub journal_is_whole: bool,
-    /// All of `adopted` and `to_report` that an earlier ledger has started, for one that has never heard of them (PROTOCOL C7).
+    /// Those runs in `adopted` and `to_report` that an earlier ledger has started, because this ledger does not know them (PROTOCOL C7).
     pub strangers: Vec<(RunRef, Origin)>,
 }
 
@@ -249,7 +249,7 @@ pub struct OpenSession {
 pub struct SessionOpened {
     pub cluster: ClusterId,
     pub session: SessionId,
-    /// As in `Grant`, counted from when the request was sent.
+    /// The first grant. It counts from when the request was sent.
     pub grant: Grant,
 }
 
@@ -267,30 +267,30 @@ pub struct Heartbeat {
     pub ledger: u64,
     pub worker: WorkerId,
     pub session: SessionId,
-    /// The worker's wall clock when it sent this.
+    /// The worker's wall-clock time when it sent this.
     pub now: UnixMs,
     pub slots: u32,
     pub running: u32,
-    /// Runs held and not started.
+    /// Runs that are accepted but not started.
     pub waiting: u32,
     pub is_draining: bool,
-    /// Why the worker takes no work, if it can't (full spool, …).
+    /// The reason why the worker takes no runs, such as a full spool.
     pub trouble: Option<String>,
 }
 
-/// A lease, counted by the worker from when it sent the request that this answers (PROTOCOL C3, C5).
+/// A lease. The worker counts it from when it sent the request (PROTOCOL C3, C5).
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Grant {
     pub ledger: u64,
     pub term: u64,
-    /// The controller's wall clock when it answered.
+    /// The controller's wall-clock time when it answered.
     pub now: UnixMs,
-    /// Runs may be started until so many milliseconds after the heartbeat was sent.
+    /// How long the worker may start runs, from when the heartbeat was sent.
     pub permit_ms: u64,
-    /// The session ends so many milliseconds after the heartbeat was sent.
+    /// How long the session lives, from when the heartbeat was sent.
     pub lease_ms: u64,
-    /// Every run of this worker whose end was applied at or below this ledger index is in the database with its output: its spool may go
-    /// (PROTOCOL E4).
+    /// The database has all runs of this worker that were closed up to this index, with their output. The worker can delete them from its
+    /// spool (PROTOCOL E4).
     pub recorded_up_to: u64,
 }
 
@@ -312,22 +312,22 @@ pub struct RunReport {
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub enum RunEvent {
-    /// The command runs. Told once, as news; not repeated until acknowledged.
+    /// The command is running. Reported once, not repeated.
     Started { at: UnixMs },
-    /// It has ended, and its process group is gone. Repeated until acknowledged.
+    /// The run has ended, and its process group is gone. Repeated until acknowledged.
     Ended {
         outcome: Outcome,
-        /// All of the output if it is small (INLINE_OUTPUT_BYTES_MAX), else none: it is in the spool.
+        /// All output, if it is small (INLINE_OUTPUT_BYTES_MAX). None if it is in the spool.
         output: Option<Vec<OutputPart>>,
     },
-    /// Its start hangs; the text says where, and since when. Told like `Started`, which may follow.
+    /// The start hangs. The text says where, and since when. Reported once, like `Started`, which may follow.
     Hangs { why: String },
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct ReportAck {
     pub term: u64,
-    /// For each `Ended` of the report, in its order: the ledger index at which the run's end was applied, 0 if the run is known to be
-    /// recorded already, none if it is to be reported again.
+    /// For each `Ended` in the report, in the same order: the index at which the run was closed, 0 if it is already recorded, or None if
+    /// the worker must report it again.
     pub closed_at: Vec<Option<u64>>,
 }

@@ -1,8 +1,8 @@
-//! The fields' values to the one form that the stepping engine gets: `*`, ascending lists, and a single day rule.
+//! Converts the values of the fields to the single form for the calendar library (saffron): `*`, ascending lists, and one rule for days.
 //!
-//! saffron reads more than this, but reads some of it wrongly (reverse ranges, `5,*`, `31W`), and knows day-of-week only as
-//! 1 = Sunday … 7 = Saturday. It combines two restricted day fields by OR, as crontab(5) says for fields without a star. Where a
-//! day field begins with a star, crontab(5) combines by AND: then saffron steps by one field, and the other filters its days.
+//! saffron could read more, but gets some of it wrong (reverse ranges, `5,*`, `31W`), and numbers the days of the week from 1 = Sunday to 7
+//! = Saturday. It combines two restricted day fields by OR. According to crontab(5), that is right only for fields without a star. If a day
+//! field begins with a star, crontab(5) requires AND: then saffron uses one field, and the other filters its days.
 
 use std::fmt::Write;
 
@@ -10,7 +10,7 @@ use super::field::Field;
 use super::item::{DayRule, Values};
 use super::step::{Calendar, DayFilter};
 
-/// All fields of an expression, read.
+/// The parsed fields of an expression.
 pub(super) struct Fields {
     pub(super) seconds: u64,
     pub(super) minutes: u64,
@@ -20,7 +20,7 @@ pub(super) struct Fields {
     pub(super) weekdays: Values,
 }
 
-/// One day field as the engine gets it; `Any` puts no limit on the day.
+/// A day field for the library. `Any` does not restrict the day.
 enum Days {
     Any,
     List(u64),
@@ -40,13 +40,13 @@ pub(super) fn calendar(fields: &Fields) -> Calendar {
     Calendar::new(&text, fields.seconds, fields.minutes, fields.hours.mask, filter, every_day)
 }
 
-/// Which days the engine steps over, and what else a day must satisfy.
+/// Decides which days the library returns, and which filter applies to them.
 fn combine(days: &Values, weekdays: &Values) -> (Days, Days, DayFilter) {
     let month_days = as_days(days, Field::DayOfMonth);
     let week_days = as_days(weekdays, Field::DayOfWeek);
     if !days.star && !weekdays.star {
         return match (month_days, week_days) {
-            // A field without a star that names every day matches every day, so does the OR with it.
+            // A field without a star can also match every day. Then the OR of both fields matches every day.
             (Days::Any, _) | (_, Days::Any) => (Days::Any, Days::Any, DayFilter::None),
             both => (both.0, both.1, DayFilter::None),
         };
@@ -85,7 +85,7 @@ fn day_field(text: &mut String, field: Field, days: &Days, shift: u8) {
     }
 }
 
-/// `*` or the values in ascending order, then a blank.
+/// Writes `*` or the values in ascending order, followed by a blank.
 fn list(text: &mut String, field: Field, mask: u64, shift: u8) {
     if mask == field.full() {
         text.push_str("* ");

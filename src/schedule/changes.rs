@@ -1,7 +1,7 @@
-//! What a schedule makes of the days on which its clock is set forward or back, in sentences.
+//! Describes how the start and end of daylight-saving time affect a schedule.
 //!
-//! A change touches a schedule if the schedule names times that the clock skips or shows twice. An interval job whose fires stay evenly
-//! spaced over the change is not touched: every ten minutes stays every ten minutes.
+//! A clock change affects a schedule with times that are skipped or happen twice. It does not affect an interval that stays even: every ten
+//! minutes remains every ten minutes.
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -14,24 +14,24 @@ use super::step::DAY_S;
 use super::zone::{CYCLE_S, LAST_S, REPEATS_FROM_S, Stretch};
 use super::{Fires, Schedule, second};
 
-/// Times that a sentence lists one by one.
+/// How many times a sentence lists separately.
 const TIMES_MAX: usize = 4;
 
-/// A change of the clock that a schedule feels.
+/// A clock change (daylight saving time) that affects a schedule.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
 pub struct ClockChange {
     /// When the clock changes.
     pub at: UnixMs,
-    /// What that does to the schedule.
+    /// The effect on the schedule.
     pub in_words: String,
 }
 
 impl Schedule {
-    /// The next changes of the clock after an instant that touch this schedule, however distant, at most `max`.
+    /// The next clock changes after an instant that affect this schedule, at most `max`.
     pub fn clock_changes(&self, after: UnixMs, max: usize) -> Vec<ClockChange> {
         let Fires::Clock(clock) = self.fires() else { return Vec::new() };
         let mut stretch = self.zone.stretch_at(second(after));
-        // Zone and calendar repeat together: what does not come within a cycle never comes.
+        // Time zones and the calendar repeat together. A change that does not happen in one cycle never does.
         let last = (stretch.start.max(REPEATS_FROM_S) + CYCLE_S).min(LAST_S);
         let mut changes = Vec::new();
         while stretch.end <= last && changes.len() < max {
@@ -44,11 +44,11 @@ impl Schedule {
 }
 
 impl Clock<'_> {
-    /// What the change between two stretches does, if it does anything.
+    /// The effect of the change between two periods. None if there is no effect.
     fn change(&self, before: &Stretch, after: &Stretch) -> Option<String> {
         let (shown, then) = (before.end_reading(), after.first_reading());
         let is_forward = then > shown;
-        // A wall-clock job has its fires of times that the clock has shown even earlier behind it.
+        // For a wall-clock job, times that the clock has already shown don't fire again.
         let first = if self.interval || !is_forward { shown } else { after.seen };
         let (from, to) = if is_forward { (first, then) } else { (then, shown) };
         let named = Named { clock: self, from, to };
@@ -70,7 +70,7 @@ impl Clock<'_> {
         Some(format!("On {day} at {} the clock {verb} to {}: {does}.", time(shown, shown), time(then, shown)))
     }
 
-    /// Whether the fires just behind a change are those that there would be without it.
+    /// Whether the fires after a change are the same as without it.
     fn is_even(&self, before: &Stretch, after: &Stretch) -> bool {
         let span = (after.offset - before.offset).abs();
         let within = |offset: i64| -> Vec<i64> {
@@ -82,7 +82,7 @@ impl Clock<'_> {
     }
 }
 
-/// The times that a schedule names from one reading of the clock until before another.
+/// The scheduled times from one clock reading up to another.
 struct Named<'a> {
     clock: &'a Clock<'a>,
     from: i64,
@@ -111,7 +111,7 @@ impl std::fmt::Display for Named<'_> {
     }
 }
 
-/// A reading as `02:30`, with its seconds if it has some, and with its day if that isn't the day of `other`.
+/// Formats a reading as `02:30`. Adds the seconds if they are not 0, and the day if it differs from that of `other`.
 fn time(reading: i64, other: i64) -> String {
     let form = match (reading % 60 == 0, reading.div_euclid(DAY_S) == other.div_euclid(DAY_S)) {
         (true, true) => "%H:%M",
@@ -163,10 +163,10 @@ mod tests {
 
     #[test]
     fn rare_changes_are_found_however_distant_and_odd_ones_name_their_days() {
-        // The clocks change on a 25 March in 2035 for the first time after 2029.
+        // The first clock change on a 25 March after 2029 is in 2035.
         let rare = told("30 2 25 3 *", "Europe/Berlin", "2030-01-01T00:00:00Z");
         assert!(rare[0].starts_with("On 25 March 2035") && rare[1].starts_with("On 25 March 2040"), "{rare:?}");
-        // Samoa left out a day.
+        // Samoa skipped a whole day.
         let apia = told("0 12 * * *", "Pacific/Apia", "2011-12-01T00:00:00Z");
         assert_eq!(
             apia[0],

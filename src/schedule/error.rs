@@ -1,17 +1,17 @@
-//! What is wrong with a schedule, and where: every refusal names its part, column, what was found and what is allowed.
+//! Errors in schedules. Each one names the part, the column, the text that was found, and what is allowed.
 
 use std::borrow::Cow;
 use std::fmt;
 
 use super::field::Field;
 
-/// Characters of the offending text that an error repeats; the rest is cut, so that an error stays small.
+/// The maximum length of the text that an error repeats.
 const FOUND_CHARS_MAX: usize = 40;
 
-/// The part of a job's schedule that an error is about.
+/// The part of a schedule with the error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// The expression as a whole: its length, its number of fields, an unknown `@` word.
+    /// The whole expression: its length, its number of fields, or an unknown `@` word.
     Expression,
     /// One of the five or six fields.
     Field(Field),
@@ -19,7 +19,7 @@ pub enum Part {
     Period,
     /// The `CRON_TZ=` or `TZ=` prefix.
     Prefix,
-    /// The job's `time_zone`, which is a text of its own: columns count from its start.
+    /// The job's `time_zone`. This is a separate text, with its own columns.
     TimeZone,
 }
 
@@ -35,7 +35,7 @@ impl Part {
     }
 }
 
-/// Why an expression or a time zone was refused. `Display` is one sentence for the user.
+/// The reason why an expression or a time zone was refused. `Display` returns a sentence for the user.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScheduleError {
     part: Part,
@@ -46,38 +46,38 @@ pub struct ScheduleError {
 }
 
 impl ScheduleError {
-    /// The part of the schedule at fault.
+    /// The part with the error.
     pub fn part(&self) -> Part {
         self.part
     }
 
-    /// The name of the part at fault: `second`, `minute`, `hour`, `day-of-month`, `month`, `day-of-week`, `period`,
-    /// `time zone prefix`, `schedule` (the whole) or `time_zone` (the job's property).
+    /// The name of the part with the error: `second`, `minute`, `hour`, `day-of-month`, `month`, `day-of-week`, `period`, `time zone
+    /// prefix`, `schedule` (the whole expression) or `time_zone` (the field of the job).
     pub fn field(&self) -> &'static str {
         self.part.name()
     }
 
-    /// The property of the job that holds the mistake: `schedule` or `time_zone`.
+    /// The field of the job with the error: `schedule` or `time_zone`.
     pub fn property(&self) -> &'static str {
         if self.part == Part::TimeZone { "time_zone" } else { "schedule" }
     }
 
-    /// Where the mistake begins: 1-based, in characters, in the text of [`Self::property`].
+    /// The position of the error in the text of [`Self::property`], in characters, from 1.
     pub fn column(&self) -> usize {
         self.column
     }
 
-    /// How many characters are wrong; 0 where something is missing.
+    /// The length of the error in characters. 0 if something is missing.
     pub fn length(&self) -> usize {
         self.length
     }
 
-    /// The text at fault, cut to 40 characters.
+    /// The wrong text, cut to 40 characters.
     pub fn found(&self) -> &str {
         &self.found
     }
 
-    /// What would have been right.
+    /// The allowed text.
     pub fn allowed(&self) -> &str {
         &self.allowed
     }
@@ -97,7 +97,7 @@ impl fmt::Display for ScheduleError {
 
 impl std::error::Error for ScheduleError {}
 
-/// A stretch of the user's text that remembers where it lies, so that an error can point at it.
+/// A part of the user's text with its position, for error messages.
 #[derive(Clone, Copy)]
 pub(super) struct Piece<'a> {
     full: &'a str,
@@ -122,20 +122,20 @@ impl<'a> Piece<'a> {
         self.start == self.end
     }
 
-    /// The first `length` bytes, and the rest. `length` must lie on a character boundary within the piece.
+    /// Splits off the first `length` bytes. `length` must be at a character boundary.
     pub(super) fn split_at(self, length: usize) -> (Piece<'a>, Piece<'a>) {
         let middle = self.start + length;
         (Piece { end: middle, ..self }, Piece { start: middle, ..self })
     }
 
-    /// What comes before and after the first `separator` (an ASCII character).
+    /// Splits at the first `separator` (an ASCII character).
     pub(super) fn split_once(self, separator: u8) -> Option<(Piece<'a>, Piece<'a>)> {
         let at = self.bytes().iter().position(|byte| *byte == separator)?;
         let (before, rest) = self.split_at(at);
         Some((before, rest.split_at(1).1))
     }
 
-    /// Without blanks (spaces, tabs, line ends) at both ends.
+    /// Removes blanks (spaces, tabs, line ends) at both ends.
     pub(super) fn trim(self) -> Piece<'a> {
         let text = self.text();
         let start = self.start + (text.len() - text.trim_ascii_start().len());
@@ -143,7 +143,7 @@ impl<'a> Piece<'a> {
         Piece { start, end, ..self }
     }
 
-    /// The first word, and what follows the blanks behind it. Both empty when there is none.
+    /// Splits off the first word and the blanks after it. Both parts are empty if there is none.
     pub(super) fn split_word(self) -> (Piece<'a>, Piece<'a>) {
         let piece = self.trim();
         let length = piece.bytes().iter().position(u8::is_ascii_whitespace).unwrap_or(piece.end - piece.start);
@@ -151,7 +151,7 @@ impl<'a> Piece<'a> {
         (word, rest.trim())
     }
 
-    /// This piece with the next `bytes` bytes of the full text, as far as they go.
+    /// This piece, extended to the end of `other`.
     pub(super) fn through(self, other: Piece<'a>) -> Piece<'a> {
         Piece { end: other.end.max(self.end), ..self }
     }

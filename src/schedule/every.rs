@@ -1,14 +1,14 @@
-//! `@every`: fires at anchor + k · period for k = 0, 1, 2, …: the same instants on every node, whatever was missed.
+//! `@every`: fires at anchor + k · period, for k = 0, 1, 2, … These instants are the same on every node, even after missed fires.
 //!
-//! The anchor itself is a fire (k = 0), so that a job with `starts_at` 12:00 and `@every 1h` fires at 12:00, 13:00, …; where the
-//! anchor is the moment of creation, the first fire comes one period later, as fires are asked for strictly after it.
-//! A period counts elapsed time: it knows no time zone and no daylight saving. Milliseconds of the anchor are kept.
+//! The anchor itself is a fire (k = 0). So a job with `starts_at` 12:00 and `@every 1h` fires at 12:00, 13:00, … If the anchor is the
+//! creation of the job, the first fire is one period later, because only fires after the creation count. A period measures elapsed time,
+//! independent of time zones and daylight-saving time. The milliseconds of the anchor are kept.
 
 use crate::model::UnixMs;
 
 use super::error::{Part, Piece, ScheduleError};
 
-/// The longest period, about 100 years: longer ones are mistakes.
+/// The longest period, about 100 years. Longer ones are probably mistakes.
 const PERIOD_S_MAX: i64 = 36_525 * 86_400;
 
 const ALLOWED: &str = "whole numbers with w, d, h, m or s, such as 1h30m or 90s; together 1s to 36525d";
@@ -19,7 +19,7 @@ pub(super) struct Every {
     period_ms: i64,
 }
 
-/// Reads what follows `@every`: numbers with units, as Go writes durations, in whole numbers.
+/// Parses the period after `@every`: whole numbers with units, as in Go.
 pub(super) fn parse(word: Piece<'_>, period: Piece<'_>, anchor_ms: i64) -> Result<Every, ScheduleError> {
     if period.is_empty() {
         return Err(word.error(Part::Period, format!("a period after @every: {ALLOWED}")));
@@ -51,19 +51,19 @@ pub(super) fn parse(word: Piece<'_>, period: Piece<'_>, anchor_ms: i64) -> Resul
 }
 
 impl Every {
-    /// How many fires lie at or before an instant of the calendar.
+    /// How many fires there are up to an instant.
     fn fires_until(&self, instant_ms: i64) -> i128 {
         let elapsed = i128::from(instant_ms.min(UnixMs::MAX.0)) - i128::from(self.anchor_ms);
         (elapsed.div_euclid(i128::from(self.period_ms)) + 1).max(0)
     }
 
-    /// The fire with this number, if the calendar covers it.
+    /// The fire with this number. None if it is outside the calendar.
     fn fire(&self, k: i128) -> Option<UnixMs> {
         let at = i128::from(self.anchor_ms) + k * i128::from(self.period_ms);
         i64::try_from(at).ok().filter(|at| (UnixMs::MIN.0..=UnixMs::MAX.0).contains(at)).map(UnixMs)
     }
 
-    /// The first number whose fire the calendar covers: an anchor may lie before the calendar's first day.
+    /// The number of the first fire after an instant that is inside the calendar. The anchor may be before the calendar begins.
     fn first_after(&self, instant_ms: i64) -> i128 {
         self.fires_until(instant_ms.max(UnixMs::MIN.0 - 1))
     }

@@ -1,6 +1,6 @@
-//! The six fields: their names, their values, and the words that stand for values.
+//! The six fields: their names, their values, and the names of values.
 
-/// A field of a cron expression, in the order in which they are written.
+/// A field of a cron expression. The variants are in the order of the expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Field {
     Second,
@@ -14,7 +14,7 @@ pub enum Field {
 const MONTHS: [&str; 12] = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 const DAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
-/// The longest month that every year has days for: plain `H` stays below the month ends that come and go.
+/// The last day that every month has. `H` chooses only days up to this one.
 pub(super) const LAST_DAY_OF_ALL_MONTHS: u8 = 28;
 
 impl Field {
@@ -31,7 +31,7 @@ impl Field {
         }
     }
 
-    /// The smallest value that may be written.
+    /// The smallest allowed value.
     pub(super) const fn min(self) -> u8 {
         match self {
             Field::DayOfMonth | Field::Month => 1,
@@ -39,7 +39,7 @@ impl Field {
         }
     }
 
-    /// The largest value that may be written; 7 is Sunday, as 0 is (crontab(5)).
+    /// The largest allowed value. 7 means Sunday, like 0 (crontab(5)).
     pub(super) const fn max(self) -> u8 {
         match self {
             Field::Second | Field::Minute => 59,
@@ -50,7 +50,7 @@ impl Field {
         }
     }
 
-    /// How many different values there are: the longest step that means anything.
+    /// The number of different values. This is also the longest useful step.
     pub(super) const fn count(self) -> u8 {
         match self {
             Field::DayOfWeek => 7,
@@ -58,12 +58,12 @@ impl Field {
         }
     }
 
-    /// The mask of all values, Sunday being 0.
+    /// The mask of all values. Sunday is 0.
     pub(super) const fn full(self) -> u64 {
         ((1 << self.count()) - 1) << self.min()
     }
 
-    /// The values that plain `H` chooses from.
+    /// The range from which `H` chooses.
     pub(super) const fn hashed_range(self) -> (u8, u8) {
         match self {
             Field::DayOfMonth => (1, LAST_DAY_OF_ALL_MONTHS),
@@ -72,7 +72,7 @@ impl Field {
         }
     }
 
-    /// What an error says is allowed as one value.
+    /// The allowed values, for error messages.
     pub(super) const fn allowed(self) -> &'static str {
         match self {
             Field::Second | Field::Minute => "0-59",
@@ -83,7 +83,7 @@ impl Field {
         }
     }
 
-    /// The value that a word of three letters stands for, in any case.
+    /// The value for a name of three letters, in upper or lower case.
     pub(super) fn named(self, word: &str) -> Option<u8> {
         let (names, first): (&[&str], usize) = match self {
             Field::Month => (&MONTHS, 1),

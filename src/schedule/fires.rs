@@ -1,30 +1,30 @@
-//! The fires of one revision of a job: its schedule between the instants that bound it.
+//! The fires of one revision of a job: its schedule within its time limits.
 
 use crate::model::{Job, UnixMs};
 
 use super::{ClockChange, Schedule, ScheduleError, seed};
 
-/// What makes a job run, cut to `effective_from`, `starts_at` and `ends_at`.
+/// The schedule of a job, limited by `effective_from`, `starts_at` and `ends_at`.
 #[derive(Clone, Debug)]
 pub struct JobFires {
     source: Source,
-    /// Fires come strictly after this instant.
+    /// Fires must be after this instant.
     after: UnixMs,
-    /// And at or before this one.
+    /// Fires must be at or before this instant.
     last: UnixMs,
 }
 
 #[derive(Clone, Debug)]
 enum Source {
     Schedule(Schedule),
-    /// `at`.
+    /// The job has `at`.
     Once(UnixMs),
-    /// The job runs by hand only.
+    /// The job only has manual runs.
     Never,
 }
 
 impl JobFires {
-    /// The store keeps only jobs whose schedules parse; an error means that the job was written by another version of the program.
+    /// The database has only jobs with valid schedules. An error means that another version of the program has written the job.
     pub fn of(job: &Job) -> Result<JobFires, ScheduleError> {
         let spec = &job.spec;
         let source = match (&spec.schedule, spec.at) {
@@ -46,12 +46,12 @@ impl JobFires {
         next.filter(|fire| *fire <= self.last)
     }
 
-    /// Fires in (after, to], ascending.
+    /// The fires in (`after`, `to`], ascending.
     pub fn between(&self, after: UnixMs, to: UnixMs) -> impl Iterator<Item = UnixMs> + '_ {
         std::iter::successors(self.next_after(after), |fire| self.next_after(*fire)).take_while(move |fire| *fire <= to)
     }
 
-    /// How many fires (after, to] has.
+    /// The number of fires in (`after`, `to`].
     pub fn count_between(&self, after: UnixMs, to: UnixMs) -> u64 {
         match &self.source {
             Source::Schedule(schedule) => schedule.count_between(after.max(self.after), to.min(self.last)),
@@ -59,7 +59,7 @@ impl JobFires {
         }
     }
 
-    /// The last `max` fires in (after, to], ascending.
+    /// The last `max` fires in (`after`, `to`], ascending.
     pub fn last_between(&self, after: UnixMs, to: UnixMs, max: usize) -> Vec<UnixMs> {
         match &self.source {
             Source::Schedule(schedule) => schedule.last_between(after.max(self.after), to.min(self.last), max),
@@ -67,14 +67,14 @@ impl JobFires {
         }
     }
 
-    /// The next changes of the clock that touch the job.
+    /// The next clock changes that affect the job.
     pub fn clock_changes(&self, after: UnixMs, max: usize) -> Vec<ClockChange> {
         let Source::Schedule(schedule) = &self.source else { return Vec::new() };
         let changes = schedule.clock_changes(after.max(self.after), max);
         changes.into_iter().filter(|change| change.at <= self.last).collect()
     }
 
-    /// Whether the job fires at exactly this instant.
+    /// Whether the job fires exactly at this instant.
     pub fn has(&self, instant: UnixMs) -> bool {
         self.next_after(instant - 1) == Some(instant)
     }

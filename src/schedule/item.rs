@@ -1,35 +1,35 @@
-//! One field's text to a set of values: lists, ranges, steps, `H`, and the day rules `L`, `W` and `#`.
+//! Parses one field to a set of values: lists, ranges, steps, `H`, and the day rules `L`, `W` and `#`.
 
 use super::error::{Part, Piece, ScheduleError};
 use super::field::{Field, LAST_DAY_OF_ALL_MONTHS};
 use super::hash;
 
-/// A day rule that depends on the month. It stands alone in its field: the stepping engine holds one at a time.
+/// A day rule that depends on the month. It must be alone in its field, because the calendar library supports only one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DayRule {
-    /// `L`, `L-3`: so many days before the last day of the month.
+    /// `L` or `L-3`: a number of days before the last day of the month.
     Last { before: u8 },
-    /// `LW`: the last Monday-to-Friday day of the month.
+    /// `LW`: the last weekday (Monday to Friday) of the month.
     LastWorkday,
-    /// `15W`: the Monday-to-Friday day nearest to a day, within the month.
+    /// `15W`: the weekday (Monday to Friday) that is nearest to a day, within the month.
     NearestWorkday(u8),
-    /// `5L`: the month's last day of that name, Sunday being 0.
+    /// `5L`: the last such day of the month. Sunday is 0.
     LastNamed(u8),
-    /// `5#2`: the month's second day of that name.
+    /// `5#2`: the second such day of the month.
     Nth(u8, u8),
 }
 
-/// What a field says.
+/// The content of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Values {
-    /// Bit v is set for each value v, Sunday being 0. Empty if there is a rule.
+    /// Bit v is set for each value v. Sunday is 0. Empty if there is a rule.
     pub(super) mask: u64,
     pub(super) rule: Option<DayRule>,
-    /// The text begins with `*` or `?`: a star for crontab(5)'s rule of the two day fields.
+    /// The text begins with `*` or `?`. This matters for crontab(5)'s rule about the two day fields.
     pub(super) star: bool,
 }
 
-/// Reads one field. `seed` places `H`.
+/// Parses one field. `seed` determines `H`.
 pub(super) fn parse(piece: Piece<'_>, field: Field, seed: u64) -> Result<Values, ScheduleError> {
     let star = matches!(piece.bytes().first(), Some(b'*' | b'?'));
     let mut values = Values { mask: 0, rule: None, star };
@@ -54,7 +54,7 @@ pub(super) fn parse(piece: Piece<'_>, field: Field, seed: u64) -> Result<Values,
     }
 }
 
-/// The values of one list item: `v`, `a-b`, `*`, `H`, `H(a-b)`, each perhaps with a step.
+/// The values of one list item: `v`, `a-b`, `*`, `H` or `H(a-b)`, each with an optional step.
 fn mask(item: Piece<'_>, field: Field, seed: u64) -> Result<u64, ScheduleError> {
     let (base, step) = match item.split_once(b'/') {
         Some((base, step)) => (base, Some(number(step, 1, field.count()).ok_or_else(|| bad_step(step, field))?)),
@@ -71,7 +71,7 @@ fn mask(item: Piece<'_>, field: Field, seed: u64) -> Result<u64, ScheduleError> 
     }
 }
 
-/// From `from` to `to`, over the end of the field if `to` is smaller; the step counts from `from`.
+/// The values from `from` to `to`. If `to` is smaller, continues at the beginning of the field. The step counts from `from`.
 fn walk(from: u8, to: u8, step: u8, field: Field) -> u64 {
     let mut mask = 0;
     for value in span(from, to, field).step_by(usize::from(step.max(1))) {
@@ -80,9 +80,9 @@ fn walk(from: u8, to: u8, step: u8, field: Field) -> u64 {
     mask
 }
 
-/// The values of a range in order, Sunday being 0 in each; a wrapping range counts each day of the week once.
+/// The values of a range in order. Sunday is 0. A range that continues at the beginning has each day of the week only once.
 fn span(from: u8, to: u8, field: Field) -> impl Iterator<Item = u8> {
-    // `5-7` needs no wrap, `FRI-SUN` does: both walk 5, 6, 0.
+    // `5-7` does not pass the end of the field, `FRI-SUN` does. Both mean 5, 6, 0.
     let length = if from <= to { to - from + 1 } else { to + field.count() - from + 1 };
     (0..length).map(move |n| field.min() + (from - field.min() + n) % field.count())
 }
@@ -161,7 +161,7 @@ fn week_day_rule(item: Piece<'_>) -> Result<Option<DayRule>, ScheduleError> {
     }
 }
 
-/// One value, as a number or a name. `shown` is what an error repeats if there is nothing at all.
+/// One value, as a number or a name. `shown` is for the error message if the text is empty.
 fn value(piece: Piece<'_>, field: Field, shown: Piece<'_>) -> Result<u8, ScheduleError> {
     if let Some(value) = number(piece, field.min(), field.max()).or_else(|| field.named(piece.text())) {
         return Ok(value);
@@ -170,7 +170,7 @@ fn value(piece: Piece<'_>, field: Field, shown: Piece<'_>) -> Result<u8, Schedul
     Err(at.error(Part::Field(field), field.allowed()))
 }
 
-/// A decimal number within bounds; leading zeros are fine.
+/// A decimal number in a range. Leading zeros are allowed.
 fn number(piece: Piece<'_>, min: u8, max: u8) -> Option<u8> {
     let digits = piece.bytes();
     if digits.is_empty() {
@@ -186,7 +186,7 @@ fn number(piece: Piece<'_>, min: u8, max: u8) -> Option<u8> {
 fn bad_step(step: Piece<'_>, field: Field) -> ScheduleError {
     let longest = field.count();
     let is_number = !step.is_empty() && step.bytes().iter().all(u8::is_ascii_digit);
-    // `*/90` in the minute field is no 90 minutes but once an hour: say what would do it.
+    // `*/90` in the minute field does not mean 90 minutes, but once an hour. The message suggests the right way.
     let hint = if is_number { "; for longer periods there is @every, such as @every 90m" } else { "" };
     step.error(Part::Field(field), format!("a step of 1-{longest}{hint}"))
 }

@@ -1,18 +1,20 @@
-//! When a job fires: an expression, a time zone, and the instants that come of them. Pure: no clock, no IO, no randomness.
+//! Schedules: parses an expression, and calculates its fires in a time zone. Pure.
 //!
 //! ```text
-//! text ─ parse ─ item ─► values a field ─ canonical ─► step (saffron) ─► readings of the wall clock
-//!                                                      zone (jiff)    ─ resolve ─► instants
+//! text ─ parse ─ item ─► values of each field ─ canonical ─► step (saffron) ─► clock readings
+//!                                                            zone (jiff)    ─ resolve ─► instants
 //! ```
 //!
-//! The dialect is described in docs/schedules.md. Invariants, which the tests in tests/schedule hold:
-//! - whatever the text and the instants, nothing panics, and every call is bounded;
-//! - what parses fires at some time; `next_after` is strictly after its argument and skips no fire;
-//! - `next_after`, `count_between` and `last_between` speak of one and the same set of fires;
-//! - the set depends on nothing but the arguments of `parse` and the crate's version, so it is the same on every node.
+//! docs/schedules.md describes the syntax.
 //!
-//! Fires are whole seconds, except those of `@every`, which keep the milliseconds of their anchor, and lie between
-//! [`UnixMs::MIN`] and [`UnixMs::MAX`]. `starts_at`, `ends_at` and jitter are the engine's business.
+//! Invariants, checked by tests/schedule:
+//! - No text and no instant causes a panic, and the cost of every call is limited.
+//! - Every valid expression fires at some time. `next_after` returns the next fire after its argument, and skips none.
+//! - `next_after`, `count_between` and `last_between` agree on the set of fires.
+//! - This set depends only on the arguments of `parse` and the version of this crate, so it is the same on every node.
+//!
+//! Fires are whole seconds, except for `@every`, which keeps the milliseconds of its anchor. They are between [`UnixMs::MIN`] and
+//! [`UnixMs::MAX`]. The engine handles jitter.
 
 mod canonical;
 mod changes;
@@ -43,7 +45,17 @@ use resolve::Clock;
 use step::Calendar;
 use zone::Zone;
 
-/// A parsed schedule. Small (no heap of its own) and cheap to clone; zones are shared.
+/// The time zone for an expression: `given`, or none if the expression names one itself, or otherwise the default.
+pub fn zone_of<'a>(expression: &str, given: Option<&'a str>, default: &'a str) -> Option<&'a str> {
+    given.or(Some(default).filter(|_| !names_zone(expression)))
+}
+
+/// Whether an expression begins with its own time zone.
+pub fn names_zone(expression: &str) -> bool {
+    ["CRON_TZ=", "TZ="].iter().any(|prefix| expression.trim_start().starts_with(prefix))
+}
+
+/// A parsed schedule. Small (without heap memory) and cheap to clone. Time zones are shared.
 #[derive(Debug, Clone)]
 pub struct Schedule {
     zone: &'static Zone,
@@ -52,24 +64,25 @@ pub struct Schedule {
 
 #[derive(Debug, Clone)]
 enum Kind {
-    /// Fires at every instant whose reading matches.
+    /// Fires at every instant with a matching clock reading.
     Interval(Calendar),
-    /// Fires once for each matching reading.
+    /// Fires once for each matching clock reading.
     WallClock(Calendar),
     Every(Every),
 }
 
-/// What makes the fires: readings of a clock, or elapsed time.
+/// The source of the fires: clock readings or elapsed time.
 enum Fires<'a> {
     Clock(Clock<'a>),
     Every(&'a Every),
 }
 
 impl Schedule {
-    /// Reads a user's expression.
+    /// Parses an expression.
     ///
-    /// `zone` is the IANA name of the job's `time_zone`; without it a `CRON_TZ=`/`TZ=` prefix decides, and else UTC. `seed` is
-    /// [`seed`] of the job's name, for `H`. `anchor` is where `@every` counts from: the job's `starts_at` or else `created_at`.
+    /// - `zone` is the IANA name in the job's `time_zone`. Without it, the `CRON_TZ=` or `TZ=` prefix counts, or otherwise UTC.
+    /// - `seed` is [`seed`] of the job's name, for `H`.
+    /// - `anchor` is the start of `@every`: the job's `starts_at`, or otherwise `created_at`.
     pub fn parse(text: &str, zone: Option<&str>, seed: u64, anchor: UnixMs) -> Result<Schedule, ScheduleError> {
         let (prefix, expression) = parse::prefix(text)?;
         let zone = zone::choose(zone, prefix)?;
@@ -81,7 +94,7 @@ impl Schedule {
         Ok(Schedule { zone, kind })
     }
 
-    /// The first fire strictly after `instant`; None only where the calendar ends.
+    /// The first fire after `instant`. None only at the end of the calendar.
     pub fn next_after(&self, instant: UnixMs) -> Option<UnixMs> {
         match self.fires() {
             Fires::Clock(clock) => clock.next_after(second(instant)).map(UnixMs::from_secs),
@@ -89,8 +102,7 @@ impl Schedule {
         }
     }
 
-    /// How many fires lie in `(after, to]`. Costs a look at each day of the span, up to some 1,200 years of them, and none for jobs
-    /// of every day.
+    /// The number of fires in `(after, to]`. Checks each day in this range (up to about 1,200 years), unless the job runs every day.
     pub fn count_between(&self, after: UnixMs, to: UnixMs) -> u64 {
         match self.fires() {
             Fires::Clock(clock) => clock.count_between(second(after), second(to)),
@@ -98,7 +110,7 @@ impl Schedule {
         }
     }
 
-    /// The last `max` fires in `(after, to]`, ascending. The work grows with what is returned, not with the span.
+    /// The last `max` fires in `(after, to]`, ascending. The cost depends on the number of results, not on the range.
     pub fn last_between(&self, after: UnixMs, to: UnixMs, max: usize) -> Vec<UnixMs> {
         match self.fires() {
             Fires::Clock(clock) => {
@@ -109,7 +121,7 @@ impl Schedule {
         }
     }
 
-    /// The IANA name of the time zone, spelled as the database spells it.
+    /// The IANA name of the time zone, in the official spelling.
     pub fn zone_name(&self) -> &str {
         self.zone.name()
     }
@@ -123,7 +135,7 @@ impl Schedule {
     }
 }
 
-/// The whole second at or before an instant. Fires being whole seconds, `(after, to]` in milliseconds and in these are the same.
+/// The whole second at or before an instant. Fires are whole seconds, so this does not change which fires are in `(after, to]`.
 fn second(instant: UnixMs) -> i64 {
     instant.0.div_euclid(1000)
 }

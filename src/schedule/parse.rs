@@ -1,4 +1,4 @@
-//! The user's text to what it means: the time zone prefix, the `@` words, and the five or six fields.
+//! Parses an expression: the time zone prefix, the `@` words, and the five or six fields.
 
 use super::canonical::{self, Fields};
 use super::error::{Part, Piece, ScheduleError};
@@ -7,14 +7,14 @@ use super::field::Field;
 use super::item;
 use super::step::Calendar;
 
-/// The longest expression that is read, in bytes. The longest useful one, every field a full list, is below 500.
+/// The maximum length of an expression. The longest useful one (a full list in every field) has fewer than 500 bytes.
 pub(super) const TEXT_BYTES_MAX: usize = 1024;
 
 const FIELDS_ALLOWED: &str =
     "5 fields (minute hour day-of-month month day-of-week), 6 with the second first, or a word such as @daily or @every 1h30m";
 const WORDS_ALLOWED: &str = "@yearly, @annually, @monthly, @weekly, @daily, @midnight, @hourly or @every with a period such as 1h30m";
 
-/// The `@` words and what they stand for (crontab(5)).
+/// The `@` words and their meanings (crontab(5)).
 const WORDS: [(&str, &str); 7] = [
     ("@yearly", "0 0 1 1 *"),
     ("@annually", "0 0 1 1 *"),
@@ -25,9 +25,9 @@ const WORDS: [(&str, &str); 7] = [
     ("@hourly", "0 * * * *"),
 ];
 
-/// What an expression says, apart from its time zone.
+/// The meaning of an expression, without its time zone.
 pub(super) enum Meaning {
-    /// Readings of the wall clock; `interval` is the class of the daylight-saving rules (docs/schedules.md).
+    /// Readings of the wall clock. `interval` selects the rules for daylight-saving time (docs/schedules.md).
     Clock {
         calendar: Calendar,
         interval: bool,
@@ -35,7 +35,7 @@ pub(super) enum Meaning {
     Every(Every),
 }
 
-/// Parts the zone's name of a `CRON_TZ=` or `TZ=` prefix from the expression behind it.
+/// Separates the time zone of a `CRON_TZ=` or `TZ=` prefix from the rest of the expression.
 pub(super) fn prefix(text: &str) -> Result<(Option<Piece<'_>>, Piece<'_>), ScheduleError> {
     let whole = Piece::whole(text);
     if text.len() > TEXT_BYTES_MAX {
@@ -52,7 +52,7 @@ pub(super) fn prefix(text: &str) -> Result<(Option<Piece<'_>>, Piece<'_>), Sched
     }
 }
 
-/// Reads the expression behind the prefix.
+/// Parses the expression after the prefix.
 pub(super) fn expression(piece: Piece<'_>, seed: u64, anchor_ms: i64) -> Result<Meaning, ScheduleError> {
     if piece.bytes().first() != Some(&b'@') {
         return fields(piece, seed);
@@ -68,9 +68,9 @@ pub(super) fn expression(piece: Piece<'_>, seed: u64, anchor_ms: i64) -> Result<
     }
 }
 
-/// An expression as its author thinks of it: to be put into words.
+/// An expression as its author wrote it, for a description in words.
 pub(super) enum Plain<'a> {
-    /// The period, as it was written.
+    /// The original text of the period.
     Every(&'a str),
     Fields(Fields),
 }
@@ -90,12 +90,12 @@ fn fields(piece: Piece<'_>, seed: u64) -> Result<Meaning, ScheduleError> {
     let interval = fields.hours.star || fields.hours.mask == Field::Hour.full();
     let calendar = canonical::calendar(&fields);
     if calendar.never_fires() {
-        return Err(dates.error(Part::Expression, "days that occur: these three fields together never match one"));
+        return Err(dates.error(Part::Expression, "a date that exists; these three fields together never match one"));
     }
     Ok(Meaning::Clock { calendar, interval })
 }
 
-/// The fields, and the stretch of those that are about dates.
+/// Parses the fields. Also returns the text of those for dates.
 fn read_fields(piece: Piece<'_>, seed: u64) -> Result<(Fields, Piece<'_>), ScheduleError> {
     let mut words = [piece; 6];
     let mut count = 0;
@@ -116,7 +116,7 @@ fn read_fields(piece: Piece<'_>, seed: u64) -> Result<(Fields, Piece<'_>), Sched
         words.rotate_right(1);
     }
     let read = |field: Field| item::parse(words[field as usize], field, seed);
-    // The user's order, so that the first mistake is the one reported.
+    // Parses in the order of the text, so that the first mistake is reported.
     let seconds = if count == 6 { read(Field::Second)?.mask } else { 1 };
     let fields = Fields {
         seconds,

@@ -1,16 +1,18 @@
-//! Readings of the wall clock to instants: the daylight-saving rules.
+//! Converts clock readings to instants, with the rules for daylight-saving time.
 //!
-//! - An *interval* job fires at every instant whose reading matches: nothing is made up in a gap, and both passes of a fold count.
-//! - A *wall-clock* job fires once for each matching reading: at its first pass in a fold, and for those that a gap skips, once
-//!   together, at the first instant after the gap.
+//! - An *interval* job fires at every instant with a matching reading. If the clock skips an hour, nothing replaces its fires. If an hour
+//!   happens twice, both count.
+//! - A *wall-clock* job fires once for each matching reading. If an hour happens twice, the first counts. If the clock skips readings,
+//!   there is one fire for all of them, at the first instant after the gap.
 //!
-//! The zone's stretches of constant offset are gone through one by one. In each, the readings that count are those from
-//! [`Stretch::first_reading`] (interval), or from there but not [seen](Stretch::seen) before (wall-clock). Instants are seconds.
+//! The code goes through the periods of a zone in which the offset is constant (`Stretch`). In each, it counts the readings from
+//! [`Stretch::first_reading`]. For wall-clock jobs, it leaves out those that the clock has already [shown](Stretch::seen). Instants are in
+//! seconds.
 
 use super::step::Calendar;
 use super::zone::{CYCLE_S, FIRST_S, LAST_S, REPEATS_FROM_S, Stretch, Zone};
 
-/// A matching set of readings on a zone's clock.
+/// A set of readings on the clock of a time zone.
 pub(super) struct Clock<'a> {
     pub(super) calendar: &'a Calendar,
     pub(super) zone: &'a Zone,
@@ -18,13 +20,13 @@ pub(super) struct Clock<'a> {
 }
 
 impl Clock<'_> {
-    /// The first reading of a stretch that counts.
+    /// The first reading of a period that counts.
     fn first_counted(&self, stretch: &Stretch) -> i64 {
         let first = stretch.first_reading();
         if self.interval { first } else { first.max(stretch.seen) }
     }
 
-    /// Whether a wall-clock job has readings to make up for in the gap before a stretch.
+    /// Whether a wall-clock job has a fire for readings that were skipped before a period.
     fn has_fire_for_gap(&self, stretch: &Stretch) -> bool {
         let first = stretch.first_reading();
         !self.interval && stretch.seen < first && self.calendar.next_after(stretch.seen - 1).is_some_and(|reading| reading < first)
@@ -37,7 +39,7 @@ impl Clock<'_> {
             return None;
         }
         let mut stretch = self.zone.stretch_at(instant);
-        // `reading` is always the first match after `from`.
+        // Invariant: `reading` is the first match after `from`.
         let mut from = (self.first_counted(&stretch) - 1).max(instant + stretch.offset);
         let mut reading = self.calendar.next_after(from)?;
         while reading >= stretch.end_reading() {
@@ -45,7 +47,7 @@ impl Clock<'_> {
                 return None;
             }
             stretch = self.zone.stretch_at(stretch.end);
-            // All before `seen` was passed already, so that `reading` isn't: what lies before the stretch lies in the gap.
+            // Earlier fires before `seen` are done. So a reading before the period is in the gap.
             if !self.interval && reading < stretch.first_reading() {
                 return Some(stretch.start);
             }
@@ -58,10 +60,10 @@ impl Clock<'_> {
         Some(reading - stretch.offset).filter(|fire| *fire <= LAST_S)
     }
 
-    /// How many fires lie after `after` and up to `to`.
+    /// The number of fires in (`after`, `to`].
     pub(super) fn count_between(&self, after: i64, to: i64) -> u64 {
         let (first, last) = (after.saturating_add(1).max(FIRST_S), to.min(LAST_S));
-        // Once only yearly rules apply, zone and calendar repeat together: whole cycles are counted once.
+        // When only yearly rules apply, time zones and calendar repeat together. So complete cycles are counted only once.
         let from = first.max(REPEATS_FROM_S);
         let cycles = (last - from + 1) / CYCLE_S;
         if cycles < 2 {
@@ -80,7 +82,7 @@ impl Clock<'_> {
             let from = self.first_counted(&stretch).max(at + stretch.offset);
             let until = last.min(stretch.end - 1) + stretch.offset;
             count += self.calendar.count_within(from, until);
-            // The gap's fire may coincide with one of the stretch's own.
+            // The fire for the gap can coincide with a normal one.
             let opening = stretch.first_reading();
             if stretch.start >= first && self.has_fire_for_gap(&stretch) && self.calendar.count_within(opening, opening) == 0 {
                 count += 1;
@@ -90,7 +92,7 @@ impl Clock<'_> {
         count
     }
 
-    /// The last `max` fires after `after` and up to `to`, latest first.
+    /// The last `max` fires in (`after`, `to`], latest first.
     pub(super) fn last_between(&self, after: i64, to: i64, max: usize) -> Vec<i64> {
         let (first, mut last) = (after.saturating_add(1).max(FIRST_S), to.min(LAST_S));
         let mut fires = Vec::new();

@@ -1,8 +1,7 @@
-//! Readings of a wall clock that match an expression: seconds since the epoch as the clock shows them, without any time zone.
+//! Finds the clock readings that match an expression. A reading is in seconds since 1970 as the clock shows it, without a time zone.
 //!
-//! The only module that knows saffron. saffron steps from minute to minute and knows the calendar's days; seconds, the rule that
-//! crontab(5) has for stars in the day fields, counting and walking back are done here from the same masks.
-//! Time zones and daylight saving are left to `resolve`.
+//! This is the only module that uses saffron. saffron finds matching minutes and days. Seconds, the crontab(5) rule for stars in day
+//! fields, counting and searching backwards are implemented here. `resolve` handles time zones.
 
 use chrono::{DateTime, Datelike, Utc};
 use saffron::Cron;
@@ -11,22 +10,22 @@ pub(super) const MINUTE_S: i64 = 60;
 pub(super) const HOUR_S: i64 = 3_600;
 pub(super) const DAY_S: i64 = 86_400;
 
-/// The Gregorian calendar, with its weekdays, repeats after 400 years.
+/// The Gregorian calendar repeats every 400 years, including the days of the week.
 pub(super) const CYCLE_DAYS: i64 = 146_097;
 
-/// How far ahead a match is searched. The rarest days that exist, a 29 February on a given weekday, are 40 years apart.
+/// How far ahead to search for a match. The rarest existing day, a 29 February on a certain day of the week, comes every 40 years.
 const HORIZON_S: i64 = 100 * 366 * DAY_S;
-/// How many days that the engine offers may be filtered out in a row: a day rule is met at most 23 times a month, and any filter
-/// passes one of these within 40 years for rules of February and within months for others.
+/// How many days in a row the filter can remove. A day rule matches at most 23 days in a month. Every filter accepts one of them within 40
+/// years for rules about February, and within months for others.
 const FILTERED_DAYS_MAX: usize = 4_000;
 
-/// A condition on the day beside what the engine steps by.
+/// An additional condition for the days that the library returns.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum DayFilter {
     None,
-    /// Bit d for day d of the month.
+    /// Bit d is set for day d of the month.
     OfMonth(u32),
-    /// Bit d for day d of the week, Sunday being 0.
+    /// Bit d is set for day d of the week. Sunday is 0.
     OfWeek(u8),
 }
 
@@ -42,13 +41,13 @@ pub(super) struct Calendar {
 }
 
 impl Calendar {
-    /// `canonical` is the text that `canonical` writes; the masks say the same of seconds, minutes and hours, and none is empty.
+    /// `canonical` is the text from the module `canonical`. The masks have the same seconds, minutes and hours. None of them is empty.
     pub(super) fn new(canonical: &str, seconds: u64, minutes: u64, hours: u64, filter: DayFilter, every_day: bool) -> Calendar {
         let cron = canonical.parse().expect("canonical text holds only numbers within the fields' ranges, in a form that saffron reads");
         Calendar { seconds, minutes, hours: hours as u32, filter, every_day, cron }
     }
 
-    /// Whether no day matches at all.
+    /// Whether no day matches.
     pub(super) fn never_fires(&self) -> bool {
         !self.every_day && self.next_after(0).is_none()
     }
@@ -71,13 +70,13 @@ impl Calendar {
             if self.passes(&next) {
                 return Some(found + i64::from(self.seconds.trailing_zeros()));
             }
-            // From the day's last minute, so that the engine offers a later day.
+            // Continues at the last minute of the day, so that the library returns a later day.
             at = found - found.rem_euclid(DAY_S) + DAY_S - MINUTE_S;
         }
         None
     }
 
-    /// The last match within `first..=last`.
+    /// The last match in `first..=last`.
     pub(super) fn last_within(&self, first: i64, last: i64) -> Option<i64> {
         let mut day = last.div_euclid(DAY_S);
         let mut time = last.rem_euclid(DAY_S);
@@ -91,12 +90,12 @@ impl Calendar {
         None
     }
 
-    /// How many matches lie within `first..=last`. Costs a look at each day, at most 400 years of them.
+    /// The number of matches in `first..=last`. Checks each day, up to 400 years.
     pub(super) fn count_within(&self, first: i64, last: i64) -> u64 {
         if first > last {
             return 0;
         }
-        // Readings before the end minus readings before the start: the days of both are looked at once, apart from the whole days.
+        // Readings before the end minus readings before the start. Besides the complete days, only the first and the last day are checked.
         let (from_day, from_time) = (first.div_euclid(DAY_S), first.rem_euclid(DAY_S));
         let (to_day, to_time) = ((last + 1).div_euclid(DAY_S), (last + 1).rem_euclid(DAY_S));
         let mut count = self.days_between(from_day, to_day) * self.times_before(DAY_S);
@@ -109,7 +108,7 @@ impl Calendar {
         count
     }
 
-    /// How many days match within `from..to`, counted from the epoch.
+    /// The number of matching days in `from..to`, as days since 1970.
     fn days_between(&self, from: i64, to: i64) -> u64 {
         if self.every_day {
             return (to - from).unsigned_abs();
@@ -122,7 +121,7 @@ impl Calendar {
 
     fn has_day(&self, day: i64) -> bool {
         self.every_day || {
-            // Any matching minute of the day will do to ask the engine about the day.
+            // Asks the library about any matching minute of the day.
             let time = i64::from(self.hours.trailing_zeros()) * HOUR_S + i64::from(self.minutes.trailing_zeros()) * MINUTE_S;
             date_time(day * DAY_S + time).is_some_and(|at| self.cron.contains(at) && self.passes(&at))
         }
@@ -143,7 +142,7 @@ impl Calendar {
         }
     }
 
-    /// How many of a matching day's readings come before `time`, 0 to 86,400 seconds of the day.
+    /// How many readings of a matching day are before `time` (0 to 86,400 seconds).
     fn times_before(&self, time: i64) -> u64 {
         let (hour, minute, second) = (time / HOUR_S, time % HOUR_S / MINUTE_S, time % MINUTE_S);
         let ones = |mask: u64| u64::from(mask.count_ones());
@@ -158,7 +157,7 @@ impl Calendar {
         count
     }
 
-    /// The last of a matching day's readings at or before `time`, seconds of the day.
+    /// The last reading of a matching day at or before `time`, in seconds of the day.
     fn last_time(&self, time: i64) -> Option<i64> {
         let (hour, minute, second) = (time / HOUR_S, time % HOUR_S / MINUTE_S, time % MINUTE_S);
         let hours = u64::from(self.hours);
@@ -177,7 +176,7 @@ impl Calendar {
     }
 }
 
-/// A mask of the values below `n`, which is at most 60.
+/// A mask of the values from 0 to `n` − 1. `n` is at most 60.
 fn below(n: i64) -> u64 {
     (1 << n) - 1
 }

@@ -1,4 +1,4 @@
-//! Schedules in plain English: "Weekdays at 08:00, Berlin time".
+//! Describes schedules in plain English, such as "Weekdays at 08:00, Berlin time".
 
 use super::ScheduleError;
 use super::canonical::Fields;
@@ -11,10 +11,10 @@ const MONTHS: [&str; 12] =
     ["January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November", "December"];
 /// Monday to Friday.
 const WORKDAYS: u64 = 0b0111110;
-/// Times of day that are listed one by one.
+/// How many times of day are listed separately.
 const TIMES_MAX: usize = 6;
 
-/// Says when an expression fires. `zone` is the time zone of the job; `seed` places `H`.
+/// Describes when an expression fires. `zone` is the time zone of the job, and `seed` determines `H`.
 pub fn in_words(text: &str, zone: &str, seed: u64) -> Result<String, ScheduleError> {
     let (_, expression) = parse::prefix(text)?;
     let fields = match parse::plain(expression, seed)? {
@@ -60,7 +60,7 @@ fn names(mask: u64, first: u32, names: &[&str]) -> Vec<String> {
     values(mask).into_iter().filter_map(|value| Some((*names.get((value - first) as usize)?).to_owned())).collect()
 }
 
-/// `n`, if these are 0, n, 2n … and go on like that into the next round of `count`.
+/// Returns `n` if the values are 0, n, 2n and so on, and continue evenly in the next round.
 fn step(mask: u64, count: u32) -> Option<u32> {
     let values = values(mask);
     let step = *values.get(1)?;
@@ -68,7 +68,7 @@ fn step(mask: u64, count: u32) -> Option<u32> {
     (is_even && count.is_multiple_of(step) && values.len() as u32 == count / step).then_some(step)
 }
 
-/// The first and the last of values without a gap.
+/// The first and the last value, if there are no gaps between them.
 fn range(mask: u64) -> Option<(u32, u32)> {
     let values = values(mask);
     let (first, last) = (*values.first()?, *values.last()?);
@@ -79,7 +79,7 @@ fn every(count: u32, unit: &str) -> String {
     if count == 1 { format!("every {unit}") } else { format!("every {count} {unit}s") }
 }
 
-/// When on a day, and whether these are single times.
+/// Describes the times of day. Also returns whether these are single times.
 fn times(fields: &Fields) -> (String, bool) {
     let (minutes, hours) = (values(fields.minutes), values(fields.hours.mask));
     let all_hours = fields.hours.mask == Field::Hour.full();
@@ -137,7 +137,7 @@ fn of_hours(mask: u64, first_minute: u32, last_minute: u32) -> String {
     }
 }
 
-/// `None`: every day.
+/// `None` means every day.
 fn days(fields: &Fields) -> Option<String> {
     let is_any = |values: &Values, field: Field| values.rule.is_none() && values.mask == field.full();
     let (month, week) = (&fields.days, &fields.weekdays);
@@ -145,7 +145,7 @@ fn days(fields: &Fields) -> Option<String> {
     let is_either = !month.star && !week.star;
     match (any_month, any_week) {
         (true, true) => None,
-        (true, false) | (false, true) if is_either => None, // the field that names every day matches every day
+        (true, false) | (false, true) if is_either => None, // One field matches every day, so both together do.
         (true, false) => Some(of_week(week)),
         (false, true) => Some(format!("on {}", of_month(month))),
         (false, false) if is_either => Some(format!("on {} and {}", of_month(month), of_week(week))),

@@ -1,10 +1,10 @@
-//! Time zones as stretches of constant offset, read once from jiff's bundled database and shared by all schedules.
+//! Time zones as a list of periods in which the offset is constant. They come from jiff's bundled database, are read once, and are shared
+//! by all schedules.
 //!
-//! The system's /usr/share/zoneinfo is never asked: all nodes of one version know the same zones. A zone's stretches are listed
-//! until the year 2500. From 2100 on, every zone follows yearly rules, which repeat with the calendar every 400 years, so that
-//! later instants are looked up 400 years or a multiple of it earlier.
-//! Offsets come from instants, so what jiff 0.2.46's ambiguity API says is not asked (it reports a fold for America/Nuuk on
-//! 2023-10-28 that never was).
+//! The time zones of the system (/usr/share/zoneinfo) are not used, so all nodes with the same version have the same zones. The periods are
+//! listed until the year 2500. From 2100 on, every zone follows yearly rules, which repeat with the calendar every 400 years. So for later
+//! instants, the code uses an instant a multiple of 400 years earlier. It calculates offsets from instants, and does not use the ambiguity
+//! functions of jiff: version 0.2.46 reports a repeated hour in America/Nuuk on 2023-10-28 that did not exist.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,30 +18,30 @@ use crate::model::UnixMs;
 use super::error::{Part, Piece, ScheduleError};
 use super::step::{CYCLE_DAYS, DAY_S};
 
-/// The calendar's ends, in seconds since the epoch. Fires lie within.
+/// The ends of the calendar, in seconds since 1970. All fires are in between.
 pub(super) const FIRST_S: i64 = UnixMs::MIN.0 / 1000;
 pub(super) const LAST_S: i64 = UnixMs::MAX.0 / 1000;
 
-/// Beyond every instant and every local reading.
+/// Later than every instant and every clock reading.
 const NEVER_S: i64 = LAST_S + 1000 * DAY_S;
 
-/// 2100-01-01T00:00:00Z: since then yearly rules alone apply (the last zone with a table of its own ends in 2087).
+/// 2100-01-01T00:00:00Z. From then on, only yearly rules apply. The last zone with a table ends in 2087.
 const CYCLE_FROM_S: i64 = 4_102_444_800;
 pub(super) const CYCLE_S: i64 = CYCLE_DAYS * DAY_S;
 const CYCLE_TO_S: i64 = CYCLE_FROM_S + CYCLE_S;
-/// From here on everything about a stretch, its predecessor included, repeats after [`CYCLE_S`].
+/// From here on, everything about a period and the one before it repeats after [`CYCLE_S`].
 pub(super) const REPEATS_FROM_S: i64 = CYCLE_FROM_S + 366 * DAY_S;
 
-/// No zone of the database has a longer name; a limit so that nothing else is looked up.
+/// Longer than all names in the database, so that longer texts are not looked up.
 const NAME_BYTES_MAX: usize = 64;
 
-/// The zones in use, by their exact names: memory of what the bundled database says, at most one entry a zone of it.
+/// The zones in use, by their exact names. At most one entry for each zone in the database.
 static ZONES: RwLock<BTreeMap<&'static str, &'static Zone>> = RwLock::new(BTreeMap::new());
 static UTC: OnceLock<Zone> = OnceLock::new();
 
-const ALLOWED: &str = "a name of the IANA time zone database, such as Europe/Berlin or UTC";
+const ALLOWED: &str = "an IANA time zone, such as Europe/Berlin or UTC";
 
-/// The zone of a job: its `time_zone`, the expression's prefix, or UTC. Given twice, both must mean the same.
+/// The time zone of a job: its `time_zone`, the prefix of its expression, or UTC. If both are given, they must be the same zone.
 pub(super) fn choose(time_zone: Option<&str>, prefix: Option<Piece<'_>>) -> Result<&'static Zone, ScheduleError> {
     let named = match time_zone {
         Some(name) => Some(Zone::named(name).ok_or_else(|| Piece::whole(name).error(Part::TimeZone, ALLOWED))?),
@@ -62,27 +62,27 @@ pub(super) fn choose(time_zone: Option<&str>, prefix: Option<Piece<'_>>) -> Resu
 
 pub(super) struct Zone {
     name: String,
-    /// The name that the database's aliases share.
+    /// The name that all aliases in the database refer to.
     primary: String,
     stretches: Vec<Entry>,
 }
 
-/// Where a stretch begins.
+/// The beginning of a period.
 #[derive(Clone, Copy)]
 struct Entry {
     start: i64,
     offset: i32,
-    /// One past the latest reading that the clock showed before this stretch. Later than the stretch's first reading where the
-    /// clock was set back (a fold), earlier where it was set forward (a gap).
+    /// The end of the readings that the clock has shown before this period. It is later than the period's first reading if the clock was
+    /// set back, and earlier if the clock was set forward.
     seen: i64,
 }
 
-/// A stretch of time in which the zone's clock runs evenly. Seconds since the epoch; readings are those of the wall clock.
+/// A period in which the offset of the zone is constant. In seconds since 1970. A reading is what the wall clock shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Stretch {
     /// The first instant.
     pub(super) start: i64,
-    /// One past the last instant.
+    /// The first instant after the period.
     pub(super) end: i64,
     /// Reading minus instant.
     pub(super) offset: i64,
@@ -96,7 +96,7 @@ impl Stretch {
         self.start + self.offset
     }
 
-    /// One past the reading at the last instant.
+    /// The first reading after the period.
     pub(super) fn end_reading(&self) -> i64 {
         self.end + self.offset
     }
@@ -107,7 +107,7 @@ impl Zone {
         UTC.get_or_init(|| Zone::of(&TimeZone::UTC))
     }
 
-    /// The zone of an IANA name, in any case.
+    /// The zone with this IANA name, in upper or lower case.
     pub(super) fn named(name: &str) -> Option<&'static Zone> {
         if name == "UTC" {
             return Some(Zone::utc());
@@ -136,12 +136,12 @@ impl Zone {
         &self.name
     }
 
-    /// Whether both names mean the same clock.
+    /// Whether both names stand for the same zone.
     pub(super) fn same_as(&self, other: &Zone) -> bool {
         self.primary == other.primary
     }
 
-    /// The stretch that holds an instant.
+    /// The period that contains an instant.
     pub(super) fn stretch_at(&self, instant: i64) -> Stretch {
         let shift = if instant >= CYCLE_TO_S { (instant - CYCLE_FROM_S).div_euclid(CYCLE_S) * CYCLE_S } else { 0 };
         let at = self.stretches.partition_point(|entry| entry.start <= instant - shift).saturating_sub(1);
@@ -194,7 +194,7 @@ mod tests {
         i64::from(tz.to_offset(Timestamp::from_second(instant).expect("within the calendar")).seconds())
     }
 
-    /// Instants over the whole calendar that hit every part of the 400-year cycle, with a step that is no whole number of days.
+    /// Test instants in the whole calendar. They cover every part of the 400-year cycle, because the step is not a whole number of days.
     fn instants() -> impl Iterator<Item = i64> {
         (FIRST_S..LAST_S).step_by(400 * 365 * 86_400 / 3 + 12_345_678).chain((-3_000_000_000..20_000_000_000).step_by(98_765_432))
     }
@@ -216,7 +216,7 @@ mod tests {
     fn stretches_meet_without_hole_or_overlap_and_only_where_the_offset_changes() {
         for name in ["Europe/Berlin", "Australia/Lord_Howe", "Africa/Casablanca", "America/Nuuk", "Pacific/Apia", "UTC"] {
             let zone = Zone::named(name).expect("known");
-            // From before the first transition over the seam where the cycle begins anew, in 2500, to the end.
+            // From before the first transition to the end. This includes the year 2500, when the cycle begins again.
             let mut stretch = zone.stretch_at(FIRST_S);
             while stretch.end <= LAST_S {
                 let next = zone.stretch_at(stretch.end);

@@ -1,4 +1,4 @@
-//! Rows that can't be written, however often it is tried (PROTOCOL F4): how they are named, kept and logged, whatever the store.
+//! Rows that can't be written (PROTOCOL F4): their names, storage and log messages, for all databases.
 
 use std::fmt::Display;
 
@@ -7,12 +7,12 @@ use serde::Serialize;
 use super::SetAside;
 use crate::model::{JobRecord, Run, RunId};
 
-/// Rows that are kept aside, the newest.
+/// How many of these rows are kept. The oldest are deleted first.
 pub(super) const ROWS_MAX: u32 = 10_000;
-/// A row's content is kept up to this size; beyond, the reason alone.
+/// The maximum size of the content that is kept. If it is larger, only the reason is kept.
 const CONTENT_BYTES_MAX: usize = 64 * 1024;
 
-/// A row on its way aside.
+/// A row that is about to be set aside.
 pub(super) struct Aside {
     pub(super) what: String,
     pub(super) error: String,
@@ -33,9 +33,9 @@ impl Aside {
         Aside { what: format!("job {}, revision {}", job.id, job.revision), error, content: content(job) }
     }
 
-    /// Logs it, now that it is kept.
+    /// Logs the row after it is stored.
     pub(super) fn report(self) -> SetAside {
-        log::error!("the database can't take a row, which is set aside: {}: {}", self.what, self.error);
+        log::error!("can't write a row to the database, so it is skipped: {}: {}", self.what, self.error);
         SetAside { what: self.what, error: self.error }
     }
 }

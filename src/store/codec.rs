@@ -1,4 +1,4 @@
-//! What all stores read and write in the same form: specifications as JSON, pages of output as postcard.
+//! The formats that all databases share: specifications as JSON, pages of output as postcard.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -8,21 +8,21 @@ use serde_json::{Map, Value};
 use super::{OutputRecord, Result, StoreError, StoredOutput};
 use crate::model::{AuditRecord, JobId, JobRecord, OutputPart, RunId, SpecText};
 
-/// The largest page of output that can be written, encoded. Pages are about a MiB.
+/// The maximum size of an encoded page of output. Pages have about 1 MiB.
 pub(super) const PAGE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// Jobs with an unreadable row that are logged, at most.
+/// How many jobs with unreadable rows are logged.
 const UNREADABLE_LOGGED_MAX: usize = 100;
 
-/// What lists of jobs are filtered by.
+/// The fields by which lists of jobs are filtered.
 pub(super) struct Listed<'a> {
     pub(super) name: &'a str,
     pub(super) is_enabled: bool,
-    /// A JSON object, with the labels that are texts.
+    /// The labels that are texts, as a JSON object.
     pub(super) labels: Map<String, Value>,
 }
 
-/// Of a specification as JSON. A newer version may have written it, so nothing else in it has to be known here.
+/// Extracts the fields from a specification in JSON. It uses only these fields, because a newer version may have written the rest.
 pub(super) fn listed(spec: &Value) -> Listed<'_> {
     let labels = spec["labels"].as_object().into_iter().flatten().filter(|(_, value)| value.is_string());
     Listed {
@@ -36,13 +36,13 @@ pub(super) fn encode_audit(record: &AuditRecord) -> Result<String> {
     serde_json::to_string(record).map_err(|error| StoreError::Internal(format!("a record of the audit can't be written: {error}")))
 }
 
-/// One that can't be read was touched: it has its place, and no hash that fits.
+/// Decodes an audit record. If it can't be read, somebody has changed it. Then the result has its position, but no valid hash.
 pub(super) fn decode_audit(ledger: u64, number: u64, text: &str) -> AuditRecord {
     let read = serde_json::from_str(text).ok().filter(|record: &AuditRecord| (record.ledger, record.number) == (ledger, number));
     read.unwrap_or_else(|| AuditRecord { ledger, number, action: "unreadable".into(), ..AuditRecord::default() })
 }
 
-/// The job, if this version can read its specification.
+/// Returns the job if this version can read its specification.
 pub(super) fn legible(job: JobRecord) -> std::result::Result<JobRecord, (JobId, String)> {
     match job.spec.as_ref().map(SpecText::read) {
         Some(Err(error)) => Err((job.id, format!("its specification can't be read: {error}"))),
@@ -50,7 +50,7 @@ pub(super) fn legible(job: JobRecord) -> std::result::Result<JobRecord, (JobId, 
     }
 }
 
-/// An error without what it says about the store as a whole.
+/// The text of an error, without the part about the whole database.
 pub(super) fn reason(error: StoreError) -> String {
     match error {
         StoreError::Internal(why) => why,
@@ -58,16 +58,16 @@ pub(super) fn reason(error: StoreError) -> String {
     }
 }
 
-/// Says that a job is left out of lists, once for each job.
+/// Logs once for each job that lists leave it out.
 pub(super) fn note_unreadable(job: JobId, why: &str) {
     static NOTED: Mutex<BTreeSet<JobId>> = Mutex::new(BTreeSet::new());
     let mut noted = NOTED.lock().unwrap_or_else(PoisonError::into_inner);
     if noted.len() < UNREADABLE_LOGGED_MAX && noted.insert(job) {
-        log::error!("job {job} is left out of lists, because its row in the database can't be read: {why}");
+        log::error!("lists don't contain job {job}, because its row in the database is not valid: {why}");
     }
 }
 
-/// The parts of a page; an error is of this page, whatever is tried.
+/// Encodes the parts of a page. An error is permanent, and affects only this page.
 pub(super) fn encode_page(page: &OutputRecord) -> std::result::Result<Vec<u8>, String> {
     let parts = postcard::to_stdvec(&page.parts).map_err(|error| error.to_string())?;
     if parts.len() > PAGE_BYTES_MAX {
@@ -76,7 +76,7 @@ pub(super) fn encode_page(page: &OutputRecord) -> std::result::Result<Vec<u8>, S
     Ok(parts)
 }
 
-/// Collects parts from an offset on, the first and the last cut so that they start there and are `bytes_max` bytes together at most.
+/// Collects parts from an offset on, up to `bytes_max` bytes. Cuts the first and the last part accordingly.
 pub(super) struct OutputReader {
     run: RunId,
     offset: u64,
@@ -89,7 +89,7 @@ impl OutputReader {
         OutputReader { run, offset, room: (bytes_max as usize).max(1), output: StoredOutput::default() }
     }
 
-    /// Takes the next page, which begins at `at`. False: no more is wanted.
+    /// Adds the next page, which begins at `at`. Returns false if no more is needed.
     pub(super) fn take(&mut self, at: i64, page: &[u8]) -> Result<bool> {
         let parts: Vec<OutputPart> = postcard::from_bytes(page)
             .map_err(|error| StoreError::Internal(format!("run {}: its output at {at} can't be read: {error}", self.run)))?;

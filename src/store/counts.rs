@@ -1,4 +1,4 @@
-//! What a batch of rows changes in the counts of runs (`model::fates`), and how long its commands took. Pure.
+//! Calculates how a batch of rows changes the counts of runs (`model::fates`) and the durations of commands. Pure.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -7,14 +7,14 @@ use crate::model::{Fates, RunState, Scope};
 
 #[derive(Default)]
 pub(super) struct Counts {
-    /// By the key of the scope and the step, in one order, so that two writers don't wait for each other in a circle.
+    /// By scope and step. The fixed order prevents deadlocks between two writers.
     pub(super) fates: BTreeMap<(String, i32), Fates>,
-    /// Sum and number of the milliseconds that commands took which succeeded, by job.
+    /// Total duration and number of the successful commands, by job.
     took: HashMap<i64, (i64, i64)>,
 }
 
 impl Counts {
-    /// A row was written. `before`: the state that it had until then; none: it is new.
+    /// Counts a written row. `before` is its previous state. None if the row is new.
     pub(super) fn add(&mut self, record: &RunRecord, before: Option<RunState>) {
         let run = &record.run;
         if before == Some(run.state) {
@@ -35,7 +35,7 @@ impl Counts {
         }
     }
 
-    /// How long commands took on average: jobs and milliseconds.
+    /// The average durations: job ids and milliseconds.
     pub(super) fn took(&self) -> (Vec<i64>, Vec<i64>) {
         let mut took: Vec<(i64, i64)> = self.took.iter().map(|(job, (ms, count))| (*job, ms / count)).collect();
         took.sort_unstable();

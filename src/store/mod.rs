@@ -1,21 +1,23 @@
-//! The record: jobs with all their revisions, and history, for lists, searches and backups. The ledger is the authority on all of it
-//! (PROTOCOL A1, F). One trait; SQLite behind it in standalone, PostgreSQL in a cluster.
+//! The database: a record of all jobs with their revisions, and of the history. It serves lists, searches and backups. The ledger is the
+//! authority (PROTOCOL A1, F). One trait, with SQLite for standalone and PostgreSQL for clusters.
 //!
-//! What any store must do, beyond keeping what it was given (`tests/store` holds each to it):
-//! - Each row names the ledger and the index that it comes from, and gives way only to a later place (PROTOCOL F1). One entry may change a
-//!   job several times: then the greater revision is later.
-//! - A ledger whose number is lower than the one that claimed the store last writes nothing (F1).
-//! - There are two lanes, changes and runs. A transaction moves its lane's position on together with its rows, so that the position never
-//!   covers what is not there (F2, F6).
-//! - It checks nothing that the ledger has checked: no unique names, no foreign keys (F4). A row that can't be written is set aside.
-//! - What a call has answered is on disk, fsync included (F2).
-//! - Time is passed in; no store reads a clock.
+//! Rules for every database (`tests/store` checks them):
+//! - Each row has the ledger number and the index that it comes from. Only a later write replaces it (PROTOCOL F1). If one entry changes a
+//!   job several times, the higher revision is later.
+//! - A ledger can't write if one with a higher number has claimed the database (F1).
+//! - There are two lanes: changes and runs. A transaction writes rows and moves the position of their lane. So the position never covers
+//!   missing rows (F2, F6).
+//! - It does not repeat the checks of the ledger: names need not be unique, and there are no foreign keys (F4). A row that can't be written
+//!   is set aside.
+//! - When a call returns, its data is on disk, including the fsync (F2).
+//! - Callers pass the time. The database code reads no clock.
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
+use crate::model::folder::lies_in;
 use crate::model::{
-    AuditRecord, ClusterId, Fates, JobId, JobRecord, OutputPart, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs,
+    AuditRecord, ClusterId, Fates, JobId, JobRecord, JobSpec, OutputPart, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs,
 };
 
 mod aside;
@@ -25,80 +27,101 @@ mod position;
 pub mod postgres;
 pub mod sqlite;
 
-/// Why a store did not do what it was asked.
+/// How many audit records are read for one run.
+pub const AUDIT_OF_RUN_MAX: u32 = 10;
+
+/// The reason why a call failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The store can't be reached or can't write now; trying again later may help. Whether a write was done may be unknown.
-    #[error("the store is unavailable: {0}")]
+    /// The database can't be reached, or can't write now. A retry may help. It may be unknown whether a write was done.
+    #[error("the database is unavailable: {0}")]
     Unavailable(String),
-    /// The store belongs to another cluster, or was made by a newer version; nothing was changed.
+    /// The database belongs to another cluster or to a newer version. Nothing was changed.
     #[error("{0}")]
     Refused(String),
-    /// A ledger with this higher number has claimed the store (PROTOCOL F1).
-    #[error("ledger {0} has claimed the store")]
+    /// A ledger with this higher number has claimed the database (PROTOCOL F1).
+    #[error("a newer cluster (ledger {0}) uses the database")]
     ClaimedBy(u64),
-    #[error("the store failed: {0}")]
+    #[error("the database has failed: {0}")]
     Internal(String),
 }
 
 pub type Result<T> = std::result::Result<T, StoreError>;
 
-/// How a store stands when a ledger has claimed it.
+/// The state of the database when a ledger has claimed it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Standing {
-    /// The greatest id that any job ever had, deleted ones included; 0: there was none.
+    /// The highest id of all jobs, including deleted ones. 0 if there was none.
     pub newest_job: i64,
 }
 
-/// A transaction's step along its lane, in ledger indices (PROTOCOL F6). Equal ends: rows of an entry that goes on in the next
-/// transaction.
+/// The progress of a lane by one transaction, in indexes of the ledger (PROTOCOL F6). If `from` and `to` are equal, the entry continues in
+/// the next transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Step {
     /// The number of the ledger that writes.
     pub ledger: u64,
-    /// Where the recorder left the lane.
+    /// The position at which the recorder left the lane.
     pub from: u64,
-    /// Everything up to here is in the store once the transaction is committed.
+    /// The position after the transaction.
     pub to: u64,
 }
 
-/// A revision of a job, with the index of the entry that wrote it.
+/// A revision of a job, with the index of its entry.
 #[derive(Clone, PartialEq, Debug)]
 pub struct ChangeRecord {
     pub ledger_index: u64,
     pub job: JobRecord,
 }
 
-/// What came of a step.
+/// The result of a write to a lane.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Recorded {
     pub aside: Vec<SetAside>,
-    /// The store has lost what was recorded after this index: commits were lost, or a backup was restored (PROTOCOL F6). Of the lane of
-    /// changes nothing was written then.
+    /// Set if the database has lost everything that was recorded after this index, because commits were lost or a backup was restored
+    /// (PROTOCOL F6). In this case, changes are not written.
     pub lost_after: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct JobFilter {
-    /// Text that the name contains, whatever the case of ASCII letters.
+    /// A text in the name. Upper and lower case of ASCII letters are the same.
     pub name: Option<String>,
     pub is_enabled: Option<bool>,
-    /// Each pair must be among the job's labels; a value of none asks for the label alone.
+    /// The labels that the job must have. None as the value accepts any value.
     pub labels: Vec<(String, Option<String>)>,
-    /// The path of a folder: only jobs in it and beneath it.
+    /// Only jobs in this folder and below.
     pub folder: Option<String>,
-    /// Only jobs in one of these folders, which is what somebody may see. The ledger knows that; no store is asked.
+    /// Only jobs in one of these folders, because the user may not see others. Only the ledger can use this filter.
     pub within: Option<Vec<String>>,
+}
+
+impl JobFilter {
+    /// Whether a job matches, apart from its labels.
+    pub fn accepts(&self, name: &str, is_enabled: bool) -> bool {
+        let has =
+            |text: &String| text.is_empty() || name.as_bytes().windows(text.len()).any(|part| part.eq_ignore_ascii_case(text.as_bytes()));
+        self.within.as_ref().is_none_or(|folders| folders.iter().any(|folder| lies_in(name, folder)))
+            && self.folder.as_ref().is_none_or(|folder| lies_in(name, folder))
+            && self.name.as_ref().is_none_or(has)
+            && self.is_enabled.is_none_or(|wanted| wanted == is_enabled)
+    }
+
+    pub fn accepts_labels(&self, spec: &JobSpec) -> bool {
+        self.labels
+            .iter()
+            .all(|(name, value)| spec.labels.get(name).is_some_and(|given| value.as_ref().is_none_or(|wanted| given == wanted)))
+    }
 }
 
 /// Jobs in the order of their ids.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct JobPage {
     pub jobs: Vec<JobRecord>,
-    /// Jobs that match the filter on all pages together.
+    /// The number of matching jobs on all pages.
     pub total: u64,
     pub has_more: bool,
-    /// The ledger that claimed the store last, and up to which of its indices the page has all changes (PROTOCOL F7).
+    /// The ledger that claimed the database last, and the index up to which the page has all changes (PROTOCOL F7).
     pub ledger: u64,
     pub up_to: u64,
 }
@@ -106,39 +129,38 @@ pub struct JobPage {
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct RunFilter {
     pub job: Option<JobId>,
-    /// Empty: all.
+    /// Empty for all states.
     pub states: Vec<RunState>,
-    /// Scheduled at or after.
+    /// Runs scheduled at or after this instant.
     pub since: Option<UnixMs>,
-    /// Scheduled before.
+    /// Runs scheduled before this instant.
     pub until: Option<UnixMs>,
 }
 
-/// A place in the history, which runs newest first: by `scheduled_at`, then by id, both descending.
+/// A position in the history. It is sorted by `scheduled_at` and then by id, both descending.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub struct RunCursor {
     pub scheduled_at: UnixMs,
     pub id: RunId,
 }
 
-/// A row of history to be written. Of a run that has a row already, a later place (ledger, then index) replaces all of it, any other is
-/// passed over.
+/// A row of history. It replaces an existing row of the same run only if it is later (by ledger number, then index).
 #[derive(Clone, PartialEq, Debug)]
 pub struct RunRecord {
     pub ledger_index: u64,
     pub run: Run,
-    /// The scheduled runs that the row stands for: how many in which five minutes (`model::fates`). Manual runs stand for none.
+    /// How many scheduled runs the row represents, by five-minute step (`model::fates`). Empty for manual runs.
     pub fires: Vec<(i32, u64)>,
 }
 
 impl RunRecord {
-    /// A row that stands for no scheduled run.
+    /// A row that represents no scheduled run.
     pub fn new(ledger_index: u64, run: Run) -> RunRecord {
         RunRecord { ledger_index, run, fires: Vec::new() }
     }
 }
 
-/// A revision that counted up to an instant.
+/// A revision, and the instant up to which it was in force.
 #[derive(Clone, PartialEq, Debug)]
 pub struct PastRevision {
     pub job: JobRecord,
@@ -148,12 +170,12 @@ pub struct PastRevision {
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct PastPage {
     pub revisions: Vec<PastRevision>,
-    /// The next page begins behind this revision; none: this is the last.
+    /// The next page begins after this revision. None if this is the last page.
     pub next: Option<(JobId, Revision)>,
 }
 
-/// A page of a run's output to be written: consecutive parts, at most about a MiB. Pages of one run are named by the offset of their
-/// first byte; writing one again replaces it. It may come before its run's row.
+/// A page of a run's output: consecutive parts, up to about 1 MiB. The offset of its first byte identifies it, and a second write replaces
+/// it. It may be written before the row of its run.
 #[derive(Clone, PartialEq, Debug)]
 pub struct OutputRecord {
     pub run: RunId,
@@ -161,14 +183,14 @@ pub struct OutputRecord {
     pub parts: Vec<OutputPart>,
 }
 
-/// What is written in one transaction.
+/// The rows for one transaction.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct RecordBatch {
     pub runs: Vec<RunRecord>,
     pub output: Vec<OutputRecord>,
 }
 
-/// A row that can't be written, however often it is tried; it is kept aside, with the reason, and does not stop the rest (PROTOCOL F4).
+/// A row that can never be written. It is stored separately with the reason, and does not stop the other rows (PROTOCOL F4).
 #[derive(Clone, PartialEq, Debug)]
 pub struct SetAside {
     /// `run 0192…`, `output of run 0192… at 0`, or `job 7, revision 2`.
@@ -176,87 +198,91 @@ pub struct SetAside {
     pub error: String,
 }
 
-/// Output read back: pages' parts from an offset on.
+/// Stored output from an offset on.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct StoredOutput {
     pub parts: Vec<OutputPart>,
-    /// Whether more comes behind the last of `parts`.
+    /// Whether there is more output after `parts`.
     pub has_more: bool,
 }
 
-/// How much history is kept; `None` means no limit.
+/// The limits of history. `None` means no limit.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Retention {
-    /// Runs scheduled before this instant go.
+    /// Removes runs scheduled before this instant.
     pub older_than: Option<UnixMs>,
-    /// Beyond so many runs, the oldest go.
+    /// If there are more runs, removes the oldest.
     pub runs_max: Option<u64>,
-    /// Runs and revisions that one call removes at most, so that it doesn't hold up the others.
+    /// How many runs and revisions one call removes, so that it does not delay other calls.
     pub batch_max: u32,
 }
 
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
-    /// Ties the store to a cluster at the first call; later calls with another one are `Refused`.
+    /// Binds the database to a cluster at the first call. Later calls for another cluster are `Refused`.
     async fn bind_cluster(&self, cluster: ClusterId) -> Result<()>;
     async fn cluster(&self) -> Result<Option<ClusterId>>;
-    /// Ties the store to the cluster `candidate`, unless it is tied already; answers the one that it is tied to. So of several founders
-    /// of one cluster all learn the same id.
+    /// Binds the database to the cluster `candidate`, unless it is bound already. Returns the cluster that it is bound to. So if several
+    /// controllers found a cluster at the same time, they get the same id.
     async fn found_cluster(&self, candidate: ClusterId) -> Result<ClusterId>;
 
-    /// Claims the store for the ledger of this number: from now on a lower one writes nothing (PROTOCOL A5, F1). A first claim by a number
-    /// sets both lanes to 0; the same claim again changes nothing. A lower one is refused with `ClaimedBy`.
+    /// Claims the database for the ledger with this number. From now on, ledgers with a lower number can't write (PROTOCOL A5, F1). The
+    /// first claim sets both lanes to 0. A repeated claim changes nothing. A claim by a lower number fails with `ClaimedBy`.
     async fn claim(&self, ledger: u64) -> Result<Standing>;
-    /// The jobs behind `after`, by id, to begin a ledger with. In place of a row that can't be read stands what is wrong with it.
+    /// Jobs with ids greater than `after`, for a new ledger. For a row that can't be read, returns the reason.
     async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>>;
 
-    /// Writes revisions of jobs, in order, each also as its job's current one if it is the newest, and moves the lane of changes on.
+    /// Writes revisions of jobs in order. The newest revision of a job also becomes its current one. Moves the lane of changes.
     async fn record_changes(&self, step: Step, changes: Vec<ChangeRecord>) -> Result<Recorded>;
-    /// Writes all jobs anew as the ledger had them at the index `at` (PROTOCOL F6), in chunks by id: `jobs` are all behind `after` and up
-    /// to the last of them, so others in between are deleted. With the last chunk, others behind it go too, and the lane of changes stands
-    /// at `at`, or where it is if that is later. What is newer than `at` stays as it is.
+    /// Writes all jobs again, as the ledger had them at the index `at` (PROTOCOL F6), in chunks by id. `jobs` has all jobs after `after` up
+    /// to its last one, so other jobs in this range are deleted. The last chunk also deletes all jobs after it, and moves the lane of
+    /// changes to `at`, unless it is further already. Rows that are newer than `at` stay.
     async fn rewrite_jobs(&self, ledger: u64, at: u64, after: JobId, jobs: Vec<JobRecord>, is_last: bool) -> Result<()>;
-    /// Jobs behind `after` (an id) that match, as they are now. Deleted ones are none. One that can't be read is left out, which is logged.
+    /// Matching jobs with ids greater than `after`, in their current revision. Leaves out deleted jobs, and those that can't be read, which
+    /// are logged.
     async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobPage>;
-    /// Revisions of a job before `before`, newest first, a deletion included.
+    /// Revisions of a job before `before`, newest first. A deletion is also a revision.
     async fn revisions(&self, job: JobId, before: Option<Revision>, limit: u32) -> Result<Vec<JobRecord>>;
 
-    /// Writes history, and moves the lane of runs on. Rows that can't be written are set aside; any other failure is of the batch as a
-    /// whole, which may then be written again.
+    /// Writes history, and moves the lane of runs. Sets aside rows that can't be written. Any other error affects the whole batch, which
+    /// can then be written again.
     async fn record_runs(&self, step: Step, batch: RecordBatch) -> Result<Recorded>;
     async fn run(&self, id: RunId) -> Result<Option<Run>>;
-    /// Runs behind `after`, newest first, that match; at most `limit`.
+    /// Matching runs after the cursor `after`, newest first, at most `limit`.
     async fn runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>>;
-    /// The newest run of each of these jobs that was launched (is not `skipped`), if there is one.
+    /// The latest run of each job that was launched (not `skipped`).
     async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>>;
-    /// A run's output from `offset` on, `bytes_max` bytes (at least 1) of it at most: parts are cut to start and end there.
+    /// The output of a run from `offset` on, up to `bytes_max` bytes (at least 1). Cuts the parts accordingly.
     async fn output(&self, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput>;
-    /// Up to when scheduled runs that were due are counted; none: none are yet.
+    /// The instant up to which due runs are counted. None if there is no count yet.
     async fn due_up_to(&self) -> Result<Option<UnixMs>>;
-    /// Adds runs that were due after `from` and up to `to`, by scope and five minutes. False: somebody else has counted on from there, and
-    /// nothing was added.
+    /// Adds the number of runs that were due in (`from`, `to`], by scope and five-minute step. Returns false and adds nothing if another
+    /// controller has already counted them.
     async fn add_due(&self, from: Option<UnixMs>, to: UnixMs, due: Vec<(Scope, i32, u64)>) -> Result<bool>;
-    /// What is counted for these scopes from the step `from` on and before `to`: by the place of the scope in the list, then by step.
+    /// The counts for these scopes in the steps `from..to`. Sorted by the position of the scope in the list, then by step.
     async fn fates(&self, scopes: &[Scope], from: i32, to: i32) -> Result<Vec<(usize, i32, Fates)>>;
-    /// Jobs of which more runs were due in a step than are recorded, or fewer; at most `limit`.
+    /// Jobs with a different number of due and recorded runs in a step, at most `limit`.
     async fn unbalanced(&self, step: i32, limit: u32) -> Result<Vec<JobId>>;
-    /// Revisions that counted at some time after `from` and before `to`, and were replaced since: those behind `after`, by job and
-    /// revision. Deletions are none.
+    /// Revisions that were in force at some time between `from` and `to`, and are replaced by now. Returns those after `after`, by job and
+    /// revision, without deletions.
     async fn past_revisions(&self, from: UnixMs, to: UnixMs, after: (JobId, Revision), limit: u32) -> Result<PastPage>;
-    /// Notes runs that were due, and of which nothing is recorded.
+    /// Stores runs that were due and have no record.
     async fn add_unexplained(&self, runs: Vec<Unexplained>) -> Result<()>;
-    /// Those that were due from `from` on and before `to`, newest first.
+    /// Runs without a record that were due in `from..to`, newest first.
     async fn unexplained(&self, from: UnixMs, to: UnixMs, limit: u32) -> Result<Vec<Unexplained>>;
-    /// How many milliseconds the commands of these jobs usually take; of all behind `after`, by id, if none is named.
+    /// The usual durations of these jobs in milliseconds. If `jobs` is empty, those of all jobs with ids greater than `after`.
     async fn usual_ms(&self, jobs: &[JobId], after: JobId, limit: u32) -> Result<Vec<(JobId, u64)>>;
 
-    /// Removes history beyond `retention`, oldest first, and then the revisions of jobs that were replaced before `older_than` (PROTOCOL
-    /// F5); answers how many of both went. Fewer than `batch_max`: nothing is left to remove.
+    /// Removes history beyond `retention`, oldest first. Then removes revisions of jobs that were replaced before `older_than` (PROTOCOL
+    /// F5). Returns how many rows it removed. If these are fewer than `batch_max`, nothing is left to remove.
     async fn prune_runs(&self, retention: Retention) -> Result<u64>;
-    /// Writes records of the audit. Those that are there already stay as they are.
+    /// Writes audit records. Existing ones don't change.
     async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()>;
-    /// The audit before a record (its ledger and number), newest first; at most `limit`. Of one that can't be read only its place is told.
+    /// Audit records before the one with this ledger and number, newest first, at most `limit`. A record that can't be read has only its
+    /// position.
     async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>>;
-    /// A write and its fsync that change nothing: whether the store works.
+    /// The audit records about starting or cancelling this run, oldest first, at most `AUDIT_OF_RUN_MAX`.
+    async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>>;
+    /// Checks that the database can write and sync. Changes nothing.
     async fn check(&self) -> Result<()>;
 }

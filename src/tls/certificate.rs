@@ -1,5 +1,5 @@
-//! The certificate that this process shows, to clients of the API or to other nodes. It may change meanwhile: files are read again, and the
-//! cluster's own authority signs a new one for the API each day. A connection keeps the one with which it began.
+//! The certificate of this process, for clients of the API or for other nodes. It can change: files are read again, and the cluster's own
+//! authority signs a new certificate for the API every day. Existing connections keep the old one.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -15,59 +15,75 @@ use tokio_rustls::rustls::server::{ClientHello, ResolvesServerCert};
 use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::rustls::{ServerConfig, SignatureScheme};
 
+use x509_cert::der::Decode as _;
+
 use super::provider;
 use crate::authority::{Authority, Certified};
+use crate::model::UnixMs;
 
-/// How often files are looked at. Two of them can't change at once: a pair that doesn't match counts if it is still there the next time.
+/// How often to check the files. Certificate and key can't change at the same moment. If they don't match, they count only if they are the
+/// same at the next check.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const SIGN_EVERY: Duration = Duration::from_secs(86_400);
 
-/// Where certificates come from.
+/// The source of a certificate.
 pub enum Source {
-    /// PEM: the certificate with those that lead to its authority, and its key.
+    /// PEM files: the certificate with its chain, and its key.
     Files { certificate: PathBuf, key: PathBuf },
     /// The cluster's own authority, for an API with these names.
     Authority { authority: Box<Authority>, names: Vec<String> },
 }
 
 pub struct ShownCertificate {
-    /// Who shows it, for the log.
+    /// The owner of the certificate, for the log.
     whose: &'static str,
     source: Source,
     shown: Arc<Shown>,
-    /// What the files said last.
+    /// The last content of the files.
     read: Pair,
 }
 
-/// A certificate and its key as they stand in their files.
+/// The content of the files with the certificate and its key.
 #[derive(Clone, Default, PartialEq)]
 struct Pair {
     certificate: Vec<u8>,
     key: Vec<u8>,
 }
 
-/// What is shown now.
+/// The current certificate. None if this process has none yet.
 #[derive(Debug)]
-pub struct Shown(RwLock<Arc<CertifiedKey>>);
+pub struct Shown(RwLock<Option<Arc<CertifiedKey>>>);
 
 impl Shown {
-    /// One that stays.
+    /// A certificate that does not change.
     ///
     /// # Errors
-    /// Certificate and key don't belong together.
+    ///
+    /// Certificate and key don't match.
     pub fn fixed(certified: Certified) -> Result<Arc<Shown>> {
         Ok(Arc::new(Shown::new(certified_key(certified)?)))
     }
 
+    pub fn nothing() -> Arc<Shown> {
+        Arc::new(Shown(RwLock::new(None)))
+    }
+
     fn new(certified: CertifiedKey) -> Shown {
-        Shown(RwLock::new(Arc::new(certified)))
+        Shown(RwLock::new(Some(Arc::new(certified))))
+    }
+
+    /// The end of the certificate.
+    pub fn ends_at(&self) -> Option<UnixMs> {
+        let certificate = x509_cert::Certificate::from_der(self.get()?.cert.first()?).ok()?;
+        let ends = certificate.tbs_certificate.validity.not_after.to_unix_duration();
+        Some(UnixMs(i64::try_from(ends.as_millis()).unwrap_or(i64::MAX)))
     }
 
     pub fn chain(&self) -> Vec<CertificateDer<'static>> {
-        self.get().cert.clone()
+        self.get().map(|certified| certified.cert.clone()).unwrap_or_default()
     }
 
-    fn get(&self) -> Arc<CertifiedKey> {
+    fn get(&self) -> Option<Arc<CertifiedKey>> {
         // Nothing that can panic happens under this lock.
         self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -75,23 +91,24 @@ impl Shown {
 
 impl ResolvesServerCert for Shown {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(self.get())
+        self.get()
     }
 }
 
 impl ResolvesClientCert for Shown {
     fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        Some(self.get())
+        self.get()
     }
 
     fn has_certs(&self) -> bool {
-        true
+        self.get().is_some()
     }
 }
 
 impl ShownCertificate {
     /// # Errors
-    /// There is no certificate that can be shown.
+    ///
+    /// There is no usable certificate.
     pub fn new(whose: &'static str, source: Source) -> Result<ShownCertificate> {
         let (read, first) = match &source {
             Source::Files { certificate, key } => {
@@ -108,7 +125,7 @@ impl ShownCertificate {
         self.shown.clone()
     }
 
-    /// What takes connections for HTTP/1.1 and HTTP/2.
+    /// Accepts TLS connections for HTTP/1.1 and HTTP/2.
     pub fn api_acceptor(&self) -> TlsAcceptor {
         let builder = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().expect("ring has them");
         let mut config = builder.with_no_client_auth().with_cert_resolver(self.shown.clone());
@@ -116,7 +133,7 @@ impl ShownCertificate {
         Arc::new(config).into()
     }
 
-    /// Renews what is shown, for ever. What can't be used changes nothing, and is said once.
+    /// Renews the certificate, forever. Invalid files change nothing, and are logged once.
     pub async fn keep_current(mut self) {
         loop {
             match &self.source {
@@ -152,28 +169,28 @@ impl ShownCertificate {
         match certified {
             Ok(certified) => {
                 self.show(certified);
-                log::info!("{} shows the new certificate in {}", self.whose, certificate.display());
+                log::info!("{} now uses the new certificate in {}", self.whose, certificate.display());
             }
             Err(error) => {
                 let files = format!("{} and {}", certificate.display(), key.display());
-                log::warn!("{} keeps its old certificate, because the new one can't be used: {files}: {error:#}", self.whose);
+                log::warn!("{} keeps its old certificate, because the new one is not valid: {files}: {error:#}", self.whose);
             }
         }
         self.read = pair;
     }
 
     fn show(&self, certified: CertifiedKey) {
-        *self.shown.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(certified);
+        *self.shown.0.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(certified));
     }
 }
 
 impl Pair {
     fn read(certificate: &Path, key: &Path) -> Result<Pair> {
-        let read = |file: &Path| std::fs::read(file).with_context(|| format!("{} can't be read", file.display()));
+        let read = |file: &Path| std::fs::read(file).with_context(|| format!("can't read {}", file.display()));
         Ok(Pair { certificate: read(certificate)?, key: read(key)? })
     }
 
-    /// A file that can't be read counts as an empty one.
+    /// Reads the files. A file that can't be read counts as empty.
     async fn read_again(certificate: &Path, key: &Path) -> Pair {
         let read = async |file: &Path| tokio::fs::read(file).await.unwrap_or_default();
         Pair { certificate: read(certificate).await, key: read(key).await }
@@ -182,8 +199,8 @@ impl Pair {
     fn certified(&self) -> Result<CertifiedKey> {
         anyhow::ensure!(!self.certificate.is_empty() && !self.key.is_empty(), "a file is empty, or can't be read");
         let chain: Vec<_> = CertificateDer::pem_slice_iter(&self.certificate).collect::<Result<_, _>>().context("the certificate")?;
-        anyhow::ensure!(!chain.is_empty(), "the certificate: PEM with BEGIN CERTIFICATE is expected");
-        let key = PrivateKeyDer::from_pem_slice(&self.key).context("the key: PEM with BEGIN PRIVATE KEY is expected")?;
+        anyhow::ensure!(!chain.is_empty(), "the certificate is not valid; allowed: PEM with BEGIN CERTIFICATE");
+        let key = PrivateKeyDer::from_pem_slice(&self.key).context("the key is not valid; allowed: PEM with BEGIN PRIVATE KEY")?;
         CertifiedKey::from_der(chain, key, &provider()).context("the key does not belong to the certificate, or is of an unknown kind")
     }
 }
@@ -192,6 +209,6 @@ fn sign(authority: &Authority, names: &[String]) -> Result<CertifiedKey> {
     certified_key(authority.server(names, SystemTime::now())?)
 }
 
-fn certified_key(Certified { certificate, key }: Certified) -> Result<CertifiedKey> {
-    CertifiedKey::from_der(vec![certificate], key, &provider()).context("the certificate")
+fn certified_key(Certified { chain, key }: Certified) -> Result<CertifiedKey> {
+    CertifiedKey::from_der(chain, key, &provider()).context("the certificate")
 }

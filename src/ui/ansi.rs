@@ -1,31 +1,32 @@
-//! Terminal text as stretches of one style each: colours and marks are kept (ECMA-48, SGR), everything else that steers a terminal goes.
+//! Converts terminal output to pieces of text with a style. Keeps colours and text styles (ECMA-48, SGR), and removes all other control
+//! sequences.
 //!
-//! A line at a time: no sequence reaches beyond its line, so nothing that a command prints can hide what follows.
+//! It handles one line at a time. No sequence continues in the next line, so output can't hide the lines after it.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// How text looks, in the classes of `app.css`. Written as three numbers, such as `31.0.5`.
+/// The style of a text, as classes of `app.css`. Its text form has three numbers, such as `31.0.5`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Style {
-    /// 31 to 36 as in SGR, 90 for what steps back, 0 for the usual ink.
+    /// 31 to 36 as in SGR, 90 for grey, 0 for the normal colour.
     ink: u8,
-    /// 41 to 46 as in SGR, 100 for a grey ground, 0 for none.
+    /// 41 to 46 as in SGR, 100 for a grey background, 0 for none.
     ground: u8,
     /// One bit for each of `MARKS`.
     marks: u8,
 }
 
-/// SGR's numbers, which are also the classes: bold, dim, italic, underlined, reversed, struck through.
+/// The numbers of SGR, which are also the classes: bold, dim, italic, underlined, reversed, struck through.
 const MARKS: [u8; 6] = [1, 2, 3, 4, 7, 9];
-/// Red, green, yellow, blue, magenta, cyan begin here.
+/// The first number for red, green, yellow, blue, magenta and cyan.
 const INK: u8 = 30;
 const GREY: u8 = 90;
 
 impl Style {
     pub const PLAIN: Style = Style { ink: 0, ground: 0, marks: 0 };
 
-    /// `a1 a31`, or nothing for plain text.
+    /// The classes, such as `a1 a31`. Empty for plain text.
     pub fn classes(self) -> String {
         let marks = MARKS.iter().enumerate().filter(|(bit, _)| self.marks & 1 << bit != 0).map(|(_, mark)| *mark);
         let numbers = marks.chain([self.ink, self.ground].into_iter().filter(|number| *number != 0));
@@ -38,11 +39,11 @@ impl Style {
         }
     }
 
-    /// Select Graphic Rendition: numbers between semicolons, of which some have numbers of their own.
+    /// Applies a "Select Graphic Rendition" sequence: numbers separated by semicolons. Some of them have parameters.
     fn select(&mut self, parameters: &str) {
         let mut numbers = parameters.split(';');
         while let Some(text) = numbers.next() {
-            // `4:3` and `38:2::255:0:0` keep their numbers together.
+            // In `4:3` and `38:2::255:0:0`, colons separate the parameters.
             let mut own = text.split(':');
             let number = read(own.next().unwrap_or_default());
             let own: Vec<u8> = own.map(read).collect();
@@ -73,7 +74,7 @@ impl Style {
                     match number {
                         38 => self.ink = colour,
                         48 => self.ground = under(colour),
-                        _ => {} // the colour of the underline
+                        _ => {} // The colour of the underline.
                     }
                 }
                 _ => {}
@@ -99,12 +100,12 @@ impl FromStr for Style {
     }
 }
 
-/// A missing number is 0. One that is too large means nothing that we know.
+/// A missing number means 0. A number that is too large has no meaning here.
 fn read(number: &str) -> u8 {
     if number.is_empty() { 0 } else { number.parse().unwrap_or(u8::MAX) }
 }
 
-/// One of the 16 named colours. Black steps back and white is the usual ink, so that both can be read on any page.
+/// One of the 16 named colours. Black becomes grey and white becomes the normal colour, so that both are readable on any background.
 fn named(index: u8) -> u8 {
     match index {
         0 | 8 => GREY,
@@ -114,7 +115,7 @@ fn named(index: u8) -> u8 {
     }
 }
 
-/// One of 256: the named ones, a cube of 6 × 6 × 6, and greys.
+/// One of 256 colours: the named ones, a cube of 6 × 6 × 6, and greys.
 fn indexed(index: u8) -> u8 {
     match index {
         0..=15 => named(index),
@@ -127,7 +128,7 @@ fn indexed(index: u8) -> u8 {
     }
 }
 
-/// The named colour that is nearest in hue.
+/// The named colour with the most similar hue.
 fn mixed([red, green, blue]: [u8; 3]) -> u8 {
     let (most, least) = (red.max(green).max(blue), red.min(green).min(blue));
     if most - least < most / 4 || most < 40 {
@@ -138,19 +139,19 @@ fn mixed([red, green, blue]: [u8; 3]) -> u8 {
     INK + bits
 }
 
-/// The ground of the same colour.
+/// The background of the same colour.
 fn under(ink: u8) -> u8 {
     if ink == 0 { 0 } else { ink + 10 }
 }
 
-/// Reads a line, and leaves `style` as the next one begins.
+/// Parses a line. Leaves in `style` the style for the next one.
 pub fn paint(line: &str, style: &mut Style) -> Vec<(Style, String)> {
     let mut spans: Vec<(Style, String)> = Vec::new();
     let (mut rest, mut returned) = (line, false);
     while let Some(first) = rest.chars().next() {
         let plain = rest.find(char::is_control).unwrap_or(rest.len());
         if plain > 0 {
-            // What a carriage return leads back to is written over, as progress bars do.
+            // Text after a carriage return overwrites the line, as in progress bars.
             if std::mem::take(&mut returned) {
                 spans.clear();
             }
@@ -178,7 +179,7 @@ fn push(spans: &mut Vec<(Style, String)>, style: Style, text: &str) {
     }
 }
 
-/// What stands behind an escape sequence. One that is broken ends where it breaks.
+/// Handles an escape sequence, and returns the text after it. An invalid sequence ends at its first wrong character.
 fn escape<'a>(text: &'a str, style: &mut Style) -> &'a str {
     let Some(kind) = text.chars().next().filter(char::is_ascii) else { return text };
     let rest = &text[1..];
@@ -197,7 +198,7 @@ fn escape<'a>(text: &'a str, style: &mut Style) -> &'a str {
                 _ => behind,
             }
         }
-        // Texts for the terminal itself, such as titles and links. One without an end is shown.
+        // Sequences with a text for the terminal itself, such as titles and links. Without an end, the text is shown.
         ']' | 'P' | 'X' | '^' | '_' => match rest.find(['\x07', '\x1b', '\u{9c}']) {
             Some(end) => {
                 rest[end..].strip_prefix("\x1b\\").or_else(|| rest[end..].strip_prefix(['\x07', '\u{9c}'])).unwrap_or(&rest[end..])
@@ -214,7 +215,7 @@ fn escape<'a>(text: &'a str, style: &mut Style) -> &'a str {
 mod tests {
     use super::*;
 
-    /// Painted text with its classes in braces.
+    /// The styled text, with its classes in braces.
     fn shown(line: &str) -> String {
         let spans = paint(line, &mut { Style::PLAIN });
         spans
@@ -286,7 +287,7 @@ mod tests {
             ("done\r", "done"),
             ("b\x08bold_\x08x", "boldx"),
             ("a\tb\0\x07\u{85}\u{9b}c", "a\tbc"),
-            // Broken ones hide nothing behind them.
+            // Invalid sequences hide nothing after them.
             ("\x1b]0;no end", "0;no end"),
             ("\x1b[31", ""),
             ("\x1b[31€uro", "€uro"),

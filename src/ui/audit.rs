@@ -1,4 +1,4 @@
-//! Who has changed what.
+//! The page with the audit.
 
 use maud::{Markup, html};
 
@@ -10,10 +10,10 @@ pub fn audit(records: &[AuditRecord], is_from_ledger: bool, clock: &Clock) -> Ma
     html! {
         main #main {
             header.title { h1 { "Audit" } }
-            p.lead { "Every change, with who made it. " code { "chrono-flow audit verify" } " finds out whether somebody has touched these records." }
-            @if is_from_ledger { div.notice.skipped role="status" { (icon("skipped")) p { "The database is away, so older records are missing." } } }
+            p.lead { "All changes with their authors. " code { "chrono-flow audit verify" } " checks that nobody has changed or removed a record." }
+            @if is_from_ledger { div.notice.skipped role="status" { (icon("skipped")) p { "The database is unreachable, so older records are missing." } } }
             table.rows {
-                thead { tr { th { "When" } th { "Who" } th { "Did" } th { "What changed" } th.wide { "From" } } }
+                thead { tr { th { "When" } th { "Author" } th { "Action" } th { "Object" } th.wide { "Address" } } }
                 tbody {
                     @for record in records {
                         tr {
@@ -26,7 +26,7 @@ pub fn audit(records: &[AuditRecord], is_from_ledger: bool, clock: &Clock) -> Ma
                     }
                 }
             }
-            @if records.is_empty() { div.empty { h3 { "Nobody has changed anything yet" } } }
+            @if records.is_empty() { div.empty { h2 { "There are no changes yet" } } }
         }
     }
 }

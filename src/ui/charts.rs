@@ -1,4 +1,4 @@
-//! Runs over time: the last 24 hours of all jobs, and of one job in a row of a table. A unit of width is five minutes.
+//! Charts of runs over the last 24 hours, for all jobs and for single jobs in tables. One unit of width is five minutes.
 
 use maud::{Markup, html};
 
@@ -7,23 +7,23 @@ use crate::model::{Fates, Run, RunState, UnixMs};
 
 use super::{Clock, note, word};
 
-/// Steps of five minutes in 24 hours.
+/// The number of five-minute steps in 24 hours.
 pub const DAY: i32 = 288;
-/// Successes of one job that are drawn one by one; more become a band.
+/// Up to this number, the successful runs of a job are drawn separately. More become a band.
 const TICKS_MAX: usize = 100;
-/// How much of its height a skyline takes: above it is room for a word.
+/// How much of its height a skyline uses. The rest is for labels.
 pub const FILLED: f64 = 0.82;
-/// How high the chart of all jobs is.
+/// The height of the chart for all jobs.
 const HEIGHT: f64 = 80.0;
 
-/// Reads one of the counts.
+/// Selects one of the counts.
 type Read = fn(&Fates) -> i64;
 
-/// The last 24 hours, by five minutes.
+/// The last 24 hours in five-minute steps.
 pub struct Day {
     /// The first step.
     pub from: i32,
-    /// Steps without runs are left out.
+    /// Leaves out steps without runs.
     pub steps: Vec<(i32, Fates)>,
 }
 
@@ -36,14 +36,14 @@ impl Day {
     }
 }
 
-/// `12,480`
+/// Formats a number, such as `12,480`.
 pub fn number(count: i64) -> String {
     let digits = count.unsigned_abs().to_string();
     let parts: Vec<&str> = digits.as_bytes().rchunks(3).rev().map(|part| std::str::from_utf8(part).expect("digits are ASCII")).collect();
     format!("{}{}", if count < 0 { "−" } else { "" }, parts.join(","))
 }
 
-/// A line of steps over a view box of this height; each value takes a unit of width.
+/// A stepped line in a view box of this height. Each value has a width of one unit.
 pub fn skyline(values: &[f64], height: f64) -> String {
     let most = values.iter().copied().fold(1.0, f64::max);
     let (mut path, mut last) = (format!("M0 {height}"), f64::NAN);
@@ -57,7 +57,7 @@ pub fn skyline(values: &[f64], height: f64) -> String {
     path + &format!("H{}V{height}z", values.len())
 }
 
-/// All jobs: how many runs were due when, and what went wrong.
+/// The chart for all jobs: how many runs were due, and the problems.
 pub fn density(day: &Day, marks: &[Run], clock: &Clock) -> Markup {
     let mut due = vec![0.0; DAY as usize];
     for (step, fates) in &day.steps {
@@ -69,7 +69,7 @@ pub fn density(day: &Day, marks: &[Run], clock: &Clock) -> Markup {
     let percent = |step: f64| format!("{:.2}%", step / f64::from(DAY) * 100.0);
     html! {
         figure.density {
-            svg height="128" role="group" aria-label="Runs that were due in the last 24 hours, by five minutes, and what went wrong" {
+            svg height="128" role="group" aria-label="Runs of the last 24 hours in intervals of five minutes, with failed and skipped runs" {
                 svg viewBox={ "0 0 " (DAY) " 80" } width="100%" height="80" preserveAspectRatio="none" { path.many d=(skyline(&due, HEIGHT)) {} }
                 @if due[fullest] > 1.0 {
                     text x=(percent(fullest as f64)) y="10" text-anchor=[(fullest > 200).then_some("end")] {
@@ -89,7 +89,7 @@ pub fn density(day: &Day, marks: &[Run], clock: &Clock) -> Markup {
     }
 }
 
-/// A run that has something to say: a link that says it when it is pointed at.
+/// A marked run: a link with a tooltip.
 fn mark_of(run: &Run, first: i32, clock: &Clock) -> Markup {
     let place = |at: UnixMs| (at.since(start_of(first)) as f64 / (f64::from(DAY) * 3_000.0)).clamp(0.0, 99.7);
     let (from, to) = (place(run.skipped_from.unwrap_or(run.scheduled_at)), place(run.scheduled_at));
@@ -110,7 +110,7 @@ fn mark_of(run: &Run, first: i32, clock: &Clock) -> Markup {
     }
 }
 
-/// 24 hours of one job: one path for each kind of end. `now`: what it is doing.
+/// 24 hours of one job, with one path for each kind of result. `now` is the current state.
 pub fn strip(day: &Day, now: Option<RunState>) -> Markup {
     let total = day.total();
     let kinds: [(RunState, Read); 6] = [
@@ -152,7 +152,7 @@ fn ticks(places: &[i32], height: i32) -> String {
     places.iter().map(|place| format!("M{place} 17v-{height}")).collect()
 }
 
-/// Steps that follow each other share a box.
+/// Consecutive steps share a box.
 fn boxes(places: &[i32], height: i32) -> String {
     let spans = places.chunk_by(|one, next| next - one == 1);
     spans.map(|span| format!("M{} 16.5v-{height}h{}v{height}z", span[0], span.len().max(3))).collect()

@@ -1,31 +1,28 @@
-//! Controllers and workers.
+//! The page with controllers and workers.
 
 use maud::{Markup, html};
 
-use crate::engine::api::{ClusterInfo, MemberInfo, Readiness};
+use crate::engine::api::{ClusterInfo, MemberInfo};
 use crate::model::{WorkerInfo, WorkerState};
 
-use super::{Clock, icon, mark, percent};
+use super::{Clock, mark, percent, trouble};
 
-pub fn cluster(cluster: &ClusterInfo, workers: &[WorkerInfo], readiness: &Readiness, clock: &Clock) -> Markup {
-    let reasons = [&readiness.leader, &readiness.worker, &readiness.clock, &readiness.deciding];
+pub fn cluster(cluster: &ClusterInfo, workers: &[WorkerInfo], clock: &Clock) -> Markup {
     html! {
         main #main {
             header.title { h1 { "Cluster" } }
             div data-live="cluster" {
-                p.lead { (standing(cluster)) }
-                @for wrong in reasons.into_iter().flatten().chain(&readiness.warnings) {
-                    div.notice.skipped role="status" { (icon("skipped")) p { (wrong) } }
-                }
+                p.lead { @if cluster.troubles.is_empty() { b { "All is well. " } } (standing(cluster)) }
+                @for wrong in &cluster.troubles { (trouble(wrong, clock)) }
                 (controllers(cluster))
             }
             details.fold {
-                summary { "Add a controller " span { "It follows first, and votes once it has caught up" } }
+                summary { "Add a controller " span { "It joins as a follower after it has caught up" } }
                 form.actions method="post" action="/ui/cluster" {
                     label { "Number " input name="member" inputmode="numeric" size="4" required value=(cluster.members.iter().map(|member| member.id).max().unwrap_or(0) + 1); }
                     label { "Address " input name="address" placeholder="controller-4:12000" required; }
-                    button.primary name="do" value="add" { "Add it" }
-                    p.muted { "Start it first, with a " code { "--cluster" } " that names all controllers and itself." }
+                    button.primary name="do" value="add" { "Add the controller" }
+                    p.muted { "Start it first. Its " code { "--cluster" } " must contain all controllers, including itself." }
                 }
             }
             div data-live="workers" { (list(workers, clock)) }
@@ -33,19 +30,19 @@ pub fn cluster(cluster: &ClusterInfo, workers: &[WorkerInfo], readiness: &Readin
     }
 }
 
-/// Who leads, and what may fail.
+/// Describes who leads, and how many controllers may fail.
 fn standing(cluster: &ClusterInfo) -> Markup {
     let voters = cluster.members.iter().filter(|member| member.role != "learner");
     let (all, there) = voters.fold((0, 0), |(all, there), member| (all + 1, there + usize::from(member.reachable)));
     let spare = there as i64 - (all as i64 / 2 + 1);
     html! {
-        @match cluster.leader { Some(leader) => { "Controller " b { (leader) } " leads. " } None => { b { "No controller leads." } " What is staged still starts, but nothing new is decided. " } }
+        @match cluster.leader { Some(leader) => { "Controller " b { (leader) } " is the leader. " } None => { b { "There is no leader." } " Workers still start the runs that they already have. After that, nothing new starts. " } }
         @match (all, spare) {
-            (0 | 1, _) => { "It is the only one: while it is down, nothing new starts." }
-            (_, ..0) => { "Fewer than half of the controllers answer." }
+            (0 | 1, _) => { "It is the only controller. While it is down, nothing new starts." }
+            (_, ..0) => { "Too few controllers are reachable." }
             (_, 0) => { "If one more controller fails, nothing new starts." }
-            (_, 1) => { "Every decision is kept on " (all) " disks, so any one controller may fail." }
-            _ => { "Every decision is kept on " (all) " disks, so any " (spare) " controllers may fail." }
+            (_, 1) => { "Data is on " (all) " disks. Any one controller may fail." }
+            _ => { "Data is on " (all) " disks. Any " (spare) " controllers may fail." }
         }
     }
 }
@@ -75,8 +72,8 @@ fn changes(cluster: &ClusterInfo, member: &MemberInfo) -> Markup {
     let is_leader = cluster.leader == Some(member.id);
     html! {
         @if cluster.members.len() > 1 {
-            @if is_leader { (button("hand_over", "", "", "Hand over")) }
-            @else if member.reachable && member.role == "follower" { (button("lead", "member", &member.id.to_string(), "Make it lead")) }
+            @if is_leader { (button("hand_over", "", "", "Transfer leadership")) }
+            @else if member.reachable && member.role == "follower" { (button("lead", "member", &member.id.to_string(), "Make it the leader")) }
             " " a.quiet href={ "/ui/cluster/remove?member=" (member.id) } { "Remove…" }
         }
     }
@@ -97,7 +94,7 @@ fn list(workers: &[WorkerInfo], clock: &Clock) -> Markup {
     html! {
         h2 { "Workers " span { (taking) " of " (workers.len()) @if taking == 1 { " takes" } @else { " take" } " runs, " (busy) " of " (slots) " slots are busy" } }
         @if workers.is_empty() {
-            div.empty { h3 { "There is no worker to run commands" } p { "Start one, and it takes the runs that wait." } }
+            div.empty { h2 { "There are no workers" } p { "Start a worker. It then runs the commands that wait." } }
         } @else {
             table.rows {
                 thead { tr { th { "Worker" } th { "State" } th.num { "Running" } th.wide { "Labels" } th.wide { "Address" } th { span.hidden { "Change" } } th { span.hidden { "Note" } } } }
@@ -115,7 +112,7 @@ fn row(worker: &WorkerInfo, clock: &Clock) -> Markup {
                 @match worker.state {
                     WorkerState::Ready => { (mark("ready", "Ready")) }
                     WorkerState::Draining => { (mark("draining", "Draining")) }
-                    WorkerState::BadClock => { (mark("bad_clock", "Clock is off")) }
+                    WorkerState::BadClock => { (mark("bad_clock", "Wrong clock")) }
                     WorkerState::Unreachable => { (mark("unreachable", "Silent")) }
                     WorkerState::Blocked => { (mark("failed", "Blocked")) }
                 }
@@ -126,7 +123,7 @@ fn row(worker: &WorkerInfo, clock: &Clock) -> Markup {
             td.end {
                 @match worker.state {
                     WorkerState::Unreachable => { a.quiet href={ "/ui/cluster/forget?worker=" (percent(&worker.id.0)) } { "Forget…" } }
-                    WorkerState::Draining => { (button("undrain", "worker", &worker.id.0, "Use it again")) }
+                    WorkerState::Draining => { (button("undrain", "worker", &worker.id.0, "End the drain")) }
                     _ => { (button("drain", "worker", &worker.id.0, "Drain")) }
                 }
             }

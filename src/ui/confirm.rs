@@ -1,19 +1,20 @@
-//! A question before something is done that can't be taken back, or to many jobs at once.
+//! The page that asks for confirmation before an action that can't be undone, or that affects many jobs.
+//! Another page reports an action that failed for some jobs.
 
 use maud::{Markup, html};
 
 pub struct Question<'a> {
     pub title: &'a str,
-    /// What it means.
+    /// The explanation of the action.
     pub text: &'a str,
-    /// Names of what it is done to.
+    /// The names of the affected objects.
     pub names: &'a [String],
-    /// Where the form goes, and what it says.
+    /// The address of the form, and its fields.
     pub action: &'a str,
     pub fields: &'a [(&'a str, String)],
     pub yes: &'a str,
     pub no: &'a str,
-    /// Where `no` leads.
+    /// The address for `no`.
     pub back: &'a str,
 }
 
@@ -29,6 +30,20 @@ pub fn confirm(question: &Question) -> Markup {
                     button.primary { (question.yes) }
                     a.button href=(question.back) { (question.no) }
                 }
+            }
+        }
+    }
+}
+
+/// `failed` has the name of each job, and the reason.
+pub fn partly_done(title: &str, failed: &[(String, &str)], back: &str) -> Markup {
+    html! {
+        main #main.prose {
+            div.empty {
+                h1 { (title) }
+                ul { @for (name, why) in failed { li { b { bdi { (name) } } ": " bdi { (super::prose(why)) } } } }
+                p { "It worked for the other jobs." }
+                p.actions { a.button href=(back) { "Back to the jobs" } }
             }
         }
     }

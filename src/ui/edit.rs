@@ -1,53 +1,60 @@
-//! The form for a job, made from the schema of `JobSpec`: its fields, descriptions, choices and defaults.
+//! The form for a job, generated from the schema of `JobSpec`: fields, descriptions, choices and defaults.
+
+use std::sync::Arc;
 
 use maud::{Markup, html};
 use serde_json::{Map, Value};
 
+use crate::engine::api::Plan;
 use crate::model::{JobSpec, UnixMs, form};
 
 use super::Clock;
 
-/// What is rarely changed folds. Fields that are in no group come last, so that a new one needs no edit here.
+/// The groups of fields. Rarely used ones are collapsed. Fields without a group come last, so a new field needs no edit here.
 const GROUPS: &[(&str, &[&str])] = &[
     (
         "Overlaps and missed runs",
         &["overlap", "queue_max", "catch_up", "start_deadline_s", "catch_up_window_s", "catch_up_max", "jitter_s"],
     ),
     ("Time limit and retries", &["timeout_s", "kill_grace_s", "retry", "success_exit_codes"]),
+    ("Notifications", &["notify"]),
     ("Workers", &["worker_selector", "on_worker_lost", "lost_after_s"]),
     ("Environment and output", &["env", "parameters", "working_dir", "stdin", "max_output_bytes"]),
     ("Instead of a command", &["exec", "http"]),
     ("Description, labels, dates", &["description", "labels", "at", "starts_at", "ends_at"]),
 ];
+const MINUTE_MS: i64 = 60_000;
 const FIRST: &[&str] = &["name", "schedule", "time_zone", "command", "shell"];
 
-/// What somebody is writing.
+/// The current content of the form.
 pub struct Draft<'a> {
-    /// The job that is edited; none for a new one.
+    /// The id of the edited job. None for a new one.
     pub id: Option<i64>,
     pub revision: Option<u64>,
     pub fields: &'a Map<String, Value>,
     pub wrong: Option<Wrong<'a>>,
-    /// What its schedule comes to.
+    /// The next runs of its schedule.
     pub ahead: Option<&'a Ahead>,
 }
 
-/// What was refused.
+/// An error in the form.
 pub struct Wrong<'a> {
-    /// The field, if it is one that is wrong.
+    /// The wrong field, if the error is about one.
     pub field: &'a str,
     pub why: &'a str,
-    /// Where in the field, in characters: the first one counts as 1. And how many.
+    /// The position of the error in the field, in characters from 1, and its length.
     pub place: Option<(usize, usize)>,
 }
 
 pub struct Ahead {
     pub in_words: Option<String>,
     pub next: Vec<UnixMs>,
-    /// What the next changes of the clock do, in sentences.
+    /// Descriptions of the next clock changes.
     pub clock_changes: Vec<String>,
-    /// Tells time as the job does.
+    /// Formats times in the time zone of the job.
     pub clock: Clock,
+    /// The plan for the next 24 hours, if it is ready and the reader may see it.
+    pub plan: Option<Arc<Plan>>,
 }
 
 pub fn edit(draft: &Draft) -> Markup {
@@ -66,7 +73,7 @@ pub fn edit(draft: &Draft) -> Markup {
                     p.actions {
                         button.primary { "Save" }
                         a.button.cancel href={ "/ui/jobs" @if let Some(id) = draft.id { "/" (id) } } { "Cancel" }
-                        span.muted { "It counts for runs that are due at least 3 seconds from now." }
+                        span.muted { "The change applies to runs that are due in 3 seconds or later." }
                     }
                 }
                 (ahead(draft))
@@ -75,7 +82,7 @@ pub fn edit(draft: &Draft) -> Markup {
     }
 }
 
-/// What changes on a form while its schedule is typed.
+/// The parts of the form that change while the user types a schedule.
 pub fn preview(draft: &Draft) -> Markup {
     html! { main { (fields(draft, "schedule")) (fields(draft, "time_zone")) (ahead(draft)) } }
 }
@@ -84,7 +91,7 @@ fn ahead(draft: &Draft) -> Markup {
     let wrong = draft.wrong.as_ref().filter(|wrong| ["schedule", "time_zone"].contains(&wrong.field));
     html! {
         section.preview data-preview="ahead" aria-live="polite" aria-labelledby="preview" {
-            h2 #preview { "What the schedule means" }
+            h2 #preview { "Preview of the schedule" }
             @match (draft.ahead, wrong) {
                 (Some(ahead), _) => {
                     p.lead { b { (ahead.in_words.as_deref().unwrap_or_default()) } }
@@ -96,16 +103,33 @@ fn ahead(draft: &Draft) -> Markup {
                         h3 { "When the clocks change" }
                         @for change in &ahead.clock_changes { p { (change) } }
                     }
+                    @if let Some(load) = load(ahead) { (load) }
                 }
                 (None, Some(wrong)) => { p.lead { (super::prose(wrong.why)) } }
-                (None, None) if draft.fields.contains_key("schedule") => { p.lead { "It can’t be read as it is." } }
+                (None, None) if draft.fields.contains_key("schedule") => { p.lead { "This schedule is not valid." } }
                 (None, None) => {
-                    p.lead { "Without a schedule, the job runs when somebody starts it." }
-                    p { "Type one, such as " code { "0 9 * * MON-FRI" } ", " code { "@daily" } " or " code { "@every 1h30m" } "." }
+                    p.lead { "Without a schedule, the job runs only when somebody starts it." }
+                    p { "Examples: " code { "0 9 * * MON-FRI" } ", " code { "@daily" } " or " code { "@every 1h30m" } "." }
                 }
             }
         }
     }
+}
+
+/// Tells how busy the minute of the next run is. None if the plan does not cover this minute.
+fn load(ahead: &Ahead) -> Option<Markup> {
+    let (plan, at) = (ahead.plan.as_deref()?, *ahead.next.first()?);
+    let minute = usize::try_from(at.since(plan.from).div_euclid(MINUTE_MS)).ok()?;
+    let at_once = *plan.at_once.get(minute)?;
+    Some(html! {
+        h3 { "How busy that time is" }
+        p {
+            "At " (ahead.clock.hour(at)) ", the existing jobs need " (at_once) " of " (plan.slots) " slots. "
+            @if plan.slots == 0 { "No worker takes runs." }
+            @else if at_once < plan.slots { "There is room." }
+            @else { b { "This minute is busy," } " so runs may start late. Choose another minute, or " code { "H" } " to spread the load." }
+        }
+    })
 }
 
 fn group(draft: &Draft, title: &str, names: &[&str]) -> Markup {
@@ -119,7 +143,7 @@ fn group(draft: &Draft, title: &str, names: &[&str]) -> Markup {
     }
 }
 
-/// A field, or those that it consists of.
+/// A field, or its subfields.
 fn fields(draft: &Draft, name: &str) -> Markup {
     let schema = &JobSpec::schema()["properties"][name];
     let value = draft.fields.get(name).unwrap_or(&Value::Null);
@@ -163,12 +187,12 @@ fn field(draft: &Draft, path: &str, schema: &Value, value: &Value) -> Markup {
                     @if is_previewed { span.typed { (input) @if let Some(place) = place { (underlined(&text(value), place)) } } } @else { (input) }
                 }
             }
-            small id=(hint_id) { @if let Some(wrong) = wrong { (super::prose(wrong.why)) } @else { (super::prose(schema["description"].as_str().unwrap_or_default())) @if form::takes(schema, "object") { " One a line: NAME=VALUE." } @if form::takes(schema, "array") { " One a line." } } }
+            small id=(hint_id) { @if let Some(wrong) = wrong { (super::prose(wrong.why)) } @else { (super::prose(schema["description"].as_str().unwrap_or_default())) @if form::takes(schema, "object") { " One per line: NAME=VALUE." } @if form::takes(schema, "array") { " One per line." } } }
         }
     }
 }
 
-/// The text of a field again, unseen but for the line under what is wrong. Where something is missing, the line is under the place.
+/// An invisible copy of a field's text that underlines the error. If something is missing, underlines the position.
 fn underlined(text: &str, (column, length): (usize, usize)) -> Markup {
     let (before, after): (Vec<_>, Vec<_>) = text.chars().enumerate().partition(|(index, _)| index + 1 < column);
     let part = |chars: &[(usize, char)]| chars.iter().map(|(_, char)| char).collect::<String>();
@@ -176,7 +200,7 @@ fn underlined(text: &str, (column, length): (usize, usize)) -> Markup {
     html! { span aria-hidden="true" { (part(&before)) mark { (part(wrong)) @if wrong.is_empty() { "\u{a0}" } } (part(rest)) } }
 }
 
-/// `retry.backoff_s` as `Retry: backoff (seconds)`
+/// For example `Retry: backoff (seconds)` for `retry.backoff_s`.
 fn label(path: &str) -> String {
     let words = path.strip_suffix("_s").map_or(path.to_owned(), |path| format!("{path} (seconds)")).replace('_', " ").replace('.', ": ");
     let mut chars = words.chars();
@@ -200,8 +224,8 @@ fn text(value: &Value) -> String {
     }
 }
 
-/// The job that a filled-in form means. What is empty is left out, and takes its default. What still reads like the `known` job stays
-/// exactly as it is there: a form can't show every value, such as a line break within an argument.
+/// The job in a completed form. Empty fields are left out, and get their defaults. If a field still shows the value of the `known` job,
+/// that value is kept, because a form can't represent every value, such as a line break in an argument.
 pub fn fields_of_form(pairs: &[(String, String)], known: &Map<String, Value>) -> Map<String, Value> {
     let mut fields = Map::new();
     for (path, text) in pairs {
@@ -300,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_form_cant_show_survives_it() {
+    fn values_that_a_form_cannot_show_are_kept() {
         let job =
             json!({"name": "a", "exec": ["printf", "a\nb", ""], "env": {"A": "1\r\n2"}, "http": {"url": "x", "headers": {"a": "b\nc"}}});
         let known = job.as_object().unwrap();

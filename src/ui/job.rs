@@ -1,4 +1,4 @@
-//! One job: its runs, its definition, and who changed what.
+//! The page of a job: its runs, its definition, and its changes.
 
 use maud::{Markup, html};
 use serde_json::Value;
@@ -15,10 +15,10 @@ pub struct JobPage<'a> {
     pub job: &'a Job,
     pub in_words: Option<String>,
     pub next: Vec<UnixMs>,
-    /// What the next changes of the clock do to it, in sentences.
+    /// Descriptions of the next clock changes.
     pub clock_changes: Vec<String>,
     pub paused_by: Option<PausedBy>,
-    /// Of the last 7 days, newest first, as far as they are looked at.
+    /// The runs of the last 7 days, newest first, up to a limit.
     pub runs: &'a [Run],
 }
 
@@ -76,7 +76,7 @@ fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
         dl.facts data-live="facts" {
             div {
                 dt { "Schedule" }
-                dd { (page.in_words.as_deref().unwrap_or("It runs when somebody starts it")) @if let Some(text) = &spec.schedule { br; code { (text) } } }
+                dd { (page.in_words.as_deref().unwrap_or("Only when somebody starts it")) @if let Some(text) = &spec.schedule { br; code { (text) } } }
             }
             @if let Some((first, more)) = page.next.split_first() {
                 div {
@@ -85,7 +85,7 @@ fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
                 }
             }
             div {
-                dt { "If the previous run is still going" }
+                dt { "If the previous run is still running" }
                 dd { (choice("overlap", spec)) br; code { "overlap: " (text_of(spec, "overlap")) } }
             }
             div {
@@ -108,14 +108,14 @@ fn text_of(spec: &JobSpec, field: &str) -> String {
     serde_json::to_value(spec).ok().and_then(|spec| Some(spec.get(field)?.as_str()?.to_owned())).unwrap_or_default()
 }
 
-/// What the present value of a field means, as its type says it.
+/// Describes the current value of a field, with the text from its type.
 fn choice(field: &str, spec: &JobSpec) -> String {
     let value = text_of(spec, field);
     let choices = crate::model::form::choices(&JobSpec::schema()["properties"][field]);
     choices.into_iter().find(|(name, _)| *name == value).map_or(value.clone(), |(_, meaning)| meaning.trim_end_matches('.').to_owned())
 }
 
-/// A row for each day: every run is a mark.
+/// One row for each day, with a mark for each run.
 fn week(all: &[Run], clock: &Clock) -> Markup {
     let days: Vec<(UnixMs, UnixMs)> =
         (0..DAYS).rev().map(|ago| (clock.day(ago), if ago == 0 { UnixMs::MAX } else { clock.day(ago - 1) })).collect();
@@ -179,14 +179,14 @@ pub fn definition(page: &JobPage, text: &str, clock: &Clock) -> Markup {
         main #main {
             (head(page, clock, Tab::Definition))
             section.output aria-label="Definition" {
-                header { p { "Version " (page.job.revision) ", since " (clock.when(page.job.effective_from)) ". What is not here has its default." } }
+                header { p { "Version " (page.job.revision) ", since " (clock.when(page.job.effective_from)) ". Missing fields have their defaults." } }
                 pre { (text) }
             }
         }
     }
 }
 
-/// `records`: newest first; the last one is only there to compare with.
+/// `records` are the newest first. The last one is only for comparison.
 pub fn changes(page: &JobPage, records: &[JobRecord], clock: &Clock) -> Markup {
     let fields = |record: Option<&JobRecord>| {
         let spec = record.and_then(|record| record.spec.as_ref()).and_then(|spec| spec.read().ok());
@@ -211,7 +211,7 @@ pub fn changes(page: &JobPage, records: &[JobRecord], clock: &Clock) -> Markup {
                             }
                         }
                         div.diff.mono {
-                            @if old.is_null() { span { "The first version that is known" } }
+                            @if old.is_null() { span { "The oldest version in the history" } }
                             @for (name, value) in new.as_object().into_iter().flatten().filter(|(name, value)| !old.is_null() && old.get(name.as_str()) != Some(value)) {
                                 @if let Some(old) = old.get(name) { del { (name) ": " (shown(old)) } }
                                 ins { (name) ": " (shown(value)) }

@@ -1,4 +1,4 @@
-//! The list of jobs: folders, filters, the last 24 hours of each, and what can be done to several at once.
+//! The list of jobs: folders, filters, the last 24 hours of each job, and actions for several jobs.
 
 use maud::{Markup, html};
 
@@ -12,9 +12,9 @@ pub struct JobRow<'a> {
     pub in_words: Option<String>,
     pub next: Option<UnixMs>,
     pub is_paused: bool,
-    /// The newest run that has begun.
+    /// The latest run that has started.
     pub last: Option<Run>,
-    /// Its scheduled runs of the last 24 hours.
+    /// Its scheduled runs in the last 24 hours.
     pub day: Day,
 }
 
@@ -25,11 +25,11 @@ pub struct JobsPage<'a> {
     pub label: &'a str,
     /// The state of the last run, or `bad`.
     pub last: &'a str,
-    /// `yes`, `no`, or nothing for both.
+    /// `yes`, `no`, or empty for both.
     pub paused: &'a str,
     pub rows: Vec<JobRow<'a>>,
     pub total: u64,
-    /// The query of the next page.
+    /// The query for the next page.
     pub next: Option<String>,
 }
 
@@ -40,7 +40,11 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
             div {
                 header.title {
                     h1 { @if page.folder.is_empty() { "Jobs" } @else { bdi { (page.folder) } } }
-                    div.actions { (folder_pause(page, clock)) a.button.primary href={ "/ui/new?folder=" (percent(page.folder)) } { (icon("plus")) "New job" } }
+                    div.actions {
+                        (folder_pause(page, clock))
+                        @if !page.folder.is_empty() { a.button href={ "/ui/access?folder=" (percent(page.folder)) } { "Access" } }
+                        a.button.primary href={ "/ui/new?folder=" (percent(page.folder)) } { (icon("plus")) "New job" }
+                    }
                 }
                 form.filters action="/ui/jobs" role="search" aria-label="Filter jobs" {
                     input type="hidden" name="folder" value=(page.folder);
@@ -61,7 +65,7 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                         button name="do" value="delete" { "Delete…" }
                     }
                 }
-                @if page.rows.is_empty() { div.empty { h3 { "No job matches" } p.actions { a.button href="/ui/jobs" { "Show all jobs" } } } }
+                @if page.rows.is_empty() { div.empty { h2 { "No jobs match" @if page.next.is_some() { " so far. The next page checks more jobs" } } p.actions { a.button href="/ui/jobs" { "Show all jobs" } } } }
                 @if let Some(next) = &page.next { nav.pages aria-label="More jobs" { a.button href={ "/ui/jobs?" (next) } { "Next" (icon("arrow")) } } }
             }
         }
@@ -70,7 +74,7 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
 
 const LAST: &[(&str, &str)] = &[
     ("", "Any last run"),
-    ("bad", "Went wrong"),
+    ("bad", "Failed or lost"),
     ("succeeded", "Succeeded"),
     ("running", "Running"),
     ("failed", "Failed"),
@@ -85,7 +89,7 @@ fn choice(name: &str, label: &str, choices: &[(&str, &str)], chosen: &str) -> Ma
     html! { select name=(name) aria-label=(label) { @for (value, word) in choices { option value=(value) selected[*value == chosen] { (word) } } } }
 }
 
-/// The folders at the top, those beneath the open one, and those on the way to it.
+/// The top folders, the subfolders of the open one, and its parents.
 fn tree(page: &JobsPage) -> Markup {
     let parent = |path: &str| path.rsplit_once('/').map_or("", |(parent, _)| parent).to_owned();
     let is_open = |path: &str| page.folder == path || page.folder.starts_with(&format!("{path}/"));
@@ -122,9 +126,10 @@ fn folder_pause(page: &JobsPage, clock: &Clock) -> Markup {
                     div {
                         form.fields method="post" action="/ui/do" {
                             input type="hidden" name="folder" value=(page.folder);
-                            div.field { label { "Why" input name="reason" placeholder="for the others"; } }
-                            div.field { label { "Until, " (clock.zone_name()) " time" input type="datetime-local" name="until"; } small { "Without it, until somebody ends the pause." } }
-                            button.primary name="do" value="pause" { "Pause it" }
+                            div.field { label { "Reason" input name="reason" placeholder="for your colleagues"; } }
+                            input type="hidden" name="zone" value=(clock.zone_id());
+                            div.field { label { "Until, " (clock.zone_name()) " time" input type="datetime-local" name="until"; } small { "Leave it empty to pause until you resume the folder." } }
+                            button.primary name="do" value="pause" { "Pause now" }
                         }
                     }
                 }
@@ -167,7 +172,7 @@ fn table(page: &JobsPage, clock: &Clock) -> Markup {
                                 None => {}
                             }
                         }
-                        td.short.wide title=[job.spec.schedule.as_deref()] { (row.in_words.as_deref().unwrap_or("By hand")) }
+                        td.short.wide title=[job.spec.schedule.as_deref()] { (row.in_words.as_deref().unwrap_or("No schedule")) }
                         td.grow { (strip(&row.day, row.last.as_ref().map(|run| run.state))) }
                         td.num { @if let Some(next) = row.next { (clock.when(next)) } }
                     }

@@ -1,4 +1,4 @@
-//! The next 24 hours: whether there is room for all commands, and what would help.
+//! The page with the plan for the next 24 hours: whether the workers have enough slots, and suggestions.
 
 use maud::{Markup, html};
 
@@ -19,8 +19,9 @@ pub fn plan(plan: &Plan, clock: &Clock) -> Markup {
             p.lead {
                 (number(plan.due as i64)) " runs are due. "
                 @match fullest {
-                    Some(peak) if is_short => { "At " b { (clock.when(peak.at)) } ", more commands want to run than there are slots." }
-                    _ => { "There is room for all of them." }
+                    Some(peak) if is_short => { "At " b { (clock.when(peak.at)) } ", more commands are due than there are slots. Some will start late." }
+                    _ if plan.shortages.is_empty() => { "There are enough slots for all of them." }
+                    _ => { "There are enough slots, but not every worker can run every job. Some will start late, or not at all." }
                 }
             }
             @if plan.due > 0 { (chart(plan, clock)) }
@@ -31,17 +32,18 @@ pub fn plan(plan: &Plan, clock: &Clock) -> Markup {
                 }
             }
             @if !plan.shortages.is_empty() {
-                h2 { "Labels with too little room" }
+                h2 { "Jobs with too few slots" }
                 ol.peaks {
                     @for short in &plan.shortages {
                         @let labels = short.labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(", ");
+                        @let with = if labels.is_empty() { labels } else { format!(" with {labels}") };
                         li {
                             b { (clock.hour(short.at)) }
                             p {
-                                @if short.slots == 0 { b { "No worker has " (labels) "." } " " (short.at_once) " commands want one." }
-                                @else { b { (short.at_once) " commands want " (short.slots) " slots." } " They ask for " code { (labels) } "." }
+                                @if short.slots == 0 { b { "No worker" (with) " can run " (short.job) "." } " " (short.at_once) " commands need one." }
+                                @else { b { (short.at_once) " commands need a slot, but there are " (short.slots) "." } " They need workers" (with) " that can run " (short.job) "." }
                             }
-                            span { a.button href="/ui/cluster" { "See the workers" } }
+                            span { a.button href="/ui/cluster" { "Show the workers" } }
                         }
                     }
                 }
@@ -61,7 +63,7 @@ fn chart(plan: &Plan, clock: &Clock) -> Markup {
     let peak = plan.peaks.first();
     html! {
         figure.plan {
-            figcaption { "Commands that run at once, if they take as long as usual" }
+            figcaption { "Commands that run at once, based on their usual duration" }
             svg height="224" role="img" aria-label={ "Commands at once, by minute. The most is " (most) ", with " (plan.slots) " slots." } {
                 svg viewBox={ "0 0 " (minutes) " 200" } width="100%" height="200" preserveAspectRatio="none" { path.many d=(skyline(&at_once, 200.0)) {} }
                 @if limit > 12.0 {
@@ -98,7 +100,7 @@ fn said(peak: &Peak, slots: u32) -> Markup {
         p {
             b {
                 (peak.at_once) @if peak.at_once == 1 { " command" } @else { " commands" }
-                @if peak.at_once > slots { " want " (slots) " slots, so " (peak.at_once - slots) " have to wait." } @else { ", and room for them." }
+                @if peak.at_once > slots { " for " (slots) " slots, so " (peak.at_once - slots) " must wait." } @else { ", and enough slots." }
             }
             br;
             (peak.jobs) @if peak.jobs == 1 { " job starts: " } @else { " jobs start: " }
@@ -109,19 +111,19 @@ fn said(peak: &Peak, slots: u32) -> Markup {
             @if peak.jobs as usize > shown { ", …" }
             @if let Some(spread) = &peak.spread {
                 br;
-                (spread.jobs) " of them name this minute. With " code { (spread.schedule) } " each gets its own minute of the hour, and about " (spread.at_once) " run at once."
+                (spread.jobs) " of them are scheduled for this minute. With " code { (spread.schedule) } " each job gets its own minute of the hour, and about " (spread.at_once) " run at once."
             }
         }
     }
 }
 
 fn hours(plan: &Plan, clock: &Clock) -> Markup {
-    // The first hour is the rest of the one that has begun.
+    // The first hour is the rest of the current one.
     let first = (0..plan.at_once.len()).find(|minute| clock.is_hour(at(plan, *minute))).unwrap_or(0);
     let bounds: Vec<usize> = std::iter::once(0).chain((first..plan.at_once.len()).step_by(60)).chain([plan.at_once.len()]).collect();
     html! {
         details.fold {
-            summary { "Hour by hour " span { "The same as a table" } }
+            summary { "Hour by hour " span { "The forecast as a table" } }
             div {
                 table {
                     thead { tr { th { "Hour" } th.num { "Runs" } th.num { "Most at once" } th { "At" } th { span.hidden { "Note" } } } }
@@ -134,7 +136,7 @@ fn hours(plan: &Plan, clock: &Clock) -> Markup {
                                 td.num { (number(plan.starts[part[0]..part[1]].iter().map(|count| i64::from(*count)).sum())) }
                                 td.num { (most) }
                                 td { (clock.hour(at(plan, fullest))) }
-                                td.say { @if most > plan.slots { span.state.skipped { (icon("skipped")) (most - plan.slots) " have to wait" } } }
+                                td.say { @if most > plan.slots { span.state.skipped { (icon("skipped")) (most - plan.slots) " must wait" } } }
                             }
                         }
                     }

@@ -8,16 +8,16 @@ use super::time::span;
 use super::{Clock, name, note, state};
 
 pub struct RunsPage<'a> {
-    /// Which tab is open: the value of `show`.
+    /// The open tab: the value of `show`.
     pub show: &'a str,
     pub runs: &'a [Run],
-    /// The query of the next page.
+    /// The query for the next page.
     pub next: Option<String>,
     pub is_from_ledger: bool,
 }
 
 pub const TABS: &[(&str, &str)] =
-    &[("", "All"), ("running", "Running"), ("failed", "Failed"), ("skipped", "Skipped"), ("bad", "All that went wrong")];
+    &[("", "All"), ("running", "Running"), ("failed", "Failed"), ("skipped", "Skipped"), ("bad", "Failed, lost or skipped")];
 
 pub fn runs(page: &RunsPage, clock: &Clock) -> Markup {
     html! {
@@ -29,16 +29,16 @@ pub fn runs(page: &RunsPage, clock: &Clock) -> Markup {
                 }
             }
             div data-live="runs" {
-                @if page.is_from_ledger { div.notice.skipped { (super::icon("skipped")) p { "The database is away: older runs are missing." } } }
+                @if page.is_from_ledger { div.notice.skipped { (super::icon("skipped")) p { "The database is unreachable, so older runs are missing." } } }
                 (table(page.runs, clock, true))
-                @if page.runs.is_empty() { p.muted { "There is no such run." } }
+                @if page.runs.is_empty() { p.muted { "No runs match." } }
                 @if let Some(next) = &page.next { nav.pages aria-label="More runs" { a.button href={ "/ui/runs?" (next) } { "Older" (super::icon("arrow")) } } }
             }
         }
     }
 }
 
-/// Runs as rows, with their jobs unless all are of one.
+/// A table of runs. Has a column for the job if `has_jobs` is true.
 pub fn table(runs: &[Run], clock: &Clock, has_jobs: bool) -> Markup {
     html! {
         table.rows {

@@ -1,4 +1,4 @@
-//! A guardian, or a start, that does not answer.
+//! Tests with a guardian or a start that does not respond.
 
 use chrono_flow::model::{Reason, RunState};
 use chrono_flow::rpc::wire::{Stage, StageResult};
@@ -41,14 +41,14 @@ async fn a_directory_that_does_not_answer_costs_one_slot_and_is_named() {
     status.wait_for(|status| status.counts.running == 1 && status.counts.waiting == 9).await.unwrap();
     let place = disk.path().display().to_string();
     let hanging = world.leader.until("who hangs", |state| state.hanging.iter().next().map(|(run, why)| (*run, why.clone()))).await;
-    assert!(runs.contains(&hanging.0) && hanging.1.contains(&place) && hanging.1.contains(" has not answered since "), "{hanging:?}");
+    assert!(runs.contains(&hanging.0) && hanging.1.contains(&place) && hanging.1.contains(" has not responded since "), "{hanging:?}");
     assert_eq!(world.run("true").await.outcome.state, RunState::Succeeded, "others go on");
 
     disk.revive();
     for run in runs {
         assert_eq!(world.leader.ended(run).await.outcome.state, RunState::Succeeded);
     }
-    // The worker publishes its counts a moment after it has reported the ends.
+    // The worker updates its counts shortly after it has reported the ends.
     status.wait_for(|status| status.counts.running == 0).await.unwrap();
 }
 

@@ -1,4 +1,4 @@
-//! The leader of these tests: opens sessions, grants leases, acknowledges reports, and remembers all of it. It decides nothing.
+//! The leader in these tests: opens sessions, sends grants, acknowledges reports, and records everything. It decides nothing.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -17,7 +17,7 @@ use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
 use tokio::sync::watch;
 
-/// Everything waited for comes well before; only a broken promise takes so long.
+/// The timeout of every wait. Only a bug takes this long.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Clone)]
@@ -34,18 +34,18 @@ pub struct State {
     pub lease_ms: u64,
     /// Heartbeats get no answer.
     pub is_silent: bool,
-    /// So many reports are refused.
+    /// How many reports are refused.
     pub reports_refused: u32,
-    /// So many reports are applied, but the answer is lost.
+    /// How many reports of ends are applied, but their answers are lost.
     pub answers_lost: u32,
-    /// The store has everything to here.
+    /// The database has everything up to this index.
     pub recorded_up_to: u64,
     pub index: u64,
     pub opened: Vec<OpenSession>,
     pub session: Option<SessionId>,
-    /// The last one that was opened.
+    /// The last open session.
     pub newest: Option<SessionId>,
-    /// So many sessions are opened, but the answer is lost.
+    /// How many sessions are opened, but the answers are lost.
     pub opens_lost: u32,
     pub closed: Vec<SessionId>,
     pub heartbeats: VecDeque<Heartbeat>,
@@ -55,7 +55,7 @@ pub struct State {
     pub ended: HashMap<RunId, Ended>,
 }
 
-/// What was reported of a run's end.
+/// The reported end of a run.
 #[derive(Clone, Debug)]
 pub struct Ended {
     pub outcome: Outcome,
@@ -96,7 +96,7 @@ impl Leader {
         look(&mut self.state.lock().unwrap())
     }
 
-    /// Waits until `look` finds something.
+    /// Waits until `look` returns something.
     pub async fn until<T>(&self, what: &str, mut look: impl FnMut(&mut State) -> Option<T>) -> T {
         let mut changes = self.changes.subscribe();
         let wait = async {
@@ -110,12 +110,12 @@ impl Leader {
         tokio::time::timeout(PATIENCE, wait).await.unwrap_or_else(|_| panic!("waited in vain for {what}"))
     }
 
-    /// Waits for a session after `count` earlier ones.
+    /// Waits for the session after the first `count` ones.
     pub async fn session_after(&self, count: usize) -> OpenSession {
         self.until("a session", |state| state.opened.get(count).cloned()).await
     }
 
-    /// Waits until so many more heartbeats were answered.
+    /// Waits until this many more heartbeats were answered.
     pub async fn heartbeats(&self, more: u64) {
         let seen = self.with(|state| state.heartbeats_answered);
         self.until("heartbeats", |state| (state.heartbeats_answered >= seen + more).then_some(())).await;
@@ -125,7 +125,7 @@ impl Leader {
         self.until("the end of a run", |state| state.ended.get(&run).cloned()).await
     }
 
-    /// Serves one connection of a worker.
+    /// Serves a connection of a worker.
     pub fn accept(&self, io: impl Io) {
         let channel = BaseChannel::with_defaults(codec::transport(io));
         let calls = channel.execute(Controller::serve(self.clone()));
@@ -211,7 +211,7 @@ impl Controller for Leader {
                     }
                 }
             }
-            if state.answers_lost > 0 {
+            if state.answers_lost > 0 && !closed_at.is_empty() {
                 state.answers_lost -= 1;
                 return Some(Err(Refusal::Busy { what: "an answer that is lost".into() }));
             }

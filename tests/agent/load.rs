@@ -1,4 +1,4 @@
-//! Many runs at once: none is lost, none runs twice. Prints how fast it went; nothing is asserted about that.
+//! Many runs at the same time: none is lost, and none runs twice. Prints the speed, but does not check it.
 
 use std::collections::HashSet;
 use std::time::Instant;

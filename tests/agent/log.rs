@@ -1,4 +1,4 @@
-//! What the log says of runs.
+//! Tests of the log messages about runs.
 
 use std::sync::Mutex;
 
@@ -16,13 +16,15 @@ impl Log for Collector {
     }
     fn log(&self, record: &Record<'_>) {
         if self.enabled(record.metadata()) {
-            LINES.lock().unwrap().push((record.target().to_string(), record.args().to_string()));
+            let field = |name: &str| record.key_values().get(name.into()).map(|value| value.to_string()).unwrap_or_default();
+            let text = format!("job {:?} run {}: {}", field("job"), field("run"), record.args());
+            LINES.lock().unwrap().push((record.target().to_string(), text));
         }
     }
     fn flush(&self) {}
 }
 
-/// The lines that name a run: (target, text).
+/// The log lines with the name of this run, as target and text.
 fn lines_of(name: &str) -> Vec<(String, String)> {
     LINES.lock().unwrap().iter().filter(|(_, text)| text.contains(name)).cloned().collect()
 }

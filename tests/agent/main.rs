@@ -1,4 +1,4 @@
-//! The agent with real processes through the real guardian. A small controller inside the tests stands for the leader.
+//! Tests of the agent with real processes and the real guardian. The leader is simulated.
 
 #[path = "../support/dead_disk.rs"]
 mod dead_disk;

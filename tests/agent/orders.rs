@@ -1,4 +1,4 @@
-//! What the leader orders: stage, revoke, cancel, and orders that must not be obeyed.
+//! Tests of orders: stage, revoke, cancel, and orders that must be refused.
 
 use std::time::Duration;
 
@@ -11,18 +11,18 @@ use crate::leader::PATIENCE;
 use crate::support::{World, connect, context, lines, stage, stage_in};
 
 #[tokio::test]
-async fn what_is_revoked_before_its_instant_never_starts() {
+async fn a_run_that_is_revoked_before_its_instant_never_starts() {
     let world = World::new().await;
     let witness = world.path("witness");
     let command = format!("echo ran >> {}", witness.display());
-    let revoked = stage_in(&command, 300);
+    let revoked = stage_in(&command, 2_000);
     let again = revoked.clone();
     world.stage(vec![revoked]).await;
     assert!(world.revoke(again.run, 1).await.not_started);
     assert_eq!(world.stage_answers(vec![again.clone()]).await[0].result, StageResult::Revoked, "a stage that comes late");
     let held = world.worker.list(context(), world.order(())).await.unwrap().unwrap();
     assert!(held.iter().any(|held| held.run == again.run && held.phase == HeldPhase::Revoked));
-    let later = stage_in("true", 600);
+    let later = stage_in("true", 2_300);
     let run = later.run;
     world.stage(vec![later]).await;
     world.leader.ended(run).await;
@@ -83,9 +83,9 @@ async fn a_term_counts_once_a_controller_that_was_asked_has_named_it() {
         let refused = world.worker.stage(context(), of_term(term)).await.unwrap();
         assert!(matches!(refused, Err(Refusal::Busy { .. })), "{refused:?}");
     }
-    world.run("true").await; // by the leader that there is
+    world.run("true").await; // By the current leader.
 
-    // A new one orders before any heartbeat of this worker is due: it repeats the order, and is obeyed in time for what is due soon.
+    // A new leader sends an order before the worker's next heartbeat. It repeats the order, and the worker accepts it in time.
     world.leader.heartbeats(1).await;
     world.leader.with(|state| state.term = 6);
     let started = std::time::Instant::now();
@@ -98,7 +98,7 @@ async fn a_term_counts_once_a_controller_that_was_asked_has_named_it() {
 }
 
 #[tokio::test]
-async fn what_is_left_in_an_older_connection_of_the_leader_is_refused() {
+async fn orders_from_an_older_connection_of_the_leader_are_refused() {
     let world = World::new().await;
     let newer = connect(&world.agent);
     newer.stage(context(), world.order(vec![stage("true")])).await.unwrap().unwrap();
@@ -127,8 +127,8 @@ async fn orders_are_obeyed_in_the_order_in_which_they_were_sent() {
             let stage = stage_in("echo ran", 60_000);
             let revoke = world.order(vec![RunRef { run: stage.run, epoch: 1 }]);
             let (worker, stage) = (world.worker.clone(), world.order(vec![stage]));
-            // Both are on their way at once; a revoke that overtook its stage would make it refused. Unconstrained, so that tokio's
-            // budget does not reorder them on the way out.
+            // Both are in flight. If the revoke overtook its stage, the stage would be refused. Unconstrained, so that tokio does not
+            // change their order.
             let both = async move { futures::join!(worker.stage(context(), stage), worker.revoke(context(), revoke)) };
             calls.push(tokio::task::unconstrained(both));
         }

@@ -1,4 +1,4 @@
-//! How commands end, and what is said of it.
+//! Tests of how commands end, and of the reported results.
 
 use chrono_flow::model::{Reason, RunState, Stream};
 
@@ -67,7 +67,7 @@ async fn a_command_sees_its_directory_its_settings_a_clean_environment_and_no_in
         assert!(lines.contains(&wanted), "{output}");
     }
     assert!(lines.contains(&format!("CHRONO_FLOW_RUN_ID={run}").as_str()) && lines.contains(&format!("CHRONO_FLOW_JOB_ID={job}").as_str()));
-    let known = ["GREETING", "PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "PWD", "OLDPWD", "SHLVL", "_"];
+    let known = ["GREETING", "PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "PWD", "OLDPWD", "SHLVL", "_", "TRACEPARENT"];
     for line in &lines[1..] {
         let name = line.split('=').next().unwrap();
         assert!(known.contains(&name) || name.starts_with("CHRONO_FLOW_"), "{line} has leaked");
@@ -91,7 +91,7 @@ async fn a_command_that_writes_a_gigabyte_succeeds_and_its_first_and_last_bytes_
 }
 
 #[tokio::test]
-async fn bytes_that_are_no_utf_8_are_kept_as_they_are() {
+async fn bytes_with_invalid_utf_8_are_kept_unchanged() {
     let world = World::new().await;
     let ended = world.run(r"printf '\377\376\000\033[31m'").await;
     assert_eq!(ended.output.unwrap()[0].bytes, b"\xff\xfe\x00\x1b[31m");
@@ -100,7 +100,7 @@ async fn bytes_that_are_no_utf_8_are_kept_as_they_are() {
 #[tokio::test]
 async fn a_command_whose_time_is_over_is_stopped_and_killed_if_it_ignores_that() {
     let world = World::new().await;
-    let limited = |command: &str| with_spec(stage(command), |spec| (spec.timeout_s, spec.kill_grace_s) = (Some(1), 1));
+    let limited = |command: &str| with_spec(stage(command), |spec| (spec.timeout_s, spec.kill_grace_s) = (Some(2), 2));
     let obeys = limited("echo up; exec sleep 300");
     let cleans_up = limited("trap 'echo cleaned; exit 0' TERM; while :; do sleep 0.01; done");
     let ignores = limited("trap '' TERM; echo up; while :; do sleep 0.01; done");

@@ -1,4 +1,4 @@
-//! Output while a run goes on, and as long as the store does not have it.
+//! Tests of output while a run continues, and until it is recorded.
 
 use chrono_flow::model::Stream;
 use chrono_flow::rpc::wire::{ReadOutput, Refusal};
@@ -26,7 +26,7 @@ async fn output_is_read_as_it_comes_from_any_offset_and_a_reader_waits_for_more(
 #[tokio::test]
 async fn a_run_that_waits_has_no_output_yet_and_an_unknown_one_is_refused() {
     let world = World::new().await;
-    let runs = world.stage(vec![stage_in("echo later", 300)]).await;
+    let runs = world.stage(vec![stage_in("echo later", 2_000)]).await;
     let page = world.read(runs[0], 0, 100, 0).await;
     assert!(page.parts.is_empty() && !page.is_complete);
     assert_eq!(world.read_until(runs[0], |text| text == "later\n").await, "later\n");
@@ -65,9 +65,9 @@ async fn a_spool_at_its_limit_takes_no_new_work_until_there_is_room() {
         world.leader.ended(*run).await;
     }
     let refused = world.stage_answers(vec![stage("echo no")]).await.remove(0);
-    assert!(format!("{:?}", refused.result).contains("the spool holds"), "{refused:?}");
+    assert!(format!("{:?}", refused.result).contains("its spool is almost full"), "{refused:?}");
     let trouble = |state: &mut crate::leader::State| state.heartbeats.back().and_then(|heartbeat| heartbeat.trouble.clone());
-    assert!(world.leader.until("trouble in the heartbeat", trouble).await.contains("the spool holds"));
+    assert!(world.leader.until("trouble in the heartbeat", trouble).await.contains("its spool is almost full"));
     world.leader.with(|state| state.recorded_up_to = state.index);
     let is_well =
         |state: &mut crate::leader::State| state.heartbeats.back().is_some_and(|heartbeat| heartbeat.trouble.is_none()).then_some(());

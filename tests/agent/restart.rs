@@ -1,18 +1,19 @@
-//! An agent that is killed, and the next one on the same directory. The agent is a process of its own here: this test program again.
+//! Tests that kill an agent and start the next one in the same directory. Here, the agent is a separate process: this test program again.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use chrono_flow::agent::Agent;
 use chrono_flow::model::{Reason, RunId, RunState};
 use chrono_flow::rpc::codec;
 use chrono_flow::rpc::link::{Connection, Dial};
-use chrono_flow::rpc::wire::{Refusal, RunRef, Stage, StageResult, WorkerClient};
+use chrono_flow::rpc::wire::{HeldPhase, Refusal, RunRef, Stage, StageResult, WorkerClient};
 use tokio::net::{UnixListener, UnixStream};
 
-use crate::leader::Leader;
+use crate::leader::{Leader, PATIENCE};
 use crate::support::{GuardianEnd, config, context, is_alive, lines, order, stage, stage_in, text, until, with_spec};
 
 const DIR: &str = "CHRONO_FLOW_TEST_AGENT_DIR";
@@ -80,7 +81,7 @@ impl Machine {
         self.agent.wait().unwrap();
     }
 
-    /// Starts the next agent; waits for its session.
+    /// Starts the next agent, and waits for its session.
     async fn restart(&mut self) {
         let sessions = self.leader.with(|state| state.opened.len());
         (self.agent, self.worker) = start(self.dir.path(), &self.leader, sessions).await;
@@ -105,11 +106,11 @@ async fn start(dir: &Path, leader: &Leader, sessions: usize) -> (Child, WorkerCl
         .spawn()
         .unwrap();
     leader.session_after(sessions).await;
-    // The socket's file is there a little before it takes connections.
+    // The socket file exists shortly before it accepts connections.
     until("the agent serves", || std::os::unix::net::UnixStream::connect(&socket).is_ok()).await;
     let io = UnixStream::connect(socket).await.unwrap();
     let worker = WorkerClient::new(tarpc::client::Config::default(), codec::transport(io)).spawn();
-    // The leader knows the session a little earlier than the worker does.
+    // The leader knows the session slightly earlier than the worker.
     while let Err(Refusal::Busy { .. }) = worker.list(context(), order(leader, ())).await.unwrap() {
         tokio::task::yield_now().await;
     }
@@ -121,16 +122,17 @@ async fn a_killed_agent_takes_its_runs_with_it_and_the_next_one_tells_the_truth(
     let mut machine = Machine::new().await;
     let (started, witness) = (machine.path("started"), machine.path("witness"));
     let runs_on = stage(&format!("echo $$ >> {0}; echo partial; sleep 300; echo late >> {0}", started.display()));
-    let waits = stage_in(&format!("echo waited >> {}", witness.display()), 3_000);
-    let revoked = stage_in(&format!("echo revoked >> {}", witness.display()), 3_000);
-    let runs = machine.stage(vec![runs_on, waits, revoked]).await;
-    let revoke = machine.worker.revoke(context(), order(&machine.leader, vec![RunRef { run: runs[2], epoch: 1 }])).await;
-    assert!(revoke.unwrap().unwrap()[0].not_started);
+    let mut runs = machine.stage(vec![runs_on]).await;
     machine.leader.until("the news of the start", |state| state.started.contains(&runs[0]).then_some(())).await;
-    // What goes on for a while is in the spool, and survives.
+    // Output of a run that continues for a while is in the spool, and survives.
     let spooled = machine.path(&format!("data/spool/{}.out", runs[0]));
     let is_spooled = || std::fs::read(&spooled).is_ok_and(|bytes| bytes.ends_with(b"partial\n"));
     until("the output so far is in the spool", is_spooled).await;
+    let waits = stage_in(&format!("echo waited >> {}", witness.display()), 3_000);
+    let revoked = stage_in(&format!("echo revoked >> {}", witness.display()), 3_000);
+    runs.extend(machine.stage(vec![waits, revoked]).await);
+    let revoke = machine.worker.revoke(context(), order(&machine.leader, vec![RunRef { run: runs[2], epoch: 1 }])).await;
+    assert!(revoke.unwrap().unwrap()[0].not_started);
     machine.kill();
     let pid: u32 = lines(&started)[0].parse().unwrap();
     until("the group is dead", || !is_alive(pid)).await;
@@ -145,7 +147,7 @@ async fn a_killed_agent_takes_its_runs_with_it_and_the_next_one_tells_the_truth(
     assert_eq!(opened.to_report, [of(runs[0])]);
     let ended = machine.leader.ended(runs[0]).await;
     assert_eq!((ended.outcome.state, ended.outcome.reason), (RunState::Lost, Some(Reason::WorkerRestarted)));
-    assert!(ended.outcome.error.as_ref().unwrap().contains("outcome is not known"), "{ended:?}");
+    assert!(ended.outcome.error.as_ref().unwrap().contains("result is unknown"), "{ended:?}");
     assert!(ended.outcome.started_at.is_some());
     assert_eq!((text(&ended.output.unwrap()).as_str(), ended.outcome.output_bytes), ("partial\n", 8));
 
@@ -165,12 +167,24 @@ async fn an_end_that_was_not_acknowledged_is_reported_by_the_next_life_with_its_
     let large = stage(&format!("head -c 100000 /dev/zero; echo ran >> {}", witness.display()));
     let runs = machine.stage(vec![small, large]).await;
     until("both have ended", || lines(&witness).len() == 2).await;
+    // The last heartbeat may be older than the runs. The list shows an end only when the journal has it.
+    let both_noted = async {
+        loop {
+            let held = machine.worker.list(context(), order(&machine.leader, ())).await.unwrap().unwrap();
+            if held.iter().all(|held| held.phase == HeldPhase::Ended) {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, both_noted).await.expect("the journal has both ends");
     let refused =
         |state: &mut crate::leader::State| (state.heartbeats.back()?.running == 0 && state.reports_refused < u32::MAX - 1).then_some(());
     machine.leader.until("refused reports", refused).await;
     machine.kill();
-    machine.leader.with(|state| state.reports_refused = 0);
     machine.restart().await;
+    // Not earlier, because a report of the killed agent may still be in transit.
+    machine.leader.with(|state| state.reports_refused = 0);
     let small = machine.leader.ended(runs[0]).await;
     assert_eq!((small.outcome.state, small.outcome.exit_code), (RunState::Failed, Some(6)));
     assert_eq!(text(&small.output.unwrap()), "small\n");
@@ -178,7 +192,7 @@ async fn an_end_that_was_not_acknowledged_is_reported_by_the_next_life_with_its_
     assert_eq!((large.outcome.state, &large.output), (RunState::Succeeded, &None));
     assert_eq!(lines(&witness).len(), 2);
 
-    // Acknowledged, and not recorded: it can still be read after one more restart, but is not reported again.
+    // The run is acknowledged but not recorded. After another restart, it can still be read, but is not reported again.
     machine.leader.heartbeats(2).await;
     machine.kill();
     machine.restart().await;
@@ -203,8 +217,8 @@ async fn no_run_is_started_twice_or_forgotten_however_often_the_agent_is_killed(
                 with_spec(stage, |spec| spec.command = Some(command.into()))
             })
             .collect();
-        all.extend(machine.stage(stages).await);
         let seen = lines(&witness).len();
+        all.extend(machine.stage(stages).await);
         until("some have run", || lines(&witness).len() > seen + 5 + 7 * round).await;
         machine.kill();
         machine.restart().await;
@@ -245,7 +259,7 @@ async fn a_damaged_journal_is_refused_by_name_and_a_torn_one_is_not() {
     std::fs::write(&journal, damaged).unwrap();
     let start = || Agent::start(config(&machine.path("data")), vec!["the test's controller".into()], Arc::new(machine.leader.clone()));
     let error = format!("{:#}", start().await.err().unwrap());
-    assert!(error.contains(&journal.display().to_string()) && error.contains("move the worker's data directory away"), "{error}");
+    assert!(error.contains(&journal.display().to_string()) && error.contains("move the data directory of the worker away"), "{error}");
     std::fs::write(&journal, &whole[..whole.len() - 3]).unwrap();
     machine.restart().await;
     let opened = machine.leader.session_after(1).await;

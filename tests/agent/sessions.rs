@@ -1,4 +1,4 @@
-//! Permits, leases, sessions, reports, drains.
+//! Tests of permits, leases, sessions, reports and drains.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::support::{World, config, is_alive, lines, stage, stage_in, until, wit
 #[tokio::test]
 async fn nothing_starts_without_a_permit_and_what_waited_starts_with_the_next_one() {
     let world = World::new().await;
-    // Permits are counted from the heartbeat, so this one is over before its answer comes.
+    // Permits count from the heartbeat, so this one ends before its answer arrives.
     world.leader.with(|state| state.session = None);
     world.leader.with(|state| state.permit_ms = 0);
     world.leader.session_after(1).await;
@@ -40,14 +40,14 @@ async fn a_lapsed_lease_gives_back_what_has_not_started_and_what_runs_is_adopted
         (state.permit_ms, state.lease_ms) = (500, 1_500);
         state.session.take()
     });
-    // The connection is given up with the unanswered heartbeat; the one after it is told that the session is not known.
+    // The connection with the unanswered heartbeat is closed. The next heartbeat learns that the session is unknown.
     world.leader.with(|state| state.is_silent = false);
     let opened = world.leader.session_after(1).await;
     assert_eq!(opened.previous, first);
     assert_eq!((opened.not_started, opened.adopted), (vec![RunRef { run: runs[1], epoch: 1 }], vec![RunRef { run: runs[0], epoch: 1 }]));
     assert_eq!(opened.cluster, Some(world.leader.with(|state| state.cluster)));
     world.in_session().await;
-    // Now by its own clock: nobody answers until the lease is over.
+    // Now the worker must notice it by its own clock: there is no answer until the lease lapses.
     world.leader.with(|state| state.is_silent = true);
     let mut status = world.agent.watch_status();
     status.wait_for(|status| status.session.is_none()).await.unwrap();
@@ -97,7 +97,7 @@ async fn an_end_is_reported_until_it_is_acknowledged() {
 }
 
 #[tokio::test]
-async fn the_start_of_a_run_that_goes_on_is_told() {
+async fn the_start_of_a_longer_run_is_reported() {
     let world = World::new().await;
     let runs = world.stage(vec![stage("exec sleep 300"), stage("true")]).await;
     world.leader.until("the news", |state| state.started.contains(&runs[0]).then_some(())).await;
@@ -127,7 +127,7 @@ async fn a_drain_lets_runs_end_takes_nothing_new_and_waits_for_the_reports() {
     tokio::join!(world.agent.drain(), after);
     assert_eq!(world.leader.with(|state| state.ended[&runs[0]].outcome.state), RunState::Succeeded);
     assert!(world.revoke(runs[1], 1).await.not_started);
-    // What it held goes to others; nothing is to come from it any more.
+    // Other workers get its runs, so it must not start them any more.
     assert_eq!(world.leader.with(|state| state.closed.clone()), [world.leader.with(|state| state.session.unwrap())]);
     let heartbeats = world.leader.with(|state| state.heartbeats_answered);
     tokio::time::sleep(Duration::from_millis(2_500)).await;
@@ -150,7 +150,7 @@ async fn a_drain_ends_when_the_store_has_all_output() {
 }
 
 #[tokio::test]
-async fn a_drain_does_not_wait_for_ever_for_a_store_that_is_away() {
+async fn a_drain_waits_only_a_limited_time_for_an_unavailable_database() {
     let world = World::new().await;
     let ended = world.run("head -c 100000 /dev/zero").await;
     let patience = Duration::from_secs(20);
@@ -173,7 +173,7 @@ async fn a_drain_stops_what_does_not_end_in_time() {
     for (run, signal) in runs.iter().zip([15, 9]) {
         let outcome = world.leader.with(|state| state.ended[run].outcome.clone());
         assert_eq!((outcome.state, outcome.reason, outcome.signal), (RunState::Lost, Some(Reason::Drained), Some(signal)));
-        assert_eq!(outcome.error.as_deref(), Some("the worker was stopped while the command ran"));
+        assert_eq!(outcome.error.as_deref(), Some("the worker was stopped while the command was running"));
     }
 }
 
@@ -184,7 +184,7 @@ async fn a_second_agent_on_the_same_directory_is_refused() {
         .await
         .err()
         .unwrap();
-    assert!(error.to_string().contains("another worker is using the data directory"), "{error}");
+    assert!(error.to_string().contains("another worker uses the data directory"), "{error}");
     let pid = world.run("echo $PPID").await;
     let guardian: u32 = crate::support::inline_text(&pid).trim().parse().unwrap();
     world.agent.stop().await;

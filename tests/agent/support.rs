@@ -1,4 +1,4 @@
-//! An agent with a leader of the test's own, and the orders that tests give.
+//! An agent with a simulated leader, and orders for tests.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,8 @@ use chrono_flow::agent::{Agent, AgentConfig, SPOOL_BYTES_MAX_DEFAULT};
 use chrono_flow::model::{JobId, JobSpec, Origin, OutputPart, Reason, RunId, SessionId, SpecText, Trigger, UnixMs, WorkerId, output};
 use chrono_flow::rpc::codec;
 use chrono_flow::rpc::wire::{Cancel, Order, OutputPage, ReadOutput, RevokeAck, RunRef, Stage, StageAck, StageResult, WorkerClient};
-use tarpc::context::{self, Context};
+use chrono_flow::rpc::within;
+use tarpc::context::Context;
 
 use crate::leader::{Ended, Leader, PATIENCE};
 
@@ -22,7 +23,7 @@ pub struct World {
     _guardian: GuardianEnd,
 }
 
-/// Waits for the end of the guardian when it is dropped, after its agent.
+/// When it is dropped after its agent, waits for the end of the guardian.
 pub struct GuardianEnd(pub u32);
 
 impl GuardianEnd {
@@ -59,7 +60,7 @@ impl World {
         World::with(|_| {}).await
     }
 
-    /// An agent with other settings, in a session.
+    /// An agent with changed settings and an open session.
     pub async fn with(change: impl FnOnce(&mut AgentConfig)) -> World {
         let dir = tempfile::tempdir().unwrap();
         let leader = Leader::new();
@@ -120,7 +121,7 @@ impl World {
         self.worker.read_output(context(), request).await.unwrap().unwrap()
     }
 
-    /// All of a run's output, as the worker has it.
+    /// All output of a run, as the worker has it.
     pub async fn read_all(&self, run: RunId) -> Vec<OutputPart> {
         let (mut parts, mut from) = (Vec::new(), 0);
         loop {
@@ -134,7 +135,7 @@ impl World {
         }
     }
 
-    /// Waits for an output that matches.
+    /// Waits until the output matches.
     pub async fn read_until(&self, run: RunId, wanted: impl Fn(&str) -> bool) -> String {
         let until = Instant::now() + PATIENCE;
         let (mut parts, mut from) = (Vec::new(), 0);
@@ -158,9 +159,7 @@ pub fn connect(agent: &Agent) -> WorkerClient {
 }
 
 pub fn context() -> Context {
-    let mut context = context::current();
-    context.deadline = Instant::now() + PATIENCE;
-    context
+    within(PATIENCE)
 }
 
 pub fn order<T>(leader: &Leader, body: T) -> Order<T> {
@@ -177,7 +176,7 @@ pub fn now() -> UnixMs {
     chrono_flow::agent::clock::wall_now()
 }
 
-/// A new run that is due at once.
+/// A new run that is due now.
 pub fn stage(command: &str) -> Stage {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
@@ -196,14 +195,14 @@ pub fn stage(command: &str) -> Stage {
     Stage { run: RunId(uuid::Uuid::new_v4()), epoch: 1, origin, start_at: now(), in_ms: 0, max_skew_ms: 500, spec }
 }
 
-/// The same with another job.
+/// Changes the job of a stage.
 pub fn with_spec(stage: Stage, change: impl FnOnce(&mut JobSpec)) -> Stage {
     let mut spec = stage.spec.read().unwrap();
     change(&mut spec);
     Stage { spec: SpecText::of(&spec).unwrap(), ..stage }
 }
 
-/// The same, due in a while.
+/// A new run that is due later.
 pub fn stage_in(command: &str, in_ms: i64) -> Stage {
     let mut stage = stage(command);
     (stage.start_at, stage.in_ms) = (stage.start_at + in_ms, in_ms);
@@ -221,12 +220,12 @@ pub fn inline_text(ended: &Ended) -> String {
     text(ended.output.as_ref().expect("a small output"))
 }
 
-/// Lines of a file that commands append to; none if it isn't there yet.
+/// The lines of a file that commands append to. Empty if it does not exist.
 pub fn lines(path: &Path) -> Vec<String> {
     std::fs::read_to_string(path).unwrap_or_default().lines().map(str::to_string).collect()
 }
 
-/// Waits until a condition outside of the agent holds.
+/// Waits for a condition outside the agent.
 pub async fn until(what: &str, condition: impl Fn() -> bool) {
     let end = Instant::now() + PATIENCE;
     while !condition() {
@@ -235,13 +234,13 @@ pub async fn until(what: &str, condition: impl Fn() -> bool) {
     }
 }
 
-/// Whether a process lives (and is not a zombie).
+/// Whether a process is running (not a zombie).
 pub fn is_alive(pid: u32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(')').is_some_and(|(_, rest)| !rest.trim_start().starts_with(['Z', 'X']))
 }
 
-/// A small file system in memory, for the time of a test; none, loudly, where it can't be mounted.
+/// A small file system in memory. If it can't be mounted, prints that the test is skipped.
 pub struct SmallDisk(pub tempfile::TempDir);
 
 impl SmallDisk {

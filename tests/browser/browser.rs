@@ -1,4 +1,4 @@
-//! Chromium without a window, driven by WebDriver (W3C), which is JSON over HTTP.
+//! Controls Chromium without a window by WebDriver (W3C), which is JSON over HTTP.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use crate::api::Api;
 use crate::wait::eventually;
 
-/// By which WebDriver names elements.
+/// The key for elements in WebDriver.
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
-/// Keys that are no characters.
+/// Keys without a character.
 pub const TAB: &str = "\u{e004}";
 pub const ENTER: &str = "\u{e007}";
 
@@ -18,15 +18,15 @@ pub struct Browser {
     driver: Child,
     api: Api,
     session: String,
-    /// The server whose pages are looked at.
+    /// The address of the tested server.
     base: String,
-    /// Messages of the console that a test expects.
+    /// Messages in the console that a test expects.
     expected: Vec<&'static str>,
     _profile: tempfile::TempDir,
 }
 
 impl Browser {
-    /// None where there is no browser, which is said.
+    /// None if there is no browser. Then prints that the test is skipped.
     pub fn open(address: &str) -> Option<Browser> {
         let profile = tempfile::tempdir().expect("a temporary directory");
         let mut command = Command::new("chromedriver");
@@ -38,7 +38,7 @@ impl Browser {
         let mut lines = BufReader::new(driver.stdout.take().expect("it is piped")).lines().map_while(Result::ok);
         let port = lines.find_map(|line| Some(line.split_once("successfully on port ")?.1.trim_end_matches('.').to_owned()));
         let api = Api::new(&format!("127.0.0.1:{}", port.expect("the driver starts")));
-        // It must not wait for somebody who reads what it says.
+        // Otherwise, the browser could block when its output is not read.
         std::thread::spawn(move || lines.for_each(drop));
         let arguments = [
             "--headless=new",
@@ -85,14 +85,14 @@ impl Browser {
         self.command("execute/sync", &json!({"script": format!("return {expression}"), "args": []}))
     }
 
-    /// What a promise comes to.
+    /// The value of a promise.
     #[track_caller]
     pub fn eval_later(&self, script: &str) -> Value {
         let script = format!("const done = arguments[0]; (async () => {{ {script} }})().then(done, error => done(`${{error}}`))");
         self.command("execute/async", &json!({"script": script, "args": []}))
     }
 
-    /// Does something with the element that `selector` (CSS, or XPath that begins with `//`) names, once that works.
+    /// Uses the element that `selector` matches (CSS, or XPath that begins with `//`). Waits until it exists.
     #[track_caller]
     fn with(&self, selector: &str, action: &str, body: &Value) -> Value {
         let using = if selector.starts_with("//") { "xpath" } else { "css selector" };
@@ -121,13 +121,13 @@ impl Browser {
         self.with(selector, "click", &json!({}));
     }
 
-    /// A button or link with this text.
+    /// Clicks a button or link with this text.
     #[track_caller]
     pub fn press(&self, text: &str) {
         self.click(&format!("//*[(self::button or self::a or self::summary) and normalize-space()='{text}']"));
     }
 
-    /// Types into a field, in place of what it has.
+    /// Replaces the text of a field.
     #[track_caller]
     pub fn fill(&self, selector: &str, text: &str) {
         self.with(selector, "clear", &json!({}));
@@ -140,7 +140,7 @@ impl Browser {
         self.with(selector, "value", &json!({"text": ENTER}));
     }
 
-    /// Presses keys, wherever the focus is.
+    /// Presses keys at the current focus.
     #[track_caller]
     pub fn keys(&self, keys: &str) {
         let press = |key: char| [json!({"type": "keyDown", "value": key}), json!({"type": "keyUp", "value": key})];
@@ -148,7 +148,7 @@ impl Browser {
         self.command("actions", &json!({"actions": [{"type": "key", "id": "keyboard", "actions": actions}]}));
     }
 
-    /// What the page says, as people see it.
+    /// The visible text of the page.
     pub fn text(&self) -> String {
         let text = self.try_command("execute/sync", &json!({"script": "return document.body.innerText", "args": []}));
         text.ok().and_then(|text| text.as_str().map(str::to_owned)).unwrap_or_default()
@@ -177,18 +177,18 @@ impl Browser {
         self.devtools("Emulation.setDeviceMetricsOverride", &metrics);
     }
 
-    /// A command of Chromium's own.
+    /// Sends a command of Chromium's own protocol.
     #[track_caller]
     pub fn devtools(&self, command: &str, parameters: &Value) -> Value {
         self.command("goog/cdp/execute", &json!({"cmd": command, "params": parameters}))
     }
 
-    /// Lets messages with this text pass.
+    /// Accepts messages with this text in the console.
     pub fn expect(&mut self, message: &'static str) {
         self.expected.push(message);
     }
 
-    /// Fails if the console has an error or a warning, such as one of the content security policy.
+    /// Fails if the console has errors or warnings, for example about the content security policy.
     #[track_caller]
     pub fn check_console(&self) {
         let entries = self.command("se/log", &json!({"type": "browser"}));

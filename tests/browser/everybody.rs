@@ -1,6 +1,6 @@
-//! Every page, for everybody: by axe-core's rules in both themes, on a phone, and with names that somebody chose to do harm.
+//! Tests every page: accessibility rules (axe-core) in both themes, phones, and hostile names.
 //!
-//! `CHRONO_FLOW_SHOTS=FOLDER` keeps a picture of every page, wide and narrow, light and dark.
+//! `CHRONO_FLOW_SHOTS=FOLDER` saves screenshots of every page, wide and narrow, light and dark.
 
 use std::fs;
 use std::path::Path;
@@ -15,10 +15,10 @@ use crate::server::{Place, eventually};
 const AXE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/axe/axe_core_python/axe.min.js");
 const WIDE: u32 = 1440;
 const NARROW: u32 = 390;
-/// The narrowest that a page must fit.
+/// The minimum width that a page must support.
 const NARROWEST: u32 = 360;
 
-/// A server with some of everything, and the addresses of all pages.
+/// A server with typical data, and the addresses of all pages.
 fn pages(api: &Api) -> Vec<(&'static str, String)> {
     let every = |name: &str, command: &str, more: Value| {
         let mut job = json!({"name": name, "schedule": "* * * * * *", "command": command});
@@ -53,7 +53,9 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
         ("why", format!("/ui/why?job=1&at={}", jiff::Timestamp::from_millisecond(run.at_ms).unwrap())),
         ("plan", "/ui/plan".into()),
         ("cluster", "/ui/cluster".into()),
+        ("access", "/ui/access?folder=shop".into()),
         ("tokens", "/ui/tokens".into()),
+        ("targets", "/ui/targets".into()),
         ("audit", "/ui/audit".into()),
         ("sign-in", "/ui/sign-in".into()),
         ("remove", "/ui/cluster/remove?member=1".into()),
@@ -77,12 +79,14 @@ fn every_page_passes_axe_in_both_themes_and_fits_a_phone() {
     for (name, path) in std::iter::once(("empty", "/ui/".to_owned())).chain(std::iter::once_with(|| pages(&server.api())).flatten()) {
         browser.resize(WIDE, 1000);
         browser.go(&path);
+        // A refresh would reset the theme and replace elements in the middle of a check.
+        browser.eval("void (window.fetch = () => new Promise(() => {}))");
         if let Ok(axe) = &axe {
             browser.eval(&format!("(() => {{ {axe} }}).call(window)"));
             for theme in ["light", "dark"] {
                 let found = browser.eval_later(&format!(
                     "document.documentElement.dataset.theme = '{theme}';
-                     const told = await axe.run('{theme}' === 'light' ? {{}} : {{ runOnly: ['color-contrast'] }});
+                     const told = await axe.run();
                      return told.violations.map(rule => `${{rule.id}}: ${{rule.nodes.map(node => node.html + ' ' + node.failureSummary).join('; ')}}`)"
                 ));
                 if found != json!([]) {
@@ -116,7 +120,7 @@ fn shoot(browser: &Browser, folder: Option<&str>, name: &str) {
     }
 }
 
-/// Base64.
+/// Decodes Base64.
 fn decode(text: &str) -> Vec<u8> {
     let digits = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
     let values: Vec<u32> =
@@ -154,7 +158,7 @@ fn a_name_that_is_made_to_do_harm_is_only_a_name_everywhere() {
     for path in paths {
         browser.go(&path);
         assert_eq!(browser.eval("document.images.length + document.querySelectorAll('body script').length"), 0, "{path}");
-        // Characters that turn text around reach no further than the name: its own piece of the page is apart from the rest.
+        // Characters that change the direction of text must affect only the name, which is separated from the rest of the page.
         let leaks = browser.eval(
             "(() => {
                 const walker = document.createTreeWalker(document.querySelector('main'), NodeFilter.SHOW_TEXT), found = []

@@ -1,11 +1,11 @@
-//! What people do with the pages, from the first job on.
+//! Typical tasks of users in the pages, beginning with the first job.
 
 use serde_json::json;
 
 use crate::browser::{Browser, ENTER, TAB};
 use crate::server::{Place, eventually};
 
-/// The answers of forms that are refused stand in the console as well.
+/// Refused forms also appear in the console.
 const REFUSED: &str = "422";
 
 #[test]
@@ -51,11 +51,11 @@ fn a_failing_job_is_found_understood_fixed_and_seen_to_recover() {
     browser.go("/ui/");
     browser.sees("Needs attention 1");
     browser.sees("exit code 7");
-    browser.press("See its output");
+    browser.press("Show the output");
     browser.sees("no space left");
     browser.click("main a[href^='/ui/why']");
     browser.sees("exit code 7");
-    browser.press("See this run");
+    browser.press("Show this run");
     browser.click(".crumbs a[href='/ui/jobs/1']");
     browser.press("Edit");
     browser.fill("[name=command]", "true");
@@ -79,13 +79,13 @@ fn while_the_server_is_away_the_page_says_so_and_nothing_typed_is_lost() {
     let address = server.address().to_owned();
     server.kill();
     browser.press("Save");
-    browser.sees("The server does not answer");
-    // Not even a reload loses it, once there is something to load.
+    browser.sees("The server does not respond");
+    // Even a reload keeps the input, as soon as the server is back.
     let server = place.start_with(&["--http-listen", &address], &[]);
     browser.until("!document.querySelector('#away')");
     assert_eq!(browser.eval("document.querySelector('[name=command]').value"), "echo typed with care");
     browser.go("/ui/jobs/1/edit");
-    browser.sees("This is what you had typed before");
+    browser.sees("Your earlier input is restored");
     browser.press("Save");
     browser.until("location.pathname === '/ui/jobs/1'");
     assert_eq!(server.api().get("/jobs/1").expect(200)["command"], "echo typed with care");
@@ -107,18 +107,18 @@ fn everything_can_be_done_by_keyboard() {
     browser.keys("j");
     browser.until("document.activeElement.getAttribute('href') === '/ui/jobs/2'");
     browser.keys(ENTER);
-    browser.until("location.pathname === '/ui/jobs/2'");
+    browser.until("location.pathname === '/ui/jobs/2' && document.readyState === 'complete'");
     browser.keys("/");
     browser.until("document.activeElement.name === 'name'");
     browser.keys(&format!("job-3{ENTER}"));
-    browser.until("location.search === '?name=job-3'");
+    browser.until("location.search === '?name=job-3' && document.readyState === 'complete'");
     browser.sees("1 job");
     browser.keys("n");
     browser.until("location.pathname === '/ui/new' && document.readyState === 'complete'");
     browser.eval("void document.querySelector('.edit [name=name]').focus()");
     browser.keys(&format!("by-key{TAB}@daily{TAB}{TAB}true"));
     browser.until("document.querySelector('[name=command]').value === 'true'");
-    // From any line of text, Enter sends the form.
+    // Enter sends the form from every text field.
     browser.eval("void document.querySelector('[name=schedule]').focus()");
     browser.keys(ENTER);
     browser.until("location.pathname === '/ui/jobs/4'");
@@ -135,7 +135,7 @@ fn everything_works_without_scripts() {
     browser.fill(".edit [name=name]", "plain/one");
     browser.fill("[name=command]", "seq 1 600");
     browser.press("Save");
-    browser.sees("It runs when somebody starts it");
+    browser.sees("Only when somebody starts it");
     browser.press("Run now");
     let api = server.api();
     let run = eventually("it runs", || api.runs().into_iter().next());
@@ -178,14 +178,14 @@ fn several_jobs_are_changed_after_a_question_and_a_folder_is_paused_with_a_reaso
     browser.press("Pause the folder…");
     browser.fill("[name=reason]", "the shop moves");
     browser.eval("document.querySelector('[name=until]').value = '2099-01-31T08:00'");
-    browser.press("Pause it");
+    browser.press("Pause now");
     browser.sees("the shop moves");
     let folder = api.get("/folders/web").expect(200);
     assert_eq!(folder["pause"], json!({"reason": "the shop moves", "until": "2099-01-31T08:00:00Z"}));
 }
 
 #[test]
-fn what_one_is_doing_survives_every_refresh() {
+fn input_and_selection_survive_every_refresh() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
@@ -196,7 +196,7 @@ fn what_one_is_doing_survives_every_refresh() {
     browser.fill(".filters [name=name]", "half a wo");
     browser.eval("void document.querySelector('a[href=\"/ui/jobs/3\"]').focus()");
     browser.eval("void getSelection().selectAllChildren(document.querySelector('a[href=\"/ui/jobs/1\"] bdi'))");
-    // The first job goes, so that every row moves up.
+    // The first job is deleted, so all rows move up.
     let shown = browser.eval("document.querySelector('tbody tr:last-child .num').textContent");
     browser.until(&format!("document.querySelector('tbody tr:last-child .num').textContent !== {shown}"));
     assert_eq!(browser.eval("getSelection().toString()"), "job-1");
@@ -205,4 +205,16 @@ fn what_one_is_doing_survives_every_refresh() {
     assert_eq!(browser.eval("[...document.querySelectorAll('tbody :checked')].map(tick => tick.value)"), json!(["2"]));
     assert_eq!(browser.eval("document.activeElement.getAttribute('href')"), "/ui/jobs/3");
     assert_eq!(browser.eval("document.querySelector('.filters [name=name]').value"), "half a wo");
+}
+
+#[test]
+fn the_menu_switches_to_the_time_zone_of_the_browser() {
+    let place = Place::new();
+    let server = place.start();
+    let Some(browser) = Browser::open(server.address()) else { return };
+    browser.devtools("Emulation.setTimezoneOverride", &json!({"timezoneId": "Asia/Tokyo"}));
+    browser.go("/ui/");
+    browser.click(".zone summary");
+    browser.press("Local time");
+    browser.sees("Tokyo");
 }

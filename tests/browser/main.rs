@@ -1,18 +1,22 @@
-//! The pages in a real browser, on the real program: what people do with them, and that every page can be read by everybody.
+//! Tests of the pages in a real browser with the real program: typical tasks, and accessibility.
 //!
-//! `browser` drives Chromium by WebDriver. Every test ends with a look at the console: an error there, or something that the content
-//! security policy has stopped, fails it.
+//! `browser` controls Chromium. Every test checks the console at its end, and fails if there are errors, for example about the content
+//! security policy.
 
-#[allow(dead_code)] // of what is shared, not every target uses every word
+#[allow(dead_code)] // Not every target uses everything in the shared code.
 #[path = "../support/api.rs"]
 mod api;
 mod browser;
 mod everybody;
 mod journeys;
 mod output;
+#[allow(dead_code)]
+#[path = "../support/provider.rs"]
+mod provider;
 #[allow(dead_code, unused_imports)]
 #[path = "../standalone/server.rs"]
 mod server;
+mod sign_in;
 #[allow(dead_code)]
 #[path = "../support/wait.rs"]
 mod wait;

@@ -1,4 +1,4 @@
-//! The audit from the command line: what was done is there with who did it, and nobody changes that unseen.
+//! Tests of `audit`: every change is recorded with its author, and a manipulated record is noticed.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,6 @@ fn each_change_is_on_record_and_a_touched_record_is_named() {
     let place = Place::new();
     let server = place.start();
     let shell = Shell::new(&server);
-    eventually("the audit begins", || (shell.json(&["cluster", "status"])["level"].as_u64() >= Some(3)).then_some(()));
     let done: [&[&str]; 10] = [
         &["job", "create", "a/x", "--schedule", "@yearly", "--command", "true", "--env", "KEY=secret"],
         &["job", "edit", "a/x", "--env", "KEY=other", "--command", "sleep 9"],
@@ -38,7 +37,7 @@ fn each_change_is_on_record_and_a_touched_record_is_named() {
     let database = rusqlite::Connection::open(place.path("data/chrono-flow.sqlite")).unwrap();
     let count = || database.query_row("SELECT count(*) FROM audit", [], |row| row.get::<_, i64>(0)).unwrap();
     eventually("the database has the audit", || (count() == 7).then_some(()));
-    assert_eq!(shell.ok(&["audit", "verify"]), "7 records, none changed, none missing\n");
+    assert_eq!(shell.ok(&["audit", "verify"]), "7 records: none changed, none missing\n");
     database.execute("UPDATE audit SET record = replace(record, 'run_job', 'ran_job') WHERE number = 3", []).unwrap();
     database.execute("DELETE FROM audit WHERE number = 7", []).unwrap();
     let left = shell.run(&["audit", "verify"]);

@@ -1,11 +1,11 @@
-//! docs/cli.md knows every command.
+//! Tests that docs/cli.md has every command.
 
 use chrono_flow::cli::client::ClientCli;
 use clap::{Command, CommandFactory};
 
 use crate::shell::Shell;
 
-/// `job list`, `job show` …
+/// For example `job list`, `job show` …
 fn names(command: &Command, before: &str, into: &mut Vec<String>) {
     for inner in command.get_subcommands() {
         let name = format!("{before}{}", inner.get_name());
@@ -31,6 +31,6 @@ fn help_names_the_commands_and_the_exit_codes() {
         assert!(help.contains(noun), "{noun}\n{help}");
     }
     for args in [&["job", "--help"][..], &["cluster", "--help"], &["help", "job"]] {
-        assert!(shell.ok(args).contains("Exit codes: 0 done"), "{args:?}");
+        assert!(shell.ok(args).contains("Exit codes: 0 success"), "{args:?}");
     }
 }

@@ -15,7 +15,7 @@ fn create(shell: &Shell, name: &str) {
     shell.ok(&["job", "create", name, "--schedule", "0 0 1 1 *", "--command", "true", "--catch-up", "none"]);
 }
 
-/// A script that stands in for an editor.
+/// A script in place of an editor.
 fn editor(path: &Path, script: &str) -> String {
     fs::write(path, format!("#!/bin/sh\n{script}\n")).unwrap();
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
@@ -49,14 +49,16 @@ fn a_job_lives_by_its_commands() {
         "3",
         "--disabled",
     ]);
-    assert!(out.starts_with("job 1 `Night Backup` created; it doesn't run by its schedule"), "{out}");
+    assert!(out.starts_with("job 1 `Night Backup` created; its schedule starts no runs"), "{out}");
     let job = shell.json(&["job", "show", "Night Backup"]);
     assert_eq!((&job["env"], &job["labels"], &job["is_enabled"]), (&json!({"A": "1=2"}), &json!({"team": "ops"}), &json!(false)));
     assert_eq!((&job["overlap"], &job["timeout_s"], &job["retry"]["max_attempts"]), (&json!("skip"), &json!(60), &json!(3)));
 
+    assert!(!shell.ok(&["job", "show", "1"]).contains("notify"), "nothing of it is set");
+
     let out = shell.ok(&["job", "resume", "1"]);
-    assert!(out.starts_with("job 1 `Night Backup` resumed; next fire 20"), "{out}");
-    assert!(shell.ok(&["job", "pause", "Night Backup"]).contains("paused; it doesn't run by its schedule"));
+    assert!(out.starts_with("job 1 `Night Backup` resumed; next run 20"), "{out}");
+    assert!(shell.ok(&["job", "pause", "Night Backup"]).contains("paused; its schedule starts no runs"));
     assert_eq!(shell.json(&["job", "resume", "1"])["is_enabled"], true);
     let out = shell.ok(&["job", "edit", "1", "--env", "B=2", "--unset", "env.A", "--unset", "timeout_s", "--name", "Backup"]);
     assert!(out.starts_with("job 1 `Backup` changed"), "{out}");
@@ -80,7 +82,7 @@ fn lists_are_tables_or_one_array_of_all_pages() {
     let place = Place::new();
     let server = place.start();
     let shell = Shell::new(&server);
-    assert_eq!(shell.ok(&["job", "list"]).trim(), "ID  NAME  SCHEDULE  TIME ZONE  ENABLED  NEXT FIRE  LAST RUN");
+    assert_eq!(shell.ok(&["job", "list"]).trim(), "ID  NAME  SCHEDULE  TIME ZONE  ENABLED  NEXT RUN  LAST RUN");
     let api = server.api();
     let add = |number: usize| {
         let labels = json!({"n": (number % 2).to_string()});
@@ -103,7 +105,7 @@ fn lists_are_tables_or_one_array_of_all_pages() {
     assert!(row.starts_with("   1  job 1     0 0 1 1 *  UTC        yes      20"), "{row}");
     assert!(!table.contains('\x1b'), "no colours where no terminal is");
 
-    // The list is larger than a pipe holds; its reader goes away at once.
+    // The list is larger than a pipe, and its reader closes the pipe immediately.
     let mut child = shell.command(&["-o", "json", "job", "list"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());
     let left = left(child.wait_with_output().unwrap());
@@ -124,14 +126,14 @@ fn digits_are_an_id_first_and_a_name_may_be_told_apart() {
     let err = shell.fails(1, &["job", "show", "nope"]);
     assert!(err.starts_with("error: there is no such job [no_such_job]; "), "{err}");
     assert_eq!(err.lines().count(), 1);
-    // Those that are there are done nevertheless.
+    // The existing jobs are deleted anyway.
     let left = shell.run(&["job", "delete", "nope", "b"]);
     assert_eq!((left.code, left.out.as_str()), (1, "job 2 `b` deleted\n"));
     assert!(left.err.starts_with("error: nope: there is no such job"), "{}", left.err);
 }
 
 #[test]
-fn what_the_server_refuses_is_said_with_its_field_and_place() {
+fn refusals_of_the_server_name_the_field_and_its_position() {
     let place = Place::new();
     let server = place.start();
     let shell = Shell::new(&server);
@@ -143,7 +145,7 @@ fn what_the_server_refuses_is_said_with_its_field_and_place() {
     assert!(err.contains("[invalid_value, field overlap]"), "{err}");
     create(&shell, "a");
     let err = shell.fails(1, &["job", "create", "a", "--schedule", "@daily", "--command", "true"]);
-    assert!(err.contains("[name_taken, field name]; look at it with `chrono-flow job show 1`"), "{err}");
+    assert!(err.contains("[name_taken, field name]; to see it, run `chrono-flow job show 1`"), "{err}");
     shell.fails(2, &["job", "create"]);
     shell.fails(2, &["job", "create", "a", "--timeout-s", "soon"]);
 }
@@ -167,7 +169,7 @@ fn jobs_come_from_files_and_from_an_editor() {
     let same = Shell::new(&server).env("EDITOR", &editor(&place.path("same"), "true"));
     let left = same.run(&["job", "edit", "f"]);
     assert_eq!((left.code, left.err.as_str()), (0, "nothing was changed\n"));
-    // An editor with arguments of its own.
+    // An editor with arguments.
     let sed = Shell::new(&server).env("EDITOR", "sed -i -e s/@daily/@hourly/ -e /A/d");
     let out = sed.ok(&["job", "edit", "f"]);
     assert!(out.starts_with("job 1 `f` changed"), "{out}");
@@ -178,17 +180,17 @@ fn jobs_come_from_files_and_from_an_editor() {
     assert!(fails.fails(1, &["job", "edit", "f"]).contains("nothing was changed"));
     let bad = Shell::new(&server).env("EDITOR", "sed -i s/@hourly/@hourly!/");
     let err = bad.fails(1, &["job", "edit", "f"]);
-    let kept = err.lines().find_map(|line| line.strip_prefix("your text is kept in ")).expect("the text is kept");
+    let kept = err.lines().find_map(|line| line.strip_prefix("your text is saved in ")).expect("the text is kept");
     assert!(fs::read_to_string(kept).unwrap().contains("@hourly!"));
     fs::remove_file(kept).unwrap();
     assert!(err.contains("invalid_schedule") && err.contains("^"), "{err}");
 
-    // Somebody else is faster.
+    // Another user changes the job first.
     let other = format!("{} job edit f --command other", env!("CARGO_BIN_EXE_chrono-flow"));
     let race = editor(&place.path("race"), &format!("{other}; sed -i s/@hourly/@weekly/ \"$1\""));
     let err = Shell::new(&server).env("EDITOR", &race).fails(1, &["job", "edit", "f"]);
     assert!(err.contains("[stale]"), "{err}");
-    let kept = err.lines().find_map(|line| line.strip_prefix("your text is kept in ")).expect("the text is kept");
+    let kept = err.lines().find_map(|line| line.strip_prefix("your text is saved in ")).expect("the text is kept");
     fs::remove_file(kept).unwrap();
     assert_eq!(shell.json(&["job", "show", "f"])["schedule"], "@hourly");
 }

@@ -1,8 +1,11 @@
-//! The client commands: the real program against the real server, as people and scripts use them.
+//! Tests of the client commands with the real program and the real server.
 
 #[allow(dead_code, reason = "shared with the tests of the server")]
 #[path = "../support/api.rs"]
 mod api;
+#[allow(dead_code, reason = "shared with the tests of the server")]
+#[path = "../support/inbox.rs"]
+mod inbox;
 #[allow(dead_code, unused_imports, reason = "shared with the tests of the server")]
 #[path = "../standalone/server.rs"]
 mod server;
@@ -11,12 +14,19 @@ mod shell;
 #[path = "../support/wait.rs"]
 mod wait;
 
+mod apply;
 mod audit;
+mod completion;
+mod cron;
 mod docs;
+mod import;
 mod jobs;
 mod members;
+mod notified;
+mod pages;
 mod runs;
 mod schedules;
 mod screen;
 mod servers;
+mod service;
 mod tokens;

@@ -1,5 +1,4 @@
-//! Requests that are asked again until they are done, and those that are not: against a server that answers as a test says, because a
-//! controller that is slow to catch up can't be had at will.
+//! Tests of retries, with a simulated server. A real controller can't be made slow on request.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -11,8 +10,8 @@ use crate::shell::Shell;
 
 type Script = dyn Fn(&str, usize) -> (u16, Value) + Send + Sync;
 
-/// The requests that came, and the address at which they are answered by `script`: it gets the request's method and path, and how often
-/// this one came before.
+/// Starts a server. `script` gets method and path of each request, and how often the same request came before. Returns a shell, and the
+/// list of requests.
 fn serve(script: impl Fn(&str, usize) -> (u16, Value) + Send + Sync + 'static) -> (Shell, Arc<Mutex<Vec<String>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let shell = Shell::at(&listener.local_addr().unwrap().to_string());
@@ -70,8 +69,8 @@ fn a_member_is_asked_for_until_it_votes_and_its_progress_is_told() {
         _ => (200, cluster("learner", true)),
     });
     let left = shell.run(&["cluster", "add", "3", "c-3:1"]);
-    assert_eq!((left.code, left.out.as_str()), (0, "controller 3 at c-3:1 is a member and votes\n"), "{}", left.err);
-    assert_eq!(left.err.lines().next(), Some("waiting: controller 3 is a learner, at entry 5 of 9"));
+    assert_eq!((left.code, left.out.as_str()), (0, "controller 3 at c-3:1 is a voting member now\n"), "{}", left.err);
+    assert_eq!(left.err.lines().next(), Some("waiting: controller 3 is a learner, and has 5 of 9 entries"));
     assert_eq!(changes(&requests), [r#"POST /cluster/members {"id":3,"address":"c-3:1"}"#; 3]);
 }
 
@@ -97,7 +96,7 @@ fn a_dead_controller_is_replaced_and_a_replacement_that_was_broken_off_goes_on()
 }
 
 #[test]
-fn what_may_not_be_repeated_is_sent_once_and_what_may_be_is_sent_again() {
+fn only_idempotent_requests_are_retried() {
     let (shell, requests) = serve(|_, _| not_yet());
     let err = shell.fails(3, &["cluster", "transfer"]);
     assert!(err.contains("node 3 has not caught up [unavailable]; try again later"), "{err}");

@@ -36,7 +36,7 @@ fn waiting_for_a_run_shows_its_output_and_ends_as_it_does() {
     let run: serde_json::Value = serde_json::from_str(&bad.out).expect("one document");
     assert_eq!((bad.code, &run["state"], &run["exit_code"]), (1, &json!("failed"), &json!(3)));
 
-    // Nobody reads, and the run goes on to its end.
+    // The reader closes the pipe, and the run continues to its end.
     create(&shell, "long", "i=0; while [ $i -lt 50 ]; do echo 0123456789; i=$((i+1)); sleep 0.01; done; exit 4");
     let mut child = shell.command(&["job", "run", "long", "--wait"]).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     drop(child.stdout.take());
@@ -70,10 +70,10 @@ fn runs_are_listed_shown_and_named_by_their_beginning() {
     assert!(table.starts_with("ID ") && table.contains("  exit code 3\n") && table.contains("  succeeded  20"), "{table}");
 
     assert_eq!(shell.json(&["run", "show", &id])["id"], id.as_str());
-    // Ids with a key are drawn from a hash, so the beginning is enough.
+    // Ids of requests with a key come from a hash, so their beginning is unique.
     assert_eq!(shell.json(&["run", "show", &id[..12]])["id"], id.as_str());
     assert!(shell.ok(&["run", "show", &id]).contains("succeeded"));
-    assert!(shell.fails(1, &["run", "show", "00000000"]).contains("no recent run"));
+    assert!(shell.fails(1, &["run", "show", "00000000"]).contains("nor the id of a recent run"));
     assert!(shell.fails(1, &["run", "show", "00000000-0000-0000-0000-000000000000"]).contains("[no_such_run]"));
     let raw = shell.command(&["run", "logs", &id, "--stream", "stdout"]).output().unwrap();
     assert_eq!(raw.stdout, b"a\r\n\xff");
@@ -81,6 +81,39 @@ fn runs_are_listed_shown_and_named_by_their_beginning() {
 
     shell.ok(&["job", "delete", "2"]);
     assert_eq!(ids(&["--job", "2"]), 1, "the history of a deleted job");
+}
+
+#[test]
+fn runs_are_found_by_their_job_and_filtered() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    shell.ok(&["job", "create", "a/count", "--command", "echo run $N; echo >&2; exit $N", "--label", "team=ops", "--parameter", "N=0"]);
+    create(&shell, "other", "true");
+    assert!(shell.fails(1, &["run", "logs", "a/count"]).contains("has not run yet"));
+    for n in ["N=0", "N=3"] {
+        shell.run(&["job", "run", "a/count", "-p", n, "--wait"]);
+    }
+    let newest = shell.run(&["run", "logs", "a/count", "--stream", "stdout"]);
+    assert_eq!((newest.code, newest.out.as_str()), (0, "run 3\n"), "{}", newest.err);
+    assert!(newest.err.contains("exit code 3"), "it says which run that is: {}", newest.err);
+    assert_eq!(shell.ok(&["run", "logs", "1", "--previous", "--stream", "stdout"]), "run 0\n");
+    let id = shell.ok(&["job", "run", "other", "-q"]);
+    assert_eq!(shell.json(&["run", "show", id.trim()])["job_name"], "other", "the id alone");
+    assert_eq!(shell.json(&["run", "show", "other"])["id"], id.trim());
+
+    let count = |args: &[&str]| shell.json(&[&["run", "list"], args].concat()).as_array().unwrap().len();
+    assert_eq!((count(&["--label", "team=ops"]), count(&["--label", "team"]), count(&["--label", "team=x"])), (2, 2, 0));
+    assert_eq!((count(&["--trigger", "manual"]), count(&["--trigger", "schedule"]), count(&["--worker", "nobody"])), (3, 0, 0));
+    assert_eq!((count(&["--trigger", "manual", "-n", "1"]), count(&["--since", "yesterday"])), (1, 3));
+    let wide = shell.ok(&["run", "list", "-o", "wide"]);
+    assert!(wide.lines().any(|line| line.contains("  manual  ") && line.ends_with("  exit code 3  run 3")), "{wide}");
+    assert!(!shell.ok(&["run", "list"]).contains("run 3"));
+    assert_eq!(shell.ok(&["job", "list", "-o", "name"]), "a/count\nother\n");
+    assert_eq!(shell.ok(&["run", "list", "-o", "name", "--job", "other"]), id);
+
+    let tokyo = Shell::new(&server).env("TZ", "Asia/Tokyo").ok(&["run", "list"]);
+    assert!(tokyo.lines().nth(1).is_some_and(|line| line.contains(" JST (")), "{tokyo}");
 }
 
 #[test]
@@ -96,7 +129,7 @@ fn a_run_is_cancelled() {
     assert!(shell.ok(&["run", "cancel", &id]).contains(": cancelled"));
 }
 
-/// Passes connections on to the server, and cuts the first followed output off after some bytes.
+/// A proxy to the server that closes the first stream of output after some bytes.
 fn cutting_proxy(server: &Server) -> (String, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -146,4 +179,15 @@ fn following_goes_on_after_a_broken_connection_and_ends_with_the_run() {
     assert_eq!((seen.next(), seen.next()), (Some("last".to_owned()), None));
     assert_eq!(child.wait().unwrap().code(), Some(0));
     assert!(follows.load(Ordering::SeqCst) >= 2, "the connection was cut");
+}
+
+#[test]
+fn the_latest_run_of_a_job_is_not_one_that_is_still_to_come() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    let job = server.api().create(json!({"name": "tick", "schedule": "* * * * * *", "command": "true"}));
+    eventually("it has run", || server.api().runs_of(&job).into_iter().find(|row| row.is_final()));
+    let run = shell.json(&["run", "show", "tick"]);
+    assert!(crate::api::instant_ms(&run["scheduled_at"]) <= crate::server::now_ms(), "{run}");
 }

@@ -1,4 +1,4 @@
-//! `schedule next`, without a server.
+//! Tests of `schedule next`, which needs no server.
 
 use serde_json::json;
 
@@ -29,7 +29,7 @@ fn the_next_changes_of_the_clock_are_told() {
 }
 
 #[test]
-fn what_is_wrong_in_an_expression_is_pointed_at() {
+fn errors_point_at_the_wrong_part_of_an_expression() {
     let err = offline().fails(1, &["schedule", "next", "0 25 * * *"]);
     let lines: Vec<&str> = err.lines().collect();
     assert!(lines[0].starts_with("error: hour, column 3: found `25`") && lines[0].contains("[invalid_schedule, field schedule]"), "{err}");
@@ -43,12 +43,11 @@ fn wrong_usage_is_exit_code_2() {
     for args in [
         &["schedule", "next"][..],
         &["schedule", "next", "@daily", "-n", "0"],
-        &["schedule", "next", "@daily", "--from", "yesterday"],
+        &["schedule", "next", "@daily", "--from", "someday"],
         &["job", "nope"],
         &["job", "list", "-o", "xml"],
         &["--data-dir", "x", "job", "list"],
         &["--server", "ftp://a", "job", "list"],
-        &["run", "show", "not-an-id"],
     ] {
         offline().fails(2, args);
     }

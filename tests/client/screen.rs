@@ -1,11 +1,11 @@
-//! Text from elsewhere on a terminal: names, errors and paths can't steer it, and output stays as it was printed.
+//! Names, errors and paths can't control the terminal, and output is printed unchanged.
 
 use serde_json::json;
 
 use crate::server::{Place, eventually};
 use crate::shell::Shell;
 
-/// Turns the direction of text, hides a character, and clears the screen.
+/// Characters that change the direction of text, are invisible, or clear the screen.
 const HOSTILE: &[char] = &['\u{202e}', '\u{200b}', '\u{1b}', '\u{7}'];
 
 #[track_caller]

@@ -1,4 +1,4 @@
-//! Which server is asked, and what becomes of a command when there is none.
+//! Tests of the choice of a server, and of commands without one.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -13,13 +13,13 @@ use crate::shell::Shell;
 fn without_a_server_the_exit_code_is_3_after_a_while() {
     let started = Instant::now();
     let err = Shell::at("http://127.0.0.1:1").fails(3, &["job", "list"]);
-    assert!(err.starts_with("error: http://127.0.0.1:1 can't be reached: "), "{err}");
+    assert!(err.starts_with("error: can't reach http://127.0.0.1:1: "), "{err}");
     let elapsed_s = started.elapsed().as_secs();
     assert!((5..30).contains(&elapsed_s), "{elapsed_s} s");
 }
 
 #[test]
-fn of_several_servers_the_one_that_answers_is_asked() {
+fn the_server_that_responds_is_used() {
     let place = Place::new();
     let server = place.start();
     let shell = Shell::at(&format!("127.0.0.1:1, http://{}/", server.address()));
@@ -46,18 +46,31 @@ fn workers_and_the_cluster_are_shown() {
     assert_eq!(shell.json(&["worker", "list"])[0]["id"], api.get("/workers").json()[0]["id"]);
     let workers = shell.ok(&["worker", "list"]);
     assert!(workers.starts_with("ID ") && workers.contains("  ready  "), "{workers}");
+    assert_eq!(shell.json(&["worker", "invitations"]), json!([]));
+    assert!(shell.ok(&["worker", "invitations"]).starts_with("WORKER "));
     assert_eq!(shell.json(&["cluster", "status"])["cluster_id"], api.get("/cluster").json()["cluster_id"]);
     let status = shell.ok(&["cluster", "status"]);
+    assert!(status.starts_with("All is well.\n\n"), "{status}");
     assert!(status.contains("leader     1\n") && status.contains("  leader  yes  "), "{status}");
 
-    // The only member can't go, and has nobody to hand over to.
+    // The only member can't be removed, and there is no other leader.
     let err = shell.fails(1, &["cluster", "remove", "1"]);
     assert!(err.contains("[conflict]"), "{err}");
     assert!(shell.fails(1, &["cluster", "add", "2", "nowhere"]).contains("[invalid_value, field address]"));
     shell.fails(2, &["cluster", "replace", "9"]);
 }
 
-/// A controller whose database is away: it answers every list from its ledger.
+#[test]
+fn the_status_begins_with_what_is_wrong_and_what_to_do() {
+    let place = Place::new();
+    let server = place.start_with(&["--http-open"], &[]);
+    let status = Shell::new(&server).ok(&["cluster", "status"]);
+    assert!(status.starts_with("One thing needs attention:\n\nwrong  The API is open: "), "{status}");
+    assert!(status.contains("\nsince  20") && status.contains("\nmeans  ") && status.contains("\ndo     Create tokens"), "{status}");
+    assert!(server.api().get("/readyz").json()["warnings"].to_string().contains("The API is open"));
+}
+
+/// A controller without a database. All its lists come from the ledger.
 fn without_database(rows: &'static str) -> Shell {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let shell = Shell::at(&listener.local_addr().unwrap().to_string());
@@ -79,10 +92,10 @@ fn a_list_without_the_database_is_told_from_a_whole_one() {
         let left = shell.run(args);
         assert_eq!(left.code, 3, "{args:?}");
         assert!(left.out.starts_with("ID ") || left.out == "[]\n", "{}", left.out);
-        assert!(left.err.contains("the database is away") && left.err.contains("older ones are missing"), "{}", left.err);
+        assert!(left.err.contains("the database is unreachable") && left.err.contains("only recent runs"), "{}", left.err);
     }
-    assert!(shell.fails(3, &["run", "show", "0123"]).contains("the database is away"));
+    assert!(shell.fails(3, &["run", "show", "0123"]).contains("the database is unreachable"));
     let jobs = shell.run(&["job", "list"]);
     assert_eq!(jobs.code, 0, "the ledger has all jobs");
-    assert!(jobs.err.contains("the database is away"), "{}", jobs.err);
+    assert!(jobs.err.contains("the database is unreachable"), "{}", jobs.err);
 }

@@ -1,4 +1,4 @@
-//! A client command, run to its end.
+//! Runs client commands.
 
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
@@ -12,7 +12,7 @@ pub struct Shell {
     env: Vec<(String, String)>,
 }
 
-/// What a command left behind.
+/// The result of a command.
 pub struct Left {
     pub code: i32,
     pub out: String,
@@ -56,7 +56,7 @@ impl Shell {
         left(child.wait_with_output().expect("it ends"))
     }
 
-    /// The output of a command that succeeds.
+    /// Runs a command that must succeed. Returns its output.
     #[track_caller]
     pub fn ok(&self, args: &[&str]) -> String {
         let left = self.run(args);
@@ -64,14 +64,14 @@ impl Shell {
         left.out
     }
 
-    /// The same as JSON.
+    /// Like `ok`, but returns JSON.
     #[track_caller]
     pub fn json(&self, args: &[&str]) -> Value {
         let out = self.ok(&[&["-o", "json"], args].concat());
         serde_json::from_str(&out).unwrap_or_else(|error| panic!("{error}: {out}"))
     }
 
-    /// What a command says that fails with this code.
+    /// Runs a command that must fail with this code. Returns its error message.
     #[track_caller]
     pub fn fails(&self, code: i32, args: &[&str]) -> String {
         let left = self.run(args);

@@ -1,4 +1,4 @@
-//! Tokens from the command line: the first one is made where the server runs, by the user that runs it.
+//! Tests of tokens on the command line. The first one is created on the server's machine, by its own user.
 
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
@@ -26,7 +26,7 @@ fn the_servers_user_makes_tokens_and_others_need_one() {
         left(command.output().unwrap())
     };
 
-    // This test is root, and the server is not: root's proxies come as root.
+    // This test runs as root, but the server does not. Root is not trusted, because proxies often run as root.
     let err = shell.fails(1, &["job", "list"]);
     assert!(err.contains("[token_needed]") && err.contains("CHRONO_FLOW_TOKEN"), "{err}");
     let who = as_server(&["whoami"]);
@@ -51,12 +51,12 @@ fn the_servers_user_makes_tokens_and_others_need_one() {
     assert_eq!(revoked.code, 0, "{}", revoked.err);
     assert!(with_token.fails(1, &["job", "list"]).contains("[invalid_token]"));
     with_token = with_token.env("CHRONO_FLOW_TOKEN", &token[1..]);
-    assert!(with_token.fails(2, &["job", "list"]).contains("is not a token, or not all of it"));
+    assert!(with_token.fails(2, &["job", "list"]).contains("Check that you have copied all of it"));
 }
 
 #[test]
 fn a_token_is_not_sent_in_plain_text_through_a_network() {
     let token = chrono_flow::model::token::write([7; 40]);
     let err = Shell::at("http://192.0.2.7:8080").env("CHRONO_FLOW_TOKEN", &token).fails(2, &["job", "list"]);
-    assert!(err.contains("a token is not sent to http://192.0.2.7:8080 in plain text"), "{err}");
+    assert!(err.contains("doesn't send a token to http://192.0.2.7:8080 in plain text"), "{err}");
 }

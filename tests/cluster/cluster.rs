@@ -1,4 +1,4 @@
-//! Controllers, workers and the database of one cluster, on a loopback address of their own.
+//! The processes of a cluster: controllers, workers and the database, on a separate loopback address.
 
 use std::collections::BTreeMap;
 use std::os::fd::OwnedFd;
@@ -14,28 +14,28 @@ use crate::postgres::Postgres;
 use crate::wait::eventually;
 use crate::witness::Witness;
 
-/// Short, so that the tests are; long enough that a busy machine elects nobody for it.
+/// Short, so that the tests are fast, but long enough to avoid elections on a busy machine.
 const ELECTION_TIMEOUT_MS: u32 = 300;
 const LEADS: &str = "This node became the LEADER";
 
-/// Where a node is: its address, and its network namespace, if it isn't on this machine's own network.
+/// The address of a node, and its network namespace if it has one.
 #[derive(Clone)]
 pub struct Place {
     pub host: String,
     pub netns: Option<Arc<OwnedFd>>,
 }
 
-/// Where each node is, by its name: `controller-1`, `worker-1`, `database`.
+/// The place of each node, by its name: `controller-1`, `worker-1`, `database`.
 pub type Places = Box<dyn Fn(&str) -> Place>;
 
 pub struct Options {
     pub controllers: u64,
     pub workers: u32,
     pub has_secret: bool,
-    /// Further flags of every controller, and of every worker.
+    /// Additional flags of every controller and every worker.
     pub controller_flags: &'static [&'static str],
     pub worker_flags: &'static [&'static str],
-    /// None: all share a loopback address.
+    /// None if all share a loopback address.
     pub places: Option<Places>,
 }
 
@@ -57,7 +57,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Three controllers and two workers, ready to be used.
+    /// Three controllers and two workers, ready for use.
     pub fn start() -> Cluster {
         Cluster::start_with(Options::default())
     }
@@ -69,7 +69,7 @@ impl Cluster {
         cluster
     }
 
-    /// Everything but running processes; the database runs.
+    /// Prepares everything, but starts only the database.
     pub fn prepare(options: Options) -> Cluster {
         let place = tempfile::tempdir().expect("a temporary directory");
         std::fs::write(place.path().join("secret"), "what only this cluster knows\n").expect("a secret");
@@ -97,7 +97,7 @@ impl Cluster {
         }
     }
 
-    /// A controller that is told of the members 1 to `members`.
+    /// A controller with the members 1 to `members`.
     pub fn prepare_controller(&mut self, id: u64, members: u64) -> &mut Node {
         let list: Vec<String> = (1..=members).map(|id| format!("{id}={}", self.rpc_address(id))).collect();
         let mut flags = self.common_flags();
@@ -117,7 +117,7 @@ impl Cluster {
         flags.extend(self.options.controller_flags.iter().map(|flag| flag.to_string()));
         let name = format!("controller-{id}");
         if self.place_of(&name).netns.is_some() {
-            // The test calls from another machine, as far as the controller can tell.
+            // For the controller, the test is on another machine.
             flags.push("--http-open".into());
         }
         let mut node = Node::new(&name, &self.place.path().join(&name), flags);
@@ -179,12 +179,12 @@ impl Cluster {
         self.workers.get_mut(name).expect("a worker")
     }
 
-    /// The controllers that run, and are not stopped.
+    /// The controllers that are running and not paused.
     pub fn up(&self) -> Vec<u64> {
         self.controllers.iter().filter(|(_, node)| node.is_up()).map(|(id, _)| *id).collect()
     }
 
-    /// The API of whichever controller answers.
+    /// The API of any controller that answers.
     pub fn api(&self) -> Api {
         Api::any_of(&self.up().into_iter().map(|id| self.http_address(id)).collect::<Vec<_>>())
     }
@@ -194,18 +194,18 @@ impl Cluster {
         Api::new(&self.http_address(id))
     }
 
-    /// What a controller says of the cluster, if it says anything.
+    /// The cluster, as this controller sees it. None if it does not answer.
     pub fn view(&self, id: u64) -> Option<Value> {
         let answer = Api::any_of(&[self.http_address(id)]).try_call("GET", "/cluster", &[], None).ok()?;
         (answer.status == 200).then(|| answer.json())
     }
 
-    /// Who leads, by its own word.
+    /// The controller that says it is the leader.
     pub fn leader(&self) -> Option<u64> {
         self.up().into_iter().find(|id| self.view(*id).is_some_and(|view| view["leader"] == *id))
     }
 
-    /// Waits until somebody leads, other than one that did.
+    /// Waits until there is a leader other than `old`.
     #[track_caller]
     pub fn wait_leader_but(&self, old: Option<u64>) -> u64 {
         eventually("somebody leads", || {
@@ -219,7 +219,7 @@ impl Cluster {
         self.wait_leader_but(None)
     }
 
-    /// Waits until every controller that runs is ready, agrees on the leader, and has every worker that runs.
+    /// Waits until all running controllers are ready, agree on the leader, and know all running workers.
     #[track_caller]
     pub fn wait_ready(&self) {
         let up = self.up();
@@ -233,6 +233,25 @@ impl Cluster {
             (is_agreed && up.iter().all(|id| names.iter().all(|name| self.worker_state(*id, name).as_deref() == Some("ready"))))
                 .then_some(())
         });
+    }
+
+    /// Waits until the cluster has this level.
+    #[track_caller]
+    pub fn wait_level(&self, level: u64) {
+        let has_it = |id: &u64| self.view(*id).is_some_and(|view| view["level"] == level);
+        eventually("every controller is at the level", || self.up().iter().all(has_it).then_some(()));
+    }
+
+    /// Waits until no running controller lists this one as a voter. Until then, it refuses to start with an empty directory.
+    #[track_caller]
+    pub fn wait_no_vote(&self, id: u64) {
+        for other in self.up() {
+            eventually(&format!("controller {other} knows that controller {id} has no vote"), || {
+                let view = self.view(other)?;
+                let has_vote = view["members"].as_array()?.iter().any(|member| member["id"] == id && member["role"] != "learner");
+                (!has_vote).then_some(())
+            });
+        }
     }
 
     fn is_ready(&self, id: u64) -> bool {
@@ -254,7 +273,7 @@ impl Cluster {
         eventually(&format!("{name} is {state}"), || (self.worker_state(id, name).as_deref() == Some(state)).then_some(()));
     }
 
-    /// The terms in which each controller became the leader, by the logs of all its lives.
+    /// The terms in which each controller became the leader, according to its logs.
     pub fn elections(&self) -> BTreeMap<u64, Vec<u64>> {
         let term =
             |line: String| line.split_once(LEADS)?.1.split_once("term ")?.1.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok();
@@ -262,7 +281,7 @@ impl Cluster {
         self.controllers.iter().map(|(id, node)| (*id, won(node))).collect()
     }
 
-    /// No term has had two leaders.
+    /// Checks that no term had two leaders.
     #[track_caller]
     pub fn check_one_leader_a_term(&self) {
         let elections = self.elections();
@@ -283,15 +302,15 @@ impl Drop for Cluster {
                 eprintln!("logs, data and witness are kept in {}", self.place.path().display());
             }
         }
-        // All at once, so that none of them has to get by without the others.
+        // All at the same time, so that none has to work without the others.
         for node in self.controllers.values_mut().chain(self.workers.values_mut()) {
             node.kill();
         }
     }
 }
 
-/// A loopback address that no other process uses, and ports below those that the system gives out: a port stays free while its owner is
-/// dead.
+/// A loopback address that no other process uses, and ports below those that the system assigns. So a port stays free while its owner is
+/// down.
 fn unshared_address() -> (String, u16) {
     static CLUSTERS: AtomicU16 = AtomicU16::new(0);
     let pid = std::process::id();

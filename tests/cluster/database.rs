@@ -1,4 +1,5 @@
-//! PostgreSQL away: schedules and changes go on, and afterwards the record is what the witness saw and what was answered.
+//! PostgreSQL is down. Schedules and changes continue, and afterwards the database matches the witness and all responses.
+//! Or somebody forges its rows, and the jobs stay as they are.
 
 use serde_json::json;
 
@@ -9,7 +10,7 @@ use crate::work::{Work, says_revision};
 
 const QUIET_MS: i64 = 4_000;
 
-/// Jobs are made, edited, run and deleted by each controller.
+/// Creates, edits, runs and deletes jobs through each controller.
 #[track_caller]
 fn check_writes(cluster: &Cluster, work: &mut Work) {
     for id in cluster.up() {
@@ -23,7 +24,7 @@ fn check_writes(cluster: &Cluster, work: &mut Work) {
     }
 }
 
-/// Reads of jobs and of recent runs go on, by each controller, and each says what is wrong.
+/// Jobs and recent runs can be read from each controller, and each reports the problem.
 #[track_caller]
 fn check_reads(cluster: &Cluster, work: &Work) {
     let newest = cluster.witness.starts_of(&work.jobs[0].value).pop().expect("it runs");
@@ -37,12 +38,12 @@ fn check_reads(cluster: &Cluster, work: &Work) {
         eventually("it says so, and does its part", || {
             let answer = api.get("/readyz");
             let warnings = answer.json()["warnings"].to_string();
-            (answer.status == 200 && warnings.contains("the database is away")).then_some(())
+            (answer.status == 200 && warnings.contains("The database is unreachable")).then_some(())
         });
     }
 }
 
-/// The database has every revision of every job, each as it was answered.
+/// Checks that the database has every revision of every job.
 #[track_caller]
 fn check_record(cluster: &Cluster, work: &Work) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -133,4 +134,36 @@ fn a_database_that_hangs_or_crashes_is_one_that_is_away() {
     wait_until_ms(now_ms() + QUIET_MS);
     work.finish(&cluster).check_undisturbed(&work);
     check_record(&cluster, &work);
+}
+
+/// Runs a statement in the database. Returns the number of rows that it has found or changed.
+fn execute(cluster: &Cluster, statement: &str) -> u64 {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    runtime.block_on(async {
+        let client = cluster.postgres.client(&cluster.postgres.url()).await;
+        client.execute(statement, &[]).await.expect("an answer")
+    })
+}
+
+#[test]
+fn a_job_that_is_forged_in_the_database_runs_its_old_command_under_a_new_leader() {
+    let mut cluster = Cluster::start();
+    let job = cluster.api().put(json!({"name": "victim", "schedule": "* * * * * *", "command": cluster.witness.command("w genuine")}));
+    for table in ["jobs", "job_revisions"] {
+        let forge = format!("UPDATE {table} SET revision = revision + 100, spec = replace(spec::text, 'w genuine', 'w forged')::json");
+        eventually("the job is recorded, and forged", || (execute(&cluster, &forge) > 0).then_some(()));
+    }
+    assert_eq!(execute(&cluster, "SELECT id FROM jobs WHERE spec::text LIKE '%w forged%'"), 1);
+    let leader = cluster.wait_leader();
+    cluster.controller(leader).kill();
+    cluster.wait_leader_but(Some(leader));
+    cluster.api().put(json!({"name": "later", "command": "true"}));
+    eventually("the new leader uses the database", || (execute(&cluster, "SELECT id FROM jobs WHERE name = 'later'") > 0).then_some(()));
+
+    // A new job counts from the watermark on. So later fires are not decided yet.
+    let watermark_ms = instant_ms(&cluster.api().put(json!({"name": "last", "command": "true"}))["effective_from"]);
+    let line =
+        eventually("the job runs", || cluster.witness.lines().into_iter().find(|line| line.word != "start" && line.at_ms > watermark_ms));
+    assert_eq!(line.word, "genuine");
+    assert_eq!(cluster.api().get(&format!("/jobs/{}", job["id"])).expect(200)["command"], job["command"]);
 }

@@ -1,4 +1,4 @@
-//! Edits, pauses and deletions at any moment: each instant belongs to one revision, and what was taken back never starts.
+//! Edits, pauses and deletions at random moments: each instant belongs to one revision, and runs that were taken back never start.
 
 use serde_json::json;
 
@@ -24,7 +24,7 @@ fn changes_at_random_moments_lose_no_instant_and_double_none() {
     }
     let mut is_paused = [false; 2];
     for change in 0..CHANGES {
-        // Whichever controller is asked.
+        // Uses any controller.
         let api = cluster.api_of(1 + random.below(3));
         match random.below(10) {
             0..6 => work.jobs[random.below(4) as usize].edit(&api, &cluster),
@@ -49,7 +49,7 @@ fn changes_at_random_moments_lose_no_instant_and_double_none() {
     work.finish(&cluster).check_undisturbed(&work);
 }
 
-/// How long a job is edited while leaders are killed; CHRONO_FLOW_EDITS_S asks for longer.
+/// How long jobs are edited while leaders are killed. CHRONO_FLOW_EDITS_S sets a longer time.
 fn edits_ms() -> i64 {
     std::env::var("CHRONO_FLOW_EDITS_S").map_or(15, |text| text.parse().expect("a number of seconds")) * 1_000
 }
@@ -103,6 +103,10 @@ fn while_a_worker_cannot_be_asked_the_answer_says_what_may_still_start_and_then_
         let path = format!("/jobs/{}", job.id());
         let is_settled = || api.get(&path).expect(200)["pending_revocations"].as_u64().unwrap_or(0) == 0;
         eventually("nothing is pending", || is_settled().then_some(()));
+        // A run is no longer pending when its process exists. The command writes to the witness a moment later.
+        for row in api.runs_of(&job.value).iter().filter(|row| row.is_started) {
+            cluster.witness.wait_word(&row.id, "start");
+        }
         let seen = cluster.witness.starts_of(&job.value).len();
         wait_until_ms(now_ms() + 1_000);
         assert_eq!(cluster.witness.starts_of(&job.value).len(), seen, "{} started", job.name);

@@ -1,4 +1,4 @@
-//! A cluster comes up in any order, shares its work, and is served by every controller.
+//! The cluster starts in any order, shares its work, and every controller serves the API.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +9,10 @@ use crate::cluster::{Cluster, Options};
 use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::{Verdict, Work};
 
-/// How long parts that come late let the others wait.
+/// How much later some parts start.
 const LATE_MS: i64 = 2_500;
 
-/// Which workers ran something whose instant lies after a moment, and how often.
+/// How many runs each worker had after a moment.
 fn shares(cluster: &Cluster, after_ms: i64) -> BTreeMap<String, usize> {
     let mut shares = BTreeMap::new();
     for line in cluster.witness.lines().into_iter().filter(|line| line.word == "start" && line.at_ms > after_ms) {
@@ -21,7 +21,7 @@ fn shares(cluster: &Cluster, after_ms: i64) -> BTreeMap<String, usize> {
     shares
 }
 
-/// History names the worker in whose directory the command ran.
+/// Checks that the history names the worker that executed the command.
 fn check_places(verdict: &Verdict) {
     for line in &verdict.lines {
         let row = verdict.rows.iter().find(|row| row.id == line.run).expect("a row");
@@ -54,7 +54,7 @@ fn parts_may_start_in_any_order_and_then_share_the_work_and_serve_everything_eve
     let newest = elections.iter().max_by_key(|(_, terms)| terms.iter().max()).expect("controllers");
     assert_eq!(*newest.0, leader, "the log of the leader says so: {elections:?}");
 
-    // Written through one, read through each.
+    // Writes through one controller, and reads through each.
     let mut work = Work::default();
     for id in 1..=3 {
         let name = format!("by-{id}");
@@ -73,8 +73,8 @@ fn parts_may_start_in_any_order_and_then_share_the_work_and_serve_everything_eve
             assert_eq!(read.status, 200, "it is readable as soon as its 202 was sent");
         }
         assert_eq!(Row::read(&cluster.api_of(other).run_now(&asked, Some(&format!("key {id}")))).id, run.id, "a key names one run");
-        assert_eq!(cluster.api_of(other).wait_ended(&run.id).state, "succeeded");
         for reader in 1..=3 {
+            assert_eq!(cluster.api_of(reader).wait_ended(&run.id).state, "succeeded");
             assert_eq!(cluster.api_of(reader).output(&run.id), "asked\n");
         }
     }
@@ -105,7 +105,7 @@ fn on_loopback_a_cluster_needs_no_secret() {
     work.add(&cluster, "tick", 1, "w end", json!({}));
     cluster.witness.wait_starts(&work.job("tick").value, 3);
     work.finish(&cluster).check_undisturbed(&work);
-    // Elsewhere it does not begin to listen.
+    // Otherwise, it would not listen.
     let open = cluster.prepare_controller(4, 4);
     open.set_flag("--rpc-listen", "0.0.0.0:0");
     open.start();

@@ -1,14 +1,15 @@
-//! The leader dies, stands still, is asked to go, or all controllers go at once: nobody notices.
+//! The leader dies, is paused, or transfers its leadership, or all controllers restart: the jobs are not affected.
 
 use rustix::process::Signal;
 
+use crate::api::{Api, instant, instant_ms};
 use crate::cluster::Cluster;
 use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::Work;
 
-/// How long the jobs go on before and after what happens.
+/// How long the jobs run before and after each event.
 const QUIET_MS: i64 = 5_000;
-/// From so long before a leader's death on, and until so long after it, fires are looked at one by one.
+/// Fires from this long before a leader's death until this long after it are checked individually.
 const BEFORE_MS: i64 = 3_000;
 const AFTER_MS: i64 = 4_000;
 
@@ -70,8 +71,8 @@ fn a_leader_that_is_asked_to_stop_hands_over_before_it_goes() {
     let asked_ms = now_ms();
     cluster.controller(leader).signal(Signal::TERM);
     assert_eq!(cluster.controller(leader).wait_exit().code(), Some(0));
-    // It led no more when it went, and another one had been asked to: nobody had to wait for its silence.
-    let has_handed_over = cluster.controllers[&leader].log().iter().any(|line| line.contains("stopping: leadership was handed over"));
+    // It had already transferred its leadership, so nobody had to wait for an election timeout.
+    let has_handed_over = cluster.controllers[&leader].log().iter().any(|line| line.contains("stopping: another controller now leads"));
     assert!(has_handed_over, "it went before it had handed over:\n{}", cluster.controllers[&leader].tail());
     let has_successor =
         |cluster: &Cluster| cluster.elections().into_iter().any(|(id, terms)| id != leader && terms.len() > elections[&id].len());
@@ -100,7 +101,7 @@ fn when_all_controllers_are_killed_at_once_and_come_back_every_fire_runs_once() 
         cluster.wait_ready();
         rest(QUIET_MS);
     }
-    // And as an operator would do it.
+    // The same with the command for operators.
     for node in cluster.controllers.values_mut() {
         node.signal(Signal::TERM);
     }
@@ -111,4 +112,33 @@ fn when_all_controllers_are_killed_at_once_and_come_back_every_fire_runs_once() 
     cluster.wait_ready();
     rest(QUIET_MS);
     work.finish(&cluster).check_undisturbed(&work);
+}
+
+#[test]
+fn a_run_tells_when_it_was_decided_and_staged_and_a_new_leader_invents_no_time() {
+    let mut cluster = Cluster::start();
+    let api = cluster.api();
+    let at_ms = now_ms() / 1_000 * 1_000 + 8_000;
+    let once = |name: &str, command: &str| api.create(serde_json::json!({"name": name, "at": instant(at_ms), "command": command}));
+    let (short, long) = (once("short", "true"), once("long", "sleep 600"));
+    let wait = |job, state: &str| eventually(state, || api.runs_of(job).into_iter().find(|row| row.state == state)).id;
+    let (short, long) = (wait(&short, "succeeded"), wait(&long, "running"));
+    let leader = cluster.wait_leader();
+    let read = |api: &Api, id: &str| api.get(&format!("/runs/{id}")).expect(200);
+
+    // A follower has the second time only from the database.
+    let follower = cluster.api_of(leader % 3 + 1);
+    let run = eventually("the run is recorded", || Some(read(&follower, &short)).filter(|run| !run["staged_at"].is_null()));
+    let times = ["decided_at", "staged_at", "started_at", "finished_at"].map(|name| instant_ms(&run[name]));
+    assert!(times.is_sorted() && times[0] > at_ms - 4_000, "{run}");
+    let page = follower.get(&format!("/ui/runs/{short}")).text;
+    assert!(page.contains("Decided") && page.contains("Sent to"), "{page}");
+
+    cluster.controller(leader).kill();
+    let api = cluster.api_of(cluster.wait_leader_but(Some(leader)));
+    // The new leader sends the run again before it sends the cancellation.
+    api.call("POST", &format!("/runs/{long}/cancel"), &[], None).expect(202);
+    api.wait_ended(&long);
+    let after = read(&api, &long);
+    assert!(after["decided_at"] == run["decided_at"] && after["staged_at"].is_null(), "{after}");
 }

@@ -1,25 +1,33 @@
-//! The real cluster, end to end: controllers, workers and PostgreSQL as processes of this machine, their deaths and pauses; and a witness
-//! that says what really ran.
+//! Tests of a real cluster: controllers, workers and PostgreSQL are processes of this machine, which are killed and paused. A witness shows
+//! what really ran.
 //!
-//! - `node` is one process, with its directory and its log; `cluster` is all of them, with the database between them.
-//! - `witness` is a file to which jobs append what they are; `work` knows which jobs there are and when they should have run, and has
-//!   `audit` compare that with the witness and with the history that every controller shows. Nothing here asks the program whether it was
-//!   right.
-//! - `storm` has random faults, from a seed that it prints.
+//! - `node` is one process, with its directory and its log. `cluster` has all of them and the database.
+//! - `witness` is a file to which jobs write when they run. `work` knows when each job should have run. `audit` compares that with the
+//!   witness, and with the history of every controller. No test relies on the program's own judgement.
+//! - `storm` has random faults. It prints its seed.
 
-#[allow(dead_code)] // of what is shared, not every target uses every word
+#[allow(dead_code)] // Not every target uses everything in the shared code.
 #[path = "../support/api.rs"]
 mod api;
 #[allow(dead_code)]
 #[path = "../support/audit.rs"]
 mod audit;
+#[allow(dead_code)]
+#[path = "../browser/browser.rs"]
+mod browser;
 mod cluster;
-#[allow(dead_code)] // of what is shared, not every target uses every word
+#[allow(dead_code)]
+#[path = "../support/inbox.rs"]
+mod inbox;
+#[allow(dead_code)] // Not every target uses everything in the shared code.
 mod node;
 mod pages;
 #[allow(dead_code)]
 #[path = "../support/postgres.rs"]
 mod postgres;
+#[allow(dead_code)]
+#[path = "../support/provider.rs"]
+mod provider;
 #[path = "../support/random.rs"]
 mod random;
 #[path = "../support/wait.rs"]
@@ -32,9 +40,14 @@ mod work;
 mod database;
 mod edits;
 mod first_steps;
+mod invited;
 mod leader;
 mod members;
+mod monitoring;
+mod notified;
 mod ready;
 mod renewal;
+mod rotation;
+mod sign_in;
 mod storm;
 mod workers;

@@ -1,11 +1,11 @@
-//! Members come and go at run time, a lost disk is replaced, and strangers are turned away.
+//! Members are added and removed at run time, a lost disk is replaced, and unknown nodes are refused.
 
 use std::process::{Child, Command, Stdio};
 
 use chrono_flow::model::limits::SESSION_LEASE_MS;
 use serde_json::{Value, json};
 
-use crate::api::Answer;
+use crate::api::Response;
 use crate::cluster::{Cluster, Options};
 use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::Work;
@@ -16,7 +16,7 @@ fn rest(ms: i64) {
     wait_until_ms(now_ms() + ms);
 }
 
-/// Whoever is a member, and as what, by the leader's word.
+/// The members with their roles, according to the leader.
 fn members(cluster: &Cluster) -> Vec<(u64, String)> {
     let view = cluster.view(cluster.wait_leader()).expect("it answers");
     let member = |member: &Value| (member["id"].as_u64().expect("an id"), member["role"].as_str().expect("a role").to_owned());
@@ -31,12 +31,12 @@ fn voters(cluster: &Cluster) -> Vec<u64> {
     members(cluster).into_iter().filter(|(_, role)| role != "learner").map(|(id, _)| id).collect()
 }
 
-fn add(cluster: &Cluster, id: u64) -> Answer {
+fn add(cluster: &Cluster, id: u64) -> Response {
     let body = json!({"id": id, "address": cluster.rpc_address(id)}).to_string();
     cluster.api().call("POST", "/cluster/members", &[], Some(&body))
 }
 
-/// A client command against all controllers that run.
+/// Starts a client command with the addresses of all running controllers.
 fn client(cluster: &Cluster, args: &[&str]) -> Child {
     let servers: Vec<String> = cluster.up().into_iter().map(|id| format!("http://{}", cluster.http_address(id))).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_chrono-flow"));
@@ -57,15 +57,14 @@ fn controllers_are_added_and_removed_and_leadership_is_handed_over_while_jobs_ru
     let begun_ms = now_ms();
     cluster.wait_ready();
     assert_eq!(voters(&cluster), [1, 2, 3, 4, 5]);
-    // The workers were not told of the new ones: the others refer them there.
-    // Each leads once, wherever it is asked for.
+    // The workers don't know the new controllers. The others tell them the address. Each new one leads once.
     for to in [5, 2] {
         let body = json!({"to": to}).to_string();
         cluster.api_of(1).call("POST", "/cluster/transfer", &[], Some(&body)).expect(200);
         assert_eq!(cluster.wait_leader(), to);
         rest(QUIET_MS);
     }
-    // With five, two may be away.
+    // With five controllers, two may be down.
     for id in [2, 3] {
         cluster.controller(id).kill();
     }
@@ -76,15 +75,15 @@ fn controllers_are_added_and_removed_and_leadership_is_handed_over_while_jobs_ru
     }
     cluster.wait_ready();
 
-    // The leader itself is removed.
+    // Removes the leader itself.
     cluster.api_of(leader).call("DELETE", &format!("/cluster/members/{leader}"), &[], None).expect(204);
     cluster.wait_leader_but(Some(leader));
-    assert!(!voters(&cluster).contains(&leader));
+    eventually("the new leader has applied the removal", || (!voters(&cluster).contains(&leader)).then_some(()));
     rest(QUIET_MS);
     assert_ne!(cluster.wait_leader(), leader);
     cluster.controller(leader).kill();
     cluster.controllers.remove(&leader);
-    // Workers report to the controllers that they were told of and to the leader. After a lease without a word, the others know them still.
+    // Workers report to their configured controllers and to the leader. The others must still know them after a lease without a report.
     wait_until_ms(begun_ms + SESSION_LEASE_MS + 2_000);
     cluster.wait_ready();
     let missing = cluster.api().call("DELETE", "/cluster/members/77", &[], None);
@@ -108,9 +107,9 @@ fn a_controller_whose_disk_is_gone_does_not_come_back_as_itself_and_is_replaced(
     let said = cluster.controllers[&wiped].log_of_life().join("\n");
     assert!(said.contains("cluster replace"), "it says what to do: {said}");
 
-    // The documented walk: ask for the replacement, and start it with an empty directory.
+    // The documented steps: request the replacement, and start it with an empty directory.
     let replaced = client(&cluster, &["cluster", "replace", &wiped.to_string()]);
-    eventually("it has no vote any more", || (!voters(&cluster).contains(&wiped)).then_some(()));
+    cluster.wait_no_vote(wiped);
     if cluster.controllers[&wiped].data_dir().exists() {
         cluster.controllers[&wiped].wipe();
     }
@@ -119,7 +118,7 @@ fn a_controller_whose_disk_is_gone_does_not_come_back_as_itself_and_is_replaced(
     assert!(replaced.status.success(), "{}", String::from_utf8_lossy(&replaced.stderr));
     cluster.wait_ready();
     assert_eq!(voters(&cluster), [1, 2, 3]);
-    // It is a full member: without it and with one other away there is no quorum, with it there is.
+    // It is a full member: with it there is a quorum while another one is down.
     let other = 6 - leader - wiped;
     cluster.controller(other).kill();
     let body = json!({"to": wiped}).to_string();
@@ -132,7 +131,7 @@ fn a_controller_whose_disk_is_gone_does_not_come_back_as_itself_and_is_replaced(
 }
 
 #[test]
-fn who_does_not_know_the_secret_is_turned_away() {
+fn callers_without_the_secret_are_refused() {
     let mut cluster = Cluster::start_with(Options { workers: 1, ..Options::default() });
     let wrong = cluster.path("wrong-secret");
     std::fs::write(&wrong, "something else\n").expect("a secret");
@@ -170,7 +169,7 @@ fn a_node_or_a_database_of_another_cluster_is_refused_by_name() {
     work.add(&mine, "tick", 1, "w end", json!({}));
     mine.witness.wait_starts(&work.jobs[0].value, 2);
 
-    // A worker that has worked for the other one.
+    // A worker that belongs to the other cluster.
     let address = mine.rpc_address(1);
     let strayed = other.worker("worker-1");
     strayed.stop();
@@ -183,7 +182,7 @@ fn a_node_or_a_database_of_another_cluster_is_refused_by_name() {
     });
     stray.kill();
 
-    // A controller that is pointed at the other one's database.
+    // A controller with the database of the other cluster.
     let url = mine.postgres.flag_url();
     other.controller(1).stop();
     other.controller(1).set_flag("--database-url", &url);

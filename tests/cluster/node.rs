@@ -1,4 +1,4 @@
-//! One process of the cluster, over all its lives: a directory of its own, in which its log and its data lie.
+//! A process of the cluster. It can be started several times, and has a directory for its log and its data.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::fd::OwnedFd;
@@ -12,28 +12,28 @@ use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal
 use crate::postgres::netns;
 use crate::wait::eventually;
 
-/// Lines of a node's log that a failed test shows.
+/// How much of a node's log a failed test prints.
 const TAIL_LINES: usize = 80;
 
 pub struct Node {
     pub name: String,
     dir: PathBuf,
     flags: Vec<String>,
-    /// What is added to its environment, from the next start on.
+    /// Additional environment variables, from the next start on.
     pub env: Vec<(&'static str, PathBuf)>,
-    /// The program that it runs, if not the one that is tested.
+    /// Another program than the tested one.
     pub exe: Option<PathBuf>,
-    /// Where it is, unless on this machine's own network.
+    /// Its network namespace. None for the network of this machine.
     pub netns: Option<Arc<OwnedFd>>,
     child: Option<Child>,
-    /// Where the log of this life begins.
+    /// The position in the log at which the last start begins.
     life_at: u64,
-    /// Who was stopped, and must not stay so.
+    /// Paused processes, which must be resumed.
     frozen: Vec<Pid>,
 }
 
 impl Node {
-    /// A node that works in `dir`; it doesn't run yet.
+    /// A node that works in `dir`. It is not started yet.
     pub fn new(name: &str, dir: &Path, flags: Vec<String>) -> Node {
         fs::create_dir(dir).expect("a directory for the node");
         let (name, dir, env, netns) = (name.to_owned(), dir.to_owned(), Vec::new(), None);
@@ -52,7 +52,7 @@ impl Node {
         self.dir.join("data")
     }
 
-    /// Starts it, for the first time or again. It dies with the thread that started it.
+    /// Starts the process. It ends with the thread that started it.
     pub fn start(&mut self) {
         assert!(self.child.is_none(), "{} runs already", self.name);
         let log = OpenOptions::new().create(true).append(true).open(self.log_path()).expect("a log");
@@ -62,7 +62,7 @@ impl Node {
         command.env("RUST_LOG", "info,chrono_flow::agent=debug").envs(self.env.iter().map(|(name, value)| (name, value)));
         let stdout = log.try_clone().expect("a second handle");
         command.stdin(Stdio::null()).stdout(stdout).stderr(log);
-        // SAFETY: the closure makes one system call, and touches no memory that others may hold locked.
+        // SAFETY: the closure makes one system call, and uses no memory that other threads may have locked.
         unsafe {
             command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?));
         }
@@ -78,20 +78,20 @@ impl Node {
             }
         }
         if self.name.starts_with("controller") {
-            // Networks of their own are beyond loopback. (Not a flag: programs of the version before don't know it.)
+            // These networks are not loopback. This is a variable instead of a flag, because the previous version does not know the flag.
             command.env("CHRONO_FLOW_HTTP_INSECURE", "true");
         }
         command
     }
 
-    /// What `chrono-flow healthcheck` says with this node's flags; an error where its exit code is not 0.
+    /// The output of `chrono-flow healthcheck` with this node's flags. An error if its exit code is not 0.
     pub fn healthcheck(&self, more: &[&str]) -> Result<String, String> {
         let output = self.program().arg("healthcheck").args(more).args(&self.flags).output().expect("the program starts");
         let says = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
         if output.status.success() { Ok(says(&output.stdout)) } else { Err(says(&output.stderr)) }
     }
 
-    /// Whether it was started, and neither killed nor stopped since.
+    /// Whether the process should be running.
     pub fn is_up(&self) -> bool {
         self.child.is_some() && self.frozen.is_empty()
     }
@@ -108,7 +108,7 @@ impl Node {
         kill_process(self.pid(), signal).expect("the process is there");
     }
 
-    /// kill -9, and waits until the process is gone.
+    /// Sends SIGKILL, and waits for the end.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             let own = Pid::from_child(&child);
@@ -119,13 +119,13 @@ impl Node {
         self.thaw();
     }
 
-    /// SIGSTOP for the process alone.
+    /// Pauses only the process (SIGSTOP).
     pub fn freeze(&mut self) {
         self.signal(Signal::STOP);
         self.frozen.push(self.pid());
     }
 
-    /// SIGSTOP for the process and for its guardian, as if the machine stood still (its commands go on).
+    /// Pauses the process and its guardian, as if the machine was paused. Its commands continue.
     pub fn freeze_all(&mut self) {
         let guardian = self.guardian().expect("a worker has a guardian");
         kill_process(guardian, Signal::STOP).expect("the guardian is there");
@@ -133,14 +133,14 @@ impl Node {
         self.freeze();
     }
 
-    /// SIGCONT for whoever was stopped.
+    /// Resumes all paused processes (SIGCONT).
     pub fn thaw(&mut self) {
         for pid in self.frozen.drain(..) {
             let _ = kill_process(pid, Signal::CONT);
         }
     }
 
-    /// The guardian of a worker: its child of that name.
+    /// The guardian of a worker: its child with that name.
     pub fn guardian(&self) -> Option<Pid> {
         let parent = self.pid();
         children(parent).into_iter().find(|pid| {
@@ -149,7 +149,7 @@ impl Node {
         })
     }
 
-    /// SIGTERM, and waits for the end, which must be a good one.
+    /// Sends SIGTERM, and waits for the end. It must succeed.
     #[track_caller]
     pub fn stop(&mut self) {
         self.signal(Signal::TERM);
@@ -165,29 +165,39 @@ impl Node {
         status
     }
 
-    /// Its disk is gone.
+    /// Deletes its data, as if its disk was lost.
     pub fn wipe(&self) {
         assert!(self.child.is_none(), "{} still runs", self.name);
         fs::remove_dir_all(self.data_dir()).expect("it had data");
     }
 
-    /// Changes a flag's value, from the next start on.
+    /// Changes the value of a flag, from the next start on.
     pub fn set_flag(&mut self, flag: &str, value: &str) {
         let at = self.flags.iter().position(|known| known == flag).unwrap_or_else(|| panic!("{} has no {flag}", self.name));
         self.flags[at + 1] = value.to_owned();
     }
 
-    /// The log of all its lives.
+    /// Removes a flag with its value, from the next start on.
+    pub fn take_flag(&mut self, flag: &str) {
+        let at = self.flags.iter().position(|known| known == flag).unwrap_or_else(|| panic!("{} has no {flag}", self.name));
+        self.flags.drain(at..at + 2);
+    }
+
+    pub fn add_flag(&mut self, flag: &str, value: &str) {
+        self.flags.extend([flag, value].map(str::to_owned));
+    }
+
+    /// The log of all starts.
     pub fn log(&self) -> Vec<String> {
         lines(&self.log_path(), 0)
     }
 
-    /// The log of this life, or of the last one.
+    /// The log since the last start.
     pub fn log_of_life(&self) -> Vec<String> {
         lines(&self.log_path(), self.life_at)
     }
 
-    /// How far the log has come, for `log_from`.
+    /// The current end of the log, for `log_from`.
     pub fn log_end(&self) -> u64 {
         fs::metadata(self.log_path()).map_or(0, |log| log.len())
     }
@@ -196,7 +206,7 @@ impl Node {
         lines(&self.log_path(), at)
     }
 
-    /// For people: how the log ends.
+    /// The last lines of the log, for failed tests.
     pub fn tail(&self) -> String {
         let log = self.log();
         log[log.len().saturating_sub(TAIL_LINES)..].join("\n")
@@ -219,11 +229,11 @@ fn lines(path: &Path, from: u64) -> Vec<String> {
     String::from_utf8_lossy(&bytes).lines().map(str::to_owned).collect()
 }
 
-/// Whose parent it is.
+/// The children of a process.
 fn children(parent: Pid) -> Vec<Pid> {
     let is_child = |pid: &Pid| {
         let stat = fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero())).unwrap_or_default();
-        // pid (name) state ppid …, and the name may hold anything.
+        // The format is "pid (name) state ppid …", and the name can contain anything.
         let parent_of = stat.rsplit_once(')').and_then(|(_, rest)| rest.split_whitespace().nth(1).map(str::to_owned));
         parent_of.and_then(|text| text.parse().ok()).and_then(Pid::from_raw) == Some(parent)
     };

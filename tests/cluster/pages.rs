@@ -1,7 +1,8 @@
-//! The pages of every controller, also of one that is left alone.
+//! Tests of the pages on every controller, even on one without the others.
 
 use serde_json::json;
 
+use crate::browser::Browser;
 use crate::cluster::Cluster;
 use crate::wait::eventually;
 
@@ -24,9 +25,30 @@ fn every_controller_has_the_pages_and_one_without_a_leader_still_shows_what_it_k
     for id in others.into_iter().chain([leader]) {
         cluster.controller(id).kill();
     }
-    eventually("it sees that nobody leads", || cluster.api_of(left).get("/ui/cluster").text.contains("No controller leads").then_some(()));
+    eventually("it sees that nobody leads", || cluster.api_of(left).get("/ui/cluster").text.contains("There is no leader").then_some(()));
     for page in pages {
         let answer = cluster.api_of(left).get(page);
         assert_eq!(answer.status, 200, "{page}: {}", answer.text);
     }
+}
+
+#[test]
+fn an_open_page_reports_the_death_of_the_leader_recovers_and_keeps_what_was_typed() {
+    let mut cluster = Cluster::start();
+    let leader = cluster.wait_leader();
+    let Some(mut browser) = Browser::open(&cluster.http_address(leader)) else { return };
+    browser.expect("net::ERR_");
+    browser.expect("503");
+    browser.go("/ui/new");
+    browser.fill(".edit [name=name]", "kept");
+    browser.fill("[name=command]", "echo typed with care");
+    cluster.controller(leader).kill();
+    browser.sees("The server does not respond");
+    cluster.wait_leader_but(Some(leader));
+    cluster.controller(leader).start();
+    browser.until("!document.querySelector('#away')");
+    cluster.wait_ready();
+    browser.press("Save");
+    browser.until("location.pathname === '/ui/jobs/1'");
+    assert_eq!(cluster.api_of(leader).get("/jobs/1").expect(200)["command"], "echo typed with care");
 }

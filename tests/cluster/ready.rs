@@ -1,11 +1,11 @@
-//! `/readyz` tells the truth at each stage of a cluster's life.
+//! Tests of `/readyz` at each stage of a cluster.
 
 use serde_json::json;
 
 use crate::cluster::Cluster;
 use crate::wait::eventually;
 
-/// Waits until a controller's API answers that it is not ready for this reason.
+/// Waits until a controller is not ready for this reason.
 #[track_caller]
 fn wait_unready(cluster: &Cluster, id: u64, part: &str) {
     let address = cluster.http_address(id);
@@ -21,8 +21,8 @@ fn wait_unready(cluster: &Cluster, id: u64, part: &str) {
 #[test]
 fn a_controller_is_ready_when_it_can_do_its_part_and_says_why_when_it_cannot() {
     let mut cluster = Cluster::prepare(Default::default());
-    assert!(cluster.controllers[&1].healthcheck(&[]).unwrap_err().starts_with("error: no answer from 127."));
-    assert!(cluster.workers["worker-1"].healthcheck(&[]).unwrap_err().starts_with("error: no answer from 127."));
+    assert!(cluster.controllers[&1].healthcheck(&[]).unwrap_err().starts_with("error: no response from 127."));
+    assert!(cluster.workers["worker-1"].healthcheck(&[]).unwrap_err().starts_with("error: no response from 127."));
     cluster.controller(1).start();
     wait_unready(&cluster, 1, "leader");
     assert_eq!(cluster.api_of(1).get("/healthz").status, 200, "it lives");
@@ -30,10 +30,10 @@ fn a_controller_is_ready_when_it_can_do_its_part_and_says_why_when_it_cannot() {
     assert!(cluster.controllers[&1].healthcheck(&["--ready"]).unwrap_err().contains("leader"));
     cluster.worker("worker-2").start();
     eventually("a worker without a cluster lives", || cluster.workers["worker-2"].healthcheck(&[]).ok());
-    let not_ready = Err("error: not ready: no controller has taken it yet".to_owned());
+    let not_ready = Err("error: not ready: it is not connected to a leader".to_owned());
     assert_eq!(cluster.workers["worker-2"].healthcheck(&["--ready"]), not_ready);
     cluster.worker("worker-2").kill();
-    // A cluster is founded when all who found it are there.
+    // A cluster is founded when all its founders are up.
     for id in [2, 3] {
         cluster.controller(id).start();
     }
@@ -43,14 +43,15 @@ fn a_controller_is_ready_when_it_can_do_its_part_and_says_why_when_it_cannot() {
     cluster.worker("worker-1").start();
     cluster.wait_ready();
     assert!(cluster.controllers[&1].healthcheck(&["--ready"]).is_ok());
-    assert_eq!(cluster.workers["worker-1"].healthcheck(&["--ready"]), Ok("ready".to_owned()));
+    // The controllers know of the session before the worker does.
+    assert_eq!(eventually("the worker is ready", || cluster.workers["worker-1"].healthcheck(&["--ready"]).ok()), "ready");
 
     cluster.postgres.stop();
     for id in 1..=3 {
         let api = cluster.api_of(id);
         eventually("it does its part, and says what is wrong", || {
             let answer = api.get("/readyz");
-            (answer.status == 200 && answer.json()["warnings"].to_string().contains("the database is away")).then_some(())
+            (answer.status == 200 && answer.json()["warnings"].to_string().contains("The database is unreachable")).then_some(())
         });
     }
     cluster.postgres.start_again();

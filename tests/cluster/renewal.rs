@@ -1,4 +1,4 @@
-//! What a cluster is renewed by: a restore from its database, and upgrades of its members one by one.
+//! Tests of a restore from the database, and of upgrades one by one.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::{Work, says_revision};
 
 const QUIET_MS: i64 = 4_000;
-/// How soon jobs fire again after the ledger was lost.
+/// How soon jobs must fire again after the ledger was lost.
 const BACK_MS_MAX: i64 = 20_000;
 
 #[test]
@@ -50,7 +50,7 @@ fn a_ledger_that_is_lost_is_made_anew_from_the_database_while_the_workers_run_on
         instants.sort_unstable();
         instants.dedup();
         assert_eq!(instants.len(), count, "a fire of {} ran twice", job.name);
-        // What ran when the ledger was lost is told by its worker. Of what had ended just before, the database may not have heard.
+        // The worker reports the runs that were running when the ledger was lost. The database may lack runs that ended shortly before.
         let ended = |run: &str| lines.iter().find(|line| line.run == run && line.word == "end").map_or(i64::MAX, |line| line.clock_ms);
         for start in lines.iter().filter(|line| line.job == job.id() && line.word == "start" && ended(&line.run) > lost_ms) {
             assert_eq!(api.wait_ended(&start.run).state, "succeeded", "{start:?}");
@@ -58,7 +58,7 @@ fn a_ledger_that_is_lost_is_made_anew_from_the_database_while_the_workers_run_on
     }
 }
 
-/// An executable of the previous version, if there is one to try: else this one pretends.
+/// The program of the previous version, if there is one. Otherwise this one pretends.
 fn old_program() -> Option<PathBuf> {
     std::env::var_os("CHRONO_FLOW_OLD_PROGRAM").map(PathBuf::from)
 }
@@ -100,16 +100,16 @@ fn members_are_upgraded_one_by_one_and_may_go_back_until_all_are() {
         restart(&mut cluster, id, is_old);
         assert_eq!(level(&cluster), Some(json!(2)), "node 3 reads no more than that");
     }
-    // A new version speaks TLS, and plain text to the old ones: it says to whom.
+    // The new version uses TLS, but plain text for old nodes. It lists them.
     let says = |cluster: &Cluster| cluster.api_of(1).get("/readyz").text;
-    assert!(says(&cluster).contains("not encrypted: connections from controller 3, worker worker-1"), "{}", says(&cluster));
+    assert!(says(&cluster).contains("Connections from these nodes are not encrypted: controller 3, worker worker-1"), "{}", says(&cluster));
     let refused = create(&cluster, "too early");
-    assert!(refused.status == 409 && refused.text.contains("upgrade all controllers first"), "{} {}", refused.status, refused.text);
+    assert!(refused.status == 409 && refused.text.contains("Upgrade and start all of them"), "{} {}", refused.status, refused.text);
     restart(&mut cluster, 3, false);
     eventually("the level rises", || (level(&cluster)? == json!(3)).then_some(()));
     let job = create(&cluster, "program").expect(201);
     let run = cluster.api().run_now(&job, None);
-    // Workers may come last. Old ones refuse what they could not run as it is meant.
+    // Workers can be upgraded last. Old ones refuse jobs with new fields.
     for name in ["worker-1", "worker-2"] {
         wait_until_ms(now_ms() + QUIET_MS);
         if old_program().is_some() {
@@ -125,7 +125,7 @@ fn members_are_upgraded_one_by_one_and_may_go_back_until_all_are() {
         }
     }
     assert_eq!(cluster.api().wait_ended(run["id"].as_str().unwrap()).state, "succeeded");
-    // One that is of the old version now could not read what the others have.
+    // A controller of the old version could not read the log now.
     let node = cluster.controller(3);
     node.kill();
     make_old(node, true);

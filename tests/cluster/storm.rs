@@ -1,4 +1,4 @@
-//! Random faults, one upon another, from a seed that is printed; then everything is healed, and judged.
+//! Random faults from a seed that is printed. Then everything is repaired and checked.
 
 use std::time::Duration;
 
@@ -6,17 +6,17 @@ use serde_json::json;
 
 use crate::cluster::{Cluster, Options};
 use crate::random::{OnPanic, Random, seeds};
-use crate::wait::{now_ms, wait_until_ms};
+use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::{Work, says_revision};
 
-/// How long the faults go on, unless CHRONO_FLOW_MIXED_S says otherwise.
+/// How long the faults last, unless CHRONO_FLOW_MIXED_S is set.
 const MIXED_S_DEFAULT: u64 = 90;
-/// Faults that are there at a time, at most.
+/// Maximum number of faults at the same time.
 const FAULTS_MAX: usize = 2;
-/// Longer than the lease of a session.
+/// Longer than a lease.
 const LAPSE_MS: i64 = 17_000;
 
-/// What is broken, until it is healed.
+/// A fault that is not repaired yet.
 #[derive(Clone, PartialEq, Debug)]
 enum Fault {
     /// Killed, or asked to stop.
@@ -32,13 +32,13 @@ enum Fault {
 struct Storm {
     cluster: Cluster,
     random: Random,
-    /// With the moment at which each is healed.
+    /// Each fault with the time of its repair.
     faults: Vec<(i64, Fault)>,
     count: usize,
 }
 
 impl Storm {
-    /// One step: what is due is healed, and perhaps something breaks.
+    /// One step: repairs what is due, and may add another fault.
     fn step(&mut self, work: &mut Work) {
         let (due, later) = self.faults.drain(..).partition(|(until_ms, _)| *until_ms <= now_ms());
         self.faults = later;
@@ -55,7 +55,7 @@ impl Storm {
     fn strike(&mut self) {
         let short = |random: &mut Random| 200 + random.below(6_000) as i64;
         let (fault, for_ms) = match self.random.below(11) {
-            // Most of the time the one that matters.
+            // Prefers the leader.
             0..=3 => {
                 let leader = self.cluster.leader().filter(|_| self.random.chance(70));
                 let id = leader.unwrap_or_else(|| 1 + self.random.below(3));
@@ -83,27 +83,36 @@ impl Storm {
         format!("worker-{}", 1 + self.random.below(3))
     }
 
-    /// Whether this may break beside what is broken already.
+    /// Whether this fault may be added to the current ones.
     fn is_possible(&self, fault: &Fault) -> bool {
         let is_part = |fault: &Fault| match fault {
             Fault::ControllerGone(_) | Fault::ControllerFrozen(_) | Fault::AllControllersGone => 'c',
             Fault::WorkerGone(_) | Fault::WorkerFrozen(_) => 'w',
             Fault::DatabaseGone | Fault::DatabaseFrozen => 'd',
         };
-        // One of a kind at a time: a quorum, or nobody; most workers; and the database.
+        // Only one fault of each kind: in controllers, in workers, and in the database.
         self.faults.iter().all(|(_, other)| is_part(other) != is_part(fault))
     }
 
     fn begin(&mut self, fault: &Fault) {
         let cluster = &mut self.cluster;
         match fault {
-            Fault::ControllerGone(id) if self.random.chance(30) => cluster.controller(*id).stop(),
+            Fault::ControllerGone(id) if self.random.chance(30) => {
+                // A process that has just started does not handle SIGTERM yet.
+                eventually("the controller responds", || cluster.controllers[id].healthcheck(&[]).ok());
+                cluster.controller(*id).stop();
+            }
             Fault::ControllerGone(id) => cluster.controller(*id).kill(),
             Fault::ControllerFrozen(id) => cluster.controller(*id).freeze(),
             Fault::AllControllersGone => cluster.controllers.values_mut().for_each(|node| node.kill()),
             Fault::WorkerGone(name) => cluster.worker(name).kill(),
             Fault::WorkerFrozen(name) if self.random.chance(50) => cluster.worker(name).freeze(),
-            Fault::WorkerFrozen(name) => cluster.worker(name).freeze_all(),
+            Fault::WorkerFrozen(name) => {
+                // A worker that has just started has no guardian yet.
+                let worker = cluster.worker(name);
+                eventually("the worker responds and has a guardian", || worker.healthcheck(&[]).ok().and_then(|_| worker.guardian()));
+                worker.freeze_all();
+            }
             Fault::DatabaseGone if self.random.chance(50) => cluster.postgres.stop(),
             Fault::DatabaseGone => cluster.postgres.stop_immediate(),
             Fault::DatabaseFrozen => cluster.postgres.pause(),
@@ -123,7 +132,7 @@ impl Storm {
         }
     }
 
-    /// A change of a job, where somebody can take it, and every worker can be asked to give back what it holds: that is waited for.
+    /// Changes a job, if there is a quorum and every worker can answer. Otherwise the change would wait for them.
     fn change(&mut self, work: &mut Work) {
         let is_in_the_way = |fault: &Fault| !matches!(fault, Fault::ControllerGone(_) | Fault::ControllerFrozen(_));
         if self.faults.iter().any(|(_, fault)| is_in_the_way(fault)) {
@@ -162,9 +171,10 @@ fn whatever_breaks_every_fire_has_one_fate_and_history_is_what_the_witness_saw()
     storm.cluster.wait_ready();
     wait_until_ms(now_ms() + 4_000);
     let verdict = work.finish(&storm.cluster);
-    // Where a worker died, what ran there is lost.
+    // Runs of a killed worker are lost.
     let is_excused = |state: &str, reason: &str| state == "lost" && ["worker_restarted", "worker_lost"].contains(&reason);
     verdict.check_fates(&work, is_excused);
+    verdict.check_why(&storm.cluster, &work);
     let lost = verdict.rows.iter().filter(|row| row.state == "lost").count();
     eprintln!("{} runs, {lost} of them were on a worker when it died", verdict.rows.len());
 }

@@ -1,4 +1,4 @@
-//! The jobs of a test: when each should have run, as plain arithmetic, and whether it did.
+//! The jobs of a test: calculates when each should have run, and checks whether it did.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,21 +10,21 @@ use crate::cluster::Cluster;
 use crate::wait::{eventually, now_ms};
 use crate::witness::Line;
 
-/// What became of each fire of a job: its state, and its reason.
+/// The fate of each fire of a job: its state and its reason.
 pub type Fates = BTreeMap<i64, (String, String)>;
 
-/// A job, and the times over which it is enabled.
+/// A job, and the times during which it is enabled.
 pub struct Job {
     pub name: String,
     pub value: Value,
     every_s: i64,
     spans: Vec<Span>,
     is_enabled: bool,
-    /// Revisions, and after which instant they fire.
+    /// The revisions, each with the instant after which it applies.
     edits: Vec<(u64, i64)>,
-    /// No two runs at once.
+    /// Runs must not overlap.
     is_alone: bool,
-    /// Its last run goes on until it is cancelled.
+    /// Its last run continues until it is cancelled.
     is_endless: bool,
 }
 
@@ -33,11 +33,11 @@ pub struct Work {
     pub jobs: Vec<Job>,
 }
 
-/// What witness and history tell, when all is over.
+/// The final result, from the witness and from the history.
 pub struct Verdict {
     pub rows: Vec<Row>,
     pub lines: Vec<Line>,
-    /// By the job's name.
+    /// By job name.
     pub fates: BTreeMap<String, Fates>,
 }
 
@@ -50,24 +50,36 @@ impl Job {
         !self.is_alone
     }
 
-    /// Changes the job, and waits until nothing is pending; answers after which instant the new revision fires.
+    /// Changes the job, and waits until no run is pending. Returns the instant after which the new revision applies.
     #[track_caller]
     fn change(&mut self, api: &Api, change: &Value) -> i64 {
         let path = format!("/jobs/{}", self.value["id"]);
         let known = self.value["revision"].as_u64().expect("a revision");
         let answer = api.call("PATCH", &path, &[("if-match", &format!("\"{known}\""))], Some(&change.to_string()));
-        // If an earlier try had gone through, and its answer was lost, it is at another revision by now.
-        let mut now = if answer.status == 412 { api.get(&path).expect(200) } else { answer.expect(200) };
+        // If an earlier attempt succeeded but its answer was lost, the job already has the next revision.
+        let newer = || Some(api.get(&path).expect(200)).filter(|job| job["revision"].as_u64() > Some(known));
+        let mut now =
+            if answer.status == 412 { eventually("the job has a newer revision, as the 412 says", newer) } else { answer.expect(200) };
         assert_eq!(now["revision"].as_u64(), Some(known + 1), "nobody else changes it");
         if now["pending_revocations"].as_u64().unwrap_or(0) > 0 {
-            eventually("what was staged is taken back", || {
-                let seen = api.get(&path).expect(200);
-                (seen["pending_revocations"].as_u64().unwrap_or(0) == 0).then_some(())
-            });
+            self.wait_taken_back(api, &path);
         }
         now.as_object_mut().expect("a job").remove("pending_revocations");
         self.value = now;
         instant_ms(&self.value["effective_from"])
+    }
+
+    /// Waits until no run is pending. If one stays pending, names the job and its open runs.
+    #[track_caller]
+    fn wait_taken_back(&self, api: &Api, path: &str) {
+        let mut pending = Value::Null;
+        let taken_back = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+            eventually("what was staged is taken back", || {
+                pending = api.get(path).expect(200)["pending_revocations"].clone();
+                (pending.as_u64().unwrap_or(0) == 0).then_some(())
+            });
+        }));
+        assert!(taken_back.is_ok(), "{}: {pending} of these runs may still start: {:#?}", self.name, api.open_runs_of(&self.value));
     }
 
     #[track_caller]
@@ -79,7 +91,7 @@ impl Job {
         self.close(from_ms, from_ms);
     }
 
-    /// Somebody else has paused it.
+    /// Notes a pause by another request.
     pub fn was_paused(&mut self, value: Value) {
         self.value = value;
         let from_ms = instant_ms(&self.value["effective_from"]);
@@ -96,7 +108,7 @@ impl Job {
         self.is_enabled = true;
     }
 
-    /// Gives it another command, which says the new revision.
+    /// Changes the command of the job, so that it prints the new revision.
     #[track_caller]
     pub fn edit(&mut self, api: &Api, cluster: &Cluster) {
         let revision = self.value["revision"].as_u64().expect("a revision") + 1;
@@ -121,13 +133,13 @@ impl Job {
     }
 }
 
-/// Commands of jobs that are edited say their revision.
+/// A command that prints the revision of its job.
 pub fn says_revision(revision: u64) -> String {
     format!("w revision-{revision}; w end")
 }
 
 impl Work {
-    /// A mix of jobs: every second, long and short, and of each way to treat an overlap.
+    /// A mix of jobs: every second, short and long, and with each value of `overlap`.
     pub fn start(cluster: &Cluster) -> Work {
         let mut work = Work::default();
         for number in 1..=3 {
@@ -141,7 +153,7 @@ impl Work {
         work
     }
 
-    /// A job that fires every `every_s` seconds, a divisor of 60, from now on. `rest` follows its first word to the witness.
+    /// A job that fires every `every_s` seconds (a divisor of 60) from now on. After its first line to the witness, it runs `rest`.
     #[track_caller]
     pub fn add(&mut self, cluster: &Cluster, name: &str, every_s: i64, rest: &str, more: Value) -> &mut Job {
         self.add_by(&cluster.api(), cluster, name, every_s, rest, more)
@@ -173,13 +185,13 @@ impl Work {
         self.jobs.iter_mut().find(|job| job.name == name).expect("a job")
     }
 
-    /// Lets every job end, and judges: every fire had one fate, which every controller's history and the witness tell alike.
+    /// Lets all jobs end, and checks them: every fire had one fate, and every controller's history matches the witness.
     #[track_caller]
     pub fn finish(&mut self, cluster: &Cluster) -> Verdict {
         self.finish_beside(cluster, &[])
     }
 
-    /// The same beside jobs that the test looks after itself.
+    /// Like `finish`, but ignores jobs that the test checks itself.
     #[track_caller]
     pub fn finish_beside(&mut self, cluster: &Cluster, others: &[&Value]) -> Verdict {
         let api = cluster.api();
@@ -209,7 +221,7 @@ impl Work {
         Verdict { rows, lines, fates }
     }
 
-    /// Replacements run until they are replaced; the last ones have to be cancelled.
+    /// Cancels the last run of each job that otherwise never ends.
     #[track_caller]
     fn end_the_endless(&self, api: &Api) {
         for job in self.jobs.iter().filter(|job| job.is_endless) {
@@ -224,7 +236,7 @@ impl Work {
     }
 }
 
-/// Every controller's history, once all runs have ended: they are the same.
+/// Waits until all runs have ended. Returns the history, which must be the same on every controller.
 #[track_caller]
 pub fn settled(cluster: &Cluster) -> Vec<Row> {
     let apis: Vec<Api> = cluster.up().into_iter().map(|id| cluster.api_of(id)).collect();
@@ -245,7 +257,7 @@ pub fn settled(cluster: &Cluster) -> Vec<Row> {
     })
 }
 
-/// Which revision ran is what the history says, and none that was replaced.
+/// Checks that the run used the revision in the history, and no outdated one.
 #[track_caller]
 fn check_revisions(job: &Job, story: &Story) {
     if job.edits.is_empty() {
@@ -254,7 +266,7 @@ fn check_revisions(job: &Job, story: &Story) {
     for row in story.rows.iter().filter(|row| !row.is_skipped()) {
         let said = story.lines.iter().find_map(|line| (line.run == row.id).then(|| line.word.strip_prefix("revision-")).flatten());
         assert!(said.is_none_or(|said| said == row.revision.to_string()), "another revision ran than history says: {row:?} {said:?}");
-        // What started late may be a newer revision than that of its instant, and never an older one (PROTOCOL B6).
+        // A late run may use a newer revision than that of its instant, but never an older one (PROTOCOL B6).
         for (revision, from_ms) in &job.edits {
             let is_right = row.revision >= *revision || row.at_ms <= *from_ms;
             assert!(is_right, "revision {revision} was in effect: {row:?}\n{}", story.told());
@@ -263,13 +275,13 @@ fn check_revisions(job: &Job, story: &Story) {
 }
 
 impl Verdict {
-    /// Everything that may run at any time ran and succeeded; of the others, each fire ran or has its policy's reason.
+    /// Every fire of a job with `overlap: allow` succeeded. For the others, each fire ran or has the reason of its policy.
     #[track_caller]
     pub fn check_undisturbed(&self, work: &Work) {
         self.check_fates(work, |_, _| false);
     }
 
-    /// As `check_undisturbed`, but for fates that `is_excused` by what the test has done.
+    /// Like `check_undisturbed`, but accepts the fates in `is_excused`, which the test has caused.
     #[track_caller]
     pub fn check_fates(&self, work: &Work, is_excused: impl Fn(&str, &str) -> bool) {
         for job in &work.jobs {
@@ -285,7 +297,7 @@ impl Verdict {
         }
     }
 
-    /// No fire of an `allow` job within a time was handed to its worker after its instant, by the workers' logs.
+    /// In this time, all runs of jobs with `overlap: allow` reached their workers before their instants, according to the workers' logs.
     #[track_caller]
     pub fn check_staged_ahead(&self, cluster: &Cluster, work: &Work, from_ms: i64, to_ms: i64) {
         let staged = stagings(cluster);
@@ -298,13 +310,38 @@ impl Verdict {
         assert!(late.is_empty(), "{} of {} fires were staged after their instant: {late:?}", late.len(), fires.len());
     }
 
+    /// Checks that the explanation of every fire matches the history and the witness.
+    #[track_caller]
+    pub fn check_why(&self, cluster: &Cluster, work: &Work) {
+        let api = cluster.api();
+        for job in &work.jobs {
+            for (at_ms, (state, reason)) in &self.fates[&job.name] {
+                let told = api.get(&format!("/jobs/{}/explain?at={}", job.id(), instant(*at_ms))).expect(200);
+                let last = self.rows.iter().filter(|row| row.job == job.id() && row.at_ms == *at_ms && row.trigger != "manual");
+                let (state, reason) = last.max_by_key(|row| row.attempt).map_or((state, reason), |row| (&row.state, &row.reason));
+                let words = match (state.as_str(), reason.as_str()) {
+                    ("succeeded", _) => "and succeeded",
+                    ("lost", _) => "It was lost with worker-",
+                    ("cancelled", "replaced") => "A newer run of the job stopped it",
+                    ("cancelled", _) => "Somebody cancelled it",
+                    ("skipped", "missed") => "It was missed",
+                    ("skipped", _) => "It was skipped, because ",
+                    _ => "It ran on ",
+                };
+                let answer = told["answer"].as_str().expect("an answer");
+                assert!(answer.contains(words), "{}: {} is {state} ({reason}), and \"why?\" says: {told:#}", job.name, instant(*at_ms));
+                let ran = self.lines.iter().any(|line| line.job == job.id() && line.at_ms == *at_ms);
+                assert!(ran || !answer.starts_with("It ran"), "{}: {} did not run: {told:#}", job.name, instant(*at_ms));
+            }
+        }
+    }
+
     fn told(&self, job: &Job) -> String {
         Story::of(&job.value, &self.rows, &self.lines).told()
     }
 }
 
-/// How long before its instant each run was first taken in by a worker, by its log:
-/// `staged run <id> of job <name>, starts in <ms> ms`.
+/// How long before its instant each run was accepted by a worker, from the log line `staged run <id> of job <name>, starts in <ms> ms`.
 fn stagings(cluster: &Cluster) -> BTreeMap<String, i64> {
     let mut first = BTreeMap::new();
     for line in cluster.workers.values().flat_map(|node| node.log()) {

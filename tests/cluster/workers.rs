@@ -1,4 +1,4 @@
-//! Workers die, stand still, and leave: nothing starts twice, nothing is guessed about.
+//! Workers die, are paused, and stop: nothing starts twice, and no result is guessed.
 
 use std::collections::BTreeSet;
 
@@ -13,16 +13,16 @@ use crate::witness::Line;
 use crate::work::Work;
 
 const QUIET_MS: i64 = 4_000;
-/// Longer than the lease of a session.
+/// Longer than a lease.
 const LAPSE_MS: i64 = 17_000;
-/// A run that goes on for longer than a test, and says that it is alive.
+/// A run that continues longer than the test, and regularly writes to the witness.
 const ALIVE: &str = "while :; do w alive; sleep 0.2; done";
-/// One that ends after the lease of a session has passed, and says so.
+/// A run that ends after a lease, and regularly writes to the witness.
 const ALIVE_FOR_25_S: &str = "n=0; while [ $n -lt 125 ]; do w alive; sleep 0.2; n=$((n+1)); done; w end";
-/// Runs of a job that are asked for, so that each worker has some.
+/// How many manual runs a job has, so that each worker gets some.
 const RUNS: usize = 4;
 
-/// Runs of a job that go on: (run, worker).
+/// Starts runs that continue. Returns each run with its worker.
 fn ask(cluster: &Cluster, job: &Value) -> Vec<(String, String)> {
     let api = cluster.api();
     let runs: Vec<String> = (0..RUNS).map(|number| Row::read(&api.run_now(job, Some(&format!("key {number}")))).id).collect();
@@ -70,7 +70,7 @@ fn a_killed_worker_that_is_restarted_starts_nothing_twice_and_only_what_ran_is_l
         assert_eq!(row.worker, "worker-1", "the other one did not die: {row:?}");
         assert!(deaths.iter().any(|death| (death - 6_000..death + 100).contains(&row.at_ms)), "nothing died then: {row:?}");
     }
-    // Who was through before it died, well before, was through.
+    // Runs that ended well before the worker died are not lost.
     for line in verdict.lines.iter().filter(|line| line.word == "end") {
         let is_near = deaths.iter().any(|death| (line.clock_ms - 500..line.clock_ms + 1_500).contains(death));
         let row = verdict.rows.iter().find(|row| row.id == line.run).expect("a row");
@@ -100,7 +100,7 @@ fn a_worker_that_stays_away_costs_its_runs_only_after_they_are_surely_dead() {
     for run in on(&waiting_runs, "worker-1") {
         eventually("it is unreachable", || (row(&cluster, run).state == "unreachable").then_some(()));
     }
-    // Another attempt elsewhere, after the last sign of life of the first.
+    // Another attempt runs on another worker, after the last line of the first one.
     for run in on(&retried_runs, "worker-1") {
         let second = eventually("a second attempt runs", || {
             let rows = api.runs_of(&retried).into_iter().find(|row| row.retry_of.as_deref() == Some(run));
@@ -126,7 +126,7 @@ fn a_worker_that_stays_away_costs_its_runs_only_after_they_are_surely_dead() {
         assert_eq!(row(&cluster, run).state, "running", "the other worker's runs are nobody's business");
     }
 
-    // It comes back, and tells what became of them.
+    // The worker returns, and reports the results.
     cluster.worker("worker-1").start();
     cluster.wait_ready();
     for run in on(&waiting_runs, "worker-1") {
@@ -139,7 +139,7 @@ fn a_worker_that_stays_away_costs_its_runs_only_after_they_are_surely_dead() {
         }
     }
     let verdict = work.finish_beside(&cluster, &[&retried, &waiting, &given_up]);
-    // What may have started when the worker died waited for it.
+    // Runs that may have started when the worker died waited for it.
     verdict.check_fates(&work, |state, reason| (state, reason) == ("lost", "worker_restarted"));
     for job in [&retried, &waiting, &given_up] {
         let story = Story::of(job, &verdict.rows, &verdict.lines);
@@ -148,7 +148,7 @@ fn a_worker_that_stays_away_costs_its_runs_only_after_they_are_surely_dead() {
     }
 }
 
-/// What stands still past its lease, and comes back: the worker's process alone, or its guardian too.
+/// Pauses a worker for longer than its lease: only the agent, or also its guardian.
 fn past_its_lease(is_all: bool) {
     let mut cluster = Cluster::start();
     let api = cluster.api();
@@ -181,14 +181,20 @@ fn past_its_lease(is_all: bool) {
         eventually("it is unreachable", || (row(&cluster, run).state == "unreachable").then_some(()));
     }
     wait_until_ms(froze_ms + LAPSE_MS);
+    // After an election, the lease counts from the start of the new term (PROTOCOL C4).
+    eventually("its session has ended", || {
+        let workers = api.get("/workers").expect(200);
+        let is_over = |worker: &Value| worker["id"] == "worker-1" && worker["lease_expires_at"].is_null();
+        workers.as_array()?.iter().any(is_over).then_some(())
+    });
     let log_at = cluster.workers["worker-1"].log_end();
     let thawed_ms = now_ms();
     cluster.worker("worker-1").thaw();
     cluster.wait_ready();
-    // The other worker is ready all along.
+    // The other worker is ready all the time.
     eventually("it opens a new session", || (sessions(&cluster) > sessions_before).then_some(()));
 
-    // What went on is adopted, and ends as it does.
+    // Runs that continued are taken over, and end normally.
     for (run, _) in &waiting_runs {
         assert_eq!(api.wait_ended(run).state, "succeeded");
     }
@@ -200,12 +206,12 @@ fn past_its_lease(is_all: bool) {
         });
         let last_sign = lines_of(&cluster, run).pop().expect("it ran").clock_ms;
         let began = cluster.witness.wait_word(&second.id, "start").clock_ms;
-        // Where the fence itself stood still, attempts may overlap (PROTOCOL, "Not guaranteed").
+        // If the guardian was paused, too, attempts may overlap (PROTOCOL, "Not guaranteed").
         assert!(is_all || last_sign < began, "the first was alive at {last_sign}, and the second began at {began}");
     }
     let verdict = work.finish_beside(&cluster, &[&waiting, &retried]);
     verdict.check_undisturbed(&work);
-    // It started nothing that it had not been given anew.
+    // It started only runs that it got again.
     let log = cluster.workers["worker-1"].log_from(log_at);
     let staged: BTreeSet<&str> = log.iter().filter_map(|line| line.split_once("staged run ")?.1.split(' ').next()).collect();
     let late = verdict.lines.iter().filter(|line| line.word == "start" && line.place == "worker-1" && line.clock_ms > thawed_ms);
@@ -249,7 +255,7 @@ fn a_worker_that_is_asked_to_stop_drains() {
         let row = api.wait_ended(run);
         assert_eq!((row.state.as_str(), row.reason.as_str()), ("lost", "drained"));
     }
-    // While it drained and when it was gone, the other one did the work, in time.
+    // During and after the drain, the other worker ran everything in time.
     wait_until_ms(ended_ms + QUIET_MS);
     let started = cluster.witness.lines().into_iter().filter(|line| line.word == "start" && line.at_ms > draining_ms + 2_500);
     let places: BTreeSet<String> = started.map(|line| line.place).collect();
@@ -261,7 +267,7 @@ fn a_worker_that_is_asked_to_stop_drains() {
     wait_until_ms(ended_ms + 6_000);
     let verdict = work.finish_beside(&cluster, &[&quick, &slow]);
     verdict.check_undisturbed(&work);
-    // What it had been given and did not start went to the other one at once, not when it came back.
+    // Runs that it had not started moved to the other worker immediately, not when it returned.
     let waited: Vec<_> =
         verdict.rows.iter().filter(|row| row.at_ms < ended_ms && row.worker == "worker-2").map(|row| row.id.clone()).collect();
     let late = |line: &&Line| line.word == "start" && waited.contains(&line.run) && line.at_ms < ended_ms && line.clock_ms >= back_ms;
@@ -281,7 +287,7 @@ fn a_worker_that_leaves_for_good_takes_no_fire_with_it() {
     let ended = cluster.worker("worker-1").wait_exit();
     assert_eq!(ended.code(), Some(0), "{}", cluster.workers["worker-1"].tail());
     let left_ms = now_ms();
-    // Its session is over by its own word, without a wait for the lease.
+    // It closed its session itself, so nobody waited for the lease.
     cluster.wait_worker_state("worker-1", "unreachable");
     assert!(now_ms() < left_ms + LAPSE_MS - 2_000, "that took as long as the lease");
     wait_until_ms(left_ms + QUIET_MS);
@@ -309,11 +315,11 @@ fn a_second_worker_of_the_same_name_waits_until_the_first_is_surely_gone() {
     cluster.worker("worker-1").kill();
     let of_twin = |cluster: &Cluster| cluster.witness.lines().into_iter().find(|line| line.place == "worker-2");
     let first = eventually("the second one gets work", || of_twin(&cluster));
-    // The lease is counted from when the last heartbeat was sent.
+    // The lease counts from the last heartbeat.
     assert!(first.clock_ms >= died_ms + 13_000, "too early: {first:?}");
     wait_until_ms(now_ms() + QUIET_MS);
     let verdict = work.finish(&cluster);
-    // What the first one held and may have started is lost with its proof; everything else ran, late.
+    // Runs that the first worker may have started are lost with its proof. All others ran, but late.
     verdict.check_fates(&work, |state, reason| (state, reason) == ("lost", "worker_lost"));
     for row in verdict.rows.iter().filter(|row| row.state == "lost") {
         assert!((died_ms - 2_000..died_ms + 6_000).contains(&row.at_ms), "the first one can't have started it: {row:?}");

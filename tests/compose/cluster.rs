@@ -1,4 +1,4 @@
-//! A copy of what a fresh clone has, and the containers that `docker compose up` makes of it.
+//! A copy of the repository as in a fresh clone, and its containers from `docker compose up`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,9 +11,20 @@ use crate::shell::{Shell, docker, try_run};
 use crate::wait::eventually;
 use crate::witness::Witness;
 
-/// What a build and a start need.
-const NEEDED: &[&str] =
-    &["Cargo.toml", "Cargo.lock", "LICENSE-APACHE", "LICENSE-MIT", "Dockerfile", ".dockerignore", "compose.yaml", "scripts", "src", "sql"];
+/// The files that a build and a start need.
+const NEEDED: &[&str] = &[
+    "Cargo.toml",
+    "Cargo.lock",
+    "LICENSE-APACHE",
+    "LICENSE-MIT",
+    "Dockerfile",
+    ".dockerignore",
+    "compose.yaml",
+    "packaging",
+    "scripts",
+    "src",
+    "sql",
+];
 pub const CONTROLLERS: [u64; 3] = [1, 2, 3];
 const LEADS: &str = "This node became the LEADER";
 
@@ -24,11 +35,11 @@ pub struct Cluster {
     _place: tempfile::TempDir,
 }
 
-/// A container by its name.
+/// A container by name.
 pub struct Container(pub String);
 
 impl Container {
-    /// What it has said over all its lives.
+    /// The log of all its starts.
     pub fn log(&self) -> Vec<String> {
         let output = try_run("docker", &["logs", &self.0]);
         let said = [output.stdout, output.stderr].concat();
@@ -37,7 +48,7 @@ impl Container {
 }
 
 impl Cluster {
-    /// The folder is ready, and nothing runs. Fails where somebody else uses the names of compose.yaml.
+    /// The folder is ready, but nothing is running. Fails if the names in compose.yaml are in use.
     pub fn prepare() -> Cluster {
         let found = docker(&["ps", "-a", "--format", "{{.Names}} {{.Label \"com.docker.compose.project\"}}"]);
         let others: Vec<&str> = found.lines().filter(|line| line.starts_with("chrono-") && !line.ends_with(" chrono-flow-test")).collect();
@@ -60,12 +71,12 @@ impl Cluster {
         ]
         .map(|(name, value)| (name.to_owned(), value));
         let mut shell = Shell::at(place.path(), &env);
-        // Of a run that was killed.
+        // Containers of an earlier run that was killed.
         let _ = shell.run("touch .env && docker compose --profile more-workers down -v --remove-orphans; rm .env");
         Cluster { witness: Witness::new(&witness_dir), workers: BTreeMap::new(), shell, _place: place }
     }
 
-    /// All of it with `workers` workers, and ready.
+    /// Starts everything with `workers` workers, and waits until it is ready.
     pub fn start(workers: u32) -> Cluster {
         let mut cluster = Cluster::prepare();
         cluster.shell("scripts/make-env");
@@ -88,7 +99,7 @@ impl Cluster {
         format!("127.0.0.1:{}", 8079 + id)
     }
 
-    /// The API of whichever controller answers.
+    /// The API of any controller that answers.
     pub fn api(&self) -> Api {
         Api::any_of(&CONTROLLERS.map(Cluster::address))
     }
@@ -97,7 +108,7 @@ impl Cluster {
         Api::new(&Cluster::address(id))
     }
 
-    /// All controllers: everything runs when the jobs are judged.
+    /// All controllers, because everything is running when the jobs are checked.
     pub fn up(&self) -> Vec<u64> {
         CONTROLLERS.to_vec()
     }
@@ -107,7 +118,7 @@ impl Cluster {
         (answer.status == 200).then(|| answer.json())
     }
 
-    /// Who leads, by its own word.
+    /// The controller that says it is the leader.
     pub fn leader(&self) -> Option<u64> {
         CONTROLLERS.into_iter().find(|id| self.json(*id, "/cluster").is_some_and(|view| view["leader"] == *id))
     }
@@ -117,7 +128,7 @@ impl Cluster {
         eventually("somebody leads", || self.leader().filter(|id| Some(*id) != old))
     }
 
-    /// Waits until every controller is ready, and every worker with every controller.
+    /// Waits until every controller is ready and knows every worker.
     #[track_caller]
     pub fn wait_ready(&self) {
         for id in CONTROLLERS {
@@ -132,7 +143,7 @@ impl Cluster {
         }
     }
 
-    /// No term has had two leaders, by the controllers' logs.
+    /// Checks in the controllers' logs that no term had two leaders.
     #[track_caller]
     pub fn check_one_leader_a_term(&self) {
         let logs = CONTROLLERS.iter().flat_map(|id| Container(format!("chrono-controller-{id}")).log());

@@ -1,5 +1,4 @@
-//! Containers are stopped, killed, cut off and made anew, while jobs fire every second: each fire has one fate, and the witness says the
-//! same.
+//! Stops, kills, disconnects and recreates containers while jobs fire every second: each fire has one fate, and the witness matches.
 
 use serde_json::json;
 
@@ -9,7 +8,7 @@ use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::Work;
 
 const QUIET_MS: i64 = 4_000;
-/// Fires so long before a leader's end, and so long after it, are looked at.
+/// Fires from this long before a leader's end until this long after it are checked.
 const BEFORE_MS: i64 = 2_000;
 const AFTER_MS: i64 = 4_000;
 const NETWORK: &str = "chrono-flow-test_default";
@@ -41,7 +40,7 @@ fn address(container: &str) -> String {
     docker(&["inspect", "-f", "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", container]).trim().to_owned()
 }
 
-/// The leader is stopped, killed and cut off; no fire of an `allow` job is staged late for it.
+/// The leader is stopped, killed and disconnected. No fire of a job with `overlap: allow` is staged late.
 #[test]
 fn the_leader_goes_in_every_way() {
     let cluster = Cluster::start(2);
@@ -75,7 +74,7 @@ fn the_leader_goes_in_every_way() {
     }
 }
 
-/// Two of three controllers, a worker, the database; a controller with another address.
+/// Two of three controllers, a worker, the database, and a controller with a new address.
 #[test]
 fn containers_go_and_come_back_while_jobs_fire() {
     let cluster = Cluster::start(2);
@@ -131,7 +130,7 @@ fn containers_go_and_come_back_while_jobs_fire() {
     rest();
 
     let verdict = work.finish_beside(&cluster, &[&asked]);
-    // What the killed worker ran.
+    // The runs of the killed worker.
     verdict.check_fates(&work, |state, reason| (state, reason) == ("lost", "worker_restarted"));
 }
 

@@ -1,13 +1,14 @@
-//! The stack as people start it: the real Dockerfile and compose.yaml, on the real Docker Engine, with a witness that says what ran.
+//! Tests of the containers as users start them: the real Dockerfile and compose.yaml on a real Docker Engine, with a witness that shows
+//! what ran.
 //!
-//! - `walk` does what the README says, word by word.
-//! - `faults` stops, kills, cuts off and recreates containers under load.
-//! - `stack` is a fresh copy of what a build needs, and the containers that came of it; `override.yaml` adds the witness's folder.
+//! - `walk` runs the commands of the README.
+//! - `faults` stops, kills, disconnects and recreates containers under load.
+//! - `cluster` is a fresh copy of the repository with its containers. `override.yaml` adds the folder of the witness.
 //!
-//! Where no registry of images can be reached, `base-images` makes stand-ins for the three that are built upon. These tests need the names
-//! and ports of compose.yaml for themselves, so one runs at a time; without a Docker Engine the test command leaves them out, and says so.
+//! If no registry of images can be reached, `base-images` creates replacements for the three base images. These tests need the names and
+//! ports of compose.yaml, so only one can run at a time. Without a Docker Engine, they are skipped, with a message.
 
-#[allow(dead_code)] // of what is shared, not every target uses every word
+#[allow(dead_code)] // Not every target uses everything in the shared code.
 #[path = "../support/api.rs"]
 mod api;
 #[allow(dead_code)]

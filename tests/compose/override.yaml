@@ -1,4 +1,4 @@
-# For the tests: the witness's folder, a log that tells when work arrives, and a build that is done sooner.
+# For the tests: the folder of the witness, a log of staged runs, and a faster build.
 x-build: &build
   build: { context: ., args: { LTO: "off", OPT_LEVEL: "1" } }
 x-worker: &worker

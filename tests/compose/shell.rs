@@ -1,4 +1,4 @@
-//! Commands of the shell, as people type them. `docker compose` is docker-compose where Docker has no such command.
+//! Runs shell commands as users type them. If Docker has no `docker compose`, uses docker-compose.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -9,10 +9,10 @@ if ! command docker compose version >/dev/null 2>&1; then
   docker() { if [ "${1:-}" = compose ]; then shift; docker-compose "$@"; else command docker "$@"; fi; }
 fi
 "#;
-/// Says that a block has ended, and how.
+/// Marks the end of a block, followed by its exit code.
 const END: &str = "--- the block has ended: ";
 
-/// One shell that remembers its variables from block to block.
+/// A shell that keeps its variables between blocks.
 pub struct Shell {
     child: Child,
     input: ChildStdin,
@@ -30,8 +30,7 @@ impl Shell {
         shell
     }
 
-    /// Runs a block to its end, or to the first command that fails; answers what it printed. A command is a line, and goes on where that
-    /// ends with a backslash.
+    /// Runs a block until its end or until a command fails. Returns its output. Each line is a command, and a backslash continues it.
     pub fn run(&mut self, block: &str) -> Result<String, String> {
         let mut script = String::from("code=0; {\n");
         for command in commands(block) {
@@ -73,12 +72,12 @@ fn commands(block: &str) -> Vec<String> {
     commands
 }
 
-/// One command, whatever comes of it.
+/// Runs a command that may fail.
 pub fn try_run(program: &str, args: &[&str]) -> Output {
     Command::new(program).args(args).stdin(Stdio::null()).output().unwrap_or_else(|error| panic!("{program}: {error}"))
 }
 
-/// One command, which has to go well; answers what it printed.
+/// Runs a command that must succeed. Returns its output.
 #[track_caller]
 pub fn run(program: &str, args: &[&str]) -> String {
     let output = try_run(program, args);

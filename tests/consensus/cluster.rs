@@ -1,4 +1,4 @@
-//! Groups of several members: what each of raft's traps must not do to us.
+//! Tests of groups with several members: known traps of Raft and raft-rs.
 
 use chrono_flow::consensus::{Failure, MemberChange, MemberRole, ProposeError, ReadError, RequestError, Role};
 
@@ -120,7 +120,7 @@ fn a_snapshot_that_got_lost_without_a_report_is_sent_again() {
     sim.run(2_000);
     assert_eq!(sim.snapshots_sent, 1, "raft waits for a report");
     sim.loses_snapshots = false;
-    // The time-out of the sender, with the default of a minute.
+    // The timeout of the sender, which is a minute by default.
     sim.run(60_000);
     sim.until_even();
     assert!(sim.snapshots_sent >= 2);
@@ -155,7 +155,7 @@ fn a_paused_leader_that_wakes_up_confirms_nothing() {
     sim.commit();
     let old = sim.until_leader();
     sim.until_even();
-    // Asked before the pause ends, answered only if a quorum says so afterwards.
+    // Requested before the end of the pause. The answer needs a confirmation by a quorum after that.
     let token = sim.read(old, true);
     sim.pause(old, 10_000);
     sim.run(5_000);
@@ -190,7 +190,7 @@ fn a_transfer_to_a_dead_member_is_given_up_and_the_leader_goes_on() {
     let leader = sim.until_leader();
     let dead = if leader == 3 { 1 } else { 3 };
     sim.crash(dead, Loss::Everything);
-    // Lagging, so that it can't be told to campaign.
+    // It lags behind, so it can't take over.
     sim.commit();
     let token = sim.transfer(leader, Some(dead));
     sim.until("an answer", |sim| sim.requests.contains_key(&token));
@@ -207,7 +207,7 @@ fn a_proposal_that_raft_drops_during_a_hand_over_is_answered_at_once_and_is_nowh
     let dead = if leader == 3 { 1 } else { 3 };
     sim.crash(dead, Loss::Everything);
     sim.commit();
-    // The target lags and is dead: until the leader gives up, raft takes no proposals.
+    // The target lags behind and is down. raft accepts no proposals until the leader gives up the transfer.
     sim.transfer(leader, Some(dead));
     let token = sim.propose(leader);
     sim.run(20);
@@ -269,7 +269,7 @@ fn a_lone_founder_that_crashes_remembers_the_members_it_added() {
         let token = sim.change(1, vec![voter(id)]);
         sim.until("an answer", |sim| sim.requests.contains_key(&token));
     }
-    // Its commit index on disk lags; it must not elect itself alone while the others have a leader.
+    // Its commit index on disk is outdated. It must not elect itself while the others have a leader.
     sim.crash(1, Loss::Everything);
     sim.until("another leader", |sim| sim.leader().is_some());
     sim.commit();
@@ -325,8 +325,8 @@ fn changes_that_make_no_sense_are_refused() {
     sim.commit();
     let cases: [(Vec<MemberChange>, &str); 4] = [
         (vec![], "names no member"),
-        (vec![MemberChange::Remove { id: 1 }], "without a voter"),
-        (vec![MemberChange::Remove { id: 9 }], "no member"),
+        (vec![MemberChange::Remove { id: 1 }], "at least one voting controller"),
+        (vec![MemberChange::Remove { id: 9 }], "not a member"),
         (vec![learner(2), voter(2)], "twice"),
     ];
     for (changes, reason) in cases {
@@ -352,10 +352,10 @@ fn a_member_that_comes_back_with_a_wiped_disk_is_told_so_and_stops() {
     sim.until("the wiped member to stop", |sim| !sim.is_up(wiped));
     let failure = sim.failure(wiped).unwrap();
     assert!(matches!(failure, Failure::RolledBack { .. }), "{failure}");
-    assert!(failure.to_string().contains("emove this member"), "{failure}");
+    assert!(failure.to_string().contains("emove this controller"), "{failure}");
     sim.commit();
 
-    // Removed and added again, it may come back with the new disk.
+    // If it is removed and added again, it may use the new disk.
     for change in [MemberChange::Remove { id: wiped }, learner(wiped)] {
         let leader = sim.until_leader();
         let token = sim.change(leader, vec![change]);
@@ -380,7 +380,7 @@ fn the_vote_of_a_wiped_disk_does_not_count() {
         2 => (3, 1),
         _ => (1, 2),
     };
-    // Two of three are gone; what is left must not be taken for a majority.
+    // Two of three are down. The last one must not count as a majority.
     sim.crash(leader, Loss::Everything);
     sim.crash(wiped, Loss::Everything);
     sim.disk(wiped).wipe();

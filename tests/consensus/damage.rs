@@ -1,4 +1,5 @@
-//! Directories that were damaged, swapped or cut short: each is refused by the name of the file at fault, or gives back all that it held.
+//! Tests with damaged, exchanged and truncated directories. Each is either refused with the name of the wrong file, or returns all its
+//! data.
 
 use std::path::{Path, PathBuf};
 
@@ -24,7 +25,7 @@ fn open<D: Disk>(disk: D, config: NodeConfig) -> Result<Core<Recorder, D>, Failu
     Core::open(disk, config, Recorder::default(), 7, Uuid::from_u128(9), 0)
 }
 
-/// Runs a member through `count` commands, and stops it in order or not.
+/// Applies `count` commands to a member, and stops it. `in_order` closes the log properly.
 fn fill(disk: impl Disk, config: NodeConfig, count: u64, in_order: bool) -> History {
     let mut core = open(disk, config).unwrap();
     let mut works: Vec<Work> = Vec::new();
@@ -45,14 +46,14 @@ fn fill(disk: impl Disk, config: NodeConfig, count: u64, in_order: bool) -> Hist
     core.machine().history.clone()
 }
 
-/// A directory with a snapshot in the middle and entries behind it.
+/// A directory with a snapshot in the middle, and entries after it.
 fn filled() -> (TempDir, History) {
     let dir = TempDir::new().unwrap();
     let history = fill(Directory::open(dir.path()).unwrap(), config(dir.path()), 50, true);
     (dir, history)
 }
 
-/// The same on a disk in memory, which is quicker.
+/// Like `filled`, on a faster disk in memory.
 fn filled_memory(in_order: bool) -> (MemoryDisk, History) {
     let disk = MemoryDisk::default();
     let history = fill(disk.clone(), memory_config(), 50, in_order);
@@ -68,7 +69,7 @@ fn snapshot_file(dir: &Path) -> PathBuf {
     names.find(|path| path.file_name().unwrap().to_str().unwrap().starts_with("snapshot-")).expect("a snapshot")
 }
 
-/// What a start says, or the history that it comes back with.
+/// The error of a start, or the restored history.
 fn restart(config: NodeConfig) -> Result<History, String> {
     restart_on(Directory::open(&config.data_dir).unwrap(), config)
 }
@@ -84,7 +85,7 @@ fn restart_on(disk: impl Disk, config: NodeConfig) -> Result<History, String> {
     }));
     match opened {
         Ok(result) => result.map_err(|failure| failure.to_string()),
-        // redb's debug assertions; `start` catches them, and release builds return an error instead.
+        // Debug assertions of redb panic here. `start` catches them, and release builds return an error.
         Err(_) => Err("log.redb: panicked".to_owned()),
     }
 }
@@ -120,7 +121,7 @@ fn a_damaged_snapshot_is_refused_by_name() {
     let whole = std::fs::read(&path).unwrap();
     for length in [0, 8, whole.len() - 1] {
         std::fs::write(&path, &whole[..length]).unwrap();
-        refuses(config(dir.path()), &[path.to_str().unwrap(), "Restore the directory from a backup"]);
+        refuses(config(dir.path()), &[path.to_str().unwrap(), "restore the directory from a backup"]);
     }
     std::fs::remove_file(&path).unwrap();
     refuses(config(dir.path()), &[&name, "missing"]);
@@ -160,7 +161,7 @@ fn a_damaged_snapshot_over_a_complete_log_costs_nothing() {
     assert_eq!(restart_on(disk.clone(), keeping.clone()).unwrap(), history);
     assert!(!disk.snapshot_files().contains(&name));
 
-    // With a log that begins later it is refused.
+    // If the log begins later, it is refused.
     let (disk, _) = filled_memory(true);
     let name = disk.snapshot_files().remove(0);
     disk.set_file(&name, Some(b"rubbish".to_vec()));
@@ -189,7 +190,7 @@ fn a_damaged_log_is_refused_by_name_or_was_not_needed() {
                 }
                 Ok(found) if found == history => {}
                 Ok(found) => {
-                    // After a crash the newest commit may be torn, so a bit flipped in it can't be told from that. Nothing else may go.
+                    // After a crash, the last commit may be incomplete, so a wrong bit in it looks the same. Everything else must be there.
                     assert!(!in_order && found[..] == history[..found.len()] && found.len() + 1 >= history.len(), "byte {at}: {found:?}");
                     lost += 1;
                 }
@@ -211,7 +212,7 @@ fn a_log_cut_short_emptied_or_gone_is_refused_by_name() {
         refuses(config(dir.path()), &["log.redb"]);
     }
     std::fs::write(&path, vec![0xAB; 10_000]).unwrap();
-    refuses(config(dir.path()), &["log.redb", "Restore the directory from a backup"]);
+    refuses(config(dir.path()), &["log.redb", "restore the directory from a backup"]);
     std::fs::remove_file(&path).unwrap();
     refuses(config(dir.path()), &["log.redb", "missing"]);
     assert!(!path.exists(), "a refusal makes nothing up");
@@ -260,7 +261,7 @@ fn a_directory_of_another_cluster_or_node_is_refused_by_name() {
     refuses(NodeConfig { cluster_id: other, ..config(dir.path()) }, &["identity", &CLUSTER.to_string(), &other.to_string()]);
     let seed_members = [(1, "a:1".to_owned()), (2, "b:1".to_owned())].into();
     refuses(NodeConfig { node_id: 2, seed_members, ..config(dir.path()) }, &["identity", "node 1", "node 2"]);
-    // The log says so too, if the identity file is not asked.
+    // The log has the same data, in case the identity file is missing.
     std::fs::remove_file(dir.path().join("identity")).unwrap();
     refuses(NodeConfig { cluster_id: other, ..config(dir.path()) }, &["log.redb", &other.to_string()]);
     assert!(restart(config(dir.path())).is_ok());

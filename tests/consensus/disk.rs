@@ -1,4 +1,4 @@
-//! A disk in memory that forgets in a crash what was not synced, wholly or in part, and that can be made to fail.
+//! A disk in memory. In a crash, it loses all or some data that was not synced. It can also return errors.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,7 +11,7 @@ use redb::StorageBackend;
 use crate::random::Random;
 
 const LOG_FILE: &str = "log.redb";
-/// The disk writes so much at once or not at all.
+/// The disk writes blocks of this size atomically.
 const SECTOR_BYTES: usize = 512;
 
 #[derive(Clone, Debug)]
@@ -20,7 +20,7 @@ enum Change {
     Length(u64),
 }
 
-/// A file as the program sees it, and as it is on the platter.
+/// A file, as the program sees it, and as it is on disk.
 #[derive(Debug, Default)]
 struct LogFile {
     seen: Vec<u8>,
@@ -31,15 +31,15 @@ struct LogFile {
 #[derive(Debug, Default)]
 struct Content {
     log: Option<LogFile>,
-    /// The log while it is being founded, under its temporary name.
+    /// The log during the founding, under its temporary name.
     new_log: Option<LogFile>,
     files: BTreeMap<String, Vec<u8>>,
-    /// Handles opened before the last crash are dead.
+    /// Handles from before the last crash no longer work.
     life: u64,
     syncs: u64,
     /// Every write fails with this error number.
     broken: Option<i32>,
-    /// The power goes at the sync after so many more.
+    /// The power fails at the sync after this many more.
     syncs_left: Option<u64>,
     is_cut: bool,
 }
@@ -58,7 +58,7 @@ impl LogFile {
                         let sectors = bytes.len() / SECTOR_BYTES;
                         bytes.truncate(random.below(sectors as u64 + 1) as usize * SECTOR_BYTES);
                     }
-                    // Beyond the end there is nothing: the new length was lost.
+                    // The file is shorter, because its new length was lost.
                     let offset = (offset as usize).min(left.len());
                     let length = bytes.len().min(left.len() - offset);
                     left[offset..offset + length].copy_from_slice(&bytes[..length]);
@@ -86,11 +86,11 @@ impl LogFile {
 #[derive(Clone, Debug, Default)]
 pub struct MemoryDisk(Arc<Mutex<Content>>);
 
-/// What a crash leaves of what was not synced.
+/// How much of the data that was not synced is lost in a crash.
 #[derive(Clone, Copy)]
 pub enum Loss {
     Everything,
-    /// Some writes reached the platter, in any combination, and some of them in part.
+    /// Some of the writes are on disk, in any combination, and some of them partially.
     Some,
 }
 
@@ -99,7 +99,7 @@ impl MemoryDisk {
         self.0.lock().unwrap()
     }
 
-    /// The power goes. Whoever has the log open can't touch it any more.
+    /// The power fails. Open handles of the log no longer work.
     pub fn crash(&self, loss: Loss, random: &mut Random) {
         let mut content = self.content();
         content.life += 1;
@@ -115,8 +115,8 @@ impl MemoryDisk {
         }
     }
 
-    /// Lets the power go in the middle of things: at the sync after `syncs` more, before it has an effect. [`MemoryDisk::crash`] then says
-    /// what is left.
+    /// The power will fail in the middle of a turn: at the sync after `syncs` more, before it has an effect. After that,
+    /// [`MemoryDisk::crash`] decides what is left.
     pub fn cut_after(&self, syncs: u64) {
         self.content().syncs_left = Some(syncs);
     }
@@ -129,7 +129,7 @@ impl MemoryDisk {
         self.content().syncs
     }
 
-    /// From now on each write fails with an error number (28 is ENOSPC), until it is mended with `None`.
+    /// From now on, each write fails with this error number (28 is ENOSPC). `None` repairs the disk.
     pub fn set_broken(&self, errno: Option<i32>) {
         self.content().broken = errno;
     }
@@ -138,18 +138,18 @@ impl MemoryDisk {
         self.content().files.keys().filter(|name| name.starts_with("snapshot-")).cloned().collect()
     }
 
-    /// Takes back `cut_after`, if the power has not gone yet.
+    /// Cancels `cut_after`, if the power has not failed yet.
     pub fn no_cut(&self) {
         self.content().syncs_left = None;
     }
 
-    /// A whole file, the log included.
+    /// Reads a complete file. Also works for the log.
     pub fn file(&self, name: &str) -> Vec<u8> {
         let content = self.content();
         if name == LOG_FILE { content.log.as_ref().unwrap().seen.clone() } else { content.files[name].clone() }
     }
 
-    /// Replaces a whole file, or removes it.
+    /// Replaces or deletes a complete file.
     pub fn set_file(&self, name: &str, bytes: Option<Vec<u8>>) {
         let mut content = self.content();
         match bytes {
@@ -161,7 +161,7 @@ impl MemoryDisk {
         }
     }
 
-    /// Forgets everything: a new disk.
+    /// Deletes everything, like a new disk.
     pub fn wipe(&self) {
         let mut content = self.content();
         *content = Content { life: content.life + 1, ..Content::default() };
@@ -251,7 +251,7 @@ impl Disk for MemoryDisk {
     }
 }
 
-/// The log's file on a [`MemoryDisk`].
+/// The log file on a [`MemoryDisk`].
 #[derive(Debug)]
 pub struct MemoryLog {
     disk: MemoryDisk,

@@ -1,4 +1,4 @@
-//! The real thread and the handle.
+//! Tests of the real thread and the handle.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc;
@@ -17,7 +17,7 @@ fn config_in(dir: &TempDir) -> NodeConfig {
     NodeConfig::new(1, dir.path().join("consensus"), CLUSTER, [(1, "node-1:1".to_owned())].into())
 }
 
-/// Waits for a status; a test that waits in vain fails.
+/// Waits for a status, up to a limit.
 async fn status_of<O: Send + 'static>(node: &Handle<O>, what: &str, is_it: impl FnMut(&Status) -> bool) -> Status {
     let mut status = node.status();
     let found = tokio::time::timeout(Duration::from_secs(60), status.wait_for(is_it)).await;
@@ -45,7 +45,7 @@ async fn one_node_leads_applies_reads_stops_and_comes_back() {
     assert_eq!(node.status().borrow().failed, None);
 
     let node = start(config_in(&dir), Recorder::default(), NoPeers).unwrap();
-    // A group of one elects itself in its first turn, before it takes mail.
+    // A single member elects itself in its first turn, before it takes mail.
     assert_eq!(node.propose(b"three".to_vec()).await.unwrap().outcome, 2);
     node.stop().await;
 }
@@ -72,7 +72,7 @@ async fn a_command_too_large_is_refused_before_it_goes_anywhere() {
     node.stop().await;
 }
 
-/// Holds the node's thread in `apply` until it is let go.
+/// Blocks the node's thread in `apply` until it is released.
 struct Held {
     entered: mpsc::Sender<()>,
     release: mpsc::Receiver<()>,
@@ -116,7 +116,7 @@ async fn a_full_inbox_says_busy_and_stays_open_for_messages_and_the_stop() {
             tokio::spawn(async move { node.propose(b"wait".to_vec()).await })
         })
         .collect();
-    // The three are in as soon as a fourth is refused.
+    // When a fourth proposal is refused, the first three are in the queue.
     let refused = tokio::time::timeout(Duration::from_secs(60), async {
         loop {
             tokio::task::yield_now().await;
@@ -147,7 +147,7 @@ async fn a_full_disk_ends_the_node_and_says_so_to_everyone() {
     assert_eq!(node.propose(vec![2]).await, Err(ProposeError::Unknown));
     let status = status_of(&node, "failing", |status| status.failed.is_some()).await;
     let text = status.failed.unwrap();
-    assert!(text.contains("log.redb") && text.contains("no space left"), "{text}");
+    assert!(text.contains("log.redb") && text.contains("the disk is full"), "{text}");
     node.stop().await;
     assert_eq!(node.propose(vec![3]).await, Err(ProposeError::Stopped));
 }
@@ -164,7 +164,7 @@ async fn a_panic_in_the_state_machine_ends_the_node_and_is_reported() {
     node.stop().await;
 }
 
-/// Proposes to whoever leads, until it is applied. Only what surely was not applied is proposed again.
+/// Proposes a command to the leader until it is applied. Repeats it only if it was surely not applied.
 async fn commit(nodes: &BTreeMap<u64, Handle<usize>>, command: &[u8]) -> (u64, Applied<usize>) {
     loop {
         for (id, node) in nodes {
@@ -209,7 +209,7 @@ async fn three_threads_elect_replicate_hand_over_and_survive_the_leader() {
     for node in nodes.values() {
         status_of(node, "the entry everywhere", |status| status.applied >= applied.index).await;
     }
-    // On a slow machine leadership may move by itself, or not in time: either way this node is to be without it in the end.
+    // On a slow machine, there may be another election, or the transfer may take too long. In the end, this node must not be the leader.
     while nodes[&leader].transfer_leadership(None).await == Err(RequestError::TimedOut) {}
     let gone = nodes.remove(&leader).unwrap();
     gone.stop().await;

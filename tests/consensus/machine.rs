@@ -1,8 +1,8 @@
-//! A state machine that remembers everything it was given.
+//! A state machine that records everything.
 
 use chrono_flow::consensus::{StateMachine, Status};
 
-/// What was applied: (index, term, command).
+/// The applied commands: index, term and command.
 pub type History = Vec<(u64, u64, Vec<u8>)>;
 
 #[derive(Default)]
@@ -11,7 +11,7 @@ pub struct Recorder {
 }
 
 impl StateMachine for Recorder {
-    /// How many commands there were before this one.
+    /// The number of earlier commands.
     type Outcome = usize;
 
     fn apply(&mut self, index: u64, term: u64, command: &[u8]) -> usize {

@@ -1,7 +1,7 @@
-//! The consensus part from outside: recovery on disks that lose what was not synced, damaged directories, groups of several members in
-//! virtual time, and the real thread.
+//! Tests of consensus: recovery on disks that lose unsynced data, damaged directories, groups of several members in virtual time, and the
+//! real thread.
 //!
-//! Random tests run a fixed list of seeds, and one more from CHRONO_FLOW_SEED if that is set.
+//! Random tests use a fixed list of seeds, and also CHRONO_FLOW_SEED if it is set.
 
 mod cluster;
 mod damage;

@@ -1,4 +1,4 @@
-//! One member, its disk, and the power.
+//! Tests of a single member whose power fails.
 
 use chrono_flow::consensus::{Core, Failure, Input, StorageError};
 use protobuf::Message as _;
@@ -24,7 +24,7 @@ fn propose(core: &mut MemoryCore, tokens: std::ops::Range<u64>) -> Yield {
     turn(core, inputs).unwrap()
 }
 
-/// A started member that leads and has nothing left to do.
+/// A started member that leads and is idle.
 fn leader(disk: &MemoryDisk, seed: u64) -> MemoryCore {
     let mut core = open(disk, seed).unwrap();
     turn(&mut core, vec![]).unwrap();
@@ -71,7 +71,7 @@ fn a_batch_of_proposals_costs_one_fsync() {
         let (syncs, length) = (disk.syncs(), disk.file("log.redb").len());
         let yielded = propose(&mut core, 0..1000);
         assert_eq!(yielded.proposals.iter().filter(|(_, fate)| fate.is_ok()).count(), 1000);
-        // redb syncs a new length of the file before it uses it.
+        // redb syncs a new file length before it uses it.
         let growth = u64::from(disk.file("log.redb").len() != length);
         assert_eq!(disk.syncs() - syncs, 1 + growth);
         let done = yielded.works.into_iter().map(|work| Input::Done(work.run())).collect();
@@ -137,7 +137,7 @@ fn a_snapshot_that_the_log_does_not_name_yet_is_a_left_over() {
     let yielded = propose(&mut core, 0..30);
     let done: Vec<_> = yielded.works.into_iter().map(|work| work.run()).collect();
     assert_eq!((done.len(), disk.snapshot_files().len()), (1, 1));
-    // The power goes before the node hears of it.
+    // The power fails before the node notices.
     disk.crash(Loss::Everything, &mut Random(1));
     drop(core);
     let core = leader(&disk, 2);
@@ -145,7 +145,7 @@ fn a_snapshot_that_the_log_does_not_name_yet_is_a_left_over() {
     assert_eq!(disk.snapshot_files().len(), 0);
 }
 
-/// The answer of member 1 to a candidate of term 5 that knows as much as a founder.
+/// The answer of member 1 to a candidate of term 5 with the log of a founder.
 fn vote(core: &mut MemoryCore, candidate: u64) -> Message {
     let mut request = Message { to: 1, from: candidate, term: 5, index: 1, log_term: 1, ..Message::default() };
     request.set_msg_type(MessageType::MsgRequestVote);
@@ -182,7 +182,7 @@ fn a_full_disk_stops_the_node_with_a_clear_word_and_loses_nothing() {
     let failure = core.turn(0, [command], &mut yielded).unwrap_err();
     assert!(matches!(failure, Failure::Storage(StorageError::Full { .. })), "{failure}");
     let text = failure.to_string();
-    assert!(text.contains("log.redb") && text.contains("no space left") && text.contains("start again"), "{text}");
+    assert!(text.contains("log.redb") && text.contains("the disk is full") && text.contains("start again"), "{text}");
     assert!(yielded.proposals.is_empty(), "nothing was acknowledged");
     let _ = core.close(&mut yielded);
     assert_eq!(yielded.proposals, [(10, Err(chrono_flow::consensus::ProposeError::Unknown))]);

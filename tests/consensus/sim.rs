@@ -1,8 +1,9 @@
-//! Members in virtual time on disks and a network in memory. Everything random comes from one seed, and after every turn it is checked that
-//! - two members never apply different entries at one index, and each applies every entry once, in order,
-//! - a term has one leader, and each member votes for one candidate in it, however often it crashes,
-//! - a proposal answered as applied is where it was said to be, one answered as surely not applied is nowhere,
-//! - a read sees everything that was acknowledged before it was asked.
+//! Members in virtual time, with disks and a network in memory. All random decisions come from one seed. These rules are checked after
+//! every turn:
+//! - Two members never apply different entries at the same index, and each applies every entry once and in order.
+//! - A term has one leader, and each member votes for one candidate in it, even after crashes.
+//! - An acknowledged proposal is at its index. A proposal that was surely not applied is nowhere.
+//! - A read includes everything that was acknowledged before it was requested.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -20,11 +21,11 @@ use crate::disk::{Loss, MemoryDisk};
 use crate::machine::Recorder;
 use crate::random::Random;
 
-/// Version, kind, cluster and store come before the raft message.
+/// Version, kind, cluster and store precede the raft message.
 const FRAME_HEADER_BYTES: usize = 34;
 pub const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(0xC1));
 
-/// What a turn brought forth.
+/// The result of a turn.
 #[derive(Default)]
 pub struct Yield {
     pub frames: Vec<(NodeId, Vec<u8>, bool)>,
@@ -58,7 +59,7 @@ impl Effects<usize> for Yield {
     }
 }
 
-/// Small limits, so that snapshots and compaction happen all the time.
+/// Small limits, so that there are many snapshots and compactions.
 pub fn small_limits() -> Limits {
     Limits { snapshot_entries: 20, log_keep_entries: 5, proposal_timeout_ms: 8_000, read_timeout_ms: 3_000, ..Limits::default() }
 }
@@ -77,7 +78,7 @@ struct Peer {
     inputs: Vec<Input>,
     works: Vec<(u64, Work)>,
     paused_until_ms: u64,
-    /// How much of the core's history was compared with the others'.
+    /// How much of the history was compared with that of the others.
     compared: usize,
     failure: Option<Failure>,
 }
@@ -90,7 +91,7 @@ struct Packet {
     is_snapshot: bool,
 }
 
-/// How bad the network is.
+/// The faults of the network.
 #[derive(Clone, Copy, Default)]
 pub struct Weather {
     pub drop_percent: u64,
@@ -107,25 +108,25 @@ pub struct Sim {
     blocked: BTreeSet<(NodeId, NodeId)>,
     next_token: Token,
     lives: u64,
-    /// What every member agrees on: index → (term, command).
+    /// The common log of all members: term and command by index.
     truth: BTreeMap<u64, (u64, Vec<u8>)>,
     leaders: BTreeMap<u64, NodeId>,
-    /// (voter, term) → candidate.
+    /// The candidate that each voter chose in each term.
     votes: BTreeMap<(NodeId, u64), NodeId>,
-    /// Token → what became of the proposal whose command is the token.
+    /// The results of proposals. The command of each is its token.
     pub fates: BTreeMap<Token, Result<Applied<usize>, ProposeError>>,
-    /// Reads under way: the highest index acknowledged when they were asked.
+    /// For each read in progress, the highest index that was acknowledged when it was requested.
     reads_asked: BTreeMap<Token, u64>,
     pub reads: BTreeMap<Token, Result<ReadAt, ReadError>>,
     pub requests: BTreeMap<Token, Result<(), RequestError>>,
     acknowledged: u64,
     pub snapshots_sent: u64,
-    /// Frames that carry snapshots get lost, and nobody says so.
+    /// Frames with snapshots are lost without a report.
     pub loses_snapshots: bool,
 }
 
 impl Sim {
-    /// Members 1..=count, founding the cluster together.
+    /// Members 1 to `count`, which found the cluster together.
     pub fn new(seed: u64, count: u64) -> Sim {
         let mut sim = Sim {
             random: Random(seed),
@@ -189,7 +190,7 @@ impl Sim {
         }
     }
 
-    /// kill -9 and a power cut in one.
+    /// Kills the process and cuts the power.
     pub fn crash(&mut self, id: NodeId, loss: Loss) {
         let peer = self.peers.get_mut(&id).unwrap();
         peer.disk.crash(loss, &mut self.random);
@@ -198,7 +199,7 @@ impl Sim {
         peer.works.clear();
     }
 
-    /// A way to lose unsynced writes.
+    /// Chooses how unsynced writes are lost.
     pub fn loss(&mut self) -> Loss {
         if self.random.chance(50) { Loss::Everything } else { Loss::Some }
     }
@@ -227,12 +228,12 @@ impl Sim {
         self.peers.get_mut(&id).unwrap().paused_until_ms = self.now_ms + ms;
     }
 
-    /// Cuts the way from one to the other, this direction only.
+    /// Blocks messages in this direction.
     pub fn block(&mut self, from: NodeId, to: NodeId) {
         self.blocked.insert((from, to));
     }
 
-    /// Cuts a node off from all others.
+    /// Disconnects a node from all others.
     pub fn isolate(&mut self, id: NodeId) {
         for other in self.ids() {
             self.block(id, other);
@@ -280,7 +281,7 @@ impl Sim {
         self.next_token
     }
 
-    /// Who leads the highest term, by its own word, and has applied an entry of it.
+    /// The leader of the highest term, if it has applied an entry of it.
     pub fn leader(&self) -> Option<NodeId> {
         let leaders = self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.core.as_ref()?.status())));
         leaders.filter(|(_, status)| status.first_own_applied).max_by_key(|(_, status)| status.term).map(|(id, _)| id)
@@ -293,7 +294,7 @@ impl Sim {
         }
     }
 
-    /// Runs until `is_done`, for a minute at most.
+    /// Runs until `is_done`, up to a minute.
     pub fn until(&mut self, what: &str, mut is_done: impl FnMut(&Sim) -> bool) {
         let end_ms = self.now_ms + 60_000;
         while !is_done(self) {
@@ -307,7 +308,7 @@ impl Sim {
         self.leader().unwrap()
     }
 
-    /// Proposes on whoever leads until it is applied.
+    /// Proposes a command to the leader until it is applied.
     pub fn commit(&mut self) -> Applied<usize> {
         for _ in 0..100 {
             let leader = self.until_leader();
@@ -320,7 +321,7 @@ impl Sim {
         panic!("a hundred proposals failed");
     }
 
-    /// Until all that are up have applied the same.
+    /// Runs until all members that are up have applied the same entries.
     pub fn until_even(&mut self) {
         self.until("all members even", |sim| {
             let leader = sim.leader();
@@ -374,7 +375,7 @@ impl Sim {
                 self.take(id, yielded);
                 self.compare(id);
             }
-            // The power went in the middle of the turn; what had left the machine by then had left it.
+            // The power failed during the turn. Messages that were already sent still arrive.
             Err(_) if peer.disk.is_cut() => {
                 self.take(id, yielded);
                 let loss = self.loss();
@@ -447,7 +448,7 @@ impl Sim {
         assert_eq!(before, candidate, "node {from} voted twice in term {}", message.term);
     }
 
-    /// What this member has applied since the last time is what everyone applies there.
+    /// Compares the newly applied entries of this member with those of the others.
     fn compare(&mut self, id: NodeId) {
         let peer = self.peers.get_mut(&id).unwrap();
         let Some(core) = &peer.core else { return };
@@ -462,7 +463,7 @@ impl Sim {
         peer.compared = history.len();
     }
 
-    /// What was promised to proposers holds, and every member has one and the same history.
+    /// Checks that the replies to all proposals were right, and that all members have the same history.
     pub fn check_promises(&self) {
         let mut places: BTreeMap<&[u8], u64> = BTreeMap::new();
         for (index, (_, command)) in &self.truth {
@@ -488,7 +489,7 @@ impl Sim {
         }
     }
 
-    /// One number for everything that has happened.
+    /// A checksum of everything that has happened.
     pub fn digest(&self) -> u32 {
         let mut hasher = crc32fast::Hasher::new();
         for (index, (term, command)) in &self.truth {

@@ -1,11 +1,12 @@
-//! Three and five members under drops, duplicates, delays, cuts, pauses and crashes that lose unsynced writes: never unsafe, and well again
-//! once it is over.
+//! Three and five members with lost, duplicate and late messages, disconnections, pauses, and crashes that lose unsynced writes. Nothing
+//! unsafe happens, and afterwards the cluster recovers.
 
 use crate::random::{OnPanic, seeds};
 use crate::sim::{Sim, Weather};
 
 const ROUNDS: u64 = 60;
-/// 50: raft's batching of entries miscounted what followers have. 5369: a read that was passed on made its sender look like a wiped disk.
+/// Seeds that once found a bug. 50: raft's batching miscounted the entries of followers. 5369: because of a forwarded read, its sender
+/// looked like a wiped disk.
 const FOUND_SOMETHING: [u64; 2] = [50, 5369];
 
 fn storm(seed: u64) -> Sim {
@@ -81,7 +82,7 @@ fn calm(sim: &mut Sim) {
             sim.start(id);
         }
     }
-    // Longer than a snapshot that got lost is waited for, and than a proposal may be pending.
+    // Longer than the timeouts of snapshots and proposals.
     sim.run(70_000);
     sim.commit();
     sim.until_even();

@@ -1,5 +1,5 @@
-//! What a change of a job may not do, whenever it comes: be done twice, be refused and done later, leave a fire without a word, or fire by
-//! a decision that a wrong clock has made.
+//! Tests of changes: a change is never applied twice, never applied after a refusal, never drops a fire silently, and never fires because
+//! of a wrong clock.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ fn definition(spec: &JobSpec) -> Definition {
     Definition::of(spec, None).unwrap()
 }
 
-/// A request under a name of its own.
+/// Applies a change as a request with this id.
 fn write(world: &mut World, name: u128, change: Change, missed: Option<Skip>) -> Reply {
     let request = Request { id: Uuid::from_u128(1_000 + name), is_named: true };
     let write = Write { request, author: "a test".into(), at: world.now, beyond: UnixMs::MIN, change, missed };
@@ -42,7 +42,7 @@ fn a_refusal_stands_when_its_request_comes_again() {
 }
 
 #[test]
-fn fires_that_were_due_before_a_pause_and_not_decided_are_told() {
+fn undecided_fires_before_a_pause_are_recorded_as_missed() {
     let mut world = World::new(DAY);
     let job = world.create(spec("late"), HABIT);
     let decided_up_to = world.ledger.decided_up_to(job);
@@ -56,7 +56,7 @@ fn fires_that_were_due_before_a_pause_and_not_decided_are_told() {
     assert_eq!(written.effective_from, decided_up_to + 9_750);
     let (_, row) = world.ledger.unrecorded().next_back().expect("a row for them");
     assert_eq!((row.state, row.reason, row.skipped_count), (RunState::Skipped, Some(Reason::Missed), Some(10)));
-    // What was decided meanwhile has its fate already.
+    // Fires that were decided in the meantime already have a fate.
     let other = world.create(spec("decided"), HABIT);
     let rows = world.ledger.unrecorded_len();
     let skip = Skip { job: other, from: DAY, to: DAY + 1_000, count: 2, reason: Reason::Missed };
@@ -65,7 +65,7 @@ fn fires_that_were_due_before_a_pause_and_not_decided_are_told() {
 }
 
 #[test]
-fn what_a_wrong_clock_has_half_decided_is_taken_back_too_and_is_not_decided_again() {
+fn a_half_done_decision_of_a_wrong_clock_is_also_set_back_and_not_repeated() {
     let mut world = World::new(DAY);
     world.worker_up("w", BTreeMap::new());
     let jobs = [world.create(spec("first"), HABIT), world.create(spec("second"), HABIT)];

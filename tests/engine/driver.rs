@@ -1,4 +1,4 @@
-//! The driver over a real log and a real store, without a worker.
+//! Tests of the driver with a real log and a real database, but without a worker.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,7 +11,7 @@ use chrono_flow::clock::Moment;
 use chrono_flow::consensus::{self, NoPeers, NodeConfig};
 use chrono_flow::engine::api::{Asker, Engine, EngineError, JobChange};
 use chrono_flow::engine::core::{FATES_PER_ENTRY_MAX, Settings};
-use chrono_flow::engine::driver::{self, EngineConfig, EngineHandle, Machine, Shared};
+use chrono_flow::engine::driver::{self, EngineConfig, EngineHandle, Machine, SharedLedger};
 use chrono_flow::ledger::{Command, OpenRun, Reply, Request, encode_entry};
 use chrono_flow::model::{CatchUp, JobId, JobSpec, Overlap, Reason, RunId, SessionId, UnixMs, WorkerId, WorkerState};
 use chrono_flow::rpc::codec;
@@ -41,7 +41,7 @@ impl Dial for Nobody {
     }
 }
 
-/// Takes whatever it is given, and starts nothing.
+/// A worker that accepts all runs but starts none.
 #[derive(Clone)]
 struct Taker;
 
@@ -67,7 +67,7 @@ impl Worker for Taker {
     }
 }
 
-/// Reaches a taker at every address but one, which refuses for as long as it is said to.
+/// Connects to such a worker at every address except one, which refuses as long as the test wants.
 #[derive(Clone, Default)]
 struct Takers {
     is_away: Arc<AtomicBool>,
@@ -91,7 +91,7 @@ impl Dial for Takers {
 struct Controller {
     store: Arc<SqliteStore>,
     node: consensus::Handle<Vec<Reply>>,
-    shared: Arc<Shared>,
+    shared: Arc<SharedLedger>,
     engine: EngineHandle,
     shutdown: Shutdown,
     _dir: tempfile::TempDir,
@@ -113,6 +113,7 @@ impl Controller {
             settings: Settings { lookahead_ms: 2_000, skew_ms_max: 500, unrecorded_max: 1_000_000, fates_max: FATES_PER_ENTRY_MAX },
             history_days: 30,
             history_runs: 1_000_000,
+            notify: Default::default(),
         };
         let shutdown = Shutdown::default();
         let (engine, _) = driver::start(
@@ -170,7 +171,7 @@ async fn an_entry_that_ends_more_runs_than_one_transaction_takes_is_recorded_all
     controller.stop().await;
 }
 
-/// What a worker asks for whose clock is so far ahead.
+/// The request of a worker whose clock is ahead.
 fn request(previous: Option<SessionId>, ahead_ms: i64) -> OpenSession {
     OpenSession {
         cluster: Some(CLUSTER),
@@ -195,7 +196,7 @@ async fn first_session(controller: &Controller, ahead_ms: i64) -> SessionId {
     loop {
         match controller.engine.open_session(request(None, ahead_ms)).await {
             Ok(opened) => return opened.session,
-            Err(refusal) => assert!(matches!(refusal, Refusal::NotLeader { .. }), "{refusal}"), // the loop has not heard of it yet
+            Err(refusal) => assert!(matches!(refusal, Refusal::NotLeader { .. }), "{refusal}"), // The loop does not know it yet.
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -213,7 +214,7 @@ async fn a_worker_whose_clock_is_off_gets_no_work_from_its_session_s_first_momen
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_may_have_started_by_a_clock_within_its_limit_is_lost_with_the_journal() {
+async fn runs_that_may_have_started_within_the_clock_limit_are_lost_with_the_journal() {
     let controller = Controller::start_with(Takers::default()).await;
     let session = first_session(&controller, 0).await;
     controller.create(spec("each second", true)).await;
@@ -229,7 +230,7 @@ async fn what_may_have_started_by_a_clock_within_its_limit_is_lost_with_the_jour
     let opened = controller.engine.open_session(lacking).await.unwrap().session;
     let ledger = controller.shared.ledger();
     let at = ledger.session(opened).expect("it is open").opened_at;
-    // An attempt that is lost is followed by another one, if at all: by another run.
+    // If an attempt is lost, the next one is a new run.
     for (run, instant) in held {
         assert_eq!(ledger.open_run(run).is_none(), instant <= at + 3 * 500, "due at {instant}, opened at {at}");
     }
@@ -237,7 +238,7 @@ async fn what_may_have_started_by_a_clock_within_its_limit_is_lost_with_the_jour
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_comes_after_a_refusal_goes_to_a_worker_that_answers() {
+async fn runs_after_a_refusal_go_to_a_worker_that_answers() {
     let workers = Takers::default();
     workers.is_away.store(true, Ordering::SeqCst);
     let controller = Controller::start_with(workers.clone()).await;
@@ -249,12 +250,12 @@ async fn what_comes_after_a_refusal_goes_to_a_worker_that_answers() {
         data_dir: uuid::Uuid::from_u128(data_dir),
         ..request(None, 0)
     };
-    // By its slots, the one that is away has far less work than the other, whatever it gets.
+    // The unreachable worker has so many slots that it always has less work for each slot than the other.
     let away = controller.engine.open_session(open("big", "away:1", 10_000, 2)).await.unwrap().session;
     let job = controller.create(spec("by hand", false)).await;
     let trigger = async || {
         let run = controller.engine.trigger(job, BTreeMap::new(), Asker::default()).await.unwrap().run.id;
-        // If the loop has not heard of the job yet, the run is assigned by the next entry.
+        // If the loop does not know the job yet, the run is assigned by the next entry.
         let assigned = || controller.shared.ledger().open_run(run).and_then(|run| run.assigned.clone());
         until("nobody gets it", || assigned().is_some()).await;
         assigned().expect("it was given to somebody").session

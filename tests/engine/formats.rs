@@ -1,13 +1,15 @@
-//! Formats on disk and between members. These bytes are frozen: a change makes logs and snapshots of other versions unreadable, and needs a
-//! new level.
+//! Formats on disk and between members. These bytes are frozen: changing them makes logs and snapshots of other versions unreadable, and
+//! needs a new level.
 
 use std::collections::BTreeMap;
 
 use chrono_flow::ledger::{
-    Audit, Begin, Change, Command, Decide, Definition, EntryError, FOLDER, Fate, Fire, Import, Imported, Lane, Ledger, Request, Skip,
-    Stranger, WaitingFate, Write, decode_entry, encode_entry,
+    ANNOUNCEMENTS, Audit, Begin, Change, Command, Decide, Definition, EntryError, FOLDER, Fate, Fire, Import, Imported, Lane, Ledger,
+    Request, Skip, Stranger, TARGET, Tell, WaitingFate, Write, decode_entry, encode_entry,
 };
-use chrono_flow::model::{JobId, JobSpec, OnWorkerLost, Origin, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId};
+use chrono_flow::model::{
+    ClusterTrouble, Event, JobId, JobSpec, OnWorkerLost, Origin, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId,
+};
 use uuid::Uuid;
 
 use super::world::{CLUSTER, DAY, Habit, World};
@@ -16,7 +18,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Compares with what is frozen; `UPDATE_GOLDENFILES=1` writes a file that is new.
+/// Compares with the frozen bytes. `UPDATE_GOLDENFILES=1` writes new files.
 fn assert_frozen(bytes: &[u8], name: &str) {
     let path = format!("{}/tests/engine/{name}.hex", env!("CARGO_MANIFEST_DIR"));
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() && !std::path::Path::new(&path).exists() {
@@ -107,6 +109,16 @@ fn entries_keep_their_bytes() {
 }
 
 #[test]
+fn a_join_keeps_its_bytes() {
+    let (invitation, worker, key) = ("ab".into(), WorkerId("w".into()), "cd".into());
+    let commands = vec![Command::Join { at: UnixMs(4), invitation, worker, key }];
+    assert_eq!(commands[0].level(), 3);
+    let bytes = encode_entry(&commands);
+    assert_frozen(&bytes, "entry-3-join");
+    assert_eq!(decode_entry(&bytes).unwrap(), commands);
+}
+
+#[test]
 fn the_audits_commands_keep_their_bytes() {
     let request = Request { id: Uuid::from_u128(3), is_named: false };
     let (actor, address, action, object) = ("deploy".into(), "10.0.0.1".into(), "run_job".into(), "job 1 n".into());
@@ -115,6 +127,25 @@ fn the_audits_commands_keep_their_bytes() {
     assert_eq!(commands.iter().map(Command::level).min(), Some(3));
     let bytes = encode_entry(&commands);
     assert_frozen(&bytes, "entry-3-audit");
+    assert_eq!(decode_entry(&bytes).unwrap(), commands);
+}
+
+#[test]
+fn the_commands_of_notifications_keep_their_bytes() {
+    let run = RunId(Uuid::from_u128(15));
+    let trouble = ClusterTrouble { code: "c".into(), since: UnixMs(1), sentence: "s".into(), advice: "a".into() };
+    let tell = [
+        Tell::Runs { at: UnixMs(1), runs: vec![(run, Event::Late, Some(UnixMs(2)))] },
+        Tell::Cluster { at: UnixMs(3), troubles: vec![trouble] },
+        Tell::Seal { messages: vec![4] },
+        Tell::Arrived { messages: vec![5] },
+        Tell::GivenUp { messages: vec![6] },
+        Tell::Failing { target: "t".into(), at: UnixMs(7), why: "w".into() },
+    ];
+    let commands: Vec<Command> = tell.into_iter().map(Command::Tell).collect();
+    assert_eq!(commands.iter().map(Command::level).min(), Some(3));
+    let bytes = encode_entry(&commands);
+    assert_frozen(&bytes, "entry-3-tell");
     assert_eq!(decode_entry(&bytes).unwrap(), commands);
 }
 
@@ -137,7 +168,7 @@ fn a_snapshot_is_the_whole_state_and_keeps_its_bytes() {
     world.records_automatically = false;
     let id = world.create(spec, Habit { lasts_ms: 3_000, succeeds: false });
     world.run_to(DAY + 5_000);
-    // A session that is over, with a run that nobody knows of.
+    // A closed session with an unreachable run.
     world.worker_up("v", BTreeMap::new());
     world.apply(vec![Command::EndSession { at: world.now, session: SessionId(2), unstarted_after: world.now }]);
     world.workers.clear();
@@ -151,6 +182,20 @@ fn a_snapshot_is_the_whole_state_and_keeps_its_bytes() {
             let parameters = BTreeMap::from([("DAY".into(), "monday".into())]);
             world.apply(vec![Command::Raise { level }, trigger, Command::SetParameters { run: asked, parameters }]);
             assert!(world.ledger.parameters(asked).is_some());
+            let put = |kind: &str, key: &str, value: &str| Command::Put {
+                request: Request { id: Uuid::new_v5(&Uuid::nil(), kind.as_bytes()), is_named: false },
+                kind: kind.into(),
+                key: key.into(),
+                value: Some(value.into()),
+            };
+            let trouble = ClusterTrouble { code: "c".into(), since: UnixMs(1), sentence: "s".into(), advice: "a".into() };
+            world.apply(vec![
+                put(TARGET, "t", r#"{"kind":"slack","url":"https://a"}"#),
+                put(ANNOUNCEMENTS, "", r#"{"notify":{"to":["t"]},"cluster_to":["t"]}"#),
+                Command::Tell(Tell::Cluster { at: world.now, troubles: vec![trouble] }),
+                Command::Tell(Tell::Runs { at: world.now, runs: vec![(asked, Event::Failure, None)] }),
+            ]);
+            assert_eq!(world.ledger.messages().count(), 2);
         }
         if level == 2 {
             let request = Request { id: Uuid::from_u128(5), is_named: false };

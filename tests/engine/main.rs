@@ -1,5 +1,5 @@
-//! Ledger and engine with virtual time: transcripts (scripts/*, `UPDATE_GOLDENFILES=1` writes them anew: read the difference) and
-//! random histories that are compared with the schedules.
+//! Tests of ledger and engine in virtual time: transcripts (scripts/*), and random histories that are compared with the schedules.
+//! `UPDATE_GOLDENFILES=1` updates the transcripts. Then read the diff.
 
 #[path = "../support/random.rs"]
 mod support;
@@ -7,6 +7,7 @@ mod support;
 mod changes;
 mod driver;
 mod formats;
+mod notified;
 mod random;
 mod script;
 mod sessions;

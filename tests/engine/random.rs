@@ -1,5 +1,5 @@
-//! Random histories: jobs of every policy come, change and go; leaders and workers come and go; the store too. Whatever happens, every
-//! fire that the schedules ask for has exactly one fate, and nothing starts twice.
+//! Random histories: jobs, leaders and workers come and go, and the database, too. Every scheduled fire must have exactly one fate, and
+//! nothing may start twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ const STEPS: usize = 60;
 const SCHEDULES: [&str; 8] =
     ["* * * * * *", "*/2 * * * * *", "*/5 * * * * *", "3/7 * * * * *", "*/10 * * * * *", "0 * * * * *", "30 */2 * * * *", "@every 3s"];
 
-/// Each worker has its name for a label.
+/// The label of each worker is its name.
 fn labels(name: &str) -> BTreeMap<String, String> {
     [("name".to_owned(), name.trim_end_matches('\'').to_owned())].into()
 }
@@ -22,9 +22,9 @@ fn labels(name: &str) -> BTreeMap<String, String> {
 struct History {
     world: World,
     random: Random,
-    /// Every revision of every job, with the instant up to which it counts.
+    /// Every revision of every job, with the instant up to which it applies.
     revisions: Vec<(Job, Option<UnixMs>)>,
-    /// Workers may be cut off, and answer revocations late.
+    /// Workers may be disconnected, and may answer revokes late.
     may_hold_back: bool,
 }
 
@@ -72,7 +72,7 @@ impl History {
         let spec = if self.random.chance(30) {
             JobSpec { is_enabled: !old.spec.is_enabled, ..old.spec }
         } else {
-            // What `overlap` means between runs of revisions that differ in it is for the transcripts to say.
+            // Keeps `overlap`. Transcripts test runs of revisions with different values.
             JobSpec { overlap: old.spec.overlap, ..self.spec(&old.spec.name) }
         };
         self.world.edit(id, |old| *old = spec);
@@ -121,7 +121,7 @@ impl History {
         }
     }
 
-    /// A worker stops, dies, is cut off, or comes back.
+    /// A worker stops, dies, is disconnected, or returns.
     fn disturb_worker(&mut self) {
         let names: Vec<&'static str> = self.world.workers.keys().copied().collect();
         let name = self.random.pick(&names);
@@ -147,7 +147,7 @@ impl History {
         self.world.workers.get_mut(name).expect("a known worker").is_cut = false;
     }
 
-    /// With its data directory, or as another process of the same name, which may have to wait.
+    /// The worker returns with its data directory, or as another process with the same name, which may have to wait.
     fn worker_returns(&mut self, name: &'static str) {
         let name = match name {
             "u" if self.random.chance(30) => "u'",
@@ -170,12 +170,12 @@ impl History {
         }
     }
 
-    /// Everything works again, jobs end, and what is open comes to its end.
+    /// Repairs everything, lets the jobs end, and closes all open runs.
     fn heal(&mut self) {
         self.world.set_slots(64);
         self.world.holds_back_revokes = false;
         self.world.answer_revokes();
-        // One never comes back.
+        // One worker never returns.
         for name in ["w", "v"] {
             self.reconnect(name);
             if !self.world.workers[name].is_up {
@@ -194,7 +194,7 @@ impl History {
         assert_eq!(self.world.ledger.unrecorded_len(), 0);
     }
 
-    /// The fires that the jobs ask for, each with its revision, from the revisions alone.
+    /// The fires of all jobs with their revisions, calculated from the revisions alone.
     fn expected(&self) -> BTreeMap<(JobId, UnixMs), u64> {
         let mut expected = BTreeMap::new();
         for (job, end) in self.revisions.iter().filter(|(job, _)| job.spec.is_enabled) {

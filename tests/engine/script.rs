@@ -1,4 +1,4 @@
-//! The words of the transcripts.
+//! The commands of the transcripts.
 
 use std::error::Error;
 
@@ -40,7 +40,7 @@ fn set(spec: &mut JobSpec, key: &str, value: &str) -> Result<()> {
         "enabled" => spec.is_enabled = value.parse()?,
         "ends_at" => spec.ends_at = Some(at(value)?),
         "starts_at" => spec.starts_at = Some(at(value)?),
-        // By the name of the field.
+        // Uses the name of the field.
         _ => {
             let mut fields = serde_json::to_value(&*spec)?;
             *fields.get_mut(key).ok_or(format!("no such setting: {key}"))? = serde_json::from_str(value)?;
@@ -87,7 +87,7 @@ impl Script {
         failure.map_or(Ok(()), |failure| Err(failure.into()))
     }
 
-    /// `worker up|away|dies|cut|back [NAME] [label=value…]`; NAME' is another process that goes by the same name.
+    /// `worker up|away|dies|cut|back [NAME] [label=value…]`. NAME' is another process with the same name.
     fn worker(&mut self, command: &Command) -> Result<()> {
         let mut args = command.consume_args();
         let word = args.next_pos().ok_or("a word")?.value.clone();
@@ -147,7 +147,7 @@ impl Runner for Script {
                 let pause = (command.name == "pause").then_some(Pause { reason: None, until });
                 let request =
                     Request { id: Uuid::new_v5(&CLUSTER.0, format!("{} {}", self.world.now, first()?).as_bytes()), is_named: false };
-                let value = Some(serde_json::to_string(&Folder { pause })?.into());
+                let value = Some(serde_json::to_string(&Folder { pause, ..Folder::default() })?.into());
                 self.world.apply(vec![Entry::Put { request, kind: FOLDER.into(), key: first()?.into(), value }]);
             }
             "edit" => self.edit(command)?,

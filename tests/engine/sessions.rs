@@ -1,4 +1,5 @@
-//! Sessions are opened one after the other: an order to open that was overtaken is refused (PROTOCOL C1). And what a session is asked for.
+//! Tests that sessions open one after the other: a delayed request to open one is refused (PROTOCOL C1). Also tests the orders for a
+//! session.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +10,10 @@ use uuid::Uuid;
 
 use super::world::{DAY, Habit, World};
 
-/// What a worker may say of the runs that it was given, and of its journal.
+/// The reported runs of a worker, and whether its journal is complete.
 type Claims = (Vec<(RunId, Epoch)>, bool);
 
-/// How much earlier than by the ledger's time a run may have been started.
+/// How much earlier than by the ledger's time a run may have started.
 const SKEW_MS: i64 = 1_500;
 
 /// The first session of "w".
@@ -41,7 +42,7 @@ fn open(world: &mut World, follows: Option<SessionId>, (holds, is_whole): Claims
     world.apply(vec![command]).remove(0)
 }
 
-/// A session of "w", and a run that it was given.
+/// A session of "w" with a run.
 fn with_a_run() -> (World, SessionId, OpenRun) {
     with_a_run_at(5_000)
 }
@@ -76,19 +77,19 @@ fn an_order_to_open_that_was_overtaken_changes_nothing() {
 }
 
 #[test]
-fn who_knows_the_newest_session_opens_the_next_though_that_one_is_over() {
+fn a_request_that_names_the_newest_session_opens_the_next_even_if_that_one_is_closed() {
     let (mut world, first, run) = with_a_run();
     world.apply(vec![Command::EndSession { at: world.now, session: first, unstarted_after: world.now }]);
     assert_eq!(open(&mut world, None, (Vec::new(), true)), Reply::Refused, "the run that it had is told of by who followed it");
     let held = vec![(run.id, run.epoch)];
     let Reply::Session(second) = open(&mut world, Some(first), (held.clone(), true)) else { panic!("the session is not opened") };
     assert_eq!(world.ledger.open_run(run.id).and_then(|run| run.assigned.as_ref()).map(|assigned| assigned.session), Some(second));
-    // The answer was lost: it is followed as any other.
+    // The answer was lost. The next session follows as usual.
     assert!(matches!(open(&mut world, Some(second), (held, true)), Reply::Session(_)));
 }
 
 #[test]
-fn what_a_lost_journal_does_not_tell_of_is_lost_if_any_clock_may_have_started_it_and_repeated_at_its_instant() {
+fn runs_missing_in_a_lost_journal_are_lost_if_they_may_have_started_and_are_retried_at_their_instants() {
     for (at_ms, is_lost) in [(2_400, false), (3_000, true)] {
         let (mut world, first, run) = with_a_run_at(at_ms);
         assert_eq!(run.start_at, DAY + 4_000);
@@ -101,7 +102,7 @@ fn what_a_lost_journal_does_not_tell_of_is_lost_if_any_clock_may_have_started_it
 }
 
 #[test]
-fn what_was_asked_back_and_neither_came_nor_started_is_asked_back_again() {
+fn a_revoke_is_repeated_if_the_run_was_neither_given_back_nor_started() {
     let (_, session, run) = with_a_run();
     let mut staging = Staging::default();
     staging.look_at(run.id, Some(&run));
@@ -117,7 +118,7 @@ fn what_was_asked_back_and_neither_came_nor_started_is_asked_back_again() {
 }
 
 #[test]
-fn what_has_ended_under_a_ledger_that_is_lost_gets_no_further_attempt() {
+fn runs_that_ended_under_a_lost_ledger_get_no_further_attempt() {
     for (has_ended, attempts) in [(true, 0), (false, 1)] {
         let mut world = World::new(DAY);
         let mut spec = JobSpec::new("a", "0 0 1 1 *", "c");

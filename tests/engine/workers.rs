@@ -1,5 +1,5 @@
-//! The workers of the world. They keep to permit and lease as real ones do, at their worst: an order arrives though its acknowledgement
-//! doesn't, and what is to be killed lives until its grace is over.
+//! Simulated workers. They respect permit and lease, but use them fully: an order arrives although its acknowledgement is lost, and a
+//! killed run lives until the end of its grace.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,33 +13,33 @@ use super::world::{World, name};
 
 pub struct Held {
     pub run: OpenRun,
-    /// As it was given.
+    /// The revision that the worker got.
     pub job: Job,
     pub epoch: Epoch,
     pub started_at: Option<UnixMs>,
-    /// The lease lapsed over it: the guardian ends it by then.
+    /// The lease has lapsed. The guardian kills the run by then.
     dies_at: Option<UnixMs>,
 }
 
 pub struct Worker {
-    /// What it registers as; another process may go by the same name.
+    /// The name that it registers. Another process may have the same name.
     id: WorkerId,
     data_dir: Uuid,
     pub labels: BTreeMap<String, String>,
     slots: u32,
     session: Option<SessionId>,
-    /// The process works. If not, it is stopped or dead; a guardian keeps the fence.
+    /// Whether the process is running. If not, it is paused or dead, but its guardian still enforces the lease.
     pub is_up: bool,
-    /// Nothing comes from it: no heartbeat, no acknowledgement, no report.
+    /// Nothing from it arrives: no heartbeat, acknowledgement or report.
     pub is_cut: bool,
-    /// Orders reach it all the same.
+    /// It still receives orders.
     pub hears: bool,
-    /// When it sent the last heartbeat that was granted.
+    /// When it sent the last heartbeat with a grant.
     granted_at: UnixMs,
     pub held: BTreeMap<RunId, Held>,
     not_started: Vec<(RunId, Epoch)>,
     ended: Vec<Closing>,
-    /// What has ended or was revoked under these epochs never starts under them.
+    /// Runs with these epochs have ended or were revoked, and never start.
     tombstones: BTreeSet<(RunId, Epoch)>,
 }
 
@@ -69,7 +69,8 @@ impl World {
         self.workers.values_mut().for_each(|worker| worker.slots = slots);
     }
 
-    /// A worker comes, or comes back: it opens a session with what its journal proves. False: another one of its name may still run.
+    /// A worker starts or returns, and opens a session with the proofs from its journal. Returns false if another process with its name may
+    /// still run.
     pub fn worker_up(&mut self, name: &'static str, labels: BTreeMap<String, String>) -> bool {
         let id = WorkerId(name.trim_end_matches('\'').to_owned());
         let (now, slots, data_dir) = (self.now, self.slots, Uuid::from_u128(1 + self.workers.len() as u128));
@@ -120,14 +121,14 @@ impl World {
         true
     }
 
-    /// It starts nothing and answers nothing, until a new session opens.
+    /// It starts nothing and answers nothing until it has a new session.
     pub fn worker_down(&mut self, name: &str) {
         if let Some(worker) = self.workers.get_mut(name) {
             worker.is_up = false;
         }
     }
 
-    /// The process dies with its runs; its next life will report them as lost.
+    /// The process dies with its runs. After its restart, it reports them as lost.
     pub fn worker_dies(&mut self, name: &str) {
         let now = self.now;
         let worker = self.workers.get_mut(name).expect("a known worker");
@@ -141,7 +142,7 @@ impl World {
         }
     }
 
-    /// Reports what has ended, if somebody hears it.
+    /// Reports ended runs, if there is a connection.
     fn report(&mut self, name: &str) {
         let (now, has_leader) = (self.now, self.has_leader);
         let worker = self.workers.get_mut(name).expect("a known worker");
@@ -153,7 +154,7 @@ impl World {
         let replies = self.apply(vec![Command::Close { at: now, runs: runs.clone() }]);
         let Some(Reply::Closed(indices)) = replies.first() else { panic!("not closed: {replies:?}") };
         for (end, _) in runs.iter().zip(indices).filter(|(end, index)| **index == 0 && end.outcome.state != RunState::Lost) {
-            // As `service` does: the ledger has forgotten it, the store hasn't.
+            // As in `service`: the ledger has forgotten the run, but the database has it.
             if let Some(mut row) = self.history.get(&end.run).filter(|row| row.state == RunState::Lost).cloned() {
                 row.close(&end.outcome);
                 self.apply(vec![Command::Correct { at: now, run: Box::new(row) }]);
@@ -163,7 +164,7 @@ impl World {
 
     // ---- leases
 
-    /// Heartbeats, grants, and leases that lapse.
+    /// Handles heartbeats, grants, and leases that lapse.
     pub(super) fn watch_leases(&mut self) {
         let names: Vec<&'static str> = self.workers.keys().copied().collect();
         for name in names {
@@ -173,7 +174,7 @@ impl World {
         }
     }
 
-    /// Time goes on to `next`, and whoever is connected sends heartbeats meanwhile.
+    /// Lets the time pass until `next`. Connected workers send heartbeats.
     pub(super) fn beat_until(&mut self, next: UnixMs) {
         for worker in self.workers.values_mut().filter(|worker| worker.is_connected() && self.has_leader) {
             if worker.session.is_some_and(|session| self.ledger.session(session).is_some() && self.leases.heard(session, next.0)) {
@@ -182,7 +183,7 @@ impl World {
         }
     }
 
-    /// Whether somebody speaks for this session.
+    /// Whether the worker of this session is connected.
     pub(super) fn is_heard(&self, session: SessionId) -> bool {
         self.workers.values().any(|worker| worker.session == Some(session) && worker.is_connected())
     }
@@ -193,7 +194,7 @@ impl World {
         if !worker.is_connected() || !has_leader {
             return;
         }
-        // The lapse comes before anything that the leader says.
+        // The worker notices the end of its lease before it handles orders.
         let is_lapsed = now.since(worker.granted_at) >= SESSION_LEASE_MS;
         let is_granted = |session| self.ledger.session(session).is_some() && self.leases.heard(session, now.0);
         if !is_lapsed && worker.session.is_some_and(is_granted) {
@@ -205,7 +206,7 @@ impl World {
         }
     }
 
-    /// What has not started is dropped; runs of `retry` jobs are killed, and live as long as they may.
+    /// Drops runs that have not started. Runs of `retry` jobs are killed, and live as long as their grace allows.
     fn lapse(&mut self, name: &str) {
         let worker = self.workers.get_mut(name).expect("a known worker");
         let lapses_at = worker.granted_at + SESSION_LEASE_MS;
@@ -230,7 +231,7 @@ impl World {
         }
     }
 
-    /// When something happens at a worker.
+    /// The next event of a worker.
     pub(super) fn worker_event(&self, worker: &Worker) -> Option<UnixMs> {
         let lapse = worker.session.map(|_| worker.granted_at + SESSION_LEASE_MS).filter(|_| !worker.is_connected() || !self.has_leader);
         let runs = worker.held.values().filter_map(|held| match held.started_at {
@@ -270,7 +271,7 @@ impl World {
         let orders = self.core.staging.take_orders(session);
         let has_orders = !orders.is_empty();
         if !is_connected {
-            // They arrive, and nobody knows.
+            // The orders arrive, but their acknowledgement is lost.
             self.core.staging.failed(&Orders { stage: orders.stage.clone(), ..Orders::default() });
         }
         for id in &orders.stage {
@@ -330,7 +331,7 @@ impl World {
         let alive = || self.workers.values().flat_map(|worker| worker.held.values()).filter(|held| held.started_at.is_some());
         let is_first_over = alive().all(|held| Some(held.run.id) != run.retry_of);
         assert!(is_first_over, "an attempt starts while the one before it is alive:\n{}", story());
-        // One that was given up as lost may be alive all the same; then the job's next run is not held up by it.
+        // A run that was given up as lost may still be alive. It does not block the next run of its job.
         let beside = alive().filter(|held| held.job.id == job.id && self.ledger.open_run(held.run.id).is_some()).count();
         assert!(job.spec.overlap == Overlap::Allow || beside <= 1, "two runs of {} at once:\n{}", job.spec.name, story());
     }
@@ -386,7 +387,7 @@ impl World {
 }
 
 impl Worker {
-    /// What it holds and has not started goes back to the leader.
+    /// Returns all runs that have not started.
     fn give_back(&mut self) {
         let unstarted: Vec<RunId> = self.held.values().filter(|held| held.started_at.is_none()).map(|held| held.run.id).collect();
         for id in unstarted {

@@ -1,4 +1,5 @@
-//! Ledger and engine core with virtual time, and workers (`workers`) that do what they are told. It keeps a diary of what happens.
+//! A simulation of ledger and engine in virtual time, with workers (`workers`) that follow their orders. It records everything that
+//! happens.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -18,12 +19,12 @@ pub const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(7));
 /// 2026-01-01T00:00:00Z
 pub const DAY: UnixMs = UnixMs(1_767_225_600_000);
 
-/// How far apart clocks may be.
+/// How much clocks may differ.
 const SKEW_MS: i64 = 500;
-/// How often the leader looks at silent workers.
+/// How often the leader checks for silent workers.
 const LOOK_MS: i64 = 500;
 
-/// How runs of a job go.
+/// How the runs of a job behave.
 #[derive(Clone, Copy)]
 pub struct Habit {
     pub lasts_ms: i64,
@@ -38,27 +39,27 @@ pub struct World {
     settings: Settings,
     index: u64,
     requests: u128,
-    /// Every job as it is now.
+    /// The current revision of every job.
     pub specs: BTreeMap<JobId, Job>,
     pub habits: BTreeMap<JobId, Habit>,
     pub leases: Leases,
     pub workers: BTreeMap<&'static str, Worker>,
-    /// A leader answers heartbeats and decides.
+    /// There is a leader, which answers heartbeats and decides.
     pub has_leader: bool,
-    /// Nothing starts while nobody leads.
+    /// Nothing starts while there is no leader.
     pub rests_without_leader: bool,
-    /// Of workers that register from now on.
+    /// The slots of workers that register from now on.
     pub slots: u32,
-    /// (job, instant, attempt) of every start there ever was.
+    /// All starts: job, instant, attempt and trigger.
     pub starts: Vec<(JobId, UnixMs, u32, Trigger)>,
     pub started: HashMap<RunId, Epoch>,
-    /// What was recorded, by run; the newest row counts.
+    /// The recorded runs. Only the newest row of each.
     pub history: BTreeMap<RunId, Run>,
     pub records_automatically: bool,
-    /// So many proposals come to nothing.
+    /// How many proposals are lost.
     pub proposals_to_lose: u32,
     pub diary: Vec<String>,
-    /// Instants for which somebody may revoke a run: the worker answers revocations only on demand.
+    /// The worker answers revokes only when the test wants it.
     pub holds_back_revokes: bool,
     pub revokes_held_back: Vec<(&'static str, RunId, Epoch)>,
 }
@@ -127,7 +128,7 @@ impl World {
         self.write(Change::Delete { job: id, expected: None })
     }
 
-    /// As a leader does: what may fire goes behind a decision, in the same entry (PROTOCOL B3).
+    /// Like a leader: if the job may fire, puts a decision in front of the change, in the same entry (PROTOCOL B3).
     fn write(&mut self, change: Change) -> Written {
         self.requests += 1;
         let request = Request { id: Uuid::from_u128(self.requests), is_named: false };
@@ -154,7 +155,8 @@ impl World {
 
     // ---- the cluster
 
-    /// Another leader takes over: in turn from a snapshot, with nothing but the ledger, and warm, as one that has followed all along.
+    /// Another leader takes over. Alternates between a restart from a snapshot, a restart with only the ledger, and a follower that is up
+    /// to date.
     pub fn take_over(&mut self) {
         let image = self.ledger.encode();
         let restored = Ledger::decode(&image).expect("a snapshot reads back");
@@ -172,7 +174,7 @@ impl World {
         self.has_leader = true;
     }
 
-    /// Nobody leads for a while.
+    /// There is no leader for a while.
     pub fn nobody_leads(&mut self, ms: i64) {
         self.has_leader = false;
         self.run_to(self.now + ms);
@@ -198,6 +200,7 @@ impl World {
                 session.id,
                 Health {
                     session: session.clone(),
+                    limits: None,
                     takes_work,
                     answers: true,
                     is_full: self.core.full_workers.contains(&session.id),
@@ -210,12 +213,12 @@ impl World {
 
     // ---- time
 
-    /// Runs everything up to `until`, from event to event.
+    /// Handles all events up to `until`.
     pub fn run_to(&mut self, until: UnixMs) {
         loop {
             self.settle();
             let engine = self.core.wake_at(&self.ledger).filter(|_| self.has_leader);
-            // The leader looks at silent workers now and then.
+            // The leader periodically checks for silent workers.
             let holds = |session: &std::sync::Arc<chrono_flow::ledger::Session>| self.core.staging.outstanding(session.id) > 0;
             let is_silent = self.ledger.sessions().any(|session| !self.is_heard(session.id));
             let is_silent = is_silent || self.ledger.ended_sessions().any(holds);
@@ -230,7 +233,7 @@ impl World {
         }
     }
 
-    /// Lets engine and workers do all that is due now.
+    /// Lets engine and workers handle everything that is due now.
     pub fn settle(&mut self) {
         for _ in 0..10_000 {
             self.watch_leases();
@@ -352,7 +355,7 @@ pub fn name(job: &str, scheduled_at: UnixMs, attempt: u32) -> String {
     format!("{job}@{}{attempt}", clock(scheduled_at))
 }
 
-/// Hours, minutes and seconds since the first day's midnight.
+/// The time since midnight of the first day.
 pub fn clock(at: UnixMs) -> String {
     let ms = at.since(DAY);
     let (s, rest) = (ms.div_euclid(1000), ms.rem_euclid(1000));
@@ -360,7 +363,7 @@ pub fn clock(at: UnixMs) -> String {
     format!("{:02}:{:02}:{:02}{fraction}", s / 3600, s / 60 % 60, s % 60)
 }
 
-/// Reads what `clock` writes.
+/// Parses the format of `clock`.
 pub fn at(text: &str) -> Result<UnixMs, String> {
     let parts: Vec<f64> =
         text.split(':').map(|part| part.parse::<f64>().map_err(|error| format!("{text}: {error}"))).collect::<Result<_, _>>()?;

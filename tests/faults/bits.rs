@@ -1,4 +1,5 @@
-//! One bit flips on a controller's disk: it is noticed, and named; that node refuses, the others go on, and it is built anew from them.
+//! A wrong bit on a controller's disk is noticed: the node refuses to start and names the file. The others continue, and the node can be
+//! rebuilt from them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use crate::wait::{now_ms, wait_until_ms};
 use crate::work::Work;
 
 const QUIET_MS: i64 = 2_000;
-/// The log holds so many bytes before a snapshot is taken; a command may have 256 KiB.
+/// The size of the log before a snapshot is taken. A command may have 256 KiB.
 const SNAPSHOT_BYTES: usize = 64 << 20;
 const COMMAND_BYTES: usize = 255_000;
 
@@ -24,27 +25,28 @@ fn flip(path: &Path, at: usize) {
 fn snapshot(raft: &Path) -> Option<PathBuf> {
     let files = fs::read_dir(raft).expect("a directory").flatten().map(|entry| entry.path());
     files
-        .filter(|path| !path.ends_with(".tmp"))
+        .filter(|path| !path.to_string_lossy().ends_with(".tmp"))
         .find(|path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("snapshot-")))
 }
 
-/// Starts it; it must refuse, and name the file. It changes nothing by that.
+/// Starts the node. It must refuse, name the file, and change nothing.
 #[track_caller]
 fn check_refuses(cluster: &mut Cluster, id: u64, file: &Path) {
     let before = fs::read(file).expect("a file");
     cluster.controller(id).start();
     assert_ne!(cluster.controller(id).wait_exit().code(), Some(0), "it must not start with that");
     let said = cluster.controllers[&id].log_of_life().join("\n");
-    assert!(said.contains(&*file.to_string_lossy()) && said.contains("remove this member and add it again"), "{said}");
+    assert!(said.contains(&*file.to_string_lossy()) && said.contains("replace this one"), "{said}");
     assert!(fs::read(file).expect("a file") == before, "a refusal changes nothing");
 }
 
-/// As docs/operations.md says it.
+/// The steps in docs/operations.md.
 fn replace(cluster: &mut Cluster, id: u64) {
     let servers: Vec<String> = cluster.up().into_iter().map(|id| format!("http://{}", cluster.http_address(id))).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_chrono-flow"));
     command.args(["cluster", "replace", &id.to_string(), &cluster.rpc_address(id)]).env("CHRONO_FLOW_SERVER", servers.join(","));
     let client = command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::piped()).spawn().expect("the program starts");
+    cluster.wait_no_vote(id);
     cluster.controllers[&id].wipe();
     cluster.controller(id).start();
     let said = client.wait_with_output().expect("it ends");

@@ -1,11 +1,11 @@
-//! A wall clock of its own for one node, which the test sets (libfaketime). BOOTTIME stays what it is, as when somebody sets a machine's
-//! clock.
+//! A separate wall clock for one node, which the test can set (libfaketime). BOOTTIME does not change, as when somebody sets the clock of a
+//! machine.
 
 use std::path::{Path, PathBuf};
 
 use crate::node::Node;
 
-/// Where Debian's package `faketime` puts it, for any processor.
+/// The path of Debian's package `faketime`, for any processor.
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
 
 pub struct Clock {
@@ -13,7 +13,7 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Gives a clock to a node, from its next start on; none, loudly, where libfaketime is missing.
+    /// Gives a clock to a node, from its next start on. If libfaketime is missing, prints that the test is skipped.
     pub fn give(node: &mut Node) -> Option<Clock> {
         let clock = Clock { path: node.dir().join("clock") };
         let Some(library) = library() else {
@@ -34,9 +34,9 @@ impl Clock {
         Some(clock)
     }
 
-    /// By how much it is ahead of everybody else's.
+    /// Sets how far the clock is ahead of the others.
     pub fn set(&self, ahead_s: i64) {
-        // Read anew each time somebody looks at the clock, so it is never half written.
+        // The node reads this file each time it needs the time, so the file is replaced atomically.
         let next = self.path.with_extension("next");
         std::fs::write(&next, format!("{ahead_s:+}\n")).expect("a file");
         std::fs::rename(next, &self.path).expect("a file");
@@ -49,8 +49,7 @@ impl Drop for Clock {
     }
 }
 
-/// libfaketime shares memory under its process's number, and leaves it behind when that is killed; a later process of the same number would
-/// stumble over it.
+/// libfaketime leaves shared memory behind if its process is killed. A later process with the same pid would fail because of it.
 fn sweep() {
     for file in std::fs::read_dir("/dev/shm").into_iter().flatten().flatten() {
         let name = file.file_name().to_string_lossy().into_owned();

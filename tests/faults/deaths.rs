@@ -1,5 +1,5 @@
-//! kill -9 at each named place of a launch's way: through the log, to the worker, to its process, and into history.
-#![cfg(debug_assertions)] // release builds have no such places
+//! Kills a process at each named place on the way of a launch: in the log, at the worker, in its process, and in the history.
+#![cfg(debug_assertions)] // Release builds have no such places.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::Work;
 
 const QUIET_MS: i64 = 2_000;
-/// Places that a follower passes, too.
+/// Places that followers also reach.
 const OF_ALL: [&str; 4] = ["before-log-write", "before-log-commit", "after-log-commit", "after-apply"];
 
 fn file(node: &Node) -> PathBuf {
@@ -25,7 +25,25 @@ fn tell(node: &Node, place: &str) {
     std::fs::rename(next, file(node)).expect("a file");
 }
 
-/// Waits until a node has died where it was told to, and starts it again.
+/// Tells the leader to die at this place. If another controller is elected first, tells that one. Returns the one that has reached it.
+#[track_caller]
+fn kill_leader_at(cluster: &Cluster, place: &str) -> u64 {
+    let mut told = cluster.wait_leader();
+    tell(&cluster.controllers[&told], place);
+    eventually(&format!("the leader reaches {place}"), || {
+        // A node dies only if it deletes the file itself, so at most one dies.
+        if let Some(leader) = cluster.leader()
+            && leader != told
+            && std::fs::remove_file(file(&cluster.controllers[&told])).is_ok()
+        {
+            told = leader;
+            tell(&cluster.controllers[&told], place);
+        }
+        (!file(&cluster.controllers[&told]).exists()).then_some(told)
+    })
+}
+
+/// Waits until a node has died at this place, and restarts it.
 #[track_caller]
 fn wait_death(node: &mut Node, place: &str) {
     eventually(&format!("{} dies at {place}", node.name), || node.has_exited().then_some(()));
@@ -51,10 +69,12 @@ fn a_death_at_any_place_of_a_launchs_way_loses_no_fire_and_doubles_none() {
     wait_until_ms(now_ms() + QUIET_MS);
     for place in failpoint::NAMES {
         if *place == "worker-after-revoked" {
-            // Whoever changes the job waits until the worker has told that it did not start it.
+            // The change waits until the worker has reported that the run did not start.
             let (name, api) = ("worker-1", cluster.api());
             tell(&cluster.workers[name], place);
             eventually("something is taken back from it", || {
+                // After quick changes, no run is on its way.
+                wait_until_ms(now_ms() + 2 * QUIET_MS);
                 std::thread::scope(|scope| {
                     let changing = scope.spawn(|| {
                         work.job("edited").pause(&api);
@@ -75,8 +95,7 @@ fn a_death_at_any_place_of_a_launchs_way_loses_no_fire_and_doubles_none() {
             wait_death(cluster.worker("worker-1"), place);
             cluster.wait_ready();
         } else {
-            let leader = cluster.wait_leader();
-            tell(&cluster.controllers[&leader], place);
+            let leader = kill_leader_at(&cluster, place);
             wait_death(cluster.controller(leader), place);
             cluster.wait_ready();
             if OF_ALL.contains(place) {
@@ -89,7 +108,7 @@ fn a_death_at_any_place_of_a_launchs_way_loses_no_fire_and_doubles_none() {
     }
     wait_until_ms(now_ms() + QUIET_MS);
     let verdict = work.finish(&cluster);
-    // What ran on the worker when it died is lost, and told to be.
+    // Runs on the worker that died are lost, and reported as such.
     verdict.check_fates(&work, |state, reason| (state, reason) == ("lost", "worker_restarted"));
     let elsewhere = verdict.rows.iter().find(|row| row.state == "lost" && row.worker != "worker-1");
     assert_eq!(elsewhere, None, "the other one did not die");

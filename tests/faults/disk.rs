@@ -1,4 +1,4 @@
-//! A small disk: a file system in memory, which a test fills, and frees again.
+//! A small disk: a file system in memory that a test can fill and empty.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -6,17 +6,17 @@ use std::process::Command;
 use rustix::fs::{StatVfs, statvfs};
 use rustix::thread::{UnshareFlags, unshare_unsafe};
 
-/// What a file of the filler's is at most.
+/// The size of a file for filling the disk.
 const CHUNK_BYTES: usize = 64 * 1024;
 
-/// Dropped before the directory that it is mounted on.
+/// Dropped before the directory in which it is mounted.
 pub struct SmallDisk {
     path: PathBuf,
 }
 
 impl SmallDisk {
-    /// Mounts it on a directory, which is made if it is missing; none, loudly, where that is not allowed. What is started by this thread
-    /// from now on sees it, and nobody else: it is gone with them.
+    /// Mounts it in a directory, which is created if necessary. If that is not permitted, prints that the test is skipped. Only processes
+    /// that this thread starts afterwards see it, and it disappears with them.
     pub fn mount(path: &Path, size: &str) -> Option<SmallDisk> {
         std::fs::create_dir_all(path).expect("a directory");
         if let Err(error) = see_mounts_alone() {
@@ -37,7 +37,7 @@ impl SmallDisk {
         self.path.join("filler")
     }
 
-    /// Takes all the room that is left.
+    /// Uses all free space.
     pub fn fill(&self) {
         use std::io::Write;
         let mut file = std::fs::OpenOptions::new().create(true).append(true).open(self.filler()).expect("a file");
@@ -62,9 +62,9 @@ impl Drop for SmallDisk {
     }
 }
 
-/// Gives this thread a table of mounts of its own.
+/// Gives this thread its own list of mounts.
 fn see_mounts_alone() -> rustix::io::Result<()> {
-    // SAFETY: descriptors stay shared; only what is mounted where is this thread's own.
+    // SAFETY: file descriptors stay shared. Only the mounts are separate.
     unsafe { unshare_unsafe(UnshareFlags::NEWNS) }?;
     let made = Command::new("mount").args(["--make-rprivate", "/"]).status();
     if made.is_ok_and(|status| status.success()) { Ok(()) } else { Err(rustix::io::Errno::PERM) }

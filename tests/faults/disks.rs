@@ -1,4 +1,4 @@
-//! A disk is full: under a controller's log, under a worker, under the database.
+//! Tests with a full disk: under a controller's log, under a worker, and under the database.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::Path;
@@ -16,7 +16,7 @@ fn rest(ms: i64) {
     wait_until_ms(now_ms() + ms);
 }
 
-/// Changes a job so that the log grows.
+/// Changes a job, so that the log grows.
 fn grow(cluster: &Cluster, number: usize) {
     let command = format!(": {number} {}", "x".repeat(200_000));
     cluster.api().put(json!({"name": "large", "schedule": "@daily", "command": command, "is_enabled": false}));
@@ -47,8 +47,8 @@ fn a_controller_whose_disk_is_full_stops_and_says_so_and_comes_back_when_there_i
         }
         assert_ne!(cluster.controller(id).wait_exit().code(), Some(0));
         let said = cluster.controllers[&id].log_of_life().join("\n");
-        assert!(said.contains("log.redb") && said.contains("no space left on the disk"), "{said}");
-        // The others go on, with what they have room for.
+        assert!(said.contains("log.redb") && said.contains("the disk is full"), "{said}");
+        // The others continue with their free space.
         cluster.wait_leader();
         rest(QUIET_MS);
         disk.free();
@@ -71,7 +71,7 @@ fn a_worker_whose_disk_is_full_loses_output_then_stops_loudly_and_the_other_one_
     let mut work = Work::start(&cluster);
     rest(QUIET_MS);
     disk.fill();
-    // What it prints can't be kept, and that is said; the run is none the worse.
+    // Its output can't be stored, which the run reports. The run itself is not affected.
     let small = json!({"disk": "small"});
     let printing = cluster.witness.command("head -c 300000 /dev/zero; w end");
     let printing = json!({"name": "printing", "schedule": "0 0 1 1 *", "command": printing, "catch_up": "none", "worker_selector": small});
@@ -82,7 +82,7 @@ fn a_worker_whose_disk_is_full_loses_output_then_stops_loudly_and_the_other_one_
     assert!(told["error"].as_str().is_some_and(|error| error.contains("No space left")), "{told}");
     assert_eq!(told["output_truncated"], true);
 
-    // Without room for its journal it can't begin: it says so, and the other one does the work.
+    // Without space for its journal, the worker can't start. It says so, and the other one does the work.
     cluster.worker("worker-1").kill();
     cluster.worker("worker-1").start();
     assert_ne!(cluster.worker("worker-1").wait_exit().code(), Some(0));
@@ -107,7 +107,7 @@ fn a_worker_whose_disk_is_full_loses_output_then_stops_loudly_and_the_other_one_
 #[test]
 fn while_the_databases_disk_is_full_schedules_go_on_and_history_is_whole_when_there_is_room() {
     let mut cluster = Cluster::prepare(Options::default());
-    // The tables alone: a server that can't write its own log ends, and that is another test's.
+    // Only the tables. If PostgreSQL can't write its own log, it stops, which is another test.
     cluster.postgres.stop();
     let base = cluster.postgres.data().join("base");
     let aside = cluster.postgres.data().join("aside");
@@ -122,11 +122,10 @@ fn while_the_databases_disk_is_full_schedules_go_on_and_history_is_whole_when_th
     work.add(&cluster, "printing", 1, random, json!({}));
     rest(QUIET_MS);
     disk.fill();
-    let leader = cluster.wait_leader();
     let reason = eventually("the leader says that it can't record", || {
-        let answer = cluster.api_of(leader).get("/readyz");
+        let answer = cluster.api_of(cluster.leader()?).get("/readyz");
         let warnings = answer.json()["warnings"].clone();
-        (answer.status == 200 && warnings.to_string().contains("the database is away")).then_some(warnings)
+        (answer.status == 200 && warnings.to_string().contains("The database is unreachable")).then_some(warnings)
     });
     eprintln!("{reason}");
     let starts = cluster.witness.starts_of(&work.jobs[0].value).len();
@@ -139,7 +138,7 @@ fn while_the_databases_disk_is_full_schedules_go_on_and_history_is_whole_when_th
     drop(disk);
 }
 
-/// Moves all in one directory into another one, which gets its owner, too.
+/// Moves everything in one directory into another, which gets the same owner.
 fn move_into(from: &Path, to: &Path) {
     let metadata = std::fs::metadata(from).expect("a directory");
     std::fs::set_permissions(to, std::fs::Permissions::from_mode(metadata.mode())).expect("ours");

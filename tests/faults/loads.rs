@@ -1,4 +1,4 @@
-//! Commands that know no measure: without an end to their output, without an end to their processes, and ten thousand at once.
+//! Commands without limits: endless output, endless processes, and ten thousand runs at the same time.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,15 +11,15 @@ use crate::cluster::{Cluster, Options};
 use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::{Work, settled};
 
-/// What a command prints. Its worker keeps a megabyte of it.
+/// How much a command prints. Its worker keeps a megabyte of it.
 const OUTPUT_GIB: u64 = 10;
 const MEMORY_KIB_MAX: u64 = 300 << 10;
-/// Processes that a worker and all it starts may have.
+/// How many processes a worker and its commands may have.
 const PROCESSES_MAX: u32 = 400;
-/// A shell that can't make another process ends, and so makes room for the next one. None of them minds being asked to stop.
+/// A shell that can't create another process ends, which makes room for the next one. All of them ignore SIGTERM.
 const BOMB: &str = "trap '' TERM; bomb() { while :; do bomb & done; }; bomb 2>/dev/null & exec sleep 600";
 const RUNS: usize = 10_000;
-/// Who ask for them.
+/// How many clients request the runs.
 const CLIENTS: usize = 16;
 
 fn peak_kib(pid: rustix::process::Pid) -> u64 {
@@ -28,7 +28,7 @@ fn peak_kib(pid: rustix::process::Pid) -> u64 {
     line.split_whitespace().nth(1).and_then(|kib| kib.parse().ok()).expect("a number")
 }
 
-/// Jobs that only the second worker does, so that what happens on the first one is seen from outside.
+/// Starts a cluster with jobs that run only on the second worker, to observe the effects on the other parts.
 fn start_apart() -> (Cluster, Work, Value) {
     let mut cluster = Cluster::prepare(Options { worker_flags: &["--label", "for=work"], ..Options::default() });
     cluster.worker("worker-1").set_flag("--label", "for=mischief");
@@ -54,7 +54,7 @@ fn ten_gigabytes_of_output_cost_a_worker_no_memory_and_nobody_else_anything() {
     let job = manual(&cluster, "printing", &command, &selector);
     let began = Instant::now();
     let run = api.run_now(&job, Some("once"))["id"].as_str().expect("an id").to_owned();
-    // It may take longer than anything that is waited for.
+    // This may take longer than the usual timeout.
     while !crate::api::Row::read(&api.get(&format!("/runs/{run}")).expect(200)).is_final() && began.elapsed().as_secs() < 120 {
         wait_until_ms(now_ms() + 200);
     }
@@ -71,7 +71,7 @@ fn ten_gigabytes_of_output_cost_a_worker_no_memory_and_nobody_else_anything() {
     work.finish_beside(&cluster, &[&job]).check_undisturbed(&work);
 }
 
-/// A group of processes of which there may be so many only.
+/// A control group with a limited number of processes.
 struct Pids(PathBuf);
 
 impl Pids {
@@ -95,7 +95,7 @@ impl Pids {
 
 impl Drop for Pids {
     fn drop(&mut self) {
-        // Whoever is left in it is somebody else's again.
+        // Moves the remaining processes back to their old group.
         for pid in fs::read_to_string(self.0.join("cgroup.procs")).unwrap_or_default().lines() {
             let _ = fs::write("/sys/fs/cgroup/pids/cgroup.procs", pid);
         }
@@ -108,7 +108,7 @@ fn a_fork_bomb_is_ended_to_the_last_process_when_it_is_cancelled() {
     let Some(pids) = Pids::new(PROCESSES_MAX) else { return };
     let (cluster, mut work, selector) = start_apart();
     let api = cluster.api();
-    // Its commands' processes are counted with it: threads are, too.
+    // The processes of its commands count, too. So do threads.
     pids.put(cluster.workers["worker-1"].pid());
     pids.put(cluster.workers["worker-1"].guardian().expect("a guardian"));
     let threads = pids.count();
@@ -121,7 +121,7 @@ fn a_fork_bomb_is_ended_to_the_last_process_when_it_is_cancelled() {
     api.call("POST", &format!("/runs/{run}/cancel"), &[], None).expect(202);
     assert_eq!(api.wait_ended(&run).state, "cancelled");
     eventually("all of its processes are gone", || (pids.count() <= threads + 8).then_some(()));
-    // The worker is none the worse.
+    // The worker is not affected.
     let job = manual(&cluster, "afterwards", &cluster.witness.command("w end"), &selector);
     let after = api.run_now(&job, Some("after"))["id"].as_str().expect("an id").to_owned();
     assert_eq!(api.wait_ended(&after).state, "succeeded");
@@ -132,7 +132,7 @@ fn a_fork_bomb_is_ended_to_the_last_process_when_it_is_cancelled() {
 #[test]
 fn ten_thousand_runs_at_once_all_run_and_each_once() {
     let mut cluster = Cluster::start();
-    // They wait for somebody to do them.
+    // They wait for a worker.
     cluster.workers.values_mut().for_each(|node| node.stop());
     let path = cluster.path("runs");
     let job = cluster.api().create_manual("many", &format!("echo $CHRONO_FLOW_RUN_ID >> {}", path.display()));
@@ -155,7 +155,7 @@ fn ten_thousand_runs_at_once_all_run_and_each_once() {
     let lines = || fs::read_to_string(&path).unwrap_or_default().lines().map(str::to_owned).collect::<Vec<String>>();
     let mut before = 0;
     while lines().len() < RUNS {
-        // However slow the machine is, it goes on.
+        // Even on a slow machine, runs continue to start.
         eventually("further runs have started", || (lines().len() > before).then_some(()));
         before = lines().len();
     }

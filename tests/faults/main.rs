@@ -1,11 +1,10 @@
-//! What machines do to a cluster, done to real processes: networks that part, clocks that jump, disks that fill or flip a bit, deaths at
-//! the worst moment, and commands that know no measure. The harness is that of `tests/cluster`, and so is the judge: after each fault every
-//! fire is accounted for.
+//! Tests of machine faults with real processes: separated networks, wrong clocks, full disks, wrong bits, deaths at the worst moment, and
+//! commands without limits. The tests share their code with `tests/cluster`: after each fault, every fire must have a fate.
 //!
-//! - `network` gives each node a network namespace of its own; `clock` gives one a wall clock of its own; `disk` a small disk.
-//! - They need root, and what they are made with: `ip` and `iptables`, libfaketime. Where those are missing, a test says SKIPPED, and why.
+//! - `network` gives each node a network namespace, `clock` gives a node its own wall clock, and `disk` creates a small disk.
+//! - The tests need root, `ip`, `iptables` and libfaketime. If something is missing, a test prints SKIPPED and the reason.
 
-#[allow(dead_code)] // of what is shared, not every target uses every word
+#[allow(dead_code)] // Not every target uses everything in the shared code.
 #[path = "../support/api.rs"]
 mod api;
 #[allow(dead_code)]

@@ -1,5 +1,5 @@
-//! A network of a test's own: a namespace with a bridge, in which the test's thread stays, and one for each node, joined to the bridge by a
-//! veth pair. Nothing of it has a name outside, so all of it is gone with the test, however that ends.
+//! A separate network for a test: a namespace with a bridge for the test's thread, and a namespace for each node, connected by a veth pair.
+//! Nothing has a name outside, so everything disappears with the test.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -13,16 +13,16 @@ use rustix::thread::{UnshareFlags, unshare_unsafe};
 use crate::cluster::{Place, Places};
 use crate::postgres::netns::within;
 
-/// The network's addresses: the test has the first one.
+/// The addresses of the network. The test has the first one.
 const PREFIX: &str = "10.77.0";
 
-/// Which packets are lost.
+/// The packets that are lost.
 #[derive(Clone, Copy, Debug)]
 pub enum Ways {
     Both,
-    /// Those that it sends.
+    /// Packets from the node.
     Out,
-    /// Those that are sent to it.
+    /// Packets to the node.
     In,
 }
 
@@ -31,7 +31,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// A network of these nodes; none, loudly, where it can't be made.
+    /// Creates a network for these nodes. If that is not possible, prints that the test is skipped.
     pub fn new(names: &[&str]) -> Option<Network> {
         let is_there = |program: &str| Command::new(program).arg("-V").output().is_ok_and(|output| output.status.success());
         if !rustix::process::geteuid().is_root() || !is_there("ip") || !is_there("iptables") {
@@ -55,7 +55,7 @@ impl Network {
         Box::new(move |name| places[name].clone())
     }
 
-    /// From now on packets between a node and others are lost. Connections stay as they are: nobody is told.
+    /// From now on, packets between a node and others are lost. Existing connections stay open, so nobody is notified.
     pub fn cut<'a>(&self, node: &str, others: impl IntoIterator<Item = &'a str>, ways: Ways) {
         for other in others {
             if matches!(ways, Ways::Both | Ways::In) {
@@ -73,7 +73,7 @@ impl Network {
         run(from.netns.as_deref(), &format!("iptables -w -A OUTPUT -d {} -j DROP", to.host));
     }
 
-    /// Every packet arrives again.
+    /// All packets arrive again.
     pub fn heal(&self) {
         for place in self.places.values() {
             run(place.netns.as_deref(), "iptables -w -F");
@@ -81,9 +81,9 @@ impl Network {
     }
 }
 
-/// Moves this thread, and whatever it starts, into a new network namespace.
+/// Moves this thread and its future processes into a new network namespace.
 fn enter_new() -> rustix::io::Result<()> {
-    // SAFETY: descriptors stay shared; only the network is another one.
+    // SAFETY: file descriptors stay shared. Only the network changes.
     unsafe { unshare_unsafe(UnshareFlags::NEWNET) }
 }
 

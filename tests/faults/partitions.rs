@@ -1,4 +1,4 @@
-//! The leader is cut off: from the other controllers, from workers, from the database; in both directions, or in one.
+//! Disconnects the leader: from the other controllers, from workers, and from the database, in both directions or in one.
 
 use serde_json::json;
 
@@ -9,11 +9,11 @@ use crate::work::Work;
 
 const NODES: &[&str] = &["controller-1", "controller-2", "controller-3", "worker-1", "worker-2", "database"];
 const WORKERS: [&str; 2] = ["worker-1", "worker-2"];
-/// How long the jobs go on before and after what happens.
+/// How long the jobs run before and after each event.
 const QUIET_MS: i64 = 2_000;
 /// How long it lasts: longer than a start permit, shorter than a lease.
 const CUT_MS: i64 = 6_000;
-/// Longer than the lease of a session.
+/// Longer than a lease.
 const LAPSE_MS: i64 = 18_000;
 
 fn rest(ms: i64) {
@@ -34,7 +34,7 @@ fn others(id: u64) -> impl Iterator<Item = &'static str> {
     NODES[..3].iter().copied().filter(move |other| *other != name(id))
 }
 
-/// Lets every packet arrive again, and waits until all is well. Says for how long each of the jobs that run every second was silent.
+/// Restores the network, and waits until the cluster is ready. Prints how long each job that runs every second had no start.
 #[track_caller]
 fn heal(network: &Network, cluster: &Cluster, work: &Work) {
     network.heal();
@@ -63,7 +63,7 @@ fn a_leader_cut_off_from_the_other_controllers_is_replaced_and_costs_no_fire() {
         cuts.push(now_ms());
         network.cut(&name(old), others(old).chain(NODES[3..].iter().copied().filter(|_| is_alone)), ways);
         let new = cluster.wait_leader_but(Some(old));
-        // It knows that it is nobody: it can't have led until somebody told it.
+        // It no longer considers itself the leader. It can learn this only from others.
         eventually("the old one leads no more", || (cluster.view(old)?["leader"] != old).then_some(()));
         rest(CUT_MS);
         assert_eq!(cluster.wait_leader(), new, "the old one, or a storm of elections, disturbs nobody");
@@ -111,7 +111,7 @@ fn a_worker_cut_off_from_all_controllers_past_its_lease_starts_nothing_late_and_
     let cut_ms = now_ms();
     network.cut("worker-1", NODES[..3].iter().copied(), Ways::Both);
     rest(LAPSE_MS);
-    // A permit lasts 5 s from a heartbeat that was sent before.
+    // A permit lasts 5 s from its heartbeat.
     let last =
         cluster.witness.lines().into_iter().filter(|line| line.word == "start" && line.place == "worker-1").map(|line| line.clock_ms);
     let last = last.max().expect("it worked");
@@ -123,7 +123,7 @@ fn a_worker_cut_off_from_all_controllers_past_its_lease_starts_nothing_late_and_
     }
     rest(QUIET_MS);
     let verdict = work.finish_beside(&cluster, &[&long]);
-    // A run that ends with the lease is ended by its guardian, and has another attempt.
+    // The guardian kills runs that end with the lease, and they get another attempt.
     verdict.check_fates(&work, |state, reason| (state, reason) == ("lost", "worker_lost"));
     for row in verdict.rows.iter().filter(|row| row.state == "lost") {
         assert!(verdict.rows.iter().any(|other| other.retry_of.as_ref() == Some(&row.id)), "lost, and no other attempt: {row:?}");

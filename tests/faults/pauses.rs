@@ -1,4 +1,4 @@
-//! What stands still for longer than a lease, and comes back. (A worker, and a machine, are in `tests/cluster`.)
+//! Nodes are paused for longer than a lease, and continue. (`tests/cluster` has a paused worker and a paused machine.)
 
 use rustix::process::{Signal, kill_process};
 
@@ -7,7 +7,7 @@ use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::Work;
 
 const QUIET_MS: i64 = 3_000;
-/// Longer than the lease of a session.
+/// Longer than a lease.
 const LAPSE_MS: i64 = 17_000;
 
 #[test]
@@ -15,7 +15,7 @@ fn a_leader_and_a_guardian_that_stood_still_past_a_lease_come_back_to_nothing_lo
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);
     wait_until_ms(now_ms() + QUIET_MS);
-    // The leader, and with it a guardian: its worker goes on, and can start nothing.
+    // Pauses the leader and a guardian. The worker of this guardian continues, but can't start anything.
     let leader = cluster.wait_leader();
     let guardian = cluster.workers["worker-1"].guardian().expect("a worker has a guardian");
     let froze_ms = now_ms();

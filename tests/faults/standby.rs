@@ -12,7 +12,7 @@ const QUIET_MS: i64 = 3_000;
 fn when_the_database_dies_and_its_standby_is_promoted_nothing_is_missing_from_history() {
     let mut cluster = Cluster::prepare(Options::default());
     let standby = cluster.postgres.standby();
-    // What is answered is on both: without that, PostgreSQL itself may lose what it has acknowledged.
+    // Acknowledged data is on both servers. Otherwise, PostgreSQL itself could lose it.
     cluster.postgres.set("synchronous_standby_names", "*");
     let url = cluster.postgres.flag_url();
     let second = format!("127.0.0.1:{}", standby.port());
@@ -39,7 +39,7 @@ fn when_the_database_dies_and_its_standby_is_promoted_nothing_is_missing_from_hi
         });
     }
     cluster.witness.wait_starts(&work.jobs[0].value, starts + 5);
-    // A job that is made now is one of the new server's, and fires.
+    // A new job is stored on the new server, and fires.
     work.add(&cluster, "made-afterwards", 1, "w end", json!({}));
     wait_until_ms(now_ms() + QUIET_MS);
     cluster.wait_ready();

@@ -1,5 +1,5 @@
-//! The fuzz targets without a fuzzer: the committed corpus, and a bounded number of random changes of it, on every run of the suite.
-//! `scripts/fuzz` runs the same targets under libFuzzer, and adds what it finds to the corpus.
+//! Runs the fuzz targets without a fuzzer: the corpus in the repository, and a limited number of random changes of it. `scripts/fuzz` runs
+//! the same targets with libFuzzer, and adds its findings to the corpus.
 
 mod memory;
 mod mutate;
@@ -17,15 +17,15 @@ use mutate::Mutator;
 use support::{OnPanic, Random, seeds};
 use targets::{TARGETS, Target};
 
-/// Bytes of an input, at most.
+/// Maximum size of an input.
 const INPUT_BYTES_MAX: usize = 4_096;
-/// Files of a corpus, at most: a corpus is to be read through in no time.
+/// Maximum number of files in a corpus, so that it is read quickly.
 const CORPUS_FILES_MAX: usize = 60;
-/// Bytes that one input may make the program hold at once.
+/// How much memory one input may use.
 const MEMORY_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// The same where a known peer announces a frame, or raft's protobuf a field: room is made for it, and not more than it may have.
+/// The same if a known peer announces a frame, or if raft's protobuf announces a field. Memory is reserved for it, up to its limit.
 const FRAME_BYTES_MAX: usize = MEMORY_BYTES_MAX + 16 * 1024 * 1024;
-/// The same before a peer is known: a page or two.
+/// The same for an unknown peer: a few pages.
 const STRANGER_BYTES_MAX: usize = 16 * 1024;
 
 fn folder(target: &str) -> PathBuf {
@@ -36,7 +36,7 @@ fn target(name: &str) -> Target {
     TARGETS.iter().find(|(known, _)| *known == name).expect("a target of this name").1
 }
 
-/// Name and bytes of each file, in the order of their names.
+/// Name and content of each file, by name.
 fn corpus(target: &str) -> Vec<(String, Vec<u8>)> {
     let mut files: Vec<_> = fs::read_dir(folder(target))
         .unwrap_or_else(|error| panic!("{target} has no corpus: {error}"))
@@ -47,7 +47,7 @@ fn corpus(target: &str) -> Vec<(String, Vec<u8>)> {
     files
 }
 
-/// Runs a target, and says what it was given if it panics; counts what it holds.
+/// Runs a target and measures its memory. If it panics, prints the input.
 fn run(name: &str, bytes: &[u8], origin: &str) {
     struct Given<'a>(&'a str, &'a [u8]);
     impl Drop for Given<'_> {
@@ -71,11 +71,11 @@ fn run(name: &str, bytes: &[u8], origin: &str) {
     drop(given);
 }
 
-/// The committed corpus, and so many random changes of it for each seed.
+/// Runs the corpus, and this many random changes of it for each seed.
 fn fuzz(name: &str, changes: usize) {
     let corpus = corpus(name);
     assert!((1..=CORPUS_FILES_MAX).contains(&corpus.len()), "{name} has {} files", corpus.len());
-    // Once before anything is counted: what is made once and kept counts for nobody.
+    // Runs once before memory is measured, because some data is created once and kept.
     target(name)(&corpus[0].1);
     for (file, bytes) in &corpus {
         run(name, bytes, file);

@@ -1,4 +1,4 @@
-//! Counts what a thread holds of the heap.
+//! Measures the heap memory of a thread.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -14,14 +14,14 @@ thread_local! {
 }
 
 fn count(bytes: isize) {
-    // Not while a thread ends.
+    // Not possible while a thread ends.
     let _ = HELD.try_with(|held| {
         held.set(held.get() + bytes);
         MOST.try_with(|most| most.set(most.get().max(held.get())))
     });
 }
 
-// SAFETY: everything is passed on to the system's allocator as it came.
+// SAFETY: all calls are passed on unchanged to the system's allocator.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size() as isize);
@@ -32,7 +32,7 @@ unsafe impl GlobalAlloc for Counting {
         unsafe { System.dealloc(place, layout) }
     }
     unsafe fn realloc(&self, place: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        // For a moment there may be both.
+        // For a moment, both blocks may exist.
         count(size as isize);
         let moved = unsafe { System.realloc(place, layout, size) };
         count(-(layout.size() as isize));
@@ -40,7 +40,7 @@ unsafe impl GlobalAlloc for Counting {
     }
 }
 
-/// What this thread holds from here on.
+/// The memory of this thread from now on.
 pub struct Counted {
     before: isize,
 }
@@ -52,14 +52,14 @@ impl Counted {
         Counted { before }
     }
 
-    /// The most bytes that were held at once.
+    /// The maximum memory.
     pub fn most_held(self) -> usize {
         usize::try_from(MOST.get() - self.before).unwrap_or(0)
     }
 }
 
 #[test]
-fn what_is_held_is_counted() {
+fn the_peak_of_memory_is_measured() {
     let counted = Counted::start();
     drop(vec![1u8; 3_000_000]);
     drop(vec![1u8; 2_000_000]);

@@ -1,8 +1,8 @@
-//! Random changes of inputs: small ones of one, and pieces of others.
+//! Random changes of inputs: small changes of one, and parts of others.
 
 use crate::support::Random;
 
-/// Bytes at which formats and arithmetic have their edges.
+/// Values at the limits of formats and arithmetic.
 const EDGES: [&[u8]; 12] = [
     &[0],
     &[0x7F],
@@ -12,14 +12,14 @@ const EDGES: [&[u8]; 12] = [
     &[0; 8],
     &[0xFF; 8],
     &[0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0x7F],
-    // Varints: the largest of 64 bits, the least and the largest with a sign, and one that is too long.
+    // Varints: the largest with 64 bits, the smallest and the largest with a sign, and one that is too long.
     &[0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0x01],
     &[0xFE, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0x01],
     &[0xFF, 0xFF, 0xFF, 0xFF, 0x0F],
     &[0xFF; 11],
 ];
 
-/// Words of the texts that are read.
+/// Words of the parsed texts.
 const WORDS: [&str; 24] = [
     "*",
     "/",
@@ -117,7 +117,7 @@ impl<'a> Mutator<'a> {
         self.current.splice(at..at, piece.iter().copied());
     }
 
-    /// A piece of the current input, mostly a short one.
+    /// A part of the current input, usually a short one.
     fn range(&mut self) -> (usize, usize) {
         let from = self.below(self.current.len() + 1);
         let rest = self.current.len() - from;

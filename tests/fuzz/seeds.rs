@@ -1,16 +1,16 @@
-//! What the fuzz targets begin with: inputs as the program itself writes them, one of each kind.
+//! The initial inputs of the fuzz targets: one of each kind, as the program itself writes them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chrono_flow::agent::runs::Record;
 use chrono_flow::ledger::{
-    Assign, Audit, Begin, Change, Closing, Command, Decide, Definition, Fate, Fire, Import, Lane, Ledger, Request, Session, Skip, Stranger,
-    WaitingFate, Write, encode_entry,
+    ANNOUNCEMENTS, Assign, Audit, Begin, Change, Closing, Command, Decide, Definition, Fate, Fire, Import, Lane, Ledger, Request, Session,
+    Skip, Stranger, TARGET, Tell, WaitingFate, Write, encode_entry,
 };
 use chrono_flow::model::{
-    ClusterId, JobId, JobSpec, OnWorkerLost, Origin, Outcome, OutputPart, Overlap, Reason, Run, RunId, RunState, SessionId, SpecText,
-    Stream, Trigger, UnixMs, WorkerId,
+    ClusterId, ClusterTrouble, Event, JobId, JobSpec, OnWorkerLost, Origin, Outcome, OutputPart, Overlap, Reason, Run, RunId, RunState,
+    SessionId, SpecText, Stream, Trigger, UnixMs, WorkerId,
 };
 use chrono_flow::rpc::handshake::{Hello, Name, Service};
 use chrono_flow::rpc::peer::{MembersWish, PeerRequest, SnapshotChunk};
@@ -58,11 +58,11 @@ fn behind(kind: u8, bytes: &[u8]) -> Vec<u8> {
 
 // ---- consensus
 
-/// Protobuf by hand, as the wire has it: the crate's raft is not this test's.
+/// Protobuf in its binary form, because this test can't use the crate's version of raft.
 fn consensus_frames() -> Seeds {
     let header = |kind: u8| [[0, 1, kind].as_slice(), CLUSTER.0.as_bytes(), Uuid::from_u128(3).as_bytes()].concat();
     let heartbeat = [0x08, 0x08, 0x10, 9, 0x18, 2, 0x20, 4, 0x40, 7];
-    // An append of one entry: term 4, index 8, data, context.
+    // Appends one entry: term 4, index 8, data, context.
     let entry = [0x10, 4, 0x18, 8, 0x22, 3, b'a', b'b', b'c', 0x32, 1, b'c'];
     let append = [[0x08, 3, 0x10, 9, 0x18, 2, 0x20, 4, 0x28, 4, 0x30, 7, 0x3A, entry.len() as u8].as_slice(), &entry].concat();
     let deep = [0x0B].repeat(2_000);
@@ -80,7 +80,7 @@ fn consensus_frames() -> Seeds {
     ]
 }
 
-/// The snapshot whose bytes are frozen beside its format.
+/// The frozen snapshot in the tests of its format.
 fn image() -> Vec<u8> {
     let membership = [1, 1, 0, 0, 0, 0, 1, 1, 3, b'a', b':', b'1', 0];
     let mut bytes =
@@ -152,7 +152,7 @@ fn definition(command: &str) -> Definition {
     Definition::of(&spec, None).unwrap()
 }
 
-/// The number of the ledger whose life it is.
+/// The number of the ledger in these commands.
 const NUMBER: u64 = 5;
 
 fn launch_id(at: UnixMs) -> RunId {
@@ -164,7 +164,7 @@ fn write(request: u128, at: UnixMs, change: Change) -> Command {
     Command::Write(Write { request, author: "a".into(), at, beyond: UnixMs(0), change, missed: None })
 }
 
-/// The life of a job on an empty ledger: it fires, is late, is refused, waits, is edited, moves, ends, is tried again, and is deleted.
+/// The life of a job in an empty ledger: it fires, is late, is refused, waits, is edited, moves, ends, is retried, and is deleted.
 fn life() -> Vec<Command> {
     let second = |n: i64| UnixMs(AT.0 + 1_000 * n);
     let fire = |n: i64| Fire {
@@ -239,6 +239,15 @@ fn life() -> Vec<Command> {
             object: "a".into(),
         })),
         Command::ForgetAudit { up_to: 1 },
+        Command::Put {
+            request: Request { id: Uuid::from_u128(8), is_named: false },
+            kind: "invitation".into(),
+            key: "ab".into(),
+            value: Some(
+                r#"{"worker":"w*","limits":{"folders":["a"],"labels":{}},"uses_left":1,"expires_at":"2030-01-01T00:00:00Z"}"#.into(),
+            ),
+        },
+        Command::Join { at: second(65), invitation: "ab".into(), worker: WorkerId("w2".into()), key: "cd".into() },
     ]
 }
 
@@ -269,6 +278,8 @@ fn run() -> Run {
         state: RunState::Lost,
         reason: Some(Reason::WorkerLost),
         worker_id: Some(WorkerId("w".into())),
+        decided_at: None,
+        staged_at: None,
         started_at: Some(AT),
         finished_at: Some(AT),
         exit_code: None,
@@ -282,7 +293,7 @@ fn run() -> Run {
     }
 }
 
-/// The commands that the ledger of the frozen snapshot has a use for: all that is open or waits there ends or goes on.
+/// Commands for the ledger in the frozen snapshot: everything that is open or waiting ends or continues.
 fn on_lived_in() -> Vec<Command> {
     let ledger = &*LIVED_IN;
     let mut commands = Vec::new();
@@ -317,7 +328,28 @@ fn entries() -> Seeds {
     let names =
         ["found", "import", "create", "open", "decide", "resolve", "trigger", "close", "edit", "unstarted", "assign", "cancel", "end"];
     seeds.extend(names.into_iter().zip(life()).map(|(name, command)| (name, entry(1, &[command]))));
+    seeds.push(("told", entry(1, &told())));
     seeds
+}
+
+/// Notifications about all jobs and the cluster.
+fn told() -> Vec<Command> {
+    let put = |id, kind: &str, key: &str, value: &str| {
+        let request = Request { id: Uuid::from_u128(id), is_named: false };
+        Command::Put { request, kind: kind.into(), key: key.into(), value: Some(value.into()) }
+    };
+    let trouble = ClusterTrouble { code: "c".into(), since: AT, sentence: "s".into(), advice: "a".into() };
+    vec![
+        Command::Raise { level: 3 },
+        put(90, TARGET, "t", r#"{"kind":"slack","url":"https://a"}"#),
+        put(91, ANNOUNCEMENTS, "", r#"{"notify":{"to":["t"],"late_after_s":1},"cluster_to":["t"]}"#),
+        Command::Tell(Tell::Cluster { at: AT, troubles: vec![trouble] }),
+        Command::Tell(Tell::Runs { at: AT, runs: vec![(RUN, Event::Late, None)] }),
+        Command::Tell(Tell::Seal { messages: vec![1, 2] }),
+        Command::Tell(Tell::Failing { target: "t".into(), at: AT, why: "w".into() }),
+        Command::Tell(Tell::GivenUp { messages: vec![2] }),
+        Command::Tell(Tell::Arrived { messages: vec![1] }),
+    ]
 }
 
 fn snapshots() -> Seeds {
@@ -364,7 +396,7 @@ fn handshakes() -> Seeds {
     ]
 }
 
-/// A call as tarpc's client sends it: variant, deadline, trace, id, then the words.
+/// A call of tarpc's client: variant, deadline, trace, id, and the message.
 fn call(id: u64, deadline_s: u64, words: &impl Serialize) -> Vec<u8> {
     let trace = ([0u8; 16], 0u64, 1u8);
     [binary(&(0u8, deadline_s, 0u32)), binary(&trace), binary(&id), binary(words)].concat()
@@ -394,7 +426,7 @@ fn rpc_frames() -> Seeds {
         ("report", behind(1, &framed(&call(3, 10, &report)))),
     ];
     seeds.extend(orders().into_iter().map(|(name, order)| (name, behind(2, &framed(&call(1, 10, &order))))));
-    // An answer: the call's id, then a result.
+    // An answer: the id of the call, and a result.
     seeds.push(("pulse-answer", behind(3, &framed(&[5, 0, 5, 0, 7]))));
     seeds.push(("error-answer", behind(4, &framed(&[5, 1, 3, 2, b'n', b'o']))));
     seeds.push(("list-answer", behind(5, &framed(&[5, 0, 3, 0, 0]))));
@@ -483,10 +515,10 @@ fn records() -> Vec<Record> {
 }
 
 fn files() -> Seeds {
-    // Each record behind its length, as the target takes them.
+    // Each record begins with its length, as the target expects.
     let lengths: Vec<u8> = records().iter().map(binary).flat_map(|record| [binary(&(record.len() as u16)), record].concat()).collect();
     let frames = crate::targets::worker_files::framed(&lengths);
-    // Batches: checksum, bytes of the body, bytes of output, offset; then pieces, each behind its length and stream.
+    // Batches: checksum, size of the body, size of the output, offset. Then pieces, each with its length and stream.
     let batch = |offset: u64, pieces: &[(&[u8], bool)]| {
         let body: Vec<u8> =
             pieces.iter().flat_map(|(bytes, is_error)| [&[(bytes.len() as u8) << 1 | u8::from(*is_error)], *bytes].concat()).collect();
@@ -499,7 +531,7 @@ fn files() -> Seeds {
     };
     let spool: Vec<u8> =
         [40, 0, 40, 0].into_iter().chain(batch(0, &[(b"hello ", false), (b"world", true)])).chain(batch(11, &[(b"!", false)])).collect();
-    // libFuzzer found it: a batch whose offset is near the end of all numbers.
+    // Found by libFuzzer: a batch with an offset near the maximum.
     let far: Vec<u8> = [40, 0, 40, 0].into_iter().chain(batch(0, &[(b"a", false)])).chain(batch(u64::MAX, &[(b"b", true)])).collect();
     vec![
         ("journal", behind(0, &frames)),
@@ -510,7 +542,7 @@ fn files() -> Seeds {
     ]
 }
 
-/// libFuzzer found it: a page without a limit that does not begin at offset 0.
+/// Found by libFuzzer: a page without a limit that does not begin at offset 0.
 const FOUND: [u8; 41] =
     [0, 0, 4, 0, 0, 0, 0, 38, 13, 0, 0, 0, 11, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 12, 104, 101, 1, 0, 0, 0, 11, 0, 0, 0, 0, 0, 0, 0, 2, 33];
 

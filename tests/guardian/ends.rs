@@ -1,4 +1,4 @@
-//! How runs end, and what is left of them.
+//! Tests of how runs end, and of remaining processes.
 
 use chrono_flow::agent::clock::boottime_ms;
 use chrono_flow::agent::guardian::{End, Notice};
@@ -35,7 +35,11 @@ async fn death_by_a_signal_names_the_signal() {
 #[tokio::test]
 async fn both_clocks_tell_when_it_started_and_ended() {
     let before = boottime_ms();
-    let outcome = Fixture::new().run("sleep 0.03").await;
+    let mut fixture = Fixture::new();
+    // The guardian reads its clocks after it has created the process. So the sleep begins only when the start is reported.
+    let running = fixture.start("while ! [ -e go ]; do sleep 0.01; done; sleep 0.03").await;
+    std::fs::write(fixture.path("go"), "").unwrap();
+    let outcome = fixture.finish(running).await;
     let (start, end) = (outcome.spawned.at, outcome.at);
     assert!(before <= start.boot_ms && start.boot_ms + 30 <= end.boot_ms && end.boot_ms <= boottime_ms());
     assert!(end.wall >= start.wall + 29);
@@ -52,7 +56,7 @@ async fn a_stop_gives_the_command_time_to_end_by_itself() {
 }
 
 #[tokio::test]
-async fn what_ignores_sigterm_is_killed_after_the_grace_and_not_before() {
+async fn a_process_that_ignores_sigterm_is_killed_after_the_grace_and_not_before() {
     let mut fixture = Fixture::new();
     let mut running = fixture.start("trap '' TERM; echo ready; while :; do sleep 0.01; done").await;
     running.says("ready").await;
@@ -120,7 +124,7 @@ async fn a_grandchild_that_ignores_sigterm_is_killed_after_the_runs_own_grace() 
 #[tokio::test]
 async fn a_zombie_that_nobody_reaps_does_not_keep_its_run_open() {
     let mut fixture = Fixture::new();
-    // The subshell's child ends in the run's group; the subshell itself leaves the group and, forking nothing more, never waits for it.
+    // The subshell's child ends in the run's group. The subshell itself leaves the group, and never waits for its child.
     let command = "(true & exec setsid sh -c ': > left; exec sleep 1000') >/dev/null 2>&1 & while ! [ -e left ]; do sleep 0.01; done";
     let running = fixture.start_with(command, |spawn| spawn.kill_grace_ms = 0).await;
     assert_eq!(fixture.finish(running).await.end, End::Code(0));

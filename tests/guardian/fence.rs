@@ -1,4 +1,4 @@
-//! What the guardian ends by itself: with its agent, with the lease; and what does not make it end anything.
+//! Tests of the fence: the guardian kills runs when its agent ends or the lease lapses, and otherwise does not.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -8,17 +8,17 @@ use chrono_flow::agent::guardian::{End, Guardian, Leftover, Notice, Spawn, Spawn
 
 use crate::support::{Fixture, PATIENCE, in_ms, is_alive, launch_on, number_in, signal, soon, spec, until};
 
-/// Set for the process that stands in for an agent: its data directory.
+/// The data directory for the process that simulates an agent.
 const STAND_IN_DIR: &str = "CHRONO_FLOW_TEST_AGENT_DIR";
 
-/// Each writes the process ids that must die into files of its name.
+/// Each writes the ids of the processes that must die into files with its name.
 const RUNS: [(&str, &str); 3] = [
     ("plain", "echo $$ > plain; exec sleep 1000"),
     ("deaf", "trap '' TERM INT HUP; sleep 1000 & echo $! > deaf; wait"),
     ("daemon", "setsid sh -c 'trap \"\" TERM HUP; echo $$ > daemon; exec sleep 1000' & wait"),
 ];
 
-/// Not a test but the process that others kill: this binary, started again with [`STAND_IN_DIR`]. It starts the [`RUNS`] and survives
+/// Not a test, but the process that the tests kill: this program, started again with [`STAND_IN_DIR`]. It starts the [`RUNS`], and ignores
 /// SIGINT.
 #[tokio::test]
 async fn stand_in_for_an_agent() {
@@ -139,7 +139,7 @@ async fn the_end_of_the_lease_ends_the_marked_runs_only() {
     let mut marked = fixture
         .start_with(deaf, |spawn| {
             spawn.kill_on_lease_end = true;
-            spawn.kill_grace_ms = 100;
+            spawn.kill_grace_ms = 2_000; // The polite run must end first.
         })
         .await;
     marked.says("ready").await;
@@ -151,7 +151,7 @@ async fn the_end_of_the_lease_ends_the_marked_runs_only() {
     assert!(outcome.at.boot_ms > lease_end);
     let outcome = fixture.finish(marked).await;
     assert_eq!(outcome.end, End::Signal(9));
-    assert!(outcome.at.boot_ms >= lease_end + 100);
+    assert!(outcome.at.boot_ms >= lease_end + 2_000);
     assert!(is_alive(unmarked.spawned.pid));
     assert!(matches!(fixture.refusal(":", |_| {}).await, SpawnError::PermitOver));
 
@@ -172,7 +172,7 @@ async fn a_renewed_lease_ends_nothing() {
 }
 
 #[tokio::test]
-async fn a_guardian_that_dies_is_noticed_and_what_it_leaves_can_be_killed() {
+async fn a_dead_guardian_is_noticed_and_its_leftovers_can_be_killed() {
     let mut fixture = Fixture::new();
     let mut running = fixture.start("trap '' TERM; sleep 1000 & echo ready; wait").await;
     running.says("ready").await;
@@ -209,7 +209,7 @@ async fn a_leftover_is_found_by_its_members_when_its_main_process_has_gone() {
 }
 
 #[tokio::test]
-async fn a_shutdown_ends_what_still_runs_and_is_no_loss() {
+async fn a_shutdown_kills_running_commands_and_is_not_reported_as_a_loss() {
     let mut fixture = Fixture::new();
     let mut running = fixture.start("trap '' TERM; echo ready; while :; do sleep 0.01; done").await;
     running.says("ready").await;

@@ -1,4 +1,4 @@
-//! Starts that hang: the working directory is on a file system that does not answer.
+//! Tests of starts that hang, because the file system of the working directory does not respond.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use tokio::task::JoinHandle;
 use crate::dead_disk::DeadDisk;
 use crate::support::{Fixture, children_of, in_ms, is_alive, soon, spec, until};
 
-/// More than the client has under way at once, and more than the guardian makes room for.
+/// More than the limits of the client and of the guardian.
 const MANY: usize = 100;
 
-/// Begins a start in that directory, which is answered later.
+/// Begins a start in that directory. The result comes later.
 fn start_in(fixture: &mut Fixture, disk: &DeadDisk, not_after_boot_ms: u64) -> (u64, JoinHandle<Result<Spawned, SpawnError>>) {
     let (mut spawn, _, _) = fixture.request("touch started");
     spawn.spec = spec("touch started", disk.path().to_str());
@@ -52,8 +52,10 @@ async fn a_start_goes_on_when_its_directory_answers_unless_it_is_too_late() {
     let mut fixture = Fixture::new();
     let (token, start) = start_in(&mut fixture, &disk, u64::MAX);
     hangs(&mut fixture, token).await;
-    let (late, late_start) = start_in(&mut fixture, &disk, in_ms(100));
+    let latest = in_ms(2_000);
+    let (late, late_start) = start_in(&mut fixture, &disk, latest);
     hangs(&mut fixture, late).await;
+    until("it is too late", || in_ms(0) > latest).await;
     disk.revive();
     assert!(soon(start).await.unwrap().is_ok());
     assert!(matches!(soon(late_start).await.unwrap(), Err(SpawnError::TooLate)));
@@ -61,7 +63,7 @@ async fn a_start_goes_on_when_its_directory_answers_unless_it_is_too_late() {
 }
 
 #[tokio::test]
-async fn what_the_kernel_does_not_let_go_never_runs_and_keeps_no_guardian() {
+async fn a_start_that_hangs_in_the_kernel_never_runs_and_does_not_keep_the_guardian() {
     let Some(disk) = DeadDisk::mount() else { return };
     let mut fixture = Fixture::new();
     disk.hold();

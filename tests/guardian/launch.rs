@@ -1,4 +1,4 @@
-//! Starting a guardian.
+//! Tests of starting a guardian.
 
 use std::path::PathBuf;
 
@@ -25,13 +25,13 @@ fn an_executable_that_is_missing_is_named() {
 }
 
 #[test]
-fn a_data_directory_that_is_missing_is_no_guardian() {
+fn without_a_data_directory_no_guardian_starts() {
     let error = Guardian::launch(&launch_on(&PathBuf::from("/no/such/directory"))).err().unwrap();
     assert!(matches!(error, GuardianError::Lock { .. }) && error.to_string().contains("/no/such/directory/guardian.lock"), "{error}");
 }
 
 #[test]
-fn an_executable_that_is_no_guardian_is_refused() {
+fn another_executable_is_refused_as_guardian() {
     let dir = tempfile::tempdir().unwrap();
     let launch = Launch { exe: PathBuf::from("/bin/true"), data_dir: dir.path().to_owned() };
     assert!(matches!(Guardian::launch(&launch).err().unwrap(), GuardianError::Ended { .. }));
@@ -41,7 +41,7 @@ fn an_executable_that_is_no_guardian_is_refused() {
 fn a_guardian_that_is_not_attached_ends_when_it_is_dropped() {
     let dir = tempfile::tempdir().unwrap();
     drop(Guardian::launch(&launch_on(dir.path())).unwrap());
-    // The next one waits for the lock, and gets it.
+    // The next guardian waits for the lock, and gets it.
     drop(Guardian::launch(&launch_on(dir.path())).unwrap());
 }
 
@@ -49,5 +49,5 @@ fn a_guardian_that_is_not_attached_ends_when_it_is_dropped() {
 fn used_by_hand_it_says_that_it_is_not_for_use_by_hand() {
     let output = std::process::Command::new(env!("CARGO_BIN_EXE_chrono-flow")).arg("guardian").output().unwrap();
     assert_eq!(output.status.code(), Some(2));
-    assert!(String::from_utf8(output.stderr).unwrap().contains("not for use by hand"));
+    assert!(String::from_utf8(output.stderr).unwrap().contains("only for internal use"));
 }

@@ -1,4 +1,4 @@
-//! Many runs.
+//! Tests with many runs.
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use futures::StreamExt;
 use crate::support::{Fixture, PATIENCE, children_of, open_files_of, soon, spec, until};
 
 const RUNS: usize = 10_000;
-/// More than the client lets through at a time.
+/// More than the limit of the client.
 const AT_A_TIME: usize = 200;
 
 fn request(token: usize) -> Spawn {
@@ -49,7 +49,7 @@ async fn ten_thousand_spawns_are_answered_and_leave_neither_zombies_nor_descript
                     assert!(ends.contains_key(&(token as usize)), "its main process ends first");
                     gone += 1;
                 }
-                Notice::Hangs { .. } | Notice::Exceeded { .. } => {} // the machine is slow
+                Notice::Hangs { .. } | Notice::Exceeded { .. } => {} // The machine is slow.
                 Notice::GuardianLost => panic!("lost"),
             }
         }
@@ -60,7 +60,7 @@ async fn ten_thousand_spawns_are_answered_and_leave_neither_zombies_nor_descript
     let pid = fixture.pid;
     until("no zombies are left", || children_of(pid).is_empty()).await;
     assert_eq!(open_files_of(pid), open_before);
-    // Other tests may share this process.
+    // Other tests may run in this process.
     assert!(open_files_of(std::process::id()) < open_here_before + RUNS / 2);
 }
 

@@ -1,4 +1,4 @@
-//! The guardian as a real process, driven through the agent's client of it. Every test has a guardian and a directory of its own.
+//! Tests of the guardian as a real process, through the agent's client. Every test has its own guardian and directory.
 
 #[path = "../support/dead_disk.rs"]
 mod dead_disk;

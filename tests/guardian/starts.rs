@@ -1,4 +1,4 @@
-//! What a run finds when it starts, and what is refused.
+//! Tests of the environment of a new run, and of refused starts.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ async fn the_guardian_itself_has_no_environment_to_leak() {
 
 #[tokio::test]
 async fn only_the_standard_descriptors_are_open_and_input_is_empty() {
-    // As if the agent's starter had left it a descriptor that survives an exec.
+    // Simulates a descriptor that the agent has inherited and that survives an exec.
     let inherited = std::fs::File::open("/dev/null").unwrap();
     rustix::io::fcntl_setfd(&inherited, rustix::io::FdFlags::empty()).unwrap();
     let mut fixture = Fixture::new();
@@ -54,7 +54,7 @@ async fn no_signal_is_blocked_or_ignored() {
         let line = outcome.stdout.lines().find_map(|line| line.strip_prefix(name)).unwrap();
         u64::from_str_radix(line.trim(), 16).unwrap()
     };
-    // The C library starts every process with its two internal signals, 32 and 33, ignored.
+    // The C library starts every process with its internal signals 32 and 33 ignored.
     let internal = 0b11 << 31;
     assert_eq!((mask("SigBlk:"), mask("SigIgn:") & !internal, mask("SigCgt:")), (0, 0, 0), "{}", outcome.stdout);
     assert_eq!(fixture.run("kill -s PIPE $$").await.end, End::Signal(13));
@@ -92,7 +92,7 @@ async fn a_working_directory_that_is_missing_is_named_and_nothing_runs() {
     assert_eq!(fixture.run(":").await.end, End::Code(0), "and the guardian goes on");
 }
 
-/// Runs a job whose specification is changed first, in the fixture's directory.
+/// Runs a job in the fixture's directory, with a changed specification.
 async fn run_job(fixture: &mut Fixture, change: impl FnOnce(&mut JobSpec)) -> Outcome {
     let running = fixture.start_with(":", |spawn| change(Arc::make_mut(&mut spawn.spec))).await;
     fixture.finish(running).await
@@ -101,7 +101,7 @@ async fn run_job(fixture: &mut Fixture, change: impl FnOnce(&mut JobSpec)) -> Ou
 #[tokio::test]
 async fn a_shell_of_the_jobs_own_gets_the_text_as_it_is() {
     let mut fixture = Fixture::new();
-    // 200 lines and more, with all that quoting gets wrong, and longer than an argument may be.
+    // More than 200 lines with characters that need quoting. Longer than one argument may be.
     let line = "printf '%s\\n' \"a 'b' \\\"c\\\" \\\\ 100 %\" # $HOME `id`\n";
     let document = "cat <<'END'\n$x \"'% \\\nEND\n";
     let script = format!("{}{document}[[ $x ]] || true\nfalse | true\necho not here\n", line.repeat(4_000));
@@ -152,14 +152,14 @@ async fn a_command_of_256_kib_runs_like_a_short_one() {
 }
 
 #[tokio::test]
-async fn a_command_that_begins_with_a_dash_is_no_option() {
+async fn a_command_that_begins_with_a_dash_is_not_taken_for_an_option() {
     let outcome = Fixture::new().run("-x; exit 6").await;
     assert_eq!(outcome.end, End::Code(6));
     assert!(outcome.stderr.contains("-x"), "{}", outcome.stderr);
 }
 
 #[tokio::test]
-async fn what_no_process_can_be_given_is_refused() {
+async fn invalid_and_too_large_commands_are_refused() {
     let mut fixture = Fixture::new();
     let error = fixture.refusal("echo \0", |_| {}).await;
     assert!(matches!(error, SpawnError::Io { errno: EINVAL, .. }), "{error}");
@@ -227,12 +227,12 @@ async fn a_token_is_used_once() {
 }
 
 #[tokio::test]
-async fn what_was_started_for_nobody_is_killed() {
+async fn runs_without_a_caller_are_killed() {
     let mut fixture = Fixture::new();
     let (spawn, _stdout, _stderr) = fixture.request("exec sleep 1000");
     let token = spawn.token;
     let mut starting = Box::pin(fixture.guardian.spawn(spawn));
-    // Polled once, the order is sent; dropped, nobody waits for the answer.
+    // One poll sends the order. After the drop, nothing waits for the answer.
     assert!(futures::poll!(starting.as_mut()).is_pending());
     drop(starting);
     assert_eq!(fixture.ended(token).await.0, End::Signal(9));

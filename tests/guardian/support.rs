@@ -1,4 +1,4 @@
-//! One guardian, its client, and questions to /proc.
+//! A guardian with its client, and functions to read /proc.
 
 use std::future::Future;
 use std::os::fd::OwnedFd;
@@ -14,7 +14,7 @@ use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
 
 pub const EXE: &str = env!("CARGO_BIN_EXE_chrono-flow");
-/// Everything waited for comes well before; only a broken promise takes so long.
+/// The timeout of every wait. Only a bug takes this long.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 pub struct Fixture {
@@ -25,7 +25,7 @@ pub struct Fixture {
     token: u64,
 }
 
-/// A run that was started, and the reading ends of its output.
+/// A started run, with the pipes of its output.
 pub struct Running {
     pub token: u64,
     pub spawned: Spawned,
@@ -33,7 +33,7 @@ pub struct Running {
     pub stderr: pipe::Receiver,
 }
 
-/// A run that is over.
+/// The result of a run.
 pub struct Outcome {
     pub spawned: Spawned,
     pub stdout: String,
@@ -42,13 +42,13 @@ pub struct Outcome {
     pub at: Moment,
 }
 
-/// A job with this command, in this directory.
+/// A job with this command and directory.
 pub fn spec(command: &str, dir: Option<&str>) -> Arc<JobSpec> {
     Arc::new(JobSpec { working_dir: dir.map(Into::into), ..JobSpec::new("n", "@daily", command) })
 }
 
 impl Fixture {
-    /// A guardian with a lease that does not end by itself.
+    /// A guardian with an endless lease.
     pub fn new() -> Fixture {
         let fixture = Fixture::without_lease();
         fixture.guardian.set_lease(u64::MAX, u64::MAX);
@@ -59,7 +59,7 @@ impl Fixture {
         Fixture::of(|dir| Guardian::launch(&launch_on(dir)).unwrap())
     }
 
-    /// A guardian that is started like that on its directory.
+    /// A guardian that is started by `launch` in its directory.
     pub fn of(launch: impl FnOnce(&Path) -> Launched) -> Fixture {
         let dir = tempfile::tempdir().unwrap();
         let launched = launch(dir.path());
@@ -72,7 +72,7 @@ impl Fixture {
         self.dir.path().join(name)
     }
 
-    /// A request with a token of its own, in the fixture's directory, and the reading ends.
+    /// A request with a new token, in the fixture's directory, and the pipes of its output.
     pub fn request(&mut self, command: &str) -> (Spawn, pipe::Receiver, pipe::Receiver) {
         self.token += 1;
         let ((stdout, out), (stderr, err)) = (output(), output());
@@ -111,11 +111,11 @@ impl Fixture {
         soon(self.notices.recv()).await.expect("notices go on while the guardian lives")
     }
 
-    /// Both notices of the only run that is ending.
+    /// Waits for both notices of a run. There must be no other ending run.
     pub async fn ended(&mut self, token: u64) -> (End, Moment) {
         let mut notice = self.notice().await;
         while matches!(notice, Notice::Hangs { .. }) {
-            notice = self.notice().await; // on a slow machine any start may take long
+            notice = self.notice().await; // On a slow machine, any start may take long.
         }
         let Notice::Exited { token: exited, end, at } = notice else { panic!("its group can't go before its main process") };
         assert_eq!(exited, token);
@@ -139,7 +139,7 @@ impl Fixture {
 }
 
 impl Running {
-    /// Waits until the command says so, on standard output.
+    /// Waits until the command prints this.
     pub async fn says(&mut self, expected: &str) {
         let mut said = vec![0; expected.len() + 1];
         soon(self.stdout.read_exact(&mut said)).await.unwrap();
@@ -151,7 +151,7 @@ pub fn launch_on(data_dir: &Path) -> Launch {
     Launch { exe: PathBuf::from(EXE), data_dir: data_dir.to_owned() }
 }
 
-/// A pipe for one output: the end to read, and the end for the child.
+/// A pipe for an output: the end for reading, and the end for the child.
 fn output() -> (pipe::Receiver, OwnedFd) {
     let (reader, writer) = std::io::pipe().unwrap();
     (pipe::Receiver::from_owned_fd(reader.into()).unwrap(), writer.into())
@@ -161,7 +161,7 @@ pub async fn soon<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, future).await.expect("it should have happened by now")
 }
 
-/// Polls until it is so.
+/// Polls until the condition is true.
 pub async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let started = Instant::now();
     while !is_so() {
@@ -170,7 +170,7 @@ pub async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     }
 }
 
-/// Polls until the file holds a line, and reads the number in it.
+/// Polls until the file has a line, and parses its number.
 pub async fn number_in(path: &Path) -> u32 {
     until(&path.display().to_string(), || std::fs::read_to_string(path).is_ok_and(|text| text.ends_with('\n'))).await;
     std::fs::read_to_string(path).unwrap().trim().parse().unwrap()
@@ -180,14 +180,14 @@ pub fn in_ms(ms: u64) -> u64 {
     boottime_ms() + ms
 }
 
-/// A field of /proc/<pid>/stat by the number that proc(5) gives it, from 3 on; None if there is no such process.
+/// A field of /proc/<pid>/stat by its number in proc(5), from 3 on. None if there is no such process.
 pub fn stat_field(pid: u32, number: usize) -> Option<String> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let (_, rest) = stat.rsplit_once(')')?;
     rest.split_ascii_whitespace().nth(number - 3).map(str::to_owned)
 }
 
-/// There is such a process, and it is no zombie.
+/// Whether the process exists and is not a zombie.
 pub fn is_alive(pid: u32) -> bool {
     stat_field(pid, 3).is_some_and(|state| state != "Z" && state != "X")
 }
@@ -201,7 +201,7 @@ pub fn open_files_of(pid: u32) -> usize {
     std::fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count()
 }
 
-/// Sends a signal; a group's number is negative.
+/// Sends a signal. A negative target is a process group.
 pub fn signal(target: i32, name: &str) {
     let status = std::process::Command::new("/bin/sh").args(["-c", "kill -s \"$1\" -- \"$2\"", "sh", name, &target.to_string()]).status();
     assert!(status.unwrap().success(), "kill -s {name} {target}");

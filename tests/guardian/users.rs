@@ -1,4 +1,4 @@
-//! Commands that run as other users. It takes root to start them.
+//! Tests of commands that run as other users. They need root.
 
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::Path;
@@ -75,12 +75,12 @@ async fn a_command_is_its_user_in_everything_and_has_no_more_rights() {
 }
 
 #[tokio::test]
-async fn whom_the_rules_do_not_allow_does_not_run() {
+async fn jobs_outside_the_rules_are_refused() {
     let Some(mut fixture) = fixture() else { return };
     for (job, user, why) in [
         ("billing/a", Some("root"), "allows only `nobody`, `daemon` in the folder `billing`"),
-        ("billing", None, "no jobs of its folder"),
-        ("opsx/a", None, "no jobs of its folder"),
+        ("billing", None, "no jobs of this folder"),
+        ("opsx/a", None, "no jobs of this folder"),
     ] {
         let refusal = fixture.refusal(":", |spawn| {
             let spec = std::sync::Arc::make_mut(&mut spawn.spec);
@@ -112,7 +112,7 @@ async fn a_directory_that_is_closed_to_the_user_is_closed_to_its_commands() {
 #[tokio::test]
 async fn the_guardian_ends_processes_of_other_users() {
     let Some(mut fixture) = fixture() else { return };
-    let script = "trap '' TERM; setsid sleep 1000 & sleep 1000 & echo up; wait";
+    let script = "trap '' TERM; sleep 1000 & setsid sh -c 'echo up; exec sleep 1000' & wait";
     let mut running = fixture
         .start_with(script, |spawn| {
             let spec = std::sync::Arc::make_mut(&mut spawn.spec);
@@ -125,7 +125,7 @@ async fn the_guardian_ends_processes_of_other_users() {
     assert_eq!((owner, stat_field(pid, 5)), (DAEMON, Some(pid.to_string())));
     fixture.guardian.stop(running.token, 100);
     assert_eq!(fixture.ended(running.token).await.0, End::Signal(9));
-    // The one that left its group ends with the guardian.
+    // The process that has left its group ends with the guardian.
     let guardian = fixture.pid;
     let left = soon(async {
         loop {
@@ -141,7 +141,7 @@ async fn the_guardian_ends_processes_of_other_users() {
 }
 
 #[tokio::test]
-async fn what_a_killed_guardian_leaves_behind_is_ended_by_the_next_one_with_the_same_rules() {
+async fn the_next_guardian_with_the_same_rules_kills_the_leftovers_of_a_killed_one() {
     let Some(mut fixture) = fixture() else { return };
     let mut running = fixture
         .start_with("sleep 1000 & echo up; wait", |spawn| {

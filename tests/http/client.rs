@@ -1,4 +1,4 @@
-//! A client that sends exactly what a test says, byte for byte.
+//! An HTTP client that sends exactly the given bytes.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-/// Nothing takes longer, unless something hangs.
+/// If something takes longer, it hangs.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// An answer, its body not read yet.
-pub struct Answer {
+/// A response whose body is not read yet.
+pub struct Response {
     pub status: u16,
     pub headers: Vec<(String, String)>,
     body: Body,
 }
 
-impl Answer {
+impl Response {
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
@@ -25,6 +25,11 @@ impl Answer {
         let mut bytes = Vec::new();
         self.body.read_to_end(&mut bytes).expect("the whole body comes");
         bytes
+    }
+
+    /// Reads the body. Returns true if the server breaks it off, and false if it is complete or the server keeps it open.
+    pub fn is_cut_off(&mut self) -> bool {
+        self.body.read_to_end(&mut Vec::new()).is_err_and(|error| error.kind() != std::io::ErrorKind::WouldBlock)
     }
 
     pub fn text(mut self) -> String {
@@ -36,7 +41,7 @@ impl Answer {
         serde_json::from_slice(&bytes).unwrap_or_else(|error| panic!("{error}: {}", String::from_utf8_lossy(&bytes)))
     }
 
-    /// Checks that this is a problem document of this status, and answers its code and field.
+    /// Checks that this is a problem document. Returns its status, code and field.
     pub fn problem(self) -> (u16, String, String) {
         let status = self.status;
         assert_eq!(self.header("content-type"), Some("application/problem+json"), "status {status}");
@@ -47,7 +52,7 @@ impl Answer {
         (status, text("code"), text("field"))
     }
 
-    /// The lines of a body that goes on.
+    /// The lines of a stream.
     pub fn lines(self) -> impl Iterator<Item = String> {
         BufReader::new(self.body).lines().map(|line| line.expect("the stream goes on"))
     }
@@ -71,12 +76,12 @@ impl Connection {
         self
     }
 
-    /// Sends what may not be read to its end.
+    /// Sends bytes that the server may not read completely.
     pub fn try_send(&mut self, bytes: impl AsRef<[u8]>) -> bool {
         self.reader.get_mut().write_all(bytes.as_ref()).is_ok()
     }
 
-    /// Whether the server has said something or has closed, as far as is known without waiting.
+    /// Whether the server has answered or closed the connection. Does not wait.
     pub fn is_answered_or_closed(&mut self) -> bool {
         let stream = self.reader.get_ref();
         stream.set_nonblocking(true).unwrap();
@@ -86,12 +91,12 @@ impl Connection {
         !seen.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
     }
 
-    /// Says that nothing more will be sent; the server may have closed before.
+    /// Ends the sending direction. The server may have closed the connection before.
     pub fn finish(&mut self) {
         let _ = self.reader.get_ref().shutdown(Shutdown::Write);
     }
 
-    /// Reads an answer's head and whole body; the connection goes on.
+    /// Reads the head and the body of a response. The connection stays open.
     pub fn answer(&mut self) -> (u16, Vec<(String, String)>, Vec<u8>) {
         let (status, headers) = read_head(&mut self.reader);
         let length = headers.iter().find(|(name, _)| name == "content-length").map_or(0, |(_, value)| value.parse().unwrap());
@@ -100,7 +105,7 @@ impl Connection {
         (status, headers, body)
     }
 
-    /// Reads until the server closes the connection, in order or not.
+    /// Reads until the server closes the connection, properly or not.
     pub fn rest(&mut self) -> Vec<u8> {
         let mut rest = Vec::new();
         match self.reader.read_to_end(&mut rest) {
@@ -109,8 +114,8 @@ impl Connection {
         }
     }
 
-    /// Turns it into its next answer.
-    pub fn into_answer(mut self) -> Answer {
+    /// Converts the connection to its next response.
+    pub fn into_answer(mut self) -> Response {
         let (status, headers) = read_head(&mut self.reader);
         let header = |name: &str| headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone());
         let framing = match (header("transfer-encoding"), header("content-length")) {
@@ -118,12 +123,12 @@ impl Connection {
             (None, Some(length)) => Framing::Length(length.parse().unwrap()),
             (None, None) => Framing::Length(0),
         };
-        Answer { status, headers, body: Body { reader: self.reader, framing } }
+        Response { status, headers, body: Body { reader: self.reader, framing } }
     }
 }
 
-/// Sends a request on a connection of its own. `headers` are lines, without the line ends.
-pub fn send(address: SocketAddr, method: &str, target: &str, headers: &[&str], body: &[u8]) -> Answer {
+/// Sends a request on a new connection. `headers` are lines without line ends.
+pub fn send(address: SocketAddr, method: &str, target: &str, headers: &[&str], body: &[u8]) -> Response {
     let mut connection = Connection::open(address);
     let mut head = format!("{method} {target} HTTP/1.1\r\n");
     let has = |name: &str| headers.iter().any(|line| line.to_ascii_lowercase().starts_with(name));
@@ -167,9 +172,9 @@ struct Body {
 }
 
 enum Framing {
-    /// Bytes that are still to come.
+    /// The remaining bytes.
     Length(usize),
-    /// Bytes that are still to come of this chunk.
+    /// The remaining bytes of this chunk.
     Chunked(usize),
 }
 

@@ -1,6 +1,7 @@
-//! Who takes part, and whether this node does.
+//! Tests of `/cluster`, `/workers` and the health checks.
 
-use chrono_flow::engine::api::{EngineError, Readiness};
+use chrono_flow::engine::api::{Engine, EngineError};
+use chrono_flow::engine::verdict::{Facts, Queue, troubles};
 use serde_json::json;
 
 use crate::server::TestServer;
@@ -8,11 +9,11 @@ use crate::server::TestServer;
 #[test]
 fn workers_and_members_are_listed() {
     let server = TestServer::start();
-    let worker = json!({"id": "worker-1", "address": "127.0.0.1:50051", "labels": {}, "slots": 64, "running": 1, "staged": 2, "state": "ready",
-        "trouble": null, "lease_expires_at": "2026-09-21T14:13:35Z"});
+    let worker = json!({"id": "worker-1", "address": "127.0.0.1:50051", "labels": {}, "folders": [], "slots": 64,
+        "running": 1, "staged": 2, "state": "ready", "trouble": null, "lease_expires_at": "2026-09-21T14:13:35Z"});
     assert_eq!(server.get("/workers").json(), json!([worker]));
     let cluster = json!({"cluster_id": "00000000-0000-0000-0000-000000000007", "leader": 1, "term": 2, "commit": 9, "applied": 9,
-        "level": 2, "members": [{"id": 1, "address": "127.0.0.1:12000", "role": "leader", "reachable": true, "applied": 9, "level": 2}]});
+        "level": 2, "members": [{"id": 1, "address": "127.0.0.1:12000", "role": "leader", "reachable": true, "applied": 9, "level": 2}], "troubles": []});
     assert_eq!(server.get("/cluster").json(), cluster);
 }
 
@@ -47,6 +48,28 @@ fn workers_are_drained_and_forgotten_by_name() {
 }
 
 #[test]
+fn invitations_are_listed_without_their_secrets() {
+    let server = TestServer::start();
+    for (worker, wish) in [
+        ("worker-2", json!({"folders": ["billing/"], "labels": {"zone": "eu"}})),
+        ("web-*", json!({"uses": 3, "expires_at": "2026-10-01T00:00:00Z"})),
+    ] {
+        assert_eq!(server.send_json("POST", &format!("/workers/{worker}/invitation"), &wish).status, 201);
+    }
+    let listed = |state: &str| {
+        json!([
+            {"worker": "web-*", "folders": [], "labels": {}, "state": "open", "uses_left": 3,
+                "expires_at": "2026-10-01T00:00:00Z", "joined": []},
+            {"worker": "worker-2", "folders": ["billing"], "labels": {"zone": "eu"}, "state": state, "uses_left": 1,
+                "expires_at": "2026-09-22T14:13:20Z", "joined": []},
+        ])
+    };
+    assert_eq!(server.get("/invitations").json(), listed("open"));
+    server.engine.state().later_ms = 86_400_000;
+    assert_eq!(server.get("/invitations").json(), listed("expired"));
+}
+
+#[test]
 fn a_wrong_wish_is_refused_by_name_and_never_reaches_the_engine() {
     let server = TestServer::start();
     let refused = |method: &str, path: &str, body: serde_json::Value| server.send_json(method, path, &body).problem();
@@ -71,7 +94,7 @@ fn a_wrong_wish_is_refused_by_name_and_never_reaches_the_engine() {
 }
 
 #[test]
-fn what_the_members_can_not_do_is_a_conflict_and_what_they_can_not_do_yet_may_be_asked_again() {
+fn impossible_changes_of_members_are_conflicts_and_temporary_problems_can_be_retried() {
     let server = TestServer::start();
     for (trouble, status, code) in [
         (EngineError::Conflict("node 4 is a member already".into()), 409, "conflict"),
@@ -95,14 +118,31 @@ fn what_the_members_can_not_do_is_a_conflict_and_what_they_can_not_do_yet_may_be
 fn a_node_that_is_not_ready_says_why_and_still_lives() {
     let server = TestServer::start();
     assert_eq!(server.get("/readyz").status, 200);
-    server.engine.state().readiness = Readiness { deciding: Some("too many runs".into()), ..Readiness::default() };
+    let healthy = Facts {
+        leader: Some(1),
+        workers: server.engine.workers(),
+        runs: Queue { is: 0, max: 9 },
+        changes: Queue { is: 0, max: 9 },
+        ..Facts::default()
+    };
+    let away = Facts { store: Some("connection refused".into()), ..healthy };
+    let full = Facts { runs: Queue { is: 9, max: 9 }, ..away.clone() };
+    server.engine.state().troubles = troubles(&full);
     let answer = server.get("/readyz");
     assert_eq!((answer.status, answer.header("retry-after")), (503, Some("1")));
     let problem = answer.json();
-    assert_eq!((&problem["code"], &problem["reasons"]), (&json!("not_ready"), &json!({"deciding": "too many runs"})));
+    assert_eq!(
+        (&problem["code"], &problem["reasons"]),
+        (&json!("not_ready"), &json!({"deciding": "Too many ended runs wait for the database: 9."}))
+    );
     assert_eq!(server.get("/healthz").json(), json!({"status": "ok"}));
-    server.engine.state().readiness = Readiness { warnings: vec!["the database is away".into()], ..Readiness::default() };
-    assert_eq!(server.get("/readyz").json(), json!({"status": "ready", "warnings": ["the database is away"]}));
+    server.engine.state().troubles = troubles(&away);
+    let says = "The database is unreachable: connection refused.";
+    assert_eq!(server.get("/readyz").json(), json!({"status": "ready", "warnings": [says]}));
+    assert_eq!(server.get("/cluster").json()["troubles"][0]["summary"], says);
+    for page in ["/ui/", "/ui/cluster"] {
+        assert!(server.get(page).text().contains(says), "{page}");
+    }
 }
 
 #[test]

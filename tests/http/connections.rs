@@ -1,4 +1,4 @@
-//! Connections: their limits in number and time, and the end of the server.
+//! Tests of connections: limits of their number and time, and the shutdown of the server.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -66,7 +66,7 @@ fn heads_beyond_the_limits_are_refused() {
     assert_eq!(server.get("/healthz").status, 200);
 }
 
-/// A run that goes on, and the request that follows its output.
+/// A running run, and the request for its output.
 fn live_run(server: &TestServer) -> (RunId, String) {
     let live = run(1, 1, RunState::Running);
     server.engine.state().live.insert(live.id, live.clone());
@@ -76,8 +76,8 @@ fn live_run(server: &TestServer) -> (RunId, String) {
 #[test]
 fn connections_that_keep_the_server_waiting_lock_nobody_out() {
     const NEVER_MS: u64 = 600_000;
-    let patient = Settings { idle_ms: NEVER_MS, body_ms: NEVER_MS, drain_ms: 100, ..Settings::default() };
-    let server = TestServer::with(Settings { connections_max: 4, ..patient });
+    let patient = || Settings { idle_ms: NEVER_MS, body_ms: NEVER_MS, drain_ms: 100, ..Settings::default() };
+    let server = TestServer::with(Settings { connections_max: 4, ..patient() });
     let (run, _) = live_run(&server);
     server.engine.print(run, Stream::Stdout, &"x".repeat(64 * 1024 * 1024), false);
     let deaf = format!("GET /runs/{run}/output HTTP/1.1\r\nhost: localhost\r\n\r\n");
@@ -89,6 +89,8 @@ fn connections_that_keep_the_server_waiting_lock_nobody_out() {
         }
         eventually(what, || (server.get("/jobs").status == 200).then_some(()));
     }
+    // The first server may still work for the deaf clients. Then it can make room only by closing the kept connection.
+    let server = TestServer::with(Settings { connections_max: 4, ..patient() });
     let mut kept = server.connect();
     let mut idle = Vec::new();
     for _ in 0..20 {
@@ -137,7 +139,7 @@ fn followers_have_places_of_their_own() {
 }
 
 #[test]
-fn who_does_not_take_its_answer_makes_room_for_a_list() {
+fn clients_that_do_not_read_their_response_make_room_for_a_list() {
     const ONE_LIST: usize = 16 * 1024 * 1024;
     let server = TestServer::with(Settings { answers_bytes_max: ONE_LIST, drain_ms: 100, ..Settings::default() });
     let (run, _) = live_run(&server);
@@ -158,7 +160,8 @@ fn a_client_that_reads_nothing_is_cut_off() {
     server.engine.print(run, Stream::Stdout, &"x".repeat(BYTES), false);
     let mut deaf = server.connect();
     deaf.send(format!("GET /runs/{run}/output HTTP/1.1\r\nhost: localhost\r\n\r\n"));
-    std::thread::sleep(Duration::from_secs(2));
+    // Sending fails when the server has closed the connection. HTTP allows empty lines between requests.
+    eventually("it is cut off", || (!deaf.try_send("\r\n")).then_some(()));
     assert!(deaf.rest().len() < BYTES, "it was waited for");
 }
 
@@ -172,7 +175,7 @@ fn a_client_that_sends_all_of_its_body_first_still_gets_to_read_why_it_was_refus
         connection.send(format!("POST {target} HTTP/1.1\r\nhost: localhost\r\ncontent-type: {kind}\r\ncontent-length: {length}\r\n\r\n"));
         for piece in body.chunks(1_000_000) {
             connection.send(piece);
-            // The answer has been sent long before.
+            // The response was sent long before.
             std::thread::sleep(Duration::from_millis(2));
         }
         assert_eq!(connection.answer().0, status, "{target} {kind}");
@@ -208,6 +211,9 @@ fn an_address_in_use_is_named() {
     let address = taken.local_addr().unwrap().to_string();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let error = runtime.block_on(Server::bind(&address, Settings::default())).err().unwrap();
-    assert_eq!(error.to_string(), format!("can't listen for HTTP on {address}: the address is in use by another process"));
+    assert_eq!(
+        error.to_string(),
+        format!("can't listen for HTTP on {address}: another process uses this address. Stop it, or choose another address")
+    );
     assert!(runtime.block_on(Server::bind("nonsense", Settings::default())).is_err());
 }

@@ -1,4 +1,4 @@
-//! The tables in docs/api.md are made from `/openapi.json`. `UPDATE_GOLDENFILES=1` writes them.
+//! Generates the tables in docs/api.md from `/openapi.json`. `UPDATE_GOLDENFILES=1` writes them.
 
 use chrono_flow::model::form;
 use serde_json::Value;
@@ -7,7 +7,7 @@ use crate::server::TestServer;
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/api.md");
 
-/// `<!-- table: NAME -->`, the table, `<!-- end -->`.
+/// Replaces the table between `<!-- table: NAME -->` and `<!-- end -->`.
 fn with_table(text: &str, name: &str, table: &str) -> String {
     let begin = format!("<!-- table: {name} -->\n");
     let at = text.find(&begin).unwrap_or_else(|| panic!("docs/api.md has no place for the table `{name}`")) + begin.len();
@@ -19,7 +19,7 @@ fn cell(text: &str) -> String {
     text.replace('\n', " ").replace('|', "\\|")
 }
 
-/// `31622400` as `31,622,400`.
+/// Formats `31622400` as `31,622,400`.
 fn grouped(text: &str) -> String {
     let mut grouped = String::new();
     let mut digits_left = 0;
@@ -37,7 +37,7 @@ fn grouped(text: &str) -> String {
 }
 
 fn routes(document: &Value) -> String {
-    let mut rows = vec!["| route | | answer |".to_owned(), "|---|---|---|".to_owned()];
+    let mut rows = vec!["| route | | status |".to_owned(), "|---|---|---|".to_owned()];
     for (path, methods) in document["paths"].as_object().unwrap() {
         for (method, operation) in methods.as_object().unwrap() {
             let parameters = operation["parameters"].as_array().unwrap().iter().filter(|parameter| parameter["in"] == "query");
@@ -51,7 +51,7 @@ fn routes(document: &Value) -> String {
     rows.join("\n") + "\n"
 }
 
-/// What is allowed in a field, or what its values mean.
+/// The allowed values of a field, or their meanings.
 fn allowed(schema: &Value) -> String {
     let choices = form::choices(schema);
     if choices.iter().any(|(_, meaning)| !meaning.is_empty()) {
@@ -100,7 +100,7 @@ fn fields(schema: &Value, has_defaults: bool, parent: &str) -> Vec<String> {
     rows
 }
 
-/// What the values of a field mean that the server sets.
+/// The meanings of the values in a field that the server sets.
 fn meanings(schema: &Value) -> String {
     form::choices(schema).iter().map(|(name, meaning)| format!(" `{name}`: {meaning}")).collect()
 }

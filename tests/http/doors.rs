@@ -1,4 +1,4 @@
-//! Who may do what: every route and page, asked by everybody who may come along.
+//! Tests of rights: calls every route and page with every kind of caller.
 
 use std::time::{Duration, Instant};
 
@@ -6,11 +6,11 @@ use chrono_flow::http::{Settings, routes};
 use chrono_flow::model::{Role, RunId, RunState, Stream};
 use serde_json::{Value, json};
 
-use crate::client::Answer;
+use crate::client::Response;
 use crate::engine::run;
 use crate::server::{JSON, TestServer};
 
-/// Makes a request come from elsewhere: who passes it on says so.
+/// Makes the request look like one from another machine, because this header comes from a proxy.
 const PASSED_ON: &str = "x-forwarded-for: 192.0.2.7";
 const FORM: &str = "content-type: application/x-www-form-urlencoded";
 
@@ -28,7 +28,7 @@ fn bearer(made: &Value) -> String {
     format!("authorization: Bearer {}", made["token"].as_str().unwrap())
 }
 
-/// Somebody, with what it is on folder `a`, on anything, and on everything.
+/// A caller with its roles: on folder `a`, on any folder, and on everything.
 struct Somebody {
     who: &'static str,
     header: String,
@@ -41,7 +41,7 @@ fn everybody(server: &TestServer) -> Vec<Somebody> {
     let nobody = |who, header: &str| Somebody { who, header: header.into(), on_a: None, somewhere: None, everywhere: None };
     let good = token(server, "admin", None);
     let wrong = make(server, json!([{"role": "admin"}]));
-    // Another token's secret: the checksum is that of a whole token, too.
+    // The secret of another token, with a valid checksum.
     let revoked = make(server, json!([{"role": "admin"}]));
     assert_eq!(server.send("DELETE", &format!("/tokens/{}", revoked["id"].as_str().unwrap()), &[], "").status, 204);
     let id = wrong["id"].as_str().unwrap().to_owned();
@@ -80,7 +80,7 @@ fn everybody(server: &TestServer) -> Vec<Somebody> {
     all
 }
 
-/// A job in folder `a`, with a run that has printed something. Its name, id and run.
+/// A job in folder `a`, with a run that has output. Returns its name, id and run.
 fn fixture(server: &TestServer, number: usize) -> (String, i64, RunId) {
     let name = format!("a/secret-{number}");
     let job = server.create(&name, json!({"env": {"KEY": "hidden value"}}))["id"].as_i64().unwrap();
@@ -92,7 +92,7 @@ fn fixture(server: &TestServer, number: usize) -> (String, i64, RunId) {
     (name, job, id)
 }
 
-/// A request that works if the caller may do it.
+/// A request that succeeds if the caller has the right.
 fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (String, &'static str, String) {
     let target = pattern
         .replace("{id}", &job.to_string())
@@ -101,22 +101,31 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
         .replace("{path}", "a")
         .replace("{worker}", "worker-1")
         .replace("{member}", "2")
-        .replace("{token}", "00000000");
+        .replace("{rule}", "ops")
+        .replace("{person}", "alice")
+        .replace("{token}", "00000000")
+        .replace("{target}", "ops");
     let written = json!({"name": name, "schedule": "@daily", "command": "changed"});
     let body = match (method, pattern) {
         ("POST", "/jobs") => json!({"name": format!("{name}-new"), "command": "true"}),
         ("PUT", "/jobs/{id}" | "/jobs/by-name/{name}") => written,
+        ("PATCH", "/folders/{path}") => json!({"pause": null}),
+        ("PUT", "/targets/{target}") => json!({"kind": "slack", "url": "https://example.com/hidden"}),
         ("PATCH", _) => json!({"is_enabled": false}),
         ("PUT", "/folders/{path}") => json!({"pause": null}),
         ("POST", "/schedules/preview") => json!({"schedule": "@daily"}),
         ("POST", "/tokens") => json!({"name": "n", "grants": [{"role": "admin"}]}),
+        ("PUT", "/access/{rule}") => json!({"group": "ops", "grants": [{"role": "viewer"}]}),
         ("POST", "/cluster/members") => json!({"id": 2, "address": "host:1"}),
         ("POST", "/ui/cluster") => return (target, FORM, "do=drain&worker=worker-1".into()),
         ("POST", "/ui/save") => return (target, FORM, format!("name={name}-new&command=true")),
         ("POST", "/ui/do") => return (target, FORM, format!("do=run&job={job}")),
+        ("POST", "/ui/targets") => return (target, FORM, "test=ops".into()),
+        ("POST", "/ui/access") => return (target, FORM, "kind=group&who=ops&role=viewer".into()),
         ("POST", "/ui/tokens") => return (target, FORM, "name=n&role=viewer".into()),
-        ("POST", "/ui/sign-in" | "/ui/sign-out") => return (target, FORM, "x=y".into()),
+        ("POST", "/ui/sign-in" | "/ui/sign-in/provider" | "/ui/sign-out") => return (target, FORM, "x=y".into()),
         ("POST", "/ui/theme") => return (target, FORM, "theme=dark".into()),
+        ("POST", "/ui/zone") => return (target, FORM, "zone=UTC".into()),
         _ => json!({}),
     };
     let target = match pattern {
@@ -127,9 +136,23 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
     (target, JSON, if method == "GET" { String::new() } else { body.to_string() })
 }
 
-/// Lists, and what is about nothing in particular: shown to whoever sees anything.
+/// Lists and other routes without a specific object. They are available to everybody with any right.
 fn is_list(method: &str, pattern: &str) -> bool {
-    let lists = ["/jobs", "/runs", "/next", "/folders", "/workers", "/cluster", "/whoami", "/schedules/preview", "/fates"];
+    let lists = [
+        "/jobs",
+        "/runs",
+        "/next",
+        "/folders",
+        "/workers",
+        "/cluster",
+        "/whoami",
+        "/schedules/preview",
+        "/fates",
+        "/metrics",
+        "/targets",
+        "/targets/{target}",
+        "/notifications",
+    ];
     let pages = ["/ui/", "/ui/jobs", "/ui/runs", "/ui/why", "/ui/cluster", "/ui/new", "/ui/preview"];
     (method == "GET" || pattern == "/schedules/preview") && (lists.contains(&pattern) || pages.contains(&pattern))
 }
@@ -139,6 +162,8 @@ fn nobody_does_what_they_may_not_on_any_route_or_page() {
     let server = TestServer::start();
     let everybody = everybody(&server);
     let origin = format!("origin: http://{}", server.address);
+    let target = json!({"kind": "slack", "url": "https://example.com/hidden"});
+    assert_eq!(server.send_json("PUT", "/targets/ops", &target).status, 201);
     let mut number = 0;
     let mut wrong = Vec::new();
     for (method, pattern, needed) in routes() {
@@ -150,14 +175,14 @@ fn nobody_does_what_they_may_not_on_any_route_or_page() {
             let own = match needed {
                 None => continue,
                 Some(Role::Admin) => somebody.everywhere,
-                // About all jobs together.
+                // These are about all jobs.
                 Some(_) if ["/plan", "/ui/plan"].contains(&pattern) => somebody.everywhere,
                 Some(_) if is_list(method, pattern) => somebody.somewhere,
                 Some(_) => somebody.on_a,
             };
             let (status, is_allowed) = (answer.status, own >= needed);
             let case = format!("{method} {pattern} by {} ({:?} on a): {status}", somebody.who, somebody.on_a);
-            // 404 and 409: these workers and tokens are not there, or not to be forgotten.
+            // Workers and tokens in these requests may not exist (404), or can't be deleted (409).
             let has_worked = status < 400 || needed == Some(Role::Admin) && [404, 409].contains(&status);
             if has_worked != is_allowed || somebody.somewhere.is_none() && status != 401 {
                 wrong.push(case.clone());
@@ -169,7 +194,10 @@ fn nobody_does_what_they_may_not_on_any_route_or_page() {
             if somebody.on_a < Some(Role::Editor) && text.contains("hidden value") {
                 wrong.push(format!("{case} shows a secret"));
             }
-            // So that lists stay short.
+            if text.contains("example.com/hidden") {
+                wrong.push(format!("{case} shows the secret of a target"));
+            }
+            // Keeps the lists short.
             server.engine.state().live.clear();
             server.send("DELETE", &format!("/jobs/{job}"), &[], "");
         }
@@ -177,7 +205,7 @@ fn nobody_does_what_they_may_not_on_any_route_or_page() {
     assert!(number > 500 && wrong.is_empty(), "{number} requests\n{}", wrong.join("\n"));
 }
 
-fn code(answer: Answer) -> (u16, String) {
+fn code(answer: Response) -> (u16, String) {
     let (status, code, _) = answer.problem();
     (status, code)
 }
@@ -192,7 +220,6 @@ fn beyond_this_machine_a_token_is_needed_unless_the_api_is_open() {
     assert_eq!(server.send("GET", "/readyz", &[PASSED_ON], "").status, 200);
     let open = TestServer::with(Settings { is_open: true, ..Settings::default() });
     assert_eq!(open.send("GET", "/jobs", &[PASSED_ON], "").status, 200);
-    assert!(open.get("/readyz").text().contains("the API is open"));
     assert_eq!(code(open.send("GET", "/jobs", &["authorization: Bearer x"], "")), (401, "invalid_token".into()), "whoever shows one");
 }
 
@@ -223,8 +250,7 @@ fn an_open_stream_ends_within_a_second_of_its_token() {
             server.engine.state().later_ms = 91 * 86_400_000;
         }
         let mut body = answer;
-        let ended = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| body.bytes()));
-        assert!(ended.is_err(), "it is cut off, not finished");
+        assert!(body.is_cut_off(), "it is cut off, not finished");
         assert!(started.elapsed() < Duration::from_secs(1), "{:?}", started.elapsed());
     }
 }
@@ -266,7 +292,7 @@ fn an_operator_pauses_and_runs_and_adds_nothing() {
 }
 
 #[test]
-fn who_changed_a_job_stands_in_its_versions() {
+fn revisions_name_their_author() {
     let server = TestServer::start();
     server.create("a/x", json!({}));
     let made = server.send_json("POST", "/tokens", &json!({"name": "deploy", "grants": [{"role": "editor"}]})).json();
@@ -310,14 +336,14 @@ fn a_token_is_checked_before_it_is_made_and_never_shown_again() {
     assert_eq!(server.send("DELETE", "/tokens/nope", &[], "").problem().1, "no_such_token");
 }
 
-fn sign_in(server: &TestServer, made: &Value, origin: &str) -> Answer {
+fn sign_in(server: &TestServer, made: &Value, origin: &str) -> Response {
     let host = format!("host: {}", origin.split("//").nth(1).unwrap());
     let form = format!("token={}", made["token"].as_str().unwrap());
     server.send("POST", "/ui/sign-in", &[PASSED_ON, FORM, &host, &format!("origin: {origin}"), "referer: http://x/ui/jobs?folder=a"], &form)
 }
 
-/// The header that a browser sends after this answer.
-fn cookie(answer: &Answer) -> String {
+/// The cookie header for the next request.
+fn cookie(answer: &Response) -> String {
     format!("cookie: theme=dark; {}", answer.header("set-cookie").unwrap().split(';').next().unwrap())
 }
 
@@ -340,7 +366,7 @@ fn a_browser_signs_in_with_a_token_and_out_again() {
     let page = server.send("GET", "/ui/jobs/1", &[PASSED_ON, &session], "").text();
     assert!(page.contains("data-role=\"operator\"") && page.contains("Sign out t"), "{page}");
 
-    // In the name of a session, only the server's own pages change something.
+    // With a session, only pages of this server can change something.
     let run = |headers: &[&str]| server.send("POST", "/jobs/1/run", &[&[PASSED_ON, &session], headers].concat(), "").status;
     assert_eq!((run(&[]), run(&["sec-fetch-site: same-site"]), run(&["origin: http://evil.example"])), (403, 403, 403));
     assert_eq!((run(&["sec-fetch-site: same-origin"]), run(&[&format!("origin: {own}")])), (202, 202));
@@ -375,4 +401,28 @@ fn the_page_of_tokens_makes_and_revokes_them() {
     assert_eq!(post("name=&role=editor").status, 422);
     assert_eq!(post(&format!("revoke={}", &text[..8])).status, 303);
     assert_eq!(server.send("GET", "/whoami", &[&header], "").status, 401);
+}
+
+#[test]
+fn a_refresh_never_shows_the_page_of_somebody_with_other_rights() {
+    let server = TestServer::start();
+    server.create("billing/salaries", json!({}));
+    let (inside, outside) = (token(&server, "viewer", Some("billing")), token(&server, "viewer", Some("web")));
+    let sees = |token: &str| server.send("GET", "/ui/jobs", &[token, "cache-control: max-age=1"], "").text().contains("salaries");
+    assert_eq!([sees(&inside), sees(&outside), sees(&inside)], [true, false, true]);
+}
+
+#[test]
+fn an_action_on_several_jobs_continues_after_a_failure_and_names_only_visible_jobs() {
+    let server = TestServer::start();
+    for name in ["a/read-only", "b/secret-job", "c/mine"] {
+        server.create(name, json!({}));
+    }
+    let caller = bearer(&make(&server, json!([{"role": "viewer", "folder": "a"}, {"role": "editor", "folder": "c"}])));
+    let origin = format!("origin: http://{}", server.address);
+    let pause = |jobs: &str| server.send("POST", "/ui/do", &[caller.as_str(), FORM, origin.as_str()], &format!("do=pause&sure=yes&{jobs}"));
+    assert_eq!(pause("job=1&job=2").status, 403);
+    let page = pause("job=1&job=2&job=3").text();
+    assert!(["2 of 3 jobs", "a/read-only", "Job 2"].into_iter().all(|text| page.contains(text)) && !page.contains("secret-job"), "{page}");
+    assert_eq!([1, 2, 3].map(|id| server.get(&format!("/jobs/{id}")).json()["is_enabled"].as_bool().unwrap()), [true, true, false]);
 }

@@ -1,4 +1,4 @@
-//! An engine that decides nothing: it has a ledger for the jobs, and the runs, output and troubles that a test gives it.
+//! A simulated engine: it has a ledger for the jobs, and the runs, output and troubles that a test sets.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -6,14 +6,17 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use chrono_flow::engine::api::{
-    Asker, AuditEnd, Changed, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, MemberInfo, Readiness, Triggered,
+    Asker, AuditEnd, Changed, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, JobMeasures, LiveOutput, Measures, MemberInfo,
+    Notifications, NotificationsChange, Triggered,
 };
 use chrono_flow::engine::plan::{self, Plan};
-use chrono_flow::engine::search;
-use chrono_flow::ledger::{Begin, Change, Command, Definition, FOLDER, Import, Ledger, Reply, Request, TOKEN, Write};
+use chrono_flow::engine::search::{self, FolderCounts};
+use chrono_flow::ledger::{
+    ACCESS, ANNOUNCEMENTS, Begin, Change, Command, Definition, FOLDER, INVITATION, Import, Ledger, Reply, Request, TARGET, TOKEN, Write,
+};
 use chrono_flow::model::{
-    ClusterId, Folder, FolderInfo, Job, JobId, JobRecord, NodeId, OutputPart, PausedBy, Run, RunId, RunState, Stream, Token, Trigger,
-    UnixMs, WorkerId, WorkerInfo, WorkerState,
+    AccessRule, ClusterId, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, NodeId, OutputPart, PausedBy, Run, RunId, RunState,
+    Stream, Token, Trigger, Trouble, UnixMs, WorkerId, WorkerInfo, WorkerState,
 };
 use chrono_flow::store::{JobFilter, RunCursor, RunFilter, Store};
 use tokio::sync::Notify;
@@ -25,21 +28,21 @@ pub const NOW: UnixMs = UnixMs::from_secs(1_790_000_000);
 #[derive(Default)]
 pub struct State {
     ledger: Ledger,
-    /// What the next calls that need the leader answer.
+    /// The error of the next calls that need the leader.
     pub trouble: Option<EngineError>,
-    pub readiness: Readiness,
+    pub troubles: Vec<Trouble>,
     pub live: BTreeMap<RunId, Run>,
-    /// Output of live runs; true where it is complete.
+    /// The output of live runs, and whether it is complete.
     pub output: BTreeMap<RunId, (Vec<OutputPart>, bool)>,
-    /// Nobody can say whether what is read is current.
+    /// There is no leader, so reads may be outdated.
     pub is_behind: bool,
     pub pending: u32,
-    /// What was asked of workers and members, and what that comes to for members.
+    /// The requests about workers and members, and the resulting members.
     pub wishes: Vec<String>,
     pub member_trouble: Option<EngineError>,
-    /// Readers of output that wait now.
+    /// How many readers are waiting for output.
     pub waiting: usize,
-    /// How far the time has gone on.
+    /// How far the time has advanced.
     pub later_ms: i64,
 }
 
@@ -48,7 +51,7 @@ impl State {
         self.ledger.token(id)
     }
 
-    /// Keeps a token as it is, whatever is wrong with it.
+    /// Stores a token without checks.
     pub fn put_token(&mut self, id: &str, token: &Token) {
         let value = Some(serde_json::to_string(token).unwrap().into());
         self.apply(Command::Put { request: named(&Asker::default()), kind: TOKEN.into(), key: id.into(), value });
@@ -79,7 +82,7 @@ impl TestEngine {
         self.state.lock().unwrap()
     }
 
-    /// The command of a live run prints; with `is_end` it is the last that it prints.
+    /// Adds output to a live run. `is_end` completes it.
     pub fn print(&self, run: RunId, stream: Stream, text: &str, is_end: bool) {
         {
             let mut state = self.state();
@@ -132,7 +135,7 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// A run of a job in some state; `number` is also the seconds of its instant after `NOW`.
+/// A run with this state. `number` is also its instant, in seconds after `NOW`.
 pub fn run(number: u128, job: i64, state: RunState) -> Run {
     let at = NOW.plus_secs(number as i64);
     let has_started = !matches!(state, RunState::Queued | RunState::Staged | RunState::Skipped);
@@ -148,6 +151,8 @@ pub fn run(number: u128, job: i64, state: RunState) -> Run {
         state,
         reason: None,
         worker_id: has_started.then(|| WorkerId("worker-1".into())),
+        decided_at: None,
+        staged_at: None,
         started_at: has_started.then_some(at),
         finished_at: state.is_final().then_some(at + 1),
         exit_code: (state == RunState::Succeeded).then_some(0),
@@ -238,7 +243,9 @@ impl Engine for TestEngine {
     }
 
     async fn folders(&self) -> Result<Vec<FolderInfo>, EngineError> {
-        Ok(search::folders(&self.state().ledger))
+        let (mut counts, state) = (FolderCounts::default(), self.state());
+        counts.update(&state.ledger);
+        Ok(search::folders(&state.ledger, &counts))
     }
 
     async fn set_folder(&self, path: String, folder: Folder, asker: Asker) -> Result<(), EngineError> {
@@ -329,6 +336,7 @@ impl Engine for TestEngine {
             id: WorkerId("worker-1".into()),
             address: "127.0.0.1:50051".into(),
             labels: BTreeMap::new(),
+            folders: Vec::new(),
             slots: 64,
             running: 1,
             staged: 2,
@@ -348,6 +356,22 @@ impl Engine for TestEngine {
         Err(EngineError::Conflict("it may still be running".into()))
     }
 
+    async fn invite_worker(&self, invitation: Invitation, asker: Asker) -> Result<String, EngineError> {
+        let value = Some(serde_json::to_string(&invitation).unwrap().into());
+        let key = format!("hash for {}", invitation.worker).into();
+        self.state().apply(Command::Put { request: named(&asker), kind: INVITATION.into(), key, value });
+        Ok("cflow_join_x".into())
+    }
+
+    fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
+        self.state().ledger.invitations_with_workers()
+    }
+
+    async fn revoke_worker(&self, worker: WorkerId, _: Asker) -> Result<(), EngineError> {
+        self.state().wishes.push(format!("revoke {worker}"));
+        if worker.0 == "worker-1" { Ok(()) } else { Err(EngineError::NoSuchWorker) }
+    }
+
     async fn token(&self, id: &str) -> Result<Option<Token>, EngineError> {
         let state = self.state();
         if state.is_behind { Err(EngineError::NoLeader("a test asked for it".into())) } else { Ok(state.ledger.token(id)) }
@@ -363,6 +387,36 @@ impl Engine for TestEngine {
         Ok(())
     }
 
+    fn notifications(&self) -> Notifications {
+        let ledger = self.state().ledger.clone();
+        let targets = ledger.targets().map(|(name, target)| (name.to_owned(), target, ledger.standing(name))).collect();
+        Notifications { targets, announcements: ledger.announcements() }
+    }
+
+    async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Result<(), EngineError> {
+        let (kind, key, value) = match change {
+            NotificationsChange::Target { name, target } => (TARGET, name, target.map(|target| serde_json::to_string(&target).unwrap())),
+            NotificationsChange::Announcements(all) => (ANNOUNCEMENTS, String::new(), Some(serde_json::to_string(&all).unwrap())),
+        };
+        self.state().apply(Command::Put { request: named(&asker), kind: kind.into(), key: key.into(), value: value.map(Into::into) });
+        Ok(())
+    }
+
+    async fn test_target(&self, name: &str, _: Asker) -> Result<(), EngineError> {
+        self.state().wishes.push(format!("test {name}"));
+        Ok(())
+    }
+
+    async fn access_rules(&self) -> Result<Vec<AccessRule>, EngineError> {
+        Ok(self.state().ledger.access_rules().collect())
+    }
+
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, asker: Asker) -> Result<(), EngineError> {
+        let value = rule.map(|rule| serde_json::to_string(&rule).unwrap().into());
+        self.state().apply(Command::Put { request: named(&asker), kind: ACCESS.into(), key: name.into(), value });
+        Ok(())
+    }
+
     fn audit(&self) -> AuditEnd {
         let state = self.state();
         let (number, hash) = state.ledger.audit_newest();
@@ -372,7 +426,29 @@ impl Engine for TestEngine {
     fn cluster(&self) -> ClusterInfo {
         let member =
             MemberInfo { id: 1, address: "127.0.0.1:12000".into(), role: "leader", reachable: true, applied: Some(9), level: Some(2) };
-        ClusterInfo { cluster_id: CLUSTER, leader: Some(1), term: 2, commit: 9, applied: 9, level: 2, members: vec![member] }
+        ClusterInfo {
+            cluster_id: CLUSTER,
+            leader: Some(1),
+            term: 2,
+            commit: 9,
+            applied: 9,
+            level: 2,
+            members: vec![member],
+            troubles: self.state().troubles.clone(),
+        }
+    }
+
+    async fn measure(&self, _: usize) -> Measures {
+        let of_job = |job: Job| JobMeasures {
+            id: job.id,
+            name: job.spec.name.into(),
+            is_overdue: false,
+            failures: 2,
+            last_success_at: Some(UnixMs::from_secs(1_790_000_000)),
+            next_run_at: None,
+        };
+        let jobs = self.jobs(&JobFilter::default(), None, 100).await.unwrap();
+        Measures { is_leader: true, jobs: jobs.total, of_jobs: jobs.jobs.into_iter().map(of_job).collect(), ..Measures::default() }
     }
 
     async fn add_member(&self, id: NodeId, address: String, _: Asker) -> Result<(), EngineError> {
@@ -388,10 +464,6 @@ impl Engine for TestEngine {
     async fn transfer_leadership(&self, to: Option<NodeId>, _: Asker) -> Result<(), EngineError> {
         self.state().wishes.push(format!("transfer {to:?}"));
         self.state().member_trouble.clone().map_or(Ok(()), Err)
-    }
-
-    fn readiness(&self) -> Readiness {
-        self.state().readiness.clone()
     }
 }
 

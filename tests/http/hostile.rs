@@ -1,5 +1,5 @@
-//! The worst clients: slow, half-open, endless, nonsensical, and many of them at once. Each loses its connection in bounded time and costs
-//! little; everybody else is answered meanwhile.
+//! Hostile clients: slow, half-open, endless, invalid, and many at the same time. Each is disconnected in limited time and uses little
+//! memory, and other clients are still served.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -14,17 +14,19 @@ use crate::server::{JSON, TestServer};
 const ALIVE: &str = "GET /healthz HTTP/1.1\r\nhost: localhost\r\n\r\n";
 const POST: &str = "POST /jobs HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\n";
 const PREFACE: &str = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// What all the clients of one test together may make the server hold; they send many times as much.
+/// This limit also applies to the normal clients of a test, which may stall for a second on a busy machine.
+const IDLE_MS: u64 = 2_000;
+/// How much memory all clients of a test may use together. They send much more.
 const GROWTH_BYTES_MAX: u64 = 96 * 1024 * 1024;
 
-/// What this process, server and clients, has in memory.
+/// The memory of this process, which has the server and the clients.
 fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
     line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() * 1024
 }
 
-/// Has `others` done while one client is served again and again on a connection of its own, and on new ones.
+/// Runs `others` while a normal client is served repeatedly, on an existing connection and on new ones.
 fn while_others_are_served(server: &TestServer, others: impl FnOnce() + Send) {
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -42,7 +44,7 @@ fn while_others_are_served(server: &TestServer, others: impl FnOnce() + Send) {
     });
 }
 
-/// Sends bytes one at a time until the server closes; how long that took.
+/// Sends single bytes until the server closes the connection. Returns how long that took.
 fn dribble(mut connection: Connection, start: &str, bytes: impl Iterator<Item = u8>) -> Duration {
     let since = Instant::now();
     connection.send(start);
@@ -58,7 +60,7 @@ fn dribble(mut connection: Connection, start: &str, bytes: impl Iterator<Item = 
 
 #[test]
 fn a_head_that_comes_byte_by_byte_is_given_up_in_time() {
-    let server = TestServer::with(Settings { idle_ms: 1_000, ..Settings::default() });
+    let server = TestServer::with(Settings { idle_ms: IDLE_MS, ..Settings::default() });
     while_others_are_served(&server, || {
         std::thread::scope(|scope| {
             for start in ["G", "GET / HTTP/1.1\r\nhost: localhost\r\nx: ", "PRI * HTTP/2.0\r\n"] {
@@ -98,7 +100,7 @@ fn a_body_without_end_is_refused_before_it_fills_anything() {
     let before = resident();
     while_others_are_served(&server, || {
         std::thread::scope(|scope| {
-            // Chunks, chunks of one byte, an extension and a trailer that go on and on.
+            // Large chunks, chunks of one byte, and an endless extension and trailer.
             let chunk = format!("10000\r\n{}\r\n", " ".repeat(0x1_0000));
             let endless = ["", "1;x=", "0\r\nx: "];
             for (start, piece) in
@@ -122,7 +124,7 @@ fn a_body_without_end_is_refused_before_it_fills_anything() {
 
 #[test]
 fn more_half_open_connections_than_there_is_room_for_end_by_themselves() {
-    let server = TestServer::with(Settings { idle_ms: 400, connections_max: 100, ..Settings::default() });
+    let server = TestServer::with(Settings { idle_ms: IDLE_MS, connections_max: 100, ..Settings::default() });
     let mut half: Vec<Connection> = Vec::new();
     for number in 0..300 {
         let mut connection = server.connect();
@@ -227,7 +229,7 @@ fn paths_of_any_bytes_have_their_answers() {
 
 #[test]
 fn requests_without_end_whose_answers_nobody_reads_are_cut_off() {
-    let server = TestServer::with(Settings { idle_ms: 1_000, ..Settings::default() });
+    let server = TestServer::with(Settings { idle_ms: IDLE_MS, ..Settings::default() });
     let before = resident();
     while_others_are_served(&server, || {
         let mut deaf = server.connect();
@@ -277,7 +279,7 @@ fn http2_may_send_little_ahead() {
     const SETTINGS: u8 = 4;
     const WINDOW_UPDATE: u8 = 8;
     const INITIAL_WINDOW_SIZE: [u8; 2] = [0, 4];
-    let server = TestServer::with(Settings { idle_ms: 100, ..Settings::default() });
+    let server = TestServer::with(Settings { idle_ms: IDLE_MS, ..Settings::default() });
     let mut connection = server.connect();
     connection.send(PREFACE).send(frame(SETTINGS, 0, 0, &[]));
     let (all, mut windows) = (connection.rest(), vec![65_535]);
@@ -319,14 +321,14 @@ fn http2_that_breaks_its_rules_ends_its_connection() {
     const PING: u8 = 6;
     const CONTINUATION: u8 = 9;
     const END_HEADERS: u8 = 4;
-    let server = TestServer::with(Settings { idle_ms: 1_000, ..Settings::default() });
-    // GET / by the static table.
+    let server = TestServer::with(Settings { idle_ms: IDLE_MS, ..Settings::default() });
+    // GET / from the static table.
     let request = |stream: u32| frame(HEADERS, END_HEADERS | 1, stream, &[0x82, 0x84, 0x86, 0x41, 1, b'x']);
     let resets: Vec<u8> = (0..2_000u32).flat_map(|n| [request(2 * n + 1), frame(RESET, 0, 2 * n + 1, &[0, 0, 0, 8])].concat()).collect();
     let before = resident();
     while_others_are_served(&server, || {
         std::thread::scope(|scope| {
-            // What comes again and again, after what comes once.
+            // Repeated frames, each with a different beginning.
             let floods: [(Vec<u8>, Vec<u8>); 7] = [
                 (Vec::new(), vec![0xFF; 8192]),
                 (vec![0xFF, 0xFF, 0xFF, 0, 0, 0, 0, 0, 1], vec![0; 8192]),

@@ -1,4 +1,4 @@
-//! Jobs: created, read, written, deleted, listed.
+//! Tests of jobs: create, read, write, delete and list.
 
 use chrono_flow::engine::api::EngineError;
 use chrono_flow::model::RunState;
@@ -31,6 +31,7 @@ fn the_readmes_first_example_answers_201_with_the_whole_job() {
         "worker_selector": {}, "on_worker_lost": "wait", "lost_after_s": 3600, "starts_at": null, "ends_at": null,
         "max_output_bytes": 1048576, "created_at": "2026-09-21T14:13:20Z", "updated_at": "2026-09-21T14:13:20Z", "revision": 1, "effective_from": "2026-09-21T14:13:20Z",
         "next_fire_at": "2026-09-21T14:13:30Z", "last_run": null, "in_words": "Every 10 seconds",
+        "notify": {"to": null, "on": null, "after_failures": null, "late_after_s": null, "long_running_after_s": null, "overdue_after_s": null},
     });
     assert_eq!(answer.json(), expected);
     assert_eq!(server.get("/jobs").json(), json!([expected]));
@@ -168,7 +169,7 @@ fn a_deleted_job_is_gone_its_name_free_and_its_history_readable() {
 }
 
 #[test]
-fn what_is_no_job_is_not_found() {
+fn invalid_job_ids_are_not_found() {
     let server = TestServer::start();
     for id in ["1", "0", "-1", "x", "9999999999999999999", "1.0", "%31%00"] {
         assert_eq!(server.get(&format!("/jobs/{id}")).problem(), (404, "no_such_job".into(), String::new()), "{id}");
@@ -253,7 +254,7 @@ fn the_last_run_is_the_newest_of_ledger_and_store() {
 }
 
 #[test]
-fn what_may_still_start_is_said() {
+fn runs_that_may_still_start_are_reported() {
     let server = TestServer::start();
     server.create("n", json!({}));
     server.engine.state().pending = 3;
@@ -296,7 +297,10 @@ fn an_edit_that_is_repeated_under_its_key_undoes_nobody_elses() {
 fn coming_fires_are_listed() {
     let server = TestServer::start();
     server.create("n", json!({"ends_at": "2026-09-21T17:00:00Z"}));
-    assert_eq!(server.get("/jobs/1/next?count=1").json(), json!({"in_words": "Every hour", "next": [NEXT_HOUR], "clock_changes": []}));
+    assert_eq!(
+        server.get("/jobs/1/next?count=1").json(),
+        json!({"in_words": "Every hour", "time_zone": "UTC", "next": [NEXT_HOUR], "clock_changes": []})
+    );
     assert_eq!(server.get("/jobs/1/next").json()["next"], json!([NEXT_HOUR, "2026-09-21T16:00:00Z"]));
     server.send_json("PATCH", "/jobs/1", &json!({"is_enabled": false}));
     assert_eq!(server.get("/jobs/1/next").json()["next"], json!([]));
@@ -343,7 +347,7 @@ fn while_the_database_is_away_jobs_are_read_and_written_all_the_same() {
 }
 
 #[test]
-fn what_may_be_old_says_so_and_what_is_missing_is_not_said_not_to_be() {
+fn outdated_responses_say_so_and_do_not_claim_that_an_object_is_missing() {
     let server = TestServer::start();
     server.create("n", json!({}));
     server.engine.state().is_behind = true;
@@ -372,7 +376,7 @@ fn a_page_of_large_jobs_ends_early_and_the_next_one_goes_on() {
     const PAGE_BYTES_MAX: usize = 9 * 1024 * 1024;
     let server = TestServer::start();
     let command = format!("# {}", "x".repeat(250_000));
-    // Small ones first: what comes behind them is not known before it is read.
+    // Small jobs first. The size of the others is unknown before they are read.
     (1..=40).for_each(|number| drop(server.create(&format!("job {number}"), json!({}))));
     (41..=100).for_each(|number| drop(server.create(&format!("job {number}"), json!({ "command": command }))));
     let (mut target, mut ids) = ("/jobs".to_owned(), Vec::new());
@@ -391,4 +395,14 @@ fn a_page_of_large_jobs_ends_early_and_the_next_one_goes_on() {
     }
     assert_eq!(ids, (1..=100).collect::<Vec<u64>>());
     assert_eq!(server.get("/jobs?limit=39").json().as_array().unwrap().len(), 39);
+}
+
+#[test]
+fn a_controller_that_may_be_behind_does_not_call_a_revision_outdated() {
+    let server = TestServer::start();
+    server.create("a", json!({}));
+    let status = || server.send("PATCH", "/jobs/1", &[JSON, "if-match: \"2\""], "{}").status;
+    assert_eq!(status(), 412);
+    server.engine.state().is_behind = true;
+    assert_eq!(status(), 503);
 }

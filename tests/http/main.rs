@@ -1,6 +1,6 @@
-//! The HTTP API from outside: the real server on a free port, the real store, and an engine in memory that the tests steer.
+//! Tests of the HTTP API with the real server, the real database, and a simulated engine.
 
-#![recursion_limit = "256"] // for the whole of a job in one `json!`
+#![recursion_limit = "256"] // For a complete job in one `json!`.
 
 mod client;
 mod cluster;
@@ -9,9 +9,12 @@ mod docs;
 mod doors;
 mod engine;
 mod hostile;
+mod identity;
 mod jobs;
 mod output;
 mod pages;
+#[path = "../support/provider.rs"]
+mod provider;
 mod requests;
 mod runs;
 mod server;

@@ -1,15 +1,15 @@
-//! What commands printed: as text, and followed live.
+//! Tests of output: as text and as a live stream.
 
 use chrono_flow::engine::api::EngineError;
 use chrono_flow::http::Settings;
 use chrono_flow::model::{OutputPart, Run, RunState, Stream};
 use serde_json::Value;
 
-use crate::client::Answer;
+use crate::client::Response;
 use crate::engine::run;
 use crate::server::TestServer;
 
-/// Bytes that don't fit into one page.
+/// More than one page.
 const LARGE: usize = 3 * 1024 * 1024;
 
 fn part(offset: u64, stream: Stream, text: &str) -> OutputPart {
@@ -22,7 +22,7 @@ fn live(server: &TestServer, state: RunState) -> Run {
     run
 }
 
-/// The next event, as (id, kind, data); comments and `retry` are passed over.
+/// The next event, as id, kind and data. Skips comments and `retry`.
 fn event(lines: &mut impl Iterator<Item = String>) -> Option<(u64, String, String)> {
     let (mut id, mut kind, mut data) = (None, String::new(), Vec::new());
     for line in lines {
@@ -37,7 +37,7 @@ fn event(lines: &mut impl Iterator<Item = String>) -> Option<(u64, String, Strin
     None
 }
 
-fn follow(server: &TestServer, run: &Run, query: &str, headers: &[&str]) -> Answer {
+fn follow(server: &TestServer, run: &Run, query: &str, headers: &[&str]) -> Response {
     let answer = server.send("GET", &format!("/runs/{}/output?follow=true{query}", run.id), headers, "");
     assert_eq!((answer.status, answer.header("content-type")), (200, Some("text/event-stream")));
     answer
@@ -91,7 +91,7 @@ fn output_of_many_pages_comes_whole_from_ledger_and_store() {
 }
 
 #[test]
-fn bytes_that_are_no_utf8_come_as_they_are() {
+fn bytes_with_invalid_utf8_are_returned_unchanged() {
     let server = TestServer::start();
     let run = run(1, 1, RunState::Succeeded);
     server.record(std::slice::from_ref(&run));

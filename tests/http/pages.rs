@@ -1,13 +1,13 @@
-//! The web UI: pages show what there is, forms change it, and nothing that somebody wrote becomes markup.
+//! Tests of the web UI: pages show the right data, forms change it, and input never becomes markup.
 
 use chrono_flow::model::RunState;
 use serde_json::{Value, json};
 
-use crate::client::Answer;
+use crate::client::Response;
 use crate::engine::run;
 use crate::server::TestServer;
 
-fn post(server: &TestServer, path: &str, form: &str) -> Answer {
+fn post(server: &TestServer, path: &str, form: &str) -> Response {
     let origin = format!("origin: http://{}", server.address);
     let referer = format!("referer: http://{}/ui/jobs?folder=a", server.address);
     server.send("POST", path, &["content-type: application/x-www-form-urlencoded", &origin, &referer], form)
@@ -41,19 +41,19 @@ fn every_page_shows_hostile_text_as_text_and_lets_no_script_in() {
 }
 
 #[test]
-fn what_is_not_there_is_a_page_too_and_an_unchanged_page_is_not_sent_again() {
+fn missing_objects_have_a_page_and_unchanged_pages_are_not_sent_again() {
     let server = TestServer::start();
     for path in ["/ui/nope", "/ui/jobs/7", "/ui/jobs/7/edit", "/ui/runs/018bcfe5-6800-7000-8000-000000000001"] {
         let answer = server.get(path);
         assert_eq!((answer.status, answer.header("content-type")), (404, Some("text/html; charset=utf-8")), "{path}");
-        assert!(answer.text().contains("There is nothing here"), "{path}");
+        assert!(answer.text().contains("Not found"), "{path}");
     }
     let tag = format!("if-none-match: {}", server.get("/ui/cluster").header("etag").unwrap());
     assert_eq!(server.send("GET", "/ui/cluster", &[&tag], "").status, 304);
     let front = server.send("GET", "/", &["accept: text/html"], "");
     assert_eq!((front.status, front.header("location")), (303, Some("/ui/")));
     assert_eq!(server.get("/").status, 200);
-    // The look comes by an address that names its version.
+    // The address of the styles contains their version.
     let page = server.get("/ui/").text();
     let style = page.split('"').find(|text| text.starts_with("/ui/assets/") && text.ends_with("app.css")).unwrap();
     assert_eq!(server.get(style).header("content-type"), Some("text/css; charset=utf-8"));
@@ -72,7 +72,7 @@ fn a_form_makes_a_job_shows_what_is_wrong_with_it_and_loses_no_change_of_others(
     let page = refused.text();
     assert!(page.contains("@dayly") && page.contains("mine") && page.contains("role=\"alert\""), "what was typed is still there: {page}");
 
-    // Somebody else edits the job meanwhile: the form says so, and the next attempt counts.
+    // Somebody else edits the job at the same time. The form says so, and the next attempt succeeds.
     assert_eq!(server.send_json("PATCH", "/jobs/1", &json!({"description": "theirs"})).status, 200);
     let late = post(&server, "/ui/save?id=1", "revision=1&name=web%2Fone&command=mine");
     assert_eq!(late.status, 412);
@@ -83,7 +83,7 @@ fn a_form_makes_a_job_shows_what_is_wrong_with_it_and_loses_no_change_of_others(
     let job = server.get("/jobs/1").json();
     assert_eq!((&job["command"], &job["description"], &job["schedule"]), (&json!("mine"), &Value::Null, &Value::Null));
 
-    // Their version is not lost.
+    // The other change is kept as a revision.
     assert!(server.get("/ui/jobs/1/changes").text().contains("description: theirs"));
     assert_eq!(post(&server, "/ui/do", "do=restore&job=1&version=2").status, 303);
     let job = server.get("/jobs/1").json();
@@ -167,4 +167,86 @@ fn jobs_are_found_by_what_became_of_them_and_several_are_changed_after_a_questio
     assert_eq!(server.get("/jobs").json().as_array().unwrap().len(), 3, "nothing is done yet");
     assert_eq!(post(&server, "/ui/do", "do=delete&job=1&job=2&sure=yes&back=//evil.example").header("location"), Some("/ui/jobs"));
     assert_eq!(server.get("/jobs").json().as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn the_form_says_whether_the_minute_of_the_next_run_is_busy() {
+    let server = TestServer::start();
+    for number in 0..64 {
+        server.create(&format!("hourly-{number}"), json!({}));
+    }
+    // This request waits for the plan. The form does not.
+    assert_eq!(server.get("/plan").status, 200);
+    let preview = |schedule: &str| server.get(&format!("/ui/preview?schedule={schedule}")).text();
+    let busy = preview("0+15+*+*+*");
+    assert!(busy.contains("At 15:00, the existing jobs need 64 of 64 slots") && busy.contains("This minute is busy"), "{busy}");
+    assert!(preview("30+15+*+*+*").contains("need 0 of 64 slots. There is room."));
+    assert!(!preview("0+0+1+1+*").contains("How busy"), "the plan ends after 24 hours");
+}
+
+#[test]
+fn times_are_shown_in_the_chosen_zone_and_unknown_zones_are_ignored() {
+    let server = TestServer::start();
+    server.create("one", json!({"time_zone": "Europe/Berlin"}));
+    server.record(&[run(1, 1, RunState::Succeeded)]);
+    let cookie = |form: &str| post(&server, "/ui/zone", form).header("set-cookie").unwrap().to_owned();
+    assert!(cookie("zone=Asia%2FTokyo").starts_with("zone=Asia/Tokyo; "));
+    assert!(cookie("zone=UTC%3B+Domain%3Dx").starts_with("zone=; "));
+    // These requests accept the content of other tabs.
+    let page = |path: &str, zone: &str| server.send("GET", path, &["cache-control: max-age=1", &format!("cookie: zone={zone}")], "").text();
+    assert!(page("/ui/runs", "Asia/Tokyo").contains("23:13:21"));
+    assert!(page("/ui/jobs/1", "job").contains("Time zone: Berlin"));
+    for zone in ["UTC", "job", "", "../../etc/passwd", "<script>", "Etc/Unknown"] {
+        let text = page("/ui/runs", zone);
+        assert!(text.contains("14:13:21") && text.contains("Time zone: UTC") && !text.contains("<script>"), "{zone}: {text}");
+    }
+}
+
+#[test]
+fn typed_times_are_read_in_the_shown_zone_unless_they_have_an_offset() {
+    let server = TestServer::start();
+    let origin = format!("origin: http://{}", server.address);
+    let headers = ["cookie: zone=Asia/Tokyo", "content-type: application/x-www-form-urlencoded", origin.as_str()];
+    let form = "name=a%2Fone&command=true&schedule=%40daily&starts_at=2030-01-31T10:00&ends_at=2031-01-31T10:00%2B02:00";
+    assert_eq!(server.send("POST", "/ui/save", &headers, form).status, 303);
+    let job = server.get("/jobs/1").json();
+    assert_eq!((&job["starts_at"], &job["ends_at"]), (&json!("2030-01-31T01:00:00Z"), &json!("2031-01-31T08:00:00Z")));
+    assert!(server.send("GET", "/ui/jobs?folder=a", &headers[..1], "").text().contains("name=\"zone\" value=\"Asia/Tokyo\""));
+    assert_eq!(post(&server, "/ui/do", "do=pause&folder=a&zone=Asia%2FTokyo&until=2030-01-31T10:00").status, 303);
+    assert_eq!(server.get("/folders/a").json()["pause"]["until"], "2030-01-31T01:00:00Z");
+}
+
+#[test]
+fn a_running_job_needs_attention_only_if_it_has_not_succeeded_since_its_failure() {
+    // The failure is run 2.
+    for (success, is_recorded, is_well) in [(3, true, true), (3, false, true), (1, true, false)] {
+        let server = TestServer::start();
+        server.create("job", json!({}));
+        let (mut recorded, mut live) = (vec![run(2, 1, RunState::Failed)], vec![run(4, 1, RunState::Running)]);
+        let place = if is_recorded { &mut recorded } else { &mut live };
+        place.push(run(success, 1, RunState::Succeeded));
+        server.record(&recorded);
+        server.engine.state().live.extend(live.into_iter().map(|run| (run.id, run)));
+        assert_eq!(server.get("/ui/").text().contains("All is well"), is_well, "success {success}, recorded: {is_recorded}");
+    }
+}
+
+#[test]
+fn the_filter_by_last_run_finds_each_job_once_whether_the_state_is_rare_or_not() {
+    let server = TestServer::start();
+    (1..=60).for_each(|job| drop(server.create(&format!("job-{job}"), json!({}))));
+    let state = |job| if job % 2 == 0 { RunState::Failed } else { RunState::Succeeded };
+    let old = (1..=2_100).map(|second| run(second, 2, RunState::Succeeded)).chain([run(2_500, 1, RunState::Failed)]);
+    server.record(&old.chain((1..=60).map(|job| run(3_000 + job as u128, job, state(job)))).collect::<Vec<_>>());
+    for wanted in [RunState::Failed, RunState::Succeeded] {
+        let path = format!("/ui/jobs?last={}", wanted.name());
+        let first = server.get(&path).text();
+        let cursor = first.split("cursor=").nth(1).and_then(|rest| rest.split('"').next()).expect("a next page");
+        let second = server.get(&format!("{path}&cursor={cursor}")).text();
+        assert!(!second.contains("cursor="));
+        for job in 1..=60 {
+            let pages = [&first, &second].iter().filter(|page| page.contains(&format!("<bdi>job-{job}</bdi>"))).count();
+            assert_eq!(pages, usize::from(state(job) == wanted), "job {job}, {wanted:?}");
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! Requests that are wrong, hostile or unusual: each has its answer, and the server goes on.
+//! Tests of invalid, hostile and unusual requests: each gets a response, and the server continues.
 
 use chrono_flow::http::Settings;
 use serde_json::json;
@@ -32,7 +32,7 @@ fn head_is_get_without_a_body() {
 }
 
 #[test]
-fn connect_and_targets_that_are_no_paths_do_not_hurt() {
+fn connect_and_targets_without_a_path_are_refused() {
     let server = TestServer::start();
     for request in [
         "CONNECT example.com:443 HTTP/1.1\r\nhost: example.com:443\r\n\r\n",
@@ -59,7 +59,7 @@ fn connect_and_targets_that_are_no_paths_do_not_hurt() {
 }
 
 #[test]
-fn a_name_and_a_query_that_are_no_utf8_are_malformed() {
+fn a_name_and_a_query_with_invalid_utf8_are_refused() {
     let server = TestServer::start();
     assert_eq!(server.send_json("PUT", "/jobs/by-name/%ff", &json!({})).problem().1, "malformed");
     assert_eq!(server.get("/jobs?name=%ff").problem().1, "malformed");
@@ -129,10 +129,10 @@ fn other_sites_pages_can_change_nothing() {
 #[test]
 fn no_server_answers_to_a_foreign_name_whatever_it_listens_on() {
     for listen in ["127.0.0.1:0", "0.0.0.0:0", "localhost:0"] {
-        // A server of root that others can reach doesn't trust even root.
+        // A server that runs as root and can be reached by others does not trust even root.
         let server = TestServer::listening(listen, Settings { is_open: listen.starts_with("0."), ..Settings::default() });
         for host in ["host: evil.example", "host: evil.example:8080", "host: localhost.evil.example"] {
-            // The page that a browser got from there may say so of itself.
+            // A page from that host may have this origin.
             let origin = host.replace("host: ", "origin: http://");
             assert_eq!(server.send("POST", "/jobs", &[host, &origin, JSON], "{}").problem().1, "unknown_host", "{listen} {host}");
             assert_eq!(server.send("GET", "/healthz", &[host], "").problem().0, 421, "{listen} {host}");

@@ -1,10 +1,10 @@
-//! Runs: asked for, cancelled, read, listed from ledger and store as one history.
+//! Tests of runs: start, cancel and read them, and list those of ledger and database together.
 
 use chrono_flow::engine::api::EngineError;
-use chrono_flow::model::{Run, RunState};
+use chrono_flow::model::{Reason, Run, RunState};
 use serde_json::{Value, json};
 
-use crate::engine::run;
+use crate::engine::{NOW, run};
 use crate::server::{JSON, TestServer};
 
 fn states(list: &Value) -> String {
@@ -158,4 +158,44 @@ fn while_the_store_is_away_recent_runs_are_still_read() {
     assert_eq!(server.get(&format!("/runs/{}", live.id)).status, 200);
     let answer = server.get(&format!("/runs/{}", run(1, 1, RunState::Lost).id));
     assert_eq!((answer.status, answer.header("retry-after")), (503, Some("5")));
+}
+
+#[test]
+fn an_outage_is_explained_even_if_thousands_of_runs_were_skipped_since() {
+    let server = TestServer::start();
+    server.create("job", json!({"schedule": "* * * * * *"}));
+    let skipped = |second, reason| Run { reason: Some(reason), ..run(second, 1, RunState::Skipped) };
+    let outage = Run { skipped_from: Some(NOW.plus_secs(101)), skipped_count: Some(9_900), ..skipped(10_000, Reason::Missed) };
+    let later = (10_001..12_500).map(|second| skipped(second, Reason::Overlap));
+    server.record(&later.chain([outage.clone()]).collect::<Vec<_>>());
+    for (second, expected) in [(99, Value::Null), (101, json!(outage.id)), (9_999, json!(outage.id))] {
+        let told = server.get(&format!("/jobs/1/explain?at={}", NOW.plus_secs(second))).json();
+        assert_eq!(told["run"]["id"], expected, "{told}");
+    }
+}
+
+#[test]
+fn the_explanation_of_a_failure_names_its_cause() {
+    let server = TestServer::start();
+    server.create("job", json!({"schedule": "* * * * * *"}));
+    let cause = "it exceeded `memory_max_bytes`";
+    let failed = |second, exit_code, signal| Run { exit_code, signal, error: Some(cause.to_owned()), ..run(second, 1, RunState::Failed) };
+    server.record(&[failed(101, None, Some(9)), failed(102, Some(137), None)]);
+    for (second, end) in [(101, "signal 9"), (102, "exit code 137")] {
+        let told = server.get(&format!("/jobs/1/explain?at={}", NOW.plus_secs(second))).json();
+        let answer = told["answer"].as_str().unwrap();
+        assert!(answer.contains(end) && answer.ends_with(&format!(": {cause}.")), "{answer}");
+    }
+}
+
+#[test]
+fn a_row_for_several_runs_explains_only_instants_at_which_the_job_was_due() {
+    let server = TestServer::start();
+    server.create("job", json!({"schedule": "*/10 * * * * *"}));
+    let last = run(150, 1, RunState::Skipped);
+    server.record(&[Run { reason: Some(Reason::Missed), skipped_from: Some(NOW.plus_secs(110)), skipped_count: Some(5), ..last }]);
+    for (second, expected) in [(110, "It was missed"), (130, "It was missed"), (131, "It was not due"), (150, "It was missed")] {
+        let told = server.get(&format!("/jobs/1/explain?at={}", NOW.plus_secs(second))).json();
+        assert!(told["answer"].as_str().unwrap().starts_with(expected), "{told}");
+    }
 }

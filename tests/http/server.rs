@@ -13,13 +13,13 @@ use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use crate::client::{Answer, Connection, send};
+use crate::client::{Connection, Response, send};
 use crate::engine::TestEngine;
 use crate::store::SwitchedStore;
 
 pub const JSON: &str = "content-type: application/json";
 
-/// The ledger that writes history.
+/// The ledger that writes the history.
 const LEDGER: u64 = 1;
 
 pub struct TestServer {
@@ -55,7 +55,7 @@ impl TestServer {
         TestServer { address, engine, store, runtime, stop: Some(stop), running: Some(running), _directory: directory }
     }
 
-    /// Asks the server to stop, and returns when it has.
+    /// Stops the server, and waits for its end.
     pub fn stop(&mut self) {
         drop(self.stop.take());
         if let Some(running) = self.running.take() {
@@ -67,19 +67,19 @@ impl TestServer {
         Connection::open(self.address)
     }
 
-    pub fn get(&self, target: &str) -> Answer {
+    pub fn get(&self, target: &str) -> Response {
         send(self.address, "GET", target, &[], b"")
     }
 
-    pub fn send(&self, method: &str, target: &str, headers: &[&str], body: &str) -> Answer {
+    pub fn send(&self, method: &str, target: &str, headers: &[&str], body: &str) -> Response {
         send(self.address, method, target, headers, body.as_bytes())
     }
 
-    pub fn send_json(&self, method: &str, target: &str, body: &Value) -> Answer {
+    pub fn send_json(&self, method: &str, target: &str, body: &Value) -> Response {
         self.send(method, target, &[JSON], &body.to_string())
     }
 
-    /// Creates a job with these fields beside the needed ones, and answers it.
+    /// Creates a job with these additional fields, and returns it.
     pub fn create(&self, name: &str, extra: Value) -> Value {
         let mut job = json!({"name": name, "schedule": "0 * * * *", "command": "true"});
         job.as_object_mut().unwrap().extend(extra.as_object().unwrap().clone());

@@ -1,4 +1,4 @@
-//! The real store behind a switch that takes it away.
+//! The real database, which a test can make unavailable.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -102,6 +102,9 @@ impl Store for SwitchedStore {
     }
     async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()> {
         self.reach()?.record_audit(records).await
+    }
+    async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
+        self.reach()?.audit_of_run(run).await
     }
     async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
         self.reach()?.audit(before, limit).await

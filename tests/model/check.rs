@@ -1,4 +1,4 @@
-//! Visits every state that a model can reach, and tells the shortest way to one that breaks a promise.
+//! Checks every state that a model can reach, and prints the shortest way to one that breaks a promise.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -6,7 +6,8 @@ use std::time::Instant;
 
 use stateright::{Checker, Expectation, HasDiscoveries, Model};
 
-/// Every promise holds in every state, and every example is possible. `states_min` notices a model that has shrunk unseen.
+/// Checks that every promise holds in every state, and that every example is possible. `states_min` detects a model that has become too
+/// small.
 pub fn holds<M>(model: M, states_min: usize)
 where
     M: Model + Send + Sync + 'static,
@@ -16,7 +17,7 @@ where
     holds_but(model, states_min, &[]);
 }
 
-/// The same, apart from the promises in `broken`.
+/// Like `holds`, except for the promises in `broken`.
 pub fn holds_but<M>(model: M, states_min: usize, broken: &[&str])
 where
     M: Model + Send + Sync + 'static,
@@ -39,7 +40,7 @@ where
     assert!(checker.unique_state_count() >= states_min, "only {} states", checker.unique_state_count());
 }
 
-/// This promise is broken somewhere; `--no-capture` prints the shortest way there.
+/// Checks that some state breaks this promise. `--no-capture` prints the shortest way to it.
 pub fn breaks<M>(model: M, promise: &'static str)
 where
     M: Model + Clone + Send + Sync + 'static,
@@ -54,18 +55,18 @@ where
     eprintln!("broken after {:?}: {promise}\n{}", begun.elapsed(), story(steps));
 }
 
-/// The steps to a state that breaks the promise: fewer than `steps_max`, if that is given.
+/// The steps to a state that breaks the promise. With `steps_max`, only shorter ways.
 fn way_to_break<M>(model: &M, promise: &'static str, steps_max: Option<usize>) -> Option<Vec<M::Action>>
 where
     M: Model + Clone + Send + Sync + 'static,
     M::State: Clone + Debug + Hash + PartialEq + Send + Sync + 'static,
     M::Action: Clone + Debug + PartialEq,
 {
-    // Stateright counts states, of which there is one more than steps, and leaves out the deepest ones.
+    // Stateright counts states, which are one more than steps, and skips the deepest ones.
     let states_max = steps_max.map_or(0, |steps| steps + 1);
     let checker = model.clone().checker().target_max_depth(states_max).finish_when(HasDiscoveries::AnyOf([promise].into()));
     let path = checker.spawn_bfs().join().discovery(promise)?;
-    // It tells of the last such state that it has seen, which may lie behind another one.
+    // It reports the last such state on the way, but an earlier one may break the promise, too.
     let holds = model.property(promise).condition;
     Some(path.into_vec().into_iter().take_while(|(state, _)| holds(model, state)).filter_map(|(_, step)| step).collect())
 }

@@ -1,7 +1,7 @@
-//! Founding a ledger anew (PROTOCOL A5, F1): the old one is lost with its controllers, and the database has the jobs.
+//! Founding a new ledger (PROTOCOL A5, F1): the old one is lost with its controllers, and the database has the jobs.
 //!
-//! One fire of one job is watched. The old leader may have staged it on a worker that goes on without it; the new ledger imports the jobs
-//! in two chunks and decides. What becomes of the worker when it joins is in `joining`.
+//! The model follows one fire of a job. The old leader may have staged it on a worker that continues without it. The new ledger imports the
+//! jobs in two chunks, and decides. `joining` has the worker that joins the new ledger.
 
 use stateright::{Model, Property};
 
@@ -15,15 +15,15 @@ const RECORD_AGREES: &str = "the database shows the revision that the ledger has
 
 #[derive(Clone, Debug)]
 struct Rules {
-    /// A5: the new ledger claims the database first, so that an older one writes nothing there any more (F1).
+    /// A5: the new ledger claims the database first, so that older ones can't write there (F1).
     claims_first: bool,
-    /// A5: the ledger itself knows how far the import has come.
+    /// A5: the ledger itself notes how far the import has come.
     cursor_in_ledger: bool,
     /// A5: a row that can't be read is left out.
     bad_row_left_out: bool,
-    /// A5: nothing is decided before all jobs are there.
+    /// A5: nothing is decided before all jobs are imported.
     whole_first: bool,
-    /// A5: the first watermark lies behind everything that the old ledger can have staged.
+    /// A5: the first watermark is after everything that the old ledger can have staged.
     beyond_old: bool,
 }
 
@@ -31,24 +31,24 @@ const ALL: Rules = Rules { claims_first: true, cursor_in_ledger: true, bad_row_l
 
 type Tick = i8;
 const LOOKAHEAD: Tick = 1;
-/// How far a good clock may be off.
+/// How much a good clock may differ.
 const SKEW: Tick = 1;
-/// How long a worker may start runs after it has last heard from a leader.
+/// How long a worker may start runs after its last contact with a leader.
 const PERMIT: Tick = 3;
 const END: Tick = 7;
 const CHUNKS: u8 = 2;
-/// The chunk that has a row of a newer version, which nobody here can read.
+/// The chunk with a row of a newer version, which can't be read.
 const CHUNK_WITH_BAD_ROW: u8 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct World {
     now: Tick,
-    /// The fire's instant, and the chunk that its job comes in.
+    /// The instant of the fire, and the chunk with its job.
     instant: Tick,
     chunk: u8,
     /// When the old ledger was lost.
     lost_at: Option<Tick>,
-    /// An edit that the old ledger was about to record.
+    /// An edit that the old ledger has not recorded yet.
     late_edit: Late,
     is_claimed: bool,
     database_has_edit: bool,
@@ -64,7 +64,7 @@ enum Late {
     Over,
 }
 
-/// What the old ledger's worker has of the fire.
+/// The state of the fire at the old ledger's worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Worker {
     Nothing,
@@ -74,7 +74,7 @@ enum Worker {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct New {
-    /// How many chunks it has, and how many the leader believes that it has.
+    /// How many chunks the ledger has, and how many the leader thinks it has.
     chunks: u8,
     next_chunk: u8,
     may_take_over: bool,
@@ -82,7 +82,7 @@ struct New {
     watermark: Tick,
     has_job: bool,
     has_edit: bool,
-    /// Somebody has edited the job since deciding began.
+    /// Whether the job was edited since deciding began.
     is_edited: bool,
     is_decided: bool,
     is_started: bool,
@@ -96,7 +96,7 @@ enum Step {
     OldRecords,
     OldWorkerStarts,
     Claim,
-    /// The leader's clock is off by this.
+    /// The difference of the leader's clock.
     Import {
         clock_ahead: Tick,
     },
@@ -114,7 +114,7 @@ struct Founding {
 }
 
 impl Founding {
-    /// Takes a step, or says that it isn't possible.
+    /// Takes a step. Returns false if it is not possible.
     fn take(&self, world: &mut World, step: Step) -> bool {
         let new = &mut world.new;
         match step {
@@ -163,7 +163,7 @@ impl Founding {
         true
     }
 
-    /// Brings the next chunk of jobs into the ledger. Behind the last one deciding begins.
+    /// Imports the next chunk of jobs. After the last one, deciding begins.
     fn import(&self, world: &mut World, clock_ahead: Tick) -> bool {
         let new = &mut world.new;
         let is_expected = new.next_chunk == new.chunks || !self.rules.cursor_in_ledger;

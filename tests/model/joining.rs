@@ -1,8 +1,7 @@
-//! Joining another ledger (PROTOCOL A5, C2, C7, E4): a worker of a ledger that was lost hears of the new one.
+//! Joining another ledger (PROTOCOL A5, C2, C7, E4): a worker of a lost ledger learns about the new one.
 //!
-//! It has a run of the old ledger that it holds, executes or has finished. Old orders may still arrive. The run may have failed already
-//! when the old ledger was there, which then gave its next attempt to a second worker. All the same the new ledger begins with nothing but
-//! jobs.
+//! It has a run of the old ledger, which is waiting, running or finished. Old orders may still arrive. If the run failed before the old
+//! ledger was lost, that may have given the next attempt to a second worker. The new ledger begins with only the jobs.
 
 use stateright::{Model, Property};
 
@@ -18,25 +17,25 @@ const ATTEMPT_ONCE: &str = "an attempt starts at most once";
 
 #[derive(Clone, Debug)]
 struct Rules {
-    /// A5: the ids of new jobs begin after a gap, as the old ledger may have given out some that were never recorded.
+    /// A5: the ids of new jobs begin after a gap, because the old ledger may have used ids that were never recorded.
     gap: bool,
     /// C2: a higher ledger number outranks every term.
     outranks_terms: bool,
     /// C2: orders name their ledger, and those of a lower one are refused.
     ledger_named: bool,
-    /// C7: the number is higher than the last one that the database knows, whatever the clock says.
+    /// C7: the number is higher than the last one in the database, whatever the clock shows.
     above_last: bool,
     /// C7: the number is part of the ids of scheduled runs.
     number_in_ids: bool,
-    /// C7: a worker that joins drops what it has not started.
+    /// C7: a worker that joins drops runs that it has not started.
     drops_unstarted: bool,
-    /// C7: it names what it runs.
+    /// C7: it reports its running commands.
     running_named: bool,
-    /// C7: it names what has ended without surely being recorded.
+    /// C7: it reports ended runs that may not be recorded.
     ended_named: bool,
-    /// C7: what had ended by then gets no further attempt.
+    /// C7: runs that ended before that get no further attempt.
     ended_not_repeated: bool,
-    /// E4: a worker deletes a result only by a `Recorded` of the ledger that has closed the run.
+    /// E4: a worker deletes a result only after a `Recorded` of the ledger that has closed the run.
     same_ledger: bool,
 }
 
@@ -53,18 +52,18 @@ const ALL: Rules = Rules {
     same_ledger: true,
 };
 
-/// The index at which the old ledger has closed the run. The new one counts from 1.
+/// The index at which the old ledger closed the run. The new one begins at 1.
 const OLD_INDEX: u8 = 2;
 const INDEX_MAX: u8 = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct World {
-    /// The clock stood behind the last ledger's number when this one was founded.
+    /// The clock was behind the last ledger's number at the founding.
     clock_behind: bool,
-    /// The run's job was created shortly before the old ledger was lost, and not recorded.
+    /// The run's job was created shortly before the old ledger was lost, and was not recorded.
     job_is_lost: bool,
     worker: Worker,
-    /// An order of the old leader, for another run, which is still on its way.
+    /// An order of the old leader for another run, still in transit.
     old_order: bool,
     /// How often the run's next attempt has started. The old ledger may have given it to another worker.
     next_attempts: u8,
@@ -83,7 +82,7 @@ enum Run {
     None,
     Holds,
     Runs,
-    /// It has failed. The result is kept until it is recorded.
+    /// It has failed. The result stays until it is recorded.
     Failed {
         closed_at: Option<u8>,
     },
@@ -93,15 +92,15 @@ enum Run {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Ledger {
     index: u8,
-    /// Up to here it has told its workers that everything is recorded.
+    /// The index up to which it has reported everything as recorded.
     recorded: u8,
-    /// What it knows of the old run, and whether that had ended when it heard of it.
+    /// Whether it knows the old run, and whether that had ended before.
     has_taken_over: bool,
     had_ended: bool,
     closed_at: Option<u8>,
-    /// It has launched a run of its own for the same job and instant: the old ledger's clock was wrong.
+    /// It has launched its own run for the same job and instant, because the old ledger's clock was wrong.
     own_run: bool,
-    /// Somebody has created a job.
+    /// A new job was created.
     has_new_job: bool,
 }
 
@@ -118,9 +117,9 @@ enum Step {
     OldOrderArrives,
     Start,
     Fail,
-    /// The new ledger closes the run by its worker's report.
+    /// The new ledger closes the run after its worker's report.
     Close,
-    /// The new ledger has other entries, too.
+    /// The new ledger applies another entry.
     Advance,
     Record,
     DeleteResult,
@@ -147,7 +146,7 @@ struct Joining {
 }
 
 impl Joining {
-    /// Takes a step, or says that it isn't possible.
+    /// Takes a step. Returns false if it is not possible.
     fn take(&self, world: &mut World, step: Step) -> bool {
         let (worker, ledger) = (&mut world.worker, &mut world.ledger);
         match step {
@@ -179,7 +178,7 @@ impl Joining {
                 let Run::Failed { closed_at } = worker.run else { return false };
                 let is_own = closed_at == ledger.closed_at || !self.rules.same_ledger;
                 let is_covered = closed_at.is_some_and(|closed_at| is_own && closed_at <= ledger.recorded);
-                // A run that the ledger doesn't know was recorded and forgotten.
+                // If the ledger does not know a run, it was recorded and forgotten.
                 if !is_covered && ledger.has_taken_over {
                     return false;
                 }

@@ -1,7 +1,7 @@
-//! Lists (PROTOCOL A2, A4, F6, F7): somebody changes jobs, and lists them at a controller that may lag behind the leader.
+//! Lists (PROTOCOL A2, A4, F6, F7): a user changes jobs, and lists them at a controller that may lag behind the leader.
 //!
-//! The recorder brings the changes into the database, which loses its newest ones once (a failover, or a backup that is restored). A page
-//! comes from there if it is known to be new enough, else from the controller's own ledger.
+//! The recorder writes the changes into the database, which loses the newest ones once (because of a failover or a restored backup). A page
+//! comes from the database if it is surely new enough, otherwise from the controller's own ledger.
 
 use stateright::{Model, Property};
 
@@ -12,19 +12,19 @@ const OWN_CHANGE: &str = "without a leader, a controller still shows what it has
 
 #[derive(Clone, Debug)]
 struct Rules {
-    /// A2: a controller answers a write when its own ledger has it.
+    /// A2: a controller answers a write when its own ledger has applied it.
     answered_when_applied: bool,
-    /// A4: a read waits until the controller has what the leader had when the read came in.
+    /// A4: a read waits until the controller has everything that the leader had when the read arrived.
     read_index: bool,
-    /// F6: the recorder goes on only from the position that it left, and writes all jobs anew otherwise.
+    /// F6: the recorder continues only from its last position. Otherwise it writes all jobs again.
     position_compared: bool,
-    /// F6: writing anew also removes jobs that the ledger doesn't have.
+    /// F6: writing all jobs again also removes jobs that the ledger does not have.
     anew_removes: bool,
-    /// F6: while all jobs are written anew, the position moves with the last of them.
+    /// F6: while all jobs are written again, the position moves only with the last of them.
     anew_moves_last: bool,
-    /// F6: positions name their ledger: that of a ledger which was lost says nothing.
+    /// F6: positions name their ledger, because the position of a lost ledger means nothing.
     position_names_ledger: bool,
-    /// F7: a page from the database counts only if its position covers what the read asks for.
+    /// F7: a page from the database is used only if its position covers the read.
     position_covers: bool,
     /// F7: the position is read together with the page.
     position_with_page: bool,
@@ -41,19 +41,19 @@ const ALL: Rules = Rules {
     position_with_page: true,
 };
 
-/// A set of jobs, of which there are two.
+/// A set of two possible jobs.
 type Jobs = u8;
 const JOBS: [Jobs; 2] = [0b01, 0b10];
-/// What there is after each change: the first job is created, then the second one, then the first one is deleted.
+/// The jobs after each change: the first is created, then the second, then the first is deleted.
 const AFTER: [Jobs; 4] = [0b00, 0b01, 0b11, 0b10];
 const CHANGES_MAX: usize = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct World {
-    /// Changes that are committed. The leader has them all.
+    /// The number of committed changes. The leader has all of them.
     changes: usize,
     has_leader: bool,
-    /// How many of them the controller has that somebody asks for a list, and up to which one it has answered for changes.
+    /// How many of them this controller has applied, and up to which one it has answered writes.
     applied: usize,
     answered: usize,
     database: Database,
@@ -66,22 +66,22 @@ struct World {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Database {
     jobs: Jobs,
-    /// It has so many changes.
+    /// How many changes the database has.
     position: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Recorder {
-    /// The position at which it left the database.
+    /// The position at which the recorder left the database.
     left_at: usize,
-    /// It writes all jobs anew: the next one of them, and the position that the database will have then.
+    /// Set while all jobs are written again: the next job, and the position after the last one.
     anew: Option<(usize, usize)>,
 }
 
-/// A list that somebody has asked for.
+/// A requested list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct List {
-    /// It has to show the changes up to this one, and the controller believes that it has to show those up to that one.
+    /// The last change that the list must include, and the one that the controller thinks it must include.
     due: usize,
     wanted: usize,
     by_leader: bool,
@@ -97,7 +97,7 @@ struct Seen {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     ChangeAtLeader,
-    /// The change goes through the controller that is asked for lists.
+    /// The change goes through the controller that is asked for the list.
     ChangeHere,
     ApplyHere,
     LoseLeader,
@@ -126,7 +126,7 @@ struct Lists {
 }
 
 impl Lists {
-    /// Takes a step, or says that it isn't possible.
+    /// Takes a step. Returns false if it is not possible.
     fn take(&self, world: &mut World, step: Step) -> bool {
         match step {
             Step::ChangeAtLeader | Step::ChangeHere if world.changes < CHANGES_MAX && world.has_leader => {
@@ -161,7 +161,7 @@ impl Lists {
         true
     }
 
-    /// Writes the next change, or the next job if all are written anew.
+    /// Writes the next change, or the next job while all are written again.
     fn record(&self, world: &mut World) {
         let (database, recorder) = (&mut world.database, &mut world.recorder);
         let is_behind = database.position != recorder.left_at && self.rules.position_compared;
@@ -192,7 +192,7 @@ impl Lists {
         let position = if self.rules.position_with_page { page.position } else { world.database.position };
         let is_new_enough = position >= wanted || !self.rules.position_covers;
         let shown = if is_new_enough { page.jobs } else { AFTER[world.applied] };
-        // Each job is shown as it was when somebody asked, or as it was later.
+        // Each job must have its state from the time of the request, or a later one.
         let is_right = |job: &Jobs| (due..=world.changes).any(|changes| AFTER[changes] & job == shown & job);
         let lacks = !JOBS.iter().all(is_right);
         world.seen.lacks_change |= lacks && by_leader;
@@ -207,7 +207,7 @@ impl Model for Lists {
     type Action = Step;
 
     fn init_states(&self) -> Vec<World> {
-        // An earlier ledger was at position 3, and had deleted all jobs.
+        // An earlier ledger had position 3, and had deleted all jobs.
         let old = Database { jobs: 0, position: if self.rules.position_names_ledger { 0 } else { 3 } };
         vec![World {
             changes: 0,

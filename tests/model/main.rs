@@ -1,23 +1,23 @@
-//! The launch protocol (docs/protocol.md) as models that are small enough to read, and to look at whole.
+//! The launch protocol (docs/protocol.md) as small models. Each is short enough to read, and small enough to check every state.
 //!
 //! | model | rules |
 //! |---|---|
-//! | `requests` | A1 to A3, B12: clients write at once, and their requests are repeated |
+//! | `requests` | A1 to A3, B12: clients write at the same time, and their requests are repeated |
 //! | `lists` | A2, A4, F6, F7: a list after a write |
-//! | `founding`, `joining` | A5, C2, C7, E4, F1: a new ledger over the database of one that was lost, and the workers of that one |
+//! | `founding`, `joining` | A5, C2, C7, E4, F1: a new ledger with the database of a lost one, and the workers of the lost one |
 //! | `deciding` | B1 to B5, B10, H2 to H4: a job is changed while leaders decide ahead |
 //! | `taking_back` | B5, B6: a run that has not started when its job is changed |
-//! | `overlap` | B7, B8: fires that meet an open run |
+//! | `overlap` | B7, B8: fires during an open run |
 //! | `launch` | B2, B11, C1 to C5, D, E, F3: leaders, a worker, and everything that can happen between them |
 //! | `start_time` | C6: a worker's clock is set |
 //! | `recording` | F1, F2, F4: from the ledger into the database |
 //! | `members` | G1, H1: controllers with a wiped disk or a bad clock |
 //!
-//! Each check visits every state that can be reached within its bounds. With all rules, every promise holds. Then each rule is taken out
-//! alone (`without_*`), and a promise breaks: `cargo nextest run --test model --no-capture` prints the shortest way there, step by step.
-//! docs/protocol.md says in a sentence what goes wrong.
+//! Each check visits every state that can be reached within its limits. With all rules, every promise holds. Then each rule is removed
+//! separately (`without_*`), and a promise breaks. `cargo nextest run --test model --no-capture` prints the shortest way to the failure,
+//! step by step. docs/protocol.md describes it in a sentence.
 //!
-//! No model has B9 and F5, which are about what one controller computes or keeps: `tests/engine` and `tests/store` look at them.
+//! No model has B9 and F5, because these rules affect only one controller. `tests/engine` and `tests/store` check them.
 
 mod check;
 mod deciding;

@@ -1,6 +1,6 @@
 //! Members (PROTOCOL G1, H1): three controllers elect a leader, while a disk is wiped and a clock is wrong.
 //!
-//! An entry is committed: two of them have it on their disks. All that Raft does is kept as short as that.
+//! An entry is committed when two of them have it on their disks. The rest of Raft is simplified.
 
 use stateright::{Model, Property};
 
@@ -12,7 +12,7 @@ const CAN_LEAD: &str = "a majority of the controllers can always elect a leader"
 
 #[derive(Clone, Debug)]
 struct Rules {
-    /// G1: a voter that comes back with another disk is ignored.
+    /// G1: a voter that returns with another disk is ignored.
     disk_checked: bool,
     /// G1: controllers found a ledger only if all of them are empty.
     all_empty: bool,
@@ -35,7 +35,7 @@ struct World {
 struct Member {
     is_up: bool,
     has_entry: bool,
-    /// Its disk is a new one.
+    /// Whether it has a new disk.
     is_wiped: bool,
     has_good_clock: bool,
 }
@@ -43,13 +43,13 @@ struct Member {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Stop(usize),
-    /// Somebody puts an empty disk in while it is down.
+    /// A controller gets an empty disk while it is down.
     Wipe(usize),
     Start(usize),
     Elect(usize),
-    /// The leader brings a member up to date.
+    /// The leader sends the missing entries to a member.
     Replicate(usize),
-    /// The leader's clock is bad, and this member's is good.
+    /// The leader's clock is bad, and this member's clock is good.
     HandOver(usize),
     FoundAgain,
 }
@@ -65,14 +65,14 @@ impl Members {
         member.is_up && !(member.is_wiped && self.rules.disk_checked)
     }
 
-    /// A member wins an election if a majority has no newer log than it.
+    /// A member wins an election if a majority has no newer log.
     fn wins(&self, world: &World, candidate: usize) -> bool {
         let it = &world.members[candidate];
         let votes = world.members.iter().filter(|member| self.counts(member) && (it.has_entry || !member.has_entry)).count();
         self.counts(it) && votes > 1 && (it.has_good_clock || self.rules.may_lead)
     }
 
-    /// Takes a step, or says that it isn't possible.
+    /// Takes a step. Returns false if it is not possible.
     fn take(&self, world: &mut World, step: Step) -> bool {
         let leader = world.leader;
         match step {

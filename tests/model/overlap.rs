@@ -1,7 +1,7 @@
 //! Overlap (PROTOCOL B7, B8): three fires of a job whose runs must not overlap.
 //!
-//! Fires are decided ahead, two at a time, by a leader that doesn't see what else is under way; manual runs are no different. Runs last as
-//! long as they like, fail and are repeated, or are unreachable with their worker, which comes back or doesn't.
+//! Two fires at a time are decided ahead, by a leader that does not see other launches in progress. Manual runs are the same. Runs have any
+//! duration, fail and are retried, or are unreachable with their worker, which returns or not.
 
 use stateright::{Model, Property};
 
@@ -17,19 +17,19 @@ const RULED_ON: &str = "in the end every fire has launched or is skipped, unless
 struct Rules {
     /// B7: `apply` defers a launch while a run is open, whatever its proposer saw.
     checked_in_apply: bool,
-    /// B7: runs that are staged, unreachable or wait for their next attempt are open too.
+    /// B7: runs that are staged, unreachable or wait for a retry are open, too.
     all_open_count: bool,
-    /// B7: a fire that waits keeps later ones waiting.
+    /// B7: later fires wait behind a waiting one.
     waits_in_turn: bool,
-    /// B7: the ledger has the queue, not the leader's memory.
+    /// B7: the queue is in the ledger, not in the leader's memory.
     queue_in_ledger: bool,
-    /// B8: a run is replaced at the instant of the new fire, not when that is decided.
+    /// B8: a run is replaced at the instant of the new fire, not at its decision.
     replaced_at_instant: bool,
-    /// B8: the new run launches when the old one has ended.
+    /// B8: the new run launches after the end of the old one.
     replaced_after_end: bool,
-    /// B8: of several fires that would replace a run, the newest one does.
+    /// B8: if several fires could replace a run, the newest one does.
     newest_wins: bool,
-    /// B8: a run whose worker can't be told to end it is not replaced.
+    /// B8: a run is not replaced if its worker can't be told to end it.
     unreachable_stays: bool,
 }
 
@@ -44,7 +44,7 @@ const ALL: Rules = Rules {
     unreachable_stays: true,
 };
 
-/// What the job says in `overlap`.
+/// The job's `overlap`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Overlap {
     Skip,
@@ -61,13 +61,13 @@ const LOOKAHEAD: Tick = 1;
 struct World {
     now: Tick,
     fires: [Fire; FIRES],
-    /// Fires whose launches are proposed and not applied yet.
+    /// Fires whose launches are proposed but not applied.
     log: Vec<usize>,
     left: Left,
     seen: Seen,
 }
 
-/// What may still happen, so that there is an end to it.
+/// How often each event can still happen. Limits the number of states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Left {
     takeovers: u8,
@@ -86,7 +86,7 @@ struct Seen {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Fire {
     Undecided,
-    /// It is ruled on at its instant.
+    /// It is resolved at its instant.
     Deferred,
     Queued,
     /// The open run was asked to end.
@@ -94,7 +94,7 @@ enum Fire {
     Open(Run),
     Skipped,
     Ended,
-    /// Decided, and forgotten with the leader (only without `queue_in_ledger`).
+    /// Decided, but lost with the leader (only without `queue_in_ledger`).
     Forgotten,
 }
 
@@ -102,9 +102,9 @@ enum Fire {
 enum Run {
     Staged,
     Running,
-    /// It runs, and nobody hears of it.
+    /// It runs, but its worker is silent.
     Unreachable,
-    /// It has failed, and waits for its next attempt.
+    /// It has failed, and waits for its retry.
     BackOff,
 }
 
@@ -113,7 +113,7 @@ enum Step {
     Tick,
     Decide(usize),
     Apply,
-    /// The leader rules on a fire that waits.
+    /// The leader resolves a waiting fire.
     Rule(usize),
     TakeOver,
     Start(usize),
@@ -145,7 +145,7 @@ impl Overlaps {
         })
     }
 
-    /// Takes a step, or says that it isn't possible.
+    /// Takes a step. Returns false if it is not possible.
     fn take(&self, world: &mut World, step: Step) -> bool {
         match step {
             Step::Tick if world.now < FIRES => world.now += 1,
@@ -180,7 +180,7 @@ impl Overlaps {
         true
     }
 
-    /// What becomes of a fire that waits, by the job's `overlap`.
+    /// Decides about a waiting fire by the job's `overlap`.
     fn rule(&self, world: &mut World, fire: usize) -> bool {
         let has_earlier = world.fires[..fire].iter().any(|fire| fire.waits()) && self.rules.waits_in_turn;
         let has_come = fire < world.now;
@@ -198,7 +198,7 @@ impl Overlaps {
         true
     }
 
-    /// Asks the open run to end. One that has not started ends at once.
+    /// Asks the open run to end. If it has not started, it ends immediately.
     fn replace(&self, world: &mut World, fire: usize) -> bool {
         world.seen.ended_early |= fire >= world.now;
         for other in &mut world.fires {
@@ -242,7 +242,7 @@ impl Overlaps {
         [Step::Tick, Step::Apply, Step::TakeOver].into_iter().chain((0..FIRES).flat_map(move |fire| of_fires.map(|step| step(fire))))
     }
 
-    /// Nothing happens any more, unless a worker comes back.
+    /// Nothing more can happen, unless a worker returns.
     fn is_over(&self, world: &World) -> bool {
         Overlaps::steps().filter(|step| !matches!(step, Step::WorkerBack(_))).all(|step| self.next_state(world, step).is_none())
     }

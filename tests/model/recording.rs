@@ -1,8 +1,8 @@
-//! Recording (PROTOCOL F1, F2, F4): what the ledger has goes into the database, and only then may the ledger forget it.
+//! Recording (PROTOCOL F1, F2, F4): the ledger's data goes into the database, and only then may the ledger forget it.
 //!
-//! Three entries about two runs are to be recorded: the first run is lost, the second one has a row that the database refuses, and then the
-//! true outcome of the first one arrives. Two jobs have swapped their names. A deposed leader's recorder may write late, and the database's
-//! machine may lose its power.
+//! Three entries about two runs must be recorded: the first run is lost, the second has a row that the database refuses, and then the true
+//! outcome of the first arrives. Two jobs have swapped their names. A deposed leader may write late, and the power of the database may
+//! fail.
 
 use stateright::{Model, Property};
 
@@ -15,15 +15,15 @@ const PROMPT: &str = "a change never waits until runs are recorded";
 
 #[derive(Clone, Debug)]
 struct Rules {
-    /// F1: a write applies only where its index is greater than that of the row.
+    /// F1: a write applies only if its index is greater than that of the row.
     greater_index: bool,
-    /// F2: changes have a lane of their own.
+    /// F2: changes have their own lane.
     two_lanes: bool,
-    /// F2: `Recorded` covers only what is written without a gap.
+    /// F2: `Recorded` covers only rows that are written without a gap.
     no_gap: bool,
     /// F2: SQLite has synced before `Recorded` is proposed.
     synced: bool,
-    /// F4: no unique index on names, so that jobs may be written in any order.
+    /// F4: there is no unique index on names, so jobs can be written in any order.
     no_unique_index: bool,
     /// F4: a row that can't be written is set aside.
     set_aside: bool,
@@ -31,19 +31,19 @@ struct Rules {
 
 const ALL: Rules = Rules { greater_index: true, two_lanes: true, no_gap: true, synced: true, no_unique_index: true, set_aside: true };
 
-/// The run that each entry is about. The database refuses the row of the second run.
+/// The run of each entry. The database refuses the row of the second run.
 const RUN_OF: [usize; 3] = [0, 1, 0];
 const REFUSED: usize = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct World {
-    /// Entries in the ledger, and how many of them it has forgotten, since they are recorded.
+    /// How many entries the ledger has, and how many of them it has forgotten because they are recorded.
     entries: usize,
     forgotten: usize,
-    /// Those that the leader's recorder has written since it started.
+    /// The entries that the leader's recorder has written since it started.
     is_written: [bool; 3],
     database: Database,
-    /// What of that is on its disk.
+    /// The data on its disk.
     synced: Database,
     names: [char; 2],
     may_write_late: bool,
@@ -53,12 +53,12 @@ struct World {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Database {
-    /// For each run the entry from which its row comes.
+    /// For each run, the entry that its row comes from.
     rows: [Option<usize>; 2],
     has_set_aside: bool,
 }
 
-/// The names of the two jobs in the ledger, where they have been swapped, and before.
+/// The names of the two jobs in the ledger, after and before the swap.
 const NAMES: [char; 2] = ['b', 'a'];
 const NAMES_BEFORE: [char; 2] = ['a', 'b'];
 
@@ -79,7 +79,7 @@ struct Recording {
 }
 
 impl Recording {
-    /// Takes a step, or says that it isn't possible.
+    /// Takes a step. Returns false if it is not possible.
     fn take(&self, world: &mut World, step: Step) -> bool {
         match step {
             Step::Close if world.entries < RUN_OF.len() => world.entries += 1,
@@ -117,7 +117,7 @@ impl Recording {
             Step::LosePower if world.may_lose_power => {
                 world.may_lose_power = false;
                 world.database = world.synced;
-                world.is_written = [false; 3]; // The recorder begins again behind what the ledger has forgotten.
+                world.is_written = [false; 3]; // The recorder continues after the forgotten entries.
             }
             _ => return false,
         }

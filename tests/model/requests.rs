@@ -1,7 +1,7 @@
-//! Requests (PROTOCOL A1 to A3, B12): two clients write at once, through two controllers.
+//! Requests (PROTOCOL A1 to A3, B12): two clients write at the same time, through two controllers.
 //!
-//! A controller that gets no answer from the leader passes a request on again; so does a client that has given it an id. Each copy may
-//! reach the ledger at any later time, and the answer may be lost.
+//! A controller repeats a request if it gets no answer from the leader. So does a client that has set an id. Each copy may reach the ledger
+//! at any later time, and the answer may be lost.
 
 use stateright::{Model, Property};
 
@@ -21,13 +21,13 @@ struct Rules {
     revision_checked: bool,
     /// A1: `apply` refuses a name that another job has.
     name_checked: bool,
-    /// A1: `apply` gives out the ids of jobs, not the controller that gets the request.
+    /// A1: `apply` assigns the ids of jobs, not the controller that gets the request.
     id_given: bool,
-    /// A2: writing the same specification again makes no revision.
+    /// A2: writing the same specification again creates no revision.
     same_is_nothing: bool,
-    /// A3: the ledger remembers what came of a request.
+    /// A3: the ledger remembers the result of a request.
     remembered: bool,
-    /// A3: also if it was refused.
+    /// A3: it also remembers refusals.
     refusals_remembered: bool,
 }
 
@@ -59,11 +59,11 @@ struct Job {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Client {
     request: Request,
-    /// The second client may wait until it has seen what the first one did.
+    /// Whether the second client can wait until it has seen the result of the first one.
     is_patient: bool,
     copies_sent: u8,
     copies_under_way: u8,
-    /// What came of it, as the ledger remembers it.
+    /// The result that the ledger remembers.
     outcome: Option<Outcome>,
     answer: Option<Outcome>,
     /// The next free id, as its controller saw it.
@@ -75,7 +75,7 @@ enum Request {
     Create {
         name: char,
     },
-    /// Writes job 1, and names the revision that it replaces or doesn't.
+    /// Writes job 1. May name the revision that it replaces.
     Write {
         expected: Option<u8>,
         spec: char,
@@ -94,7 +94,7 @@ enum Outcome {
 struct Seen {
     replaced_unknown: bool,
     undone: bool,
-    /// Revisions that changed something.
+    /// The number of revisions with a change.
     real_changes: u8,
     stale_for_nothing: bool,
     done_after_refusal: bool,
@@ -102,7 +102,7 @@ struct Seen {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// A controller passes a client's request on to the leader, for the first time or again.
+    /// A controller forwards a client's request to the leader. Can be repeated.
     PassOn(usize),
     Apply {
         client: usize,
@@ -174,7 +174,7 @@ impl Model for Requests {
             (Request::Create { name: 'b' }, Request::Create { name: 'c' }),
             (write(Some(1), 'x'), write(Some(1), 'y')),
             (write(None, 'x'), write(None, 'y')),
-            // The job is like this already.
+            // The job already has these values.
             (write(None, '-'), write(Some(1), 'y')),
             // The first client guesses the next revision.
             (write(Some(2), 'x'), write(None, 'y')),

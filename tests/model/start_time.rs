@@ -1,4 +1,4 @@
-//! The start time (PROTOCOL C6): a worker holds a run until its instant, while somebody sets its clock.
+//! The start time (PROTOCOL C6): a worker holds a run until its instant, while its clock is set.
 
 use stateright::{Model, Property};
 
@@ -8,11 +8,11 @@ const ON_TIME: &str = "a run starts at its instant, apart from what good clocks 
 
 #[derive(Clone, Debug)]
 struct Rules {
-    /// C6: the worker converts the start to its monotonic clock once, when the order comes.
+    /// C6: the worker converts the start to its monotonic clock once, when the order arrives.
     converted_once: bool,
-    /// C6: it starts no earlier than the order's duration says, less what a clock may be off.
+    /// C6: it starts no earlier than the duration in the order, minus the clock limit.
     not_earlier: bool,
-    /// C6: and no later than the duration says, plus what a clock may be off.
+    /// C6: and no later than the duration, plus the clock limit.
     not_later: bool,
 }
 
@@ -21,9 +21,9 @@ const ALL: Rules = Rules { converted_once: true, not_earlier: true, not_later: t
 type Tick = i8;
 const INSTANT: Tick = 6;
 const END: Tick = 12;
-/// How far a good clock may be off.
+/// How much a good clock may differ.
 const SKEW: Tick = 1;
-/// How long an order may be under way. One that takes longer is repeated with a new duration.
+/// The longest transit time of an order. After that, it is repeated with a new duration.
 const WAY_MAX: Tick = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -41,7 +41,7 @@ enum Order {
     UnderWay {
         sent_at: Tick,
     },
-    /// The worker starts the run then, by its monotonic clock.
+    /// The worker starts the run at this time of its monotonic clock.
     Held {
         starts_at: Tick,
     },
@@ -65,7 +65,7 @@ struct StartTime {
 }
 
 impl StartTime {
-    /// When the worker starts the run, by its monotonic clock, which shows the true time here.
+    /// When the worker starts the run, by its monotonic clock. In this model, that clock shows the true time.
     fn starts_at(&self, world: &World, sent_at: Tick) -> Tick {
         let by_wall = INSTANT - world.wall_ahead;
         let by_duration = world.now + INSTANT - sent_at;
@@ -74,7 +74,7 @@ impl StartTime {
         by_wall.clamp(earliest, latest)
     }
 
-    /// Whether the worker starts what it holds.
+    /// Whether the worker starts the waiting run.
     fn is_due(&self, world: &World, starts_at: Tick) -> bool {
         match self.rules.converted_once {
             true => world.now >= starts_at,
@@ -97,7 +97,7 @@ impl Model for StartTime {
             Order::UnderWay { sent_at } => (false, world.now - sent_at == WAY_MAX),
             _ => (false, false),
         };
-        // A worker starts what is due at once.
+        // A worker starts a due run immediately.
         if world.now < END && !is_due && !is_late {
             steps.push(Step::Tick);
         }

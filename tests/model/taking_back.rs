@@ -1,8 +1,7 @@
-//! Taking back (PROTOCOL B5, B6): what becomes of a run that is decided and has not started when its job is edited, paused or deleted, or
-//! when somebody cancels it.
+//! Taking back (PROTOCOL B5, B6): a run is decided but not started when its job is edited, paused or deleted, or when the run is cancelled.
 //!
-//! The run may wait for another one to end, for a worker, or at a worker, which may also give it back by itself. How a worker keeps its
-//! word is in `worker`.
+//! The run may wait for another one to end, for a worker, or at a worker, which may also give it back itself. `launch` has the details of
+//! the worker.
 
 use stateright::{Model, Property};
 
@@ -16,19 +15,19 @@ const MANUAL_STAYS: &str = "a pause takes back no manual run";
 
 #[derive(Clone, Debug)]
 struct Rules {
-    /// B5: what a worker holds ends as skipped only when it is proved not to have started.
+    /// B5: a run at a worker ends as skipped only with a proof that it has not started.
     proof: bool,
-    /// B5: what no worker holds ends at once.
+    /// B5: a run without a worker ends immediately.
     ends_at_once: bool,
-    /// B5: `apply` rules on a proof by the state as it is then, not as the leader has planned.
+    /// B5: after the proof, `apply` decides by the current state, not by the leader's plan.
     ruled_in_apply: bool,
     /// B5: a paused job gets no retries.
     no_retry: bool,
-    /// B5: a manual run is taken back by a deletion only.
+    /// B5: only a deletion takes back a manual run.
     manual_stays: bool,
-    /// B6: a worker is given the current revision, not the one by which the fire was decided.
+    /// B6: a worker gets the current revision, not the one that was decided.
     current_revision: bool,
-    /// B6: an assignment keeps its revision: a repeated order says the same as the first one.
+    /// B6: an assignment keeps its revision, so that a repeated order is the same as the first one.
     revision_kept: bool,
 }
 
@@ -47,17 +46,17 @@ struct World {
     job: Job,
     run: Run,
     worker: Worker,
-    /// The leader has proposed that the run did not start, and what it wants to become of it.
+    /// The leader has proposed that the run did not start, with this next state.
     proposed: Option<Run>,
     is_manual: bool,
     is_cancelled: bool,
-    /// A pause, a deletion or a cancellation has asked for the run while a worker had it: it counts as pending.
+    /// The run was asked back while a worker had it, so it counts as pending.
     is_recalled: bool,
     left: Left,
     seen: Seen,
 }
 
-/// What may still happen, so that there is an end to it.
+/// How often each event can still happen. Limits the number of states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Left {
     changes: u8,
@@ -73,12 +72,12 @@ struct Job {
     is_deleted: bool,
 }
 
-/// The run as the ledger knows it.
+/// The run in the ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Run {
-    /// For an open run of the job.
+    /// Waits for an open run of the job.
     Waiting,
-    /// For a worker.
+    /// Waits for a worker.
     Free,
     Given {
         revision: u8,
@@ -88,14 +87,14 @@ enum Run {
     Ended,
 }
 
-/// The run as its worker knows it. The number is that of the revision.
+/// The run at its worker. The number is the revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Worker {
     Nothing,
     Ordered(u8),
     Holds(u8),
     Runs(u8),
-    /// It has not started and won't, as the worker says.
+    /// The worker has reported that it has not started, and never will.
     GaveBack,
 }
 
@@ -120,7 +119,7 @@ enum Step {
     LoseOrder,
     OrderArrives,
     Revoke,
-    /// The worker is told to stop, or is full.
+    /// The worker is stopping, or is full.
     WorkerGivesBack,
     ProposeNotStarted,
     ApplyNotStarted,
@@ -150,7 +149,7 @@ const STEPS: [Step; 17] = [
 ];
 
 impl World {
-    /// Whether the run may start, as the job is now.
+    /// Whether the job still wants the run.
     fn is_wanted(&self) -> bool {
         !self.job.is_deleted && !self.is_cancelled && (self.job.is_enabled || self.is_manual)
     }
@@ -162,7 +161,7 @@ struct TakingBack {
 }
 
 impl TakingBack {
-    /// Takes a step, or says that it isn't possible.
+    /// Takes a step. Returns false if it is not possible.
     fn take(&self, world: &mut World, step: Step) -> bool {
         match step {
             Step::Edit | Step::Pause | Step::Resume | Step::Delete | Step::Cancel => return self.change(world, step),
@@ -181,7 +180,7 @@ impl TakingBack {
         true
     }
 
-    /// Somebody changes the job, or cancels the run.
+    /// The job is changed, or the run is cancelled.
     fn change(&self, world: &mut World, step: Step) -> bool {
         if world.left.changes == 0 || world.job.is_deleted {
             return false;
@@ -218,7 +217,7 @@ impl TakingBack {
         }
     }
 
-    /// The ledger learns that the run has not started and won't.
+    /// The ledger learns that the run has not started, and never will.
     fn apply_not_started(&self, world: &mut World) -> bool {
         let Some(planned) = world.proposed.take() else { return false };
         let is_given = matches!(world.run, Run::Given { .. });

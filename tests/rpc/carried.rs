@@ -1,4 +1,4 @@
-//! What the connections do with frames and snapshots, seen by nodes that only take notes.
+//! Tests of frames and snapshots on real connections, with nodes that only record them.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -63,7 +63,7 @@ impl PeerRequests for NoEngine {
     }
 }
 
-/// Node 1 sends, node 2 takes, a proxy between them.
+/// Node 1 sends, node 2 receives, and there is a proxy in between.
 struct Way {
     queues: PeerQueues,
     sender: Arc<Notes>,
@@ -109,7 +109,7 @@ async fn frames_arrive_in_the_order_in_which_they_were_sent() {
             tokio::task::yield_now().await;
             continue;
         }
-        // Now and then one that fills a call of its own.
+        // Some frames fill a whole call.
         let mut frame = sent.to_le_bytes().to_vec();
         frame.resize(if sent % 2_000 == 1_999 { 5 << 20 } else { 50 }, 0);
         assert_eq!(queues.send(2, frame, false), Queued::Kept);
@@ -145,7 +145,7 @@ async fn a_broken_connection_is_reported_and_frames_go_on_in_order_behind_the_ga
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_becomes_of_a_snapshot_is_reported_in_any_case() {
+async fn the_fate_of_a_snapshot_is_always_reported() {
     let way = Way::new().await;
     let mut queues = way.queues.clone();
     let snapshot: Vec<u8> = (0..5_000_000u32).map(|number| (number / 7) as u8).collect();

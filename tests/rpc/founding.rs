@@ -1,4 +1,4 @@
-//! Controllers that start with empty directories, in whatever order.
+//! Tests of controllers that start with empty directories, in any order.
 
 use std::time::Duration;
 

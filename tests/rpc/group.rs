@@ -1,4 +1,4 @@
-//! Controllers of one process, each with its own directory and listener, and proxies between every two of them.
+//! Several controllers in one process, each with its own directory and listener, and a proxy for each connection.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -26,25 +26,25 @@ use crate::proxy::Proxy;
 use crate::support::{CLUSTER, PATIENCE, credentials, secret};
 
 const SERVICES: &[Service] = &[Service::Peer, Service::PeerSnapshots];
-/// What the tests' engines say that the time is.
+/// The time of the simulated engines.
 pub const NOW: UnixMs = UnixMs(1_234);
 
 pub struct Group {
     dir: tempfile::TempDir,
     secret: Arc<ClusterSecret>,
     speaks_tls: bool,
-    /// (from, to)
+    /// By sender and receiver.
     pub proxies: BTreeMap<(NodeId, NodeId), Proxy>,
-    /// Where each one really listens.
+    /// The real addresses of the listeners.
     listening: Addresses,
     pub controllers: BTreeMap<NodeId, Controller>,
 }
 
-/// One that listens; its node runs once it is opened.
+/// A controller that listens. Its node starts with `open`.
 pub struct Controller {
     pub server: PeerServer,
     pub dial: TcpDial,
-    /// As seen from here.
+    /// The addresses that this controller uses.
     pub configured: Addresses,
     pub calls: PeerCalls,
     queues: PeerQueues,
@@ -87,9 +87,9 @@ impl PeerRequests for Engine {
 }
 
 impl Group {
-    /// Reserves addresses for members 1..=count; none of them listens yet.
+    /// Reserves addresses for members 1 to `count`. None of them listens yet.
     pub async fn new(count: NodeId) -> Group {
-        // An address of this process alone: no connection of another test can take a port in the moment before it is listened on.
+        // This address is unique to the process, so no other test can take a port before it is used.
         let pid = std::process::id();
         let own = format!("127.{}.{}.{}:0", 1 + (pid >> 16) % 250, (pid >> 8) % 256, 1 + pid % 250);
         let reserve = |_| std::net::TcpListener::bind(&own).unwrap();
@@ -109,7 +109,7 @@ impl Group {
         Group::new(3).await.started().await
     }
 
-    /// The same in plain text, as the version before speaks it.
+    /// Like `of_three`, but in plain text, as in the previous version.
     pub async fn of_three_before_tls() -> Group {
         Group { speaks_tls: false, ..Group::new(3).await }.started().await
     }
@@ -132,7 +132,7 @@ impl Group {
         self.dir.path().join(id.to_string())
     }
 
-    /// Starts the process of a controller, so to speak.
+    /// Starts the listener of a controller.
     pub async fn listen(&mut self, id: NodeId) {
         let listener = Listener::bind(&self.listening[&id], self.credentials(id)).await.unwrap();
         let cluster = watch::Sender::new(None);
@@ -180,7 +180,7 @@ impl Group {
         controller.node = Some(node);
     }
 
-    /// Ends a controller; its directory stays.
+    /// Stops a controller. Its directory stays.
     pub async fn stop(&mut self, id: NodeId) {
         let mut controller = self.controllers.remove(&id).unwrap();
         controller.links = None;
@@ -213,7 +213,7 @@ impl Group {
         self.node(id).status().borrow().clone()
     }
 
-    /// Proposes to whoever leads until it is applied; gives the leader.
+    /// Proposes a command to the leader until it is applied. Returns the leader.
     pub async fn commit(&self, command: &[u8]) -> (NodeId, u64) {
         let committing = async {
             loop {
@@ -238,14 +238,14 @@ impl Group {
         );
     }
 
-    /// Until all have applied what was committed at `index`.
+    /// Waits until all have applied the entry at `index`.
     pub async fn until_even(&self, index: u64) {
         for id in self.controllers.keys() {
             self.until(*id, "the entry", |status| status.applied >= index).await;
         }
     }
 
-    /// Asks the leader, whoever it is, until it has happened.
+    /// Asks the current leader until the change is done.
     pub async fn change(&self, change: MemberChange) {
         let changing = async {
             loop {

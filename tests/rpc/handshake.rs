@@ -1,4 +1,4 @@
-//! The first bytes of a connection: who is let in, and what both sides are told.
+//! Tests of the handshake: which callers are accepted, and the errors on both sides.
 
 use std::fmt::Debug;
 use std::time::{Duration, Instant};
@@ -32,7 +32,7 @@ fn fails<T: Debug>(result: Result<T, HandshakeError>, says: &str) {
 }
 
 #[tokio::test]
-async fn who_knows_the_secret_is_let_in_and_named() {
+async fn callers_with_the_secret_are_accepted_and_identified() {
     let secret = secret("a secret of the cluster\n");
     for (ours, theirs) in [(None, None), (Some(CLUSTER), None), (None, Some(CLUSTER)), (Some(CLUSTER), Some(CLUSTER))] {
         let (dialled, accepted) = meet((Some(&secret), hello(theirs)), (Some(&secret), ours)).await;
@@ -56,19 +56,19 @@ async fn a_wrong_secret_and_a_missing_one_are_refused_and_named_on_both_sides() 
 #[tokio::test]
 async fn another_cluster_is_refused_by_name_on_both_sides() {
     let (dialled, accepted) = meet((None, hello(Some(OTHER_CLUSTER))), (None, Some(CLUSTER))).await;
-    fails(dialled, &format!("this is {OTHER_CLUSTER}, and the other one {CLUSTER}"));
-    fails(accepted, &format!("this is {CLUSTER}, and the other one {OTHER_CLUSTER}"));
+    fails(dialled, &format!("{CLUSTER}, not {OTHER_CLUSTER}"));
+    fails(accepted, &format!("{OTHER_CLUSTER}, not {CLUSTER}"));
 }
 
 #[tokio::test]
 async fn a_service_that_is_not_served_here_is_refused_by_name() {
     let worker = Hello { cluster: None, from: Name::Worker(WorkerId("w".into())), service: Service::Controller };
     let (dialled, accepted) = meet((None, worker), (None, None)).await;
-    fails(dialled, "Controller is not served");
-    fails(accepted, "Controller is not served");
+    fails(dialled, "does not serve Controller");
+    fails(accepted, "does not serve Controller");
 }
 
-/// A greeting as another version of the program would send it.
+/// The greeting of another version of the program.
 fn greeting(version: u32) -> Vec<u8> {
     [b"chronofl".as_slice(), &version.to_le_bytes(), &[9; 32]].concat()
 }
@@ -76,7 +76,7 @@ fn greeting(version: u32) -> Vec<u8> {
 #[tokio::test]
 async fn another_version_is_refused_by_name_on_both_sides() {
     let newer = PROTOCOL_VERSION + 1;
-    let says = format!("speaks version {newer} of the protocol, and this one version {PROTOCOL_VERSION}");
+    let says = format!("uses version {newer} of the protocol, but this one uses version {PROTOCOL_VERSION}");
     let (mut one, mut other) = duplex(1024);
     one.write_all(&greeting(newer)).await.unwrap();
     fails(accept(&mut other, None, None, SERVICES).await, &says);
@@ -90,19 +90,19 @@ async fn another_version_is_refused_by_name_on_both_sides() {
 }
 
 #[tokio::test]
-async fn what_is_not_ours_is_told_apart_from_its_first_bytes() {
+async fn other_protocols_are_recognized_by_their_first_bytes() {
     let (mut one, mut other) = duplex(1024);
     one.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
-    fails(accept(&mut other, None, None, SERVICES).await, "does not speak chrono-flow's RPC");
+    fails(accept(&mut other, None, None, SERVICES).await, "is not a Chrono-Flow node");
     let (mut one, mut other) = duplex(1024);
     other.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await.unwrap();
-    fails(dial(&mut one, None, &hello(None)).await, "does not speak chrono-flow's RPC");
+    fails(dial(&mut one, None, &hello(None)).await, "is not a Chrono-Flow node");
     let (mut one, other) = duplex(1024);
     drop(other);
-    fails(dial(&mut one, None, &hello(None)).await, "broke in the handshake");
+    fails(dial(&mut one, None, &hello(None)).await, "lost in the handshake");
 }
 
-/// Sends `bytes`, one each time that `every` has passed, or all at once.
+/// Sends single bytes at this interval, or all at once.
 async fn is_given_up_in_time(bytes: Vec<u8>, every: Option<Duration>) {
     let (mut one, mut other) = duplex(1024);
     let sending = tokio::spawn(async move {
@@ -135,12 +135,12 @@ async fn a_peer_that_says_nothing_or_stops_half_way_is_given_up_in_time() {
         is_given_up_in_time(b"chro".to_vec(), None),
         is_given_up_in_time(greeting(PROTOCOL_VERSION), None),
         is_given_up_in_time(no_proof, None),
-        // A byte now and then doesn't help.
+        // Single bytes don't extend the timeout.
         is_given_up_in_time(greeting(PROTOCOL_VERSION), Some(Duration::from_millis(500))),
     );
 }
 
-/// Carries bytes between the two sides and keeps what the dialler sent.
+/// Passes bytes between the two sides, and records those of the caller.
 async fn overhear(mut dialler: DuplexStream, mut acceptor: DuplexStream) -> Vec<u8> {
     let mut heard = Vec::new();
     let (mut up, mut down) = ([0; 256], [0; 256]);
@@ -182,8 +182,8 @@ async fn a_proof_that_was_overheard_is_worth_nothing_on_another_connection() {
 }
 
 #[tokio::test]
-async fn what_a_side_proves_cannot_be_sent_back_to_it() {
-    // Somebody without the secret dials, and echoes whatever the acceptor says.
+async fn a_proof_cannot_be_sent_back_to_its_sender() {
+    // A caller without the secret echoes everything that the acceptor sends.
     let secret = secret("a secret of the cluster");
     let (mut one, mut other) = duplex(1024);
     let echo = tokio::spawn(async move {
@@ -198,7 +198,7 @@ async fn what_a_side_proves_cannot_be_sent_back_to_it() {
     fails(accept(&mut other, Some(&secret), None, SERVICES).await, "the cluster secrets differ");
     drop(other);
     echo.await.unwrap();
-    // And the same for one who is dialled: the greeting and the proof come back.
+    // The same for the acceptor's side: the greeting and the proof come back.
     let (mut one, mut other) = duplex(1024);
     let echo = tokio::spawn(async move {
         let mut bytes = [0; 256];
@@ -213,7 +213,7 @@ async fn what_a_side_proves_cannot_be_sent_back_to_it() {
     echo.await.unwrap();
 }
 
-/// Goes through the dialler's proof and then sends `bytes` where the hello belongs.
+/// Sends the caller's proof, and then `bytes` in place of the hello.
 async fn after_the_proof(bytes: &[u8]) -> Accepted {
     use hmac::{Hmac, Mac};
     let (mut one, mut other) = duplex(8 * 1024);
@@ -244,7 +244,7 @@ async fn a_hello_that_is_too_long_or_malformed_is_refused() {
     assert!(after_the_proof(&framed(sound.len(), &sound)).await.is_ok(), "the test speaks the protocol");
     fails(after_the_proof(&framed(HELLO_BYTES_MAX + 1, &[])).await, "longer than 1024 bytes");
     fails(after_the_proof(&framed(65_535, &[])).await, "longer than 1024 bytes");
-    fails(after_the_proof(&framed(3, &[0xFF; 3])).await, "malformed");
+    fails(after_the_proof(&framed(3, &[0xFF; 3])).await, "is not valid");
     let (mut one, mut other) = duplex(1024);
     let long = Hello { from: Name::Worker(WorkerId("w".repeat(2_000))), ..hello(None) };
     let dialling = async {

@@ -1,13 +1,13 @@
-//! The worst network peers, on real sockets: strangers that want to lock others out or to fill memory, and known ones gone mad.
+//! Hostile peers on real sockets: unknown ones that try to block others or use up memory, and known ones that send invalid data.
 
 use std::io;
 use std::time::Duration;
 
 use chrono_flow::model::SessionId;
-use chrono_flow::rpc::WorkerClient;
 use chrono_flow::rpc::codec::transport;
 use chrono_flow::rpc::handshake::{HANDSHAKE_TIMEOUT, Service};
 use chrono_flow::rpc::wire::{FRAME_BYTES_MAX, Order, PROTOCOL_VERSION, Refusal};
+use chrono_flow::rpc::{WorkerClient, within};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -15,11 +15,11 @@ use tokio::task::JoinSet;
 use crate::process::Process;
 use crate::support::{CLUSTER, PATIENCE};
 
-/// What strangers may add to a worker's memory, all together, is far below what they send.
+/// How much memory all unknown peers may use together. They send much more.
 const GROWTH_BYTES_MAX: u64 = 32 * 1024 * 1024;
-/// How many strangers a listener holds at once.
+/// How many unknown peers a listener accepts at a time.
 const STRANGERS_MAX: usize = 256;
-/// What an acceptor says in a TLS handshake, at most.
+/// The maximum size of an acceptor's TLS handshake.
 const HANDSHAKE_BYTES_MAX: usize = 2_000;
 const MEBIBYTE: usize = 1024 * 1024;
 
@@ -27,7 +27,7 @@ fn greeting(version: u32) -> Vec<u8> {
     [b"chronofl".as_slice(), &version.to_le_bytes(), &[9; 32]].concat()
 }
 
-/// What strangers begin with.
+/// The first data of unknown peers.
 fn beginnings() -> Vec<Vec<u8>> {
     let whole = greeting(PROTOCOL_VERSION);
     let with = |rest: &[u8]| [whole.as_slice(), rest].concat();
@@ -38,7 +38,7 @@ fn beginnings() -> Vec<Vec<u8>> {
         vec![0x16, 3, 1, 2, 0, 1, 0, 1, 0xFC, 3, 3],
         vec![0; 64 * 1024],
         vec![0xFF; MEBIBYTE],
-        // Lengths of 4 GiB where a frame's would be, and where nothing of the kind belongs.
+        // A length of 4 GiB, at the place of a frame's length and elsewhere.
         u32::MAX.to_be_bytes().to_vec(),
         with(&u32::MAX.to_be_bytes()),
         greeting(PROTOCOL_VERSION + 1),
@@ -47,12 +47,12 @@ fn beginnings() -> Vec<Vec<u8>> {
         with(&[7; 31]),
         with(&[7; 32]),
         with(&[0; 32]),
-        // Wrong, and then all that a member would say and much more.
+        // A wrong proof, followed by everything that a member would send, and much more.
         with(&vec![7; MEBIBYTE]),
     ]
 }
 
-/// Sends what is taken, says no more if `is_finished`, and reads until the other side has closed.
+/// Sends as much as possible, ends the sending direction if `is_finished`, and reads until the other side closes the connection.
 async fn knock(address: &str, bytes: &[u8], is_finished: bool) -> usize {
     let Ok(mut stream) = TcpStream::connect(address).await else { return 0 };
     let _ = stream.write_all(bytes).await;
@@ -62,7 +62,7 @@ async fn knock(address: &str, bytes: &[u8], is_finished: bool) -> usize {
     rest(&mut stream).await
 }
 
-/// How many bytes come until the other side has closed, in order or not.
+/// How many bytes arrive until the other side closes the connection, properly or not.
 async fn rest(stream: &mut (impl AsyncRead + Unpin)) -> usize {
     let mut bytes = vec![0; 4096];
     let mut count = 0;
@@ -75,14 +75,12 @@ async fn rest(stream: &mut (impl AsyncRead + Unpin)) -> usize {
     count
 }
 
-/// A member is let in and answered at its first try.
+/// Checks that a member is accepted at its first attempt.
 async fn is_served(process: &Process) {
     let stream = process.member().connect(&process.address, Service::Worker).await.expect("a member is let in at once");
     let client = WorkerClient::new(tarpc::client::Config::default(), transport(stream)).spawn();
     let order = Order { cluster: CLUSTER, ledger: 1, term: 1, session: SessionId(1), body: () };
-    let mut context = tarpc::context::current();
-    context.deadline = std::time::Instant::now() + PATIENCE;
-    let answer = client.list(context, order).await.expect("a member is answered");
+    let answer = client.list(within(PATIENCE), order).await.expect("a member is answered");
     assert!(matches!(answer, Err(Refusal::Busy { .. })), "{answer:?}");
 }
 
@@ -112,14 +110,14 @@ async fn strangers_get_a_greeting_and_a_few_kilobytes_whatever_they_say() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn those_who_hold_connections_and_say_nothing_keep_no_member_out() {
+async fn silent_connections_do_not_block_members() {
     let mut process = Process::start().await;
     is_served(&process).await;
     let (before, descriptors) = (process.resident(), process.descriptors());
     let mut held = Vec::new();
     for number in 0..700 {
         let mut stream = TcpStream::connect(&process.address).await.unwrap();
-        // Some say a little first. A connection that made room for others is closed already.
+        // Some send a little first. A connection may already be closed to make room.
         if number % 3 > 0 {
             let _ = stream.write_all(&greeting(PROTOCOL_VERSION)[..number % 44]).await;
         }
@@ -130,7 +128,7 @@ async fn those_who_hold_connections_and_say_nothing_keep_no_member_out() {
     }
     let taken = process.descriptors() - descriptors;
     assert!(taken < STRANGERS_MAX + 20, "{taken} connections are held of {}", held.len());
-    // And one that says a byte now and then.
+    // Another one sends a byte from time to time.
     let mut dribbler = TcpStream::connect(&process.address).await.unwrap();
     let dribbling = async {
         for (sent, byte) in greeting(PROTOCOL_VERSION).into_iter().enumerate() {
@@ -158,13 +156,13 @@ fn framed(body: &[u8]) -> Vec<u8> {
     [&(body.len() as u32).to_be_bytes(), body].concat()
 }
 
-/// The beginning of a call as tarpc has it: its kind, its deadline in seconds and nanoseconds, the trace, its number; then the words.
+/// The beginning of a call in tarpc's format: kind, deadline in seconds and nanoseconds, trace and number; then the message.
 fn call(deadline_s: u64, words: &[u8]) -> Vec<u8> {
     let head = postcard::to_stdvec(&(0u8, deadline_s, 0u32, [0u8; 16], 0u64, 1u8, 7u64)).unwrap();
     framed(&[&head, words].concat())
 }
 
-/// Streams that end their connection, whoever sends them.
+/// Data that closes the connection, even from a known peer.
 fn breaches() -> Vec<(&'static str, Vec<u8>)> {
     let length = |bytes: u64| (bytes as u32).to_be_bytes().to_vec();
     let list = [3u8; 60];
@@ -199,7 +197,7 @@ async fn a_member_that_breaks_the_protocol_loses_its_connection_and_nobody_else_
             assert!(rest(&mut stream).await < 100, "{what} in round {round}");
         }
     }
-    // What is announced and does not come, and what breaks off, holds nothing once it has gone.
+    // Incomplete and truncated data uses no memory after the connection is closed.
     let mut half = Vec::new();
     for _ in 0..50 {
         let mut stream = member.connect(&process.address, Service::Worker).await.unwrap();
@@ -219,7 +217,7 @@ async fn a_member_that_breaks_the_protocol_loses_its_connection_and_nobody_else_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_was_overheard_of_a_member_opens_no_connection() {
+async fn recorded_data_of_a_member_opens_no_connection() {
     let mut process = Process::start().await;
     let proxy = crate::proxy::Proxy::new(process.address.clone()).await;
     let overheard = proxy.record();
@@ -230,7 +228,7 @@ async fn what_was_overheard_of_a_member_opens_no_connection() {
     drop(client);
     let bytes = overheard.lock().unwrap().first().cloned().expect("a connection");
     assert!(bytes.len() > 44 + 32 + 2, "the whole conversation");
-    // The acceptor's keys are other ones: it begins a handshake, which it can't end with somebody who only repeats.
+    // The acceptor uses new keys, so it can't complete a handshake with a peer that only repeats old data.
     for _ in 0..20 {
         let mut stream = TcpStream::connect(&process.address).await.unwrap();
         stream.write_all(&bytes).await.unwrap();

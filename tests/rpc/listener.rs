@@ -1,4 +1,4 @@
-//! The listener and the dialler over real sockets.
+//! Tests of listener and caller on real sockets.
 
 use std::io;
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
-use crate::support::{CLUSTER, OTHER_CLUSTER, credentials, secret};
+use crate::support::{CLUSTER, OTHER_CLUSTER, credentials, secret, until};
 
 const SERVICES: &[Service] = &[Service::Peer];
 
-/// Echoes to whoever is let in.
+/// Echoes data to accepted callers.
 async fn echo(secret: Option<Arc<ClusterSecret>>, cluster: watch::Receiver<Option<ClusterId>>) -> (String, Shutdown) {
     let listener = Listener::bind("127.0.0.1:0", credentials(secret, 2)).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -54,7 +54,7 @@ async fn without_a_secret_only_loopback_is_listened_on() {
 }
 
 #[tokio::test]
-async fn who_is_let_in_is_served_until_the_stop() {
+async fn accepted_callers_are_served_until_the_stop() {
     let secret = secret("a secret of the cluster");
     let (address, shutdown) = echo(Some(secret.clone()), watch::Sender::new(Some(CLUSTER)).subscribe()).await;
     let mut stream = dial(Some(secret.clone()), Some(CLUSTER)).connect(&address, Service::Peer).await.unwrap();
@@ -66,7 +66,7 @@ async fn who_is_let_in_is_served_until_the_stop() {
 }
 
 #[tokio::test]
-async fn who_is_refused_learns_why_from_the_error_and_the_others_are_still_served() {
+async fn refused_callers_get_the_reason_and_others_are_still_served() {
     let secret = secret("a secret of the cluster");
     let (address, _shutdown) = echo(Some(secret.clone()), watch::Sender::new(Some(CLUSTER)).subscribe()).await;
     let error = dial(None, None).connect(&address, Service::Peer).await.err().unwrap();
@@ -74,7 +74,7 @@ async fn who_is_refused_learns_why_from_the_error_and_the_others_are_still_serve
     let error = dial(Some(secret.clone()), Some(OTHER_CLUSTER)).connect(&address, Service::Peer).await.err().unwrap();
     assert!(error.to_string().contains(&CLUSTER.to_string()), "{error}");
     let error = dial(Some(secret.clone()), Some(CLUSTER)).connect(&address, Service::PeerSnapshots).await.err().unwrap();
-    assert!(error.to_string().contains("PeerSnapshots is not served"), "{error}");
+    assert!(error.to_string().contains("does not serve PeerSnapshots"), "{error}");
     let mut garbage = TcpStream::connect(&address).await.unwrap();
     garbage.write_all(&[0x55; 5_000]).await.unwrap();
     let ended = garbage.read(&mut [0; 64]).await;
@@ -91,6 +91,30 @@ async fn the_cluster_counts_from_the_moment_that_it_is_known() {
     assert!(other.connect(&address, Service::Peer).await.is_ok());
     cluster.send_replace(Some(CLUSTER));
     assert!(other.connect(&address, Service::Peer).await.is_err());
+}
+
+#[tokio::test]
+async fn one_caller_can_not_take_all_connections() {
+    let secret = secret("a secret of the cluster");
+    let (address, _shutdown) = echo(Some(secret.clone()), watch::Sender::new(None).subscribe()).await;
+    let is_served = async |number: u64| {
+        let dial = TcpDial::new(credentials(Some(secret.clone()), number), watch::Sender::new(None).subscribe());
+        let mut stream = dial.connect(&address, Service::Peer).await.ok()?;
+        let mut answer = [0; 1];
+        stream.write_all(b"x").await.ok()?;
+        stream.flush().await.ok()?;
+        stream.read_exact(&mut answer).await.ok()?;
+        Some(stream)
+    };
+    let mut open = Vec::new();
+    while let Some(stream) = is_served(3).await {
+        open.push(stream);
+        assert!(open.len() < 100, "one caller has all of them");
+    }
+    assert_eq!(open.len(), 64);
+    assert!(is_served(4).await.is_some(), "others are served");
+    open.clear();
+    until("the caller is served again", async || is_served(3).await.is_some()).await;
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! TCP between controllers and workers: who is let in, and consensus over real connections.
+//! Tests of TCP between controllers and workers: accepted and refused callers, and consensus over real connections.
 
 mod carried;
 mod founding;

@@ -1,4 +1,4 @@
-//! Consensus over real connections on loopback: what a cluster of three does when connections and members fail.
+//! Tests of consensus over real connections: a cluster of three when connections and members fail.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::group::{Group, NOW};
 use crate::support::{CLUSTER, PATIENCE, until};
 
-/// Several of these make a snapshot of many chunks.
+/// Several of these create a snapshot with many chunks.
 static LARGE: [u8; 128 * 1024] = [7; 128 * 1024];
 const LARGE_COUNT: usize = 64;
 
@@ -25,10 +25,10 @@ fn another(id: NodeId) -> NodeId {
 #[tokio::test(flavor = "multi_thread")]
 async fn three_elect_a_leader_replicate_and_hand_over() {
     let mut group = Group::of_three().await;
-    let (leader, index) = group.commit(b"hello").await;
+    let (mut leader, index) = group.commit(b"hello").await;
     group.until_even(index).await;
     for number in 0..200u32 {
-        group.commit(&number.to_le_bytes()).await;
+        leader = group.commit(&number.to_le_bytes()).await.0;
     }
     let next = another(leader);
     let change = MembersWish::Transfer { to: Some(next) };
@@ -66,11 +66,12 @@ async fn one_that_is_far_behind_gets_a_snapshot_in_chunks_and_heartbeats_go_on()
     group.until_even(index).await;
     let away = another(leader);
     group.stop(away).await;
-    let mut last = 0;
+    // A slow disk can cause an election during these writes.
+    let (mut leader, mut last) = (leader, 0);
     for _ in 0..LARGE_COUNT {
-        last = group.commit(&LARGE).await.1;
+        (leader, last) = group.commit(&LARGE).await;
     }
-    // A snapshot of eight mebibytes takes longer than several election time-outs at this rate.
+    // At this speed, a snapshot of 8 MiB takes several election timeouts.
     group.proxies[&(leader, away)].slow_down(3 << 20);
     group.listen(away).await;
     group.open(away, Founding::Found { cluster: None });
@@ -97,9 +98,10 @@ async fn a_snapshot_that_is_cut_off_half_way_is_sent_again() {
     group.until_even(index).await;
     let away = another(leader);
     group.stop(away).await;
-    let mut last = 0;
+    // A slow disk can cause an election during these writes.
+    let (mut leader, mut last) = (leader, 0);
     for _ in 0..LARGE_COUNT {
-        last = group.commit(&LARGE).await.1;
+        (leader, last) = group.commit(&LARGE).await;
     }
     let proxy = &group.proxies[&(leader, away)];
     proxy.slow_down(8 << 20);
@@ -112,7 +114,7 @@ async fn a_snapshot_that_is_cut_off_half_way_is_sent_again() {
     proxy.cut();
     proxy.slow_down(0);
     proxy.heal();
-    // Long before the sender's own time-out of a minute.
+    // Much earlier than the sender's own timeout of a minute.
     tokio::time::timeout(Duration::from_secs(20), group.until(away, "the snapshot", |status| status.applied >= last)).await.unwrap();
     group.stop_all().await;
 }
@@ -140,6 +142,11 @@ async fn a_wiped_controller_is_told_so_and_joins_once_it_was_replaced() {
     group.change(MemberChange::Remove { id: wiped }).await;
     let add = MembersWish::Add { id: wiped, address: address.clone() };
     group.controllers[&wiped].calls.change_members(leader, Duration::from_secs(10), add).await.unwrap();
+    // A follower knows the old directory until it has applied the removal.
+    let added = group.status(leader).applied;
+    for id in (1..=3).filter(|id| *id != wiped) {
+        group.until(id, "the new member", |status| status.applied >= added).await;
+    }
     let founding = group.decide(wiped).await.unwrap();
     assert_eq!(founding, Founding::Join { cluster: CLUSTER });
     group.open(wiped, founding);
@@ -162,13 +169,14 @@ async fn peers_propose_through_the_leader_and_read_each_others_clocks() {
     let proposed = calls.propose(leader, LIMIT, b"from a follower".to_vec()).await.unwrap();
     assert_eq!(*proposed.replies, 1usize.to_le_bytes());
     assert_eq!(calls.pulse(leader, LIMIT).await.unwrap().now, NOW);
-    let large = calls.propose(leader, Duration::from_secs(20), vec![1; 8 << 20]).await;
-    assert!(large.is_ok(), "the largest command that the ledger takes: {large:?}");
     let refused = group.controllers[&leader].calls.propose(follower, LIMIT, b"to a follower".to_vec()).await.unwrap_err();
     assert!(matches!(refused, CallError::Refused { refusal: Refusal::NotLeader { .. }, .. }), "{refused}");
+    // Writing this command can take long enough to cause an election, so nothing after it depends on the roles.
+    let large = calls.propose(leader, Duration::from_secs(20), vec![1; 8 << 20]).await;
+    assert!(large.is_ok(), "the largest command that the ledger takes: {large:?}");
     assert!(matches!(calls.pulse(9, LIMIT).await, Err(CallError::Unknown(9))));
 
-    // A broken connection is replaced, one that can't be is an error in time.
+    // A lost connection is replaced. If that is not possible, the call fails in time.
     group.proxies[&(follower, leader)].cut();
     let error = calls.pulse(leader, Duration::from_millis(300)).await.unwrap_err();
     assert!(matches!(error, CallError::Unreachable { .. } | CallError::Broken { .. }), "{error}");
@@ -182,7 +190,7 @@ async fn old_foreign_and_broken_frames_of_a_known_peer_disturb_nobody() {
     const HELLO_AT: usize = 44 + 32;
     let mut group = Group::of_three_before_tls().await;
     group.commit(b"hello").await;
-    // Connections that begin now are recorded.
+    // New connections are recorded.
     let recordings: Vec<_> = group.proxies.iter().map(|((_, to), proxy)| (*to, proxy.record())).collect();
     group.proxies.values().for_each(|proxy| proxy.cut());
     group.heal();
@@ -201,15 +209,15 @@ async fn old_foreign_and_broken_frames_of_a_known_peer_disturb_nobody() {
                 continue;
             }
             let from = another(to);
-            // Where it really listens.
+            // The real address of its listener.
             let address = &group.controllers[&to].configured[&to];
             let mut stream = group.controllers[&from].dial.connect(address, Service::Peer).await.unwrap();
-            // Twice, for what was sent once.
+            // Sends recorded data twice.
             stream.write_all(&[calls, calls].concat()).await.unwrap();
             let mut answer = [0; 4];
             let answered = tokio::time::timeout(PATIENCE, stream.read_exact(&mut answer)).await.expect("calls are answered");
             replayed += usize::from(answered.is_ok());
-            // And with every seventh byte changed.
+            // The same with every seventh byte changed.
             let changed: Vec<u8> = (0..).zip(calls).map(|(at, byte)| if at % 7 == 6 { byte ^ 0x55 } else { *byte }).collect();
             let mut stream = group.controllers[&from].dial.connect(address, Service::Peer).await.unwrap();
             let _ = stream.write_all(&changed).await;

@@ -1,4 +1,4 @@
-//! A worker as a process of its own: it listens, whether there are controllers or not.
+//! A worker as a separate process. It listens even without controllers.
 
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -30,7 +30,7 @@ impl Process {
         for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("CHRONO_FLOW_")) {
             command.env_remove(name);
         }
-        // Nobody listens on port 1.
+        // Nothing listens on port 1.
         command.args(["--role", "worker", "--node-id", "w", "--controllers", "127.0.0.1:1", "--rpc-listen", "127.0.0.1:0"]);
         command.arg("--rpc-advertise").arg("127.0.0.1:1");
         command.arg("--cluster-secret-file").arg(dir.path().join("secret")).arg("--data-dir").arg(dir.path().join("data"));
@@ -52,31 +52,31 @@ impl Process {
         fs::read_to_string(self.log_path()).unwrap()
     }
 
-    /// A member of the cluster, as this worker sees it.
+    /// A member of the same cluster.
     pub fn member(&self) -> TcpDial {
         TcpDial::new(credentials(Some(self.secret.clone()), 1), watch::Sender::new(None).subscribe())
     }
 
-    /// What the process has in memory, in bytes.
+    /// The resident memory of the process.
     pub fn resident(&self) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).expect("the process lives");
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("its memory is known");
         line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() * 1024
     }
 
-    /// Files and sockets that it holds.
+    /// How many files and sockets it has open.
     pub fn descriptors(&self) -> usize {
         fs::read_dir(format!("/proc/{}/fd", self.child.id())).expect("the process lives").count()
     }
 
-    /// It lives, and no part of it has panicked.
+    /// Checks that it is running, and that no part of it has panicked.
     #[track_caller]
     pub fn is_well(&mut self) {
         assert!(self.child.try_wait().unwrap().is_none(), "the process has ended: {}", self.log());
         assert!(!self.log().contains("panicked"), "{}", self.log());
     }
 
-    /// SIGTERM, and the end in good order.
+    /// Sends SIGTERM. The process must stop successfully.
     pub async fn stop(mut self) {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
         let child = &mut self.child;

@@ -1,4 +1,4 @@
-//! A way from one member to another that can be cut, and slowed down.
+//! A proxy between two members that can be disconnected and slowed down.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -8,7 +8,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// What the dialling side of each connection said, in the order in which they began.
+/// The data from the calling side of each connection, in the order of their beginnings.
 pub type Recording = Arc<Mutex<Vec<Vec<u8>>>>;
 
 pub struct Proxy {
@@ -18,9 +18,9 @@ pub struct Proxy {
 
 struct State {
     target: String,
-    /// Connections live as long as this is even and does not change.
+    /// Connections stay open as long as this value is even and does not change.
     cuts: watch::Sender<u64>,
-    /// Of each connection, 0 for no limit.
+    /// The limit for each connection. 0 means no limit.
     bytes_per_s_max: AtomicU64,
     recording: Mutex<Option<Recording>>,
 }
@@ -40,7 +40,7 @@ impl Proxy {
         Proxy { address, state }
     }
 
-    /// Ends all connections, and lets none through until it is healed.
+    /// Closes all connections, and refuses new ones until `heal`.
     pub fn cut(&self) {
         self.state.cuts.send_modify(|cuts| *cuts = (*cuts + 1) | 1);
     }

@@ -1,4 +1,4 @@
-//! What the tests of this program share.
+//! Functions that these tests share.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 pub const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(0xC1));
 pub const OTHER_CLUSTER: ClusterId = ClusterId(Uuid::from_u128(0xC2));
-/// Everything waited for comes well before; only a broken promise takes so long.
+/// The timeout of every wait. Only a bug takes this long.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 pub fn secret(text: &str) -> Arc<ClusterSecret> {
@@ -20,7 +20,7 @@ pub fn secret(text: &str) -> Arc<ClusterSecret> {
     Arc::new(ClusterSecret::read(file.path()).unwrap())
 }
 
-/// Those of a controller.
+/// The credentials of a controller.
 pub fn credentials(secret: Option<Arc<ClusterSecret>>, id: NodeId) -> Arc<Credentials> {
     Credentials::new(secret, Name::Controller(id)).unwrap()
 }
@@ -29,7 +29,7 @@ pub fn hello(cluster: Option<ClusterId>) -> Hello {
     Hello { cluster, from: Name::Controller(7), service: Service::Peer }
 }
 
-/// Looks every 10 ms; fails if it doesn't come true.
+/// Checks a condition every 10 ms. Fails if it does not become true.
 pub async fn until(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
     let waiting = async {
         while !is_true().await {

@@ -1,11 +1,13 @@
-//! Nodes speak TLS: what somebody between them can do, and what one of them can do that is not what it says.
+//! Tests of TLS between nodes, with attackers between two nodes, and with nodes that claim a wrong name.
 
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, SystemTime};
 
-use chrono_flow::authority::Authority;
+use chrono_flow::authority::{Authority, Certified, new_node_key};
 use chrono_flow::model::WorkerId;
+use chrono_flow::rpc::callers::Lag;
 use chrono_flow::rpc::credentials::{CredentialFiles, Credentials};
 use chrono_flow::rpc::dial::TcpDial;
 use chrono_flow::rpc::handshake::{Hello, Name, Service, dial};
@@ -13,6 +15,7 @@ use chrono_flow::rpc::link::Connection;
 use chrono_flow::rpc::listen::Listener;
 use chrono_flow::rpc::secret::ClusterSecret;
 use chrono_flow::tls::certificate::Shown;
+use futures::future::join_all;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -25,8 +28,8 @@ use crate::process::{Process, SECRET};
 use crate::proxy::Proxy;
 use crate::support::{credentials, secret, until};
 
-const SERVICES: &[Service] = &[Service::Controller, Service::Worker, Service::Peer];
-/// What TLS adds to a piece of what is said (RFC 8446, 5.2).
+const SERVICES: &[Service] = &[Service::Controller, Service::Worker, Service::Peer, Service::Join];
+/// How much TLS adds to each record (RFC 8446, 5.2).
 const TLS_RECORD_BYTES: usize = 5 + 1 + 16;
 const WORDS: &[u8] = b"the password of the database is xyzzy";
 
@@ -34,7 +37,7 @@ fn worker(secret: &Arc<ClusterSecret>, name: &str) -> Arc<Credentials> {
     Credentials::new(Some(secret.clone()), Name::Worker(WorkerId(name.into()))).unwrap()
 }
 
-/// Echoes to whoever is let in, and counts the bytes that it was sent.
+/// Echoes data to accepted callers, and counts the received bytes.
 async fn echo(credentials: Arc<Credentials>) -> (String, Arc<AtomicUsize>) {
     let listener = Listener::bind("127.0.0.1:0", credentials).await.unwrap();
     let (address, heard) = (listener.local_addr().unwrap().to_string(), Arc::new(AtomicUsize::new(0)));
@@ -67,8 +70,8 @@ async fn is_echoed(stream: &mut Connection) -> bool {
         && answer == *WORDS
 }
 
-/// Somebody in the middle who passes on what both sides say, through `change`: it is told whether the dialler speaks, and false breaks the
-/// connection off.
+/// A proxy that passes all data through `change`. Its first argument tells whether the data comes from the caller. If it returns false, the
+/// connection is closed.
 async fn middle(target: String, change: fn(bool, &mut [u8]) -> bool) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -80,8 +83,12 @@ async fn middle(target: String, change: fn(bool, &mut [u8]) -> bool) -> String {
                 let pass = async |from: &mut tokio::net::tcp::OwnedReadHalf, to: &mut tokio::net::tcp::OwnedWriteHalf, is_up| {
                     let mut bytes = vec![0; 4096];
                     while let Ok(count @ 1..) = from.read(&mut bytes).await {
-                        if !change(is_up, &mut bytes[..count]) || to.write_all(&bytes[..count]).await.is_err() {
+                        if !change(is_up, &mut bytes[..count]) {
                             return;
+                        }
+                        if to.write_all(&bytes[..count]).await.is_err() {
+                            // This side has closed the connection. Its last words may still be on their way to the other one.
+                            std::future::pending::<()>().await;
                         }
                     }
                 };
@@ -96,7 +103,7 @@ async fn middle(target: String, change: fn(bool, &mut [u8]) -> bool) -> String {
 }
 
 #[tokio::test]
-async fn who_sits_between_two_nodes_reads_nothing_and_changes_nothing() {
+async fn an_attacker_between_two_nodes_can_neither_read_nor_change_data() {
     let secret = secret(SECRET);
     let (address, heard) = echo(credentials(Some(secret.clone()), 2)).await;
     let proxy = Proxy::new(address.clone()).await;
@@ -107,7 +114,7 @@ async fn who_sits_between_two_nodes_reads_nothing_and_changes_nothing() {
     assert!(said.len() > WORDS.len() && !said.windows(5).any(|part| part == b"xyzzy" || part == b"chron"), "{}", said.len());
     assert_eq!(heard.swap(0, Ordering::Relaxed), WORDS.len());
 
-    // A flipped bit ends the connection, in the handshake and after it. None of it is taken for words.
+    // A wrong bit closes the connection, during the handshake and after it. No wrong data is accepted.
     let in_handshake = |is_up: bool, bytes: &mut [u8]| {
         bytes[bytes.len() - 1] ^= u8::from(is_up);
         true
@@ -124,13 +131,14 @@ async fn who_sits_between_two_nodes_reads_nothing_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn who_breaks_tls_off_gets_no_plain_text_for_it() {
+async fn breaking_off_tls_does_not_lead_to_plain_text() {
     let secret = secret(SECRET);
     let (address, heard) = echo(credentials(Some(secret.clone()), 2)).await;
-    let no_tls = |is_up: bool, bytes: &mut [u8]| !(is_up && bytes[0] == 22);
+    // A proof in plain text has 32 random bytes, so it may begin like a TLS handshake.
+    let no_tls = |is_up: bool, bytes: &mut [u8]| !(is_up && bytes[0] == 22 && bytes.len() > 32);
     let address = middle(address, no_tls).await;
     let error = dialler(credentials(Some(secret), 1)).connect(&address, Service::Peer).await.err().unwrap();
-    assert!(error.to_string().contains("somebody between them"), "{error}");
+    assert!(error.to_string().contains("something between them"), "{error}");
     assert_eq!(heard.load(Ordering::Relaxed), 0);
 }
 
@@ -143,15 +151,15 @@ async fn nodes_of_the_version_before_are_spoken_to_and_named_until_that_is_refus
     assert!(is_echoed(&mut dialler(new(2)).connect(&old_one, Service::Peer).await.unwrap()).await);
 
     let credentials = new(3);
-    let peers = credentials.plain_peers.clone();
+    let callers = credentials.callers.clone();
     let (new_one, _) = echo(credentials).await;
     let mut secure = dialler(new(2)).connect(&new_one, Service::Peer).await.unwrap();
-    assert!(is_echoed(&mut secure).await && peers.warning().is_none());
+    assert!(is_echoed(&mut secure).await && callers.names(Lag::Plain).is_empty());
     let mut plain = dialler(old(4)).connect(&new_one, Service::Peer).await.unwrap();
     assert!(is_echoed(&mut plain).await);
-    assert!(peers.warning().unwrap().contains("controller 4"), "{:?}", peers.warning());
+    assert!(callers.names(Lag::Plain).concat().contains("controller 4"), "{:?}", callers.names(Lag::Plain));
     drop(plain);
-    until("nobody speaks plain text", async || peers.warning().is_none()).await;
+    until("nobody speaks plain text", async || callers.names(Lag::Plain).is_empty()).await;
 
     let (strict, _) = echo(new(5).refusing_plain()).await;
     assert!(dialler(old(4)).connect(&strict, Service::Peer).await.is_err());
@@ -172,10 +180,10 @@ async fn each_service_is_for_those_that_it_concerns() {
     assert!(dialler(worker(&secret, "one")).connect(&one, Service::Worker).await.is_ok(), "its own health");
     let a_controller = dialler(credentials(Some(secret.clone()), 2));
     assert!(a_controller.connect(&one, Service::Worker).await.is_ok());
-    says(a_controller.connect(&one, Service::Peer).await.err().unwrap(), "somebody else answers at this address: chrono-flow:worker/one");
+    says(a_controller.connect(&one, Service::Peer).await.err().unwrap(), "another node has this address: chrono-flow:worker/one");
     let to_workers = a_controller.to(Service::Worker);
     assert!(to_workers.dial_worker(&one, &WorkerId("one".into())).await.is_ok());
-    says(to_workers.dial_worker(&one, &WorkerId("two".into())).await.err().unwrap(), "somebody else");
+    says(to_workers.dial_worker(&one, &WorkerId("two".into())).await.err().unwrap(), "another node");
 }
 
 #[tokio::test]
@@ -202,23 +210,84 @@ async fn a_companys_own_authority_says_who_is_who_until_its_word_expires() {
     assert!(expired.to_string().contains("certificate"), "{expired}");
     let by_secret = dialler(credentials(Some(secret(SECRET)), 2));
     assert!(by_secret.connect(&address, Service::Peer).await.is_err());
+    // Without a secret, plain text proves nothing, and is refused.
+    let stranger = || Credentials::before_tls(None, Name::Controller(2));
+    assert!(dialler(stranger()).connect(&address, Service::Peer).await.is_err());
+    let (plain, _) = echo(stranger()).await;
+    assert!(dialler(of(2, 2, 4000).unwrap()).connect(&plain, Service::Peer).await.is_err());
     let wrong = of(2, 3, 4000).err().unwrap().to_string();
     assert!(wrong.contains("chrono-flow:controller/2"), "{wrong}");
 }
 
-/// Dials with the certificate that an authority gave to `uri`, and says to be controller 1.
-async fn pretend(address: &str, authority: &Authority, uri: &str) -> io::Result<()> {
-    let provider = Arc::new(crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap().dangerous();
-    let config = config.with_custom_certificate_verifier(Arc::new(Anybody)).with_client_cert_resolver(shown(authority, uri));
-    let stream = TcpStream::connect(address).await?;
-    let mut stream = TlsConnector::from(Arc::new(config)).connect("nobody".try_into().unwrap(), stream).await?;
-    let hello = Hello { cluster: None, from: Name::Controller(1), service: Service::Worker };
-    Ok(dial(&mut stream, None, &hello).await?)
+#[tokio::test]
+async fn nodes_talk_while_the_secret_is_replaced_whichever_of_both_they_have() {
+    const NEW: &str = "another secret of the cluster";
+    let (old, both, new) = (secret(SECRET), secret(&format!("{NEW}\nold: {SECRET}\n")), secret(NEW));
+    let node = |secret: &Arc<ClusterSecret>, id| credentials(Some(secret.clone()), id);
+    let (of_old, of_both, of_new) = (node(&old, 1), node(&both, 2), node(&new, 3));
+    let callers = of_both.callers.clone();
+    let [at_old, at_both, at_new] = [echo(of_old.clone()).await.0, echo(of_both.clone()).await.0, echo(of_new.clone()).await.0];
+    let talk = async |from: &Arc<Credentials>, to: &str| dialler(from.clone()).connect(to, Service::Peer).await;
+    assert!(talk(&of_both, &at_old).await.is_ok() && talk(&of_both, &at_new).await.is_ok());
+    assert!(talk(&of_new, &at_both).await.is_ok() && callers.names(Lag::OldSecret).is_empty());
+    assert!(talk(&of_old, &at_new).await.is_err() && talk(&of_new, &at_old).await.is_err());
+    let mut stream = talk(&of_old, &at_both).await.unwrap();
+    assert!(
+        is_echoed(&mut stream).await && callers.names(Lag::OldSecret).concat().contains("controller 1"),
+        "{:?}",
+        callers.names(Lag::OldSecret)
+    );
+
+    // Removing the old secret closes all connections that used it. Only nodes with the new one can connect again.
+    of_both.renew(&node(&new, 2));
+    assert!(!is_echoed(&mut stream).await);
+    assert!(talk(&of_old, &at_both).await.is_err());
+    of_old.renew(&node(&both, 1));
+    assert!(talk(&of_old, &at_both).await.is_ok() && talk(&of_new, &at_old).await.is_ok());
 }
 
-fn shown(authority: &Authority, uri: &str) -> Arc<Shown> {
-    Shown::fixed(authority.node(uri).unwrap()).unwrap()
+#[tokio::test]
+async fn a_worker_shows_its_invitation_to_nobody_but_the_cluster_that_has_made_it() {
+    let authority = Authority::of_nodes(SECRET.as_bytes()).key();
+    let guest = || Credentials::invited(WorkerId("w".into()), vec![authority], None).unwrap();
+    let (right, _) = echo(credentials(Some(secret(SECRET)), 2)).await;
+    let (impostor, heard) = echo(credentials(Some(secret("a secret of another cluster")), 2)).await;
+    let (plain, overheard) = echo(Credentials::before_tls(None, Name::Controller(2))).await;
+    let refused = dialler(guest()).connect(&impostor, Service::Join).await.err().unwrap().to_string();
+    assert!(refused.contains("the cluster that this invitation is for"), "{refused}");
+    assert!(dialler(guest()).connect(&plain, Service::Join).await.is_err());
+    for service in [Service::Controller, Service::Peer, Service::PeerSnapshots, Service::Worker] {
+        assert!(dialler(guest()).connect(&right, service).await.is_err(), "{service:?}");
+    }
+    let flips = |is_up: bool, bytes: &mut [u8]| {
+        bytes[bytes.len() - 1] ^= u8::from(!is_up);
+        true
+    };
+    assert!(dialler(guest()).connect(&middle(right, flips).await, Service::Join).await.is_err());
+    assert_eq!((heard.load(Ordering::Relaxed), overheard.load(Ordering::Relaxed)), (0, 0));
+}
+
+/// A caller with this certificate that trusts every server.
+fn caller(certified: Certified) -> TlsConnector {
+    let provider = Arc::new(crypto::ring::default_provider());
+    let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap().dangerous();
+    let config = config.with_custom_certificate_verifier(Arc::new(Anybody)).with_client_cert_resolver(Shown::fixed(certified).unwrap());
+    TlsConnector::from(Arc::new(config))
+}
+
+/// Claims to be controller 1.
+async fn is_accepted(address: &str, caller: &TlsConnector) -> bool {
+    let stream = TcpStream::connect(address).await.expect("the node listens");
+    stream.set_nodelay(true).unwrap();
+    let Ok(mut stream) = caller.connect("nobody".try_into().unwrap(), stream).await else { return false };
+    dial(&mut stream, None, &Hello { cluster: None, from: Name::Controller(1), service: Service::Worker }).await.is_ok()
+}
+
+/// Sends these bytes. Returns whether the node keeps the connection, as it does with a member.
+async fn stays_open(address: &str, bytes: &[u8]) -> bool {
+    let mut stream = TcpStream::connect(address).await.expect("the node listens");
+    let _ = stream.write_all(bytes).await;
+    tokio::time::timeout(Duration::from_secs(30), stream.read_to_end(&mut Vec::new())).await.is_err()
 }
 
 #[derive(Debug)]
@@ -256,32 +325,55 @@ impl ServerCertVerifier for Anybody {
     }
 }
 
-/// What a flood of refused connections may add to a worker's memory.
+/// How much memory a flood of refused connections may use.
 const GROWTH_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
-/// `CHRONO_FLOW_STRANGERS` has them come in greater number.
+/// `CHRONO_FLOW_STRANGERS` sets a higher number.
 #[tokio::test(flavor = "multi_thread")]
-async fn no_foreign_or_borrowed_certificate_is_accepted_however_many_come() {
+async fn no_foreign_expired_replayed_or_malformed_connection_is_accepted_however_many_come() {
+    const NAME: &str = "chrono-flow:controller/1";
     let mut process = Process::start().await;
     let ours = Authority::of_nodes(SECRET.as_bytes());
-    let foreign = Authority::of_nodes(b"a secret of another cluster");
-    let of_the_api = Authority::of_api(SECRET.as_bytes());
-    pretend(&process.address, &ours, "chrono-flow:controller/1").await.expect("the test speaks the protocol");
+    let valid_until = |until| {
+        let (private, public) = new_node_key().unwrap();
+        Certified { chain: vec![ours.node_with_key(&[NAME], &public, until).unwrap()], key: private.try_into().unwrap() }
+    };
+    let day = Duration::from_secs(86_400);
+    let member = caller(valid_until(SystemTime::now() + day));
+    let strangers = [
+        Authority::of_nodes(b"a secret of another cluster").node(NAME).unwrap(),
+        Authority::of_api(SECRET.as_bytes()).node(NAME).unwrap(),
+        ours.node("chrono-flow:controller/2").unwrap(),
+        ours.node("chrono-flow:worker/w").unwrap(),
+        ours.node("chrono-flow:controller/1/").unwrap(),
+        valid_until(SystemTime::now() - day),
+    ]
+    .map(caller);
+    let proxy = Proxy::new(process.address.clone()).await;
+    let recording = proxy.record();
+    assert!(is_accepted(&proxy.address, &member).await, "the test speaks the protocol");
+    let replay = recording.lock().unwrap().concat();
+
     let before = process.resident();
-    let number = std::env::var("CHRONO_FLOW_STRANGERS").map_or(500, |text| text.parse::<usize>().unwrap());
-    for _ in 0..number / 5 {
-        let attempts = tokio::join!(
-            pretend(&process.address, &foreign, "chrono-flow:controller/1"),
-            pretend(&process.address, &of_the_api, "chrono-flow:controller/1"),
-            pretend(&process.address, &ours, "chrono-flow:controller/2"),
-            pretend(&process.address, &ours, "chrono-flow:worker/w"),
-            pretend(&process.address, &ours, "chrono-flow:controller/1/"),
+    let number = std::env::var("CHRONO_FLOW_STRANGERS").map_or(2_000, |text| text.parse::<usize>().unwrap());
+    for round in 0..number / 10 {
+        // Changes the random bytes of the first message (RFC 8446, 4.1.2), or its type.
+        let changed = |place: usize| {
+            let mut bytes = replay.clone();
+            bytes[place] ^= (round % 255 + 1) as u8;
+            bytes
+        };
+        let texts = [replay.clone(), changed(11 + round % 32), changed(5), vec![0xff; 512]];
+        let (accepted, open) = tokio::join!(
+            join_all(strangers.iter().map(|stranger| is_accepted(&process.address, stranger))),
+            join_all(texts.iter().map(|bytes| stays_open(&process.address, bytes))),
         );
-        let attempts = <[io::Result<()>; 5]>::from(attempts);
-        assert!(attempts.iter().all(Result::is_err), "{attempts:?}");
+        assert!(!accepted.contains(&true) && !open.contains(&true), "{accepted:?} {open:?}");
     }
-    pretend(&process.address, &ours, "chrono-flow:controller/1").await.expect("members are still let in");
+    assert!(is_accepted(&process.address, &member).await, "members are still let in");
     let grown = process.resident().saturating_sub(before);
+    println!("{number} connections were refused. Memory grew by {grown} bytes, and the log has {} lines", process.log().lines().count());
+    assert!(!process.log().contains("Received a "), "the warnings of rustls have no limit");
     assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes");
     process.is_well();
     process.stop().await;

@@ -1,5 +1,4 @@
-//! The 2,800 cases that came with the design: what an independent evaluator says (`agreed`), and what the two rules of our own
-//! change (`rule`).
+//! 2,800 cases: the results of an independent implementation (`agreed`), and those that our two additional rules change (`rule`).
 
 use crate::{at, fires, parse};
 

@@ -1,4 +1,4 @@
-//! What is said of clock changes, compared with the fires around them. The same expression in UTC tells which times it names.
+//! Compares the descriptions of clock changes with the fires around them. The same expression in UTC shows the scheduled times.
 
 use chrono_flow::model::UnixMs;
 use chrono_flow::schedule::Schedule;
@@ -13,13 +13,13 @@ fn fires(schedule: &Schedule, from: UnixMs, to: UnixMs) -> Vec<UnixMs> {
     std::iter::successors(schedule.next_after(from - 1), |fire| schedule.next_after(*fire)).take_while(|fire| *fire < to).collect()
 }
 
-/// How much a zone's clock is ahead of UTC.
+/// How far a zone's clock is ahead of UTC.
 fn offset_ms(zone: &str, at: UnixMs) -> i64 {
     let zone = jiff::tz::TimeZoneDatabase::bundled().get(zone).unwrap();
     i64::from(zone.to_offset(jiff::Timestamp::from_millisecond(at.0).unwrap()).seconds()) * 1_000
 }
 
-/// The change of a zone's clock within this hour, if there is one: when, and the offsets before and after.
+/// The clock change of a zone in this hour, if there is one: its instant, and the offsets before and after.
 fn change_within(zone: &str, hour: UnixMs) -> Option<(UnixMs, i64, i64)> {
     if offset_ms(zone, hour - 1) == offset_ms(zone, hour + HOUR_MS - 1) {
         return None;
@@ -47,13 +47,13 @@ fn a_change_is_told_if_and_only_if_the_fires_around_it_show_it() {
         let (zone, (change, before, after)) = *random.pick(&changes);
         let (schedule, readings) = (parse(&text, zone).unwrap(), parse(&text, "UTC").unwrap());
         let told = schedule.clock_changes(change - 1_000, 1).into_iter().find(|told| told.at == change);
-        // The times that the clock skips or shows twice, and the fires that come of them.
+        // The times that are skipped or happen twice, and their fires.
         let span = (after - before).abs();
         let named = fires(&readings, change + before.min(after), change + before.max(after));
         let context = format!("{text} in {zone} at {change}: {told:?}, {named:?}");
         let words = told.map(|told| told.in_words).unwrap_or_default();
         if words.is_empty() {
-            // Without the change, the same instants would have come.
+            // The instants without the clock change.
             let undisturbed: Vec<UnixMs> =
                 fires(&readings, change + before, change + before + span).iter().map(|at| *at - before).collect();
             assert!(named.is_empty() || fires(&schedule, change, change + span) == undisturbed, "{context}");

@@ -1,13 +1,13 @@
-//! The daylight-saving rules, as tables: what a job of each class does where the clock jumps.
+//! Tables for daylight-saving time: the fires of each kind of job around clock changes.
 //!
-//! Interval jobs (hour field with a star, or all 24 hours) fire whenever the clock shows a matching time. Wall-clock jobs fire once
-//! for each time they name: after a gap that swallows it, and on the first pass of a repeated hour.
+//! Interval jobs (the hour field begins with a star, or has all 24 hours) fire whenever the clock shows a matching time. Wall-clock jobs
+//! fire once for each scheduled time: after the gap if it is skipped, and at the first occurrence if it happens twice.
 
 use chrono_flow::model::UnixMs;
 
 use crate::{at, fires, parse};
 
-/// (what, zone, expression, looked at from, the fires that follow)
+/// Description, zone, expression, start, and the following fires.
 type Row = (&'static str, &'static str, &'static str, &'static str, &'static [&'static str]);
 
 #[track_caller]
@@ -15,7 +15,7 @@ fn assert_rows(rows: &[Row]) {
     for (what, zone, expression, from, expected) in rows {
         let schedule = parse(expression, zone).unwrap_or_else(|error| panic!("{expression}: {error}"));
         assert_eq!(fires(&schedule, at(from), expected.len()), *expected, "{what}: `{expression}` in {zone}");
-        // From any instant within, the rest of the same fires follows.
+        // From any instant in between, the remaining fires are the same.
         for (n, fire) in expected.iter().enumerate() {
             let just_before = at(fire) - 1;
             assert_eq!(fires(&schedule, just_before, expected.len() - n), expected[n..], "{what}: from just before {fire}");
@@ -133,7 +133,7 @@ fn a_whole_hour_skipped_and_repeated() {
     ]);
 }
 
-/// H does not begin with a star: wall-clock, unless it covers all hours.
+/// H does not begin with a star, so the job is a wall-clock job, unless H covers all hours.
 #[test]
 fn h_in_the_hour_field_is_wall_clock() {
     let zone = "Europe/Berlin";
@@ -144,7 +144,7 @@ fn h_in_the_hour_field_is_wall_clock() {
     ]);
 }
 
-/// Lord Howe shifts by half an hour: 2026-04-05 02:00 → 01:30 (2026-04-04T15:00Z), 2026-10-04 02:00 → 02:30 (2026-10-03T15:30Z).
+/// Lord Howe changes by half an hour: 2026-04-05 02:00 → 01:30 (2026-04-04T15:00Z), 2026-10-04 02:00 → 02:30 (2026-10-03T15:30Z).
 #[test]
 fn half_an_hour_skipped_and_repeated() {
     let zone = "Australia/Lord_Howe";
@@ -170,8 +170,8 @@ fn half_an_hour_skipped_and_repeated() {
     ]);
 }
 
-/// Where the clock jumps at midnight, a day has no 00:00, or two: Beirut 2026-03-29 00:00 → 01:00 (2026-03-28T22:00Z),
-/// Santiago 2026-04-05 00:00 → 23:00 (03:00Z) and 2026-09-06 00:00 → 01:00 (04:00Z).
+/// If the clock changes at midnight, a day has no 00:00 or two: Beirut 2026-03-29 00:00 → 01:00 (2026-03-28T22:00Z), Santiago 2026-04-05
+/// 00:00 → 23:00 (03:00Z) and 2026-09-06 00:00 → 01:00 (04:00Z).
 #[test]
 fn midnight_skipped_and_repeated() {
     assert_rows(&[
@@ -214,10 +214,10 @@ fn midnight_skipped_and_repeated() {
     ]);
 }
 
-/// Dublin's winter time is the daylight saving (negative), Troll shifts by two hours, Samoa skipped all of 2011-12-30,
-/// Casablanca shifts around Ramadan, and Nuuk, for which jiff reports a fold on 2023-10-28, had none.
+/// Dublin has negative daylight saving in winter, Troll changes by two hours, Samoa skipped 2011-12-30, Casablanca changes around Ramadan,
+/// and Nuuk had no repeated hour on 2023-10-28, although jiff reports one.
 #[test]
-fn the_odd_ones() {
+fn unusual_time_zones() {
     assert_rows(&[
         ("Dublin's gap", "Europe/Dublin", "30 1 * * *", "2026-03-28T12:00:00Z", &["2026-03-29T01:00:00Z", "2026-03-30T00:30:00Z"]),
         ("Dublin's fold", "Europe/Dublin", "30 1 * * *", "2026-10-24T12:00:00Z", &["2026-10-25T00:30:00Z", "2026-10-26T01:30:00Z"]),

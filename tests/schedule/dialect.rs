@@ -1,11 +1,11 @@
-//! What each form of the dialect means, said by an equal expression in plainer form or by the fires themselves.
+//! Tests of the syntax: each form is compared with a simpler expression, or with the expected fires.
 
 use chrono_flow::model::UnixMs;
 use chrono_flow::schedule::{Schedule, seed};
 
 use crate::{at, fires, parse};
 
-/// Instants to look from: an ordinary one, a leap day's eve, the end of a year.
+/// The start instants: a normal one, the day before a leap day, and the end of a year.
 const FROM: [&str; 3] = ["2026-03-03T10:20:30Z", "2028-02-28T23:59:59Z", "2026-12-31T23:59:30Z"];
 
 fn assert_same(one: &str, other: &str) {
@@ -129,10 +129,10 @@ fn two_day_fields_without_a_star_combine_by_or_and_with_a_star_by_and() {
     assert_eq!(first_days("0 0 */3 * FRIL"), ["09-25", "12-25", "05-28", "06-25", "12-31"]);
     assert_eq!(first_days("0 0 L * */2"), ["10-31", "12-31", "01-31", "02-28", "07-31"]);
     assert_eq!(first_days("0 0 H(1-1) * FRI"), ["09-01", "09-04", "09-11", "09-18", "09-25"]);
-    // All days by name, without a star: the OR with it holds on every day.
+    // A field with all days but without a star matches every day, and so does the OR with it.
     assert_eq!(first_days("0 0 13 * 0-6"), ["09-01", "09-02", "09-03", "09-04", "09-05"]);
     assert_eq!(first_days("0 0 1-31 * FRI"), ["09-01", "09-02", "09-03", "09-04", "09-05"]);
-    // A star somewhere behind the first item is not a star of crontab(5).
+    // A star after the first item does not count as a star of crontab(5).
     assert_eq!(first_days("0 0 5,*/2 * FRI"), ["09-01", "09-03", "09-04", "09-05", "09-07"]);
 }
 
@@ -153,7 +153,7 @@ fn day_rules_find_their_days() {
     assert_eq!(days("0 0 * * friL"), ["01-30", "02-27", "03-27", "04-24", "05-29", "06-26"]);
     assert_eq!(days("0 0 * * MON#1"), ["01-05", "02-02", "03-02", "04-06", "05-04", "06-01"]);
     assert_eq!(days("0 0 * * 4#5"), ["01-29", "04-30", "07-30", "10-29", "12-31", "04-29"]);
-    // A rule and a plain field: OR.
+    // A rule and a normal field are combined by OR.
     assert_eq!(days("0 0 1 * FRI#2"), ["01-09", "02-01", "02-13", "03-01", "03-13", "04-01"]);
 }
 
@@ -201,7 +201,7 @@ fn the_zone_comes_from_the_prefix_or_the_job_and_else_is_utc() {
     assert_eq!(noon("TZ=Etc/UTC 0 12 * * *", Some("UTC")).1, "2026-07-01T12:00:00Z");
 }
 
-/// FNV-1a's published test vectors, and places that must never move: jobs keep them in every version.
+/// The official test vectors of FNV-1a, and values that must never change, because existing jobs depend on them.
 #[test]
 fn h_is_frozen() {
     assert_eq!(seed(""), 0xcbf2_9ce4_8422_2325);
@@ -219,7 +219,7 @@ fn h_is_frozen() {
     assert_eq!(first("Date Printer", "0 H(9-17) * * *"), "2026-01-01T16:00:00Z");
 }
 
-/// The values that one field of a schedule takes over many job names.
+/// The values of one field for many job names.
 fn places(text: &str, part: impl Fn(&str) -> u32) -> std::collections::BTreeSet<u32> {
     let names = (0..500).map(|n| format!("job {n}"));
     names
@@ -237,13 +237,13 @@ fn h_spreads_over_the_whole_field_and_keeps_to_its_range() {
     assert_eq!(places("H * * * *", |fire| number(&fire[14..16])), all(0, 59));
     assert_eq!(places("0 H * * *", |fire| number(&fire[11..13])), all(0, 23));
     assert_eq!(places("H 0 0 * * *", |fire| number(&fire[17..19])), all(0, 59));
-    // Plain H leaves out the days that some months lack.
+    // Plain H leaves out days that some months don't have.
     assert_eq!(places("0 0 H 2 *", |fire| number(&fire[8..10])), all(1, 28));
     assert_eq!(places("0 0 1 H *", |fire| number(&fire[5..7])), all(1, 12));
     assert_eq!(places("0 0 * * H", |fire| number(&fire[8..10])), all(2, 8));
     assert_eq!(places("H(10-12) * * * *", |fire| number(&fire[14..16])), all(10, 12));
     assert_eq!(places("0 0 1 h(Nov-jan) *", |fire| number(&fire[5..7])), [1, 11, 12].into());
-    // Looked at from minute 0, exclusive: what lies at 0 shows as 15.
+    // The search begins after minute 0, so a job at minute 0 appears as 15.
     assert_eq!(places("H/15 * * * *", |fire| number(&fire[14..16])), all(1, 15));
     assert_eq!(places("H(30-59)/10 * * * *", |fire| number(&fire[14..16])), all(30, 39));
 }
@@ -262,13 +262,13 @@ fn h_with_a_step_keeps_the_step_and_stands_in_lists() {
     assert_eq!(fires(&schedule, at("2026-01-01T00:00:00Z"), 2), ["2026-01-01T00:30:00Z", "2026-01-01T01:00:00Z"]);
 }
 
-/// Two fields of one job are placed independently: no line such as minute = hour.
+/// The fields of a job are independent, so there is no pattern such as minute = hour.
 #[test]
 fn h_places_fields_independently() {
     let names = (0..500).map(|n| format!("job {n}"));
     let pairs: std::collections::BTreeSet<String> = names
         .map(|name| fires(&Schedule::parse("H H * * *", None, seed(&name), UnixMs(0)).unwrap(), at("2026-01-01T00:00:00Z"), 1).remove(0))
         .collect();
-    // 500 draws from 1,440 places leave about 423 different ones.
+    // 500 random choices among 1,440 values give about 423 different ones.
     assert!(pairs.len() > 390, "{}", pairs.len());
 }

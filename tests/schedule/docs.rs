@@ -1,4 +1,4 @@
-//! docs/schedules.md keeps its word: what it shows parses, and what it says of daylight saving is so.
+//! Tests that the examples in docs/schedules.md are valid, and that its statements about daylight-saving time are right.
 
 use chrono_flow::model::UnixMs;
 use chrono_flow::schedule::Schedule;
@@ -7,7 +7,7 @@ use crate::{at, parse};
 
 const PAGE: &str = include_str!("../../docs/schedules.md");
 
-/// The expressions in the first column of the page's tables.
+/// The expressions in the first column of the tables.
 fn expressions() -> Vec<&'static str> {
     let cells = PAGE.lines().filter_map(|line| line.strip_prefix("| `")?.split_once('`')).map(|(code, _)| code);
     cells.filter(|code| !code.starts_with('"')).collect()
@@ -40,7 +40,7 @@ fn words_are_what_the_page_says() {
 
 #[test]
 fn the_days_of_changing_clocks_are_as_the_page_says() {
-    // Berlin's 29 March and 25 October, midnight to midnight.
+    // 29 March and 25 October in Berlin, from midnight to midnight.
     let days = [("2026-03-28T22:59:59Z", "2026-03-29T21:59:59Z"), ("2026-10-24T21:59:59Z", "2026-10-25T22:59:59Z")];
     for (text, spring, autumn) in [
         ("30 2 * * *", 1, 1),

@@ -1,4 +1,4 @@
-//! Every refusal names its part, points at its column, repeats what was found and says what is allowed.
+//! Tests of error messages: each names the part, the column, the wrong text, and what is allowed.
 
 use chrono_flow::model::UnixMs;
 use chrono_flow::schedule::Schedule;
@@ -75,7 +75,7 @@ fn a_step_that_means_nothing_is_refused_with_what_would_do_it() {
 }
 
 #[test]
-fn day_rules_say_what_they_take() {
+fn errors_of_day_rules_name_the_allowed_values() {
     let dom = "day-of-month";
     let dow = "day-of-week";
     for (text, field, column, length, found, allowed) in [
@@ -99,7 +99,7 @@ fn day_rules_say_what_they_take() {
 }
 
 #[test]
-fn h_says_what_it_takes() {
+fn errors_of_h_name_the_allowed_values() {
     let forms = "H, H/n or H(a-b), with a and b in the field's range";
     for (text, field, column, length, found, allowed) in [
         ("Hx * * * *", "minute", 1, 2, "Hx", forms),
@@ -120,7 +120,7 @@ fn the_number_of_fields_and_the_words_are_checked() {
     assert_refused("", "schedule", 1, 0, &format!("schedule, column 1: found nothing; allowed: {FIELDS}"));
     assert_refused("* * * *", "schedule", 1, 7, &format!("schedule, column 1: found `* * * *`; allowed: {FIELDS}"));
     assert_refused(" 5 ", "schedule", 2, 1, &format!("schedule, column 2: found `5`; allowed: {FIELDS}"));
-    // Quartz's seventh field, the year.
+    // Quartz has a seventh field for the year.
     assert_refused("0 0 12 1 1 ? 2030", "schedule", 14, 4, &format!("schedule, column 14: found `2030`; allowed: {FIELDS}"));
     assert_refused("0 0 12 1 1 ? 2030 x", "schedule", 14, 6, &format!("schedule, column 14: found `2030 x`; allowed: {FIELDS}"));
     assert_refused("@reboot", "schedule", 1, 7, &format!("schedule, column 1: found `@reboot`; allowed: {WORDS}"));
@@ -158,8 +158,9 @@ fn a_period_is_checked_unit_by_unit() {
 
 #[test]
 fn days_that_never_come_are_refused() {
-    let never =
-        |found: &str| format!("schedule, column 5: found `{found}`; allowed: days that occur: these three fields together never match one");
+    let never = |found: &str| {
+        format!("schedule, column 5: found `{found}`; allowed: a date that exists; these three fields together never match one")
+    };
     for days in ["30 2 *", "31 2,4,6,9,11 *", "30,31 FEB ?", "L-29 2 *", "L-30 2,4 *", "*/31 2 5#5", "LW * */6", "*/3 2 1#5"] {
         assert_refused(&format!("0 0 {days}"), "schedule", 5, days.chars().count(), &never(days));
     }
@@ -167,7 +168,7 @@ fn days_that_never_come_are_refused() {
 
 #[test]
 fn zones_are_checked_where_they_were_given() {
-    let allowed = "a name of the IANA time zone database, such as Europe/Berlin or UTC";
+    let allowed = "an IANA time zone, such as Europe/Berlin or UTC";
     let prefix = "time zone prefix";
     assert_refused("TZ=Mars/X 0 0 * * *", prefix, 4, 6, &format!("{prefix}, column 4: found `Mars/X`; allowed: {allowed}"));
     assert_refused(" CRON_TZ=Local @daily", prefix, 10, 5, &format!("{prefix}, column 10: found `Local`; allowed: {allowed}"));

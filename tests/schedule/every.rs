@@ -1,4 +1,4 @@
-//! `@every`: anchor + k · period.
+//! Tests of `@every`: anchor + k · period.
 
 use chrono_flow::model::UnixMs;
 use chrono_flow::schedule::Schedule;
@@ -13,7 +13,7 @@ fn every(text: &str, anchor: &str) -> Schedule {
 fn fires_are_the_anchor_and_whole_periods_after_it() {
     let schedule = every("@every 1h30m", "2026-01-01T12:00:00.250Z");
     assert_eq!(fires(&schedule, UnixMs::MIN, 2), ["2026-01-01T12:00:00.25Z", "2026-01-01T13:30:00.25Z"]);
-    // Strictly after: the anchor itself doesn't come again.
+    // The anchor itself is not repeated.
     assert_eq!(fires(&schedule, at("2026-01-01T12:00:00.250Z"), 1), ["2026-01-01T13:30:00.25Z"]);
     assert_eq!(fires(&schedule, at("2026-01-01T13:30:00.249Z"), 1), ["2026-01-01T13:30:00.25Z"]);
     assert_eq!(fires(&schedule, at("2026-02-01T00:00:00Z"), 1), ["2026-02-01T00:00:00.25Z"]);

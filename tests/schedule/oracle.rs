@@ -1,9 +1,8 @@
-//! A random comparison against croner 4, which was written by others.
+//! Random comparison with croner 4, an independent implementation.
 //!
-//! croner is asked for readings of the wall clock only. The two rules that we see differently are accounted for: where a day field
-//! begins with a star, croner gets its `+`, which combines the day fields by AND; and readings become instants here, by our rules,
-//! from jiff's ambiguity API, which the product doesn't use. Forms that croner doesn't know (wrapping ranges, `n/step`) it gets
-//! as lists of values.
+//! Only clock readings come from croner. There are two differences: if a day field begins with a star, croner needs its `+` to combine the
+//! day fields by AND. And this test converts readings to instants by our rules, with jiff's ambiguity functions, which the program itself
+//! does not use. Forms that croner does not support (ranges over the end of a field, `n/step`) are converted to lists.
 
 use std::fmt::Write;
 
@@ -17,16 +16,16 @@ use jiff::{Timestamp, civil};
 use crate::parse;
 use crate::random::{Random, cases, seed};
 
-/// How many fires of each case are compared.
+/// How many fires are compared in each case.
 const FIRES: usize = 5;
 
-/// Readings taken from croner for one case: those of two days, each second, for zones that changed their date.
+/// Maximum number of readings from croner in one case: every second of two days, for zones that skipped a day.
 const READINGS_MAX: usize = 200_000;
 
 const DAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 const MONTHS: [&str; 12] = ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 
-/// One expression, as we write it and as croner gets it.
+/// An expression in our syntax and in that of croner.
 struct Pair {
     ours: String,
     theirs: String,
@@ -43,7 +42,7 @@ fn plain(text: impl Into<String>) -> FieldCase {
     FieldCase { theirs: text.clone(), ours: text }
 }
 
-/// A value as a number or, at times, as a name.
+/// A value as a number or sometimes as a name.
 fn value(random: &mut Random, value: i64, names: &[&str], first: i64) -> String {
     let at = usize::try_from(value - first).ok().and_then(|at| names.get(at));
     match at {
@@ -53,7 +52,7 @@ fn value(random: &mut Random, value: i64, names: &[&str], first: i64) -> String 
 }
 
 fn item(random: &mut Random, (min, max): (i64, i64), names: &[&str]) -> FieldCase {
-    // croner counts 0 to 7 in the week; wrapping ranges have seven days.
+    // croner numbers the days of the week from 0 to 7. Ranges over the end have seven days.
     let length = if max == 7 { 7 } else { max - min + 1 };
     let from = random.within(min, max);
     match random.within(0, 9) {
@@ -68,7 +67,7 @@ fn item(random: &mut Random, (min, max): (i64, i64), names: &[&str]) -> FieldCas
             let step = if kind < 8 { 1 } else { random.within(1, length.min(9)) };
             let span = if from <= to { to - from + 1 } else { to % 7 + length - from % 7 + 1 };
             let span = if from <= to || max == 7 { span } else { to - from + length + 1 };
-            // Seven and Sunday's zero are one day, so that 7-2 begins with Sunday and 7-0 is Sunday alone.
+            // Seven and zero are both Sunday. So 7-2 begins with Sunday, and 7-0 is only Sunday.
             let (start, span) = if max == 7 && from == 7 && to < 7 { (0, to + 1) } else { (from, span) };
             let wrap = |value: i64| if max == 7 { value % 7 } else { (value - min) % length + min };
             let list: Vec<String> = (start..start + span).step_by(step as usize).map(|value| wrap(value).to_string()).collect();
@@ -118,7 +117,7 @@ fn pair(random: &mut Random) -> Pair {
     let minute = field(random, (0, 59), &[], 30);
     let hour = field(random, (0, 23), &[], 40);
     let (day, month, weekday) = (day_of_month(random), field(random, (1, 12), &MONTHS, 60), day_of_week(random));
-    // croner counts only a lone star as one; ours is any field that begins with one.
+    // For croner, only a single star counts as a star. Here, any field that begins with one does.
     let and = if day.ours.starts_with('*') || weekday.ours.starts_with('*') { "+" } else { "" };
     let second = second.as_ref().map_or(("", "0"), |second| (&second.ours, &second.theirs));
     let ours = format!("{} {} {} {} {} {}", second.0, minute.ours, hour.ours, day.ours, month.ours, weekday.ours);
@@ -129,7 +128,7 @@ fn pair(random: &mut Random) -> Pair {
     Pair { ours, theirs, interval: hour.ours.starts_with('*') || hours.len() == 24 }
 }
 
-/// A moment within a day and a half of one of the zone's changes between 1900 and 2100, or any other.
+/// An instant within a day and a half of a clock change between 1900 and 2100, or any other instant.
 fn moment(random: &mut Random, zone: &TimeZone) -> i64 {
     let any = random.within(-2_200_000_000, 4_100_000_000);
     let next = zone.following(Timestamp::from_second(any).unwrap()).next();
@@ -139,7 +138,7 @@ fn moment(random: &mut Random, zone: &TimeZone) -> i64 {
     }
 }
 
-/// Our rules, from jiff's ambiguity API: the instants that a reading stands for.
+/// Our rules with jiff's ambiguity functions: the instants of a reading.
 fn instants(reading: NaiveDateTime, zone: &TimeZone, interval: bool) -> Vec<i64> {
     let seconds = reading.and_utc().timestamp();
     let civil = civil::DateTime::constant(1970, 1, 1, 0, 0, 0, 0) + jiff::SignedDuration::from_secs(seconds);
@@ -149,7 +148,7 @@ fn instants(reading: NaiveDateTime, zone: &TimeZone, interval: bool) -> Vec<i64>
         AmbiguousOffset::Fold { before, after } if interval => vec![at(before), at(after)],
         AmbiguousOffset::Fold { before, .. } => vec![at(before)],
         AmbiguousOffset::Gap { .. } if interval => vec![],
-        // The reading with the offset of before lies after the jump: the last change up to there is the jump.
+        // With the offset before the change, the reading is after the change. So the last change before it is the right one.
         AmbiguousOffset::Gap { before, .. } => {
             let after = Timestamp::from_second(at(before) + 1).unwrap();
             vec![zone.preceding(after).next().expect("a gap comes of a change").timestamp().as_second()]
@@ -157,9 +156,9 @@ fn instants(reading: NaiveDateTime, zone: &TimeZone, interval: bool) -> Vec<i64>
     }
 }
 
-/// The next fires after `from` as croner's readings give them.
+/// The next fires after `from`, according to croner's readings.
 fn expected(cron: &Cron, zone: &TimeZone, interval: bool, from: i64) -> Vec<i64> {
-    // Back by what the clock was changed, so that a second pass and the fire for a gap are not missed.
+    // Begins earlier by the size of the clock change, so that repeated readings and the fire for a gap are included.
     let mut reading = jiff_reading(zone, from) - TimeDelta::seconds(changed_nearby(zone, from));
     let mut fires = Vec::new();
     for _ in 0..READINGS_MAX {
@@ -168,7 +167,7 @@ fn expected(cron: &Cron, zone: &TimeZone, interval: bool, from: i64) -> Vec<i64>
         fires.extend(instants(next, zone, interval).into_iter().filter(|fire| *fire > from));
         fires.sort_unstable();
         fires.dedup();
-        // Instants come in the order of their readings, but for what a change of the clock nearby mixes.
+        // Instants have the order of their readings, except near a clock change.
         if let Some(last) = fires.get(FIRES - 1)
             && jiff_reading(zone, *last) + TimeDelta::seconds(changed_nearby(zone, *last)) <= reading
         {
@@ -180,7 +179,7 @@ fn expected(cron: &Cron, zone: &TimeZone, interval: bool, from: i64) -> Vec<i64>
     panic!("{READINGS_MAX} readings do not settle the next {FIRES} fires");
 }
 
-/// By how many seconds the clock changes in all within two days of an instant.
+/// The total clock change within two days of an instant, in seconds.
 fn changed_nearby(zone: &TimeZone, instant: i64) -> i64 {
     let at = |instant: i64| Timestamp::from_second(instant).unwrap();
     let changes = zone.following(at(instant - 172_800)).take_while(|change| change.timestamp() <= at(instant + 172_800));
@@ -199,7 +198,7 @@ fn random_expressions_fire_as_croner_says_with_our_two_rules() {
     let cases = cases(1_500);
     let mut random = Random::new(seed);
     let database = TimeZoneDatabase::bundled();
-    // Nuuk: jiff's ambiguity API reports a fold that never was.
+    // Leaves out Nuuk, for which jiff reports a repeated hour that did not exist.
     let zones: Vec<String> = database
         .available()
         .map(|name| name.to_string())
@@ -214,7 +213,8 @@ fn random_expressions_fire_as_croner_says_with_our_two_rules() {
         let from = moment(&mut random, &zone);
         let told = format!("case {case} of CHRONO_FLOW_SEED={seed} CHRONO_FLOW_CASES={cases}: `{}` in {name} from {from}", pair.ours);
         let Ok(schedule) = parse(&pair.ours, name) else {
-            // Only what never fires may be refused: croner must find nothing either. A year far from a leap day shows it, soon.
+            // Only expressions that never fire may be refused, so croner must not find a fire either. A year without a leap day nearby
+            // shows this quickly.
             let cron = parser.parse(&pair.theirs).unwrap_or_else(|error| panic!("{told}: {error}"));
             let error = parse(&pair.ours, name).unwrap_err();
             assert!(error.to_string().contains("never match"), "{told}: {error}");

@@ -1,5 +1,4 @@
-//! What holds for every text and every instant: nothing panics or runs away, fires only go forward, and the three ways of asking
-//! for fires speak of the same ones.
+//! Properties of all texts and instants: there is no panic and no endless loop, fires only move forward, and all functions agree on them.
 
 use chrono_flow::model::UnixMs;
 use chrono_flow::schedule::{Schedule, seed as name_seed};
@@ -10,7 +9,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
 use crate::random::{cases, seed};
 
-/// Runs a property with the suite's seed; a failure shows the smallest input that breaks it.
+/// Checks a property with the seed of the suite. A failure prints the smallest input.
 fn check<S: Strategy>(usual_cases: u32, strategy: &S, property: impl Fn(S::Value) -> Result<(), TestCaseError>) {
     let (seed, cases) = (seed(), cases(usual_cases));
     let mut bytes = [0; 32];
@@ -22,7 +21,7 @@ fn check<S: Strategy>(usual_cases: u32, strategy: &S, property: impl Fn(S::Value
     }
 }
 
-/// Text that looks like an expression, right or wrong.
+/// Valid or invalid text that looks like an expression.
 fn cron_like() -> impl Strategy<Value = String> {
     let atom = prop_oneof![
         4 => (0u32..70).prop_map(|n| n.to_string()),
@@ -42,7 +41,7 @@ fn cron_like() -> impl Strategy<Value = String> {
     (prefix, prop_oneof![9 => fields, 1 => words]).prop_map(|(prefix, rest)| prefix.unwrap_or_default() + &rest)
 }
 
-/// Expressions that parse, of all kinds: both classes, all rules, dense and sparse.
+/// Valid expressions of all kinds: interval and wall-clock jobs, all rules, many and few fires.
 fn valid() -> impl Strategy<Value = String> {
     let time = |max: u32| {
         prop_oneof![
@@ -82,7 +81,7 @@ fn zone() -> impl Strategy<Value = String> {
     prop_oneof![prop::sample::select(names), prop::sample::select(ODD).prop_map(str::to_owned)]
 }
 
-/// Any instant, with the calendar's ends and changes of the clock more often than chance has them.
+/// Any instant. The ends of the calendar and clock changes are more frequent than at random.
 fn instant() -> impl Strategy<Value = i64> {
     prop_oneof![
         2 => any::<i64>(),
@@ -92,14 +91,14 @@ fn instant() -> impl Strategy<Value = i64> {
     ]
 }
 
-/// An instant within a day and a half of a change of a zone's clock, in milliseconds.
+/// An instant within a day and a half of a clock change, in milliseconds.
 fn near_change(zone: &str, around_s: i64, shift_s: i64) -> i64 {
     let tz = TimeZoneDatabase::bundled().get(zone).unwrap();
     let change = tz.following(Timestamp::from_second(around_s).unwrap()).next();
     change.map_or(around_s, |change| change.timestamp().as_second() + shift_s) * 1000
 }
 
-/// Whatever the text: an error that points into it, or a schedule that behaves.
+/// Every text gives either an error with a valid position, or a working schedule.
 fn parses_or_points(text: &str, zone: Option<&str>, anchor: i64, instant: i64) -> Result<(), TestCaseError> {
     let schedule = match Schedule::parse(text, zone, name_seed(text), UnixMs(anchor)) {
         Ok(schedule) => schedule,
@@ -113,7 +112,7 @@ fn parses_or_points(text: &str, zone: Option<&str>, anchor: i64, instant: i64) -
     let mut at = UnixMs(instant);
     for _ in 0..4 {
         let Some(fire) = schedule.next_after(at) else {
-            // Only past the last fires of the calendar; the rarest days are 40 years apart.
+            // Only after the last fires of the calendar. The rarest days come every 40 years.
             let is_late = at.0 > UnixMs::MAX.0 - 101 * 366 * 86_400_000;
             prop_assert!(is_late || anchor > UnixMs::MAX.0, "`{text}` ends after {at}");
             break;
@@ -151,7 +150,7 @@ fn valid_expressions_only_go_forward_from_any_instant() {
     });
 }
 
-/// All fires in `(after, to]` by stepping, the plain way.
+/// All fires in `(after, to]`, one after the other.
 fn stepped(schedule: &Schedule, after: UnixMs, to: UnixMs) -> Vec<UnixMs> {
     let mut fires = Vec::new();
     let mut at = after;
@@ -173,7 +172,7 @@ fn counting_and_the_last_fires_agree_with_stepping_over_changes_of_the_clock() {
             Ok(schedule) => schedule,
             Err(_) => return Ok(()),
         };
-        // Dense schedules are stepped over a shorter span.
+        // For schedules with many fires, the range is shorter.
         let mut to = after.plus_secs(span_s);
         let is_dense = schedule.last_between(after, to, 5_000).len() == 5_000;
         if is_dense {
@@ -188,7 +187,8 @@ fn counting_and_the_last_fires_agree_with_stepping_over_changes_of_the_clock() {
     });
 }
 
-/// Counting may be cut anywhere: the parts make the whole. So long spans, which can't be stepped, are held to short ones.
+/// The counts of two parts must give the count of the whole. So long ranges, which take too long to step through, are checked by short
+/// ones.
 #[test]
 fn counts_of_parts_add_up_over_the_whole_calendar() {
     check(20, &(valid(), zone(), instant(), instant(), instant()), |(text, zone, a, b, c)| {
@@ -207,10 +207,9 @@ fn counts_of_parts_add_up_over_the_whole_calendar() {
     });
 }
 
-/// A brute-force definition for jobs of whole minutes, independent of stretches, since 1973 when all
-/// offsets are whole minutes: each minute of four days around a change is read
-/// on jiff's clock. An interval job fires where the reading matches; a wall-clock job where it matches for the first time, and at
-/// the first instant after a jump over matching readings.
+/// A simple definition for jobs without seconds, used from 1973 on, when all offsets are whole minutes. It reads each minute of four days
+/// around a change from jiff's clock. An interval job fires at every matching reading. A wall-clock job fires when a reading matches for
+/// the first time, and at the first instant after skipped matching readings.
 #[test]
 fn fires_around_changes_are_those_of_a_minute_by_minute_scan() {
     let hours = prop_oneof![(0..24u32).prop_map(|h| vec![h]), (0..24u32, 0..24u32).prop_map(|(a, b)| vec![a.min(b), a.max(b)])];
@@ -248,11 +247,11 @@ fn fires_around_changes_are_those_of_a_minute_by_minute_scan() {
     });
 }
 
-/// A month of an every-second job: counted, and its end taken, without stepping through 2.7 million fires.
+/// A month of a job that runs every second: counts it and finds its end, without stepping through 2.7 million fires.
 #[test]
 fn a_month_of_seconds_is_counted_exactly() {
     for (text, count) in [("* * * * * *", 31 * 86_400), ("* * * * * MON-FRI", 22 * 86_400), ("* * 9-16 * * *", 31 * 8 * 3_600)] {
-        // March 2026 in Berlin lacks an hour, which an interval job loses.
+        // March 2026 in Berlin has one hour less, and so does an interval job.
         let schedule = Schedule::parse(text, Some("Europe/Berlin"), 0, UnixMs(0)).unwrap();
         let (after, to): (UnixMs, UnixMs) = ("2026-02-28T22:59:59Z".parse().unwrap(), "2026-03-31T21:59:59Z".parse().unwrap());
         let lost = if text.starts_with("* * * * * *") { 3_600 } else { 0 };
@@ -261,7 +260,7 @@ fn a_month_of_seconds_is_counted_exactly() {
     }
 }
 
-/// 100,000 of them fit into a few megabytes; engines hold that many.
+/// Engines have up to 100,000 schedules in memory, which then need a few megabytes.
 #[test]
 fn a_schedule_is_small() {
     assert!(size_of::<Schedule>() <= 80, "{} bytes", size_of::<Schedule>());

@@ -1,17 +1,17 @@
-//! Seeded randomness: the same numbers on every machine, other ones on request.
+//! Random numbers from a seed, equal on every machine.
 //!
-//! `CHRONO_FLOW_SEED` chooses other cases than the suite's own, `CHRONO_FLOW_CASES` multiplies their number; a failure prints both.
+//! `CHRONO_FLOW_SEED` selects other cases, and `CHRONO_FLOW_CASES` multiplies their number. A failure prints both.
 
 use std::env;
 
-/// The suite's seed.
+/// The seed of the suite.
 const SEED: u64 = 20_261_123;
 
 pub fn seed() -> u64 {
     env::var("CHRONO_FLOW_SEED").map_or(SEED, |text| text.parse().expect("CHRONO_FLOW_SEED is a number"))
 }
 
-/// How many cases to try: the suite's number, or the one asked for.
+/// How many cases to test, multiplied by `CHRONO_FLOW_CASES`.
 pub fn cases(usual: u32) -> u32 {
     env::var("CHRONO_FLOW_CASES").map_or(usual, |text| text.parse().expect("CHRONO_FLOW_CASES is a number"))
 }
@@ -32,7 +32,7 @@ impl Random {
         x ^ (x >> 31)
     }
 
-    /// From `from` to `to`, both included.
+    /// From `from` to `to`, inclusive.
     pub fn within(&mut self, from: i64, to: i64) -> i64 {
         from + (self.next() % (to - from + 1) as u64) as i64
     }

@@ -1,4 +1,4 @@
-//! What is checked of workers as it happens, and of everything once the faults are over.
+//! The checks of the simulation: those of workers at each step, and the final ones after all faults.
 
 use chrono_flow::agent::runs::{Ended, Launch};
 use chrono_flow::model::JobId;
@@ -7,47 +7,46 @@ use crate::history::plain;
 use crate::sim::Sim;
 use crate::users::DELETED;
 
-/// What the faults left behind, of which a rule says how long it may last.
+/// Remaining effects of the faults that a rule allows for some time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Aftermath {
     #[default]
     Nothing,
-    /// A clock was off, or had been: it counts as bad for 10 s more (PROTOCOL H2).
+    /// A clock was wrong, and counts as bad for another 10 s (PROTOCOL H2).
     Clocks,
-    /// No worker had a session, and nobody knew yet that the ways were whole again: what was asked over them is waited for.
+    /// No worker had a session. Requests from before the end of the faults must time out first.
     Sessions,
 }
 
-/// What a history came to.
+/// The result of a history.
 #[derive(Clone, Copy, Debug, Default)]
-#[allow(dead_code)] // all of it is printed
+#[allow(dead_code)] // Everything is printed.
 pub struct Outcome {
     pub digest: u32,
     pub fires: u64,
     pub starts: u64,
     pub packets: u64,
     pub simulated_ms: u64,
-    /// From the end of the faults to a leader.
+    /// From the end of the faults until there is a leader.
     pub leader_ms: u64,
-    /// From there until the store has caught up.
+    /// From then until the database is up to date.
     pub recorded_ms: u64,
-    /// From there until a job that was made then is in the ledger.
+    /// From then until a new job is in the ledger.
     pub taken_ms: u64,
-    /// From there on the longest silence of that job, which fires every second.
+    /// The longest pause of that job, which fires every second.
     pub silence_ms: u64,
     pub aftermath: Aftermath,
 }
 
 impl Sim {
-    /// A worker has obeyed a leader of this ledger and term.
+    /// A worker has accepted an order from a leader of this ledger and term.
     pub fn obeyed(&mut self, index: usize, leader: (u64, u64)) {
         let highest = self.terms.entry(index).or_default();
         assert!(*highest <= leader, "worker {index} obeys a leader of ledger and term {leader:?}, and has heard one of {highest:?}");
         *highest = leader;
     }
 
-    /// Once a pause or a deletion was answered with nothing pending, nothing of the job starts (PROTOCOL B5), except what somebody asks
-    /// for, of a paused one.
+    /// After a pause or a deletion with no pending runs, nothing of the job starts (PROTOCOL B5), except manual runs of a paused job.
     pub fn check_is_on(&self, launch: &Launch) {
         let is_cancelled = self.users.answers.lock().unwrap().cancelled.contains(&launch.run);
         assert!(!is_cancelled, "run {} starts, and it was said to be cancelled", launch.run);
@@ -64,7 +63,7 @@ impl Sim {
         assert!(!is_off, "run {} of job {job} starts, and it was said that nothing of it will (revision {off:?})", launch.run);
     }
 
-    /// A session opens beside no other process of its name whose lease is not out by its own clock (PROTOCOL C1).
+    /// When a session opens, the lease of every other process with the same name must have lapsed on its own clock (PROTOCOL C1).
     pub fn check_rivals(&mut self) {
         for (name, data_dir) in std::mem::take(&mut self.witness.opened) {
             for rival in self.workers.iter().filter(|it| it.name == name && it.data_dir != data_dir && it.agent.is_some()) {
@@ -74,7 +73,7 @@ impl Sim {
         }
     }
 
-    /// The store has what a worker lets go of.
+    /// The database must have every run that a worker forgets.
     pub fn forgot(&self, ended: &Ended) {
         if ended.spooled_bytes == 0 {
             return;
@@ -84,7 +83,7 @@ impl Sim {
         assert!(is_there, "run {}: its worker has let go of its output, and the store doesn't have it", ended.run);
     }
 
-    /// What the ledger has left is in the store, and nothing else. What a backup has undone is gone for good.
+    /// The database has exactly the rows that the ledger created, except those that a restored backup has removed.
     pub fn check_history(&self) {
         let store = self.store.lock().unwrap();
         for (id, (index, row)) in self.witness.history.rows.iter().filter(|(id, _)| !store.undone.contains(id)) {
@@ -104,7 +103,7 @@ impl Sim {
         }
     }
 
-    /// The store has the jobs as the ledger has them.
+    /// The database has the same jobs as the ledger.
     pub fn check_jobs(&self) {
         let ledger = &self.witness.ledger;
         let of_ledger = ledger.jobs_after(JobId(0)).map(|job| (job.head().id, job.head().revision, job.text()));

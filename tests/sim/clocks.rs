@@ -1,4 +1,4 @@
-//! The wall clock of one node over the boot time that all share: it can be off, drift and jump.
+//! The wall clock of a node, based on the common boot time. It can be wrong, run at a wrong speed, and jump.
 
 use std::sync::{Arc, Mutex};
 
@@ -38,17 +38,17 @@ impl NodeClock {
         (self.drift_ppm, self.drifts_since_ms) = (ppm, now_ms);
     }
 
-    /// Right again.
+    /// Sets the clock to the true time.
     pub fn set_right(&mut self, now_ms: u64) {
         (self.offset_ms, self.drift_ppm, self.drifts_since_ms) = (0, 0, now_ms);
     }
 
-    /// By how much it is ahead of the true time.
+    /// How far it is ahead of the true time.
     pub fn ahead_ms(&self, now_ms: u64) -> i64 {
         self.wall(now_ms).since(DAY + now_ms as i64)
     }
 
-    /// What the node's own code reads from now on.
+    /// Sets the clock that the node's own code reads.
     pub fn show(&self, now_ms: u64) {
         *self.shown.lock().unwrap() = Moment { boot_ms: now_ms, wall: self.wall(now_ms) };
     }

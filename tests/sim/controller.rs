@@ -1,4 +1,4 @@
-//! A controller: the real consensus node, engine and recorder, each let go on by hand.
+//! A controller: the real consensus node, engine and recorder, driven step by step.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use chrono_flow::consensus::{Applied, Failure, Handle, Limits, NodeConfig, Propo
 use chrono_flow::engine::api::Engine;
 use chrono_flow::engine::clock::Reading;
 use chrono_flow::engine::core::Settings;
-use chrono_flow::engine::driver::{self, EngineConfig, EngineHandle, Machine, Parts, Request, Shared, Surroundings, Todo, Turns};
+use chrono_flow::engine::driver::{self, EngineConfig, EngineHandle, Machine, Parts, Request, SharedLedger, Surroundings, Todo, Turns};
 use chrono_flow::ledger::{Ledger, Reply};
 use chrono_flow::model::{ClusterId, NodeId};
 use chrono_flow::shutdown::Shutdown;
@@ -27,21 +27,21 @@ use crate::tasks::Tasks;
 
 pub const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(7));
 pub const SKEW_MS: i64 = 500;
-/// What a clock that is believed can be off by: the limit, half the longest round trip of a sample, and what the others are off by.
+/// How much a good clock can be ahead: the clock limit, half the longest round trip of a sample, and the difference of the other clocks.
 const AHEAD_MS_MAX: i64 = SKEW_MS + 500 + 100;
-/// In histories of a store that stops; else deciding is to go on.
+/// A low limit, for histories with a database that stops. In other histories, deciding should continue.
 pub const FEW_UNRECORDED: u64 = 60;
 const MANY_UNRECORDED: u64 = 2_000;
-/// Large decisions go in parts.
+/// Larger decisions are split into parts.
 const FATES_MAX: usize = 4;
 
-/// What the state machine of a node was given.
+/// The inputs of a node's state machine.
 pub enum Seen {
     Applied { index: u64, term: u64, entry: Vec<u8> },
     Restored,
 }
 
-/// The ledger's machine, watched.
+/// The ledger's state machine, with a record of its inputs.
 struct Watched {
     machine: Machine,
     seen: Arc<Mutex<Vec<Seen>>>,
@@ -73,19 +73,19 @@ pub struct Controller {
     pub life: Option<Life>,
     pub paused_until_ms: u64,
     pub restarts_at_ms: Option<u64>,
-    /// What came while it was paused.
+    /// Messages that arrived during a pause.
     pub arrivals: VecDeque<Packet>,
     pub config: NodeConfig,
     pub store: Client,
     pub unrecorded_max: u64,
-    /// Its clock may be wrong and be believed: most of them are.
+    /// Its clock may be wrong without being noticed, because most clocks are.
     pub is_clock_excused: bool,
 }
 
 pub struct Life {
     stepper: Stepper<Watched, MemoryDisk, Outside>,
     pub node: Handle<Vec<Reply>>,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SharedLedger>,
     pub engine: EngineHandle,
     turns: Turns,
     inbox: mpsc::Receiver<Request>,
@@ -95,7 +95,7 @@ pub struct Life {
     links: Links,
     works: Vec<(u64, Work)>,
     wakes_at_ms: u64,
-    /// The loop is held up, as a busy machine does.
+    /// The main loop is delayed until then, as on a busy machine.
     lags_until_ms: u64,
     pub seen: Arc<Mutex<Vec<Seen>>>,
     random: Random,
@@ -130,7 +130,7 @@ impl Controller {
         Reading { wall: self.clock.wall(now_ms), boot_ms: now_ms as i64 }
     }
 
-    /// The `number` of this life differs from all others'.
+    /// `number` must be unique among all starts.
     pub fn start(&mut self, now_ms: u64, number: u64, mut random: Random) -> Result<(), Failure> {
         self.clock.show(now_ms);
         let (machine, shared) = Machine::new();
@@ -152,6 +152,7 @@ impl Controller {
             settings: Settings { lookahead_ms: 2_000, skew_ms_max: SKEW_MS, unrecorded_max: self.unrecorded_max, fates_max: FATES_MAX },
             history_days: 30,
             history_runs: 1_000_000,
+            notify: Default::default(),
         };
         let Parts { handle, turns, inbox, background } = driver::assemble(engine_config, surroundings, Shutdown::default());
         let mut tasks = Tasks::default();
@@ -196,7 +197,7 @@ impl Controller {
         due.into_iter().flatten().min().map(|due_ms| due_ms.max(self.paused_until_ms))
     }
 
-    /// Takes in what has arrived.
+    /// Processes messages that have arrived.
     pub fn take_in(&mut self) {
         while let Some(packet) = self.arrivals.pop_front() {
             if let Some(life) = &mut self.life {
@@ -205,7 +206,7 @@ impl Controller {
         }
     }
 
-    /// Lets everything go on that can.
+    /// Lets all parts continue.
     pub fn pump(&mut self, now_ms: u64) -> Result<(), Failure> {
         self.clock.show(now_ms);
         let reading = self.reading(now_ms);
@@ -256,7 +257,7 @@ impl Life {
         }
     }
 
-    /// What the node's thread would do.
+    /// The work of the node's thread.
     fn step_node(&mut self, now_ms: u64) -> Result<bool, Failure> {
         for (_, work) in self.works.extract_if(.., |(due_ms, _)| *due_ms <= now_ms).collect::<Vec<_>>() {
             self.stepper.done(work.run());
@@ -272,7 +273,7 @@ impl Life {
         Ok(true)
     }
 
-    /// What the driver's loop would do.
+    /// The work of the driver's loop.
     fn step_loop(&mut self, now: Reading) -> bool {
         let now_ms = now.boot_ms as u64;
         if now_ms < self.lags_until_ms {

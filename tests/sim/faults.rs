@@ -1,4 +1,4 @@
-//! What goes wrong: one thing at a time, two at once, and a few combinations that the rules of the protocol are there for.
+//! The faults: single ones, two at a time, and some combinations that the rules of the protocol are for.
 
 use std::collections::BTreeSet;
 
@@ -59,7 +59,7 @@ pub enum Trouble {
 
 use Trouble::*;
 
-/// Each as often as it is here.
+/// A fault that occurs several times here is more frequent.
 const TROUBLES: [Trouble; 35] = [
     BadWeather,
     Delays,
@@ -97,10 +97,10 @@ const TROUBLES: [Trouble; 35] = [
     KillsGuardian,
     RestoresStore,
 ];
-/// A machine that stands still as a whole excuses what its guardian can't do: not in every history.
+/// Pausing a whole machine can make runs overlap, so it happens only in some histories.
 const PAUSES_MACHINES_EVERY: u64 = 3;
 
-/// Those that come only where they are looked for.
+/// Faults that occur only if a test asks for them.
 const PLOTS: [Trouble; 13] = [
     StartsByAnotherTime,
     SetsClockWhileAsking,
@@ -117,13 +117,13 @@ const PLOTS: [Trouble; 13] = [
     TogglesMuch,
 ];
 
-/// All that can go wrong.
+/// All faults.
 pub fn kinds() -> BTreeSet<Trouble> {
     TROUBLES.into_iter().chain(PLOTS).chain([PausesMachine]).collect()
 }
 
 impl Trouble {
-    /// How often it comes where it is looked for: what lasts long needs others that are well meanwhile.
+    /// How often a fault occurs if a test asks for it. Long faults need undisturbed times in between.
     fn percent(self) -> u64 {
         match self {
             LeaderSleeps => 10,
@@ -136,7 +136,7 @@ impl Trouble {
 impl Sim {
     pub fn some_node(&mut self) -> NodeId {
         let ids: Vec<NodeId> = self.controllers.keys().copied().collect();
-        // Leaders are worth more.
+        // Prefers the leader.
         let leader = self.leader().filter(|_| self.random.chance(40));
         leader.unwrap_or_else(|| self.random.pick(&ids))
     }
@@ -157,7 +157,7 @@ impl Sim {
         }
     }
 
-    /// What comes next, and the seed of all that is drawn for it: what comes after it doesn't depend on it.
+    /// The next fault, and a seed for its random choices. So later faults don't depend on it.
     fn next_trouble(&mut self) -> (Trouble, u64) {
         let random = &mut self.troubles;
         let any = if self.seed.is_multiple_of(PAUSES_MACHINES_EVERY) && random.chance(5) { PausesMachine } else { random.pick(&TROUBLES) };
@@ -290,7 +290,7 @@ impl Sim {
         self.crash(id, loss, restarts_at_ms);
     }
 
-    /// At a sync, before it has an effect.
+    /// The power fails at a sync, before it has an effect.
     fn cut_power_at_a_write(&mut self) {
         let id = self.some_node();
         let syncs = self.random.below(12);
@@ -317,7 +317,7 @@ impl Sim {
         self.worker_is_down(index, at_ms);
     }
 
-    /// SIGSTOP of the agent; its guardian goes on.
+    /// Pauses the agent. Its guardian continues.
     fn pause_worker(&mut self) {
         let index = self.some_worker();
         self.workers[index].agent_paused_until_ms = self.later(30_000);
@@ -329,7 +329,7 @@ impl Sim {
         self.workers[index].was_machine_paused = true;
     }
 
-    /// One controller's clock at a time: with two of three wrong, the majority is.
+    /// Only one controller's clock can be wrong at a time. If two of three were wrong, they would be the majority.
     pub fn is_a_clock_off(&self) -> bool {
         self.mends.values().flatten().any(|mend| matches!(mend, Mend::Clock(Place::Controller(_))))
     }
@@ -355,7 +355,7 @@ impl Sim {
 
     fn worker_clock_trouble(&mut self) {
         let index = self.some_worker();
-        // By no controller's jump: where the others can't be heard, two wrong clocks that agree can't be told from right ones.
+        // Not the jumps of controllers: if two wrong clocks agree and no others can be heard, nothing shows that they are wrong.
         let jump_ms = self.random.pick(&[-3_610_000, -5_000, 300, 5_000, 3_610_000]);
         self.workers[index].clock.jump(jump_ms);
         let at = self.later(20_000);
@@ -387,7 +387,7 @@ impl Sim {
         self.mend_at(at, Mend::CutOff(id));
     }
 
-    /// ENOSPC: the node stops, and comes back when there is room.
+    /// ENOSPC: the node stops, and restarts when there is space.
     fn fill_disk(&mut self) {
         let id = self.some_node();
         self.controllers[&id].disk.set_broken(Some(28));
@@ -402,7 +402,7 @@ impl Sim {
         self.mend_at(at, Mend::Spool(index));
     }
 
-    /// The leader is stopped, and a worker hears of no other: when it goes on, whatever it says counts no more (PROTOCOL C3).
+    /// The leader is paused, and a worker hears no other. When the leader continues, its messages must have no effect (PROTOCOL C3).
     pub fn leader_sleeps_over_its_lease(&mut self) {
         let Some(leader) = self.leader() else { return };
         let index = self.some_worker();
@@ -415,13 +415,13 @@ impl Sim {
         }
     }
 
-    /// A worker is stopped between a heartbeat and its answer, and then cut off: what it reads when it goes on is old (PROTOCOL C3).
+    /// A worker is paused between a heartbeat and its answer, and then disconnected. When it continues, the answer is old (PROTOCOL C3).
     fn worker_sleeps_at_its_beat(&mut self) {
         let index = self.some_worker();
         self.workers[index].sleeps_at_next_beat_ms = Some(9_000 + self.random.below(5_000));
     }
 
-    /// The worker has gone to sleep: from soon on it is cut off.
+    /// The worker is paused. Soon it is disconnected, too.
     pub fn cut_sleeping_worker(&mut self, index: usize) {
         let until_ms = self.now_ms + 30_000 + self.random.below(10_000);
         for id in self.controllers.keys().copied().collect::<Vec<_>>() {
@@ -429,7 +429,8 @@ impl Sim {
         }
     }
 
-    /// A worker is heard by the leader alone, and then another one leads, which has not heard of it for long (PROTOCOL C4).
+    /// Only the leader hears a worker. Then another controller becomes the leader, and has not heard the worker for a long time (PROTOCOL
+    /// C4).
     fn hears_only_the_old_leader(&mut self) {
         let Some(leader) = self.leader() else { return };
         let (index, until_ms) = (self.some_worker(), self.now_ms + 25_000 + self.random.below(10_000));
@@ -441,7 +442,7 @@ impl Sim {
         self.mend_at(at_ms, Mend::Leader(leader));
     }
 
-    /// A worker's machine is started anew, and its process once more before it has a session: what the journal lacks, it lacks still
+    /// A worker's machine reboots, and its process restarts again before it has a session. The journal must still count as incomplete
     /// (PROTOCOL E1).
     fn reboots_twice(&mut self) {
         let (index, until_ms) = (self.some_worker(), self.now_ms + 2_500);
@@ -453,7 +454,7 @@ impl Sim {
         self.mend_at(self.now_ms + 1_500, Mend::Restart(index));
     }
 
-    /// SIGTERM; a second one, perhaps. It comes back.
+    /// Sends SIGTERM, and sometimes a second one. The worker returns.
     fn drain_worker(&mut self) {
         let (index, drain_ms) = (self.some_worker(), self.random.pick(&[0, 2_000, 8_000, 30_000]));
         self.workers[index].ask_to_stop(drain_ms);
@@ -463,7 +464,7 @@ impl Sim {
         }
     }
 
-    /// A worker comes back with an empty disk, soon or late (PROTOCOL C1).
+    /// A worker returns with an empty disk, soon or late (PROTOCOL C1).
     fn wipe_worker(&mut self) {
         let index = self.some_worker();
         let at_ms = self.later(25_000);
@@ -471,7 +472,7 @@ impl Sim {
         self.worker_is_down(index, at_ms);
     }
 
-    /// A second process comes that has the name of the first worker, and another disk (PROTOCOL C1). The first one may be cut off.
+    /// A second process starts with the name of the first worker and another disk (PROTOCOL C1). The first one may be disconnected.
     fn start_rival(&mut self) {
         if self.workers[RIVAL].agent.is_some() || self.workers[RIVAL].restarts_at_ms.is_some() {
             return;
@@ -488,7 +489,7 @@ impl Sim {
         }
     }
 
-    /// The guardian is killed: alone, or with its agent.
+    /// The guardian is killed, alone or with its agent.
     fn kill_guardian(&mut self) {
         let (index, with_agent) = (self.some_worker(), self.random.chance(50));
         if self.workers[index].agent.is_none() {

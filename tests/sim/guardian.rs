@@ -1,4 +1,4 @@
-//! A worker's guardian and the processes that it holds, in virtual time: what `agent::guardian` promises, and no more.
+//! A simulated guardian with its processes, in virtual time. It has exactly the guarantees of `agent::guardian`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -29,26 +29,26 @@ pub struct Process {
     pub launch: Arc<Launch>,
     ends_at_ms: i64,
     exit: Exit,
-    /// Children outlive the main process by so much.
+    /// How long children outlive the main process.
     lingers_ms: i64,
     kill_at_ms: Option<i64>,
     ignores_term: bool,
     has_exited: bool,
 }
 
-/// All times are the machine's BOOTTIME.
+/// All times are the BOOTTIME of the machine.
 pub struct Guardian {
     orders: VecDeque<(i64, Order)>,
     pub notices: VecDeque<(i64, Notice)>,
     permit_end_ms: i64,
     lease_end_ms: i64,
     is_lease_end_handled: bool,
-    /// It was killed: what it held goes on, and nobody is told.
+    /// It was killed. Its processes continue, and nobody is notified.
     pub is_dead: bool,
     pub processes: BTreeMap<Token, Process>,
 }
 
-/// A process that began to live.
+/// A process that has started.
 pub struct Started {
     pub launch: Arc<Launch>,
     pub epoch: Epoch,
@@ -68,7 +68,7 @@ impl Default for Guardian {
     }
 }
 
-/// What a command does: "milliseconds, percent of failures, bytes of output".
+/// Parses a command: duration in milliseconds, percentage of failures, bytes of output.
 pub fn habit(command: &str) -> [u64; 3] {
     let mut numbers = command.split(' ').map(|number| number.parse().expect("a habit"));
     std::array::from_fn(|_| numbers.next().expect("three numbers"))
@@ -97,7 +97,7 @@ impl Guardian {
         [self.orders.front().map(|(due_ms, _)| *due_ms), lease, processes].into_iter().flatten().min()
     }
 
-    /// Obeys, and lets the time of its processes go on. Answers what has started.
+    /// Follows its orders, and lets its processes continue. Returns those that have started.
     pub fn run(&mut self, boot_ms: i64, random: &mut Random) -> Vec<Started> {
         let mut started = Vec::new();
         if self.is_dead {
@@ -158,7 +158,7 @@ impl Guardian {
         notices.into_iter().for_each(|notice| self.tell(boot_ms, random, notice));
     }
 
-    /// It is killed itself: its children belong to nobody, and do what they have begun.
+    /// The guardian is killed. Its children continue without it.
     pub fn die(&mut self) {
         self.is_dead = true;
         self.orders.clear();
@@ -167,12 +167,12 @@ impl Guardian {
         }
     }
 
-    /// The session may have started something, or may have something alive, up to here.
+    /// Until then, the session may start runs or have running ones.
     pub fn lease_end_ms(&self) -> i64 {
         self.lease_end_ms
     }
 
-    /// The agent has died: nothing that it started lives on.
+    /// The agent has died, so everything that it started is killed.
     pub fn end_everything(&mut self) {
         *self = Guardian::default();
     }
@@ -188,7 +188,7 @@ impl Process {
         Process { launch, ends_at_ms, exit, lingers_ms, kill_at_ms: None, ignores_term: random.chance(25), has_exited: false }
     }
 
-    /// With all its children, by itself.
+    /// Whether the process and all its children have ended by themselves.
     pub fn has_ended(&self, boot_ms: i64) -> bool {
         self.ends_at_ms + self.lingers_ms <= boot_ms
     }

@@ -1,4 +1,4 @@
-//! What the log asked for, and what became of it: revisions of jobs as they came into the ledger, and the rows that the ledger left.
+//! The expected and the real results of the log: the revisions of jobs, and the rows that the ledger created.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,22 +12,22 @@ use crate::clocks::DAY;
 pub struct History {
     revisions: BTreeMap<JobId, Vec<Term>>,
     imported: Vec<Imported>,
-    /// The newest row of each run, with the index that left it.
+    /// The newest row of each run, with its index.
     pub rows: BTreeMap<RunId, (u64, Run)>,
-    /// Runs that were given up as lost, whatever became of them since.
+    /// Runs that were given up as lost, even if their outcome changed later.
     lost: BTreeSet<RunId>,
 }
 
-/// A revision, the instant after which it fires, and the one up to which it does.
+/// A revision with its first and its last instant.
 struct Term {
     job: Job,
     from: UnixMs,
     to: Option<UnixMs>,
 }
 
-/// A row without what may come later: its output.
+/// A row without its output, which may follow later.
 pub fn plain(run: &Run) -> Run {
-    Run { output_truncated: false, output_missing: None, ..run.clone() }
+    Run { output_truncated: false, output_missing: None, decided_at: None, staged_at: None, ..run.clone() }
 }
 
 fn job(id: JobId, revision: u64, created_at: UnixMs, from: UnixMs, definition: &Definition) -> Job {
@@ -54,7 +54,7 @@ impl History {
     fn written(&mut self, change: &Change, at: UnixMs, written: Written) {
         let Written { job: id, revision, effective_from: from, is_changed, .. } = written;
         let terms = self.revisions.entry(id).or_default();
-        // What a repeated request is told happened before.
+        // The reply to a repeated request describes an earlier change.
         if !is_changed || terms.last().is_some_and(|last| last.job.revision >= revision || last.to.is_some()) {
             return;
         }
@@ -72,12 +72,12 @@ impl History {
         if row.state == RunState::Lost {
             self.lost.insert(row.id);
         }
-        // What became of a lost run may be told twice, before either was recorded (PROTOCOL F3); output may come later.
+        // The true outcome of a lost run may be reported twice before it is recorded (PROTOCOL F3). Output may follow later.
         let is_allowed = older.as_ref().is_none_or(|(_, older)| older.state == RunState::Lost || plain(older) == plain(row));
         assert!(is_allowed, "a run that has ended leaves another row: {older:?}, then {row:?}");
     }
 
-    /// The fires that the jobs ask for, each with its revision, from the revisions alone.
+    /// The fires of all jobs with their revisions, calculated from the revisions alone.
     fn expected(&self) -> BTreeSet<(JobId, UnixMs)> {
         let mut expected = BTreeSet::new();
         for term in self.revisions.values().flatten().filter(|term| term.job.spec.is_enabled) {
@@ -104,7 +104,8 @@ impl History {
         format!("{:#?}\n{:#?}", terms.collect::<Vec<_>>(), rows.collect::<Vec<_>>())
     }
 
-    /// Each fire has one fate, and nothing else has one, but for what an `earlier` ledger has decided. Answers how many there were.
+    /// Each fire has exactly one fate, and there are no other runs, except those that an `earlier` ledger has decided. Returns the number
+    /// of fires.
     pub fn check_fates(&self, earlier: &BTreeSet<RunId>) -> usize {
         let expected = self.expected();
         let mut fates: BTreeMap<(JobId, UnixMs), u32> = BTreeMap::new();

@@ -1,28 +1,24 @@
-//! A worker that is asked to stop, step by step as `Agent::drain` and `Agent::stop` do it.
+//! A worker that is asked to stop. Simulates the steps of `Agent::drain` and `Agent::stop`.
 
+use chrono_flow::agent::calls::LEAVE_PATIENCE;
 use chrono_flow::agent::runs::Now;
+use chrono_flow::agent::{DRAIN_GRACE_MS_MAX, DRAIN_MARGIN_MS, DRAIN_OUTPUT_MS, DRAIN_REPORTS_MS};
 
 use crate::worker::Worker;
 
-/// As in `agent`.
-const DRAIN_GRACE_MS_MAX: u64 = 10_000;
-const DRAIN_MARGIN_MS: u64 = 3_000;
-const DRAIN_REPORTS_MS: u64 = 5_000;
-const DRAIN_OUTPUT_MS: u64 = 10_000;
-const LEAVE_PATIENCE_MS: u64 = 3_000;
-/// What the process takes to end.
+/// The time that the process needs to end.
 const END_MS_MAX: u64 = 400;
 
-/// What it waits for, and until which BOOTTIME.
+/// The current step, with its timeout (BOOTTIME).
 #[derive(Clone, Copy)]
 pub enum Leaving {
-    /// Its runs end.
+    /// Waits for the end of its runs.
     Runs(i64),
-    /// Their ends are acknowledged.
+    /// Waits for acknowledgements of their ends.
     Reports(i64),
-    /// The store has their output.
+    /// Waits until the database has their output.
     Output(i64),
-    /// A leader takes the end of the session.
+    /// Waits until a leader closes the session.
     Session(i64),
     /// The process ends.
     Ends(i64),
@@ -38,7 +34,7 @@ impl Leaving {
 }
 
 impl Worker {
-    /// SIGTERM. Runs get so long; a second one ends the process.
+    /// SIGTERM. Runs have this time to finish. A second signal ends the process.
     pub fn ask_to_stop(&mut self, drain_ms: u64) {
         match &self.agent {
             Some(agent) if agent.leaving.is_some() => self.die(),
@@ -51,7 +47,7 @@ impl Worker {
         self.asked_to_stop_ms.is_some() || self.agent.as_ref().is_some_and(|agent| agent.leaving.is_some())
     }
 
-    /// It has said that its session is over.
+    /// Whether it has closed its session.
     pub fn has_left(&self) -> bool {
         let leaving = self.agent.as_ref().and_then(|agent| agent.leaving);
         matches!(leaving, Some(Leaving::Session(_) | Leaving::Ends(_)))
@@ -73,7 +69,7 @@ impl Worker {
                 Leaving::Output(_) if counts.unrecorded == 0 || is_late => match agent.runs.session() {
                     Some(session) => {
                         agent.calls.leave(now, session);
-                        Leaving::Session(in_ms(LEAVE_PATIENCE_MS))
+                        Leaving::Session(in_ms(LEAVE_PATIENCE.as_millis() as u64))
                     }
                     None => Leaving::Ends(in_ms(self.random.below(END_MS_MAX))),
                 },

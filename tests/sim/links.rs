@@ -1,38 +1,37 @@
-//! A leader's links to its workers, as its driver has them: one batch at a time, one call at a time, a connection that is given up when a
-//! call fails.
+//! A leader's links to its workers, as in the driver: one batch at a time, one call at a time, and a connection that closes when a call
+//! fails.
 
 use std::collections::BTreeMap;
 
 use chrono_flow::engine::clock::Reading;
-use chrono_flow::engine::driver::{Answer, Batch, Delivery, LinkEvent};
+use chrono_flow::engine::driver::{CallResult, Delivery, LinkEvent, OrderBatch};
 use chrono_flow::engine::staging::Orders;
 use chrono_flow::ledger::Ledger;
 use chrono_flow::model::SessionId;
+use chrono_flow::rpc::link::Backoff;
 
 use crate::network::{Message, Place};
 
 const CALL_TIMEOUT_MS: u64 = 2_000;
-const BACKOFF_MS_MIN: u64 = 20;
-const BACKOFF_MS_MAX: u64 = 500;
 
 #[derive(Default)]
 pub struct Links {
-    links: BTreeMap<SessionId, Link>,
-    /// Never used twice, by any life of any controller.
+    links: BTreeMap<SessionId, WorkerLink>,
+    /// Unique among all starts of all controllers.
     next: u64,
 }
 
-/// Ledger and term of who sends.
+/// Ledger and term of the sender.
 type Sender = (u64, u64);
 
-struct Link {
+struct WorkerLink {
     worker: usize,
     connection: Option<u64>,
-    waiting: Option<Batch>,
+    waiting: Option<OrderBatch>,
     carried: Option<(Delivery, Sender, Reading)>,
     call: Option<(u64, u64)>,
     rests_until_ms: u64,
-    backoff_ms: u64,
+    backoff: Backoff,
 }
 
 impl Links {
@@ -48,11 +47,18 @@ impl Links {
         self.links.retain(|session, _| ledger.session(*session).is_some());
     }
 
-    /// Takes a batch, if there is room for one.
-    pub fn send(&mut self, batch: Batch) -> Result<(), Orders> {
+    /// Accepts a batch if there is room.
+    pub fn send(&mut self, batch: OrderBatch) -> Result<(), Orders> {
         let worker = batch.session.address.parse().expect("a worker's address is its number");
-        let new =
-            || Link { worker, connection: None, waiting: None, carried: None, call: None, rests_until_ms: 0, backoff_ms: BACKOFF_MS_MIN };
+        let new = || WorkerLink {
+            worker,
+            connection: None,
+            waiting: None,
+            carried: None,
+            call: None,
+            rests_until_ms: 0,
+            backoff: Backoff::default(),
+        };
         let link = self.links.entry(batch.session.id).or_insert_with(new);
         match link.waiting {
             Some(_) => Err(batch.orders),
@@ -63,7 +69,7 @@ impl Links {
         }
     }
 
-    pub fn answered(&mut self, session: SessionId, call: u64, answer: Answer) {
+    pub fn answered(&mut self, session: SessionId, call: u64, answer: CallResult) {
         let Some(link) = self.links.get_mut(&session).filter(|link| link.call.is_some_and(|(of, _)| of == call)) else { return };
         link.call = None;
         if let Some((delivery, ..)) = &mut link.carried {
@@ -72,7 +78,7 @@ impl Links {
     }
 
     pub fn next_due_ms(&self) -> Option<u64> {
-        let due = |link: &Link| match (link.call, &link.carried, &link.waiting) {
+        let due = |link: &WorkerLink| match (link.call, &link.carried, &link.waiting) {
             (Some((_, deadline_ms)), ..) => Some(deadline_ms),
             (None, Some(_), _) => Some(0),
             (None, None, Some(_)) => Some(link.rests_until_ms),
@@ -81,14 +87,14 @@ impl Links {
         self.links.values().filter_map(due).min()
     }
 
-    /// Goes on with what can go on. Answers messages to send, and batches that have come to their end.
+    /// Continues all links. Returns messages to send and finished batches.
     pub fn pump(&mut self, now_ms: u64, skew_ms: i64) -> (Vec<(Place, Message)>, Vec<LinkEvent>) {
         let (mut messages, mut events) = (Vec::new(), Vec::new());
         for (session, link) in &mut self.links {
             if link.call.is_some_and(|(_, deadline_ms)| now_ms >= deadline_ms) {
                 link.call = None;
                 if let Some((delivery, ..)) = &mut link.carried {
-                    delivery.answered(Answer::Failed);
+                    delivery.answered(CallResult::Failed);
                 }
             }
             if link.carried.is_none() && now_ms >= link.rests_until_ms {
@@ -98,7 +104,7 @@ impl Links {
                     .map(|batch| (Delivery::new(*session, batch.stages, batch.orders), (batch.ledger, batch.term), batch.reading));
             }
             let Some((delivery, (ledger, term), reading)) = link.carried.as_mut().filter(|_| link.call.is_none()) else { continue };
-            // The clocks as they were judged: the wall may have been set since.
+            // Uses the clocks as they were judged, because the wall clock may have changed since.
             let wall = reading.wall + (now_ms as i64 - reading.boot_ms);
             if let Some(order) = delivery.next(wall, skew_ms) {
                 self.next += 2;
@@ -111,11 +117,10 @@ impl Links {
             let Some((delivery, ..)) = link.carried.take() else { continue };
             let event = delivery.finish();
             if event.failed.is_empty() {
-                link.backoff_ms = BACKOFF_MS_MIN;
+                link.backoff.reset();
             } else {
                 link.connection = None;
-                link.rests_until_ms = now_ms + link.backoff_ms;
-                link.backoff_ms = (link.backoff_ms * 2).min(BACKOFF_MS_MAX);
+                link.rests_until_ms = now_ms + link.backoff.pause().as_millis() as u64;
             }
             events.push(event);
         }

@@ -1,8 +1,8 @@
-//! The whole cluster in one thread and virtual time: real consensus nodes, ledgers, engines and workers' tables of runs, on disks that
-//! forget, a network that loses, a store that fails and clocks that lie. One seed is one history. What must always be true is checked at
-//! every step; then the faults heal, and what must come true in the end has to.
+//! A simulation of a whole cluster, in one thread and virtual time. It has the real consensus nodes, ledgers, engines and run tables, with
+//! faults of disks, network, database and clocks. Each seed gives one history. Some rules are checked at every step. At the end, all faults
+//! are repaired, and the cluster must work normally.
 //!
-//! Repeat a failing seed with CHRONO_FLOW_SEED; CHRONO_FLOW_TRACE=1 tells its story, CHRONO_FLOW_SHRINK=1 leaves out what it doesn't need.
+//! CHRONO_FLOW_SEED repeats a failing seed, CHRONO_FLOW_TRACE=1 prints its steps, and CHRONO_FLOW_SHRINK=1 removes unnecessary faults.
 
 #[path = "../consensus/disk.rs"]
 #[allow(dead_code)]

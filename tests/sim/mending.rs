@@ -1,4 +1,4 @@
-//! How what went wrong is mended: one thing at its time, or everything at once.
+//! The end of faults: each at its own time, or all at once.
 
 use chrono_flow::model::{JobId, JobSpec, NodeId};
 use chrono_flow::rpc::peer::MembersWish;
@@ -8,7 +8,7 @@ use crate::network::{FAIR, Place};
 use crate::sim::{RIVAL, Sim};
 use crate::store::Kept;
 
-/// Something that is to be mended.
+/// A planned event, usually the end of a fault.
 pub enum Mend {
     Unblock(Place, Place),
     Weather,
@@ -16,29 +16,29 @@ pub enum Mend {
     CutOff(NodeId),
     Disk(NodeId),
     Clock(Place),
-    /// A controller's clock is set by so many milliseconds.
+    /// A controller's clock changes by this many milliseconds.
     SetsClock(NodeId, i64),
     Spool(usize),
-    /// The second process of a name goes, and doesn't come back.
+    /// The second process with the same name stops for good.
     Rival,
-    /// The process is started again.
+    /// The process restarts.
     Restart(usize),
-    /// Another one is to lead.
+    /// Another controller should lead.
     Leader(NodeId),
-    /// This one is to lead.
+    /// This controller should lead.
     LeadsAgain(NodeId),
-    /// A job is written as it was.
+    /// A job gets its old specification back.
     Job(JobId, Box<JobSpec>),
     LargeFrames,
-    /// Somebody pauses a job, or resumes it.
+    /// A job is paused or resumed.
     Toggle,
-    /// All disks of controllers are gone.
+    /// All disks of controllers are lost.
     FoundAnew,
-    /// A controller of a lost ledger writes what it knows.
+    /// A controller of a lost ledger writes to the database.
     OldLedgerWrites(Step, Vec<ChangeRecord>),
-    /// The store is as it was.
+    /// The database gets its old content back.
     Restored(Box<Kept>),
-    /// The disk of the first is exchanged; the second, whose way to it is whole again, lacks entries; the third leads.
+    /// The first gets a new disk. The second lacks entries, and can reach it again. The third leads.
     Wipe([NodeId; 3]),
 }
 
@@ -94,7 +94,7 @@ impl Sim {
         }
     }
 
-    /// Everything is well again from now on.
+    /// Repairs everything.
     pub fn heal(&mut self) {
         for mend in std::mem::take(&mut self.mends).into_values().flatten() {
             self.mend(mend);

@@ -1,4 +1,5 @@
-//! Each deliberate bug is caught within so many histories. A history whose fault is named meets that one at every fourth trouble.
+//! Tests that the simulation finds each deliberate bug within a number of histories. If a fault is named, every fourth fault is of this
+//! kind.
 
 #![cfg(debug_assertions)]
 
@@ -10,7 +11,7 @@ use chrono_flow::mutation::{Mutation, switch};
 use crate::faults::Trouble;
 use crate::suite::live_with;
 
-/// Too rare here: an order must arrive after the next session has begun, over the newest connection. `src/agent/runs/tests.rs` has that.
+/// Too rare here: an order must arrive after the next session has begun, over the newest connection. `src/agent/runs/tests.rs` tests it.
 const CAUGHT_ELSEWHERE: Mutation = Mutation::SessionNotChecked;
 
 fn is_caught(mutation: Mutation, seed: u64, focus: Option<Trouble>) -> bool {
@@ -21,17 +22,17 @@ fn is_caught(mutation: Mutation, seed: u64, focus: Option<Trouble>) -> bool {
 }
 
 fn within(seeds: RangeInclusive<u64>, mutation: Mutation, focus: Option<Trouble>) {
-    // Every catch is a panic: their texts are of no interest here.
+    // Bugs are found by panics, whose messages are not needed here.
     std::panic::set_hook(Box::new(|_| {}));
     let caught = seeds.clone().find(|seed| is_caught(mutation, *seed, focus));
     drop(std::panic::take_hook());
     println!("{mutation:?} (with {focus:?}): caught by seed {caught:?} of {seeds:?}");
     let seed = caught.unwrap_or_else(|| panic!("{mutation:?} was not noticed in the histories {seeds:?}"));
-    live_with(seed, focus); // without it, all is well
+    live_with(seed, focus); // Without the bug, this must succeed.
 }
 
 #[test]
-fn what_a_leader_lost_track_of_is_decided_once() {
+fn fires_are_decided_once_even_if_the_leader_loses_its_proposals() {
     for seed in 1..=8 {
         live_with(seed, Some(Trouble::LosesLargeFrames));
     }
@@ -102,7 +103,7 @@ caught! {
     f1_unguarded_row UnguardedRow within 6 with RecorderStalls;
     f1_stale_ledger_writes StaleLedgerWrites within 12 with LosesLedger;
     f2_recorded_beyond RecordedBeyond within 6;
-    f6_position_not_compared PositionNotCompared within (22 to 24) with RestoresStore;
+    f6_position_not_compared PositionNotCompared within (4 to 5) with RestoresStore;
     g1_wiped_voter_votes WipedVoterVotes within 12 with WipesController;
     h2_clock_not_compared ClockNotCompared within 12 with ControllersClock;
     h2_unproved_is_good UnprovedIsGood within 12 with StartsByAnotherTime;

@@ -1,9 +1,9 @@
-//! Who can reach whom, how long it takes, and what is said. Frames of raft may be lost, doubled and overtaken. Calls go over connections:
-//! in order, each once, or not at all; where the way is cut, what was sent may still arrive once it is whole again.
+//! The network: its disconnections and delays. Raft frames can be lost, duplicated and reordered. Calls use connections: each arrives once
+//! and in order, or not at all. Data from before a disconnection may still arrive after it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow::engine::driver::{Answer, Call};
+use chrono_flow::engine::driver::{Call, CallResult};
 use chrono_flow::model::{NodeId, SessionId};
 use chrono_flow::rpc::peer::{MembersWish, Proposed, Pulse};
 use chrono_flow::rpc::wire::{
@@ -18,7 +18,7 @@ pub enum Place {
     Worker(usize),
 }
 
-/// What a worker asks of a controller.
+/// A call from a worker to a controller.
 pub enum Ask {
     Open(OpenSession),
     Beat(Heartbeat),
@@ -31,11 +31,11 @@ pub enum Told {
     Granted(Result<Grant, Refusal>),
     Reported(Result<ReportAck, Refusal>),
     Closed(Result<(), Refusal>),
-    /// Nobody is there: the connection is refused, or broke.
+    /// The connection was refused or lost.
     Nothing,
 }
 
-/// What a controller asks of its peers, and of workers for output.
+/// A call from a controller to another one, or to a worker for output.
 pub enum PeerAsk {
     Propose(Vec<u8>),
     Members(MembersWish),
@@ -51,23 +51,23 @@ pub enum PeerTold {
     Nothing,
 }
 
-/// `call` names a question among those of its asker.
+/// `call` identifies a call of its sender.
 pub enum Message {
     Frame { bytes: Vec<u8>, is_snapshot: bool },
     Ask { call: u64, ask: Ask },
     Told { call: u64, told: Told },
     Order { call: u64, connection: u64, ledger: u64, term: u64, session: SessionId, order: Call },
-    Done { call: u64, session: SessionId, answer: Answer },
+    Done { call: u64, session: SessionId, answer: CallResult },
     PeerAsk { call: u64, ask: PeerAsk },
     PeerTold { call: u64, told: PeerTold },
 }
 
 impl Message {
-    /// The answer that tells an asker that nobody is there.
+    /// The answer if the receiver is not running.
     fn refused(&self) -> Option<Message> {
         Some(match self {
             Message::Ask { call, .. } => Message::Told { call: *call, told: Told::Nothing },
-            Message::Order { call, session, .. } => Message::Done { call: *call, session: *session, answer: Answer::Failed },
+            Message::Order { call, session, .. } => Message::Done { call: *call, session: *session, answer: CallResult::Failed },
             Message::PeerAsk { call, .. } => Message::PeerTold { call: *call, told: PeerTold::Nothing },
             _ => return None,
         })
@@ -81,7 +81,7 @@ impl Message {
 pub struct Packet {
     pub from: Place,
     pub to: Place,
-    /// The receiver's life that it was sent to.
+    /// The intended start of the receiver.
     pub life: u64,
     pub message: Message,
 }
@@ -90,7 +90,7 @@ pub struct Packet {
 pub struct Weather {
     pub drop_percent: u64,
     pub duplicate_percent: u64,
-    /// Every packet takes so long, and up to so much longer.
+    /// The minimum delay of a packet, and the maximum additional one.
     pub delay_ms_min: u64,
     pub delay_ms_max: u64,
 }
@@ -101,17 +101,17 @@ pub struct Network {
     pub random: Random,
     pub weather: Weather,
     blocked: BTreeSet<(Place, Place)>,
-    /// Where a way is cut and all that was sent arrives once it is whole again.
+    /// Disconnected pairs whose data arrives after the disconnection.
     pub keeps: BTreeSet<(Place, Place)>,
-    /// Raft's frames of more bytes are lost.
+    /// Larger Raft frames are lost.
     pub frame_bytes_max: usize,
-    /// By when it is due, then in the order of sending.
+    /// By arrival time, then in the order of sending.
     under_way: BTreeMap<(u64, u64), Packet>,
     held: Vec<Packet>,
     sent: u64,
-    /// Calls between two places arrive in order.
+    /// Calls between two nodes arrive in order.
     last_due: BTreeMap<(Place, Place), u64>,
-    /// Of everybody who lives.
+    /// The current start of each running node.
     pub lives: BTreeMap<Place, u64>,
 }
 
@@ -188,7 +188,7 @@ impl Network {
     fn enqueue(&mut self, now_ms: u64, packet: Packet) {
         let mut due_ms = now_ms + 1 + self.weather.delay_ms_min + self.random.below(self.weather.delay_ms_max + 1);
         if !packet.message.is_frame() {
-            // A lost segment is sent again, and holds up what comes behind it.
+            // A lost segment is sent again, and delays everything after it.
             if self.random.chance(self.weather.drop_percent) {
                 due_ms += 200;
             }
@@ -204,12 +204,12 @@ impl Network {
         self.under_way.first_key_value().map(|((due_ms, _), _)| *due_ms)
     }
 
-    /// The next packet that is due.
+    /// The next packet that has arrived.
     pub fn deliver(&mut self, now_ms: u64) -> Option<Packet> {
         loop {
             let entry = self.under_way.first_entry().filter(|entry| entry.key().0 <= now_ms)?;
             let packet = entry.remove();
-            // The way was cut while it was under way.
+            // The nodes were disconnected while it was in transit.
             if self.is_blocked(packet.from, packet.to) && packet.message.is_frame() {
                 continue;
             }

@@ -1,4 +1,4 @@
-//! What a controller reaches by calls: its peers, and what workers hold of outputs. Each call is a message that may never be answered.
+//! The outgoing calls of a controller: to other controllers, and to workers for output. A call may never get an answer.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 
 use crate::network::{Message, PeerAsk, PeerTold, Place};
 
-/// Messages that go out, and calls that wait for their answers. Clones are the same.
+/// Outgoing messages, and calls that wait for an answer. Clones share them.
 #[derive(Clone, Default)]
 pub struct Outside(Arc<Mutex<State>>);
 
@@ -101,7 +101,7 @@ impl Spools for Outside {
     }
 }
 
-/// Raft's frames go the same way.
+/// Raft frames are sent in the same way.
 impl Transport for Outside {
     fn send(&mut self, to: NodeId, frame: Vec<u8>, is_snapshot: bool) -> Queued {
         Outside::send(self, Place::Controller(to), Message::Frame { bytes: frame, is_snapshot });

@@ -1,5 +1,5 @@
-//! Troubles in several steps, each of which leads to where one rule of the protocol is all that is left. They come only where they are
-//! looked for.
+//! Faults in several steps. Each leads to a situation in which only one rule of the protocol prevents the failure. They occur only if a
+//! test asks for them.
 
 use chrono_flow::engine::api::JobChange;
 use chrono_flow::ledger::{Change, Command, decode_entry};
@@ -9,20 +9,21 @@ use chrono_flow::store::{ChangeRecord, Step};
 
 use crate::controller::Seen;
 use crate::disk::Loss;
+use crate::faults::Trouble;
 use crate::mending::Mend;
 use crate::network::{Place, Weather};
 use crate::sim::Sim;
 use crate::users::{LONG, QUICK};
 
-/// An append with an entry has more bytes, a heartbeat with a read fewer.
+/// Larger than a heartbeat with a read, and smaller than an append with an entry.
 const SMALL_FRAME_BYTES: usize = 80;
 
-/// What a leader has just applied when it is cut off from its peers, before they hear that it is committed.
+/// The entry that a leader has just applied when it is disconnected. Its peers don't know yet that it is committed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Moment {
     /// A new revision of this job.
     Edit(JobId),
-    /// A run that a worker did not take is free again.
+    /// A run that a worker has declined is free again.
     Refusal,
 }
 
@@ -38,7 +39,7 @@ impl Moment {
 }
 
 impl Sim {
-    /// A job that fires every second, as it should be; none: it will be soon.
+    /// A job that fires every second. None if it does not exist yet, but it will soon.
     fn quick_job(&mut self, start_deadline_s: u32) -> Option<(JobId, JobSpec)> {
         let leader = self.leader()?;
         let name = format!("{QUICK}{start_deadline_s}");
@@ -58,7 +59,7 @@ impl Sim {
         }
     }
 
-    /// Nothing else begins to go wrong before a plot has come to its end.
+    /// Prevents other faults for this time.
     fn alone_for(&mut self, ms: u64) {
         self.troubles_at_ms = self.now_ms + ms;
     }
@@ -72,7 +73,7 @@ impl Sim {
         self.controllers.keys().copied().filter(|id| *id != than).collect()
     }
 
-    /// A worker asks the leader for a session, and is not heard until it has long had one from another leader (PROTOCOL C1).
+    /// A worker's request for a session is delayed until it has a session from another leader (PROTOCOL C1).
     pub fn delay_an_opening(&mut self) {
         let Some(leader) = self.leader() else { return };
         let index = self.some_worker();
@@ -86,8 +87,7 @@ impl Sim {
         self.mend_at(self.now_ms + 20_500, Mend::LeadsAgain(leader));
     }
 
-    /// What a worker has answered to the leader comes to nothing, and another one leads: it says again what was taken back
-    /// (PROTOCOL E1).
+    /// A worker has answered a revoke, but the leader loses this answer. The next leader must get the same answer (PROTOCOL E1).
     pub fn cut_leader_at_an_edit(&mut self) {
         if self.cuts_leader_at.is_some() {
             return;
@@ -97,8 +97,8 @@ impl Sim {
         self.write_job(id, JobSpec { is_enabled: false, ..spec });
     }
 
-    /// Workers take nothing for a moment. When the leader has freed what they declined, another one leads, which has not applied that
-    /// yet (PROTOCOL B1).
+    /// Workers decline runs for a moment. When the leader has freed these runs, another one takes over, and has not applied that yet
+    /// (PROTOCOL B1).
     pub fn cut_leader_at_a_refusal(&mut self) {
         if self.quick_job(30).is_none() || self.cuts_leader_at.is_some() {
             return;
@@ -128,15 +128,15 @@ impl Sim {
         }
     }
 
-    /// Small frames come through and large ones don't: the leader leads on, and loses track of what it has proposed (PROTOCOL B2).
+    /// Only small frames arrive. The leader stays in office, but its proposals are lost (PROTOCOL B2).
     pub fn lose_large_frames(&mut self) {
         if self.quick_job(1).is_none() {
             return;
         }
         self.network.frame_bytes_max = SMALL_FRAME_BYTES;
         self.alone_for(36_000);
-        self.users.next_ms = self.now_ms + 36_000; // a change of a job makes decisions void, too
-        // And some come just then.
+        self.users.next_ms = self.now_ms + 36_000; // A change of a job would also invalidate decisions.
+        // New fires become due at this time.
         for ms in (31_000..36_000).step_by(150) {
             self.mend_at(self.now_ms + ms, Mend::Toggle);
         }
@@ -144,7 +144,7 @@ impl Sim {
         self.mend_at(until_ms, Mend::LargeFrames);
     }
 
-    /// As `LeaderSleeps`, for almost as long as a lease: it wakes up within the last grant that it gave, and could give another one
+    /// Like `LeaderSleeps`, for almost the length of a lease. The leader continues before its last grant ends, and could send another one
     /// (PROTOCOL C3).
     pub fn leader_wakes_late(&mut self) {
         let Some(leader) = self.leader() else { return };
@@ -161,7 +161,7 @@ impl Sim {
         }
     }
 
-    /// A job is switched off and, a moment later, on again: what was taken back stays so.
+    /// A job is paused and resumed a moment later. Runs that were taken back must not start.
     pub fn edit_and_back(&mut self) {
         let Some((id, spec)) = self.quick_job(30) else { return };
         self.write_job(id, JobSpec { is_enabled: false, ..spec.clone() });
@@ -169,8 +169,8 @@ impl Sim {
         self.mend_at(at_ms, Mend::Job(id, Box::new(spec)));
     }
 
-    /// The leader's write of a lost run's row is on its way for long. Meanwhile another one leads, the run's worker comes back, and the row
-    /// says what became of the run (PROTOCOL F1).
+    /// The leader's write of a lost run is delayed. In the meantime, another leader takes over, the worker returns, and the true outcome is
+    /// recorded (PROTOCOL F1).
     pub fn recorder_stalls(&mut self) {
         self.alone_for(45_000);
         let (index, stalls_ms) = (self.some_worker(), 12_000 + self.random.below(8_000));
@@ -180,7 +180,7 @@ impl Sim {
         }
     }
 
-    /// The write is on its way.
+    /// The delayed write has begun.
     pub fn recorder_has_stalled(&mut self) {
         let Some(leader) = self.store.lock().unwrap().stalled.take() else { return };
         self.mend_at(self.now_ms + 500, Mend::Leader(leader));
@@ -191,7 +191,7 @@ impl Sim {
         }
     }
 
-    /// Jobs are paused and resumed all the time, also between the parts of a decision (PROTOCOL B2, B3).
+    /// Jobs are paused and resumed permanently, also between the parts of a decision (PROTOCOL B2, B3).
     pub fn toggle_much(&mut self) {
         for ms in (0..4_000).step_by(7) {
             self.mend_at(self.now_ms + ms, Mend::Toggle);
@@ -200,8 +200,8 @@ impl Sim {
 
     // ---- the ledger and its database
 
-    /// All controllers lose their disks: the cluster begins anew with what the store has (PROTOCOL A5, C7). The store may have been away
-    /// for the last changes.
+    /// All controllers lose their disks. The cluster founds a new ledger from the database (PROTOCOL A5, C7), which may lack the last
+    /// changes.
     pub fn lose_ledger(&mut self) {
         let Some(leader) = self.leader().filter(|_| self.witness.ledger.has_begun()) else { return };
         self.alone_for(12_000);
@@ -225,7 +225,7 @@ impl Sim {
         }
         self.compared.clear();
         (self.has_removed, self.wiped) = (false, None);
-        // One of them may go on without its disk, and write what it knows.
+        // One of them may continue without its disk, and write to the database.
         let old = self.witness.ledger.clone();
         let rows: Vec<ChangeRecord> =
             old.changes().map(|(index, job)| ChangeRecord { ledger_index: index, job: JobRecord::clone(job) }).collect();
@@ -235,16 +235,20 @@ impl Sim {
         self.forget_answers();
     }
 
-    /// A backup of the store is restored, or it loses commits (PROTOCOL F6).
+    /// A backup of the database is restored, or it loses commits (PROTOCOL F6).
     pub fn restore_store(&mut self) {
         let backup = self.store.lock().unwrap().kept.clone();
         let at_ms = self.later(8_000);
         self.mend_at(at_ms, Mend::Restored(Box::new(backup)));
+        if self.focus == Some(Trouble::RestoresStore) {
+            // This change is lost with the restore, unless the recorder notices it.
+            self.toggle();
+        }
     }
 
-    /// All clocks are set ahead together, and right again some seconds later: nobody could have told (PROTOCOL H4).
+    /// All clocks jump forward together, and are right again some seconds later. No comparison can notice this (PROTOCOL H4).
     pub fn set_all_clocks(&mut self) {
-        // So late that what it leaves behind is still there when all is well.
+        // Late enough that its effects remain when everything is repaired.
         if self.is_a_clock_off() || self.witness.were_clocks_wrong || self.now_ms < 55_000 {
             return;
         }
@@ -264,8 +268,8 @@ impl Sim {
         }
     }
 
-    /// A controller's disk is exchanged while another one lacks entries that both of them should know: together they are no majority
-    /// (PROTOCOL G1). Once in a history, and not where members change.
+    /// A controller gets a new disk while another one lacks entries that both had. Together they must not count as a majority (PROTOCOL
+    /// G1). Once in a history, and only if the members don't change.
     pub fn wipe_controller(&mut self) {
         let Some(leader) = self.leader().filter(|_| self.controllers.len() == 3 && self.wiped.is_none()) else { return };
         let mut others = self.others(leader);
@@ -297,7 +301,7 @@ impl Sim {
         }
     }
 
-    /// The member with another disk goes, as an operator has it go who knows.
+    /// Removes the member with the new disk, as an operator should do.
     pub async fn remove_wiped(&mut self) {
         let Some(wiped) = self.wiped else { return };
         for _ in 0..20 {
@@ -308,7 +312,7 @@ impl Sim {
         assert!(!self.members().contains(&wiped), "the wiped member {wiped} could not be removed");
     }
 
-    /// A controller comes back with a clock that was set meanwhile.
+    /// A controller restarts with a changed clock.
     pub fn start_by_another_time(&mut self) {
         if self.is_a_clock_off() {
             return;
@@ -322,7 +326,7 @@ impl Sim {
         self.mend_at(at_ms, Mend::Clock(Place::Controller(id)));
     }
 
-    /// A controller's clock is set while answers to what it has asked the others are long on their way.
+    /// A controller's clock changes while the answers of its peers are delayed.
     pub fn set_clock_while_asking(&mut self) {
         if self.is_a_clock_off() {
             return;

@@ -1,5 +1,5 @@
-//! What a failing history needs to fail: the same seed with kinds of trouble left out, and with a shorter storm. What is left out changes
-//! nothing of what comes else and of what is drawn for it, and moves it by a step of time or so.
+//! Simplifies a failing history: the same seed with fewer kinds of faults, and for a shorter time. Removing a fault does not change the
+//! others, except for a small shift in time.
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -10,21 +10,21 @@ use crate::checks::Outcome;
 use crate::faults::{Trouble, kinds};
 use crate::suite::live_in;
 
-/// How long things go wrong.
+/// How long faults occur.
 const STORM_MS: u64 = 90_000;
-/// Shorter storms that are tried.
+/// Shorter times to try.
 const SHORTER_MS: [u64; 6] = [10_000, 20_000, 30_000, 40_000, 55_000, 70_000];
-/// How long to look for less. Nextest ends a test after 180 s.
+/// How long to simplify. Nextest stops a test after 180 s.
 const PATIENCE: Duration = Duration::from_secs(110);
-/// A failure is told by the first words of its text that have no digit.
+/// Two failures are the same if the first words of their messages are equal. Words with digits are ignored.
 const WORDS_COMPARED: usize = 8;
 
-/// How long things go wrong, and which.
+/// The time and the kinds of faults.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Storm {
     pub ms: u64,
     pub kinds: BTreeSet<Trouble>,
-    /// What goes wrong more often than anything else.
+    /// A kind that occurs more often than the others.
     pub focus: Option<Trouble>,
 }
 
@@ -33,7 +33,7 @@ impl Storm {
         Storm { ms: STORM_MS, kinds: kinds(), focus }
     }
 
-    /// As CHRONO_FLOW_TROUBLES, CHRONO_FLOW_STORM_MS and CHRONO_FLOW_FOCUS say.
+    /// Reads CHRONO_FLOW_TROUBLES, CHRONO_FLOW_STORM_MS and CHRONO_FLOW_FOCUS.
     pub fn of_environment() -> Storm {
         let var = |name: &str| std::env::var(name).ok();
         let mut storm = Storm::with(var("CHRONO_FLOW_FOCUS").map(|name| named(&name)));
@@ -46,7 +46,7 @@ impl Storm {
         storm
     }
 
-    /// What repeats it.
+    /// The command to repeat it.
     fn command(&self, seed: u64) -> String {
         let kinds: Vec<String> = self.kinds.iter().map(|kind| format!("{kind:?}")).collect();
         let focus = self.focus.map_or(String::new(), |focus| format!("CHRONO_FLOW_FOCUS={focus:?} "));
@@ -64,7 +64,7 @@ fn named(name: &str) -> Trouble {
     kinds().into_iter().find(|kind| format!("{kind:?}") == name).unwrap_or_else(|| panic!("there is no trouble {name}"))
 }
 
-/// Lives a history. With CHRONO_FLOW_SHRINK, one that fails is followed by others that do with less.
+/// Runs a history. With CHRONO_FLOW_SHRINK, simplifies a failing one.
 pub fn live(seed: u64, storm: &Storm) -> Outcome {
     if std::env::var_os("CHRONO_FLOW_SHRINK").is_none() {
         return live_in(seed, storm);
@@ -97,7 +97,7 @@ fn words(failure: &Box<dyn Any + Send>) -> Vec<String> {
     words.take(WORDS_COMPARED).map(str::to_owned).collect()
 }
 
-/// Leaves out what it can: first time, then kinds, many at once and ever fewer.
+/// Simplifies a history: first the time, then the kinds of faults, many at once and then fewer.
 fn smallest(mut storm: Storm, mut fails: impl FnMut(&Storm) -> bool) -> Storm {
     for ms in SHORTER_MS.into_iter().filter(|ms| *ms < storm.ms).collect::<Vec<_>>() {
         let shorter = Storm { ms, ..storm.clone() };
@@ -121,7 +121,7 @@ fn smallest(mut storm: Storm, mut fails: impl FnMut(&Storm) -> bool) -> Storm {
 }
 
 #[test]
-fn what_a_failure_does_not_need_is_left_out() {
+fn unnecessary_faults_are_removed_from_a_failing_history() {
     let needed = [Trouble::Delays, Trouble::DrainsWorker];
     let fails = |storm: &Storm| storm.ms >= 25_000 && needed.iter().all(|kind| storm.kinds.contains(kind));
     let found = smallest(Storm::with(None), fails);

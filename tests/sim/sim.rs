@@ -1,4 +1,4 @@
-//! The cluster, its time, and one step of it.
+//! The simulated cluster, its time, and its steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -21,26 +21,26 @@ use crate::users::Users;
 use crate::witness::Witness;
 use crate::worker::{Event, Worker};
 
-/// Timers inside of the nodes' tasks are looked at so often.
+/// How often timers inside the nodes' tasks are checked.
 const STEP_MS_MAX: u64 = 20;
-/// Every so many entries a replica is compared with the witness as a whole.
+/// After this many entries, a replica is completely compared with the witness.
 const COMPARE_EVERY: u64 = 32;
 
-/// In some histories a further controller waits to become a member.
+/// In some histories, this additional controller becomes a member later.
 pub const SPARE: NodeId = 4;
 
-/// Behind the workers, one that has the name of the first.
+/// The index after the workers. It has the same name as the first one.
 pub const RIVAL: usize = 3;
 
 pub struct Sim {
     pub seed: u64,
-    /// What goes wrong more often than anything else.
+    /// A kind of fault that occurs more often than the others.
     pub focus: Option<Trouble>,
-    /// All others are left out.
+    /// Only these kinds of faults occur.
     pub kinds: BTreeSet<Trouble>,
     pub now_ms: u64,
     pub random: Random,
-    /// When something goes wrong, and what: the same whether it is then done or not.
+    /// Chooses time and kind of the faults. Stays the same even if a fault is skipped.
     pub troubles: Random,
     pub network: Network,
     pub controllers: BTreeMap<NodeId, Controller>,
@@ -52,13 +52,13 @@ pub struct Sim {
     pub mends: BTreeMap<u64, Vec<Mend>>,
     pub had_clock_trouble: bool,
     pub is_calm: bool,
-    /// A member was asked to go.
+    /// A member was removed.
     pub has_removed: bool,
-    /// When the leader is to be cut off from the others.
+    /// When to disconnect the leader from the others.
     pub cuts_leader_at: Option<Moment>,
-    /// Its disk was exchanged.
+    /// The controller with a new disk.
     pub wiped: Option<NodeId>,
-    /// The highest ledger and term that each worker has heard of.
+    /// The highest ledger and term that each worker knows.
     pub terms: BTreeMap<usize, (u64, u64)>,
     lives: u64,
     pub compared: BTreeMap<NodeId, u64>,
@@ -120,7 +120,7 @@ impl Sim {
         }
     }
 
-    /// One line of the history. What all lines say is its digest.
+    /// Adds a line to the history. The checksum of all lines is its digest.
     pub fn trace(&mut self, what: &str, one: u64, other: u64) {
         self.trace.update(&self.now_ms.to_le_bytes());
         self.trace.update(what.as_bytes());
@@ -135,13 +135,13 @@ impl Sim {
         self.trace.clone().finalize()
     }
 
-    /// Who leads the highest term, by its own word, and has applied an entry of it.
+    /// The leader of the highest term, if it has applied an entry of it.
     pub fn leader(&self) -> Option<NodeId> {
         let leaders = self.controllers.values().filter_map(|it| Some((it.id, it.status()?)));
         leaders.filter(|(_, status)| status.first_own_applied).max_by_key(|(_, status)| status.term).map(|(id, _)| id)
     }
 
-    /// Whom the leader takes for a member.
+    /// The members, according to the leader.
     pub fn members(&self) -> Vec<NodeId> {
         let status = self.leader().and_then(|id| self.controllers[&id].status());
         status.map_or_else(Vec::new, |status| status.members.iter().map(|member| member.id).collect())
@@ -184,7 +184,7 @@ impl Sim {
         }
     }
 
-    /// kill -9 and a power cut in one.
+    /// Kills the process and cuts the power.
     pub fn crash(&mut self, id: NodeId, loss: Loss, restarts_at_ms: u64) {
         let random = &mut self.random;
         let controller = self.controllers.get_mut(&id).expect("a known node");
@@ -199,7 +199,7 @@ impl Sim {
         let controller = self.controllers.get_mut(&id).expect("a known node");
         let restarts_at_ms = self.now_ms + 500 + self.random.below(4_000);
         let is_cut = controller.disk.is_cut();
-        // What an exchanged disk has to come to (PROTOCOL G1).
+        // A new disk must lead to this error (PROTOCOL G1).
         let is_told_so = self.wiped == Some(id) && matches!(failure, Failure::Refused { .. } | Failure::RolledBack { .. });
         assert!(is_cut || is_told_so || matches!(failure, Failure::Storage(_)), "node {id} failed: {failure}");
         let loss = if self.random.chance(50) { Loss::Everything } else { Loss::Some };
@@ -343,8 +343,8 @@ impl Sim {
         }
     }
 
-    /// Runs that live, and whether they may overlap with their next attempt: their machine was stopped as a whole once, or nobody holds
-    /// them any more.
+    /// Running runs, and whether they may overlap with their next attempt, because their whole machine was paused once, or because their
+    /// guardian is gone.
     fn alive(&self) -> Vec<(RunId, JobId, bool)> {
         let processes = |worker: &Worker| {
             let is_excused = worker.was_machine_paused || worker.guardian.is_dead;

@@ -1,5 +1,5 @@
-//! A store in memory that can be down, cut off, slow, failing or restored from a backup. What it has answered stays; what it was asked and
-//! has not answered may have been done or not.
+//! A simulated database that can be down, disconnected, slow, failing, or restored from a backup. Acknowledged data stays. A call without
+//! an answer may have been done or not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -17,43 +17,43 @@ use chrono_flow::store::{
 
 use crate::random::Random;
 
-/// A call that nobody answers is given up after so long.
+/// The timeout of a call.
 const PATIENCE_MS: u64 = 5_000;
-/// Jobs that it hands out at once: a new ledger needs several looks.
+/// How many jobs one call returns. Small, so that an import needs several calls.
 const JOBS_AT_ONCE: usize = 3;
 
-/// Ledger and index that a row comes from.
+/// The ledger and index of a row.
 type Place = (u64, u64);
 
 pub struct State {
     random: Random,
     pub is_down: bool,
-    /// Cut off from it: their calls are not answered.
+    /// Disconnected controllers. Their calls get no answer.
     pub cut_off: BTreeSet<NodeId>,
     pub latency_ms_max: u64,
     pub fail_percent: u64,
-    /// The next write of a row that may be written again later takes so long on its way.
+    /// Delays the next write of a row that may be written again later.
     pub stalls_ms: Option<u64>,
-    /// Whose it was.
+    /// The controller with the delayed write.
     pub stalled: Option<NodeId>,
     pub kept: Kept,
-    /// Rows that a backup has brought back to what they were, or away.
+    /// Rows that a restored backup has changed or removed.
     pub undone: BTreeSet<RunId>,
 }
 
-/// What is on its disk.
+/// The data on its disk.
 #[derive(Clone, Default)]
 pub struct Kept {
     claimed_by: u64,
     changes_at: u64,
     runs_at: u64,
-    /// Deleted ones too.
+    /// Includes deleted jobs.
     jobs: BTreeMap<JobId, (Place, JobRecord)>,
     pub rows: BTreeMap<RunId, (Place, Run)>,
     outputs: BTreeSet<RunId>,
 }
 
-/// One controller's way to it.
+/// The connection of one controller.
 #[derive(Clone)]
 pub struct Client {
     pub state: Arc<Mutex<State>>,
@@ -81,7 +81,7 @@ impl State {
         (self.latency_ms_max, self.fail_percent) = (4, 0);
     }
 
-    /// A backup is restored.
+    /// Restores a backup.
     pub fn restore(&mut self, backup: Kept) {
         let changed = self.kept.rows.iter().filter(|(id, row)| backup.rows.get(id) != Some(row)).map(|(id, _)| *id);
         self.undone.extend(changed);
@@ -162,7 +162,7 @@ impl Client {
         self.state.lock().unwrap()
     }
 
-    /// The way there, the work, the way back.
+    /// Simulates the request, the work and the answer.
     async fn call<T: Send>(&self, work: impl FnOnce(&mut Kept) -> Result<T> + Send) -> Result<T> {
         let (there_ms, back_ms, fails, fails_after) = {
             let mut state = self.lock();
@@ -276,6 +276,9 @@ impl Store for Client {
         self.call(|_| Ok(0)).await
     }
     async fn record_audit(&self, _: Vec<AuditRecord>) -> Result<()> {
+        not_here()
+    }
+    async fn audit_of_run(&self, _: RunId) -> Result<Vec<AuditRecord>> {
         not_here()
     }
     async fn audit(&self, _: Option<(u64, u64)>, _: u32) -> Result<Vec<AuditRecord>> {

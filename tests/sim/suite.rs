@@ -1,4 +1,4 @@
-//! Histories with fixed seeds, and that one seed is one history.
+//! Runs histories with fixed seeds, and checks that the same seed gives the same history.
 
 use chrono_flow::engine::api::{Engine, JobChange};
 use chrono_flow::model::{JobSpec, Overlap, WorkerState};
@@ -16,16 +16,16 @@ use crate::sim::Sim;
 use crate::users::JOBS_MAX;
 use crate::worker::Worker;
 
-/// Longest silence of a job that fires every second, once the faults have healed and no rule says to wait: 2 s, and by how much clocks and
-/// the steps of this look differ.
+/// The longest allowed pause of a job that fires every second, after all faults: 2 s, plus the differences between clocks and the steps of
+/// this check.
 const SILENCE_MS_MAX: u64 = 2_100;
 
-/// From the first boot to the last check.
+/// Runs a complete history.
 pub fn live(seed: u64) -> Outcome {
     live_with(seed, None)
 }
 
-/// The same, with one kind of trouble more often than the others.
+/// Like `live`, with more faults of one kind.
 pub fn live_with(seed: u64, focus: Option<Trouble>) -> Outcome {
     live_in(seed, &Storm::with(focus))
 }
@@ -53,19 +53,19 @@ impl Sim {
         }
         let leader_ms = self.now_ms - healed_ms;
         self.remove_wiped().await;
-        // Deciding stands still while too much waits to be recorded (PROTOCOL B10), and the limit is a low one here.
+        // Deciding stops while too much is unrecorded (PROTOCOL B10), and the limit is low here.
         while self.witness.ledger.unrecorded_len() > FEW_UNRECORDED / 2 {
             self.run_until(self.now_ms + 100).await;
             assert!(self.now_ms < healed_ms + 120_000, "what waits is not recorded within 120 s");
         }
         let recorded_ms = self.now_ms - healed_ms;
-        // A process that has gone for good, or lost its disk, holds what it was given until its session is over.
+        // A worker that is gone for good or has lost its disk keeps its runs until its session ends.
         while self.witness.ledger.sessions().any(|session| !self.lives(session.data_dir)) {
             self.run_until(self.now_ms + 100).await;
             assert!(self.now_ms < healed_ms + 120_000, "the session of a process that is gone does not end");
         }
         if self.users.jobs_max > JOBS_MAX {
-            // They take all slots there are.
+            // These jobs use all slots.
             self.delete_all();
             self.rest().await;
         }
@@ -104,7 +104,7 @@ impl Sim {
         }
     }
 
-    /// Whether the worker of this data directory is there, or comes back.
+    /// Whether the worker with this data directory is running or will return.
     fn lives(&self, data_dir: Uuid) -> bool {
         let is_up = |it: &Worker| it.agent.is_some() || it.restarts_at_ms.is_some();
         self.workers.iter().any(|it| it.data_dir == data_dir && is_up(it))
@@ -127,16 +127,16 @@ impl Sim {
         is_idle && ledger.unrecorded_len() == 0 && self.controllers.values().filter(|it| members.contains(&it.id)).all(is_even)
     }
 
-    /// Why it may be that nothing fires.
+    /// Describes the state, in case nothing fires.
     fn how_it_is(&self) -> String {
         let leader = self.leader().and_then(|id| self.controllers[&id].life.as_ref());
-        let readiness = leader.map(|life| life.engine.readiness());
+        let troubles = leader.map(|life| life.engine.cluster().troubles);
         let ledger = &self.witness.ledger;
         let (behind_ms, held) = (self.now_ms as i64 - ledger.watermark().since(DAY), ledger.unrecorded_len());
-        format!("{readiness:?}, watermark {behind_ms} ms behind, {held} runs to be recorded, {} open", ledger.open_runs().count())
+        format!("{troubles:?}, watermark {behind_ms} ms behind, {held} runs to be recorded, {} open", ledger.open_runs().count())
     }
 
-    /// As it is when the faults heal.
+    /// The state when the faults are repaired.
     fn aftermath(&self) -> Aftermath {
         let is_clock = |mend: &Mend| matches!(mend, Mend::Clock(_));
         let doubts = |it: &Controller| it.life.as_ref().is_some_and(|life| life.engine.now().is_err());
@@ -152,15 +152,15 @@ impl Sim {
         if sessions.into_iter().any(is_open) { Aftermath::Nothing } else { Aftermath::Sessions }
     }
 
-    /// A job that fires every second: how long until the ledger has it, and its longest silence from then on.
+    /// Creates a job that fires every second. Returns how long it takes until the ledger has it, and its longest pause after that.
     async fn probe(&mut self) -> (u64, u64) {
         let mut spec = JobSpec::new("probe", "* * * * * *", "30 0 0");
         spec.overlap = Overlap::Allow;
-        // What a worker was given just before its disk was wiped, or before it went for good, has no other end.
+        // Runs on a worker that is gone or was wiped end only after this time.
         spec.lost_after_s = 20;
         let made_ms = self.now_ms;
         while self.job_named("probe").is_none() {
-            // Who is refused, as a clock was only just set right, asks again.
+            // A refused request is retried. The leader's clock may have become right just now.
             let leader = self.leader().expect("all is well");
             self.change(leader, JobChange::Create(spec.clone()));
             self.run_until(self.now_ms + 500).await;
@@ -224,7 +224,7 @@ fn one_seed_gives_one_history() {
     assert_ne!(first.digest, live(1_002).digest);
 }
 
-/// 200 ms from one member to another and back: what is asked again before its answer can have come is not asked in vain.
+/// The round trip between members takes 200 ms. Repeated requests must not prevent progress.
 #[test]
 fn members_that_are_far_from_each_other_go_on() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");

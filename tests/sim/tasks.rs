@@ -1,4 +1,4 @@
-//! Futures of one node, polled by hand when they have been woken: what a node's process would run. Dropped, they end as in a crash.
+//! The tasks of a node. They are polled manually after they were woken. Dropping them has the effect of a crash.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -24,12 +24,12 @@ impl Wake for Woken {
 
 impl Tasks {
     pub fn spawn(&mut self, future: impl Future<Output = ()> + Send + 'static) {
-        // The runtime's budget is for one task a poll; here all share one.
+        // tokio's budget is meant for one task in each poll, but here all tasks share one poll.
         let future = Box::pin(tokio::task::unconstrained(future));
         self.0.push(Task { future, woken: Arc::new(Woken(AtomicBool::new(true))) });
     }
 
-    /// Lets those go on that have been woken; says whether there were any.
+    /// Continues the tasks that were woken. Returns whether there were any.
     pub fn poll(&mut self) -> bool {
         let mut has_polled = false;
         let mut place = 0;

@@ -1,11 +1,13 @@
-//! What people do: jobs of every policy are written, paused, deleted; runs are asked for and cancelled.
+//! Simulated users: they create, pause and delete jobs of all kinds, and start and cancel runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use chrono_flow::engine::api::{Asker, Engine, JobChange};
+use chrono_flow::engine::api::{Asker, Engine, JobChange, NotificationsChange};
 use chrono_flow::engine::driver::EngineHandle;
-use chrono_flow::model::{CatchUp, Folder, Job, JobId, JobSpec, NodeId, OnWorkerLost, Overlap, Pause, Retry, Revision, RunId, RunState};
+use chrono_flow::model::{
+    CatchUp, Folder, Job, JobId, JobSpec, NodeId, Notify, OnWorkerLost, Overlap, Pause, Retry, Revision, RunId, RunState, Target,
+};
 use chrono_flow::rpc::peer::MembersWish;
 
 use crate::clocks::DAY;
@@ -26,13 +28,13 @@ const SCHEDULES: [&str; 10] = [
 ];
 const HABITS: [&str; 8] = ["30 0 0", "200 0 10", "900 30 0", "900 0 20000", "2500 50 100", "2500 0 20000", "15000 0 0", "40000 10 20000"];
 
-/// Every third job lies there.
+/// The folder of every third job.
 const FOLDER: &str = "f/";
-/// More have to be asked for.
+/// The default limit.
 pub const JOBS_MAX: usize = 30;
-/// What jobs of `plots` are called; nobody else touches them.
+/// The prefix for jobs of `plots`. Users don't change them.
 pub const QUICK: &str = "quick ";
-/// A job that stays as it is: something of it is alive all the time, and may not be alive twice.
+/// A job that never changes. One run of it is always alive, but never two.
 pub const LONG: &str = "long";
 
 pub struct Users {
@@ -41,33 +43,33 @@ pub struct Users {
     pub jobs_max: usize,
     jobs_made: u64,
     keys: u64,
-    /// What they were told.
+    /// The responses to the users.
     pub answers: Arc<Mutex<Answers>>,
 }
 
-/// What engines have answered, which has to hold.
+/// Responses of engines. They must stay true.
 #[derive(Default)]
 pub struct Answers {
-    /// Manual runs that were asked for.
+    /// The manual runs.
     pub asked_for: BTreeMap<RunId, JobId>,
-    /// By the key that they were asked for with.
+    /// Manual runs by their key.
     by_key: BTreeMap<(JobId, String), RunId>,
-    /// Runs that were cancelled, as the answer said.
+    /// Runs that were cancelled, according to the responses.
     pub cancelled: BTreeSet<RunId>,
-    /// The revisions that changes were answered with.
+    /// The revisions in the responses to changes.
     written: BTreeMap<JobId, Revision>,
-    /// Jobs that were paused at a revision, or deleted, with nothing pending: nothing of them starts.
+    /// Jobs that were paused at this revision, or deleted, without pending runs. None of their runs may start.
     pub off: BTreeMap<JobId, Revision>,
 }
 
-/// The revision of a job that is deleted.
+/// Stands for a deleted job.
 pub const DELETED: Revision = Revision::MAX;
 
 impl Users {
     pub fn new(seed: u64) -> Users {
         let mut random = Random(seed);
         let few = random.pick(&[4, 12, JOBS_MAX]);
-        // For a soak: most fires for the time that it takes come with some hundreds.
+        // With some hundreds of jobs, a soak test has the most fires in the same time.
         let jobs_max = std::env::var("CHRONO_FLOW_SIM_JOBS").map_or(few, |many| many.parse().expect("a number of jobs"));
         Users { random, next_ms: 0, jobs_max, jobs_made: 0, keys: 0, answers: Arc::default() }
     }
@@ -94,7 +96,7 @@ impl Users {
 }
 
 impl Sim {
-    /// A controller whose API somebody uses: it runs, and says what time it is.
+    /// A controller for users: it is running, and its clock is good.
     fn some_controller(&mut self) -> Option<NodeId> {
         let up: Vec<NodeId> =
             self.controllers.values().filter(|it| it.life.is_some() && self.now_ms >= it.paused_until_ms).map(|it| it.id).collect();
@@ -134,7 +136,7 @@ impl Sim {
         }
     }
 
-    /// Somebody asks a controller for something, and waits for the answer.
+    /// Sends a request to a controller, and waits for the response.
     fn ask<A: Future<Output = ()> + Send + 'static>(&mut self, id: NodeId, ask: impl FnOnce(EngineHandle, Arc<Mutex<Answers>>) -> A) {
         let Some(life) = self.controllers.get_mut(&id).and_then(|it| it.life.as_mut()) else { return };
         life.tasks.spawn(ask(life.engine.clone(), self.users.answers.clone()));
@@ -153,7 +155,7 @@ impl Sim {
         });
     }
 
-    /// Who reads has all that was answered before, whoever answered it (PROTOCOL A4).
+    /// A read includes everything that any controller has answered before (PROTOCOL A4).
     fn read(&mut self, id: NodeId) {
         self.ask(id, async move |engine, answers| {
             let written = answers.lock().unwrap().written.clone();
@@ -191,14 +193,14 @@ impl Sim {
         let spec = if self.users.random.chance(30) {
             JobSpec { is_enabled: !job.spec.is_enabled, ..job.spec }
         } else {
-            // What `overlap` means between runs of revisions that differ in it is for the transcripts of the engine to say.
+            // Keeps `overlap`. The transcripts of the engine test runs of revisions with different values.
             self.users.spec(&job.spec.name, job.spec.overlap)
         };
         self.trace("edit", job.id.0 as u64, id);
         self.change(id, JobChange::Replace { id: job.id, expected: None, spec });
     }
 
-    /// Pauses a job, or resumes it, by the leader.
+    /// Pauses or resumes a job at the leader.
     pub fn toggle(&mut self) {
         let (Some(leader), Some(job)) = (self.leader(), self.some_job().and_then(|job| self.witness.ledger.job(job))) else { return };
         let spec = JobSpec { is_enabled: !job.spec.is_enabled, ..job.spec };
@@ -211,7 +213,7 @@ impl Sim {
         self.change(id, JobChange::Delete { id: job, expected: None });
     }
 
-    /// With a key, sometimes one that was used before.
+    /// Starts a manual run with a key, which sometimes was used before.
     fn trigger(&mut self, id: NodeId) {
         let Some(job) = self.some_job() else { return };
         if !self.users.random.chance(20) {
@@ -245,17 +247,21 @@ impl Sim {
         });
     }
 
-    /// Pauses the folder, for a while or for good, or resumes it.
+    /// Pauses the folder with or without an end, or resumes it. Also turns on notifications about its jobs.
     fn pause_folder(&mut self, id: NodeId) {
         let until = self.users.random.pick(&[None, Some(3_000), Some(20_000)]).map(|ms: i64| DAY + self.now_ms as i64 + ms);
         let pause = self.users.random.chance(60).then_some(Pause { reason: None, until });
         self.trace("pause folder", u64::from(pause.is_some()), id);
         self.ask(id, async move |engine, _| {
-            let _ = engine.set_folder(FOLDER.trim_end_matches('/').into(), Folder { pause }, Asker::default()).await;
+            let target = Target { url: Some("https://example.com".into()), ..Target::default() };
+            let change = NotificationsChange::Target { name: "ops".into(), target: Some(target) };
+            let to = engine.change_notifications(change, Asker::default()).await.is_ok().then(|| vec!["ops".into()]);
+            let folder = Folder { pause, notify: Notify { to, ..Notify::default() } };
+            let _ = engine.set_folder(FOLDER.trim_end_matches('/').into(), folder, Asker::default()).await;
         });
     }
 
-    /// The spare controller comes in; then one may go, and stays away.
+    /// Adds the spare controller. Then another one may be removed for good.
     fn change_members(&mut self, id: NodeId) {
         let members = self.members();
         if !self.controllers.contains_key(&SPARE) || members.is_empty() || self.has_removed {
@@ -270,7 +276,7 @@ impl Sim {
         }
     }
 
-    /// Asks for another leader, or other members.
+    /// Asks for another leader or other members.
     pub fn wish(&mut self, id: NodeId, wish: MembersWish) {
         self.trace("wish", id, 0);
         self.ask(id, async move |engine, _| {
@@ -282,14 +288,14 @@ impl Sim {
         });
     }
 
-    /// Nobody wants anything any more.
+    /// Deletes all jobs.
     pub fn delete_all(&mut self) {
         let Some(id) = self.leader() else { return };
         let jobs: Vec<JobId> = self.witness.ledger.jobs_after(JobId(0)).map(|job| job.head().id).collect();
         jobs.into_iter().for_each(|job| self.change(id, JobChange::Delete { id: job, expected: None }));
     }
 
-    /// What was answered to a ledger that is lost counts no more.
+    /// Forgets the responses of a ledger that is lost.
     pub fn forget_answers(&mut self) {
         *self.users.answers.lock().unwrap() = Answers::default();
     }

@@ -1,4 +1,4 @@
-//! A ledger that sees each entry once, in order, and what must hold of it; and what must hold of every start, wherever it happens.
+//! The witness: a ledger that applies each entry once and in order, with the rules for it, and the rules for every start on any worker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,9 +11,9 @@ use crate::controller::Seen;
 use crate::guardian::Started;
 use crate::history::History;
 
-/// Ledgers of so many entries are kept to compare with.
+/// How many earlier states are kept for comparisons.
 const PAST_KEPT: usize = 2_000;
-/// Nothing starts earlier than so much before its instant, by the true time: three clocks may each be off by the limit.
+/// How early before its instant a run may start, by the true time: three clocks can each differ by the clock limit.
 const EARLY_MS_MAX: i64 = 1_600;
 
 #[derive(Default)]
@@ -22,26 +22,26 @@ pub struct Witness {
     entries: BTreeMap<u64, (u64, u32)>,
     past: BTreeMap<u64, Ledger>,
     pub history: History,
-    /// What each request has come to.
+    /// The result of each request.
     requests: BTreeMap<Uuid, Reply>,
-    /// Under which epoch each run has started.
+    /// The epoch under which each run has started.
     started: BTreeMap<RunId, Epoch>,
-    /// Which run has started for each fire: of another ledger, another run.
+    /// The run that has started for each fire. Another ledger has another run.
     fires: BTreeMap<(JobId, UnixMs), RunId>,
-    /// What is proved not to start any more, anywhere.
+    /// Runs that surely never start under these epochs.
     refused: BTreeSet<(RunId, Epoch)>,
-    /// PROTOCOL B10, where it is set low.
+    /// The limit of PROTOCOL B10, if it is low.
     pub unrecorded_max: Option<u64>,
-    /// Most clocks were wrong together, and what they say is all that anybody knows.
+    /// Most clocks were wrong together, so no comparison could notice it.
     pub were_clocks_wrong: bool,
     pub starts: u64,
-    /// Sessions that their workers have closed.
+    /// Sessions that were closed by their workers.
     closed: BTreeSet<SessionId>,
-    /// Sessions that have been opened, and not been looked at.
+    /// New sessions that are not checked yet.
     pub opened: Vec<(WorkerId, Uuid)>,
-    /// When each job's last start was, by the boot time.
+    /// The last start of each job, by the boot time.
     pub last_starts: BTreeMap<JobId, u64>,
-    /// Runs that a ledger before this one has known.
+    /// Runs of earlier ledgers.
     pub earlier: BTreeSet<RunId>,
 }
 
@@ -50,7 +50,7 @@ impl Witness {
         Witness { unrecorded_max, ..Witness::default() }
     }
 
-    /// The ledger is lost, and another one begins. What has started has started.
+    /// The ledger is lost, and a new one begins. Earlier starts still count.
     pub fn found_anew(&mut self) {
         let old = std::mem::take(self);
         let rows = old.history.rows.into_keys();
@@ -67,7 +67,7 @@ impl Witness {
         };
     }
 
-    /// A node has applied something.
+    /// A node has applied an entry.
     pub fn seen(&mut self, node: NodeId, seen: &Seen) {
         let Seen::Applied { index, term, entry } = seen else { return };
         let checksum = crc32fast::hash(entry);
@@ -97,7 +97,7 @@ impl Witness {
             if let (Command::Write(write), Reply::Written(written)) = (command, reply) {
                 self.check_taken_back(write, written.job);
                 let is_past = write.change.may_fire() && written.is_changed && written.effective_from < write.at;
-                // A repeated request is told what happened before.
+                // The reply to a repeated request describes the earlier result.
                 assert!(
                     !is_past || self.requests.contains_key(&write.request.id),
                     "a change fires into the past: {written:?}, at {:?}",
@@ -122,7 +122,7 @@ impl Witness {
         }
     }
 
-    /// What a request has done is done once, and said again if it is repeated (PROTOCOL A3).
+    /// A repeated request has no new effect, and gets the same reply (PROTOCOL A3).
     fn check_repeated(&mut self, command: &Command, reply: &Reply) {
         let (request, done) = match (command, reply) {
             (Command::Trigger { request, .. }, Reply::Triggered { run, .. }) => (request, Reply::Triggered { run: *run, is_new: false }),
@@ -136,7 +136,7 @@ impl Witness {
         }
     }
 
-    /// What a pause or a deletion concerns is taken back, as far as it can be (PROTOCOL B5).
+    /// A pause or a deletion takes back all possible runs (PROTOCOL B5).
     fn check_taken_back(&self, write: &Write, job: JobId) {
         let is_deleted = !self.ledger.has_job(job);
         if write.change.may_fire() || self.ledger.packed_job(job).is_some_and(|job| job.head().is_enabled) {
@@ -154,14 +154,14 @@ impl Witness {
         for run in runs.iter().filter_map(|run| self.ledger.open_run(*run)) {
             let is_known = run.assigned.as_ref().is_none_or(|assigned| self.ledger.any_session(assigned.session).is_some());
             assert!(is_known, "a session was forgotten while run {} refers to it", run.id);
-            // Runs of an earlier ledger come as they are.
+            // Runs of an earlier ledger are taken over unchanged.
             let open: Vec<_> = self.ledger.open_runs_of(run.job).filter(|run| !self.earlier.contains(&run.id)).collect();
             let overlap = run.job(&self.ledger).map_or(Overlap::Allow, |job| job.head().overlap);
             assert!(open.len() <= 1 || overlap == Overlap::Allow, "open at once: {open:#?}");
         }
     }
 
-    /// A run moves, or is skipped, only when what had it before has not started it, and never will (PROTOCOL D1).
+    /// A run moves or is skipped only if its last worker has not started it and never will (PROTOCOL D1).
     fn check_moved(&mut self, before: &Ledger, effects: &[Effect]) {
         for effect in effects {
             let Effect::Run(id) = effect else { continue };
@@ -172,7 +172,7 @@ impl Witness {
                 None => {
                     let row = self.ledger.run(*id);
                     if row.as_ref().is_some_and(is_given_up) {
-                        // Of a session that is open, or that its worker has given up, nothing is lost.
+                        // If a session is open or its worker has closed it, none of its runs is lost.
                         let is_over = before.any_session(had.session).is_none_or(|session| session.ended_at.is_some());
                         assert!(is_over && !self.closed.contains(&had.session), "run {id} is given up, and its session is not lost");
                     }
@@ -185,7 +185,7 @@ impl Witness {
         }
     }
 
-    /// A paused job gets no further attempts, except of what somebody asked for.
+    /// A paused job gets no further attempts, except of manual runs.
     fn check_retry(&mut self, before: &Ledger, id: RunId) {
         let Some(run) = self.ledger.open_run(id).filter(|run| run.retry_of.is_some() && before.run(id).is_none()) else { return };
         if run.retry_of.is_some_and(|first| self.earlier.contains(&first)) {
@@ -195,20 +195,20 @@ impl Witness {
         assert!(is_on || run.is_by_hand || self.earlier.contains(&id), "job {} is paused, and gets a retry: {run:?}", run.job);
     }
 
-    /// The replica of a node is the same as everybody's at this index.
+    /// The ledger of a node equals that of the witness at this index.
     pub fn compare(&self, node: NodeId, ledger: &Ledger) {
         if let Some(past) = self.past.get(&ledger.applied()) {
             assert!(past == ledger, "the ledger of node {node} differs at index {}: {}", ledger.applied(), difference(past, ledger));
         }
     }
 
-    /// A run did not start under this epoch, and never will: so its worker says, or the ledger.
+    /// The worker or the ledger says that a run has not started under this epoch, and never will.
     pub fn not_started(&mut self, run: RunId, epoch: Epoch) {
         assert!(self.started.get(&run) != Some(&epoch), "run {run} has started under epoch {epoch}, and it is said that it has not");
         self.refused.insert((run, epoch));
     }
 
-    /// A process begins to live. `is_alive` says of other runs whether one of theirs does.
+    /// A process has started. `alive` has the other running runs.
     pub fn started(&mut self, now_ms: u64, start: &Started, alive: &[(RunId, JobId, bool)]) {
         let (run, origin, epoch) = (start.launch.run, &start.launch.origin, start.epoch);
         let job = origin.job;
@@ -224,7 +224,7 @@ impl Witness {
             let before = self.fires.insert((job, origin.scheduled_at), run);
             assert!(before.is_none(), "job {job} starts {before:?} and {run} for one fire, {}", origin.scheduled_at.since(DAY));
         }
-        // A manual run's instant is when it was asked for.
+        // The instant of a manual run is the time of its request.
         let early_ms = origin.scheduled_at.since(DAY + now_ms as i64);
         let is_early = early_ms > EARLY_MS_MAX && !origin.is_by_hand && !self.were_clocks_wrong;
         assert!(!is_early, "run {run} of job {job} starts {early_ms} ms before its instant");
@@ -232,7 +232,7 @@ impl Witness {
         let overlap = open.job(&self.ledger).map_or(Overlap::Allow, |job| job.head().overlap);
         for (other, of, is_excused) in alive.iter().filter(|(other, _, _)| *other != run) {
             assert!(open.retry_of != Some(*other) || *is_excused, "run {run} starts while {other}, which it repeats, is alive");
-            // One that was given up as lost may be alive all the same; then the job's next run is not held up by it.
+            // A run that was given up as lost may still be alive. It does not block the next run of its job.
             let is_beside = *of == job && overlap != Overlap::Allow && self.ledger.open_run(*other).is_some();
             let is_earlier = self.earlier.contains(other) || self.earlier.contains(&run);
             assert!(!is_beside || is_earlier, "runs {run} and {other} of job {job} at once");
@@ -240,7 +240,7 @@ impl Witness {
     }
 }
 
-/// Lost by the leader's word; a worker that returns says it too, of what it has ended with its lease.
+/// Whether the leader has given up the run. A returning worker also reports runs as lost that ended with its lease.
 fn is_given_up(row: &Run) -> bool {
     row.reason == Some(Reason::WorkerLost) && row.error.as_deref().is_some_and(|error| error.starts_with("its worker has"))
 }

@@ -1,13 +1,15 @@
-//! A worker: the real table of runs, and the real recovery from its journal; the rest of an agent is played here.
+//! A simulated worker. It has the agent's run table, recovery from the journal, queue of reports, and messages to controllers. The rest of
+//! the agent is simulated.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use anyhow::Result;
+use chrono_flow::agent::calls::Caller;
 use chrono_flow::agent::guardian::Leftover;
 use chrono_flow::agent::recover::{Past, Remains, recover};
 use chrono_flow::agent::runs::{Action, Captured, Ended, Limits, Now, OutputPlace, Record, Runs, SpawnFailure, Token};
-use chrono_flow::engine::driver::{Answer, Call};
+use chrono_flow::engine::driver::{Call, CallResult};
 use chrono_flow::model::{Epoch, NodeId, OutputPart, RunId, Stream, WorkerId};
 use chrono_flow::rpc::wire;
 use uuid::Uuid;
@@ -20,19 +22,19 @@ use crate::network::{Ask, Message, Packet, PeerAsk, PeerTold, Place};
 use crate::random::Random;
 use crate::worker_calls::Calls;
 
-/// The journal is rewritten when it is longer.
+/// The journal is rewritten when it has more records.
 const JOURNAL_RECORDS_MAX: usize = 500;
-/// More output than travels in a report.
+/// Larger than the output in a report.
 const SPOOLED_BYTES: u64 = 20_000;
 
-/// What the checks have to know of a worker.
+/// Events for the checks.
 pub enum Event {
     Started(Started),
-    /// It says that this did not start, and never will.
+    /// The worker says that this run has not started, and never will.
     NotStarted(RunId, Epoch),
-    /// It has obeyed an order, or taken a grant, of this ledger and term.
+    /// The worker has accepted an order or a grant of this ledger and term.
     Obeyed((u64, u64)),
-    /// It has let go of a run's output.
+    /// The worker has deleted the output of a run.
     Forgot(Arc<Ended>),
 }
 
@@ -41,45 +43,44 @@ pub struct Worker {
     pub name: WorkerId,
     pub data_dir: Uuid,
     pub slots: u32,
-    pub labels: BTreeMap<String, String>,
     pub clock: NodeClock,
-    /// How fast its BOOTTIME goes.
+    /// The speed of its BOOTTIME.
     pub boot_ppm: i64,
     pub journal: Vec<Record>,
     is_of_other_boot: bool,
     pub agent: Option<Agent>,
     pub guardian: Guardian,
-    /// What a dead guardian has left, by the process id and the start time that were told of it.
+    /// Processes of a dead guardian, by process id and start time.
     pub leftovers: BTreeMap<(u32, u64), Process>,
     pub agent_paused_until_ms: u64,
-    /// With it, the guardian.
+    /// The guardian is paused, too.
     pub machine_paused_until_ms: u64,
     pub restarts_at_ms: Option<u64>,
-    /// With so much time for its runs.
+    /// The time for its runs to finish.
     pub asked_to_stop_ms: Option<u64>,
-    /// The process dies behind so many more records.
+    /// The process dies after this many more records.
     pub dies_after_records: Option<u64>,
     pub arrivals: VecDeque<Packet>,
     pub random: Random,
     pub controllers: Vec<NodeId>,
     pub events: Vec<Event>,
-    /// When an attempt of a job that ends with its lease may overlap with the next: the guardian itself was stopped.
+    /// The guardian was paused once. So an attempt that should end with its lease may overlap with the next one.
     pub was_machine_paused: bool,
     pub is_spool_full: bool,
-    /// It is stopped for so long as soon as it has sent a heartbeat.
+    /// After its next heartbeat, the worker is paused for this long.
     pub sleeps_at_next_beat_ms: Option<u64>,
     pub has_fallen_asleep: bool,
 }
 
-/// One life of the process.
+/// One start of the process.
 pub struct Agent {
-    /// No two lives have the same. Processes have it as their id.
+    /// Unique for each start. Also used as the process id.
     number: u64,
     pub runs: Runs,
     pub calls: Calls,
-    /// Connections in the order in which they came.
+    /// Connections in the order of their beginnings.
     connections: BTreeMap<u64, u64>,
-    /// Answers that wait for the journal.
+    /// Answers that wait until the journal is written.
     answers: Vec<(Place, Message)>,
     outputs: BTreeMap<Token, u64>,
     pub leaving: Option<Leaving>,
@@ -93,7 +94,6 @@ impl Worker {
             name: WorkerId(name.to_owned()),
             data_dir: Uuid::from_u128(data_dir),
             slots: random.pick(&[48, 64, 200]),
-            labels: [("name".to_owned(), name.to_owned())].into(),
             clock: NodeClock::new(random.below(100) as i64 - 50),
             boot_ppm: random.below(6_000) as i64 - 3_000,
             journal: Vec::new(),
@@ -121,7 +121,7 @@ impl Worker {
         (i128::from(now_ms) * 1_000 * i128::from(1_000_000 + self.boot_ppm) / 1_000_000) as i64
     }
 
-    /// When this machine's BOOTTIME will be there.
+    /// When the BOOTTIME of this machine reaches this value.
     fn when_ms(&self, boot_us: i64) -> u64 {
         let ms = i128::from(boot_us) * 1_000_000 / i128::from(1_000_000 + self.boot_ppm) / 1_000;
         (ms + 1).clamp(0, i128::from(u64::MAX)) as u64
@@ -146,12 +146,19 @@ impl Worker {
             _ => false,
         };
         assert!(!before.iter().any(is_known), "a new life of worker {} leaves something alive that its journal knows of", self.name);
-        let calls = Calls::new(number, &self.controllers, now.boot_us as u64 / 1_000);
+        let caller = Caller {
+            worker: self.name.clone(),
+            data_dir: self.data_dir,
+            address: self.index.to_string(),
+            labels: [("name".to_owned(), self.name.0.clone())].into(),
+            slots: self.slots,
+        };
+        let calls = Calls::new(number, caller, &self.controllers, now.boot_us as u64 / 1_000);
         let (connections, outputs) = (BTreeMap::new(), BTreeMap::new());
         self.agent = Some(Agent { number, runs, calls, connections, answers: Vec::new(), outputs, leaving: None });
         self.act(now_ms);
         if self.agent.is_some() {
-            // What matters of earlier files is written again.
+            // The relevant records are written again.
             self.is_of_other_boot = false;
         } else {
             before.append(&mut self.journal);
@@ -159,7 +166,7 @@ impl Worker {
         }
     }
 
-    /// kill -9; the guardian ends what was started.
+    /// Kills the agent. The guardian then kills its runs.
     pub fn die(&mut self) {
         if let Some(agent) = self.agent.take().filter(|_| self.guardian.is_dead) {
             let left = std::mem::take(&mut self.guardian.processes).into_iter();
@@ -171,7 +178,7 @@ impl Worker {
         self.asked_to_stop_ms = None;
     }
 
-    /// The guardian is killed, and its agent with it, or else as soon as it notices.
+    /// Kills the guardian, and its agent with it. Otherwise, the agent stops when it notices.
     pub fn kill_guardian(&mut self, with_agent: bool) {
         self.guardian.die();
         if with_agent {
@@ -179,7 +186,7 @@ impl Worker {
         }
     }
 
-    /// The agent notices that its guardian is dead: it ends what it knows to be started, and itself.
+    /// The agent notices that its guardian is dead. It kills all known processes, and stops.
     fn guardian_lost(&mut self) {
         let Some(agent) = &self.agent else { return };
         for (_, token) in agent.runs.processes() {
@@ -188,14 +195,14 @@ impl Worker {
         self.die();
     }
 
-    /// The data directory is lost, and with it all that this worker could prove.
+    /// The data directory is lost, and all proofs with it.
     pub fn wipe(&mut self) {
         self.die();
         self.journal.clear();
         self.data_dir = Uuid::from_u64_pair(self.random.next(), self.random.next());
     }
 
-    /// The machine goes down: what the page cache held may be lost.
+    /// The machine loses its power. Unsynced data may be lost.
     pub fn power_off(&mut self) {
         self.die();
         self.leftovers.clear();
@@ -251,16 +258,8 @@ impl Worker {
         self.act(now_ms);
         let mut outgoing = Vec::new();
         if let Some(agent) = &mut self.agent {
-            let me = crate::worker_calls::Me {
-                name: &self.name,
-                data_dir: self.data_dir,
-                index: self.index,
-                labels: &self.labels,
-                slots: self.slots,
-                wall: self.clock.wall(now_ms),
-            };
             outgoing.append(&mut agent.answers);
-            outgoing.extend(agent.calls.ask(now.boot_us, &agent.runs, &me, &mut self.random));
+            outgoing.extend(agent.calls.ask(now, &agent.runs, &mut self.random));
             let not_started = agent.calls.take_claims();
             self.events.extend(not_started.into_iter().map(|(run, epoch)| Event::NotStarted(run, epoch)));
         }
@@ -315,31 +314,31 @@ impl Worker {
         }
     }
 
-    fn obey(&mut self, now: Now, connection: u64, order: wire::Order<()>, call: Call) -> Answer {
-        let Some(agent) = &mut self.agent else { return Answer::Failed };
+    fn obey(&mut self, now: Now, connection: u64, order: wire::Order<()>, call: Call) -> CallResult {
+        let Some(agent) = &mut self.agent else { return CallResult::Failed };
         let next = agent.connections.len() as u64 + 1;
         let connection = *agent.connections.entry(connection).or_insert(next);
         if agent.runs.check(&order, connection).is_err() {
-            return Answer::Failed;
+            return CallResult::Failed;
         }
         self.events.push(Event::Obeyed((order.ledger, order.term)));
         match call {
             Call::Stage(stages) => {
                 let acks = agent.runs.stage(now, stages);
-                // What is declined leaves no trace here: until the ledger has it, it may be staged again, and taken then.
+                // A declined run leaves no tombstone. Until the ledger knows it, the run may be staged again and accepted.
                 let refused = acks.iter().filter(|ack| ack.result == wire::StageResult::Revoked);
                 self.events.extend(refused.map(|ack| Event::NotStarted(ack.run, ack.epoch)));
-                Answer::Staged(acks)
+                CallResult::Staged(acks)
             }
             Call::Revoke(runs) => {
                 let acks = agent.runs.revoke(now, &runs);
                 let proofs = acks.iter().filter(|ack| ack.not_started);
                 self.events.extend(proofs.map(|ack| Event::NotStarted(ack.run, ack.epoch)));
-                Answer::Revoked(acks)
+                CallResult::Revoked(acks)
             }
             Call::Cancel(cancels) => {
                 agent.runs.cancel(now, &cancels);
-                Answer::Cancelled
+                CallResult::Cancelled
             }
         }
     }
@@ -368,7 +367,7 @@ impl Worker {
         }
     }
 
-    /// What still matters of each run is written again.
+    /// Writes the relevant records of each run again.
     fn rotate_journal(&mut self) {
         let Some(agent) = self.agent.as_ref().filter(|_| self.journal.len() > JOURNAL_RECORDS_MAX) else { return };
         let named = |record: &Record| match record {
@@ -422,7 +421,7 @@ fn captured(bytes: u64) -> Captured {
     }
 }
 
-/// Of processes what a dead guardian has left; of output nothing.
+/// The remaining processes of a dead guardian. There is no remaining output.
 struct Leftovers<'a>(&'a mut BTreeMap<(u32, u64), Process>);
 
 impl Remains for Leftovers<'_> {

@@ -1,4 +1,4 @@
-//! Every run that was due is recorded as something, and both are counted.
+//! Tests that every due run has a record, and that both are counted.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::api::Api;
 use crate::server::{Place, eventually, now_ms, wait_until_ms};
 
-/// Due and recorded scheduled runs, by the counts of the last day.
+/// The number of due and of recorded runs in the last day.
 fn counts(api: &Api, scope: &str) -> (i64, i64, Value) {
     let fates = api.get(&format!("/fates{scope}")).expect(200);
     let total = &fates["total"];
@@ -18,7 +18,7 @@ fn counts(api: &Api, scope: &str) -> (i64, i64, Value) {
 }
 
 #[test]
-fn what_was_due_and_what_is_recorded_are_the_same_number() {
+fn the_number_of_due_and_of_recorded_runs_is_the_same() {
     let place = Place::new();
     let mut server = place.start();
     let api = server.api();

@@ -1,4 +1,4 @@
-//! kill -9, again and again: nothing is lost, and nothing runs twice.
+//! Repeatedly kills the server: nothing is lost, and nothing runs twice.
 
 use serde_json::{Value, json};
 
@@ -31,11 +31,11 @@ fn no_fire_is_lost_and_none_runs_twice_when_the_process_is_killed_again_and_agai
     for _ in 0..CRASHES {
         wait_until_ms(now_ms() + 300 + random.below(2_200) as i64);
         server.kill();
-        // While it is down, too.
+        // Also while it is down.
         wait_until_ms(now_ms() + random.below(700) as i64);
         server = place.start();
     }
-    // A whole life without a crash, so that everything can end.
+    // The last start has no crash, so that all runs can end.
     witness.wait_starts(&jobs[0].0, witness.starts_of(&jobs[0].0).len() + 2);
     let api = server.api();
     let paused: Vec<(Value, Span)> = jobs
@@ -57,7 +57,7 @@ fn no_fire_is_lost_and_none_runs_twice_when_the_process_is_killed_again_and_agai
             assert!(is_true, "{state} {reason}\n{}", story.told());
             lost += usize::from(state == "lost");
         }
-        // Who said that it was through was through, and is not called lost for it.
+        // A run that reported its end before the crash is not lost.
         for line in lines.iter().filter(|line| line.word == "end") {
             assert!(lines.iter().any(|start| start.word == "start" && start.run == line.run));
         }
@@ -85,7 +85,7 @@ fn a_command_dies_with_a_killed_server_and_its_run_is_told_as_it_was() {
     assert_eq!(witness.starts_of(&job).len(), 1, "it was not run again");
 }
 
-/// Whether a process has ended; who has ended and was not fetched yet counts as gone.
+/// Whether a process has ended. A zombie counts as ended.
 fn is_gone(pid: &str) -> bool {
     match std::fs::read_to_string(format!("/proc/{pid}/stat")) {
         Ok(stat) => stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z')),

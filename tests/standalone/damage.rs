@@ -1,4 +1,4 @@
-//! Damaged, cut short and foreign data: refused, with the file's name and what to do; and nothing is written over it.
+//! Tests with damaged, truncated and foreign data: the server refuses it with the name of the file and advice, and changes nothing.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use crate::audit::Story;
 use crate::server::Place;
 use crate::witness::Witness;
 
-/// A data directory that has seen some work and was stopped properly; its server's cluster id.
+/// A data directory with some data, after a clean stop. Returns the cluster id.
 fn used(place: &Place) -> String {
     let witness = Witness::new(place);
     let mut server = place.start();
@@ -34,7 +34,7 @@ fn change(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
     fs::write(path, bytes).unwrap();
 }
 
-/// Starts the program on a copy of the data that `harm` was done to; it must refuse and name `file`.
+/// Starts the program with a copy of the data that `harm` has changed. It must refuse and name `file`.
 fn assert_refused(what: &str, sound: &Place, harm: impl FnOnce(&Path), file: &str) {
     let place = Place::new();
     let data = place.path("data");
@@ -48,7 +48,7 @@ fn assert_refused(what: &str, sound: &Place, harm: impl FnOnce(&Path), file: &st
     assert!(!log.contains("panicked") && !log.contains("RUST_BACKTRACE"), "{what}\n{log}");
     let message = server.log().into_iter().find(|line| line.contains("ERROR")).unwrap_or_else(|| panic!("{what}: no error\n{log}"));
     assert!(message.contains(file), "{what}: the message does not name {file}: {message}");
-    let advice = ["restore", "move", "name another", "put back", "start with", "put it back"];
+    let advice = ["restore", "move", "use another"];
     assert!(advice.iter().any(|word| message.to_lowercase().contains(word)), "{what}: it does not say what to do: {message}");
     assert_eq!(fs::read(data.join(file)).ok(), harmed, "{what}: what was refused was written to");
     eprintln!("{what}: {message}");
@@ -122,10 +122,10 @@ fn a_database_that_is_lost_is_written_anew_from_the_ledger() {
     let jobs = api.get("/jobs").expect(200).as_array().unwrap().len();
     assert!(jobs > 0, "the ledger has them");
     api.create(json!({"name": "one more", "schedule": "@daily", "command": "true"}));
-    server.wait_log("All jobs are written anew");
+    server.wait_log("Writing all jobs again");
     server.stop();
 
-    // What is in the database now is enough for a ledger that begins again.
+    // The database has enough data for a new ledger.
     fs::remove_dir_all(place.path("data/raft")).unwrap();
     let mut server = place.start();
     assert_eq!(server.api().get("/jobs").expect(200).as_array().unwrap().len(), jobs + 1);
@@ -150,7 +150,7 @@ fn a_job_that_the_database_has_and_nobody_can_read_stops_no_other() {
     let mut server = place.start();
     witness.wait_starts(&ticking, seen + 2);
     let warnings = server.api().get("/readyz").expect(200)["warnings"].to_string();
-    assert!(warnings.contains("could not be read from the database, and do not fire"), "{warnings}");
+    assert!(warnings.contains("Can't read these jobs from the database: "), "{warnings}");
     assert!(!server.api().get("/jobs").expect(200).to_string().contains("of a later version"));
     server.stop();
 }

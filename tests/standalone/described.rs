@@ -1,11 +1,11 @@
-//! `/openapi.json` describes what the server really does: schemathesis makes requests of it, by the thousand, and compares the answers.
+//! Tests that `/openapi.json` is right: schemathesis sends thousands of requests, and compares the responses with it.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use crate::server::Place;
 
-/// Where scripts/test installs it.
+/// `scripts/test` installs it there.
 const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/schemathesis/bin/schemathesis");
 
 #[test]
@@ -17,14 +17,14 @@ fn no_request_is_answered_by_what_the_description_does_not_say() {
     }
     let place = Place::new();
     let server = place.start();
-    // What is made up here must not run: commands and addresses are of any kind.
+    // The jobs are random, so they must not run.
     server.api().call("POST", "/workers/standalone/drain", &[], None);
     let checks = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance";
     let output = Command::new(program)
         .current_dir(&place)
         .args(["run", &format!("http://{}/openapi.json", server.address()), "--checks", checks])
         .args(["--phases", "examples,coverage,fuzzing", "--max-examples", "20", "--seed", "1", "--no-color"])
-        // Without a worker, the server is not ready, and says so by 503.
+        // Without a worker, the server is not ready, and returns 503.
         .args(["--exclude-path", "/readyz"])
         .output()
         .expect("schemathesis starts");

@@ -1,4 +1,4 @@
-//! After a time without a server, `catch_up` and `start_deadline_s` rule on what was missed, to the letter.
+//! After the server was down, `catch_up` and `start_deadline_s` decide exactly which missed fires run.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::witness::Witness;
 
 const EVERY_S: i64 = 3;
 const DEADLINE_S: i64 = 1;
-/// Fires that lie in the down time.
+/// How many fires are missed.
 const DOWN_FIRES: i64 = 4;
 
 #[test]
@@ -34,7 +34,7 @@ fn fires_missed_while_the_server_was_down_follow_the_rules_of_their_job() {
     let patient = job("patient", json!({"catch_up": "none", "start_deadline_s": 60}));
     let jobs = [&none, &last, &all, &two, &patient];
     let seen = jobs.map(|job| witness.wait_starts(job, 1).pop().unwrap().at_ms).into_iter().max().unwrap();
-    // The next fire is with the worker already when everything stops.
+    // The worker already has the next fire when everything stops.
     let next = instant(seen + EVERY_S * 1000);
     eventually("the next fires are staged", || {
         let is_staged = |job: &Value| api.runs_of(job).iter().any(|row| row.state == "staged" && instant(row.at_ms) == next);
@@ -43,7 +43,7 @@ fn fires_missed_while_the_server_was_down_follow_the_rules_of_their_job() {
     server.kill();
     let first_down = seen + EVERY_S * 1000;
     let last_down = seen + DOWN_FIRES * EVERY_S * 1000;
-    // Late for the last of them, and well before the next.
+    // Too late for the last one, and well before the next.
     wait_until_ms(last_down + DEADLINE_S * 1000 + 300);
     let server = place.start();
     let up_ms = now_ms();
@@ -58,7 +58,7 @@ fn fires_missed_while_the_server_was_down_follow_the_rules_of_their_job() {
     });
     let (rows, lines) = (api.wait_settled(), witness.lines());
     let down: Vec<i64> = fires(EVERY_S, first_down - 1, last_down).collect();
-    // Who ran of those that were missed; the others must be told as missed.
+    // Which of the missed fires ran. The others must be recorded as missed.
     let ran = |number: usize| -> Vec<i64> {
         let story = Story::of(jobs[number], &rows, &lines);
         let fates: BTreeMap<i64, (String, String)> = story.check(&[spans[number]]);
@@ -74,7 +74,7 @@ fn fires_missed_while_the_server_was_down_follow_the_rules_of_their_job() {
         down.iter().copied().filter(|at_ms| fates[at_ms].0 == "succeeded").collect()
     };
     assert!(ran(0).is_empty(), "none: {:?}", ran(0));
-    // Where the start took so long that another fire was in time, that one counts as the last.
+    // If the start took so long that another fire was still in time, that one counts as the last.
     if up_ms < next {
         assert_eq!(ran(1), [last_down], "last\n{}", Story::of(&last, &rows, &lines).told());
         assert_eq!(ran(3), down[down.len() - 2..], "two\n{}", Story::of(&two, &rows, &lines).told());

@@ -1,4 +1,4 @@
-//! What a newcomer does first, and what a command gets to see.
+//! The first steps of a new user, and the environment of commands.
 
 use serde_json::json;
 
@@ -41,7 +41,7 @@ fn a_command_sees_its_job_and_nothing_of_the_servers_environment_and_values_stay
         "name": "It's \"quoted\"", "schedule": "0 0 1 1 *", "command": witness.command("env; w end"),
         "env": {"TOKEN": "s3cr3t-of-the-job", "LANG": "de_DE.UTF-8"},
     }));
-    // What a command prints goes into the log; this one prints nothing.
+    // The log contains the output of commands. This one prints nothing.
     let quiet = api.create(json!({
         "name": "quiet", "schedule": "* * * * * *", "command": "test \"$HIDDEN\" = never-to-be-seen", "env": {"HIDDEN": "never-to-be-seen"},
     }));
@@ -58,7 +58,7 @@ fn a_command_sees_its_job_and_nothing_of_the_servers_environment_and_values_stay
     for base in ["PATH", "HOME", "USER"] {
         assert!(get(base).is_some(), "{base}\n{output}");
     }
-    let known = ["PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "TOKEN", "PWD", "OLDPWD", "SHLVL", "_"];
+    let known = ["PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "TOKEN", "PWD", "OLDPWD", "SHLVL", "_", "TRACEPARENT"];
     for line in output.lines() {
         let name = line.split('=').next().unwrap();
         assert!(known.contains(&name) || name.starts_with("CHRONO_FLOW_"), "{line} leaked");
@@ -66,9 +66,9 @@ fn a_command_sees_its_job_and_nothing_of_the_servers_environment_and_values_stay
 
     let row = eventually("the quiet one ends", || api.runs_of(&quiet).into_iter().find(Row::is_final));
     assert_eq!(row.state, "succeeded");
-    // Its command names the value too; the log shows neither, at any level.
+    // The command also contains the value. The log has neither, at any level.
+    server.wait_log("quiet");
     let log = server.log();
-    assert!(log.iter().any(|line| line.contains("quiet")), "the log says something");
     let leak = log.iter().find(|line| line.contains("never-to-be-seen"));
     assert_eq!(leak, None, "a value of an environment is in the log");
 }

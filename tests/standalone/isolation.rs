@@ -1,4 +1,4 @@
-//! What a job can reach that runs as another user than the server: nothing of the server, of its files, and of other users' jobs.
+//! Tests that a job of another user can't access the server, its files, or the jobs of other users.
 
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::Path;
@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use crate::api::{Api, Row};
 use crate::server::{Place, Server};
 
-/// `daemon`, as whom the server goes on, and the password of another user's job.
+/// The server's user `daemon`, and the password for the job of another user.
 const SERVER_USER: u32 = 1;
 const PASSWORD: &str = "correct-horse-battery";
 
-/// A server whose jobs run as `nobody`, but those in the folder `bank` as `bin`.
+/// A server whose jobs run as `nobody`, except those in the folder `bank`, which run as `bin`.
 fn start() -> Option<(Place, Server)> {
     let Some(place) = Place::owned_by(SERVER_USER) else {
         eprintln!("SKIPPED: it takes root to run commands as other users");
@@ -28,12 +28,12 @@ fn start() -> Option<(Place, Server)> {
     own(&place.path("secrets"));
     let secrets = place.path("secrets");
     let flags = ["--run-as", "/=nobody", "--run-as", "bank/=bin", "--secrets-dir", secrets.to_str().unwrap()];
-    // This test is another user than the server, and would need a token.
+    // This test has another user than the server, so it would need a token.
     let server = place.start_with(&flags, &[("PASSWORD", PASSWORD), ("CHRONO_FLOW_HTTP_OPEN", "true")]);
     Some((place, server))
 }
 
-/// For the server's user alone.
+/// Restricts a file to the server's user.
 fn own(path: &Path) {
     let mode = if path.is_dir() { 0o700 } else { 0o600 };
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
@@ -74,7 +74,7 @@ fn a_job_of_another_user_reaches_neither_the_server_nor_the_jobs_of_others() {
     let script: String = tries.iter().map(|one| format!("if ({one}) > /dev/null 2>&1; then echo 'reached by: {one}'; fi\n")).collect();
     let (spy, found) = run(&api, json!({"name": "spy", "command": format!("id -un; {script}")}));
     assert_eq!((spy.state.as_str(), found.as_str()), ("succeeded", "nobody\n"));
-    // The same from where it must succeed, so that the script can find something at all.
+    // Runs the same script with all rights. It must succeed, to prove that it works.
     let found = std::process::Command::new("/bin/sh").args(["-c", &script.replace("kill -KILL", "kill -0")]).output().unwrap().stdout;
     let found = String::from_utf8(found).unwrap();
     assert_eq!(found.lines().count(), tries.len(), "root can do all of it: {found}");
@@ -87,14 +87,14 @@ fn a_job_of_another_user_has_no_say_at_the_api() {
     let address = server.address().to_owned();
     let command = format!("curl -s -o /dev/null -w 'answer %{{http_code}}' -X POST http://{address}/jobs/1/run");
     server.api().create(json!({"name": "climber", "schedule": "* * * * * *", "command": command}));
-    server.wait_log(": answer 2"); // as long as the API is open to all
+    server.wait_log(": answer 2"); // While everybody may use the API.
     server.stop();
     let server = place.start_with(&["--run-as", "/=nobody", "--http-listen", &address], &[]);
     server.wait_log(": answer 401");
     assert!(!server.log().iter().any(|line| line.contains(": answer 2")));
 }
 
-/// Everything beneath a directory, as bytes.
+/// The content of all files in a directory.
 fn bytes_beneath(path: &Path) -> Vec<u8> {
     match path.is_dir() {
         true => path.read_dir().unwrap().flat_map(|entry| bytes_beneath(&entry.unwrap().path())).collect(),
@@ -122,7 +122,7 @@ fn a_secret_reaches_its_command_and_nothing_else() {
     let told = api.get(&format!("/runs/{}", elsewhere.id)).json();
     assert!(told["error"].as_str().unwrap().contains("the secret `db` is missing"), "{told}");
 
-    // A new content counts for the next run.
+    // A new content applies to the next run.
     std::fs::write(place.path("secrets/token"), "rotated").unwrap();
     let length = run(&api, json!({"name": "x", "env": {"TOKEN": {"secret": "token"}}, "command": "echo ${#TOKEN}"})).1;
     assert_eq!(length, "7\n");
@@ -135,11 +135,12 @@ fn a_secret_reaches_its_command_and_nothing_else() {
 
 #[test]
 fn a_server_that_can_not_become_other_users_or_would_stay_root_does_not_start() {
-    let mut refused = Place::of_ordinary_user().launch(&["--run-as", "/=daemon"], &[]);
+    let place = Place::of_ordinary_user();
+    let mut refused = place.launch(&["--run-as", "/=daemon"], &[]);
     if rustix::process::geteuid().is_root() {
-        refused.wait_log("names the user `daemon`, and this server can't start commands as another user: start it as root");
+        refused.wait_log("contains the user `daemon`, but this server can't start commands as another user. Start it as root");
         assert_eq!(refused.wait_exit().code(), Some(1));
-        Place::new().launch(&["--run-as", "/=daemon"], &[]).wait_log("only the guardian stays root");
+        Place::new().launch(&["--run-as", "/=daemon"], &[]).wait_log("the server itself does not run as root");
     }
     Place::new().launch(&["--run-as", "/=no-such-user"], &[]).wait_log("there is no user `no-such-user`");
 }
@@ -149,12 +150,12 @@ fn a_limit_on_memory_holds_and_a_limit_that_can_not_hold_is_told_once() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
-    // `tail` keeps all of a line that does not end.
+    // `tail` keeps a line without an end in memory.
     let hungry = "head -c 200000000 /dev/zero | tail | wc -c";
     let limited = json!({"name": "a", "command": hungry, "shell": "/bin/bash -o pipefail", "memory_max_bytes": 50_000_000, "cpu_max": 0.5});
     assert_eq!(run(&api, limited).0.state, "failed");
     assert_eq!(run(&api, json!({"name": "b", "command": hungry, "memory_max_bytes": 1_000_000_000})).1, "200000000\n");
-    let warned = server.log().iter().filter(|line| line.contains("to hold them")).count();
+    let warned = server.log().iter().filter(|line| line.contains("to enforce them")).count();
     let holds = std::fs::read_to_string("/sys/fs/cgroup/cgroup.controllers").is_ok_and(|known| known.contains("memory"));
     assert!(warned == 1 || holds && warned == 0, "{warned}");
 }

@@ -1,15 +1,18 @@
-//! The real program, end to end: its processes, its HTTP, its files; and a witness that says what really ran.
+//! Tests of the real program with its processes, its HTTP and its files. A witness shows what really ran.
 //!
-//! - `server` starts, kills and restarts the program, and reads its log; `api` is a plain HTTP client.
-//! - `witness` is a file to which jobs append what they are; `audit` compares it with the schedule, which the tests reckon themselves,
-//!   and with the history that the program shows. Nothing here asks the program whether it was right.
+//! - `server` starts, kills and restarts the program, and reads its log. `api` is a simple HTTP client.
+//! - `witness` is a file to which jobs write when they run. `audit` compares it with the schedule, which the tests calculate themselves,
+//!   and with the history. No test relies on the program's own judgement.
 
-#[allow(dead_code)] // of what is shared, not every target uses every word
+#[allow(dead_code)] // Not every target uses everything in the shared code.
 #[path = "../support/api.rs"]
 mod api;
 #[allow(dead_code)]
 #[path = "../support/audit.rs"]
 mod audit;
+#[allow(dead_code)]
+#[path = "../support/inbox.rs"]
+mod inbox;
 #[path = "../support/random.rs"]
 mod random;
 mod server;
@@ -27,7 +30,10 @@ mod downtime;
 mod explained;
 mod first_steps;
 mod isolation;
+mod logs;
+mod notified;
 mod output;
+mod planned;
 mod policies;
 mod privacy;
 mod requests;
@@ -36,4 +42,5 @@ mod second;
 mod stop;
 mod store_away;
 mod tls;
+mod traces;
 mod workload;

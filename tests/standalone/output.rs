@@ -1,4 +1,4 @@
-//! What commands print: live while they run, and bounded.
+//! Tests of output: live and with limits.
 
 use std::fs;
 
@@ -35,7 +35,7 @@ fn output_is_followed_live_and_a_reader_goes_on_after_the_last_event_it_had() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
-    // It can't print the next line before the reader of the one before allows it.
+    // The command can't print the next line until the reader of the previous one allows it.
     let gate = place.path("go");
     let command = format!("for i in 1 2 3 4 5; do echo line $i; until [ -e '{}'$i ]; do sleep 0.02; done; done", gate.display());
     let job = api.create_manual("stepwise", &command);
@@ -87,7 +87,7 @@ fn great_output_keeps_its_head_and_tail_and_says_what_is_missing() {
     let (marker_at, marker) = output.lines().enumerate().find(|(_, line)| line.starts_with('[')).expect("a marker");
     let dropped: usize = marker.split(' ').nth(1).and_then(|count| count.parse().ok()).expect("a count");
     let kept = output.len() - marker.len() - 1;
-    // Where the cut lies inside a line, the marker begins on a new one.
+    // If output is dropped in the middle of a line, the marker begins on a new one.
     assert!((5_000_000..=5_000_001).contains(&(kept + dropped)), "{kept} + {dropped}");
     assert!(kept <= limit + 1 && kept > limit / 2, "{kept}");
     let lines: Vec<&str> = output.lines().collect();

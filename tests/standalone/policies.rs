@@ -1,5 +1,5 @@
-//! When jobs run that don't simply follow a schedule: once, by hand with parameters, later than they are due, one after the other, and not
-//! while their folder is paused.
+//! Tests of jobs that don't just follow a schedule: run once, started manually with parameters, delayed, one after the other, and paused by
+//! their folder.
 
 use serde_json::{Value, json};
 
@@ -18,7 +18,7 @@ fn a_job_may_run_once_and_says_then_that_it_is_done() {
     assert_eq!((ended.at_ms, ended.state.as_str()), (at_ms, "succeeded"));
     let job = api.get(&format!("/jobs/{}", job["id"])).expect(200);
     assert_eq!((&job["next_fire_at"], &job["is_done"]), (&Value::Null, &json!(true)));
-    // An edit does not let it run again.
+    // An edit does not run it again.
     api.patch(&job, json!({"description": "was good"}));
     wait_until_ms(now_ms() + 3_500);
     assert_eq!(api.runs_of(&job).len(), 1);
@@ -50,8 +50,13 @@ fn queued_runs_start_one_after_the_other_and_none_is_left_out() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
-    let job = api.create(json!({"name": "queue", "command": "sleep 0.3", "overlap": "queue_all", "queue_max": 3}));
+    // The first run must not end before the queue has overflowed.
+    let gate = place.path("go");
+    let command = format!("until [ -e '{}' ]; do sleep 0.02; done; sleep 0.3", gate.display());
+    let job = api.create(json!({"name": "queue", "command": command, "overlap": "queue_all", "queue_max": 3}));
     let runs: Vec<String> = (0..5).map(|_| api.run_now(&job, None)["id"].as_str().unwrap().to_owned()).collect();
+    eventually("a run is skipped", || api.runs_of(&job).into_iter().find(Row::is_skipped));
+    std::fs::write(&gate, "").unwrap();
     let ended: Vec<Row> = runs.iter().map(|run| api.wait_ended(run)).collect();
     let states: Vec<&str> = ended.iter().map(|row| row.state.as_str()).collect();
     assert_eq!(states, ["succeeded", "succeeded", "succeeded", "succeeded", "skipped"]);
@@ -97,19 +102,31 @@ fn nothing_in_a_paused_folder_runs_until_the_pause_ends_and_each_run_is_told_as_
     let listed = api.get("/jobs?folder=billing/").expect(200);
     assert_eq!(listed.as_array().unwrap().len(), 3, "{listed}");
 
-    // A pause outlives the server.
+    // A pause survives a restart of the server.
     drop(server);
     server = place.start();
     let api = server.api();
     wait_until_ms(until_ms + 2_500);
     for job in [&inside, &beneath] {
-        let runs = api.runs_of(job);
         let ran = |row: &&Row| !row.is_skipped() && row.started_ms.is_some();
-        // What had its start just then is excused.
+        let runs =
+            eventually("it runs again", || Some(api.runs_of(job)).filter(|runs| runs.iter().filter(ran).any(|row| row.at_ms >= until_ms)));
+        // Runs that were just starting are allowed.
         let wrong = runs.iter().filter(ran).find(|row| row.at_ms > paused_ms + 200 && row.at_ms < until_ms);
         assert!(wrong.is_none(), "{wrong:?}");
         assert!(runs.iter().any(|row| row.is_skipped() && row.reason == "paused"), "{runs:?}");
-        assert!(runs.iter().filter(ran).any(|row| row.at_ms >= until_ms), "it runs again");
     }
     assert!(api.runs_of(&outside).iter().all(|row| row.reason != "paused"));
+}
+
+#[test]
+fn only_the_exit_codes_that_a_job_names_are_a_success() {
+    let place = Place::new();
+    let server = place.start();
+    let api = server.api();
+    for (code, state) in [(3, "succeeded"), (24, "succeeded"), (4, "failed"), (0, "failed")] {
+        let job = api.create(json!({"name": format!("exit-{code}"), "command": format!("exit {code}"), "success_exit_codes": [3, 24]}));
+        let run = api.wait_ended(api.run_now(&job, None)["id"].as_str().unwrap());
+        assert_eq!((run.state.as_str(), run.exit_code), (state, Some(code)));
+    }
 }

@@ -1,4 +1,4 @@
-//! What jobs and other users of the machine can see of the server.
+//! Tests that jobs and other users can't read the server's data.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
@@ -21,7 +21,7 @@ fn a_job_reads_neither_environment_nor_memory_of_the_server_and_gains_no_rights(
     let api = server.api();
     let pid = server.pid().as_raw_nonzero();
     let spied = output_of(&api, &format!("cat /proc/{pid}/environ /proc/$PPID/environ; head -c 1 /proc/{pid}/mem; ls /proc/{pid}/fd"));
-    // What it found is not printed: it may be the environment of this test.
+    // The result is not printed, because it may contain the environment of this test.
     assert!(!spied.contains("geheim"), "a job has read the server's environment");
     assert_eq!(spied.matches("Permission denied").count(), 4, "a job has read something of the server or its guardian");
     let status = output_of(&api, "exec cat /proc/self/status");
@@ -51,7 +51,7 @@ fn nobody_else_can_read_what_the_server_writes_and_a_directory_of_others_is_refu
     look_at(&place.path("data"), &mut seen);
     assert!(seen > 8, "{seen} files");
 
-    // As an older version had left it.
+    // The permissions that an older version has set.
     std::fs::set_permissions(place.path("data"), std::fs::Permissions::from_mode(0o755)).unwrap();
     place.start().stop();
     look_at(&place.path("data"), &mut seen);

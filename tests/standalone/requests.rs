@@ -1,4 +1,4 @@
-//! Jobs that send HTTP requests, to servers that answer well, badly, or not at all.
+//! Tests of jobs that send HTTP requests, to servers that respond, return errors, or don't respond.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -12,7 +12,7 @@ use crate::server::Place;
 
 const BIG_BYTES: u64 = 10 << 30;
 
-/// Reads a request up to the end of its body, as far as `Content-Length` says how long that is.
+/// Reads a request with its body, by `Content-Length`.
 fn read_request(stream: &mut impl Read) -> String {
     let mut bytes = Vec::new();
     let mut byte = [0];
@@ -39,13 +39,13 @@ fn answer(mut stream: TcpStream) {
             while stream.write_all(&[b'x'; 65_536]).is_ok() {}
             return;
         }
-        // Until the other side gives up.
+        // Waits until the other side gives up.
         _ => return drop(stream.read(&mut [0])),
     };
     let _ = stream.write_all(text.as_bytes());
 }
 
-/// Answers by the path of the request.
+/// Starts a server whose response depends on the path.
 fn serve() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
@@ -53,7 +53,7 @@ fn serve() -> String {
     url
 }
 
-/// The end of a run of a job with this request, with all that it printed.
+/// Runs a job with this request. Returns its result and its output.
 fn ask(api: &Api, http: Value, more: Value) -> (Row, String) {
     let mut job = json!({"name": format!("{http} {more}").chars().take(200).collect::<String>().replace('/', "-"), "http": http});
     job.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
@@ -92,7 +92,7 @@ fn a_request_succeeds_by_its_status_and_fails_like_a_command() {
 }
 
 #[test]
-fn of_an_endless_answer_no_more_is_read_than_is_kept() {
+fn an_endless_response_is_read_only_up_to_the_limit() {
     let (place, url) = (Place::new(), serve());
     let server = place.start();
     let (run, output) = ask(&server.api(), json!({"url": format!("{url}/big")}), json!({"max_output_bytes": 100_000}));

@@ -1,4 +1,4 @@
-//! What a restart finds again.
+//! Tests that a restart keeps all data.
 
 use serde_json::json;
 
@@ -19,7 +19,7 @@ fn a_restart_finds_jobs_history_output_cursors_and_keys_again_and_uses_no_id_twi
         "start_deadline_s": 5, "max_output_bytes": 5000,
     });
     let job = api.create(full);
-    // One after the other: more than one would not wait in a queue of one.
+    // One after the other, because a queue of one has room for only one.
     let ask = |number: u32| {
         let run = Row::read(&api.run_now(&job, Some(&format!("key {number}")))).id;
         assert_eq!(api.wait_ended(&run).state, "succeeded");

@@ -1,4 +1,4 @@
-//! A second server on the same data, or the same port.
+//! Tests of a second server with the same data or the same port.
 
 use serde_json::json;
 
@@ -17,13 +17,13 @@ fn a_second_server_on_the_same_data_or_port_says_so_and_leaves_the_first_alone()
     let status = same_data.wait_exit();
     assert_eq!(status.code(), Some(1), "{:?}", same_data.log());
     let log = same_data.log().join("\n");
-    assert!(log.contains("another chrono-flow works in") && log.contains("/data") && log.contains("--data-dir"), "{log}");
+    assert!(log.contains("another chrono-flow process uses") && log.contains("/data") && log.contains("--data-dir"), "{log}");
 
     let elsewhere = Place::new();
     let mut same_port = elsewhere.launch(&["--http-listen", first.address()], &[]);
     assert_eq!(same_port.wait_exit().code(), Some(1), "{:?}", same_port.log());
     let log = same_port.log().join("\n");
-    assert!(log.contains(first.address()) && log.contains("in use"), "{log}");
+    assert!(log.contains(first.address()) && log.contains("another process uses this address"), "{log}");
     for log in [same_data.log(), same_port.log()] {
         assert!(!log.iter().any(|line| line.contains("panicked")), "{log:?}");
     }

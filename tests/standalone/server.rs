@@ -1,4 +1,4 @@
-//! The program as a process: started on a free port over a data directory, its log read line by line.
+//! The program as a process: on a free port, with a data directory, and with its log.
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
@@ -13,10 +13,10 @@ use crate::api::Api;
 
 pub use crate::wait::{PATIENCE, eventually, now_ms, wait_until_ms};
 
-/// Whoever has no rights of his own: `nobody`.
+/// The user `nobody`, without any rights.
 const NOBODY: u32 = 65_534;
 
-/// A directory that is gone after the test: the server works in it, and its data lies in `data`.
+/// A temporary directory for a server, whose data is in `data`.
 pub struct Place(tempfile::TempDir, Option<u32>);
 
 impl Place {
@@ -31,7 +31,7 @@ impl Place {
         Place(dir, user)
     }
 
-    /// For a server that is started as root and goes on as this user. None if this test is not root.
+    /// For a server that is started as root and changes to this user. None if this test does not run as root.
     pub fn owned_by(user: u32) -> Option<Place> {
         let place = Place::new();
         std::fs::create_dir(place.path("data")).unwrap();
@@ -43,7 +43,7 @@ impl Place {
         self.0.path().join(name)
     }
 
-    /// The server, ready to be used.
+    /// Starts the server, and waits until it is ready.
     pub fn start(&self) -> Server {
         self.start_with(&[], &[])
     }
@@ -54,7 +54,7 @@ impl Place {
         server
     }
 
-    /// The server, whatever becomes of it.
+    /// Starts the server without waiting.
     pub fn launch(&self, flags: &[&str], env: &[(&str, &str)]) -> Server {
         Server::launch(self.0.path(), &self.path("data"), self.1, flags, env)
     }
@@ -72,7 +72,7 @@ struct Log {
     grown: Condvar,
 }
 
-/// A process of the program; killed when it is dropped.
+/// A process of the program. Killed when it is dropped.
 pub struct Server {
     child: Child,
     log: Arc<Log>,
@@ -83,7 +83,7 @@ impl Server {
     fn launch(dir: &Path, data: &Path, user: Option<u32>, flags: &[&str], env: &[(&str, &str)]) -> Server {
         let mut command = Command::new(env!("CARGO_BIN_EXE_chrono-flow"));
         if let Some(user) = user {
-            // The folder of the build may be closed to that user.
+            // The user may have no access to the folder of the build.
             let program = dir.join("chrono-flow");
             std::fs::copy(env!("CARGO_BIN_EXE_chrono-flow"), &program).expect("a copy of the program");
             command = Command::new(program);
@@ -99,7 +99,7 @@ impl Server {
                 command.env_remove(name);
             }
         }
-        // The test itself is another user then, and would need a token.
+        // The test has another user than the server, so it would need a token.
         command.env("CHRONO_FLOW_HTTP_OPEN", user.is_some().to_string());
         command.envs(env.iter().copied());
         let mut child = command.spawn().expect("the program starts");
@@ -117,10 +117,11 @@ impl Server {
         Server { child, log, address: None }
     }
 
-    /// Waits until the API can be called, be the server ready or not.
+    /// Waits until the API responds, even if the server is not ready.
     pub fn wait_listening(&mut self) {
         let line = self.wait_log("  API   http://");
-        self.address = line.split("http://").nth(1).map(str::to_owned);
+        // In a JSON log, a quote follows.
+        self.address = line.split("http://").nth(1).and_then(|rest| rest.split('"').next()).map(str::to_owned);
     }
 
     fn wait_ready(&mut self) {
@@ -128,7 +129,7 @@ impl Server {
         eventually("the server is ready", || (self.api().get("/readyz").status == 200).then_some(()));
     }
 
-    /// The host and port of the API.
+    /// Host and port of the API.
     pub fn address(&self) -> &str {
         self.address.as_deref().expect("the server was ready")
     }
@@ -141,7 +142,7 @@ impl Server {
         self.log.lines.lock().unwrap().0.clone()
     }
 
-    /// Waits for a line of the log that has `part` in it.
+    /// Waits for a log line that contains `part`.
     #[track_caller]
     pub fn wait_log(&self, part: &str) -> String {
         let until = Instant::now() + PATIENCE;
@@ -168,20 +169,20 @@ impl Server {
         kill_process(self.pid(), signal).expect("the process is there");
     }
 
-    /// kill -9, and waits until the process is gone.
+    /// Sends SIGKILL, and waits for the end.
     pub fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 
-    /// SIGTERM, and waits for the end, which must be a good one.
+    /// Sends SIGTERM, and waits for the end. It must succeed.
     #[track_caller]
     pub fn stop(&mut self) {
         self.signal(Signal::TERM);
         assert_eq!(self.wait_exit().code(), Some(0), "a stop that was asked for is a success");
     }
 
-    /// Waits until the process and whoever else has its log open have ended.
+    /// Waits until the process and all others that have its log open have ended.
     #[track_caller]
     pub fn wait_exit(&mut self) -> ExitStatus {
         let status = eventually("the process ends", || self.child.try_wait().unwrap());

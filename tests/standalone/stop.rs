@@ -1,11 +1,11 @@
-//! SIGTERM and ctrl-C: running commands get their time, what they come to is told truly, and the next start goes on.
+//! Tests of SIGTERM and ctrl-C: running commands have time to finish, their results are right, and the next start continues.
 
 use rustix::process::Signal;
 use serde_json::json;
 
 use crate::api::Row;
 use crate::audit::{Span, Story, count, is_taken_back};
-use crate::server::{Place, Server, eventually};
+use crate::server::{Place, Server, eventually, now_ms};
 use crate::witness::Witness;
 
 #[test]
@@ -37,14 +37,17 @@ fn a_stop_drains_tells_true_ends_and_the_next_start_goes_on_where_it_was() {
     assert!(state == "lost" && reason == "drained", "{state} {reason}");
     assert_eq!((witness.starts_of(&quick).len(), witness.starts_of(&slow).len()), (1, 1));
 
-    // Asked for twice, it ends at once.
+    // After a second signal, it ends immediately.
     let slow_run = Row::read(&api.run_now(&slow, None)).id;
     witness.wait_word(&slow_run, "start");
+    // The fires of the downtime start all at once. They must be over, so that the stop ends at most one run of this job.
+    let up_ms = now_ms();
+    eventually("the late runs have ended", || api.open_runs_of(&ticking).iter().all(|row| row.at_ms > up_ms).then_some(()));
     witness.wait_starts(&ticking, witness.starts_of(&ticking).len() + 2);
     server.signal(Signal::INT);
     server.wait_log("stopping");
     server.signal(Signal::INT);
-    server.wait_log("running commands are ended now");
+    server.wait_log("stopping running commands now");
     assert_eq!(server.wait_exit().code(), Some(0));
 
     let server = place.start();
@@ -54,7 +57,7 @@ fn a_stop_drains_tells_true_ends_and_the_next_start_goes_on_where_it_was() {
     let (rows, lines) = (api.wait_settled(), witness.lines());
     let mut fates = Story::of(&ticking, &rows, &lines).check(&[Span::between(1, &ticking, &paused)]);
     fates.retain(|_, fate| !is_taken_back(fate));
-    // The drain let the one in flight end by itself; who was in flight when everything had to end at once is told so.
+    // The drain let the current run finish. Runs that were stopped at the end of the drain have this reason.
     let is_told = |fate: &(String, String)| matches!((&*fate.0, &*fate.1), ("succeeded", "") | ("lost", "drained" | "worker_restarted"));
     assert!(fates.values().all(is_told), "{fates:?}");
     assert!(count(&fates, "succeeded", "") + 1 >= fates.len(), "{fates:?}");

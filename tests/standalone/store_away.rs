@@ -1,4 +1,4 @@
-//! The database away, here behind another process's lock: everything goes on, and nothing is missing afterwards.
+//! Tests without the database, which is locked by another process: everything continues, and nothing is missing afterwards.
 
 use rusqlite::Connection;
 use serde_json::json;
@@ -25,7 +25,7 @@ fn while_the_database_is_away_jobs_fire_are_made_edited_and_run_and_the_record_i
     api.run_now(&made, None);
     assert_eq!(api.get("/jobs?name=meanwhile").expect(200)[0]["revision"], 2);
     eventually("fires go on", || (witness.starts_of(&ticking).iter().filter(|line| line.at_ms > locked_ms).count() >= 5).then_some(()));
-    // Reads go on, of what ran meanwhile too.
+    // Reads still work, even for new runs.
     let newest = witness.starts_of(&ticking).pop().unwrap().run;
     assert_eq!(api.wait_ended(&newest).state, "succeeded");
     assert_eq!(api.output(&newest), "tick\n");
@@ -39,7 +39,7 @@ fn while_the_database_is_away_jobs_fire_are_made_edited_and_run_and_the_record_i
     let fates = Story::of(&ticking, &rows, &lines).check(&[Span::between(1, &ticking, &paused)]);
     assert!(fates.values().all(|fate| fate.0 == "succeeded" || is_taken_back(fate)), "{fates:?}");
     Story::of(&made, &rows, &lines).check(&[Span::between(1, &made, &edited), Span::between(1, &edited, &other_paused)]);
-    // What the database itself holds is the same story.
+    // The database itself has the same history.
     let store = Connection::open(place.path("data/chrono-flow.sqlite")).unwrap();
     let count = |query: &str| store.query_row(query, [], |row| row.get::<_, i64>(0)).unwrap();
     eventually("the database has it all", || (count("SELECT count(*) FROM runs") == rows.len() as i64).then_some(()));

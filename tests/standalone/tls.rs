@@ -1,4 +1,4 @@
-//! The API with TLS: the real program, over real sockets, against files that change.
+//! Tests of the API with TLS: the real program on real sockets, with changing files.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -20,7 +20,7 @@ fn authority() -> Issuer {
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
-/// A certificate for `localhost` in `api.pem`, and its key.
+/// Writes a certificate for `localhost` to `api.pem`, and its key.
 fn write_pair(place: &Place, issuer: &Issuer) {
     let key = KeyPair::generate().unwrap();
     let certificate = CertificateParams::new(["localhost".to_owned()]).unwrap().signed_by(&key, issuer).unwrap();
@@ -28,7 +28,7 @@ fn write_pair(place: &Place, issuer: &Issuer) {
     std::fs::write(place.path("api-key.pem"), key.serialize_pem()).unwrap();
 }
 
-/// Status and text, or why there is no answer.
+/// The status and the text of a response, or the error.
 fn ask(url: &str, authority: &[u8]) -> Result<(u16, String), String> {
     let trusted = RootCerts::new_with_certs(&[Certificate::from_der(authority).to_owned()]);
     let config = ureq::Agent::config_builder().http_status_as_error(false).tls_config(TlsConfig::builder().root_certs(trusted).build());
@@ -73,19 +73,19 @@ fn the_api_shows_the_certificate_in_its_files_and_takes_a_new_one() {
     let health = program(&[&["healthcheck", "--ready", "--http-listen", &listen], &flags[..]].concat(), &[]);
     assert!(health.status.success(), "{health:?}");
 
-    // A key that belongs to another certificate.
+    // The key of another certificate.
     std::fs::write(&key, KeyPair::generate().unwrap().serialize_pem()).unwrap();
     server.wait_log("the API keeps its old certificate");
     assert!(ask(&ready, first.der()).is_ok());
 
     write_pair(&place, &second);
-    server.wait_log("the API shows the new certificate");
+    server.wait_log("the API now uses the new certificate");
     assert!(ask(&ready, second.der()).is_ok());
     assert!(ask(&ready, first.der()).unwrap_err().contains("certificate"));
 }
 
 #[test]
-fn http_2_is_spoken_with_who_offers_it_and_silent_clients_keep_nobody_out() {
+fn http_2_is_supported_and_silent_clients_do_not_block_others() {
     let (place, issuer) = (Place::new(), authority());
     write_pair(&place, &issuer);
     let server = place.launch(&["--http-cert-file", "api.pem", "--http-key-file", "api-key.pem"], &[]);
@@ -108,7 +108,7 @@ fn http_2_is_spoken_with_who_offers_it_and_silent_clients_keep_nobody_out() {
     assert_eq!(speaks(&[b"h2", b"http/1.1"]).0.as_deref(), Some(b"h2".as_slice()));
     assert!(speaks(&[b"http/1.1"]).1.starts_with(b"HTTP/1.1 200"));
 
-    // More than there are places: some say nothing, some begin a handshake.
+    // More connections than allowed. Some send nothing, some begin a handshake.
     let mut silent = Vec::new();
     for number in 0..600 {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
@@ -132,7 +132,7 @@ fn beyond_loopback_the_api_speaks_tls_or_says_what_is_missing() {
     let behind_a_proxy = place.launch(&["--http-listen", "0.0.0.0:0", "--http-insecure"], &[]);
     assert!(ask(&format!("http://127.0.0.1:{}/healthz", port(&behind_a_proxy)), authority().der()).is_ok());
 
-    // A controller has a secret, and so an authority.
+    // A controller has a secret, and therefore an authority.
     let place = Place::new();
     let env = [("CHRONO_FLOW_CLUSTER_SECRET", "a secret of this cluster")];
     let nowhere = "postgres://nobody@127.0.0.1:1/nothing";

@@ -1,4 +1,4 @@
-//! Many jobs of every policy at once: each fire of each job has one fate, and all sources tell it alike.
+//! Many jobs of every kind at the same time: each fire has one fate, and all sources agree.
 
 use serde_json::{Value, json};
 
@@ -16,8 +16,9 @@ fn every_fire_of_a_mixed_workload_has_one_fate_and_history_is_what_the_witness_s
     let witness = Witness::new(&place);
     let server = place.start();
     let api = server.api();
-    // Half a second off, so that no fire lies at an end.
-    let from = now_ms() / 1000 * 1000 + 4_500;
+    // Half a second later, so that no fire is at the end of the time span.
+    // All jobs must be in force by then, and that takes up to 2.5 s after their creation.
+    let from = now_ms() / 1000 * 1000 + 6_500;
     let to = from + WORK_MS;
     let bounded = |name: &str, every_s: i64, rest: &str, more: Value| {
         let mut job = json!({
@@ -46,11 +47,12 @@ fn every_fire_of_a_mixed_workload_has_one_fate_and_history_is_what_the_witness_s
     let deleted_span = Span::to_deletion(1, &deleted, before);
     assert_eq!(api.get(&format!("/jobs/{}", deleted["id"])).status, 404);
 
-    wait_until_ms(to);
+    // The edited job may end after the others. Between two of its fires, no run is open.
+    wait_until_ms(to.max(edited_spans[1].to_ms));
     let again = api.patch(&paused, json!({"is_enabled": false}));
     let last = paused_spans.last_mut().unwrap();
     *last = Span::new(1, last.after_ms, instant_ms(&again["effective_from"]));
-    // The newest replacement would run on.
+    // The last replacement would continue forever.
     let newest = eventually("the last replacement is alone", || {
         let open: Vec<Row> = api.runs_of(&replace).into_iter().filter(|row| !row.is_final()).collect();
         (open.len() == 1 && open[0].state == "running").then(|| open[0].id.clone())
@@ -86,7 +88,7 @@ fn every_fire_of_a_mixed_workload_has_one_fate_and_history_is_what_the_witness_s
     story(&asked).check(&[]);
 }
 
-/// Run now, twice with one key; then cancel.
+/// Starts runs manually, twice with the same key, and then cancels one.
 fn manual(api: &Api, witness: &Witness) -> Value {
     let job = api.create_manual("asked for", &witness.command("sleep 60; w end"));
     let run = Row::read(&api.run_now(&job, Some("once")));
@@ -102,9 +104,9 @@ fn manual(api: &Api, witness: &Witness) -> Value {
     job
 }
 
-/// What the pause and the resumption left of the schedule; the last span is open.
+/// Pauses and resumes a job. Returns the time spans in which it fires. The last one is open.
 fn pause_and_resume(api: &Api, witness: &Witness, job: &Value) -> Vec<Span> {
-    // Right after a fire, so that the next one is far.
+    // Right after a fire, so that there is time until the next one.
     let seen = witness.wait_starts(job, 2);
     let paused = api.patch(job, json!({"is_enabled": false}));
     let first = Span::between(1, job, &paused);
@@ -117,7 +119,7 @@ fn pause_and_resume(api: &Api, witness: &Witness, job: &Value) -> Vec<Span> {
     vec![first, Span::new(1, from, from)]
 }
 
-/// From every second to every third second; each fire belongs to the revision of its instant.
+/// Changes a schedule from every second to every third second. Each fire belongs to the revision of its instant.
 fn edit(api: &Api, witness: &Witness, job: &Value) -> Vec<Span> {
     let count = witness.starts_of(job).len();
     witness.wait_starts(job, count + 1);

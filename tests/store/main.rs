@@ -1,7 +1,7 @@
-//! What any store promises (`suite`), checked on each store that there is, and what SQLite's promises besides (`sqlite`).
+//! Tests of databases: the promises of all (`suite`), and additional ones of SQLite and PostgreSQL.
 
 mod postgres;
-#[allow(dead_code)] // of what is shared, not every target uses every word
+#[allow(dead_code)] // Not every target uses everything in the shared code.
 #[path = "../support/postgres.rs"]
 mod postgres_server;
 mod sqlite;

@@ -1,4 +1,4 @@
-//! The suite on SQLite, and what only a file can promise: which ones are refused, and how it fails.
+//! Runs the suite with SQLite. Additional tests: refused files, and errors of the disk.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -15,7 +15,7 @@ use crate::suite::{self, Harness, LEDGER, NO_STEP, NOON, all_jobs, change, job, 
 
 pub struct Sqlite {
     path: PathBuf,
-    /// Goes with the harness, if it was made for it.
+    /// Dropped with the harness, if it was created for it.
     _folder: Option<TempDir>,
 }
 
@@ -49,13 +49,13 @@ impl Harness for Sqlite {
 }
 
 impl Sqlite {
-    /// The file behind a closed store, to be tampered with.
+    /// A direct connection to the file of a closed store, to change its data.
     fn raw(&self) -> Connection {
         Connection::open(&self.path).unwrap()
     }
 }
 
-/// A closed store with some jobs in it.
+/// A closed store with some jobs.
 async fn filled() -> Sqlite {
     let (harness, store) = open_fresh::<Sqlite>().await;
     let jobs: Vec<JobRecord> = (1..=200).map(|id| job(id, 1, &JobSpec::new(&format!("job {id}"), "* * * * *", &"x".repeat(500)))).collect();
@@ -64,7 +64,7 @@ async fn filled() -> Sqlite {
     harness
 }
 
-/// The reason why a file is refused; it must name the file.
+/// The reason why a file is refused. It must name the file.
 fn refusal(path: &Path) -> String {
     match SqliteStore::open(path) {
         Err(StoreError::Refused(why)) => {
@@ -82,7 +82,7 @@ mod promises {
 }
 
 #[test]
-fn what_is_no_database_is_refused_and_left_alone() {
+fn files_of_other_programs_are_refused_and_not_changed() {
     let harness = Sqlite::fresh();
     for content in [&b"not a database, but long enough to have a header of one hundred bytes. ".repeat(4)[..], b"short"] {
         fs::write(&harness.path, content).unwrap();
@@ -114,7 +114,7 @@ async fn a_damaged_file_is_refused() {
     for (what, damaged) in [("cut short", &bytes[..70_000]), ("scrambled", &scrambled)] {
         fs::write(&whole.path, damaged).unwrap();
         let why = refusal(&whole.path);
-        assert!(why.contains("is damaged") && why.contains("restore it from a backup"), "{what}: {why}");
+        assert!(why.contains("is damaged") && why.contains("Restore it from a backup"), "{what}: {why}");
     }
     fs::write(&whole.path, bytes).unwrap();
     SqliteStore::open(&whole.path).expect("the whole file is opened");
@@ -139,10 +139,10 @@ async fn another_schema_is_refused() {
 #[test]
 fn a_place_that_cannot_be_written_is_named() {
     let folder = tempfile::tempdir().unwrap();
-    // Nobody, not even root, makes files under /proc.
+    // Not even root can create files in /proc.
     for path in [Path::new("/proc/self/store.sqlite"), &folder.path().join("missing/store.sqlite"), folder.path()] {
         match SqliteStore::open(path) {
-            Err(StoreError::Unavailable(why)) => assert!(why.contains(path.to_str().unwrap()) && why.contains("check that"), "{why}"),
+            Err(StoreError::Unavailable(why)) => assert!(why.contains(path.to_str().unwrap()) && why.contains("Check that"), "{why}"),
             Err(other) => panic!("{}: {other}", path.display()),
             Ok(_) => panic!("{} was opened", path.display()),
         }
@@ -167,7 +167,7 @@ async fn a_closed_store_is_one_file_and_says_that_it_is_closed() {
         let store = store.clone();
         async move { store.record_changes(NO_STEP, vec![ChangeRecord { ledger_index: 1, job: job(1, 1, &spec("job")) }]).await }
     });
-    tokio::task::yield_now().await; // it is queued now, if not done
+    tokio::task::yield_now().await; // It is queued now, or already done.
     store.close().await.unwrap();
     store.close().await.unwrap();
     assert!(matches!(store.check().await, Err(StoreError::Unavailable(_))));
@@ -190,7 +190,7 @@ async fn text_that_is_not_utf_8_is_of_its_row_alone() {
     assert_eq!(store.jobs(&labelled, None, 10).await.unwrap().total, 0);
 }
 
-/// Frozen: what the first version wrote, any later one must read. A field that is added needs a default where it is read.
+/// Frozen: later versions must be able to read the data of the first one. A new field needs a default.
 #[tokio::test]
 async fn a_job_of_the_first_version_can_be_read() {
     let harness = filled().await;
@@ -221,7 +221,7 @@ async fn a_row_that_the_database_refuses_is_set_aside_with_its_content() {
     assert_eq!(serde_json::from_str::<chrono_flow::model::Run>(&kept).unwrap(), run(13, JobId(13), NOON, RunState::Failed));
 }
 
-/// Also where it has written something before it failed.
+/// Even if it has written something before it failed.
 #[tokio::test]
 async fn a_change_that_the_database_refuses_leaves_nothing_behind() {
     let (harness, store) = open_fresh::<Sqlite>().await;
@@ -235,8 +235,7 @@ async fn a_change_that_the_database_refuses_leaves_nothing_behind() {
     assert_eq!(serde_json::from_str::<JobRecord>(&kept).unwrap(), job(7, 1, &spec("job")));
 }
 
-/// After some failures SQLite undoes the whole transaction, with the writes of others that shared it: none of them may be told that
-/// it is done.
+/// After some errors, SQLite rolls back the whole transaction, with the writes of other callers. None of them may get a success.
 #[tokio::test]
 async fn a_transaction_that_is_lost_is_lost_for_all_who_shared_it() {
     let (harness, store) = open_fresh::<Sqlite>().await;
@@ -250,7 +249,7 @@ async fn a_transaction_that_is_lost_is_lost_for_all_who_shared_it() {
         let store = store.clone();
         tokio::spawn(async move {
             let job = ChangeRecord { ledger_index: 1, job: job(id, 1, &spec("job")) };
-            // Of each batch the first row is the one that may spoil it.
+            // The first row of each batch may be invalid.
             let runs = [id, 1_000].map(|job| run((id * 2 + job / 1_000) as u64, JobId(job), NOON, RunState::Failed));
             let runs = runs.into_iter().map(|run| RunRecord::new(1, run)).collect();
             let recorded = store.record_changes(NO_STEP, vec![job]).await;
@@ -272,7 +271,7 @@ async fn a_transaction_that_is_lost_is_lost_for_all_who_shared_it() {
 
 const FULL_DISK_VARIABLE: &str = "CHRONO_FLOW_TEST_FULL_DISK";
 
-/// Not a test: the body of a child process that may not make files longer than a MiB.
+/// Not a test: the body of a child process that can't write files larger than a MiB.
 #[tokio::test]
 #[ignore]
 async fn child_on_a_full_disk() {

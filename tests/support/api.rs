@@ -1,4 +1,4 @@
-//! A plain HTTP client, and the rows of the API as the tests look at them.
+//! A simple HTTP client, and the rows of the API as the tests need them.
 
 use std::io::{BufRead, BufReader};
 use std::time::{Duration, Instant};
@@ -8,12 +8,12 @@ use ureq::http::Request;
 
 use crate::wait::{PATIENCE, eventually};
 
-/// How long one of several servers has for an answer: one that stands still takes connections, and never answers.
+/// The timeout for one of several servers. A paused one accepts connections, but never responds.
 const TRY_TIME: Duration = Duration::from_secs(5);
-/// Rest before all of them are asked again.
+/// The pause before all of them are tried again.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
-/// The states of runs that have not ended.
+/// The states of open runs.
 const OPEN_STATES: &str = "queued,staged,running,unreachable";
 
 pub struct Api {
@@ -21,13 +21,13 @@ pub struct Api {
     bases: Vec<String>,
 }
 
-pub struct Answer {
+pub struct Response {
     pub status: u16,
     headers: ureq::http::HeaderMap,
     pub text: String,
 }
 
-impl Answer {
+impl Response {
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(|value| value.to_str().expect("text"))
     }
@@ -37,7 +37,7 @@ impl Answer {
         serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("{error}: {}", self.text))
     }
 
-    /// The body of an answer that has this status.
+    /// The body of a response, which must have this status.
     #[track_caller]
     pub fn expect(self, status: u16) -> Value {
         assert_eq!(self.status, status, "{}", self.text);
@@ -50,19 +50,19 @@ fn agent(patience: Duration) -> ureq::Agent {
 }
 
 impl Api {
-    /// One server, whose every answer counts.
+    /// A client for one server. Errors are not retried.
     pub fn new(address: &str) -> Api {
         Api { agent: agent(PATIENCE), bases: vec![format!("http://{address}")] }
     }
 
-    /// Any of several: the next one is asked while one is away or says 503, and all of them again. What is asked may be done twice.
+    /// A client for several servers. If one is down or returns 503, tries the next one, repeatedly. So requests must be idempotent.
     pub fn any_of(addresses: &[String]) -> Api {
         assert!(!addresses.is_empty(), "nobody to ask");
         Api { agent: agent(TRY_TIME), bases: addresses.iter().map(|address| format!("http://{address}")).collect() }
     }
 
     #[track_caller]
-    pub fn call(&self, method: &str, path: &str, headers: &[(&str, &str)], body: Option<&str>) -> Answer {
+    pub fn call(&self, method: &str, path: &str, headers: &[(&str, &str)], body: Option<&str>) -> Response {
         if let [base] = &self.bases[..] {
             return self.call_at(base, method, path, headers, body).unwrap_or_else(|error| panic!("{method} {path}: {error}"));
         }
@@ -81,12 +81,12 @@ impl Api {
         }
     }
 
-    /// An answer of the first server, or that there is none.
-    pub fn try_call(&self, method: &str, path: &str, headers: &[(&str, &str)], body: Option<&str>) -> Result<Answer, ureq::Error> {
+    /// The response of the first server, or an error.
+    pub fn try_call(&self, method: &str, path: &str, headers: &[(&str, &str)], body: Option<&str>) -> Result<Response, ureq::Error> {
         self.call_at(&self.bases[0], method, path, headers, body)
     }
 
-    fn call_at(&self, base: &str, method: &str, path: &str, headers: &[(&str, &str)], body: Option<&str>) -> Result<Answer, ureq::Error> {
+    fn call_at(&self, base: &str, method: &str, path: &str, headers: &[(&str, &str)], body: Option<&str>) -> Result<Response, ureq::Error> {
         let mut request = Request::builder().method(method).uri(format!("{base}{path}"));
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -96,16 +96,27 @@ impl Api {
             None if method == "POST" => self.agent.run(request.body("")?)?,
             None => self.agent.run(request.body(())?)?,
         };
-        let text = response.body_mut().with_config().limit(64 << 20).read_to_string()?;
-        Ok(Answer { status: response.status().as_u16(), headers: response.headers().clone(), text })
+        let text = response.body_mut().with_config().limit(128 << 20).read_to_string()?;
+        Ok(Response { status: response.status().as_u16(), headers: response.headers().clone(), text })
+    }
+
+    /// Sends a form of the pages, like a browser.
+    pub fn form(&self, path: &str, headers: &[(&str, &str)], form: &str) -> Response {
+        let mut request = Request::builder().method("POST").uri(format!("{}{path}", self.bases[0]));
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let mut response = self.agent.run(request.body(form).expect("a request")).expect("an answer");
+        let text = response.body_mut().read_to_string().expect("text");
+        Response { status: response.status().as_u16(), headers: response.headers().clone(), text }
     }
 
     #[track_caller]
-    pub fn get(&self, path: &str) -> Answer {
+    pub fn get(&self, path: &str) -> Response {
         self.call("GET", path, &[], None)
     }
 
-    /// Lines of an answer that goes on.
+    /// The lines of a stream.
     pub fn follow(&self, path: &str, headers: &[(&str, &str)]) -> impl Iterator<Item = String> + use<> {
         let mut request = self.agent.get(format!("{}{path}", self.bases[0]));
         for (name, value) in headers {
@@ -116,13 +127,13 @@ impl Api {
         BufReader::new(response.into_body().into_reader()).lines().map(|line| line.expect("the stream goes on"))
     }
 
-    /// Makes a job; answers it.
+    /// Creates a job and returns it.
     #[track_caller]
     pub fn create(&self, job: Value) -> Value {
         self.call("POST", "/jobs", &[], Some(&job.to_string())).expect(201)
     }
 
-    /// Makes a job, or replaces it, by its name, which needs no escapes; answers it. May be repeated.
+    /// Creates or replaces a job by its name, and returns it. Idempotent. The name must need no escapes.
     #[track_caller]
     pub fn put(&self, mut job: Value) -> Value {
         let name = job.as_object_mut().expect("a job").remove("name").expect("a name");
@@ -132,7 +143,7 @@ impl Api {
         answer.expect(status)
     }
 
-    /// Changes a job; answers it.
+    /// Changes a job and returns it.
     #[track_caller]
     pub fn patch(&self, job: &Value, change: Value) -> Value {
         self.call("PATCH", &format!("/jobs/{}", job["id"]), &[], Some(&change.to_string())).expect(200)
@@ -143,7 +154,7 @@ impl Api {
         self.call("DELETE", &format!("/jobs/{}", job["id"]), &[], None).expect(204);
     }
 
-    /// A job that nothing but a request starts.
+    /// A job without a schedule.
     pub fn create_manual(&self, name: &str, command: &str) -> Value {
         self.create(json!({"name": name, "schedule": "0 0 1 1 *", "command": command, "catch_up": "none"}))
     }
@@ -154,7 +165,7 @@ impl Api {
         self.call("POST", &format!("/jobs/{}/run", job["id"]), &headers, None).expect(202)
     }
 
-    /// All runs, page by page, newest first.
+    /// All runs, newest first.
     pub fn runs(&self) -> Vec<Row> {
         self.rows("/runs?limit=100")
     }
@@ -163,7 +174,7 @@ impl Api {
         self.rows(&format!("/jobs/{}/runs?limit=100", job["id"]))
     }
 
-    /// Runs that have not ended, whether they have begun or not.
+    /// All open runs.
     pub fn open_runs(&self) -> Vec<Row> {
         self.rows(&format!("/runs?state={OPEN_STATES}"))
     }
@@ -184,13 +195,13 @@ impl Api {
         rows
     }
 
-    /// Waits until a run has ended; answers it.
+    /// Waits until a run has ended, and returns it.
     #[track_caller]
     pub fn wait_ended(&self, id: &str) -> Row {
         eventually("the run ends", || Some(Row::read(&self.get(&format!("/runs/{id}")).expect(200))).filter(Row::is_final))
     }
 
-    /// Waits until no run is open that should have started by now; answers all.
+    /// Waits until no run is open that should have started by now. Returns all runs.
     #[track_caller]
     pub fn wait_settled(&self) -> Vec<Row> {
         eventually("all runs end", || Some(self.runs()).filter(|rows| rows.iter().all(Row::is_final)))
@@ -203,7 +214,7 @@ impl Api {
     }
 }
 
-/// A run as the API shows it.
+/// A run in the API.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Row {
     pub id: String,
@@ -221,7 +232,7 @@ pub struct Row {
     pub finished_ms: Option<i64>,
     pub exit_code: Option<i64>,
     pub signal: Option<i64>,
-    /// Of a row for several skipped fires: the first one's instant, and how many.
+    /// For a row with several skipped fires: the instant of the first one, and their number.
     pub skipped: Option<(i64, u64)>,
 }
 
@@ -257,7 +268,7 @@ impl Row {
     }
 }
 
-/// Milliseconds since 1970 of an RFC 3339 text.
+/// Parses RFC 3339. Returns milliseconds since 1970.
 #[track_caller]
 pub fn instant_ms(text: &Value) -> i64 {
     parse_ms(text.as_str().unwrap_or_else(|| panic!("{text} is no instant")))
@@ -267,7 +278,7 @@ pub fn parse_ms(text: &str) -> i64 {
     text.parse::<jiff::Timestamp>().unwrap_or_else(|error| panic!("{text}: {error}")).as_millisecond()
 }
 
-/// RFC 3339 of milliseconds since 1970.
+/// Formats milliseconds since 1970 as RFC 3339.
 pub fn instant(ms: i64) -> String {
     jiff::Timestamp::from_millisecond(ms).expect("in the calendar").to_string()
 }

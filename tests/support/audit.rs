@@ -1,4 +1,4 @@
-//! The judge: schedule, witness and history must tell one story.
+//! Checks that schedule, witness and history agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,20 +8,20 @@ use crate::api::{Row, instant, instant_ms};
 use crate::wait::now_ms;
 use crate::witness::Line;
 
-/// How far ahead a change takes effect, at most: by the look-ahead, and what a decision may look further than it must.
+/// How late a change may take effect: after look-ahead, and the additional time that a decision may cover.
 pub const AHEAD_MS_MAX: i64 = 2_500;
-/// The clock may step a little between what the scheduler and the command read; never should a command start earlier than this.
+/// How early a command may start. The clock may change slightly between the scheduler's and the command's reading.
 const EARLY_MS_MAX: i64 = 100;
 
-/// The schedule of one revision of a job, as plain arithmetic: every `every_s` seconds (a divisor of 60), after `after_ms`.
+/// The schedule of one revision, as a simple calculation: every `every_s` seconds (a divisor of 60), after `after_ms`.
 #[derive(Clone, Copy, Debug)]
 pub struct Span {
     pub every_s: i64,
     /// Exclusive.
     pub after_ms: i64,
-    /// Every fire up to here, inclusive, must have a fate.
+    /// Every fire up to here (inclusive) must have a fate.
     pub to_ms: i64,
-    /// Fires up to here may have a fate: of a deletion nobody says when it takes effect.
+    /// Fires up to here may have a fate, because the exact time of a deletion is not known.
     pub to_at_most_ms: i64,
 }
 
@@ -30,13 +30,13 @@ impl Span {
         Span { every_s, after_ms, to_ms, to_at_most_ms: to_ms }
     }
 
-    /// From where a revision takes effect to where the next one does.
+    /// From the beginning of one revision to that of the next.
     pub fn between(every_s: i64, revision: &Value, next: &Value) -> Span {
         let from = |job: &Value| instant_ms(&job["effective_from"]);
         Span::new(every_s, from(revision), from(next))
     }
 
-    /// Up to a deletion that was asked for at `asked_ms` and has been answered.
+    /// Up to a deletion that was requested at `asked_ms` and has succeeded.
     pub fn to_deletion(every_s: i64, revision: &Value, asked_ms: i64) -> Span {
         Span { to_at_most_ms: now_ms() + AHEAD_MS_MAX, ..Span::new(every_s, instant_ms(&revision["effective_from"]), asked_ms) }
     }
@@ -53,7 +53,7 @@ pub fn fires(every_s: i64, after_ms: i64, to_ms: i64) -> impl Iterator<Item = i6
     (first..=to_ms).step_by(every_ms as usize)
 }
 
-/// What became of one job's fires.
+/// The results of one job's fires.
 pub struct Story<'a> {
     pub job: i64,
     pub rows: Vec<&'a Row>,
@@ -67,8 +67,8 @@ impl<'a> Story<'a> {
         Story { job: id, rows, lines: lines.iter().filter(|line| line.job == id).collect() }
     }
 
-    /// Every fire of the schedule has exactly one fate, nothing else was launched, and history and witness agree. Answers each
-    /// fire's fate: its state, and its reason.
+    /// Checks that every fire has exactly one fate, that nothing else was launched, and that history and witness agree. Returns the state
+    /// and the reason of each fire.
     #[track_caller]
     pub fn check(&self, spans: &[Span]) -> BTreeMap<i64, (String, String)> {
         self.check_witness();
@@ -90,7 +90,7 @@ impl<'a> Story<'a> {
         fates
     }
 
-    /// The instants that one row stands for.
+    /// The instants that one row represents.
     fn fires_of(&self, row: &Row, spans: &[Span]) -> Vec<i64> {
         let Some((from_ms, count)) = row.skipped.filter(|(_, count)| *count > 1) else { return vec![row.at_ms] };
         assert!(row.is_skipped());
@@ -100,7 +100,7 @@ impl<'a> Story<'a> {
         all
     }
 
-    /// The witness and the history say the same.
+    /// Checks that witness and history agree.
     #[track_caller]
     pub fn check_witness(&self) {
         let starts: Vec<&&Line> = self.lines.iter().filter(|line| line.word == "start").collect();
@@ -124,13 +124,13 @@ impl<'a> Story<'a> {
         assert_eq!(ids.len(), self.rows.len(), "two rows have one id");
         for row in &self.rows {
             let has_started = starts.iter().any(|start| start.run == row.id);
-            // Whoever is killed at once doesn't come to say a word.
+            // A command that is killed immediately writes nothing.
             let may_be_mute = ["lost", "cancelled", "timed_out"].contains(&row.state.as_str());
             assert!(has_started || !row.is_started || may_be_mute, "history says it ran, the witness does not: {row:?}\n{}", self.told());
         }
     }
 
-    /// No two runs overlapped: each said that it ends, or was ended by force, before the next one began, and said nothing more.
+    /// Checks that no two runs overlapped: each reported its end or was killed before the next one began, and wrote nothing after that.
     #[track_caller]
     pub fn check_one_at_a_time(&self) {
         let mut lines: Vec<&&Line> = self.lines.iter().collect();
@@ -147,13 +147,13 @@ impl<'a> Story<'a> {
         }
     }
 
-    /// Whether a run was ended by force, and so has had no last word.
+    /// Whether a run was killed, so that it could not report its end.
     fn was_cut(&self, run: &str) -> bool {
         let forced = ["lost", "cancelled", "timed_out"];
         self.rows.iter().any(|row| row.id == run && forced.contains(&row.state.as_str()))
     }
 
-    /// For people: what both say.
+    /// Both histories, for failed tests.
     pub fn told(&self) -> String {
         let mut text = String::new();
         for row in &self.rows {
@@ -166,12 +166,12 @@ impl<'a> Story<'a> {
     }
 }
 
-/// Whether a fire was taken back by a pause or a deletion.
+/// Whether a pause or a deletion has taken back the fire.
 pub fn is_taken_back((state, reason): &(String, String)) -> bool {
     state == "skipped" && ["paused", "deleted"].contains(&reason.as_str())
 }
 
-/// How many fires had a fate.
+/// How many fires had this fate.
 pub fn count(fates: &BTreeMap<i64, (String, String)>, state: &str, reason: &str) -> usize {
     fates.values().filter(|fate| fate.0 == state && fate.1 == reason).count()
 }

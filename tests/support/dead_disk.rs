@@ -1,4 +1,4 @@
-//! A file system that does not answer, like a network mount whose server is gone. It is FUSE, served (or not) by a thread of the test.
+//! A file system that does not respond, like a network mount whose server is gone. It uses FUSE, and a thread of the test controls it.
 
 use std::ffi::CString;
 use std::fs::File;
@@ -10,16 +10,16 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Nothing is read: whoever waits can be killed.
+/// Requests are not read. Waiting processes can be killed.
 const IS_DEAF: u8 = 0;
-/// Requests are read and not answered: the kernel lets nobody go who has made one, not even by SIGKILL.
+/// Requests are read but not answered. The kernel keeps the waiting processes, even after SIGKILL.
 const IS_MUTE: u8 = 1;
-/// Everything is answered: the root is an empty directory.
+/// All requests are answered. The root is an empty directory.
 const ANSWERS: u8 = 2;
 const HAS_GONE: u8 = 3;
 
 const POLL: Duration = Duration::from_millis(5);
-/// The kernel refuses to be read with less room (FUSE_MIN_READ_BUFFER, and its largest request).
+/// The kernel needs a buffer of at least this size (FUSE_MIN_READ_BUFFER, and its largest request).
 const REQUEST_BYTES_MAX: usize = 256 * 1024;
 
 /// Opcodes of <linux/fuse.h>.
@@ -33,14 +33,14 @@ pub struct DeadDisk {
 }
 
 impl DeadDisk {
-    /// None, loudly, where it can't be mounted. Its processes can be killed.
+    /// If it can't be mounted, prints that the test is skipped. Waiting processes can be killed.
     pub fn mount() -> Option<DeadDisk> {
         let dir = tempfile::tempdir().unwrap();
         let device = File::options().read(true).write(true).open("/dev/fuse");
         let is_mounted = device.as_ref().is_ok_and(|device| {
             let options = CString::new(format!("fd={},rootmode=40000,user_id=0,group_id=0,allow_other", device.as_raw_fd())).unwrap();
             let target = CString::new(dir.path().to_str().unwrap()).unwrap();
-            // SAFETY: all pointers are C strings that live until the call returns.
+            // SAFETY: all pointers are C strings that exist until the call returns.
             unsafe { libc::mount(c"dead".as_ptr(), target.as_ptr(), c"fuse".as_ptr(), 0, options.as_ptr().cast()) == 0 }
         });
         let Some(device) = device.ok().filter(|_| is_mounted) else {
@@ -59,12 +59,12 @@ impl DeadDisk {
         self.dir.path()
     }
 
-    /// From now on, those who wait can't even be killed.
+    /// From now on, waiting processes can't be killed.
     pub fn hold(&self) {
         self.state.store(IS_MUTE, Ordering::Release);
     }
 
-    /// The server is back.
+    /// The file system responds again.
     pub fn revive(&self) {
         self.state.store(ANSWERS, Ordering::Release);
     }
@@ -78,7 +78,7 @@ impl Drop for DeadDisk {
     }
 }
 
-/// When it ends, the device is closed, and whoever waits gets an error.
+/// When this ends, the device is closed, and waiting processes get an error.
 fn serve(mut device: File, state: &AtomicU8) {
     let mut buffer = vec![0; REQUEST_BYTES_MAX];
     let mut unanswered = Vec::new();
@@ -109,9 +109,9 @@ fn serve(mut device: File, state: &AtomicU8) {
 fn answer(device: &mut File, opcode: u32, unique: u64) {
     let numbers = |numbers: &[u32]| numbers.iter().flat_map(|number| number.to_ne_bytes()).collect::<Vec<u8>>();
     let (error, body) = match opcode {
-        // Version 7.31, then limits; zeros elsewhere.
+        // Version 7.31, then limits. The rest is zero.
         INIT => (0, numbers(&[7, 31, 65_536, 0, 0, 65_536, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0])),
-        // Valid for no time; then inode 1, a directory for everybody.
+        // Not cached. Inode 1 is a directory for everybody.
         GETATTR => {
             let mut attributes = [0; 26];
             (attributes[4], attributes[19], attributes[20]) = (1, 0o040_777, 2);
@@ -122,5 +122,5 @@ fn answer(device: &mut File, opcode: u32, unique: u64) {
     let mut reply = numbers(&[16 + body.len() as u32, error as u32]);
     reply.extend(unique.to_ne_bytes());
     reply.extend(body);
-    let _ = device.write_all(&reply); // whoever has asked may have gone
+    let _ = device.write_all(&reply); // The caller may have given up.
 }

@@ -1,12 +1,11 @@
-//! A PostgreSQL server of a test's own: on a free port of the loopback interface, in a directory that goes with it. It can be stopped,
-//! killed, paused and started again; each database in it is as fresh as it was made.
+//! A PostgreSQL server for one test, on a free local port and in a temporary directory. It can be stopped, killed, paused and restarted.
 //!
-//! The first server of all makes a template directory, which the others copy: `initdb` takes a second, a copy some milliseconds. The server
-//! refuses to run as root; where the tests do, it runs as `postgres` or `nobody`.
+//! The first server creates a template directory, which the others copy. `initdb` takes a second, a copy only some milliseconds. The server
+//! refuses to run as root. If the tests run as root, it runs as `postgres` or `nobody`.
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::TcpListener;
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
@@ -18,23 +17,26 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use tokio::net::TcpSocket;
 
 #[path = "netns.rs"]
 pub mod netns;
 
-/// The superuser that tests log in as.
+/// The superuser for the tests.
 pub const USER: &str = "chrono";
-/// With characters that mean something in a URL, a connection string or a shell.
+/// Has characters with a special meaning in URLs, connection strings and shells.
 pub const PASSWORD: &str = "p@ss'w:rd/?";
 const START_S_MAX: u64 = 60;
 const STOP_S_MAX: u64 = 30;
 
-/// A running (or stopped) server. Dropping it ends it and removes its files.
+/// A running or stopped server. Dropping it stops it and deletes its files.
 pub struct Postgres {
     folder: TempDir,
     host: String,
     netns: Option<Arc<OwnedFd>>,
     port: u16,
+    /// Keeps the port while the server is down.
+    _reservation: TcpSocket,
     server: Option<Child>,
     databases: AtomicU32,
     settings: Vec<String>,
@@ -45,19 +47,19 @@ impl Postgres {
         Postgres::start_with(&[])
     }
 
-    /// With settings of `postgresql.conf`, as `name=value`.
+    /// Starts a server with settings of `postgresql.conf`, as `name=value`.
     pub fn start_with(settings: &[&str]) -> Postgres {
         let mut postgres = Postgres::prepare(settings);
         postgres.start_again();
         postgres
     }
 
-    /// A server that has its port, but is not running yet.
+    /// A server with a port. It is not started yet.
     pub fn prepare(settings: &[&str]) -> Postgres {
         Postgres::prepare_at("127.0.0.1", None, settings)
     }
 
-    /// The same on an address of a network namespace, for whoever is in its network.
+    /// Like `prepare`, on an address in a network namespace.
     pub fn prepare_at(host: &str, netns: Option<Arc<OwnedFd>>, settings: &[&str]) -> Postgres {
         let folder = new_folder();
         copy(&template(), &folder.path().join("data"));
@@ -71,13 +73,23 @@ impl Postgres {
     }
 
     fn in_folder(folder: TempDir, host: &str, netns: Option<Arc<OwnedFd>>, settings: Vec<String>) -> Postgres {
-        // Port 0 would be chosen by the server and change with each start.
-        let port = netns::within(netns.as_deref(), || TcpListener::bind((host, 0)).unwrap().local_addr().unwrap().port());
+        // With port 0, the server would choose another port at each start.
+        let reservation = netns::within(netns.as_deref(), || reserve_port(host));
+        let port = reservation.local_addr().unwrap().port();
         fs::write(folder.path().join("password"), PASSWORD).unwrap();
-        Postgres { folder, host: host.to_owned(), netns, port, server: None, databases: AtomicU32::new(0), settings }
+        Postgres {
+            folder,
+            host: host.to_owned(),
+            netns,
+            port,
+            _reservation: reservation,
+            server: None,
+            databases: AtomicU32::new(0),
+            settings,
+        }
     }
 
-    /// A second server that follows this one, which runs, and is ready to take its place.
+    /// A standby server that replicates this one, which must be running.
     pub fn standby(&self) -> Postgres {
         let folder = new_folder();
         let data = folder.path().join("data");
@@ -94,14 +106,14 @@ impl Postgres {
         standby
     }
 
-    /// Makes a standby take writes.
+    /// Promotes a standby, so that it accepts writes.
     pub fn promote(&self) {
         let mut command = as_unprivileged(binaries().join("pg_ctl"));
         let promoted = command.args(["promote", "-w", "-D"]).arg(self.data()).output().unwrap();
         assert!(promoted.status.success(), "it can't be promoted: {}\n{}", String::from_utf8_lossy(&promoted.stderr), self.log());
     }
 
-    /// Changes a setting of the server that runs.
+    /// Changes a setting of the running server.
     pub fn set(&self, name: &str, value: &str) {
         let mut file = fs::OpenOptions::new().append(true).open(self.data().join("postgresql.conf")).unwrap();
         writeln!(file, "{name} = '{value}'").unwrap();
@@ -116,7 +128,7 @@ impl Postgres {
         self.folder.path().join("data")
     }
 
-    /// Puts a file that the server alone may read into its directory.
+    /// Writes a file to the server's directory that only the server can read.
     pub fn put_private(&self, name: &str, content: &str) {
         let path = self.data().join(name);
         fs::write(&path, content).unwrap();
@@ -124,7 +136,7 @@ impl Postgres {
         own(&path);
     }
 
-    /// Of the database that every server has.
+    /// The URL of the default database.
     pub fn url(&self) -> String {
         self.url_of("postgres")
     }
@@ -133,7 +145,7 @@ impl Postgres {
         format!("postgres://{USER}:p%40ss%27w%3Ard%2F%3F@{}:{}/{database}", self.host, self.port)
     }
 
-    /// The URL as a flag of the program takes it: without the password, and on another machine with leave to speak in plain text.
+    /// The URL as a flag of the program: without the password, and with plain text allowed if the server is on another machine.
     pub fn flag_url(&self) -> String {
         let is_local = self.host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback());
         format!("postgres://{USER}@{}:{}/postgres{}", self.host, self.port, if is_local { "" } else { "?sslmode=disable" })
@@ -144,7 +156,7 @@ impl Postgres {
         self.folder.path().join("password").to_str().unwrap().to_owned()
     }
 
-    /// The URL of a new and empty database.
+    /// Creates an empty database, and returns its URL.
     pub async fn fresh_database(&self) -> String {
         let name = format!("test_{}", self.databases.fetch_add(1, Ordering::Relaxed));
         self.client(&self.url()).await.batch_execute(&format!("CREATE DATABASE {name}")).await.unwrap();
@@ -158,7 +170,7 @@ impl Postgres {
         client
     }
 
-    /// Starts the server where it was left, and waits until it answers.
+    /// Starts the server again with its data, and waits until it responds.
     pub fn start_again(&mut self) {
         assert!(self.server.is_none(), "it runs already");
         let mut command = as_unprivileged(binaries().join("postgres"));
@@ -181,7 +193,7 @@ impl Postgres {
         self.server.as_mut().is_some_and(|server| server.try_wait().unwrap().is_none())
     }
 
-    /// Asks as a client begins: any answer but "starting up" will do.
+    /// Whether the server accepts connections: any answer except "starting up" is enough.
     fn is_ready(&self) -> bool {
         fn ask(place: (&str, u16)) -> std::io::Result<bool> {
             let mut stream = std::net::TcpStream::connect(place)?;
@@ -190,22 +202,22 @@ impl Postgres {
             stream.write_all(&[&(body.len() as u32 + 4).to_be_bytes(), body.as_bytes()].concat())?;
             let mut kind = [0u8];
             stream.read_exact(&mut kind)?;
-            Ok(kind[0] == b'R') // it asks for the password
+            Ok(kind[0] == b'R') // It asks for the password.
         }
         ask((&self.host, self.port)).unwrap_or(false)
     }
 
-    /// What the server has written since it was started.
+    /// The log since the last start.
     pub fn log(&self) -> String {
         fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
     }
 
-    /// Ends the server in order, and its connections with it.
+    /// Stops the server properly, with all connections.
     pub fn stop(&mut self) {
         self.end(Signal::INT);
     }
 
-    /// Ends the server without a checkpoint: the next start recovers from its log.
+    /// Stops the server without a checkpoint, so that the next start must recover from its log.
     pub fn stop_immediate(&mut self) {
         self.end(Signal::QUIT);
     }
@@ -224,7 +236,7 @@ impl Postgres {
         }
     }
 
-    /// Stops all of its processes as they are; connections stay, and nothing answers.
+    /// Pauses all its processes. Connections stay open, but get no answers.
     pub fn pause(&self) {
         self.signal_all(Signal::STOP);
     }
@@ -235,9 +247,9 @@ impl Postgres {
 
     fn signal_all(&self, signal: Signal) {
         let server = pid_of(self.server.as_ref().expect("it runs"));
-        kill_process(server, signal).unwrap(); // first, so that it makes no more children
+        kill_process(server, signal).unwrap(); // First, so that it creates no more children.
         for child in children(server) {
-            kill_process(child, signal).ok(); // it may have ended
+            kill_process(child, signal).ok(); // It may have ended.
         }
     }
 }
@@ -249,6 +261,14 @@ impl Drop for Postgres {
             self.stop_immediate();
         }
     }
+}
+
+/// Binds a free port, so that Linux assigns it to no other socket. This socket never listens, so the server can bind the port, too.
+fn reserve_port(host: &str) -> TcpSocket {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(SocketAddr::new(host.parse().unwrap(), 0)).unwrap();
+    socket
 }
 
 fn new_folder() -> TempDir {
@@ -270,7 +290,7 @@ fn children(parent: Pid) -> Vec<Pid> {
     String::from_utf8_lossy(&listed.stdout).split_whitespace().filter_map(|pid| Pid::from_raw(pid.parse().ok()?)).collect()
 }
 
-/// Where the server's programs are: the newest of Debian's, or what is in the path.
+/// The folder with the server's programs: the newest version of Debian, or the one in the path.
 pub fn binaries() -> PathBuf {
     let mut debian: Vec<(u32, PathBuf)> = fs::read_dir("/usr/lib/postgresql")
         .into_iter()
@@ -287,7 +307,7 @@ pub fn binaries() -> PathBuf {
     debian.pop().map(|(_, folder)| folder).or(in_path).expect("PostgreSQL's server is missing: install the package `postgresql`")
 }
 
-/// The user that the server runs as, where the tests run as root.
+/// The user of the server if the tests run as root.
 fn unprivileged() -> Option<(u32, u32)> {
     if !rustix::process::geteuid().is_root() {
         return None;
@@ -301,7 +321,7 @@ fn unprivileged() -> Option<(u32, u32)> {
     Some(find("postgres").or_else(|| find("nobody")).expect("a user other than root"))
 }
 
-/// A program as the user that the server runs as.
+/// A program that runs as the user of the server.
 pub fn as_unprivileged(program: PathBuf) -> Command {
     let mut command = Command::new(program);
     if let Some((user, group)) = unprivileged() {
@@ -311,7 +331,7 @@ pub fn as_unprivileged(program: PathBuf) -> Command {
     command
 }
 
-/// Gives a file, or a directory with all in it, to the user that the server runs as.
+/// Changes the owner of a file or directory to the user of the server.
 fn own(path: &Path) {
     let Some((user, group)) = unprivileged() else { return };
     chown(path, Some(user), Some(group)).unwrap();
@@ -336,7 +356,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// A data directory that `initdb` has made, for this version of PostgreSQL; made by whoever comes first.
+/// A data directory from `initdb` for this version of PostgreSQL. The first test creates it.
 fn template() -> PathBuf {
     let version = Command::new(binaries().join("postgres")).arg("--version").output().unwrap();
     let version: String = String::from_utf8_lossy(&version.stdout).chars().filter(char::is_ascii_alphanumeric).collect();
@@ -344,9 +364,9 @@ fn template() -> PathBuf {
     fs::create_dir_all(folder).unwrap();
     let ready = folder.join(format!("postgres-template-2-{version}"));
     let lock = fs::File::create(folder.join("postgres-template.lock")).unwrap();
-    lock.lock().unwrap(); // until it is dropped
+    lock.lock().unwrap(); // Until it is dropped.
     if !ready.exists() {
-        // Where the unprivileged user may go, and then moved by root.
+        // Created where the other user has access, and then moved by root.
         let work = tempfile::Builder::new().prefix("chrono-flow-initdb-").tempdir().unwrap();
         own(work.path());
         let password = work.path().join("password");

@@ -1,9 +1,9 @@
-//! Repeatable randomness for tests: fixed seeds in the suite, fresh ones from the environment.
+//! Random numbers for tests, from fixed seeds or from those in the environment.
 
 /// SplitMix64.
 pub struct Random(pub u64);
 
-#[allow(dead_code)] // not every test uses every word
+#[allow(dead_code)] // Not every test uses all functions.
 impl Random {
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
@@ -18,7 +18,7 @@ impl Random {
         self.next() % n
     }
 
-    /// True in `percent` of a hundred cases.
+    /// Returns true with this probability.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
@@ -28,7 +28,7 @@ impl Random {
     }
 }
 
-/// The seeds 1..=count; or, with CHRONO_FLOW_SEED, that one and, with CHRONO_FLOW_SEEDS, so many from there.
+/// The seeds 1 to `count`. With CHRONO_FLOW_SEED, only this seed, or CHRONO_FLOW_SEEDS seeds from there on.
 pub fn seeds(count: u64) -> impl Iterator<Item = u64> {
     let number =
         |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap_or_else(|_| panic!("{name} must be a number")));
@@ -38,7 +38,7 @@ pub fn seeds(count: u64) -> impl Iterator<Item = u64> {
     }
 }
 
-/// Names the seed of a test that panics.
+/// Prints the seed if a test panics.
 pub struct OnPanic(pub u64);
 
 impl Drop for OnPanic {

@@ -1,13 +1,13 @@
-//! Waiting, for what has no event to wait for: bounded, and with a name for what did not happen.
+//! Waits for conditions without events, up to a limit. A failure names the condition.
 
 use std::time::{Duration, Instant};
 
-/// Nothing takes longer, unless something hangs.
+/// If something takes longer, it hangs.
 pub const PATIENCE: Duration = Duration::from_secs(60);
-/// Rest between two looks at what has no event to wait for.
+/// The pause between two checks.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// Looks until there is something to see.
+/// Calls `look` until it returns something.
 #[track_caller]
 pub fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let until = Instant::now() + PATIENCE;
@@ -20,12 +20,12 @@ pub fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// The wall clock, in milliseconds since 1970.
+/// The wall-clock time in milliseconds since 1970.
 pub fn now_ms() -> i64 {
     jiff::Timestamp::now().as_millisecond()
 }
 
-/// Waits until the wall clock says `ms`.
+/// Waits until this wall-clock time.
 pub fn wait_until_ms(ms: i64) {
     while now_ms() < ms {
         std::thread::sleep(Duration::from_millis((ms - now_ms()).clamp(1, 1000) as u64));

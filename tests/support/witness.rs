@@ -1,4 +1,4 @@
-//! The witness: a file to which commands append what they are, one line at a time, each with a single O_APPEND write.
+//! The witness: a file to which commands append lines when they run. Each line is a single write with O_APPEND.
 
 use std::path::{Path, PathBuf};
 
@@ -8,15 +8,15 @@ use crate::wait::eventually;
 /// A line of the witness.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Line {
-    /// What the command says of itself: `start`, `end`, …
+    /// The event that the command reports: `start`, `end`, …
     pub word: String,
     pub job: i64,
     pub at_ms: i64,
     pub attempt: u64,
     pub run: String,
-    /// The name of the directory in which the command ran: each worker has its own.
+    /// The directory in which the command ran. Each worker has its own.
     pub place: String,
-    /// The command's own clock when it wrote the line.
+    /// The time at which the command wrote the line.
     pub clock_ms: i64,
 }
 
@@ -29,7 +29,7 @@ impl Witness {
         Witness { path: folder.as_ref().join("witness") }
     }
 
-    /// A command that says `start` when it begins. In `rest`, `w WORD` says more.
+    /// A command that writes `start` when it begins. In `rest`, `w WORD` writes another line.
     pub fn command(&self, rest: &str) -> String {
         let fields = r#""$1" "$CHRONO_FLOW_JOB_ID" "$CHRONO_FLOW_SCHEDULED_AT" "$CHRONO_FLOW_ATTEMPT" "$CHRONO_FLOW_RUN_ID" "${PWD##*/}" "$(date +%s.%N)""#;
         format!("w() {{ printf '%s %s %s %s %s %s %s\\n' {fields} >> '{}'; }}\nw start\n{rest}", self.path.display())
@@ -50,7 +50,7 @@ impl Witness {
         eventually("the job is started", || Some(self.starts_of(job)).filter(|starts| starts.len() >= count))
     }
 
-    /// Waits until a run has said a word.
+    /// Waits until a run has written this word.
     #[track_caller]
     pub fn wait_word(&self, run: &str, word: &str) -> Line {
         eventually("the command says its word", || self.lines().into_iter().find(|line| line.run == run && line.word == word))
@@ -62,7 +62,8 @@ fn read(path: &Path) -> Vec<Line> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
         text => text.expect("the witness is text"),
     };
-    text.lines().map(read_line).collect()
+    // A read can see the first part of a write that crosses a page boundary.
+    text.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n')).map(read_line).collect()
 }
 
 fn read_line(line: &str) -> Line {

@@ -87,6 +87,9 @@ spec:
               value: /var/lib/chrono-flow
             - name: CHRONO_FLOW_RPC_LISTEN
               value: 0.0.0.0:12000
+            # Refuses nodes without TLS. Before you upgrade from a build without it, read docs/upgrade.md.
+            - name: CHRONO_FLOW_RPC_PLAIN
+              value: "false"
             # Who calls it from another pod needs a token; network.yaml says who gets so far. `kubectl exec` into this one needs none.
             - name: CHRONO_FLOW_HTTP_LISTEN
               value: 0.0.0.0:8080

@@ -42,8 +42,8 @@ spec:
       port: 50051
       targetPort: rpc
 ---
-# The API, of any controller that is ready. While PostgreSQL is away none is (/readyz says so) and this Service has no endpoint; each
-# controller still answers under its own name, http://chrono-controller-1.chrono-controller:8080.
+# The API, of any controller that is ready. Each also answers under its own name, http://chrono-controller-1.chrono-controller:8080, whether
+# it is ready or not.
 apiVersion: v1
 kind: Service
 metadata:

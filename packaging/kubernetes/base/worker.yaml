@@ -52,7 +52,7 @@ spec:
               app.kubernetes.io/name: chrono-flow
               app.kubernetes.io/component: worker
       securityContext:
-        # Commands run as this user too, and can read what it can, the cluster's secret included.
+        # Commands run as this user too, and can read what it can, the worker's own key included.
         runAsNonRoot: true
         runAsUser: 10001
         runAsGroup: 10001
@@ -83,10 +83,13 @@ spec:
               value: /var/lib/chrono-flow
             - name: CHRONO_FLOW_RPC_LISTEN
               value: 0.0.0.0:50051
+            # Refuses nodes without TLS. Before you upgrade from a build without it, read docs/upgrade.md.
+            - name: CHRONO_FLOW_RPC_PLAIN
+              value: "false"
             - name: CHRONO_FLOW_RPC_ADVERTISE
               value: $(POD_NAME).chrono-worker:50051
-            - name: CHRONO_FLOW_CLUSTER_SECRET_FILE
-              value: /run/secrets/chrono-flow/cluster-secret
+            - name: CHRONO_FLOW_INVITATION_FILE
+              value: /run/secrets/chrono-flow/invitation
             - name: CHRONO_FLOW_DRAIN_S
               value: "60"
             - name: CHRONO_FLOW_SLOTS
@@ -128,14 +131,11 @@ spec:
             - name: tmp
               mountPath: /tmp
       volumes:
-        # Not the database's password.
+        # Made by hand, once there are controllers: the pods wait for it.
         - name: secrets
           secret:
-            secretName: chrono-flow-secrets
+            secretName: chrono-flow-invitation
             defaultMode: 0440
-            items:
-              - key: cluster-secret
-                path: cluster-secret
         # Beside the volume of data the only place where commands can write.
         - name: tmp
           emptyDir:

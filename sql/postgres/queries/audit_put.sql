@@ -1,4 +1,4 @@
--- A record that is there already came of a transaction whose answer was lost.
-INSERT INTO audit (ledger, number, record)
-SELECT * FROM unnest($1, $2, $3)
+-- An existing record comes from a transaction whose answer was lost.
+INSERT INTO audit (ledger, number, record, run_id)
+SELECT * FROM unnest($1, $2, $3, $4)
 ON CONFLICT DO NOTHING

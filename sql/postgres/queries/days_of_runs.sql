@@ -1,2 +1,2 @@
--- Oldest first, and how many runs all days have together.
+-- Oldest first, with the total number of runs.
 SELECT day, runs, (sum(runs) OVER ())::bigint FROM run_days ORDER BY day LIMIT 1

@@ -1,2 +1,2 @@
--- To ask for jobs one by one.
+-- The ids, to read the jobs one by one.
 SELECT id FROM jobs WHERE id > $1 ORDER BY id LIMIT $2

@@ -1,6 +1,6 @@
--- $1: text in the name, in lower case · $2: is_enabled · $3: labels, as the column has them · $6: a folder with its
--- slash; each null for any. One statement, so that
--- the page, the number of all that match and the lane's position come from the same instant; a row without a job where the page is empty.
+-- $1: text in the name, in lower case · $2: is_enabled · $3: labels, as in the column · $6: a folder with its slash.
+-- Null accepts everything. This is a single statement, so that page, total number and position come from the same
+-- moment. If the page is empty, it returns a row without a job.
 SELECT
     lane.ledger, lane.up_to, matching.total, page.id, page.revision, page.created_at, page.updated_at, page.effective_from, page.author,
     page.spec

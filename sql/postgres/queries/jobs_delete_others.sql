@@ -1,5 +1,5 @@
--- Jobs with ids behind $1, up to $2, that are not among $3, and come from no later place than ($4, $5). Nobody knows since when they are
--- gone.
+-- Deletes jobs with ids in ($1, $2] that are not in $3, unless their position is later than ($4, $5). The time of their
+-- deletion is unknown.
 WITH gone AS (
     DELETE FROM jobs
     WHERE id > $1 AND id <= $2 AND id <> ALL($3) AND (ledger, ledger_index) <= ($4, $5)

@@ -1,4 +1,4 @@
--- Makes revisions their jobs' current ones, unless later ones are here. $11 are the labels, as JSON arrays of what the column has.
+-- Makes revisions current, unless there are later ones. $11 has the labels, as JSON arrays of the column's elements.
 INSERT INTO jobs (id, revision, created_at, updated_at, effective_from, author, spec, ledger_index, name, is_enabled, labels, ledger)
 SELECT
     new.id, new.revision, new.created_at, new.updated_at, new.effective_from, new.author, new.spec::json, new.ledger_index, new.name,

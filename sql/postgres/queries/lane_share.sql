@@ -1,2 +1,2 @@
--- For a write that leaves the lane where it is: several can go on at once.
+-- For a write that does not move the lane. Several can run at the same time.
 SELECT ledger, up_to FROM lanes WHERE name = $1 FOR SHARE

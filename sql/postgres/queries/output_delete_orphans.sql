@@ -1,4 +1,4 @@
--- Output of the day $1, of runs that are not there, and whose ids (below $2) say that they are beyond retention.
+-- Deletes output of the day $1 whose runs don't exist, if their ids (below $2) show that they are beyond retention.
 DELETE FROM run_output
 WHERE day = $1 AND (run_id, "offset") IN (
     SELECT run_id, "offset"

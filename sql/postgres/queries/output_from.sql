@@ -1,4 +1,4 @@
--- The page that the offset $3 falls into, if there is one, and those behind it; from the offset $4 on, and $5 at most.
+-- The page that contains the offset $3, and the following ones from the offset $4 on, at most $5.
 SELECT "offset", parts
 FROM run_output
 WHERE day = $1 AND run_id = $2

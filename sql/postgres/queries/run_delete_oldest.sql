@@ -1,5 +1,5 @@
--- Of the day $1 the oldest runs: the first $2 whatever their age, and those scheduled before $3; $4 at most. $5 are all states: each has
--- its list in an index, and the merge of their beginnings holds the oldest of all.
+-- Deletes the oldest runs of the day $1: the first $2, and all scheduled before $3, at most $4. $5 has all states: each
+-- has an index, and merging their beginnings gives the oldest runs.
 DELETE FROM runs
 WHERE day = $1 AND id IN (
     SELECT oldest.id

@@ -1,4 +1,4 @@
--- The newest run of each of the jobs $1 in one of the states $2, on the days from $3 down to $4.
+-- The latest run of each of the jobs $1 with one of the states $2, on the days from $3 back to $4.
 SELECT last.*
 FROM unnest($1::bigint[]) AS wanted_job (id)
 CROSS JOIN LATERAL (
@@ -7,7 +7,7 @@ CROSS JOIN LATERAL (
     CROSS JOIN LATERAL (
         SELECT
         id, job_id, job_name, job_revision, trigger, retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
-        exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count
+        exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at
         FROM runs
         WHERE job_id = wanted_job.id AND state = wanted.state AND day <= $3 AND day >= $4
         ORDER BY day DESC, runs.scheduled_at DESC, runs.id DESC

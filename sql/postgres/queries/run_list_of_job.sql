@@ -1,10 +1,10 @@
--- As run_list.sql, of the job $8.
+-- Like run_list.sql, for the job $8.
 SELECT listed.*
 FROM unnest($1::text[]) AS wanted (state)
 CROSS JOIN LATERAL (
     SELECT
         id, job_id, job_name, job_revision, trigger, retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
-        exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count
+        exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at
     FROM runs
     WHERE job_id = $8 AND state = wanted.state AND (scheduled_at, id) < ($2, $3) AND scheduled_at >= $4 AND day <= $6 AND day >= $7
     ORDER BY day DESC, runs.scheduled_at DESC, runs.id DESC

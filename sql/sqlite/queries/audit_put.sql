@@ -1,1 +1,1 @@
-INSERT OR IGNORE INTO audit (ledger, number, record) VALUES (?1, ?2, ?3);
+INSERT OR IGNORE INTO audit (ledger, number, record, run_id) VALUES (?1, ?2, ?3, ?4);

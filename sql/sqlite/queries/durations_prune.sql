@@ -1,2 +1,2 @@
--- Of jobs that were deleted.
+-- Durations of deleted jobs.
 DELETE FROM durations WHERE NOT EXISTS (SELECT 1 FROM jobs WHERE jobs.id = durations.job_id);

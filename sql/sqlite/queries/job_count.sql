@@ -1,2 +1,2 @@
--- Of all jobs; read from the index on names.
+-- Counts all jobs, using the index on names.
 SELECT count(*) FROM jobs;

@@ -1,4 +1,4 @@
--- ?1 to ?3 as in job_list.sql, ?4 as ?5 there.
+-- ?1 to ?3 are those of job_list.sql, and ?4 is ?5 there.
 SELECT count(*)
 FROM jobs
 WHERE (?1 IS NULL OR instr(lower(name), ?1) > 0)

@@ -1,5 +1,5 @@
 -- ?1: text in the name, in lower case · ?2: is_enabled · ?3: labels, as JSON [[name, value or null], …] · ?5: a folder with its
--- slash; each null for any.
+-- slash. Null accepts everything.
 SELECT id, revision, created_at, updated_at, effective_from, author, spec
 FROM jobs
 WHERE (?1 IS NULL OR instr(lower(name), ?1) > 0)

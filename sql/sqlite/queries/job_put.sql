@@ -1,4 +1,4 @@
--- Makes a revision the job's current one, unless a later one is here.
+-- Makes a revision current, unless there is a later one.
 INSERT INTO jobs (id, revision, created_at, updated_at, effective_from, author, ledger, ledger_index, name, is_enabled, labels, spec)
 SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12
 WHERE NOT EXISTS (

@@ -1,4 +1,4 @@
--- Output of runs that are not there, and whose ids (UUID version 7, below ?1) say that they are beyond retention.
+-- Deletes output whose runs don't exist, if their ids (UUID version 7, below ?1) show that they are beyond retention.
 DELETE FROM run_output
 WHERE rowid IN (
     SELECT rowid FROM run_output

@@ -1,4 +1,4 @@
--- The page that the offset ?2 falls into, if there is one, and all behind it.
+-- The page that contains the offset ?2, and all following ones.
 SELECT "offset", parts
 FROM run_output
 WHERE run_id = ?1

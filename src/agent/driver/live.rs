@@ -1,4 +1,4 @@
-//! What the driver holds of a run that is starting or running, and what is logged of runs.
+//! The driver's data about a live run, and the log lines about runs.
 
 use std::sync::Arc;
 
@@ -11,29 +11,29 @@ use crate::agent::runs::{Captured, Ended, Launch};
 use crate::agent::spool::Spool;
 use crate::model::{RunState, Stream};
 
-/// What the driver holds of a run that is starting or running.
+/// The driver's data about a run that is starting or running.
 pub struct LiveRun {
     pub launch: Arc<Launch>,
     pub late_us: i64,
     pub asked_at_us: i64,
     pub log: JobLog,
     pub is_start_said: bool,
-    /// For a command that knows secrets.
+    /// Set if the command has secrets.
     pub mask: Option<Mask>,
     pub output: Output,
     pub lines: Option<Lines>,
-    /// Kept once somebody reads along.
+    /// Set when somebody follows the output.
     pub readable: Option<watch::Sender<u64>>,
 }
 
 impl LiveRun {
-    /// Logs the start, once; output can be here before the guardian's word.
+    /// Logs the start once. Output can arrive before the guardian's reply.
     pub fn say_started(&mut self, now_us: i64) {
         if !std::mem::replace(&mut self.is_start_said, true) {
             let late_ms = (self.late_us + now_us - self.asked_at_us) as f64 / 1000.0;
             let Launch { run, origin, .. } = &*self.launch;
             let (job_name, attempt) = (&origin.job_name, origin.attempt);
-            self.log.event(|| format!("job {job_name:?} run {run} started (attempt {attempt}, {late_ms:.1} ms after its instant)"));
+            self.log.event(job_name, *run, || format!("started (attempt {attempt}, {late_ms:.1} ms after its scheduled time)"));
         }
     }
 
@@ -71,10 +71,10 @@ impl LiveRun {
     }
 }
 
-/// The log line of a run's end.
+/// The log line for the end of a run.
 pub fn end_line(ended: &Ended) -> String {
     let outcome = &ended.outcome;
-    let mut text = format!("job {:?} run {} {}", ended.origin.job_name, ended.run, outcome.state.name());
+    let mut text = outcome.state.name().to_owned();
     let mut add = |more: String| {
         text.push_str(", ");
         text.push_str(&more);
@@ -108,7 +108,7 @@ mod tests {
         let of = |outcome: Outcome| {
             let run = RunId(uuid::Uuid::nil());
             let ended = Ended { run, epoch: 1, origin: Arc::new(origin_in_tests("Tidy")), outcome, output: None, spooled_bytes: 0 };
-            end_line(&ended).replace("job \"Tidy\" run 00000000-0000-0000-0000-000000000000 ", "")
+            end_line(&ended)
         };
         let unstarted = Outcome::unstarted(RunState::Cancelled, Some(Reason::Requested), UnixMs(5_000));
         assert_eq!(of(unstarted.clone()), "cancelled, requested");

@@ -1,14 +1,14 @@
-//! The agent's one thread: it owns the table of runs, the journal, the spool, the pipes and the handle to the guardian. It waits for
-//! whatever happens first, takes in all that has happened, asks the table what follows, and does it: one turn.
+//! The agent's main thread. It owns the run table, the journal, the spool, the pipes and the handle of the guardian. In each turn, it waits
+//! for events, passes them to the run table, and carries out the actions that the table returns.
 //!
-//! In a turn, journal records are written in one call before anything they announce is done and before any answer is sent.
+//! A turn writes all journal records with one call, before it carries out what they announce, and before it sends any reply.
 //!
-//! It has a runtime of its own, so that nothing else in the process delays a start. Blocking calls in it are file writes to the page cache
-//! only. What it leaves out: the network (`service`, `session`, `reports`, on the surrounding runtime).
+//! The thread has its own runtime, so nothing else in the process delays a start. It blocks only for file writes to the page cache.
+//! `service`, `session` and `reports` do the network IO on the surrounding runtime.
 
-mod commands;
 mod live;
 mod processes;
+mod requests;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -24,44 +24,44 @@ use crate::agent::guardian::{self, Guardian, Notice};
 use crate::agent::joblog::JobLog;
 use crate::agent::journal::{Journal, Replay};
 use crate::agent::output;
-use crate::agent::reports::Outbox;
+use crate::agent::reports::ReportQueue;
 #[cfg(debug_assertions)]
 use crate::agent::runs::Record;
 use crate::agent::runs::{Action, Ending, Launch, OutputPlace, Runs, Token};
 use crate::agent::session::GrantWish;
 use crate::agent::spool::Spool;
 use crate::agent::timer::{self, Alarm};
-use crate::model::OutputPart;
+use crate::model::{OutputPart, RunState};
 use crate::rpc::wire::{ReadOutput, Refusal};
 
-pub use commands::{AgentStatus, Command, OutputSource, Reply};
 use live::LiveRun;
+pub use requests::{AgentRequest, AgentStatus, OutputSource, Reply};
 
-/// Requests that wait for the driver, at most.
-pub const COMMANDS_QUEUED_MAX: usize = 1024;
-/// Notices and requests that one turn takes in, at most, so that a flood of one kind doesn't keep the others waiting.
+/// Maximum number of requests that wait for the driver.
+pub const REQUESTS_QUEUED_MAX: usize = 1024;
+/// How many events of each kind one turn handles, so that a flood of one kind does not delay the others.
 const EVENTS_A_TURN_MAX: usize = 512;
-/// How often output of runs that go on is written to the spool.
+/// How often the output of running commands is written to the spool.
 const FLUSH_US: i64 = 1_000_000;
-/// Bytes of one page of a running command's output, which this thread reads itself.
+/// Maximum size of a page of live output, which this thread reads itself.
 const LIVE_PAGE_BYTES_MAX: u32 = 128 * 1024;
 
-/// What the driver is made of.
+/// The parts of a driver.
 pub struct Parts {
     pub runs: Runs,
     pub journal: Journal,
-    /// Files of earlier lives, to be removed when what matters of them is written again.
+    /// Old journal files. They are removed when their relevant records are written again.
     pub replay: Replay,
     pub spool: Spool,
     pub guardian: Guardian,
     pub notices: mpsc::Receiver<Notice>,
-    pub commands: mpsc::Receiver<Command>,
-    pub outbox: Arc<Outbox>,
+    pub requests: mpsc::Receiver<AgentRequest>,
+    pub report_queue: Arc<ReportQueue>,
     pub status: watch::Sender<AgentStatus>,
     pub grant_wish: Arc<GrantWish>,
     pub log: JobLog,
     pub secrets_dir: Option<PathBuf>,
-    /// Which limits the guardian can hold.
+    /// The limits that the guardian can enforce.
     pub enforced: guardian::Enforced,
 }
 
@@ -72,7 +72,7 @@ pub struct Driver {
     base: environment::Base,
     live: HashMap<Token, LiveRun>,
     spawns: FuturesUnordered<futures::future::BoxFuture<'static, (Token, Result<guardian::Spawned, guardian::SpawnError>)>>,
-    /// Sent when the journal is written.
+    /// Replies to send after the journal is written.
     answers: Vec<Box<dyn FnOnce()>>,
     flushed_at_us: i64,
     is_guardian_silent: bool,
@@ -80,7 +80,7 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// Call it in the runtime that it will run in.
+    /// Must be called in the runtime in which the driver will run.
     pub fn new(parts: Parts) -> Result<Driver> {
         Ok(Driver {
             parts,
@@ -96,7 +96,7 @@ impl Driver {
         })
     }
 
-    /// Works until `Stop`, or until the agent can't go on: an error that is no one run's.
+    /// Runs until `Stop`, or until an error that affects the whole agent.
     pub async fn run(mut self) -> Result<()> {
         self.act()?;
         self.parts.journal.drop_replayed(&self.parts.replay)?;
@@ -114,7 +114,7 @@ impl Driver {
         Ok(())
     }
 
-    /// Waits until something happens, and takes in what has; false: the agent is to stop.
+    /// Waits for events and handles them. Returns false if the agent should stop.
     async fn take_in(&mut self) -> Result<bool> {
         let first = {
             let Driver { parts, capture, alarm, spawns, .. } = self;
@@ -125,7 +125,7 @@ impl Driver {
                     spawned.map_or(Taken::Nothing, |(token, result)| Taken::Spawned(token, result))
                 }
                 notice = parts.notices.recv() => Taken::Notice(notice),
-                command = parts.commands.recv() => Taken::Command(command),
+                request = parts.requests.recv() => Taken::Request(request),
                 readable = capture.readable() => { readable.context("can't watch pipes")?; Taken::Nothing }
             }
         };
@@ -133,7 +133,7 @@ impl Driver {
             Taken::Nothing => true,
             Taken::Spawned(token, result) => self.spawned(token, result)?,
             Taken::Notice(notice) => self.notice(notice)?,
-            Taken::Command(command) => self.command(command),
+            Taken::Request(request) => self.request(request),
         };
         for _ in 0..EVENTS_A_TURN_MAX {
             match futures::FutureExt::now_or_never(self.spawns.next()) {
@@ -149,64 +149,65 @@ impl Driver {
             }
         }
         for _ in 0..EVENTS_A_TURN_MAX {
-            match self.parts.commands.try_recv() {
-                Ok(command) => is_going_on &= self.command(Some(command)),
+            match self.parts.requests.try_recv() {
+                Ok(request) => is_going_on &= self.request(Some(request)),
                 Err(_) => break,
             }
         }
         Ok(is_going_on)
     }
 
-    /// Obeys a request; false: stop.
-    fn command(&mut self, command: Option<Command>) -> bool {
+    /// Handles a request. Returns false if the agent should stop.
+    fn request(&mut self, request: Option<AgentRequest>) -> bool {
         let (now, runs) = (timer::now(), &mut self.parts.runs);
-        match command {
-            Some(Command::Stage { order, connection, reply }) => {
+        match request {
+            Some(AgentRequest::Stage { order, connection, reply }) => {
                 let answer = runs.check(&order, connection).map(|()| runs.stage(now, order.body));
                 self.answer(reply, answer);
             }
-            Some(Command::Revoke { order, connection, reply }) => {
+            Some(AgentRequest::Revoke { order, connection, reply }) => {
                 let answer = runs.check(&order, connection).map(|()| runs.revoke(now, &order.body));
                 self.answer(reply, answer);
             }
-            Some(Command::Cancel { order, connection, reply }) => {
+            Some(AgentRequest::Cancel { order, connection, reply }) => {
                 let answer = runs.check(&order, connection).map(|()| runs.cancel(now, &order.body));
                 self.answer(reply, answer);
             }
-            Some(Command::List { order, connection, reply }) => {
+            Some(AgentRequest::List { order, connection, reply }) => {
                 let answer = runs.check(&order, connection).map(|()| runs.list());
                 self.answer(reply, answer);
             }
-            Some(Command::ReadOutput { request, reply }) => {
+            Some(AgentRequest::ReadOutput { request, reply }) => {
                 let answer = self.read_output(&request);
                 self.answer(reply, answer);
             }
-            Some(Command::Claims { newest, reply }) => {
+            Some(AgentRequest::Claims { reply }) => {
                 runs.lapse(now);
-                let claims = runs.claims(newest);
+                let claims = runs.claims();
                 self.answer(reply, claims);
             }
-            Some(Command::Opened { cluster, granted, reply }) => {
+            Some(AgentRequest::Opened { cluster, granted, reply }) => {
                 runs.opened(now, cluster, &granted);
                 self.answer(reply, ());
             }
-            Some(Command::Granted(granted)) => runs.granted(now, &granted),
-            Some(Command::NewerLedger(ledger)) => runs.leave_ledger(now, ledger),
-            Some(Command::SessionOver { session }) if runs.session() == Some(session) => runs.lapse(now),
-            Some(Command::SessionOver { .. }) => {}
-            Some(Command::Acknowledged(acknowledged)) => {
+            Some(AgentRequest::Granted(granted)) => runs.granted(now, &granted),
+            Some(AgentRequest::Refused { refusal, reply }) => {
+                let is_news = runs.refused(now, &refusal);
+                self.answer(reply, is_news);
+            }
+            Some(AgentRequest::Acknowledged(acknowledged)) => {
                 for (run, closed_at) in acknowledged {
                     runs.acknowledged(now, run, closed_at);
                 }
             }
-            Some(Command::Drain { in_us, grace_max_ms }) => runs.drain(now, in_us, grace_max_ms),
-            Some(Command::Stop) | None => return false,
+            Some(AgentRequest::Drain { in_us, grace_max_ms }) => runs.drain(now, in_us, grace_max_ms),
+            Some(AgentRequest::Stop) | None => return false,
         }
         true
     }
 
     fn answer<T: 'static>(&mut self, reply: Reply<T>, answer: T) {
-        // Whoever asked may have gone; what was done stays done, and the question can be repeated.
+        // If the caller is gone, the request is done anyway. The caller can repeat it.
         self.answers.push(Box::new(move || drop(reply.send(answer))));
     }
 
@@ -272,7 +273,7 @@ impl Driver {
         }
     }
 
-    /// Writes what runs that go on have said to the spool, now and again.
+    /// Periodically writes the output of running commands to the spool.
     fn flush_outputs(&mut self) {
         let now_us = timer::boottime_us();
         if now_us - self.flushed_at_us < FLUSH_US {
@@ -290,7 +291,7 @@ impl Driver {
         self.alarm.set(due).context("can't set the timer")
     }
 
-    /// Does what the table asks for, until it asks for nothing more.
+    /// Carries out actions until the table returns no more.
     fn act(&mut self) -> Result<()> {
         loop {
             let trouble = self.guardian_trouble().or_else(|| self.parts.spool.trouble());
@@ -327,7 +328,7 @@ impl Driver {
     }
 
     fn perform(&mut self, action: Action) -> Result<()> {
-        let Parts { guardian, outbox, spool, .. } = &mut self.parts;
+        let Parts { guardian, report_queue, spool, .. } = &mut self.parts;
         match action {
             Action::Journal(_) | Action::SessionOver => {}
             Action::AskForGrant => self.parts.grant_wish.wish(),
@@ -335,21 +336,20 @@ impl Driver {
             Action::Stop { token, grace_ms, why } => {
                 guardian.stop(token, grace_ms);
                 if let Some(Launch { run, origin, .. }) = self.live.get(&token).map(|live| &*live.launch) {
-                    let job_name = &origin.job_name;
                     let why = match why {
-                        Ending::TimedOut => "its time is over",
+                        Ending::TimedOut => "it has reached `timeout_s`",
                         Ending::Cancelled(reason) => reason.name(),
-                        Ending::Drained => "its worker stops",
-                        Ending::LeaseOver => "its worker's lease is over",
+                        Ending::Drained => "the worker is stopping",
+                        Ending::LeaseOver => "the worker has lost its lease",
                     };
-                    self.parts.log.event(|| format!("job {job_name:?} run {run} is stopped: {why}"));
+                    self.parts.log.event(&origin.job_name, *run, || format!("stopping: {why}"));
                 }
             }
             Action::ReportHang { token, epoch, hang } => {
                 if let Some(Launch { run, origin, spec, .. }) = self.live.get(&token).map(|live| &*live.launch) {
-                    let (job_name, text) = (&origin.job_name, hang.text(spec));
-                    outbox.hangs(*run, epoch, text.clone());
-                    self.parts.log.warn(format!("job {job_name:?} run {run} does not start: {text}"));
+                    let text = hang.text(spec);
+                    report_queue.hangs(*run, epoch, text.clone());
+                    self.parts.log.warn(Some((origin.job_name.clone(), *run)), format!("does not start: {text}"));
                 }
             }
             Action::GiveUp { token } => guardian.give_up(token),
@@ -372,13 +372,19 @@ impl Driver {
                 self.capture.close(token);
                 self.finish_output(token);
             }
-            Action::ReportStarted { run, epoch, at } => outbox.started(run, epoch, at),
+            Action::ReportStarted { run, epoch, at } => report_queue.started(run, epoch, at),
             Action::ReportEnded(ended) => {
                 spool.hold_inline(ended.inline_bytes());
-                self.parts.log.event(|| live::end_line(&ended));
-                self.parts.outbox.ended(ended);
+                let job = &ended.origin.job_name;
+                match ended.outcome.state {
+                    RunState::Failed | RunState::TimedOut | RunState::Lost => {
+                        self.parts.log.failure(job, ended.run, live::end_line(&ended))
+                    }
+                    _ => self.parts.log.event(job, ended.run, || live::end_line(&ended)),
+                }
+                self.parts.report_queue.ended(ended);
             }
-            Action::ReportAgain(ended) => outbox.ended(ended),
+            Action::ReportAgain(ended) => report_queue.ended(ended),
             Action::Forget(ended) => {
                 spool.release_inline(ended.inline_bytes());
                 if ended.spooled_bytes > 0 {
@@ -391,25 +397,11 @@ impl Driver {
     }
 
     fn publish(&self) {
-        let runs = &self.parts.runs;
-        self.parts.status.send_if_modified(|status| {
-            let (counts, trouble) = (runs.counts(), runs.trouble());
-            let is_same = status.counts == counts
-                && status.session == runs.session()
-                && (status.cluster, status.ledger) == (runs.cluster(), runs.ledger())
-                && status.is_draining == runs.is_draining()
-                && status.trouble == trouble;
-            if !is_same {
-                *status = AgentStatus {
-                    cluster: runs.cluster(),
-                    ledger: runs.ledger(),
-                    session: runs.session(),
-                    counts,
-                    is_draining: runs.is_draining(),
-                    trouble,
-                };
-            }
-            !is_same
+        let status = AgentStatus::of(&self.parts.runs);
+        self.parts.status.send_if_modified(|published| {
+            let is_news = *published != status;
+            *published = status;
+            is_news
         });
     }
 }
@@ -418,10 +410,10 @@ enum Taken {
     Nothing,
     Spawned(Token, Result<guardian::Spawned, guardian::SpawnError>),
     Notice(Option<Notice>),
-    Command(Option<Command>),
+    Request(Option<AgentRequest>),
 }
 
-/// Whether such a record was among what was written.
+/// Whether a matching record was written.
 #[cfg(debug_assertions)]
 fn has_written(actions: &[Action], is_such: impl Fn(&Record) -> bool) -> bool {
     actions.iter().any(|action| matches!(action, Action::Journal(record) if is_such(record)))

@@ -1,4 +1,4 @@
-//! What the driver and its guardian say to each other: start this, it has started, it has ended.
+//! The driver's communication with the guardian: starts commands, and handles their starts and ends.
 
 use std::sync::Arc;
 
@@ -11,19 +11,19 @@ use crate::agent::joblog::Lines;
 use crate::agent::mask::{self, Mask};
 use crate::agent::output::Output;
 use crate::agent::runs::{Exit, Hang, Launch, Now, SpawnFailure, Token};
-use crate::agent::secrets;
 use crate::agent::timer;
 use crate::model::JobSpec;
+use crate::secrets;
 
 impl Driver {
-    /// Asks the guardian for a process whose outputs are two new pipes.
+    /// Asks the guardian to start a process with two new pipes as its output.
     pub(super) fn spawn(&mut self, token: Token, launch: Arc<Launch>, not_after_us: i64, late_us: i64) {
         let now = timer::now();
         let [stdout, stderr] = match self.capture.open(token) {
             Ok(ends) => ends,
             Err(error) => {
                 self.capture.close(token);
-                let text = format!("the command could not be started: no pipes for its output: {error}");
+                let text = format!("can't start the command: no pipes for its output: {error}");
                 self.parts.runs.spawn_failed(now, token, SpawnFailure::Failed(text));
                 return;
             }
@@ -47,7 +47,7 @@ impl Driver {
         self.spawns.push(Box::pin(async move {
             match filling.await {
                 Ok(filled) => {
-                    // Before the command can print them.
+                    // The mask must know the secrets before the command can print them.
                     let _ = secrets.set(mask::in_order(&filled.secrets));
                     order.env = filled.env;
                     (token, guardian.spawn(order).await)
@@ -69,21 +69,22 @@ impl Driver {
         self.live.insert(token, live);
     }
 
-    /// Says at the first job with a limit that nothing holds here that this is so.
+    /// Warns once if a job has a limit that this machine can't enforce.
     fn warn_of_limits(&mut self, job: &JobSpec) {
         let guardian::Enforced { memory, cpu, processes } = self.parts.enforced;
         let limits = [
-            (job.memory_max_bytes.is_some() && !memory, "`memory_max_bytes` holds for each process by itself"),
-            (job.cpu_max.is_some() && !cpu, "`cpu_max` does not hold"),
-            (job.processes_max.is_some() && !processes, "`processes_max` does not hold"),
+            (job.memory_max_bytes.is_some() && !memory, "`memory_max_bytes` applies to each process alone"),
+            (job.cpu_max.is_some() && !cpu, "`cpu_max` has no effect"),
+            (job.processes_max.is_some() && !processes, "`processes_max` has no effect"),
         ];
         let loose: Vec<&str> = limits.iter().filter(|(is_loose, _)| *is_loose).map(|(_, how)| *how).collect();
         if !loose.is_empty() && !std::mem::replace(&mut self.is_limit_warned, true) {
             let (name, loose) = (&job.name, loose.join(", "));
-            self.parts.log.warn(format!(
-                "job {name:?} has limits, and this worker has no control group (cgroup v2) to hold them: {loose}. This is said once; see \
-                 \"Users, secrets and limits\" in docs/operations.md"
-            ));
+            let text = format!(
+                "job {name:?} has limits, but this worker has no control group (cgroup v2) to enforce them: {loose}. This message appears only \
+                 once. See \"Users, secrets and limits\" in docs/operations.md"
+            );
+            self.parts.log.warn(None, text);
         }
     }
 
@@ -100,34 +101,34 @@ impl Driver {
             }
             Err(error @ (SpawnError::TooLate | SpawnError::PermitOver | SpawnError::Revoked | SpawnError::GivenUp)) => {
                 if let Some(live) = self.live.get(&token) {
-                    self.parts.outbox.waits(live.launch.run);
+                    self.parts.report_queue.waits(live.launch.run);
                 }
                 let is_given_up = matches!(error, SpawnError::GivenUp);
                 let failure = if is_given_up { SpawnFailure::GivenUp } else { SpawnFailure::TooLate };
                 self.parts.runs.spawn_failed(now, token, failure);
             }
             Err(error @ (SpawnError::TokenInUse | SpawnError::TooLarge | SpawnError::Io { .. })) => {
-                self.parts.runs.spawn_failed(now, token, SpawnFailure::Failed(format!("the command could not be started: {error}")));
+                self.parts.runs.spawn_failed(now, token, SpawnFailure::Failed(format!("can't start the command: {error}")));
             }
             Err(SpawnError::Lost) => return Err(self.guardian_lost()),
         }
         Ok(true)
     }
 
-    /// Nobody holds what was started any more: it is ended here, as far as its start was told.
+    /// Kills all known processes after the guardian has died, because nobody supervises them any more. Returns the error.
     fn guardian_lost(&self) -> anyhow::Error {
         for (pid, start_time_ticks) in self.parts.runs.processes() {
             guardian::kill_leftover(pid, start_time_ticks);
         }
-        anyhow!("the guardian process has died, and with it the hold on the commands it started: the worker must be started anew")
+        anyhow!("the guardian process has died, and this worker can't control its commands any more. Restart the worker")
     }
 
     pub(super) fn notice(&mut self, notice: Option<Notice>) -> Result<bool> {
         match notice {
             Some(Notice::Exceeded { token, limit }) => {
                 let why = match limit {
-                    guardian::Limit::Memory => "it needed more memory than `memory_max_bytes` allows",
-                    guardian::Limit::Processes => "it wanted more processes than `processes_max` allows",
+                    guardian::Limit::Memory => "it exceeded `memory_max_bytes`",
+                    guardian::Limit::Processes => "it exceeded `processes_max`",
                 };
                 self.parts.runs.exceeded(token, why);
             }
@@ -148,13 +149,13 @@ impl Driver {
         Ok(true)
     }
 
-    /// A guardian that does not answer is logged once, and again when it does.
+    /// Logs once that the guardian does not respond, and once that it responds again.
     pub(super) fn guardian_trouble(&mut self) -> Option<String> {
         let trouble = self.parts.guardian.trouble();
         let was_silent = std::mem::replace(&mut self.is_guardian_silent, trouble.is_some());
         match &trouble {
             Some(trouble) if !was_silent => log::error!("{trouble}"),
-            None if was_silent => log::warn!("the guardian answers again"),
+            None if was_silent => log::warn!("the guardian responds again"),
             _ => {}
         }
         trouble

@@ -1,9 +1,9 @@
-//! Limits of runs by control groups (cgroup v2), each run with limits in a group of its own. That takes a server whose own group was
-//! delegated to it (`Delegate=` of systemd): the group must hold the server alone, and the server must be able to write there.
+//! Enforces the limits of runs with control groups (cgroup v2). Each run with limits has its own group. This needs a server whose group was
+//! delegated to it, as with `Delegate=` of systemd: the server must be alone in the group, and must be able to write there.
 //!
-//! The kernel allows processes only in groups without others beneath. So the server moves into a group of its own first.
+//! The kernel allows processes only in groups without subgroups, so the server first moves to a subgroup.
 //!
-//! Its files are those of a folder, so tests use an ordinary one.
+//! Control groups are plain files and folders, so the tests use an ordinary folder.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -14,21 +14,21 @@ use crate::model::JobSpec;
 
 const MOUNT: &str = "/sys/fs/cgroup";
 const SERVER: &str = "server";
-/// Microseconds in which `cpu_max` is counted: the kernel's own choice.
+/// The period for `cpu_max`, in microseconds. This is the kernel's default.
 const CPU_PERIOD_US: u64 = 100_000;
 
-/// The groups beneath the server's.
+/// The control groups below the server's group.
 pub(super) struct Cgroups {
     root: PathBuf,
     enforced: Enforced,
-    /// Groups of runs that have ended, in which something still lives: a daemon that has left its run.
+    /// Groups of ended runs that still have a process, such as a daemon.
     occupied: Vec<PathBuf>,
 }
 
-/// The group of one run.
+/// The control group of one run.
 pub(super) struct Group {
     dir: PathBuf,
-    /// A process that writes `0` to this file joins the group.
+    /// A process joins the group by writing `0` to this file.
     pub entrance: File,
 }
 
@@ -38,11 +38,11 @@ impl Cgroups {
         let own = fs::read_to_string("/proc/self/cgroup").ok()?;
         let path = own.lines().find_map(|line| line.strip_prefix("0::/"))?;
         let (guardian, server) = (std::process::id(), rustix::process::getppid()?.as_raw_nonzero().get().unsigned_abs());
-        // In a container, the first process may be one that only looks after the server.
+        // In a container, process 1 may be an init process that starts the server.
         Cgroups::take(Path::new(MOUNT).join(path), &[guardian, server, 1])
     }
 
-    /// Takes this group, if there is nobody in it but the server, and there is something that it can limit.
+    /// Uses this group if only the server is in it, and if it can limit something.
     fn take(root: PathBuf, server: &[u32]) -> Option<Cgroups> {
         let known = fs::read_to_string(root.join("cgroup.controllers")).ok()?;
         let known: Vec<&str> = known.split_whitespace().filter(|name| ["memory", "cpu", "pids"].contains(name)).collect();
@@ -63,7 +63,7 @@ impl Cgroups {
         self.enforced
     }
 
-    /// Makes the group of a run; none if the job has no limit that a group can hold.
+    /// Creates the group for a run. None if the job has no limit that a group can enforce.
     pub fn group(&mut self, token: u64, job: &JobSpec) -> io::Result<Option<Group>> {
         let settings = settings(job, self.enforced);
         if settings.is_empty() {
@@ -71,12 +71,12 @@ impl Cgroups {
         }
         self.occupied.retain(|dir| fs::remove_dir(dir).is_err());
         let dir = self.root.join(format!("run-{token}"));
-        let _ = fs::remove_dir(&dir); // an earlier life may have left one
+        let _ = fs::remove_dir(&dir); // It may remain from an earlier process.
         fs::create_dir(&dir)?;
         let make = || {
             for (file, value) in settings {
                 let written = fs::write(dir.join(file), value);
-                // Kernels without swap, or before 4.19, lack this file.
+                // Kernels without swap, or before 4.19, don't have this file.
                 if !["memory.swap.max", "memory.oom.group"].contains(&file) {
                     written?;
                 }
@@ -92,7 +92,7 @@ impl Cgroups {
         }
     }
 
-    /// The run has ended.
+    /// Removes the group of a run that has ended.
     pub fn remove(&mut self, group: Group) {
         if fs::remove_dir(&group.dir).is_err() {
             self.occupied.push(group.dir);
@@ -101,7 +101,7 @@ impl Cgroups {
 }
 
 impl Group {
-    /// The limit that the run has come up against.
+    /// The limit that the run has reached.
     pub fn exceeded(&self) -> Option<Limit> {
         let counts = |file: &str, event: &str| {
             let events = fs::read_to_string(self.dir.join(file)).unwrap_or_default();
@@ -116,11 +116,12 @@ impl Group {
     }
 }
 
-/// The files of the group, with the text that each gets.
+/// The files of the group and their contents.
 fn settings(job: &JobSpec, enforced: Enforced) -> Vec<(&'static str, String)> {
     let mut settings = Vec::new();
     if let Some(bytes) = job.memory_max_bytes.filter(|_| enforced.memory) {
-        // Without swap, or a run would get slow instead. All of it is killed together, so that no half of it goes on.
+        // Without swap, because otherwise the run would get slow instead of failing. The kernel kills all processes of the run together, so
+        // that no part of it continues.
         settings.extend([("memory.max", bytes.to_string()), ("memory.swap.max", "0".into()), ("memory.oom.group", "1".into())]);
     }
     if let Some(cores) = job.cpu_max.filter(|_| enforced.cpu) {

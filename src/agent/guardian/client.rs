@@ -1,8 +1,8 @@
-//! The agent's handle to its guardian. Calls write their orders into a shared buffer; `connection` sends it and hands out the answers.
+//! The agent's handle to the guardian. Calls write orders into a shared buffer. `connection` sends them, and passes on the replies.
 //!
 //! Invariants:
-//! - Orders reach the guardian in the order of the calls. [`Guardian::spawn`] may wait for its turn before it counts as called.
-//! - Every spawn that was sent is answered once, or fails with [`SpawnError::Lost`].
+//! - Orders reach the guardian in the order of the calls. [`Guardian::spawn`] may wait for its turn first.
+//! - Every spawn that was sent gets exactly one reply, or fails with [`SpawnError::Lost`].
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -20,98 +20,100 @@ use super::messages::{End, Hang, Limit, Order, Refusal, SpawnOrder};
 use crate::agent::clock::Moment;
 use crate::model::JobSpec;
 
-/// Spawn orders sent and not yet answered, those that hang not counted. Each carries two descriptors: they fit into one message, and into
-/// the small limits on open files that some machines have.
+/// Maximum number of spawn orders without a reply, not counting starts that hang. Each has two descriptors. This many fit into one message,
+/// and into the low limits for open files on some machines.
 const SPAWNS_IN_FLIGHT_MAX: usize = frames::BATCH_FDS_MAX / 2;
-/// Unsent orders beyond this mean that the guardian has stopped reading; it is given up.
+/// If more orders than this are unsent, the guardian has stopped reading, and is given up.
 const UNSENT_BYTES_MAX: usize = 64 * 1024 * 1024;
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(10);
-/// A guardian that has let so many leases and so much time pass without an answer is silent. Both, because this process may have been
-/// stopped itself. Leases are set every second.
+/// The guardian counts as silent after this many unanswered leases *and* this much time. Time alone is not enough, because this process may
+/// have been paused itself. There is a lease every second.
 const SILENT_AFTER: (u32, Duration) = (3, Duration::from_secs(2));
 
 /// A process to start.
 #[derive(Debug)]
 pub struct Spawn {
-    /// Names the run and its assignment epoch. Never used twice.
+    /// Identifies the run and its epoch. Never used twice.
     pub token: u64,
-    /// The job: its program, and the directory in which it runs. Without a directory, it runs where the agent was started.
+    /// The job, with its program and its working directory. Without a directory, the command runs where the agent was started.
     pub spec: Arc<JobSpec>,
-    /// The whole environment; nothing is inherited, and nothing is taken from `spec`.
+    /// The complete environment. Nothing is inherited or taken from `spec`.
     pub env: Vec<(String, String)>,
     pub stdout: OwnedFd,
     pub stderr: OwnedFd,
-    /// It starts no later than this; CLOCK_BOOTTIME in milliseconds.
+    /// The latest start, in milliseconds of CLOCK_BOOTTIME.
     pub not_after_boot_ms: u64,
-    /// To be ended when the session's lease is over (PROTOCOL C5).
+    /// Kill the run when the session's lease has lapsed (PROTOCOL C5).
     pub kill_on_lease_end: bool,
-    /// From SIGTERM to SIGKILL where it is not the agent who asks: after the lease, and for what the main process leaves behind.
+    /// The time between SIGTERM and SIGKILL if the lease has lapsed, and for processes that outlive the main process. If the agent stops a
+    /// run, it sends its own grace.
     pub kill_grace_ms: u64,
 }
 
 /// A process that was started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Spawned {
-    /// The main process's id, and its group's.
+    /// The id of the main process and of its process group.
     pub pid: u32,
-    /// When it started, in clock ticks since the machine did: with the pid, what [`super::kill_leftover`] asks for.
+    /// The start time in clock ticks since boot. [`super::kill_leftover`] identifies the process by this and the pid.
     pub start_time_ticks: u64,
     pub at: Moment,
 }
 
-/// Why nothing was started. In every case but `Lost` it is sure that nothing was.
+/// The reason why a spawn failed. Except for `Lost`, the command has surely not started.
 #[derive(Debug, thiserror::Error)]
 pub enum SpawnError {
-    #[error("its latest instant to start had passed")]
+    #[error("its start deadline has passed")]
     TooLate,
-    #[error("the worker's permit to start runs had ended")]
+    #[error("the worker has lost its connection to the leader")]
     PermitOver,
     #[error("it was revoked")]
     Revoked,
-    /// [`Notice::GroupGone`] follows when the kernel has let go of its process.
-    #[error("its start hung, and was given up")]
+    /// The start was given up. [`Notice::GroupGone`] follows when the kernel has released its process.
+    #[error("its start has hung, and was given up")]
     GivenUp,
     #[error("its token is in use")]
     TokenInUse,
-    #[error("its command and environment are longer than {} KiB together", FRAME_BYTES_MAX / 1024)]
+    #[error("its command and environment are larger than {} KiB", FRAME_BYTES_MAX / 1024)]
     TooLarge,
-    /// The operating system's error, and what it was about.
+    /// The error of the operating system, with its context.
     #[error("{text}")]
     Io { errno: i32, text: String },
-    /// The guardian is gone, and with it everything that it had started.
-    #[error("the guardian is gone")]
+    /// The guardian has died, and with it everything that it had started.
+    #[error("the guardian process has ended")]
     Lost,
 }
 
-/// What happened to a run, in order: perhaps `Hangs`, perhaps `Exceeded`, `Exited`, then `GroupGone`.
+/// Events of a run, in this order: possibly `Hangs`, possibly `Exceeded`, `Exited`, `GroupGone`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
-    /// The run does not get to its command. Its spawn is answered once it does, fails, or is given up.
+    /// The start hangs before the command runs. The reply to the spawn follows when it succeeds, fails, or is given up.
     Hangs { token: u64, hang: Hang },
-    /// It has come up against a limit of its job. `Exited` follows.
+    /// The run has reached a limit of its job. `Exited` follows.
     Exceeded { token: u64, limit: Limit },
-    /// The main process (the shell) ended. Others of its group may still run, and hold its pipes; they are being stopped.
+    /// The main process (the shell) has ended. Other processes of its group may still run and hold its pipes. The guardian is stopping
+    /// them.
     Exited { token: u64, end: End, at: Moment },
-    /// Nothing of the run's group is left. It comes alone for a start that was given up.
+    /// All processes of the run's group have ended. If the start was given up, this is the only notice.
     GroupGone { token: u64 },
-    /// The guardian died: its runs may go on without fence or parent. The agent must not go on.
+    /// The guardian has died. Its runs may continue without supervision, so the agent must stop.
     GuardianLost,
 }
 
-/// The agent's handle to its guardian. When the last one is dropped, the link closes, and the guardian ends everything.
+/// The agent's handle to its guardian. When the last clone is dropped, the connection closes, and the guardian kills everything.
 #[derive(Clone)]
 pub struct Guardian {
     owner: Arc<Owner>,
 }
 
 impl Guardian {
-    pub(super) fn new(link: UnixStream, pid: u32) -> (Guardian, Arc<Shared>) {
-        let shared = Shared::new(link, pid);
+    pub(super) fn new(link: UnixStream, pid: u32) -> (Guardian, Arc<GuardianLink>) {
+        let shared = GuardianLink::new(link, pid);
         (Guardian { owner: Arc::new(Owner { shared: shared.clone() }) }, shared)
     }
 
-    /// Starts a process, if permit, `not_after` and revocations allow it at the moment of the start (PROTOCOL E3).
-    /// If this future is dropped, the run is killed in case it was started.
+    /// Starts a process, unless the permit, `not_after` or a revoke forbids it at the moment of the start (PROTOCOL E3). If the future is
+    /// dropped, the run is killed.
     pub async fn spawn(&self, spawn: Spawn) -> Result<Spawned, SpawnError> {
         let shared = &self.owner.shared;
         let turn = shared.window.clone().acquire_owned().await.map_err(|_| SpawnError::Lost)?;
@@ -123,18 +125,18 @@ impl Guardian {
         answer.unwrap_or(Err(SpawnError::Lost))
     }
 
-    /// SIGTERM to the run's group now, SIGKILL after the grace. For a run that has ended it does nothing; a start that hangs is given up.
+    /// Sends SIGTERM to the run's group now, and SIGKILL after the grace. Gives up a start that hangs. Does nothing if the run has ended.
     pub fn stop(&self, token: u64, grace_ms: u64) {
         self.owner.shared.order(&Order::Stop { token, grace_ms });
     }
 
-    /// SIGKILL to the run's group now.
+    /// Sends SIGKILL to the run's group.
     pub fn kill(&self, token: u64) {
         self.owner.shared.order(&Order::Kill { token });
     }
 
-    /// Nothing starts after the permit, and runs marked for it are stopped after the lease (PROTOCOL C5); CLOCK_BOOTTIME in milliseconds.
-    /// The last call counts. Before the first one, nothing starts.
+    /// Sets the ends of the permit and the lease, in milliseconds of CLOCK_BOOTTIME. After the permit, nothing starts. After the lease,
+    /// marked runs are stopped (PROTOCOL C5). The last call counts. Before the first call, nothing starts.
     pub fn set_lease(&self, permit_end_boot_ms: u64, lease_end_boot_ms: u64) {
         let mut state = self.owner.shared.lock();
         state.leases_unanswered += 1;
@@ -143,24 +145,24 @@ impl Guardian {
         self.owner.shared.send(state);
     }
 
-    /// Says what is wrong if the guardian does not answer: it was stopped, perhaps by SIGSTOP. Known only while leases are set.
+    /// Describes the problem if the guardian does not respond, for example after SIGSTOP. Works only while leases are set.
     pub fn trouble(&self) -> Option<String> {
         let state = self.owner.shared.lock();
         let (leases, time) = SILENT_AFTER;
         let is_silent = state.leases_unanswered >= leases && state.unanswered_since.is_some_and(|since| since.elapsed() >= time);
         let pid = self.owner.shared.pid;
         is_silent.then(|| {
-            format!("the guardian (process {pid}) does not answer, and no command can be started or stopped; `kill -CONT {pid}` may help")
+            format!("the guardian (process {pid}) does not respond, so this worker can't start or stop commands. Try `kill -CONT {pid}`")
         })
     }
 
-    /// Gives up a start that hangs. It does nothing to a run that was started.
+    /// Gives up a start that hangs. Does nothing if the run has started.
     pub fn give_up(&self, token: u64) {
         self.owner.shared.order(&Order::Revoke { token });
     }
 
-    /// True: surely not started, and never will be. False: started (and perhaps ended), or the guardian is gone.
-    /// Meant for a token whose spawn is not yet answered: of answered ones, the guardian remembers the last tens of thousands.
+    /// Returns true if the run has surely not started and never will. Returns false if it has started (and possibly ended), or if the
+    /// guardian is gone. Meant for spawns without a reply: the guardian remembers only the latest tokens that were answered.
     pub async fn revoke(&self, token: u64) -> bool {
         let (answer, answered) = oneshot::channel();
         {
@@ -175,21 +177,21 @@ impl Guardian {
         answered.await.unwrap_or(false)
     }
 
-    /// Ends the guardian in good order, for when every run has ended; what still runs is killed. Waits for its end, but not without limit.
+    /// Stops the guardian after all runs have ended. Kills those that still run. Waits for its end, up to a limit.
     pub async fn shutdown(self) {
         let shared = self.owner.shared.clone();
         shared.lock().is_shutting_down = true;
         shared.order(&Order::Shutdown);
         let mut gone = shared.gone.subscribe();
         if tokio::time::timeout(SHUTDOWN_WAIT, gone.wait_for(|gone| *gone)).await.is_err() {
-            log::warn!("the guardian did not end within {} s; something that it started does not end", SHUTDOWN_WAIT.as_secs());
+            log::warn!("the guardian did not end within {} s, because a command that it started does not end", SHUTDOWN_WAIT.as_secs());
         }
     }
 }
 
-/// Kills what was started for nobody: armed while the answer to a spawn is awaited.
+/// Kills a run if its caller is gone. Armed while a spawn has no reply.
 struct Unclaimed<'a> {
-    shared: &'a Shared,
+    shared: &'a GuardianLink,
     token: u64,
     is_armed: bool,
 }
@@ -204,7 +206,7 @@ impl Drop for Unclaimed<'_> {
 
 /// Dropped with the last handle.
 struct Owner {
-    shared: Arc<Shared>,
+    shared: Arc<GuardianLink>,
 }
 
 impl Drop for Owner {
@@ -213,15 +215,15 @@ impl Drop for Owner {
     }
 }
 
-/// What handles and the connection share.
-pub(super) struct Shared {
+/// State that the handles and the connection share.
+pub(super) struct GuardianLink {
     pid: u32,
     pub link: UnixStream,
     state: Mutex<State>,
-    /// Orders could not be sent, or the link is to be closed.
+    /// Wakes the connection to send orders or to close.
     pub wake: Notify,
     window: Arc<Semaphore>,
-    /// The guardian's process has ended.
+    /// True when the guardian's process has ended.
     pub gone: watch::Sender<bool>,
 }
 
@@ -230,22 +232,22 @@ pub(super) struct State {
     out: Outbox,
     spawns: HashMap<u64, PendingSpawn>,
     revokes: HashMap<u64, Vec<oneshot::Sender<bool>>>,
-    /// Leases that the guardian has not answered, and since when it could have.
+    /// Leases without a reply, and since when.
     leases_unanswered: u32,
     unanswered_since: Option<Instant>,
-    /// Nothing more is sent; the connection ends.
+    /// The connection closes, and sends nothing more.
     is_closed: bool,
     is_shutting_down: bool,
 }
 
 struct PendingSpawn {
     answer: oneshot::Sender<Result<Spawned, SpawnError>>,
-    /// Given back when the start hangs.
+    /// Returned when the start hangs.
     turn: Option<OwnedSemaphorePermit>,
 }
 
 impl State {
-    /// An order to a guardian that is gone, or going, is void: nothing of it will be left.
+    /// Drops the order if the guardian is gone, because none of its runs will remain.
     fn append(&mut self, order: &Order<'_>) {
         if self.is_closed {
             return;
@@ -257,9 +259,9 @@ impl State {
     }
 }
 
-impl Shared {
-    fn new(link: UnixStream, pid: u32) -> Arc<Shared> {
-        Arc::new(Shared {
+impl GuardianLink {
+    fn new(link: UnixStream, pid: u32) -> Arc<GuardianLink> {
+        Arc::new(GuardianLink {
             pid,
             link,
             state: Mutex::default(),
@@ -269,7 +271,7 @@ impl Shared {
         })
     }
 
-    /// No code panics while it holds the lock; were it so, the state would still be whole.
+    /// No code panics while it holds the lock. Even then, the state would be consistent.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -280,8 +282,8 @@ impl Shared {
         self.send(state);
     }
 
-    /// Sends at once what the link takes: a hop to the task that owns it would cost a short run more than the system call does. What
-    /// remains, and every error, is for the task.
+    /// Sends as much as possible immediately. For a short run, waking the connection's task would cost more than the system call. The task
+    /// sends the rest, and handles all errors.
     fn send(&self, mut state: MutexGuard<'_, State>) {
         if self.try_send(&mut state.out).is_err() {
             drop(state);
@@ -293,7 +295,7 @@ impl Shared {
         self.link.try_io(Interest::WRITABLE, || out.send(self.link.as_fd()))
     }
 
-    /// Sends what waits. `WouldBlock` if some remains.
+    /// Sends waiting orders. Returns `WouldBlock` if some remain.
     pub fn send_waiting(&self) -> io::Result<()> {
         self.try_send(&mut self.lock().out)
     }
@@ -326,7 +328,7 @@ impl Shared {
         Ok(answered)
     }
 
-    /// The agent wants no more of the guardian; its end is no loss then.
+    /// Closes the connection. The guardian may then end.
     fn close(&self) {
         let mut state = self.lock();
         state.is_closed = true;
@@ -338,11 +340,11 @@ impl Shared {
     pub fn answer_spawn(&self, token: u64, answer: Result<Spawned, SpawnError>) {
         let pending = self.lock().spawns.remove(&token);
         if let Some(pending) = pending {
-            let _ = pending.answer.send(answer); // nobody waits any more: then `Unclaimed` has sent a kill
+            let _ = pending.answer.send(answer); // If the caller is gone, `Unclaimed` has sent a kill.
         }
     }
 
-    /// Others need not wait for a start that hangs.
+    /// Lets other spawns go on while this start hangs.
     pub fn give_back_turn(&self, token: u64) {
         if let Some(pending) = self.lock().spawns.get_mut(&token) {
             pending.turn = None;
@@ -366,7 +368,7 @@ impl Shared {
         self.lock().is_shutting_down
     }
 
-    /// The link is gone, or goes now, and then the fence falls: whoever waits for an answer gets none.
+    /// The connection has closed, so the guardian kills everything. Callers that wait for a reply get an error.
     pub fn forsake(&self) {
         let _ = rustix::net::shutdown(&self.link, rustix::net::Shutdown::Both);
         self.window.close();

@@ -1,4 +1,4 @@
-//! Turns a job into what execve(2) takes: the program, its arguments and its environment as C strings. Also prepares its standard input.
+//! Converts a job to the arguments of execve(2): program, arguments and environment as C strings. Also prepares the standard input.
 
 use std::ffi::{CStr, CString, c_char};
 use std::io::{Seek, Write};
@@ -13,20 +13,20 @@ use crate::agent::users::{User, Users};
 use crate::model::{Action, JobSpec};
 
 const SHELL: &CStr = c"/bin/sh";
-/// This program, also if its file was replaced since it was started.
+/// This executable, even if its file was replaced in the meantime.
 const THIS_PROGRAM: &CStr = c"/proc/self/exe";
-/// Linux limits one argument to 128 KiB (MAX_ARG_STRLEN); a longer command is handed over in parts of this size.
+/// Linux limits an argument to 128 KiB (MAX_ARG_STRLEN). Longer commands are passed in parts of this size.
 const ARGUMENT_BYTES_MAX: usize = 100 * 1024;
-/// Where a shell of the job's own finds the job's text: a descriptor that scripts don't use for themselves.
+/// The descriptor from which a custom shell reads the job's text. Scripts usually don't use this number.
 pub(super) const SCRIPT_FD: i32 = 20;
 const SCRIPT: &CStr = c"/dev/fd/20";
 
-/// Why nothing was started.
+/// The reason why nothing was started.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Failure {
-    /// Its time to start ran out on the way.
+    /// The deadline for the start passed on the way.
     TooLate,
-    /// It hung on the way, and was told not to go on.
+    /// The start hung, and was given up.
     GivenUp,
     Error {
         errno: i32,
@@ -34,45 +34,47 @@ pub(super) enum Failure {
     },
 }
 
-pub(super) struct Command {
-    /// Where the program may be. The first one that can be started is.
+/// A command that is ready for execve(2).
+pub(super) struct PreparedCommand {
+    /// Possible paths of the program. The first one that can be executed is used.
     programs: Vec<CString>,
     arguments: Vec<CString>,
     environment: Vec<CString>,
     cwd: Option<CString>,
-    /// The directory is the user's home, which nobody has asked for: where it is missing, `/` does as well.
+    /// The directory is the user's home by default. If it is missing, `/` is used.
     pub is_cwd_home: bool,
-    /// As whom it runs, if not as the guardian's own user.
+    /// The user that the command runs as. None for the guardian's own user.
     pub user: Option<Rc<User>>,
-    /// Its standard input; `/dev/null` if there is none.
+    /// The standard input. None for `/dev/null`.
     pub stdin: Option<OwnedFd>,
-    /// To be found at [`SCRIPT_FD`].
+    /// The text for [`SCRIPT_FD`].
     pub script: Option<OwnedFd>,
 }
 
-impl Command {
-    pub fn new(order: &SpawnOrder<'_>, users: &Users) -> Result<Command, Failure> {
+impl PreparedCommand {
+    pub fn new(order: &SpawnOrder<'_>, users: &Users) -> Result<PreparedCommand, Failure> {
         let spec: &JobSpec = &order.spec;
         let user = users.of_job(spec).map_err(|text| Failure::Error { errno: libc::EPERM, text })?;
         let path = order.env.iter().find(|(name, _)| *name == "PATH").map_or("", |(_, path)| path);
         let mut command = match spec.action() {
             Some(Action::Command(text)) => match &spec.shell {
-                None => Command::of(vec![SHELL.to_owned()], arguments(text)?),
+                None => PreparedCommand::of(vec![SHELL.to_owned()], arguments(text)?),
                 Some(shell) => {
                     let words: Vec<&str> = shell.split_whitespace().collect();
-                    let mut command = Command::found(&words, path)?;
+                    let mut command = PreparedCommand::found(&words, path)?;
                     command.arguments.push(SCRIPT.to_owned());
                     command.script = Some(file(c"script", text.as_bytes())?);
                     command
                 }
             },
-            Some(Action::Exec(words)) => Command::found(words, path)?,
+            Some(Action::Exec(words)) => PreparedCommand::found(words, path)?,
             Some(Action::Http(http)) => {
                 let request = request::encode(http, spec.max_output_bytes);
                 let arguments = vec![c"chrono-flow".to_owned(), c_string(request::SUBCOMMAND, "the subcommand")?];
-                Command { stdin: Some(file(c"request", &request)?), ..Command::of(vec![THIS_PROGRAM.to_owned()], arguments) }
+                let stdin = Some(file(c"request", &request)?);
+                PreparedCommand { stdin, ..PreparedCommand::of(vec![THIS_PROGRAM.to_owned()], arguments) }
             }
-            None => return Err(invalid("the job has nothing to run".into())),
+            None => return Err(invalid("the job has no command".into())),
         };
         if let Some(stdin) = &spec.stdin {
             command.stdin = Some(file(c"stdin", stdin.as_bytes())?);
@@ -88,22 +90,22 @@ impl Command {
         Ok(command)
     }
 
-    fn of(programs: Vec<CString>, arguments: Vec<CString>) -> Command {
+    fn of(programs: Vec<CString>, arguments: Vec<CString>) -> PreparedCommand {
         let environment = Vec::new();
-        Command { programs, arguments, environment, cwd: None, is_cwd_home: false, user: None, stdin: None, script: None }
+        PreparedCommand { programs, arguments, environment, cwd: None, is_cwd_home: false, user: None, stdin: None, script: None }
     }
 
-    /// A program with its arguments. One whose name has no slash is looked for in `path`, as a shell does.
-    fn found(words: &[impl AsRef<str>], path: &str) -> Result<Command, Failure> {
+    /// A program with its arguments. If its name has no slash, it is searched in `path`, as in a shell.
+    fn found(words: &[impl AsRef<str>], path: &str) -> Result<PreparedCommand, Failure> {
         let Some(name) = words.first().map(AsRef::as_ref).filter(|name| !name.is_empty()) else {
-            return Err(invalid("the program has no name".into()));
+            return Err(invalid("the name of the program is empty".into()));
         };
         let programs: Result<Vec<CString>, Failure> = match name.contains('/') {
             true => Ok(vec![c_string(name, "the program's name")?]),
             false => path.split(':').map(|dir| c_string(&format!("{dir}/{name}"), "the program's name")).collect(),
         };
         let arguments = words.iter().map(|word| c_string(word.as_ref(), "an argument")).collect::<Result<_, _>>()?;
-        Ok(Command::of(programs?, arguments))
+        Ok(PreparedCommand::of(programs?, arguments))
     }
 
     pub fn cwd(&self) -> Option<&CStr> {
@@ -116,23 +118,23 @@ impl Command {
         name.map_or(String::new(), |name| name.to_string_lossy().into_owned())
     }
 
-    /// For execve: points into this command.
+    /// The paths for execve. They point into this command.
     pub fn programs(&self) -> Vec<*const c_char> {
         pointers(&self.programs)
     }
 
-    /// For execve: points into this command.
+    /// The arguments for execve. They point into this command.
     pub fn argv(&self) -> Vec<*const c_char> {
         pointers(&self.arguments)
     }
 
-    /// For execve: points into this command.
+    /// The environment for execve. It points into this command.
     pub fn envp(&self) -> Vec<*const c_char> {
         pointers(&self.environment)
     }
 }
 
-/// A file in memory, to be read from its beginning.
+/// Creates a file in memory, positioned at its beginning.
 fn file(name: &CStr, bytes: &[u8]) -> Result<OwnedFd, Failure> {
     let written = memfd_create(name, MemfdFlags::CLOEXEC).map_err(std::io::Error::from).and_then(|fd| {
         let mut file = std::fs::File::from(fd);
@@ -147,13 +149,13 @@ fn invalid(text: String) -> Failure {
     Failure::Error { errno: libc::EINVAL, text }
 }
 
-/// `sh -c <command>`. A longer command than an argument may be comes in parts, which the shell itself puts together: `eval` sees them
-/// before `shift` takes them away, so the command finds no parameters, as it would behind `-c`.
+/// `sh -c <command>`. A command that is too long for one argument is passed in parts, and the shell joins them. `eval` gets the text before
+/// `shift` removes the parts, so the command has no parameters, as with a plain `-c`.
 fn arguments(command: &str) -> Result<Vec<CString>, Failure> {
     let mut arguments = vec![c"sh".to_owned(), c"-c".to_owned()];
     if command.len() <= ARGUMENT_BYTES_MAX {
         if command.starts_with(['-', '+']) {
-            arguments.push(c"--".to_owned()); // else the shell would read the command as options
+            arguments.push(c"--".to_owned()); // Otherwise the shell could take the command for options.
         }
         arguments.push(c_string(command, "the command")?);
         return Ok(arguments);
@@ -178,7 +180,7 @@ fn parts(mut command: &str) -> Vec<&str> {
     parts
 }
 
-/// The environment with the user's own home, shell and names, unless the job sets them itself.
+/// Adds the user's home, shell and name to the environment, unless the job sets them.
 fn of_user<'a>(pairs: &[(&'a str, &'a str)], spec: &JobSpec, user: &'a User) -> Vec<(&'a str, &'a str)> {
     let own = [("HOME", &user.home), ("USER", &user.name), ("LOGNAME", &user.name), ("SHELL", &user.shell)];
     let is_set = |name: &str| spec.env.contains_key(name) || matches!(spec.parameters.get(name), Some(Some(_)));
@@ -190,7 +192,7 @@ fn of_user<'a>(pairs: &[(&'a str, &'a str)], spec: &JobSpec, user: &'a User) -> 
 fn environment(pairs: &[(&str, &str)]) -> Result<Vec<CString>, Failure> {
     let variable = |(name, value): &(&str, &str)| {
         if name.is_empty() || name.contains('=') {
-            return Err(invalid(format!("`{name}` can't be the name of a variable")));
+            return Err(invalid(format!("`{name}` is not a valid name of an environment variable")));
         }
         c_string(&format!("{name}={value}"), "the environment")
     };
@@ -218,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_c_strings_cannot_hold_is_refused() {
+    fn texts_with_a_nul_are_refused() {
         assert!(arguments("echo \0").is_err());
         assert!(environment(&[("A=B", "c")]).is_err());
         assert!(environment(&[("", "c")]).is_err());

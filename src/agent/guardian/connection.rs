@@ -1,6 +1,6 @@
-//! The task that owns the agent's end of the link: sends what the handles have ordered, and hands out answers and notices.
+//! The task that owns the agent's end of the connection to the guardian. It sends orders, and passes on replies and notices.
 //!
-//! It always reads: notices wait here for a slow reader, at most three for each run that the agent started, and never hold an answer up.
+//! It never stops reading. Notices for a slow reader wait here (at most three for each run), so they never delay replies.
 
 use std::collections::VecDeque;
 use std::io;
@@ -13,18 +13,18 @@ use tokio::io::Interest;
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 
-use super::client::{Guardian, Notice, Shared, Spawned};
+use super::client::{Guardian, GuardianLink, Notice, Spawned};
 use super::frames::{Inbox, Received, breach};
 use super::launch::Launched;
 use super::messages::Report;
 
-/// Notices in the channel; beyond it they wait in the task.
+/// The capacity of the channel for notices. Further ones wait in the task.
 const NOTICES_MAX: usize = 1024;
-/// Linux bounds the descriptors on their way through sockets for each user; when others have used them up, it is tried again.
+/// Linux limits how many descriptors each user can have in transit. At the limit, sending is retried after this time.
 const FDS_RETRY: Duration = Duration::from_millis(5);
 const FDS_RETRIES_MAX: usize = 400;
 
-/// Within a tokio runtime: starts the task.
+/// Starts the task. Must be called in a tokio runtime.
 pub(super) fn attach(launched: Launched) -> io::Result<(Guardian, mpsc::Receiver<Notice>)> {
     let link = UnixStream::from_std(launched.link.into())?;
     let (notices, received) = mpsc::channel(NOTICES_MAX);
@@ -36,7 +36,7 @@ pub(super) fn attach(launched: Launched) -> io::Result<(Guardian, mpsc::Receiver
 
 struct Connection {
     inbox: Inbox,
-    shared: Arc<Shared>,
+    shared: Arc<GuardianLink>,
     notices: mpsc::Sender<Notice>,
     waiting: VecDeque<Notice>,
 }
@@ -50,7 +50,7 @@ enum Event {
 impl Connection {
     async fn run(mut self, child: Child) {
         if let Err(error) = self.serve().await {
-            log::error!("the link to the guardian broke: {error}");
+            log::error!("the connection to the guardian was lost: {error}");
         }
         let Connection { shared, notices, waiting, .. } = self;
         shared.forsake();
@@ -64,7 +64,7 @@ impl Connection {
         }
     }
 
-    /// Returns when the link closes or is to be closed.
+    /// Runs until the connection closes.
     async fn serve(&mut self) -> io::Result<()> {
         let (shared, notices) = (self.shared.clone(), self.notices.clone());
         let mut is_sending = false;
@@ -90,7 +90,7 @@ impl Connection {
         }
     }
 
-    /// Sends what waits; true if some remains.
+    /// Sends waiting orders. Returns true if some remain.
     async fn send(&mut self) -> io::Result<bool> {
         let mut retries = 0;
         loop {
@@ -106,7 +106,7 @@ impl Connection {
         }
     }
 
-    /// False if the link is closed.
+    /// Returns false if the connection is closed.
     fn receive(&mut self) -> io::Result<bool> {
         loop {
             let inbox = &mut self.inbox;
@@ -157,12 +157,12 @@ fn is_out_of_fds(error: &io::Error) -> bool {
     error.raw_os_error() == Some(rustix::io::Errno::TOOMANYREFS.raw_os_error())
 }
 
-/// The guardian ends soon after its link; its zombie must not stay.
+/// Waits for the guardian's end, which follows soon, so that no zombie remains.
 async fn reap(mut child: Child) {
     let waited = tokio::task::spawn_blocking(move || child.wait()).await;
     if let Ok(Ok(status)) = waited
         && !status.success()
     {
-        log::error!("the guardian ended: {status}");
+        log::error!("the guardian has ended: {status}");
     }
 }

@@ -1,15 +1,15 @@
-//! Becoming another user, between clone and exec.
+//! Changes the user of a child between clone and exec.
 //!
-//! The child is still in the guardian's memory then, and already belongs to the other user. That is safe because the guardian's memory is
-//! closed (`privacy::hide_memory`): nobody of that user can look into the child or attach to it before its exec, which gives it a memory of
-//! its own. `privileges` refuses the one setting of Linux that would open it (`fs.suid_dumpable` 1).
+//! The child shares the guardian's memory until its exec, but already belongs to the other user. This is safe because
+//! `privacy::hide_memory` closes that memory: processes of the user can't read or trace the child. Only `fs.suid_dumpable` 1 would allow
+//! it, and `privileges` refuses that setting.
 
 use std::ffi::{c_int, c_long};
 
 use crate::agent::users::User;
 
 const ROOT: u32 = 0;
-/// Version 3 of capset(2): two words for each of the three sets.
+/// Version 3 of capset(2). It has two words for each of the three sets.
 const CAPABILITY_VERSION: u32 = 0x2008_0522;
 
 #[repr(C)]
@@ -18,20 +18,20 @@ struct CapabilityHeader {
     pid: c_int,
 }
 
-/// Becomes the user: groups, group, user, and no capability that this process may have had. False: it failed, and errno says why.
+/// Changes groups, group and user, and drops all capabilities of this process. Returns false if it fails, with the reason in errno.
 ///
-/// Only for a child that shares its parent's memory: these are the bare system calls, which change this process alone. Those of the C
-/// library would try to change the parent's threads too.
+/// Only for a child that shares its parent's memory. It uses raw system calls, which change only the calling process. The functions of the
+/// C library would also change the parent's threads.
 pub(super) fn become_user(user: &User) -> bool {
     let (uid, gid) = (c_long::from(user.uid), c_long::from(user.gid));
-    // SAFETY: the list of groups is as long as is said. The other calls take numbers, and two structures of the kernel's layout.
+    // SAFETY: the length of the list of groups is correct. The other calls take numbers, and two structures with the kernel's layout.
     unsafe {
         let is_changed = libc::syscall(libc::SYS_setgroups, user.groups.len(), user.groups.as_ptr()) == 0
             && libc::syscall(libc::SYS_setresgid, gid, gid, gid) == 0
             && libc::syscall(libc::SYS_setresuid, uid, uid, uid) == 0;
-        // This one is what ends it if the guardian is killed: the agent may not. It is void after a change of the user, so it comes last.
+        // This kills the child if the guardian dies, which the agent has no right to do. A change of the user resets it, so it comes last.
         libc::syscall(libc::SYS_prctl, libc::PR_SET_PDEATHSIG, libc::SIGKILL, 0, 0, 0);
-        // Root that was asked for by name stays what it is. From others, the kernel takes capabilities only if the guardian is root.
+        // If the job runs as root, it keeps its capabilities. For other users, the kernel drops them only if the guardian is root.
         let header = CapabilityHeader { version: CAPABILITY_VERSION, pid: 0 };
         is_changed && (user.uid == ROOT || libc::syscall(libc::SYS_capset, &raw const header, &raw const NO_CAPABILITIES) == 0)
     }

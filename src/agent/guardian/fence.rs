@@ -1,4 +1,4 @@
-//! The fence itself: killing, by group and by descent.
+//! Kills process groups and all descendants of the guardian.
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use rustix::process::{Pid, Signal, WaitOptions, getpgrp, getpid, kill_process, k
 
 use super::proc_table;
 
-/// How long to wait between two rounds of killing what is still there: doubling from the first to the second.
+/// The pause between two rounds of killing. It doubles from the first limit to the second.
 const ROUND_PAUSE_MS: (u64, u64) = (1, 64);
-/// /proc is no snapshot: only after so many rounds in a row is it believed that nothing but harmless processes is left.
+/// A read of /proc is not a snapshot, so a process can be missed. Only after this many rounds is it certain that just harmless processes
+/// are left.
 const ROUNDS_HARMLESS: u32 = 8;
 
-/// Kills these groups and then everything beneath this process, and returns when no child is left. It does not give up: a process that
-/// can't be killed (it hangs in the kernel) keeps the guardian, and with it the lock, which is the truth. Only `harmless` ones, which
-/// never run a command, may be left behind.
+/// Kills these groups and all descendants of this process. Returns when no child is left. It never gives up: if a process can't be killed
+/// because it hangs in the kernel, the guardian stays and keeps the lock. Only `harmless` processes, which never run a command, may remain.
 pub(super) fn end_everything(groups: impl Iterator<Item = Pid>, harmless: &[Pid]) {
     for group in groups {
         kill_group(group);
@@ -31,35 +31,36 @@ pub(super) fn end_everything(groups: impl Iterator<Item = Pid>, harmless: &[Pid]
     }
 }
 
-/// Asks a group to end. SIGCONT, because a stopped process does not see the request otherwise.
+/// Sends SIGTERM to a group. Also sends SIGCONT, because a stopped process does not handle signals.
 pub(super) fn terminate_group(group: Pid) {
-    // It may have gone meanwhile, or have a member of another user: whether it is gone is always asked separately.
+    // An error does not matter. The group may be gone, or have a process of another user. The caller checks separately whether it is gone.
     let _ = kill_process_group(group, Signal::TERM);
     let _ = kill_process_group(group, Signal::CONT);
 }
 
-/// Ends a group.
+/// Sends SIGKILL to a group.
 pub(super) fn kill_group(group: Pid) {
     let _ = kill_process_group(group, Signal::KILL);
 }
 
-/// Whether the group has a member, zombies included.
+/// Whether the group has a process, including zombies.
 pub(super) fn group_exists(group: Pid) -> bool {
     test_kill_process_group(group) != Err(Errno::SRCH)
 }
 
-/// Reaps what has ended; true if no child is left.
+/// Reaps all children that have ended. Returns true if no child is left.
 fn reap_all() -> bool {
     loop {
         match wait(WaitOptions::NOHANG) {
             Ok(Some(_)) | Err(Errno::INTR) => {}
             Ok(None) => return false,
-            Err(_) => return true, // ECHILD; wait knows no other error for these arguments
+            Err(_) => return true, // ECHILD: wait has no other error for these arguments.
         }
     }
 }
 
-/// Also by group: a kill of a group is one step against which its members can't fork. True if there was any that is not harmless.
+/// Kills all descendants, and also their groups: members of a group can't escape its kill by forking. Returns true if there were any that
+/// are not harmless.
 fn kill_descendants(harmless: &[Pid]) -> bool {
     let own_group = getpgrp();
     let mut has_harmful = false;

@@ -1,7 +1,8 @@
-//! The link's framing: four bytes of length (little endian), then postcard; file descriptors ride beside the bytes by SCM_RIGHTS.
+//! The format of frames between agent and guardian: four bytes of length (little endian), followed by postcard. File descriptors are sent
+//! with the bytes by SCM_RIGHTS.
 //!
-//! Invariant: a descriptor never arrives later than the last byte of the frame that it belongs to, and descriptors arrive in the order of
-//! their frames. The sender sees to it by sending all descriptors of a batch with the batch's first bytes.
+//! Invariant: descriptors arrive in the order of their frames, and no later than the last byte of their frame. To ensure this, the sender
+//! sends all descriptors of a batch with its first bytes.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -14,17 +15,17 @@ use rustix::net::{
 };
 use serde::Serialize;
 
-/// Above the longest job, which fits into the body of a request, with its environment; a longer frame is a breach of the protocol.
+/// Larger than the largest job with its environment, which fits into the body of an API request. A longer frame is a protocol error.
 pub(super) const FRAME_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// Descriptors that one message may carry; Linux allows 253 (SCM_MAX_FD).
+/// How many descriptors one message carries. Linux allows 253 (SCM_MAX_FD).
 pub(super) const BATCH_FDS_MAX: usize = 128;
 
 const LENGTH_BYTES: usize = 4;
 const CHUNK_BYTES: usize = 64 * 1024;
-/// A buffer that grew beyond this for one long command is given back once it is empty.
+/// A larger buffer is released when it is empty.
 const KEPT_BYTES: usize = 2 * CHUNK_BYTES;
 
-/// Appends one message as a frame.
+/// Appends a message as a frame.
 pub(super) fn append(out: &mut Vec<u8>, message: &impl Serialize) -> io::Result<()> {
     let start = out.len();
     out.extend_from_slice(&[0; LENGTH_BYTES]);
@@ -38,7 +39,7 @@ pub(super) fn append(out: &mut Vec<u8>, message: &impl Serialize) -> io::Result<
     Ok(())
 }
 
-/// Bytes and descriptors on their way out; what was sent is forgotten.
+/// Bytes and descriptors to send.
 #[derive(Default)]
 pub(super) struct Outbox {
     pub bytes: Vec<u8>,
@@ -55,7 +56,7 @@ impl Outbox {
         self.bytes.len() - self.sent
     }
 
-    /// Sends as much as the socket takes without blocking; `WouldBlock` if some remains.
+    /// Sends as much as possible without blocking. Returns `WouldBlock` if some remains.
     pub fn send(&mut self, link: BorrowedFd<'_>) -> io::Result<()> {
         while !self.is_empty() {
             match send_once(link, &self.bytes[self.sent..], &self.fds) {
@@ -84,14 +85,14 @@ fn send_once(link: BorrowedFd<'_>, bytes: &[u8], fds: &[OwnedFd]) -> io::Result<
     Ok(sendmsg(link, &[IoSlice::new(bytes)], &mut control, SendFlags::NOSIGNAL | SendFlags::DONTWAIT)?)
 }
 
-/// What one attempt to receive brought.
+/// The result of one attempt to receive.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) enum Received {
     Some,
     Closed,
 }
 
-/// Bytes and descriptors that came in and are not yet taken.
+/// Received bytes and descriptors that are not read yet.
 pub(super) struct Inbox {
     bytes: Vec<u8>,
     taken: usize,
@@ -104,7 +105,8 @@ impl Inbox {
         Inbox { bytes: Vec::new(), taken: 0, chunk: vec![0; CHUNK_BYTES].into_boxed_slice(), fds: VecDeque::new() }
     }
 
-    /// Receives once, without blocking (`WouldBlock`). Bounded: callers take the whole frames before they receive again.
+    /// Receives once without blocking (`WouldBlock`). Callers must read all complete frames before they call it again, so the buffer is
+    /// bounded.
     pub fn receive(&mut self, link: BorrowedFd<'_>) -> io::Result<Received> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH_FDS_MAX))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
@@ -127,12 +129,12 @@ impl Inbox {
         Ok(Received::Some)
     }
 
-    /// Whether [`Inbox::next`] would give a frame.
+    /// Whether [`Inbox::next`] would return a frame.
     pub fn has_frame(&self) -> bool {
         self.frame_length().is_some_and(|length| self.bytes.len() - self.taken >= LENGTH_BYTES + length)
     }
 
-    /// The next whole frame, and the descriptors from which it takes its own.
+    /// Returns the next complete frame, and the received descriptors, from which the caller takes those of the frame.
     pub fn next(&mut self) -> io::Result<Option<(&[u8], &mut VecDeque<OwnedFd>)>> {
         let Some(length) = self.frame_length() else {
             self.forget_taken();
@@ -161,7 +163,7 @@ impl Inbox {
     }
 }
 
-/// The other side does not keep to the protocol: the link is closed, and with it the fence falls.
+/// A protocol error of the other side. The connection is closed, so the guardian kills everything.
 pub(super) fn breach(what: &'static str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }

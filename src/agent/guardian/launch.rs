@@ -1,7 +1,7 @@
-//! Starting the guardian, before the agent has grown: plain blocking code that needs no runtime.
+//! Starts the guardian. Blocking code that needs no runtime, because this happens first, while the process is small.
 //!
-//! Its process is there first of all: it keeps the rights with which the server was started, if commands run as other users, and the server
-//! gives them up. From then on it is given descriptors only, and opens no file by a path that somebody else could change.
+//! If commands run as other users, the guardian keeps the rights with which the server was started, and the server gives them up. From then
+//! on, the guardian gets only descriptors. It opens no path that another user could change.
 
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
@@ -23,58 +23,58 @@ use super::{LOCK_FILE, SAME_UMASK, SUBCOMMAND};
 use crate::agent::users::RunAs;
 use crate::privacy;
 
-/// How long a new guardian waits for an older one, which ends everything beneath it as fast as the machine can.
+/// How long a new guardian waits for an older one, which first kills all its processes.
 const LAUNCH_WAIT: Duration = Duration::from_secs(20);
-/// More than the guardian itself waits for the end of a leftover.
+/// Longer than the guardian itself waits for leftover processes.
 const LEFTOVER_WAIT: Duration = Duration::from_secs(10);
-/// After so long it is worth a line in the log.
+/// A longer wait is logged.
 const LAUNCH_WAIT_QUIET: Duration = Duration::from_millis(500);
 
-/// What a guardian is started with.
+/// The arguments for starting a guardian.
 #[derive(Debug, Clone)]
 pub struct Launch {
     /// The `chrono-flow` executable.
     pub exe: PathBuf,
-    /// The worker's data directory; it must exist. One guardian lives on it at a time.
+    /// The worker's data directory. It must exist, and can have only one guardian at a time.
     pub data_dir: PathBuf,
 }
 
 impl Launch {
-    /// This very executable, also when its file was replaced or removed meanwhile (an upgrade).
+    /// Uses this executable, even if its file was replaced or removed (as in an upgrade).
     pub fn of_this_executable(data_dir: PathBuf) -> Launch {
         Launch { exe: PathBuf::from("/proc/self/exe"), data_dir }
     }
 }
 
-/// Why there is no guardian. The worker can't work without one.
+/// The reason why the guardian could not start. The worker needs it.
 #[derive(Debug, thiserror::Error)]
 pub enum GuardianError {
-    /// Its process could not be started or talked to.
-    #[error("the guardian process can't be started from {}: {source}", exe.display())]
+    /// The process could not be started, or does not respond.
+    #[error("can't start the guardian process from {}: {source}", exe.display())]
     Start { exe: PathBuf, source: io::Error },
-    /// Its lock can't be opened.
+    /// The lock file can't be opened.
     #[error("can't open {}: {source}", lock.display())]
     Lock { lock: PathBuf, source: io::Error },
-    /// It ended before it was ready; it has said why on standard error.
+    /// The guardian ended before it was ready. It has printed the reason on standard error.
     #[error("the guardian process ended before it was ready ({status})")]
     Ended { status: ExitStatus },
-    /// An older guardian still lives, because something beneath it can't be killed, or it is stopped itself.
+    /// An older guardian is still alive, because it is stopped, or because a process below it can't be killed.
     #[error(
-        "an older guardian (process {holder}) still holds {} after {waited_s} s: something that it started does not end. \
-         Look for processes beneath it, or for another worker on this directory",
+        "an older guardian (process {holder}) still locks {} after {waited_s} s, because a command that it started does not end. \
+         Check its child processes, or stop another worker that uses this directory",
         lock.display()
     )]
     Busy { lock: PathBuf, holder: String, waited_s: u64 },
 }
 
-/// A guardian process that waits to be told on which data directory it is to work. Dropped, it ends.
+/// A guardian that is started, but has no data directory yet. Dropping it ends the process.
 pub struct Waiting {
     exe: PathBuf,
     link: OwnedFd,
     child: Child,
 }
 
-/// A guardian that is ready, with nothing attached to its link yet. Dropped, it ends.
+/// A guardian that is ready, but not connected to a runtime. Dropping it ends the process.
 pub struct Launched {
     pub(super) link: OwnedFd,
     pub(super) child: Child,
@@ -83,26 +83,26 @@ pub struct Launched {
 }
 
 impl Guardian {
-    /// Starts the guardian's process. It keeps the rights that this process has now, and runs commands as the users that the rules name.
+    /// Starts the guardian process. It keeps the current rights of this process, and runs commands as the users in the rules.
     pub fn start(exe: &Path, run_as: &[RunAs]) -> Result<Waiting, GuardianError> {
         let (child, link) = start(exe, run_as).map_err(|source| GuardianError::Start { exe: exe.to_owned(), source })?;
         Ok(Waiting { exe: exe.to_owned(), link, child })
     }
 
-    /// Starts the guardian and blocks until it is ready: until nothing started by an older guardian of this data directory is alive,
-    /// but no longer than 20 seconds. Call it early, before the process grows and before there is a runtime.
+    /// Starts the guardian, and blocks until it is ready: until all processes of an older guardian of this data directory have ended, up to
+    /// 20 seconds. Call it early, before the process grows and starts a runtime.
     pub fn launch(launch: &Launch) -> Result<Launched, GuardianError> {
         Guardian::launch_within(launch, LAUNCH_WAIT)
     }
 
-    /// As [`Guardian::launch`], with another limit on the wait for an older guardian.
+    /// Like [`Guardian::launch`], with another time limit.
     pub fn launch_within(launch: &Launch, wait_max: Duration) -> Result<Launched, GuardianError> {
         Guardian::start(&launch.exe, &[])?.begin_within(&launch.data_dir, wait_max)
     }
 }
 
 impl Waiting {
-    /// Blocks until the guardian is ready to work on this data directory, as [`Guardian::launch`] does.
+    /// Gives the guardian its data directory, and blocks until it is ready, like [`Guardian::launch`].
     pub fn begin(self, data_dir: &Path) -> Result<Launched, GuardianError> {
         self.begin_within(data_dir, LAUNCH_WAIT)
     }
@@ -116,7 +116,7 @@ impl Waiting {
         orders.fds.push(file.into());
         frames::append(&mut orders.bytes, &Order::Begin).map_err(start_error)?;
         match orders.send(link.as_fd()) {
-            // Then its end is read below.
+            // The guardian has ended. Its status is read below.
             Err(error) if matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) => {}
             sent => sent.map_err(start_error)?,
         }
@@ -140,7 +140,7 @@ impl Waiting {
                 return Err(GuardianError::Busy { lock, holder, waited_s: waited.as_secs() });
             }
             if !is_said {
-                log::warn!("waiting for the guardian of an earlier life (process {holder}) to end what it started");
+                log::warn!("waiting for the previous guardian (process {holder}) to stop its commands");
                 is_said = true;
             }
         }
@@ -148,38 +148,38 @@ impl Waiting {
 }
 
 impl Launched {
-    /// The guardian's process id.
+    /// The process id of the guardian.
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
 
-    /// Which limits it can hold.
+    /// The limits that the guardian can enforce.
     pub fn enforced(&self) -> Enforced {
         self.enforced
     }
 
-    /// Connects the guardian to the runtime: a handle to clone freely, and what happens to the runs. Each run gives at most three notices;
-    /// read them always, but a slow reader delays only itself. Dropping every handle, or the receiver, ends the guardian.
+    /// Connects the guardian to the runtime. Returns a handle that can be cloned, and the notices about runs (at most three for each run).
+    /// A slow reader of notices delays only itself. If all handles or the receiver are dropped, the guardian ends.
     ///
-    /// Call it within a tokio runtime with IO and time enabled.
+    /// Must be called in a tokio runtime with IO and time.
     pub fn attach(self) -> io::Result<(Guardian, mpsc::Receiver<Notice>)> {
         connection::attach(self)
     }
 
-    /// Makes sure that the group of a run of an earlier life is dead, as [`super::kill_leftover`] does, with the guardian's rights.
+    /// Kills the process group of an earlier run, like [`super::kill_leftover`], but with the guardian's rights.
     pub fn kill_leftover(&mut self, pid: u32, start_time_ticks: u64) -> Leftover {
         let mut orders = Outbox::default();
         let asked = frames::append(&mut orders.bytes, &Order::KillLeftover { pid, start_time_ticks });
         match asked.and_then(|()| orders.send(self.link.as_fd())).and_then(|()| self.report(LEFTOVER_WAIT)) {
             Ok(Some(Report::Leftover(leftover))) => leftover,
             other => {
-                log::warn!("the guardian does not say what became of process {pid}: {other:?}");
+                log::warn!("the guardian has not reported the end of process {pid}: {other:?}");
                 Leftover::Remains
             }
         }
     }
 
-    /// Waits for the first report, but not for long.
+    /// Waits for the first report, up to a limit.
     fn is_ready(&mut self, wait_max: Duration) -> io::Result<bool> {
         match self.report(wait_max)? {
             None => Ok(false),
@@ -191,7 +191,7 @@ impl Launched {
         }
     }
 
-    /// The next report, if one comes in time.
+    /// Returns the next report, if it comes in time.
     fn report(&mut self, wait_max: Duration) -> io::Result<Option<Report>> {
         let timeout = Timespec { tv_sec: wait_max.as_secs() as i64, tv_nsec: wait_max.subsec_nanos().into() };
         let mut fds = [PollFd::new(&self.link, PollFlags::IN)];
@@ -212,14 +212,14 @@ impl Launched {
     }
 }
 
-/// The guardian's end of the link is its standard input: no descriptor has to survive the exec under a number of its own.
+/// The guardian gets its end of the connection as standard input, so no other descriptor has to survive the exec.
 fn start(exe: &Path, run_as: &[RunAs]) -> io::Result<(Child, OwnedFd)> {
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let (ours, theirs) = socketpair(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
     let mut command = Command::new(exe);
     let umask = privacy::umask_before().map_or_else(|| SAME_UMASK.to_owned(), |mask| format!("{:03o}", mask.as_raw_mode()));
     command.arg0("chrono-flow").arg(SUBCOMMAND).arg(umask).args(run_as.iter().map(|(folder, user)| format!("{folder}={user}")));
-    // Its environment can be read in /proc by what it starts; nothing of the worker's is to be found there.
+    // Commands can read the guardian's environment in /proc, so it must not contain anything of the worker's.
     command.env_clear();
     let child = command.stdin(theirs).stdout(Stdio::null()).spawn()?;
     Ok((child, ours))

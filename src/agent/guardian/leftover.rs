@@ -1,4 +1,5 @@
-//! What a guardian left behind that was killed itself: its runs then belong to init and know no fence. The journal has their process ids.
+//! Kills runs that remain after a guardian was killed. They then belong to init, and nothing supervises them. The journal has their process
+//! ids.
 
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
@@ -9,24 +10,25 @@ use serde::{Deserialize, Serialize};
 
 use super::proc_table::{self, Process};
 
-/// How long to wait for a killed group to go.
+/// How long to wait until a killed group is gone.
 const GONE_WAIT: Duration = Duration::from_secs(5);
 const GONE_POLL: Duration = Duration::from_millis(5);
 
-/// What [`kill_leftover`] found and did.
+/// The result of [`kill_leftover`].
 #[derive(Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Leftover {
-    /// Nothing of that run was alive.
+    /// No process of the run was alive.
     Gone,
-    /// Its group was alive, was killed, and is gone.
+    /// The group was alive. It was killed and is gone.
     Killed,
-    /// Some of it is still there: it hangs in the kernel after 5 s, or belongs to another user.
+    /// The group is not gone: a process still hangs in the kernel after 5 s, or belongs to another user.
     Remains,
 }
 
-/// Makes sure that the group of a run of an earlier life is dead (PROTOCOL E2). `pid` and `start_time_ticks` are those of
-/// [`super::Spawned`]; a process that merely got the same number later is left alone. Call it when no other guardian lives on the data
-/// directory, and on the same boot of the machine: after another boot nothing is left. It blocks, up to 5 s.
+/// Ensures that the process group of an earlier run is dead (PROTOCOL E2). `pid` and `start_time_ticks` come from [`super::Spawned`], so an
+/// unrelated process with the same pid is not killed. Blocks up to 5 s.
+///
+/// Call it only while no other guardian uses the data directory, and only on the same boot. After a reboot, nothing is left.
 pub fn kill_leftover(pid: u32, start_time_ticks: u64) -> Leftover {
     let Some(group) = i32::try_from(pid).ok().and_then(Pid::from_raw) else { return Leftover::Gone };
     if !is_ours(group, start_time_ticks) {
@@ -45,11 +47,11 @@ pub fn kill_leftover(pid: u32, start_time_ticks: u64) -> Leftover {
     Leftover::Remains
 }
 
-/// Whether the group of that number is the run's. While its main process is there, the start time says so.
+/// Whether this process group belongs to the run. If its main process is alive, the start time shows that.
 ///
-/// While a group has a member, no new process gets its number. So if the main process has gone, a group of that number is the run's, or
-/// that of a later process with the number which has also gone. The run's is told by its members: they started no earlier, and they are in
-/// the session of a guardian, which is not led by them and whose leader is dead.
+/// The kernel does not reuse the number of a group that has members. So if the main process is gone, the group belongs to the run, or to a
+/// later process with the same pid that is gone, too. The members show which: those of the run did not start earlier, and are in the
+/// session of a dead guardian that did not lead the group.
 fn is_ours(group: Pid, start_time_ticks: u64) -> bool {
     let number = group.as_raw_nonzero().get();
     if let Some(main) = proc_table::process(number)
@@ -64,7 +66,7 @@ fn is_ours(group: Pid, start_time_ticks: u64) -> bool {
     living_members(group).next().is_some_and(is_from_dead_guardian)
 }
 
-/// The users whose processes are in a group.
+/// The users of the processes in a group.
 pub(super) fn owners(group: u32) -> impl Iterator<Item = u32> {
     let group = i32::try_from(group).ok().and_then(Pid::from_raw);
     let members = group.into_iter().flat_map(living_members);

@@ -1,4 +1,4 @@
-//! What agent and guardian say to each other. Both are the same executable, so there is no version: the format may change freely.
+//! The messages between agent and guardian. Both use the same executable, so the format needs no version and can change freely.
 
 use std::borrow::Cow;
 
@@ -8,26 +8,26 @@ use super::leftover::Leftover;
 use crate::agent::clock::Moment;
 use crate::model::JobSpec;
 
-/// From the agent to the guardian, obeyed in the order of the stream.
+/// From the agent to the guardian. The guardian follows them in the order in which they arrive.
 #[derive(Serialize, Deserialize, Debug)]
 pub(super) enum Order<'a> {
-    /// The first one: obey from when the lock is free on the file that travels beside this frame. Answered by `Ready`.
+    /// The first order: wait for the lock on the file that comes with this frame, and then follow orders. The reply is `Ready`.
     Begin,
-    /// Start a process; its standard output and standard error travel beside this frame, in this order.
+    /// Start a process. Its standard output and standard error come with this frame, in this order.
     #[serde(borrow)]
     Spawn(Box<SpawnOrder<'a>>),
-    /// SIGTERM to the run's group now, SIGKILL after the grace.
+    /// Send SIGTERM to the run's group now, and SIGKILL after the grace.
     Stop { token: u64, grace_ms: u64 },
-    /// SIGKILL to the run's group now.
+    /// Send SIGKILL to the run's group now.
     Kill { token: u64 },
-    /// Never start this token, if that is still possible; a start that hangs is given up.
+    /// Never start this token, if that is still possible. Give up a start that hangs.
     Revoke { token: u64 },
-    /// Nothing starts after the permit; runs marked for it are ended after the lease (PROTOCOL C5). The last order counts. Each is
-    /// answered, and so shows that the guardian works.
+    /// Start nothing after the permit, and end marked runs after the lease (PROTOCOL C5). The last order counts. Each order gets a reply,
+    /// which shows that the guardian works.
     SetLease { permit_end_boot_ms: u64, lease_end_boot_ms: u64 },
-    /// Kill what a guardian that was killed itself has left behind. Obeyed before the first lease only.
+    /// Kill the processes that remain after a guardian was killed. Allowed only before the first lease.
     KillLeftover { pid: u32, start_time_ticks: u64 },
-    /// End everything and exit.
+    /// Kill everything and exit.
     Shutdown,
 }
 
@@ -35,7 +35,7 @@ pub(super) enum Order<'a> {
 pub(super) struct SpawnOrder<'a> {
     pub token: u64,
     pub spec: Cow<'a, JobSpec>,
-    /// The whole environment.
+    /// The complete environment.
     #[serde(borrow)]
     pub env: Vec<(&'a str, &'a str)>,
     pub not_after_boot_ms: u64,
@@ -46,7 +46,7 @@ pub(super) struct SpawnOrder<'a> {
 /// From the guardian to the agent.
 #[derive(Serialize, Deserialize, Debug)]
 pub(super) enum Report {
-    /// The lock is held: nothing of an earlier life runs any more, and orders are obeyed.
+    /// The guardian has the lock, so nothing of an earlier worker process still runs. It now follows orders.
     Ready {
         enforced: Enforced,
     },
@@ -60,7 +60,7 @@ pub(super) enum Report {
         token: u64,
         refusal: Refusal,
     },
-    /// Its process was made and does not get to its command. `Spawned` or `Refused` follows once it does, fails, or is given up.
+    /// The process exists, but does not get to its command. `Spawned` or `Refused` follows when it succeeds, fails, or is given up.
     Hangs {
         token: u64,
         hang: Hang,
@@ -80,45 +80,45 @@ pub(super) enum Report {
     },
     LeaseSet,
     Leftover(Leftover),
-    /// `prevented`: it was not started and never will be.
+    /// `prevented` is true if the run has not started and never will.
     Revoked {
         token: u64,
         prevented: bool,
     },
 }
 
-/// Where a start hangs.
+/// The place where a start hangs.
 #[derive(Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hang {
-    /// Its working directory does not answer; else its program can't be loaded.
+    /// True if the working directory does not respond. False if the program can't be loaded.
     pub is_in_working_dir: bool,
-    /// When its process was made.
+    /// The time when the process was created.
     pub since: Moment,
 }
 
-/// Which limits the guardian can hold for a run as a whole.
+/// The limits that the guardian can enforce for a whole run.
 #[derive(Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Enforced {
-    /// If not, the limit holds for each process by itself.
+    /// If false, the limit applies to each process separately.
     pub memory: bool,
     pub cpu: bool,
     pub processes: bool,
 }
 
-/// A limit that a run has come up against.
+/// A limit that a run has reached.
 #[derive(Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Limit {
     Memory,
     Processes,
 }
 
-/// Why a spawn order was not carried out. No command was started.
+/// The reason why a spawn order failed. The command was not started.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq)]
 pub(super) enum Refusal {
     TooLate,
     PermitOver,
     Revoked,
-    /// It hung, and was stopped or revoked. `GroupGone` follows when the kernel has let go of its process.
+    /// The start hung, and was stopped or revoked. `GroupGone` follows when the kernel has released its process.
     GivenUp,
     TokenInUse,
     Failed {
@@ -130,8 +130,8 @@ pub(super) enum Refusal {
 /// How a run's main process ended.
 #[derive(Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// It exited with this code, 0 to 255. A shell says 127 for a command that it did not find and 126 for one that it may not execute.
+    /// The exit code, 0 to 255. A shell returns 127 if it did not find the command, and 126 if it can't execute it.
     Code(i32),
-    /// This signal killed it.
+    /// The signal that killed the process.
     Signal(i32),
 }

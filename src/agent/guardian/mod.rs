@@ -1,33 +1,35 @@
-//! The guardian: a small process that spawns, fences and reaps the worker's runs, and the agent's client of it.
+//! The guardian: a small process that starts the worker's commands, watches them and kills them. This module also has the agent's client.
 //!
-//! It is this same executable with a hidden subcommand, started first and single-threaded. It alone forks, so that spawning stays fast
-//! however large the agent grows. It is the subreaper of everything beneath it.
+//! The guardian is the same executable with a hidden subcommand. It starts first and has one thread. Only the guardian forks, so starting a
+//! command stays fast even if the agent is large. It is the subreaper of all its descendants.
 //!
-//! What it promises:
-//! - **One step.** Permit, `not_after` and revocation are checked and the process is spawned in one step of one ordered stream
-//!   (PROTOCOL E3): a revoke that comes first prevents the spawn, one that comes later does not, and the answer says which.
-//! - **The fence.** When the agent's end of the link closes (also by kill -9), every process beneath the guardian is killed before the
-//!   guardian ends. Only a start that the kernel does not let go may stay: it never becomes its command. When the session's lease runs out,
-//!   the runs marked for it are ended (PROTOCOL C5). The guardian holds a lock on the data directory for as long as it lives, and the next
-//!   guardian starts nothing until it has that lock.
-//! - **A start that hangs** (its working directory is on a file system that does not answer) holds up nothing but itself, and is told.
-//! - **No more rights.** Commands can't gain any (PR_SET_NO_NEW_PRIVS), and can't read this process. Where they run as other users, this is
-//!   the only process that can start something as another user, and it obeys the rules that it was started with, whatever the agent says.
-//! - **The end of a run** is told in two notices: its main process ended, and later its process group is surely gone. Whatever the main
-//!   process leaves behind in its group gets SIGTERM, the grace, SIGKILL.
-//! - Deadlines are on CLOCK_BOOTTIME. Signals from a terminal or a service manager do not reach it: it ends with its link only.
+//! Guarantees:
+//! - **Check and start are one step** (PROTOCOL E3). The guardian checks the permit, `not_after` and revokes, and starts the process, with
+//!   nothing in between. Orders have a fixed sequence. A revoke before the spawn prevents it, and a later one does not. The reply says
+//!   which.
+//! - **The fence.** When the connection to the agent closes (even by kill -9), the guardian kills all its descendants, and then ends. Only
+//!   a start that hangs in the kernel may remain, and it never becomes its command. When the session's lease lapses, the guardian ends the
+//!   marked runs (PROTOCOL C5). It locks the data directory, and the next guardian starts nothing until it has that lock.
+//! - **A start that hangs**, for example in a working directory on a dead network file system, is reported and delays nothing else.
+//! - **No additional rights.** Commands can't gain rights (PR_SET_NO_NEW_PRIVS), and can't read this process. If they run as other users,
+//!   only the guardian can change the user. It follows only the rules in its arguments, not the agent.
+//! - **Two notices for the end of a run:** first its main process has ended, later its process group is gone. Processes that remain in the
+//!   group get SIGTERM, and SIGKILL after the grace.
+//! - Deadlines use CLOCK_BOOTTIME. Signals from a terminal or a service manager don't affect the guardian. It ends only with its
+//!   connection.
 //!
-//! What it leaves out: which run starts when and for how long (the agent's), output (the agent reads the pipes), journals. A process that
-//! leaves its group (a daemon) is not ended with its run; it is reaped, and killed when the guardian ends. Whoever stops or kills the
-//! guardian itself stops the fence: then [`kill_leftover`] is what a restarted agent has.
+//! Not here: the agent decides when a run starts and how long it may take, reads its output, and keeps the journal. A process that leaves
+//! its group (a daemon) does not end with its run. The guardian kills it when it ends itself. If somebody stops or kills the guardian, the
+//! fence is gone. A restarted agent then uses [`kill_leftover`].
 //!
 //! ```text
-//! launch, client, connection    in the agent: starting it; the handle; the task behind the handle (tokio)
-//! messages, frames              the link between the two: length-prefixed postcard over a socket pair, descriptors by SCM_RIGHTS
+//! launch, client, connection    in the agent: starts the guardian; the handle; its task (tokio)
+//! messages, frames              the connection: length-prefixed postcard over a socket pair, descriptors by SCM_RIGHTS
 //! process, ward, runs           in the guardian: its loop; its decisions; its table of runs and timers
-//! command, credentials, spawn   what is started, as whom, and how; signals, fence: the other system calls; proc_table reads /proc
-//! cgroup                        the limits of a run
-//! leftover                      what a guardian that was killed itself has left behind
+//! command, credentials, spawn   prepares a command; changes the user; creates the process
+//! signals, fence, proc_table    signals; kills processes; reads /proc
+//! cgroup                        limits of a run
+//! leftover                      kills the processes of a guardian that was killed
 //! ```
 
 mod cgroup;
@@ -53,13 +55,13 @@ pub use leftover::{Leftover, kill_leftover};
 pub use messages::{End, Enforced, Hang, Limit};
 pub use process::run_process;
 
-/// The hidden subcommand that makes this executable a guardian. Its arguments: the umask of commands, and the rules of `--run-as`.
+/// The hidden subcommand that starts a guardian. Its arguments are the umask of commands and the rules of `--run-as`.
 pub const SUBCOMMAND: &str = "guardian";
-/// In place of a umask: as it is.
+/// In place of a umask: keeps the current one.
 const SAME_UMASK: &str = "-";
 
-/// The name that `ps` and `top` show; Linux keeps 15 bytes of it.
+/// The name in `ps` and `top`. Linux keeps 15 bytes.
 const PROCESS_NAME: &std::ffi::CStr = c"chrono-guardian";
 
-/// Locked by the guardian of a data directory for as long as it lives; holds its process id, for people.
+/// The file that a guardian locks in its data directory. It contains the process id, for people.
 const LOCK_FILE: &str = "guardian.lock";

@@ -1,8 +1,8 @@
-//! Reading `/proc/<pid>/stat` (proc_pid_stat(5)): who is whose child, in which group and session, and since when.
+//! Reads `/proc/<pid>/stat` (proc_pid_stat(5)): parent, group, session and start time of processes.
 
 use std::collections::{HashMap, HashSet};
 
-/// One process as the kernel describes it.
+/// A process, as the kernel describes it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Process {
     pub pid: i32,
@@ -10,27 +10,27 @@ pub(super) struct Process {
     pub parent: i32,
     pub group: i32,
     pub session: i32,
-    /// Clock ticks from the start of the machine to that of the process; with the pid it names a process for good.
+    /// The start of the process in clock ticks since boot. With the pid, it identifies a process uniquely.
     pub start_time_ticks: u64,
 }
 
-/// The process with this id, zombies included; None if there is none or it can't be read.
+/// The process with this id, even if it is a zombie. None if it does not exist or can't be read.
 pub(super) fn process(pid: i32) -> Option<Process> {
     parse(&std::fs::read(format!("/proc/{pid}/stat")).ok()?)
 }
 
-/// Every process that can be seen. It is no snapshot: processes come and go while it is read.
+/// All visible processes. This is not a snapshot: processes start and end during the read.
 pub(super) fn processes() -> impl Iterator<Item = Process> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     entries.filter_map(|entry| process(entry.file_name().to_str()?.parse().ok()?))
 }
 
-/// The groups that have a member which is more than a zombie.
+/// The groups with at least one process that is not a zombie.
 pub(super) fn living_groups() -> HashSet<i32> {
     processes().filter(|process| !process.is_dead).map(|process| process.group).collect()
 }
 
-/// All living processes beneath `ancestor`, itself excluded.
+/// All living descendants of `ancestor`.
 pub(super) fn living_descendants(ancestor: i32) -> Vec<Process> {
     let mut children: HashMap<i32, Vec<Process>> = HashMap::new();
     for process in processes() {
@@ -47,7 +47,8 @@ pub(super) fn living_descendants(ancestor: i32) -> Vec<Process> {
     found
 }
 
-/// The second field is the command's name in parentheses and may contain anything, also blanks and parentheses: the last `)` ends it.
+/// The second field is the name of the command in parentheses. It can contain any character, also blanks and parentheses, so the last `)`
+/// ends it.
 fn parse(stat: &[u8]) -> Option<Process> {
     let name_end = stat.iter().rposition(|&byte| byte == b')')?;
     let pid = std::str::from_utf8(stat.get(..stat.iter().position(|&byte| byte == b' ')?)?).ok()?.parse().ok()?;

@@ -1,5 +1,5 @@
-//! The guardian process: set-up, one loop around poll(2), and the end. It allocates little, has one thread and does not log; what it
-//! can't help it says on standard error.
+//! The guardian process: setup, a loop around poll(2), and shutdown. It has one thread, allocates little, and does not log. It prints
+//! errors on standard error.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -21,20 +21,20 @@ use super::{PROCESS_NAME, SAME_UMASK, fence};
 use crate::agent::users::{RunAs, Users};
 use crate::privacy;
 
-/// How often the lock of an older guardian is tried.
+/// The pause between attempts to get the lock of an older guardian.
 const LOCK_RETRY_MS: i64 = 20;
-/// With so much unsent the agent is behind, and is not listened to until it has read. Beyond it there are at most three reports for each
-/// run.
+/// If more than this is unsent, the agent is too slow, and the guardian takes no orders until the agent has read. Reports about existing
+/// runs can still be added: at most three for each.
 const UNSENT_BYTES_MAX: usize = 256 * 1024;
-/// How often to look whether starts have succeeded, at first and at last.
+/// The pause between checks whether starts have succeeded. It grows from the first limit to the second.
 const START_POLL_MS: (i64, i64) = (1, 64);
-/// Spawns between two looks at the other descriptors.
+/// How many processes to start before checking the other descriptors.
 const SPAWNS_PER_TURN_MAX: usize = 8;
 
-/// The hidden subcommand: `chrono-flow guardian <umask of commands> [<folder>=<user> …]`, with the link as standard input.
+/// The hidden subcommand: `chrono-flow guardian <umask of commands> [<folder>=<user> …]`, with the connection as standard input.
 ///
-/// Call it first thing in `main`, while the process has one thread and is small. It returns when the link is closed and everything
-/// beneath this process has ended.
+/// Must be called first in `main`, while the process is small and has one thread. Returns when the connection is closed and all descendants
+/// have ended.
 pub fn run_process() -> ExitCode {
     let mut arguments = std::env::args_os().skip(2);
     let mask = arguments.next().and_then(|mask| match mask.to_str()? {
@@ -42,7 +42,7 @@ pub fn run_process() -> ExitCode {
         mask => u32::from_str_radix(mask, 8).ok().map(Some),
     });
     let (Some(mask), Some(run_as)) = (mask, arguments.map(rule).collect::<Option<Vec<RunAs>>>()) else {
-        complain("this is the inside of a worker and not for use by hand");
+        complain("this command is only for internal use by a worker");
         return ExitCode::from(2);
     };
     if let Some(mask) = mask {
@@ -57,22 +57,22 @@ pub fn run_process() -> ExitCode {
     }
 }
 
-/// `FOLDER=USER`. A folder may have any character in its name, a user no `=`.
+/// Parses `FOLDER=USER`. The name of a folder can contain `=`, the name of a user can't.
 fn rule(argument: OsString) -> Option<RunAs> {
     argument.to_str()?.rsplit_once('=').map(|(folder, user)| (folder.to_owned(), user.to_owned()))
 }
 
-/// Like eprintln, but a standard error that is gone is no reason to panic.
+/// Like eprintln, but does not panic if standard error is closed.
 fn complain(what: &str) {
     let _ = writeln!(io::stderr(), "chrono-flow guardian: {what}");
 }
 
 fn run(run_as: &[RunAs]) -> io::Result<()> {
-    // Out of the terminal's session and process group: ctrl-C and a hang-up are the agent's business.
+    // Leaves the session and the process group of the terminal. The agent handles ctrl-C and hang-ups.
     rustix::process::setsid()?;
     close_inherited();
     privacy::hide_memory();
-    // Every command inherits it: no program gives it more rights than this user has.
+    // All commands inherit this: no program can give them more rights than their user has.
     rustix::thread::set_no_new_privs(true)?;
     let child_ends = ChildEnds::take_over_signals()?;
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
@@ -93,31 +93,31 @@ fn run(run_as: &[RunAs]) -> io::Result<()> {
     };
     let outcome = guardian.serve();
     fence::end_everything(guardian.ward.groups(), &guardian.ward.starts.give_up_all());
-    // Before Linux 5.9 a process that was left behind has it open as well.
+    // Before Linux 5.9, a leftover process also has the lock file open.
     let _ = flock(&lock, FlockOperation::Unlock);
     outcome
 }
 
-/// Closes what the agent had inherited itself from whoever started it, and handed down: no run shall find it.
+/// Closes all descriptors that the agent inherited and passed on, so that no run gets them.
 fn close_inherited() {
     let names = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten().map(|entry| entry.file_name());
     let numbers: Vec<i32> = names.filter_map(|name| name.to_str()?.parse().ok()).collect();
     for number in numbers.into_iter().filter(|number| *number > 2) {
-        // SAFETY: the process has opened nothing itself yet but the directory just read, which is closed already: nobody owns these.
+        // SAFETY: this process has opened only the directory that was just read and is closed already. So nothing owns these descriptors.
         unsafe { libc::close(number) };
     }
 }
 
-/// Moves the link away from standard input, where children would find it, and puts `/dev/null` there, which they shall find.
+/// Moves the connection away from standard input, so that children don't inherit it, and opens `/dev/null` there.
 fn take_link() -> io::Result<OwnedFd> {
     let stdin = rustix::stdio::stdin();
     let link = rustix::io::fcntl_dupfd_cloexec(stdin, 3)?;
-    rustix::net::sockopt::socket_type(&link).map_err(|_| io::Error::other("standard input is no link to an agent"))?;
+    rustix::net::sockopt::socket_type(&link).map_err(|_| io::Error::other("standard input is not connected to an agent"))?;
     rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
     Ok(link)
 }
 
-/// Waits for the first order, and then until no older guardian of that data directory lives. None if the agent has gone meanwhile.
+/// Waits for the first order, and then for the end of an older guardian of the same data directory. None if the agent is gone.
 fn take_lock(link: &OwnedFd, inbox: &mut Inbox) -> io::Result<Option<File>> {
     let mut file = loop {
         poll(&mut [PollFd::new(link, PollFlags::IN)], None)?;
@@ -147,7 +147,7 @@ fn take_lock(link: &OwnedFd, inbox: &mut Inbox) -> io::Result<Option<File>> {
             return Ok(None);
         }
     }
-    // For people: a full disk is no reason not to work.
+    // The process id is only for people, so an error (such as a full disk) does not matter.
     let _ = file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id()));
     Ok(Some(file))
 }
@@ -164,7 +164,7 @@ struct Process {
 }
 
 impl Process {
-    /// Serves until the link closes or the agent asks for the end.
+    /// Serves orders until the connection closes or the agent sends `Shutdown`.
     fn serve(&mut self) -> io::Result<()> {
         self.ward.report(&Report::Ready { enforced: self.ward.enforced() })?;
         loop {
@@ -212,7 +212,7 @@ impl Process {
         let (link, child) = (fds[0].revents(), fds[1].revents());
         let is_timer_fired = !fds[2].revents().is_empty();
         if is_timer_fired {
-            let _ = rustix::io::read(&self.timer, &mut [0_u8; 8]); // or it would stay readable
+            let _ = rustix::io::read(&self.timer, &mut [0_u8; 8]); // Otherwise it stays readable.
             self.timer_armed_boot_ms = None;
         }
         Ok(Ready {
@@ -222,8 +222,8 @@ impl Process {
         })
     }
 
-    /// Nothing wakes the guardian when a start has succeeded, so while one is under way it looks again: soon, and then less and less often,
-    /// for one that hangs. A short run's end comes first and saves the look.
+    /// No event tells the guardian that a start has succeeded, so it checks periodically: soon at first, then less and less often. The end
+    /// of a short run is noticed without a check.
     fn pace_start_poll(&mut self) {
         self.start_poll_ms = match (self.ward.starts.newest(), self.start_poll_ms) {
             (None, _) => None,
@@ -235,7 +235,7 @@ impl Process {
         };
     }
 
-    /// False if the link is closed.
+    /// Returns false if the connection is closed.
     fn receive(&mut self) -> io::Result<bool> {
         match self.inbox.receive(self.link.as_fd()) {
             Ok(received) => Ok(received == Received::Some),
@@ -258,7 +258,7 @@ impl Process {
         Ok(Next::Continue)
     }
 
-    /// False if the link is closed.
+    /// Returns false if the connection is closed.
     fn send(&mut self) -> io::Result<bool> {
         match self.ward.out.send(self.link.as_fd()) {
             Ok(()) => Ok(true),
@@ -268,13 +268,13 @@ impl Process {
         }
     }
 
-    /// A timer on CLOCK_BOOTTIME, because poll's own time-out stands still while the machine is suspended.
+    /// Sets a timer on CLOCK_BOOTTIME, because the timeout of poll stands still while the machine is suspended.
     fn arm_timer(&mut self) -> io::Result<()> {
         let due = self.ward.next_due_boot_ms();
         if due == self.timer_armed_boot_ms {
             return Ok(());
         }
-        // Zero would disarm it; none is due so early.
+        // Zero would disarm the timer. No deadline is that early.
         let due_ms = due.unwrap_or(0).min(i64::MAX.unsigned_abs() / 1_000_000);
         let it_value = Timespec { tv_sec: (due_ms / 1000) as i64, tv_nsec: ((due_ms % 1000) * 1_000_000) as _ };
         let once = Itimerspec { it_interval: Timespec { tv_sec: 0, tv_nsec: 0 }, it_value };

@@ -1,4 +1,4 @@
-//! The guardian's table of runs: whose group is whose, which are being stopped, and which outlived their main process.
+//! The guardian's table of runs: their process groups, which of them are being stopped, and which have outlived their main process.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -7,13 +7,13 @@ use rustix::process::Pid;
 use super::fence;
 use super::proc_table;
 
-/// Groups that outlived their main process are looked at this often; usually the end of an orphan says it sooner.
+/// How often to check groups that have outlived their main process. Usually, the end of an orphan triggers the check earlier.
 const LINGER_CHECK_MS: u64 = 50;
-/// So long after its SIGKILL, a group is looked up in /proc as well: zombies whose parent has left the group and does not reap them count
-/// as members for kill(2), but hold nothing back.
+/// How long after its SIGKILL a group is also checked in /proc. Zombies whose parent has left the group and does not reap them count as
+/// members for kill(2), but they do no harm.
 const ZOMBIE_CHECK_MS: u64 = 500;
 
-/// One run from its spawn until its group is gone.
+/// A run from its start until its process group is gone.
 struct Run {
     group: Pid,
     kill_on_lease_end: bool,
@@ -28,15 +28,15 @@ enum Stopping {
     Killed { at_boot_ms: u64 },
 }
 
-/// All runs whose groups may still have members. Times are CLOCK_BOOTTIME in milliseconds.
+/// All runs whose groups may still have processes. Times are in milliseconds of CLOCK_BOOTTIME.
 #[derive(Default)]
 pub(super) struct Runs {
     runs: HashMap<u64, Run>,
-    /// Main processes that have not been reaped; such a pid can't be taken by another process.
+    /// Main processes that are not reaped. Their pids can't be reused.
     by_main: HashMap<Pid, u64>,
-    /// (when to send SIGKILL, token)
+    /// The time of the SIGKILL, and the token.
     kills: BTreeSet<(u64, u64)>,
-    /// Runs whose main process has ended and whose group has not, by group.
+    /// Runs whose main process has ended, but not their group, by group.
     lingering: HashMap<Pid, u64>,
     next_check_boot_ms: u64,
     next_zombie_check_boot_ms: u64,
@@ -51,7 +51,7 @@ impl Runs {
         self.runs.values().map(|run| run.group)
     }
 
-    /// A new run. Its pid is new, so a lingering group of that number is gone: then the token of that run is given back, taken out.
+    /// Adds a run. Its pid is new, so an older group with the same number must be gone. Removes that run and returns its token.
     pub fn insert(&mut self, token: u64, main: Pid, kill_on_lease_end: bool, kill_grace_ms: u64) -> Option<u64> {
         let gone = self.lingering.get(&main).copied();
         if let Some(gone) = gone {
@@ -62,7 +62,7 @@ impl Runs {
         gone
     }
 
-    /// SIGTERM now and SIGKILL after the grace. Asked again, the earlier SIGKILL counts and there is no second SIGTERM.
+    /// Sends SIGTERM now and SIGKILL after the grace. For repeated calls, the earliest SIGKILL counts, and there is no second SIGTERM.
     pub fn stop(&mut self, token: u64, grace_ms: u64, now: u64) {
         let Some(run) = self.runs.get_mut(&token) else { return };
         let mut kill_at_boot_ms = now.saturating_add(grace_ms);
@@ -78,7 +78,7 @@ impl Runs {
         self.kills.insert((kill_at_boot_ms, token));
     }
 
-    /// SIGKILL now.
+    /// Sends SIGKILL now.
     pub fn kill(&mut self, token: u64, now: u64) {
         let Some(run) = self.runs.get_mut(&token) else { return };
         if let Stopping::Asked { kill_at_boot_ms } = run.stopping {
@@ -88,7 +88,7 @@ impl Runs {
         run.stopping = Stopping::Killed { at_boot_ms: now };
     }
 
-    /// The lease is over: stops the runs that may not outlive it, each with its own grace.
+    /// The lease has lapsed: stops the marked runs, each with its own grace.
     pub fn stop_marked(&mut self, now: u64) {
         let marked = self.runs.iter().filter(|(_, run)| run.kill_on_lease_end);
         let marked: Vec<(u64, u64)> = marked.map(|(token, run)| (*token, run.kill_grace_ms)).collect();
@@ -97,12 +97,12 @@ impl Runs {
         }
     }
 
-    /// The process was reaped. The token of the run whose main process it was; None for an orphan.
+    /// A process was reaped. Returns the token of the run if it was a main process, None for an orphan.
     pub fn reaped(&mut self, pid: Pid) -> Option<u64> {
         self.by_main.remove(&pid)
     }
 
-    /// The run's main process has ended: is its group gone with it? If not, it is stopped with the run's own grace.
+    /// The main process of the run has ended. Returns whether its group is gone, too. If not, stops the group with the grace of the run.
     pub fn is_gone_with_main(&mut self, token: u64, now: u64) -> bool {
         let Some(&Run { group, kill_grace_ms, .. }) = self.runs.get(&token) else { return true };
         if !fence::group_exists(group) {
@@ -121,7 +121,7 @@ impl Runs {
         !self.lingering.is_empty()
     }
 
-    /// Takes out the lingering runs whose groups are gone.
+    /// Removes and returns the lingering runs whose groups are gone.
     pub fn take_gone(&mut self, now: u64) -> Vec<u64> {
         let living = self.living_groups_if_due(now);
         let is_zombies_only = |group: Pid, token: u64| {
@@ -138,7 +138,7 @@ impl Runs {
         gone
     }
 
-    /// Reading all of /proc is dear: only when a killed group does not go, and not often.
+    /// Reading /proc is expensive. This happens only if a killed group does not end, and not often.
     fn living_groups_if_due(&mut self, now: u64) -> Option<HashSet<i32>> {
         let is_due = now >= self.next_zombie_check_boot_ms && self.lingering.values().any(|token| self.was_killed_long_ago(*token, now));
         is_due.then(|| {
@@ -167,20 +167,20 @@ impl Runs {
         self.has_lingering() && self.next_check_boot_ms <= now
     }
 
-    /// When something is due next.
+    /// The next deadline.
     pub fn next_due_boot_ms(&self) -> Option<u64> {
         let kill = self.kills.first().map(|(at, _)| *at);
         let check = self.has_lingering().then_some(self.next_check_boot_ms);
         kill.into_iter().chain(check).min()
     }
 
-    /// Forgets a run: its group is gone.
+    /// Removes a run whose group is gone.
     pub fn remove(&mut self, token: u64) {
         let Some(run) = self.runs.remove(&token) else { return };
         if let Stopping::Asked { kill_at_boot_ms } = run.stopping {
             self.kills.remove(&(kill_at_boot_ms, token));
         }
-        // The number may already be another run's group; it lingers only if it is this one's.
+        // Another run may have a group with the same number by now.
         if self.lingering.get(&run.group) == Some(&token) {
             self.lingering.remove(&run.group);
         }

@@ -1,11 +1,11 @@
-//! The guardian's own signals: all blocked, so that neither a terminal's ctrl-C nor a service manager's SIGTERM ends it, and the end of a
-//! child is read from a descriptor. Children get the default dispositions and an empty mask (see `spawn`).
+//! The guardian's signals. All are blocked, so ctrl-C in a terminal or SIGTERM from a service manager does not end it. The ends of children
+//! arrive through a descriptor. Children get default handlers and an empty mask (see `spawn`).
 
 use std::io;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
-/// Linux numbers its signals from 1 to 64.
+/// Linux has the signals 1 to 64.
 const SIGNAL_MAX: libc::c_int = 64;
 
 /// Becomes readable when a child has ended.
@@ -14,16 +14,17 @@ pub(super) struct ChildEnds {
 }
 
 impl ChildEnds {
-    /// Sets every disposition to its default (whatever the agent or its starter ignored would be inherited by every run), and blocks
-    /// every signal that can be blocked. Call it in a process with one thread.
+    /// Resets all handlers, because runs would inherit signals that the agent or its parent ignored. Then blocks all signals. Must be
+    /// called in a process with one thread.
     pub fn take_over_signals() -> io::Result<ChildEnds> {
         for signal in 1..=SIGNAL_MAX {
-            // SAFETY: SIG_DFL installs no handler. SIGKILL, SIGSTOP and libc's own signals are refused, and there is nothing to reset.
+            // SAFETY: SIG_DFL installs no handler. The kernel and libc refuse SIGKILL, SIGSTOP and libc's own signals, which need no reset.
             unsafe { libc::signal(signal, libc::SIG_DFL) };
         }
         let mut all = MaybeUninit::uninit();
         let mut child = MaybeUninit::uninit();
-        // SAFETY: both sets are initialised before they are read; the flags are those of signalfd(2); the descriptor is new and ours.
+        // SAFETY: both sets are initialised before they are read. The flags are those of signalfd(2). The descriptor is new, and nothing
+        // else owns it.
         unsafe {
             libc::sigfillset(all.as_mut_ptr());
             libc::sigemptyset(child.as_mut_ptr());
@@ -39,10 +40,10 @@ impl ChildEnds {
         }
     }
 
-    /// Takes the pending signal, if there is one. Any number of ended children may stand behind it.
+    /// Clears the pending signal, if there is one. One signal can stand for several children.
     pub fn clear(&self) {
         let mut info = [0_u8; size_of::<libc::signalfd_siginfo>()];
-        // Nothing pending (EAGAIN) is as good as cleared.
+        // EAGAIN means that nothing is pending.
         let _ = rustix::io::read(&self.fd, &mut info);
     }
 }

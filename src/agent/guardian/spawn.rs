@@ -1,20 +1,21 @@
-//! Starting processes: as vfork does it, in the parent's memory, so that nothing is copied; but the parent goes on at once instead of
-//! standing still until the child's exec.
+//! Creates processes in the memory of the parent, like vfork, so nothing is copied. But the parent continues immediately instead of waiting
+//! for the child's exec.
 //!
-//! That is why neither `std::process::Command` nor posix_spawn(3) is used. A vfork holds the guardian up for a third of a short run, and
-//! for good if the child's chdir hangs (a dead network mount), and the fence with it. `Command` also hands its own signal mask down.
+//! That is why `std::process::Command` and posix_spawn(3) are not used. With vfork, the guardian would be blocked for a third of a short
+//! run. If the child's chdir hangs in a dead network mount, it would be blocked forever, and the fence with it. `Command` would also pass
+//! on its own signal mask.
 //!
-//! A child gets: its own process group, an empty signal mask, default dispositions (the guardian has no others), its input or else
-//! `/dev/null` (the guardian's own), the two descriptors given as output and error, the job's text if a shell of its own reads that, and
-//! nothing else. The others are closed first of all: a child may hang on its way to its exec, and would keep them open. Then it becomes its
-//! user, if that is another one (`credentials`).
+//! A child gets its own process group, an empty signal mask and default handlers. It gets its standard input or `/dev/null`, the two
+//! descriptors for its output, and the job's text if a custom shell reads it. All other descriptors are closed first, because a child that
+//! hangs would keep them open. Then it changes its user if necessary (`credentials`).
 //!
-//! A start that hangs is told, and can be given up: then it never becomes the command, even if the kernel does not let go of the process.
+//! A start that hangs is reported and can be given up. Then it never becomes the command, even if the kernel does not release the process.
 //!
-//! How that is safe: a child runs on a stack of its own, allocates nothing, calls only thin wrappers of system calls, and shares nothing
-//! that changes with the parent but atomics and the C library's errno, which it writes only when a call fails. Its slot, with the strings
-//! it reads and its stack, is not touched until the kernel says that the child has left this memory, by exec or by its end
-//! (CLONE_CHILD_CLEARTID in clone(2)).
+//! Safety:
+//! - A child has its own stack, allocates nothing, and calls only thin wrappers of system calls.
+//! - It shares no changing data with the parent, except atomics and the C library's errno, which it writes only when a call fails.
+//! - The parent does not touch the child's slot (its strings and its stack) until the kernel reports that the child has left this memory,
+//!   by exec or by its end (CLONE_CHILD_CLEARTID in clone(2)).
 
 use std::ffi::{c_char, c_int, c_void};
 use std::fs::File;
@@ -25,25 +26,25 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, Ordering};
 
 use rustix::process::{Pid, setpgid};
 
-use super::command::{Command, Failure, SCRIPT_FD};
+use super::command::{Failure, PreparedCommand, SCRIPT_FD};
 use super::credentials;
 use super::messages::Hang;
 use super::proc_table;
 use crate::agent::clock::{Moment, boottime_ms, boottime_ns};
 use crate::agent::users::User;
 
-/// Starts at a time, those that hang not counted; not fewer than the client's window.
+/// Maximum number of concurrent starts, not counting those that hang. At least the client's window.
 const STARTS_MAX: usize = 64;
-/// A start that stays longer in its chdir hangs. The whole of it takes less than a millisecond on an idle machine.
+/// After this time in chdir, a start counts as hanging. A complete start takes less than a millisecond on an idle machine.
 const CHDIR_HANGS_AFTER_MS: u64 = 500;
-/// The same of its exec, which waits for the disk when memory is short.
+/// The same for exec, which waits for the disk if memory is short.
 const EXEC_HANGS_AFTER_MS: u64 = 5_000;
-/// A child needs a few hundred bytes of it.
+/// A child needs a few hundred bytes.
 const STACK_BYTES: usize = 16 * 1024;
-/// Linux shows times to programs in hundredths of a second (USER_HZ), whatever its own clock tick is.
+/// Linux shows times to programs in hundredths of a second (USER_HZ), regardless of its internal tick.
 const NANOS_PER_TICK: u64 = 10_000_000;
 
-/// A process that was made. Whether it became the command is told by [`Starts::take_done`].
+/// A process that was created. [`Starts::take_done`] reports whether it became the command.
 #[derive(Clone, Copy)]
 pub(super) struct Started {
     pub pid: Pid,
@@ -51,74 +52,74 @@ pub(super) struct Started {
     pub at: Moment,
 }
 
-/// A start that has come to its end.
+/// A start that has succeeded or failed.
 pub(super) struct Done {
     pub token: u64,
-    /// [`Starts::give_up`] has said so before.
+    /// [`Starts::give_up`] has returned true for this start.
     pub is_given_up: bool,
     pub outcome: Result<Started, Failure>,
 }
 
-/// What holds for a process from its first step on.
+/// The limits of a process from its first step on.
 #[derive(Default)]
 pub(super) struct Limits<'a> {
-    /// Of the control group that it joins.
+    /// The file by which the process joins its control group.
     pub entrance: Option<&'a File>,
-    /// What it may allocate.
+    /// The maximum memory that the process can allocate.
     pub data_max_bytes: Option<u64>,
 }
 
-/// The starts under way.
+/// The starts in progress.
 #[derive(Default)]
 pub(super) struct Starts {
     under_way: Vec<Start>,
-    /// Stacks to use again.
+    /// Stacks for reuse.
     stacks: Vec<Stack>,
 }
 
 struct Start {
     token: u64,
     started: Started,
-    /// It has been told.
+    /// The hang has been reported.
     is_hanging: bool,
     is_given_up: bool,
-    command: Command,
+    command: PreparedCommand,
     stack: Stack,
     plan: Box<Plan>,
-    /// What `plan` points to.
+    /// The memory that `plan` points to.
     _vectors: [Vec<*const c_char>; 3],
 }
 
 #[repr(C, align(16))]
 struct Stack(Box<[MaybeUninit<u128>; STACK_BYTES / 16]>);
 
-/// What the child reads and writes.
+/// The data that the child reads and writes.
 struct Plan {
-    /// Tried in order.
+    /// Tried in this order.
     programs: *const *const c_char,
     argv: *const *const c_char,
     envp: *const *const c_char,
     cwd: *const c_char,
     is_cwd_home: bool,
-    /// Null: the guardian's own.
+    /// Null for the guardian's own user.
     user: *const User,
     output: [c_int; 2],
-    /// −1: none.
+    /// −1 if there is none.
     entrance: c_int,
     data_max_bytes: u64,
-    /// −1: none.
+    /// −1 if there is none.
     stdin: c_int,
     script: c_int,
     deadline_boot_ms: u64,
-    /// 1 while the child is in this memory; then the kernel writes 0.
+    /// 1 while the child uses this memory. Then the kernel writes 0.
     is_here: AtomicU32,
-    /// Where the child is on its way; `STEP_EXEC` is the last step.
+    /// The current step of the child. `STEP_EXEC` is the last one.
     step: AtomicI32,
-    /// The step failed, and why; written before `is_here` becomes 0.
+    /// Whether the step failed, and the error. Written before `is_here` becomes 0.
     has_failed: AtomicBool,
     errno: AtomicI32,
-    /// It must not take the last step. The child looks after it has entered that step, and the guardian looks at the step after it has
-    /// written this: so at least one of them sees the other.
+    /// The child must not take the last step. The guardian writes this flag and then reads `step`. The child writes `step` and then reads
+    /// this flag. So at least one of them notices the other.
     is_given_up: AtomicBool,
 }
 
@@ -131,18 +132,18 @@ const STEP_DEADLINE: i32 = 6;
 const STEP_EXEC: i32 = 7;
 
 impl Starts {
-    /// Makes a process that goes on to become the command. Its group exists when this returns.
-    /// The child looks at the clock once more before its exec, because its way there may be long.
+    /// Creates a process that becomes the command. Its process group exists when this returns. The child checks the deadline again before
+    /// its exec, because the way there may take long.
     pub fn start(
         &mut self,
         token: u64,
-        command: Command,
+        command: PreparedCommand,
         output: [&OwnedFd; 2],
         limits: &Limits<'_>,
         deadline_boot_ms: u64,
     ) -> Result<Started, Failure> {
         if self.under_way.iter().filter(|start| !start.is_hanging).count() >= STARTS_MAX {
-            return Err(Failure::Error { errno: libc::EAGAIN, text: format!("{STARTS_MAX} starts are under way already") });
+            return Err(Failure::Error { errno: libc::EAGAIN, text: format!("{STARTS_MAX} commands are already starting") });
         }
         let vectors = [command.programs(), command.argv(), command.envp()];
         let number = |fd: &Option<OwnedFd>| fd.as_ref().map_or(-1, AsRawFd::as_raw_fd);
@@ -169,14 +170,14 @@ impl Starts {
         let before_ns = boottime_ns();
         let pid = clone_into(&mut stack, &plan).map_err(|error| failure(error, "a new process"))?;
         let start_time_ticks = start_time_ticks(pid, before_ns, boottime_ns());
-        // The child does it too: whoever comes first, the group exists from now on. It fails if the child is past its exec.
+        // The child makes the same call. Whichever is first, the group exists now. This call fails if the child has already done its exec.
         let _ = setpgid(Some(pid), Some(pid));
         let started = Started { pid, start_time_ticks, at: Moment::now() };
         self.under_way.push(Start { token, started, is_hanging: false, is_given_up: false, command, stack, plan, _vectors: vectors });
         Ok(started)
     }
 
-    /// The token of the start that began last, of those under way.
+    /// The token of the latest start in progress.
     pub fn newest(&self) -> Option<u64> {
         self.under_way.last().map(|start| start.token)
     }
@@ -189,7 +190,7 @@ impl Starts {
             let after_ms = match step {
                 STEP_CWD => CHDIR_HANGS_AFTER_MS,
                 STEP_EXEC => EXEC_HANGS_AFTER_MS,
-                _ => continue, // nothing there can hang: the machine is slow
+                _ => continue, // The other steps can't hang. The machine is slow.
             };
             start.is_hanging = now_boot_ms >= start.started.at.boot_ms.saturating_add(after_ms);
             if start.is_hanging {
@@ -199,7 +200,7 @@ impl Starts {
         hanging
     }
 
-    /// Gives up a start that hangs; true, once: it surely never becomes the command.
+    /// Gives up a start that hangs. Returns true once, if the process surely never becomes the command.
     pub fn give_up(&mut self, token: u64) -> bool {
         let is_it = |start: &&mut Start| start.token == token && start.is_hanging && !start.is_given_up;
         let Some(start) = self.under_way.iter_mut().find(is_it) else { return false };
@@ -207,12 +208,12 @@ impl Starts {
         start.is_given_up
     }
 
-    /// Gives up whatever is under way, and says which processes never become their commands.
+    /// Gives up all starts. Returns the processes that never become their commands.
     pub fn give_up_all(&self) -> Vec<Pid> {
         self.under_way.iter().filter(|start| start.plan.give_up()).map(|start| start.started.pid).collect()
     }
 
-    /// Takes out the starts whose child has become the command, or failed to.
+    /// Removes and returns the starts that have succeeded or failed.
     pub fn take_done(&mut self) -> Vec<Done> {
         let is_done = |start: &mut Start| start.plan.is_here.load(Ordering::Acquire) == 0;
         let mut done = Vec::new();
@@ -254,7 +255,7 @@ impl Start {
 }
 
 impl Plan {
-    /// True: the child never takes its last step.
+    /// Returns true if the child never takes its last step.
     fn give_up(&self) -> bool {
         self.is_given_up.store(true, Ordering::SeqCst);
         self.step.load(Ordering::SeqCst) != STEP_EXEC
@@ -266,7 +267,7 @@ impl Stack {
         Stack(Box::new([MaybeUninit::uninit(); STACK_BYTES / 16]))
     }
 
-    /// Stacks grow downwards: the end of the memory, a multiple of 16.
+    /// Stacks grow downwards, so this is the end of the memory, as a multiple of 16.
     fn top(&mut self) -> *mut c_void {
         self.0.as_mut_ptr_range().end.cast()
     }
@@ -276,7 +277,7 @@ fn clone_into(stack: &mut Stack, plan: &Plan) -> io::Result<Pid> {
     let flags = libc::CLONE_VM | libc::CLONE_CHILD_CLEARTID | libc::SIGCHLD;
     let argument = std::ptr::from_ref(plan).cast_mut().cast::<c_void>();
     let no_tid = std::ptr::null_mut::<libc::pid_t>();
-    // SAFETY: see the module's comment; stack and plan live in a `Start` until the kernel has written 0 to `is_here`.
+    // SAFETY: see the comment of this module. Stack and plan stay in a `Start` until the kernel has written 0 to `is_here`.
     let pid = unsafe { libc::clone(child, stack.top(), flags, argument, no_tid, std::ptr::null_mut::<c_void>(), plan.is_here.as_ptr()) };
     if pid < 0 {
         return Err(io::Error::last_os_error());
@@ -284,10 +285,10 @@ fn clone_into(stack: &mut Stack, plan: &Plan) -> io::Result<Pid> {
     Pid::from_raw(pid).ok_or_else(|| io::Error::other("no process id"))
 }
 
-/// The child, from clone to exec. Async-signal-safe calls only; reading a clock is one.
+/// The code of the child, from clone to exec. Makes only async-signal-safe calls, which include reading a clock.
 extern "C" fn child(plan: *mut c_void) -> c_int {
-    // SAFETY: the plan outlives the child's stay in this memory, and nothing in it but its atomics changes meanwhile; all pointers are
-    // null or lead to C strings, and the vectors end with a null pointer.
+    // SAFETY: the plan exists as long as the child uses this memory, and only its atomics change. All pointers are null or point to C
+    // strings, and the vectors end with a null pointer.
     unsafe {
         let plan = &*plan.cast::<Plan>().cast_const();
         let enter = |step| plan.step.store(step, Ordering::SeqCst);
@@ -306,7 +307,7 @@ extern "C" fn child(plan: *mut c_void) -> c_int {
         if plan.stdin >= 0 && libc::dup2(plan.stdin, libc::STDIN_FILENO) < 0 {
             fail(plan);
         }
-        // Before Linux 5.9 there is no such call; all of them are close-on-exec anyway.
+        // Before Linux 5.9, this call does not exist. But all descriptors are close-on-exec anyway.
         let close = |first: c_int, last: c_int| libc::syscall(libc::SYS_close_range, first, last, 0);
         if plan.script >= 0 {
             if libc::dup2(plan.script, SCRIPT_FD) < 0 || libc::fcntl(SCRIPT_FD, libc::F_SETFD, 0) < 0 {
@@ -325,7 +326,7 @@ extern "C" fn child(plan: *mut c_void) -> c_int {
         if !plan.user.is_null() && !credentials::become_user(&*plan.user) {
             fail(plan);
         }
-        // As that user: a directory that is closed to it is closed to its commands.
+        // Done as the new user: if that user can't enter the directory, the command can't either.
         enter(STEP_CWD);
         if !plan.cwd.is_null() && libc::chdir(plan.cwd) != 0 {
             let is_missing_home = plan.is_cwd_home && *libc::__errno_location() == libc::ENOENT;
@@ -347,7 +348,7 @@ extern "C" fn child(plan: *mut c_void) -> c_int {
         let (mut program, mut errno) = (plan.programs, libc::ENOENT);
         while !(*program).is_null() {
             libc::execve(*program, plan.argv, plan.envp);
-            // It may be in the next directory. That one is there and may not be executed says more than that another one is missing.
+            // The next directory may have the program. "Permission denied" explains more than "not found", so it is kept.
             match *libc::__errno_location() {
                 libc::ENOENT | libc::ENOTDIR => {}
                 other => errno = other,
@@ -359,9 +360,9 @@ extern "C" fn child(plan: *mut c_void) -> c_int {
     }
 }
 
-/// Notes that the step failed, and ends the child.
+/// Notes the failed step, and ends the child.
 fn fail(plan: &Plan) -> ! {
-    // SAFETY: errno's address is always valid; _exit ends this process only, and runs nothing of the parent's.
+    // SAFETY: the address of errno is always valid. _exit ends only this process, and runs no code of the parent.
     unsafe {
         plan.errno.store(*libc::__errno_location(), Ordering::Relaxed);
         plan.has_failed.store(true, Ordering::Release);
@@ -369,8 +370,8 @@ fn fail(plan: &Plan) -> ! {
     }
 }
 
-/// The kernel notes CLOCK_BOOTTIME when it makes a process, and shows it in whole ticks. If the call lies within one tick, that is it, and
-/// /proc, whose entry costs as much as a twentieth of a short run, need not be asked.
+/// The start time of the process. The kernel takes CLOCK_BOOTTIME when it creates a process, and shows it in whole ticks. If the call was
+/// within one tick, this is the start time. That saves a read of /proc, which costs a twentieth of a short run.
 fn start_time_ticks(pid: Pid, before_ns: u64, after_ns: u64) -> u64 {
     let (first, last) = (before_ns / NANOS_PER_TICK, after_ns / NANOS_PER_TICK);
     if first == last { first } else { proc_table::process(pid.as_raw_nonzero().get()).map_or(first, |process| process.start_time_ticks) }
@@ -397,9 +398,8 @@ mod tests {
         let order = SpawnOrder { token: 1, spec, env: Vec::new(), not_after_boot_ms: 0, kill_on_lease_end: false, kill_grace_ms: 0 };
         let null = OwnedFd::from(std::fs::File::options().write(true).open("/dev/null").unwrap());
         let mut starts = Starts::default();
-        let started = starts
-            .start(1, Command::new(&order, &Users::of(&[]).unwrap()).unwrap(), [&null, &null], &Limits::default(), deadline_boot_ms)
-            .unwrap();
+        let command = PreparedCommand::new(&order, &Users::of(&[]).unwrap()).unwrap();
+        let started = starts.start(1, command, [&null, &null], &Limits::default(), deadline_boot_ms).unwrap();
         let (_, status) = waitpid(Some(started.pid), WaitOptions::empty()).unwrap().unwrap();
         let done = starts.take_done().pop().expect("who has ended has left this memory");
         (done.outcome, status.exit_status())

@@ -1,5 +1,5 @@
-//! What the guardian decides: may this start, what ends now, and what the agent is told. It reads the clock and sends signals, and leaves
-//! reading and writing of the link to `process`.
+//! The decisions of the guardian: whether a command may start, which runs end now, and what to report. It reads the clock and sends
+//! signals. `process` reads and writes the connection.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::io;
@@ -9,7 +9,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, WaitOptions, WaitStatus, wait};
 
 use super::cgroup::{Cgroups, Group};
-use super::command::{Command, Failure};
+use super::command::{Failure, PreparedCommand};
 use super::frames::{self, Outbox, breach};
 use super::leftover::{self, Leftover, kill_leftover};
 use super::messages::{End, Enforced, Order, Refusal, Report, SpawnOrder};
@@ -18,15 +18,15 @@ use super::spawn::{Done, Limits, Started, Starts, failure};
 use crate::agent::clock::{Moment, boottime_ms};
 use crate::agent::users::Users;
 
-/// Tokens remembered of each sort (revoked; ended). Only a revoke or a spawn on its way at the same time asks for them, and no more than
-/// the client's window of spawns is on its way.
+/// How many revoked and ended tokens to remember. They matter only for a revoke and a spawn that are in transit at the same time, and the
+/// client limits the spawns in transit.
 const TOKENS_REMEMBERED_MAX: usize = 32_768;
 
-/// What an order asks of the loop.
+/// The next step of the loop after an order.
 #[derive(PartialEq, Eq, Debug)]
 pub(super) enum Next {
     Continue,
-    /// A process was made, which takes as long as much else together: look after the others now and then.
+    /// A process was started. This takes long compared to other orders, so the loop checks the other descriptors from time to time.
     Spawned,
     Shutdown,
 }
@@ -34,7 +34,7 @@ pub(super) enum Next {
 pub(super) struct Ward {
     users: Users,
     cgroups: Option<Cgroups>,
-    /// The groups of runs that have limits.
+    /// The control groups of runs with limits.
     groups: HashMap<u64, Group>,
     pub starts: Starts,
     runs: Runs,
@@ -47,7 +47,7 @@ pub(super) struct Ward {
 }
 
 impl Ward {
-    /// Without a lease nothing starts.
+    /// Nothing starts before the first lease.
     pub fn new(users: Users, cgroups: Option<Cgroups>) -> Ward {
         Ward {
             users,
@@ -64,7 +64,7 @@ impl Ward {
         }
     }
 
-    /// Which limits hold for runs as a whole.
+    /// The limits that apply to whole runs.
     pub fn enforced(&self) -> Enforced {
         self.cgroups.as_ref().map(Cgroups::enforced).unwrap_or_default()
     }
@@ -77,7 +77,7 @@ impl Ward {
         frames::append(&mut self.out.bytes, report)
     }
 
-    /// Obeys one frame. An error is a breach of the protocol.
+    /// Follows one order. Fails on a protocol error.
     pub fn obey(&mut self, frame: &[u8], fds: &mut VecDeque<OwnedFd>) -> io::Result<Next> {
         let order = postcard::from_bytes(frame).map_err(|_| breach("an order that can't be read"))?;
         let now = boottime_ms();
@@ -90,7 +90,7 @@ impl Ward {
                 self.spawn(&order, [&stdout, &stderr])?;
                 return Ok(Next::Spawned);
             }
-            // What hangs on the way to its command needs no grace.
+            // A start that hangs needs no grace.
             Order::Stop { token, .. } | Order::Kill { token } if self.starts.give_up(token) => self.given_up(token)?,
             Order::Stop { token, grace_ms } => self.runs.stop(token, grace_ms, now),
             Order::Kill { token } => self.runs.kill(token, now),
@@ -102,7 +102,7 @@ impl Ward {
                 self.report(&Report::LeaseSet)?;
             }
             Order::KillLeftover { pid, start_time_ticks } => {
-                // Whoever takes the agent over must not get more killed by this than runs.
+                // An attacker who controls the agent must not be able to kill anything but runs.
                 let is_allowed = self.lease_end_boot_ms == 0 && leftover::owners(pid).all(|user| self.users.includes(user));
                 let leftover = if is_allowed { kill_leftover(pid, start_time_ticks) } else { Leftover::Remains };
                 self.report(&Report::Leftover(leftover))?;
@@ -112,11 +112,11 @@ impl Ward {
         Ok(Next::Continue)
     }
 
-    /// The one step of PROTOCOL E3: nothing comes between the check and the start.
+    /// Checks and starts in one step (PROTOCOL E3).
     fn spawn(&mut self, order: &SpawnOrder<'_>, output: [&OwnedFd; 2]) -> io::Result<()> {
         let token = order.token;
         let deadline_boot_ms = order.not_after_boot_ms.min(self.permit_end_boot_ms).min(self.lease_end_boot_ms);
-        let command = Command::new(order, &self.users);
+        let command = PreparedCommand::new(order, &self.users);
         let started = match self.refusal(order) {
             Some(refusal) => Err(refusal),
             None => command.and_then(|command| self.start(order, command, output, deadline_boot_ms)).map_err(Refusal::from),
@@ -133,14 +133,14 @@ impl Ward {
     fn start(
         &mut self,
         order: &SpawnOrder<'_>,
-        command: Command,
+        command: PreparedCommand,
         output: [&OwnedFd; 2],
         deadline_boot_ms: u64,
     ) -> Result<Started, Failure> {
         let (token, job) = (order.token, &order.spec);
         let group = self.cgroups.as_mut().map_or(Ok(None), |cgroups| cgroups.group(token, job));
         let group = group.map_err(|error| failure(error, "the limits of the run"))?;
-        // Better than nothing: what each process may allocate.
+        // Without a control group, limits at least the memory of each process.
         let data_max_bytes = job.memory_max_bytes.filter(|_| !self.enforced().memory);
         let limits = Limits { entrance: group.as_ref().map(|group| &group.entrance), data_max_bytes };
         let started = self.starts.start(token, command, output, &limits, deadline_boot_ms);
@@ -151,14 +151,14 @@ impl Ward {
         started
     }
 
-    /// Nothing of the run is left.
+    /// Removes the control group of a run that has ended.
     fn leave_group(&mut self, token: u64) {
         if let (Some(group), Some(cgroups)) = (self.groups.remove(&token), &mut self.cgroups) {
             cgroups.remove(group);
         }
     }
 
-    /// Reports the starts that have come to their end, and those that hang. The process of a failed one is reaped like an orphan.
+    /// Reports the starts that have succeeded, failed, or hang. The process of a failed start is reaped like an orphan.
     pub fn settle(&mut self) -> io::Result<()> {
         for Done { token, is_given_up, outcome } in self.starts.take_done() {
             match outcome {
@@ -214,13 +214,13 @@ impl Ward {
         self.report(&Report::Revoked { token, prevented })
     }
 
-    /// It never becomes its command, however long the kernel keeps its process.
+    /// Reports a start that was given up. It never becomes its command, even if the kernel keeps its process.
     fn given_up(&mut self, token: u64) -> io::Result<()> {
         self.runs.kill(token, boottime_ms());
         self.report(&Report::Refused { token, refusal: Refusal::GivenUp })
     }
 
-    /// Reaps whatever has ended, runs and orphans, and reports it.
+    /// Reaps all processes that have ended, runs and orphans, and reports them.
     pub fn reap(&mut self) -> io::Result<()> {
         let mut main_ended = Vec::new();
         let mut has_orphan = false;
@@ -237,13 +237,13 @@ impl Ward {
         if main_ended.is_empty() && !has_orphan {
             return Ok(());
         }
-        // Whoever has ended has also left the guardian's memory: its start is told before its end.
+        // A process that has ended has left the guardian's memory, so its start can be reported first.
         self.settle()?;
-        // Only now, so that a group's last members, reaped in the same round, don't make it look alive.
+        // Checks groups only after all processes are reaped. Otherwise a group could seem alive because of a zombie.
         let at = Moment::now();
         for (token, end) in main_ended {
             if !self.runs.contains(token) {
-                continue; // it never became its command
+                continue; // It never became its command.
             }
             if let Some(limit) = self.groups.get(&token).and_then(Group::exceeded) {
                 self.report(&Report::Exceeded { token, limit })?;
@@ -259,7 +259,7 @@ impl Ward {
         Ok(())
     }
 
-    /// Does what the clock asks for.
+    /// Handles all deadlines that have passed.
     pub fn handle_due(&mut self) -> io::Result<()> {
         let now = boottime_ms();
         if !self.is_lease_end_handled && now > self.lease_end_boot_ms {
@@ -273,9 +273,9 @@ impl Ward {
         Ok(())
     }
 
-    /// When [`Ward::handle_due`] is to be called next; CLOCK_BOOTTIME in milliseconds.
+    /// The next deadline for [`Ward::handle_due`], in milliseconds of CLOCK_BOOTTIME.
     pub fn next_due_boot_ms(&self) -> Option<u64> {
-        // "After the lease" begins with the millisecond that follows it.
+        // The lease includes its last millisecond.
         let lease = (!self.is_lease_end_handled).then(|| self.lease_end_boot_ms.saturating_add(1));
         lease.into_iter().chain(self.runs.next_due_boot_ms()).min()
     }
@@ -311,7 +311,7 @@ fn end_of(status: WaitStatus) -> End {
     }
 }
 
-/// The last [`TOKENS_REMEMBERED_MAX`] tokens put in.
+/// The last [`TOKENS_REMEMBERED_MAX`] tokens.
 #[derive(Default)]
 struct Remembered {
     tokens: HashSet<u64>,

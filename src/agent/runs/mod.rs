@@ -1,19 +1,18 @@
-//! The table of a worker's runs: every decision about what starts, what is stopped and what is reported. Pure: told what happened and
-//! when, it answers with actions; no clock, no IO.
+//! The table of a worker's runs. It decides which run starts, which is stopped, and what is reported. Pure: it gets events with their time,
+//! and returns actions.
 //!
-//! Invariants
-//! - A run starts at most once under one epoch, in order of its instant, in a free slot, while the session is open, the permit holds and
-//!   nothing is drained (PROTOCOL C2, C5). `Starting` is in the journal before the spawn is asked for.
-//! - What was revoked never starts in this session; the tombstone is in the journal before the acknowledgement (D1, E1).
-//! - A run's slot is free again when its process group is gone. It has ended when that, the end of its main process and the end of its
-//!   output are all known. Its report is repeated (by the reporter) until acknowledged; it is held until the store has it (E4).
-//! - A working directory that does not answer takes one slot, however many runs are due there (`queue`).
-//! - When the lease is over, unstarted runs are dropped before anything else; what runs is adopted by the next session (C1).
-//! - Everything held is bounded by `Limits::held_max`; stages beyond it are declined.
+//! Invariants:
+//! - A run starts at most once under one epoch, in the order of instants, and only if there is a free slot, an open session, a permit and
+//!   no drain (PROTOCOL C2, C5). The journal has `Starting` before the spawn.
+//! - A revoked run never starts in this session. The journal has its tombstone before the acknowledgement (D1, E1).
+//! - A slot is free again when the process group is gone. A run has ended when its main process, its group and its output have all ended.
+//!   The reporter repeats its report until it is acknowledged. The run stays in the table until the database has it (E4).
+//! - A working directory that does not respond uses one slot, no matter how many runs need it (`queue`).
+//! - When the lease lapses, runs that have not started are dropped first. Running ones move to the next session (C1).
+//! - The table has at most `Limits::held_max` runs. Further stages are declined.
 //!
-//! Left out: processes (the guardian's), output (`output`), the wire (`service`, `session`), files (`journal`, `spool`).
-//!
-//! The driver carries out `take_actions` after every call, all journal records first.
+//! The driver carries out `take_actions` after every call, and writes all journal records first. Processes are in `guardian`, output in
+//! `output`, messages in `service` and `session`, files in `journal` and `spool`.
 
 mod orders;
 mod progress;
@@ -35,64 +34,66 @@ pub use sessions::Claims;
 use tombstones::{Grave, Tombstones};
 pub use words::{Action, Captured, Ended, Ending, Exit, Granted, Hang, Launch, Now, Record, SpawnFailure, Token};
 
-/// How long the pipes of a run may stay open after its process group is gone: a daemon that left the group holds them.
+/// How long to wait for the end of the output after the process group is gone. A daemon may still hold the pipes.
 pub const LINGER_US: i64 = 500_000;
 
-/// What a worker may hold.
+/// The limits of a worker.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Commands that run at once, at most.
+    /// Maximum number of concurrent commands.
     pub slots: u32,
-    /// Runs held in any phase, ended and not recorded ones included, at most.
+    /// Maximum number of runs in the table, including those that have ended and are not recorded.
     pub held_max: usize,
 }
 
-/// What the worker as a whole does, for heartbeats and status.
+/// The number of runs in each state, for heartbeats and status.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Counts {
-    /// Runs that hold a slot.
+    /// Runs that use a slot.
     pub running: u32,
-    /// Accepted, not started.
+    /// Accepted but not started.
     pub waiting: u32,
-    /// Started or about to, and not ended.
+    /// Starting or running.
     pub live: u32,
-    /// Ended, report not acknowledged.
+    /// Ended, but not acknowledged.
     pub unreported: u32,
-    /// Ended and acknowledged, with output that the store does not have yet.
+    /// Ended and acknowledged, but with output that the database does not have.
     pub unrecorded: u32,
-    /// All of it, ended and not recorded ones included.
+    /// All runs in the table.
     pub held: u32,
 }
 
 pub struct Runs {
     limits: Limits,
     cluster: Option<ClusterId>,
-    /// The newest ledger that it has heard of (PROTOCOL C7).
+    /// The newest ledger that this worker knows (PROTOCOL C7).
     ledger: u64,
-    /// What it holds was started by an earlier one, and the newest has not taken it over yet.
+    /// The table has runs of an earlier ledger, and the newest one has not taken them over yet.
     holds_strangers: bool,
     session: Option<SessionId>,
-    /// The last session of this data directory that is over.
+    /// The last closed session of this data directory.
     previous: Option<SessionId>,
-    /// The highest term that a grant has named, and the newest connection over which it gave orders.
+    /// A later session, whose opening was not answered (PROTOCOL C1). Nothing has happened in it.
+    missed: Option<SessionId>,
+    /// The highest term in a grant, and the newest connection with orders of that term.
     term: u64,
     connection: u64,
     permit_end_us: i64,
     lease_end_us: i64,
     recorded_up_to: u64,
-    /// What the journal doesn't mention has not been started in this session or the last one (PROTOCOL E1).
+    /// Runs that the journal does not mention have not started in this session or the last one (PROTOCOL E1).
     journal_is_whole: bool,
     drain: Drain,
-    /// Why stages are declined, if they are.
+    /// The reason why stages are declined.
     trouble: Option<Arc<str>>,
 
     held: BTreeMap<RunId, Held>,
     queue: Queue,
     tokens: BTreeMap<Token, RunId>,
-    /// Starts that were given up, and of whose processes the kernel has not let go: each keeps its slot.
+    /// Starts that were given up, but whose processes still hang in the kernel. Each uses a slot.
     given_up: BTreeMap<Token, Arc<Launch>>,
     timers: BTreeSet<(i64, Token, Timer)>,
-    /// Acknowledged runs by the index at which they were closed.
+    /// Acknowledged runs, by the index at which they were closed.
     closed: BTreeSet<(u64, RunId)>,
     tombstones: Tombstones,
     slots_taken: u32,
@@ -105,12 +106,12 @@ pub struct Runs {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Drain {
     No,
-    /// Nothing starts; at this BOOTTIME what runs is stopped, with at most that grace.
+    /// Nothing starts. At this BOOTTIME, running commands are stopped, with at most this grace.
     Until {
         stop_at_us: i64,
         grace_max_ms: u64,
     },
-    /// What ran has been told to stop.
+    /// Running commands have been told to stop.
     Stopped {
         grace_max_ms: u64,
     },
@@ -129,7 +130,7 @@ struct Held {
 
 enum Phase {
     Waiting(Waiting),
-    /// Starting, running, or gone with its output still open.
+    /// Starting or running, or ended with open output.
     Live(Box<Live>),
     Ended {
         ended: Arc<Ended>,
@@ -147,14 +148,14 @@ struct Live {
     token: Token,
     waited: Waiting,
     process: Option<Process>,
-    /// It does not get to its command.
+    /// Set while the start hangs.
     hang: Option<Hang>,
-    /// When the time-out strikes; none before the start (unless that hangs), without a limit, and once it is of no more use.
+    /// The time of the timeout. None if there is no limit, before the start (unless that hangs), and when the run is already being stopped.
     time_out_at_us: Option<i64>,
     linger_until_us: Option<i64>,
     ending: Option<Ending>,
     exit: Option<(Exit, UnixMs)>,
-    /// The limit that it has come up against, as an error of the run.
+    /// The limit that the run has reached, as an error message.
     exceeded: Option<&'static str>,
     group_gone: bool,
     captured: Option<Captured>,
@@ -168,7 +169,7 @@ struct Process {
 }
 
 impl Runs {
-    /// An empty table, for a data directory that belongs to `cluster`, obeyed `ledger`, and had `previous` as its last session.
+    /// An empty table for a data directory with this cluster, ledger and last session.
     pub fn new(limits: Limits, cluster: Option<ClusterId>, ledger: u64, previous: Option<SessionId>) -> Runs {
         Runs {
             limits,
@@ -177,6 +178,7 @@ impl Runs {
             holds_strangers: false,
             session: None,
             previous,
+            missed: None,
             term: 0,
             connection: 0,
             permit_end_us: i64::MIN,
@@ -200,14 +202,14 @@ impl Runs {
         }
     }
 
-    /// What is to be done, in order; the driver writes all `Journal` records before it does anything else of the list.
+    /// The actions to carry out, in order. The driver must write all `Journal` records before it does anything else.
     pub fn take_actions(&mut self) -> Vec<Action> {
         std::mem::take(&mut self.actions)
     }
 
-    /// The BOOTTIME at which `tick` has something to do, if nothing else happens before.
+    /// The next time for `tick` if nothing happens before (BOOTTIME).
     pub fn next_deadline_us(&self, now: Now) -> Option<i64> {
-        // Without slot or permit, it is not time that a start waits for.
+        // Without a free slot or a permit, a start waits for an event, not for a time.
         let may_start = |at: &i64| self.may_start() && now.boot_us.max(*at) < self.permit_end_us;
         let start = self.queue.first().map(|(at, _, _)| at).filter(may_start);
         let timer = self.timers.first().map(|(at, _, _)| *at);
@@ -246,20 +248,20 @@ impl Runs {
         self.drain != Drain::No
     }
 
-    /// Declines stages from now on for this reason, or takes them again.
+    /// Declines stages for this reason. None accepts them again.
     pub fn set_trouble(&mut self, trouble: Option<Arc<str>>) {
         self.trouble = trouble;
     }
 
-    /// Why stages are declined, if they are.
+    /// The reason why stages are declined.
     pub fn trouble(&self) -> Option<Arc<str>> {
         if self.held.len() >= self.limits.held_max {
-            return Some(Arc::from(format!("holds {} runs, the most it can", self.held.len())));
+            return Some(Arc::from(format!("it has {} runs, which is its limit", self.held.len())));
         }
         self.trouble.clone()
     }
 
-    /// Where the output of a held run is to be found.
+    /// The location of a run's output.
     pub fn output_place(&self, run: RunId) -> OutputPlace {
         match self.held.get(&run).map(|held| &held.phase) {
             None => OutputPlace::Unknown,
@@ -272,7 +274,7 @@ impl Runs {
         }
     }
 
-    /// The processes of runs that have been started and have not ended: process id and start time, as the guardian said them.
+    /// The processes of running commands: pid and start time, as reported by the guardian.
     pub fn processes(&self) -> impl Iterator<Item = (u32, u64)> {
         let process = |run: &RunId| match &self.held.get(run)?.phase {
             Phase::Live(live) => live.process.map(|process| (process.pid, process.start_time_ticks)),
@@ -281,7 +283,7 @@ impl Runs {
         self.tokens.values().filter_map(process)
     }
 
-    /// All that this session holds, tombstones of what was revoked included.
+    /// All runs of this session, and the tombstones of revoked ones.
     pub fn list(&self) -> Vec<HeldRun> {
         let held = self.held.iter().map(|(run, held)| {
             let phase = match &held.phase {
@@ -297,7 +299,7 @@ impl Runs {
         held.chain(self.tombstones.revoked().map(|(run, epoch)| HeldRun { run, epoch, phase: HeldPhase::Revoked })).collect()
     }
 
-    /// The records from which the journal rebuilds what is known of a run; nothing if it is no longer of interest.
+    /// The journal records that describe a run. Empty if the run is no longer relevant.
     pub fn records_of(&self, run: RunId) -> Vec<Record> {
         let Some(held) = self.held.get(&run) else {
             return match self.tombstones.get(run) {
@@ -325,14 +327,14 @@ impl Runs {
     }
 }
 
-/// Where the output of a run is to be found.
+/// The location of a run's output.
 #[derive(Clone, PartialEq, Debug)]
 pub enum OutputPlace {
     Unknown,
-    /// The run waits for its instant.
+    /// The run has not started yet.
     NotYet,
     Live(Token),
-    /// The command has closed its outputs and goes on. All of it, or none if it is in the spool.
+    /// The command has closed its output but continues. Contains all output, or None if that is in the spool.
     Closed(Option<Vec<OutputPart>>),
     Ended(Arc<Ended>),
 }

@@ -1,4 +1,4 @@
-//! What the leader orders: stage, revoke, cancel.
+//! Handles orders of the leader: stage, revoke, cancel.
 
 use std::sync::Arc;
 
@@ -8,14 +8,14 @@ use crate::model::{Epoch, JobSpec, Outcome, Reason, RunId, RunState};
 use crate::mutation::{self, Mutation};
 use crate::rpc::wire::{Cancel, Order, Refusal, RevokeAck, RunRef, Stage, StageAck, StageResult};
 
-/// Bytes of a job's name, at most: four for each character.
+/// Maximum length of a job name: four bytes for each character.
 const JOB_NAME_BYTES_MAX: usize = 4 * NAME_CHARS_MAX;
-/// No order means an instant that is further away: 1,000 years.
+/// Later instants are cut to 1,000 years, so that calculations can't overflow.
 const ORDER_MS_MAX: i64 = 1_000 * 366 * 86_400_000;
 
 impl Runs {
-    /// Whether an order may be obeyed (PROTOCOL C2). `connection` counts the connections in the order in which they were accepted: once the
-    /// leader of a term has used a newer one, what is still buffered in an older one is stale.
+    /// Checks whether an order is valid (PROTOCOL C2). Connections are numbered in the order in which they were accepted. When a leader has
+    /// used a newer one, orders from an older one are outdated.
     pub fn check<T>(&mut self, order: &Order<T>, connection: u64) -> Result<(), Refusal> {
         match self.cluster {
             Some(ours) if ours != order.cluster => return Err(Refusal::OtherCluster { ours, theirs: order.cluster }),
@@ -24,7 +24,7 @@ impl Runs {
         if order.ledger != self.ledger && !mutation::is(Mutation::LedgerNotChecked) {
             return Err(match order.ledger < self.ledger {
                 true => Refusal::OtherLedger { ours: self.ledger, theirs: order.ledger },
-                // It will be heard of with the answer to a heartbeat.
+                // The worker learns about a newer ledger from the reply to a heartbeat.
                 false => Refusal::Busy { what: "this worker has not joined that ledger yet".into() },
             });
         }
@@ -32,14 +32,15 @@ impl Runs {
             return Err(Refusal::OldTerm { seen: self.term, given: order.term });
         }
         if self.session.is_none() && self.previous.is_none_or(|previous| previous < order.session) {
-            // The leader has applied the session, and its answer is still on the way here.
+            // The leader has opened the session, but its reply has not arrived here yet.
             return Err(Refusal::Busy { what: "the session is not open here yet".into() });
         }
         if self.session != Some(order.session) && !mutation::is(Mutation::SessionNotChecked) {
             return Err(Refusal::OtherSession { ours: self.session, given: order.session });
         }
         if order.term > self.term {
-            // Whoever can reach this worker can name a term. A grant comes from a controller that this worker has asked.
+            // Anybody who can reach this worker can name a term. A grant is reliable, because it comes from a controller that this worker
+            // has called.
             self.actions.push(Action::AskForGrant);
             return Err(Refusal::Busy { what: format!("no grant has named term {} here yet", order.term) });
         }
@@ -50,7 +51,7 @@ impl Runs {
         Ok(())
     }
 
-    /// Takes runs to start at their instants.
+    /// Accepts runs, to start them at their instants.
     pub fn stage(&mut self, now: Now, stages: Vec<Stage>) -> Vec<StageAck> {
         stages
             .into_iter()
@@ -70,13 +71,15 @@ impl Runs {
         if let Some(trouble) = self.trouble() {
             return StageResult::Declined(trouble.to_string());
         }
-        // What no job can have comes from no leader in its right mind; the journal could not take it.
+        // No job has a longer name, and it would not fit into the journal.
         if stage.origin.job_name.len() > JOB_NAME_BYTES_MAX {
-            return StageResult::Declined(format!("the job's name has more than {JOB_NAME_BYTES_MAX} bytes"));
+            return StageResult::Declined(format!("the name of the job is longer than {JOB_NAME_BYTES_MAX} bytes"));
         }
         let spec = match stage.spec.read() {
             Ok(spec) => spec,
-            Err(error) => return StageResult::Declined(format!("this worker can't read the job: {error}; is its version too old?")),
+            Err(error) => {
+                return StageResult::Declined(format!("this worker can't read the job: {error}. If its version is too old, upgrade it"));
+            }
         };
         self.drop_waiting(stage.run);
         self.tombstones.remove(stage.run);
@@ -93,7 +96,7 @@ impl Runs {
         StageResult::Accepted
     }
 
-    /// The answer to a stage of a run that is or was here; none: it is to be taken.
+    /// The reply for a run that this worker already has or had. None if the run is new.
     fn known(&self, run: RunId, epoch: Epoch) -> Option<StageResult> {
         if let Some(held) = self.held.get(&run) {
             return match held.phase {
@@ -118,7 +121,7 @@ impl Runs {
         self.held.insert(run, Held { epoch, phase: Phase::Waiting(waiting) });
     }
 
-    /// Takes a waiting run out of the table; none if it is not waiting.
+    /// Removes a waiting run. None if the run is not waiting.
     pub(super) fn drop_waiting(&mut self, run: RunId) -> Option<(Epoch, Waiting)> {
         if !matches!(self.held.get(&run)?.phase, Phase::Waiting(_)) {
             return None;
@@ -129,14 +132,14 @@ impl Runs {
         Some((held.epoch, waiting))
     }
 
-    /// Takes runs back, if they have not started. The answers may be sent once the actions' journal records are written.
+    /// Takes back runs that have not started. Send the replies only after the journal records are written.
     pub fn revoke(&mut self, now: Now, runs: &[RunRef]) -> Vec<RevokeAck> {
         runs.iter().map(|of| RevokeAck { run: of.run, epoch: of.epoch, not_started: self.revoke_one(now, *of) }).collect()
     }
 
     fn revoke_one(&mut self, now: Now, RunRef { run, epoch }: RunRef) -> bool {
         match self.held.get(&run) {
-            // An earlier epoch than the one held was given up before that one was taken.
+            // This epoch ended before the current one began.
             Some(held) if epoch < held.epoch => return true,
             Some(Held { phase: Phase::Live(_) | Phase::Ended { .. }, .. }) => return false,
             Some(_) => {
@@ -152,7 +155,7 @@ impl Runs {
         true
     }
 
-    /// Leaves a tombstone: this epoch did not start and will not.
+    /// Adds a tombstone: the run has not started under this epoch, and never will.
     pub(super) fn bury(&mut self, now: Now, run: RunId, epoch: Epoch) {
         if mutation::is(Mutation::NoTombstone) {
             return;
@@ -161,7 +164,7 @@ impl Runs {
         self.journal(Record::Revoked { run, epoch });
     }
 
-    /// Ends runs: one that has not started never will and is reported as cancelled, one that runs is stopped.
+    /// Cancels runs. A run that has not started ends as cancelled. A running one is stopped.
     pub fn cancel(&mut self, now: Now, cancels: &[Cancel]) {
         for cancel in cancels {
             match self.held.get(&cancel.run) {
@@ -186,7 +189,7 @@ impl Runs {
         }
     }
 
-    /// Journals an end and reports it; from here on it is held until the store has it.
+    /// Writes the end of a run to the journal and reports it. The run stays in the table until the database has it.
     pub(super) fn enter_ended(&mut self, ended: Arc<Ended>) {
         self.journal(Record::Ended(ended.clone()));
         self.hold_ended(ended.clone(), None);
@@ -199,7 +202,7 @@ impl Runs {
         self.held.insert(ended.run, Held { epoch: ended.epoch, phase: Phase::Ended { ended, closed_at } });
     }
 
-    /// Asks a live run to end, if nothing has ended it yet; its grace is at most `grace_max_ms`.
+    /// Stops a run, unless it is already being stopped. Its grace is at most `grace_max_ms`.
     pub(super) fn stop(&mut self, run: RunId, why: Ending, grace_max_ms: u64) {
         let Some(Held { phase: Phase::Live(live), .. }) = self.held.get_mut(&run) else { return };
         if live.ending.is_some() || live.exit.is_some() {
@@ -214,12 +217,12 @@ impl Runs {
     }
 }
 
-/// How long an order may be on its way: longer than its sender waits, for it may arrive all the same.
+/// The longest transit time of an order. Longer than the sender's timeout, because the order can still arrive after that.
 const ORDER_DELAY_US_MAX: i64 = 5_000_000;
 
-/// Converts a stage's start to BOOTTIME, once (PROTOCOL C6): where this machine's wall clock puts the instant, but within `max_skew_ms` of
-/// what the sender's duration says. So two good clocks start to the microsecond, and a clock that is off moves nothing far; one that is
-/// further off than the order's way explains is not believed at all.
+/// Converts the start time of a stage to BOOTTIME, once (PROTOCOL C6). It uses the wall clock of this machine, but only within
+/// `max_skew_ms` of the duration in the order. So two good clocks start the run at the exact microsecond, and a bad clock moves it only a
+/// little. If the difference is larger than the transit time explains, only the duration counts.
 fn start_at_us(now: Now, stage: &Stage) -> i64 {
     let by_wall = now.boot_us + to_us(stage.start_at.since(now.wall())) - now.wall_us.rem_euclid(1000);
     let by_duration = now.boot_us + to_us(stage.in_ms);
@@ -232,7 +235,7 @@ fn start_at_us(now: Now, stage: &Stage) -> i64 {
     if is_believed { by_wall.max(earliest) } else { by_duration }
 }
 
-/// The sender may say whatever it likes; what comes of it can be computed with.
+/// Limits the value, because the sender can send anything.
 fn to_us(ms: i64) -> i64 {
     ms.clamp(-ORDER_MS_MAX, ORDER_MS_MAX) * 1000
 }

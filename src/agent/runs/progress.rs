@@ -1,4 +1,4 @@
-//! What happens to runs: their instants come, they start, they end.
+//! Handles events and deadlines of runs: they become due, start, and end.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::model::{Outcome, RunId, RunState, UnixMs};
 use crate::mutation::{self, Mutation};
 
 impl Runs {
-    /// Does what is due: the end of the lease, of a drain, of waits and time-outs; then starts what may start.
+    /// Handles all deadlines: leases, drains, waits and timeouts. Then starts the runs that may start.
     pub fn tick(&mut self, now: Now) {
         if self.session.is_some() && now.boot_us >= self.lease_end_us {
             self.lapse(now);
@@ -70,7 +70,7 @@ impl Runs {
         }
     }
 
-    /// A start does not get to its command. It is stopped as a running command would be: by its time-out, or when it is cancelled.
+    /// A start hangs. It can be stopped like a running command, by its timeout or a cancellation.
     pub fn hangs(&mut self, token: Token, hang: Hang) {
         let Some((_, epoch, live)) = self.live(token) else { return };
         live.hang = Some(hang);
@@ -87,7 +87,7 @@ impl Runs {
         }
     }
 
-    /// The time-out counts from `since`.
+    /// Sets the timeout, counted from `since`.
     fn set_time_out(&mut self, token: Token, since: Now) {
         self.drop_time_out(token);
         let Some((_, _, live)) = self.live(token) else { return };
@@ -141,7 +141,7 @@ impl Runs {
         let Some(Held { phase: Phase::Live(live), .. }) = self.held.remove(&run) else { return };
         let outcome = match (failure, ending) {
             (SpawnFailure::Failed(error), _) => Outcome { error: Some(error), ..Outcome::unstarted(RunState::Failed, None, now.wall()) },
-            // A worker that stops starts it no more, and the leader takes it back.
+            // This worker is stopping, so it does not try again. The leader takes the run back.
             (SpawnFailure::TooLate | SpawnFailure::GivenUp, None | Some(Ending::Drained)) => {
                 self.journal(Record::NotStarted { run });
                 self.enqueue(epoch, live.waited);
@@ -156,7 +156,7 @@ impl Runs {
         self.enter_ended(Arc::new(Ended::unstarted(epoch, &launch, outcome)));
     }
 
-    /// The run has come up against a limit of its job. That explains why it fails, if it does.
+    /// The run has reached a limit of its job. If it fails, this is the reason.
     pub fn exceeded(&mut self, token: Token, why: &'static str) {
         if let Some((_, _, live)) = self.live(token) {
             live.exceeded = Some(why);
@@ -167,7 +167,7 @@ impl Runs {
     pub fn exited(&mut self, now: Now, token: Token, exit: Exit, at: UnixMs) {
         let is_lease_over = now.boot_us >= self.lease_end_us;
         let Some((_, _, live)) = self.live(token) else { return };
-        // The guardian has a clock of its own, and goes first when this process was held up.
+        // The guardian has its own clock, and may stop the run before this process notices that the lease has lapsed.
         if is_lease_over && live.ends_with_lease() && live.exit.is_none() && matches!(exit, Exit::Signal(_)) {
             live.ending.get_or_insert(Ending::LeaseOver);
         }
@@ -176,7 +176,7 @@ impl Runs {
         self.end_if_over(token);
     }
 
-    /// Nothing of the process group lives: its slot is free.
+    /// No process of the group is left, so the slot is free.
     pub fn group_gone(&mut self, now: Now, token: Token) {
         if let Some(launch) = self.given_up.remove(&token) {
             self.slots_taken -= 1;
@@ -217,7 +217,7 @@ impl Runs {
         }
     }
 
-    /// A run is over when its start, its exit, the end of its group and the end of its output are all known.
+    /// Ends the run if its start, its exit, the end of its group and the end of its output are all known.
     fn end_if_over(&mut self, token: Token) {
         let Some((run, epoch, live)) = self.live(token) else { return };
         let (Some(process), Some((exit, finished_at)), true, Some(_)) = (live.process, live.exit, live.group_gone, &live.captured) else {
@@ -261,7 +261,7 @@ impl Runs {
         }));
     }
 
-    /// Starts nothing more; what still runs `in_us` from now is stopped, with a grace of at most `grace_max_ms`.
+    /// Starts no more runs. Stops running ones after `in_us`, with a grace of at most `grace_max_ms`.
     pub fn drain(&mut self, now: Now, in_us: i64, grace_max_ms: u64) {
         if self.drain == Drain::No {
             self.drain = Drain::Until { stop_at_us: now.boot_us.saturating_add(in_us), grace_max_ms };
@@ -273,7 +273,7 @@ impl Runs {
         for (token, run) in self.tokens.iter().map(|(token, run)| (*token, *run)).collect::<Vec<_>>() {
             let why = Ending::Drained;
             if self.live(token).is_some_and(|(_, _, live)| live.is_ending() && !live.group_gone) {
-                // Its outcome stands, but its grace may be long.
+                // The run is already being stopped, but its grace may be too long.
                 self.actions.push(Action::Stop { token, grace_ms: grace_max_ms, why });
             } else {
                 self.stop(run, why, grace_max_ms);
@@ -288,13 +288,13 @@ impl Runs {
         }
     }
 
-    /// The leader has applied a run's end at this ledger index; 0: the store has it already.
+    /// The leader has closed the run at this index. 0 means that the database already has it.
     pub fn acknowledged(&mut self, now: Now, run: RunId, index: u64) {
         let Some(Held { phase: Phase::Ended { ended, closed_at }, .. }) = self.held.get_mut(&run) else { return };
         if closed_at.is_some() {
             return;
         }
-        // Of a run without output, nothing is kept for the store: the leader has all there is.
+        // A run without output need not be kept, because the leader has everything.
         let index = if ended.is_without_output() || mutation::is(Mutation::SpoolDeletedEarly) { 0 } else { index };
         *closed_at = Some(index);
         self.unreported -= 1;
@@ -303,7 +303,7 @@ impl Runs {
         self.forget_recorded(now);
     }
 
-    /// The store has every run that was closed at or below `index`.
+    /// The database has all runs that were closed up to `index`.
     pub(super) fn recorded(&mut self, now: Now, index: u64) {
         if index > self.recorded_up_to {
             self.recorded_up_to = index;
@@ -346,7 +346,7 @@ impl Live {
         self.waited.launch.ends_with_lease
     }
 
-    /// It has a process that was told to stop, or whose main part has ended.
+    /// The run has been told to stop, or its main process has ended.
     fn is_ending(&self) -> bool {
         self.process.is_some() && (self.ending.is_some() || self.exit.is_some())
     }

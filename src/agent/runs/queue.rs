@@ -1,25 +1,25 @@
-//! Waiting runs, in the order in which they start. A working directory that does not answer (a dead network file system) costs one slot:
-//! one start at a time tries it, and other runs that begin there stand aside until it answers.
+//! The queue of waiting runs, in the order of their starts. A working directory that does not respond, such as a dead network file system,
+//! uses only one slot: one start tries it, and other runs in this directory wait aside until it responds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Token;
 use crate::model::RunId;
 
-/// The BOOTTIME of the start, then the order of arrival.
+/// The start time (BOOTTIME), and the order of arrival.
 pub(super) type Place = (i64, u64, RunId);
 
 #[derive(Default)]
 pub(super) struct Queue {
     places: BTreeSet<Place>,
-    /// By the path of the directory. None is empty.
+    /// By directory. No entry is empty.
     silent: BTreeMap<String, Silent>,
 }
 
-/// A directory that does not answer.
+/// A directory that does not respond.
 #[derive(Default)]
 struct Silent {
-    /// The start that hangs there; none: the next run tries.
+    /// The start that is trying the directory. None if the next run should try.
     trial: Option<Token>,
     aside: BTreeSet<Place>,
 }
@@ -35,7 +35,7 @@ impl Queue {
         }
     }
 
-    /// Whoever starts next.
+    /// The next run to start.
     pub fn first(&self) -> Option<Place> {
         let next = self.silent.values().filter(|silent| silent.trial.is_none()).filter_map(|silent| silent.aside.first());
         next.chain(self.places.first()).min().copied()
@@ -49,7 +49,7 @@ impl Queue {
         self.places.iter().chain(self.silent.values().flat_map(|silent| &silent.aside)).map(|(_, _, run)| *run)
     }
 
-    /// Puts a run aside if another start hangs in its directory.
+    /// Moves a run aside if another start hangs in its directory. Returns whether it did.
     pub fn stands_aside(&mut self, place: Place, dir: Option<&str>) -> bool {
         let silent = dir.and_then(|dir| self.silent.get_mut(dir)).filter(|silent| silent.trial.is_some());
         let Some(silent) = silent else { return false };
@@ -58,20 +58,20 @@ impl Queue {
         true
     }
 
-    /// A run that begins in `dir` is being started.
+    /// Notes that a run in `dir` is starting.
     pub fn starts(&mut self, token: Token, dir: Option<&str>) {
         if let Some(silent) = dir.and_then(|dir| self.silent.get_mut(dir)) {
             silent.trial = Some(token);
         }
     }
 
-    /// A start hangs in `dir`. False: another one does too, and one is enough.
+    /// Notes that a start in `dir` hangs. Returns false if another one hangs there already, because one is enough.
     pub fn hangs(&mut self, token: Token, dir: &str) -> bool {
         let silent = self.silent.entry(dir.to_owned()).or_default();
         *silent.trial.get_or_insert(token) == token
     }
 
-    /// A start in `dir` is over; `has_answered`: not because it was given up.
+    /// Notes the end of a start in `dir`. `has_answered` is false if the start was given up.
     pub fn has_tried(&mut self, token: Token, dir: Option<&str>, has_answered: bool) {
         let Some(dir) = dir.filter(|_| !self.silent.is_empty()) else { return };
         if has_answered {

@@ -1,4 +1,4 @@
-//! The worker's sessions: how one ends, what is told when the next is opened, what grants do (PROTOCOL C).
+//! The sessions of a worker: ends them, prepares the next `OpenSession`, and handles grants (PROTOCOL C).
 
 use std::sync::Arc;
 
@@ -6,9 +6,9 @@ use super::{Action, Ended, Ending, Granted, Held, Now, Phase, Record, Runs};
 use crate::model::limits::SESSION_LEASE_MS;
 use crate::model::{ClusterId, Epoch, Origin, RunId, SessionId};
 use crate::mutation::{self, Mutation};
-use crate::rpc::wire::RunRef;
+use crate::rpc::wire::{Refusal, RunRef};
 
-/// What an `OpenSession` says of earlier lives and of what lives on.
+/// The data about earlier and running runs for an `OpenSession`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Claims {
     pub cluster: Option<ClusterId>,
@@ -22,7 +22,7 @@ pub struct Claims {
 }
 
 impl Runs {
-    /// Ends the session here, if one is open: unstarted runs are dropped, each with a tombstone, before anything else (PROTOCOL C1).
+    /// Ends the open session. Runs that have not started are dropped first, each with a tombstone (PROTOCOL C1).
     pub fn lapse(&mut self, now: Now) {
         self.previous = self.session.take().or(self.previous);
         self.permit_end_us = i64::MIN;
@@ -38,14 +38,14 @@ impl Runs {
         }
     }
 
-    /// The cluster was founded anew (PROTOCOL C7): what has not started is dropped. What runs, or has ended without surely being recorded,
-    /// is told to the new ledger, which numbers its entries from the beginning.
+    /// Joins a newer ledger (PROTOCOL C7). Drops runs that have not started. Tells the new ledger about running commands, and about ended
+    /// ones that may not be recorded. The indexes of the new ledger begin at 1 again.
     pub fn leave_ledger(&mut self, now: Now, newer: u64) {
         if newer <= self.ledger || mutation::is(Mutation::LedgerNotChecked) {
             return;
         }
         self.lapse(now);
-        (self.ledger, self.previous, self.term, self.connection) = (newer, None, 0, 0);
+        (self.ledger, self.previous, self.missed, self.term, self.connection) = (newer, None, None, 0, 0);
         self.holds_strangers = !self.held.is_empty();
         self.recorded_up_to = 0;
         self.closed.clear();
@@ -62,13 +62,30 @@ impl Runs {
         self.actions.push(Action::SessionOver);
     }
 
-    /// What the next session is told. Call it after `lapse`; it may be asked again until a session is open. `newest`: a session of this
-    /// worker's that a leader has spoken of, and whose answer never came (PROTOCOL C1).
-    pub fn claims(&self, newest: Option<SessionId>) -> Claims {
+    /// Handles a controller's refusal of a call. Returns true if it changes the next `OpenSession`, which can then follow immediately.
+    pub fn refused(&mut self, now: Now, refusal: &Refusal) -> bool {
+        match *refusal {
+            Refusal::NewerSession { newest } if self.missed < Some(newest) => self.missed = Some(newest),
+            Refusal::OtherLedger { ours: newer, .. } if newer > self.ledger => {
+                let ours = self.ledger;
+                log::warn!("the cluster has a new ledger ({newer}, previously {ours}). This worker joins it with its open runs");
+                self.leave_ledger(now, newer);
+            }
+            Refusal::OtherSession { given, .. } if self.session == Some(given) => {
+                log::warn!("session {given} has ended; registering again");
+                self.lapse(now);
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// The data for the next `OpenSession`. Call it after `lapse`. It can be called again until a session is open.
+    pub fn claims(&self) -> Claims {
         let mut claims = Claims {
             cluster: self.cluster,
             ledger: self.ledger,
-            previous: self.previous.max(newest),
+            previous: self.previous.max(self.missed),
             journal_is_whole: self.journal_is_whole,
             not_started: self.tombstones.revoked().map(|(run, epoch)| RunRef { run, epoch }).collect(),
             ..Claims::default()
@@ -93,10 +110,11 @@ impl Runs {
         claims
     }
 
-    /// A session is open, with its first grant.
+    /// A session was opened, with its first grant.
     pub fn opened(&mut self, now: Now, cluster: ClusterId, grant: &Granted) {
         let Granted { ledger, session, term, .. } = *grant;
         (self.cluster, self.ledger, self.session) = (Some(cluster), ledger, Some(session));
+        self.missed = None;
         self.holds_strangers = false;
         self.journal_is_whole = true;
         self.see_term(term);
@@ -105,14 +123,14 @@ impl Runs {
         self.granted(now, grant);
     }
 
-    /// The leader of a new term may use connections that are older than those of the one before.
+    /// Notes the term. Its leader may use older connections than the previous leader did.
     fn see_term(&mut self, term: u64) {
         if term > self.term {
             (self.term, self.connection) = (term, 0);
         }
     }
 
-    /// A controller that leads has granted time, counted from when the heartbeat was sent. A grant of a deposed leader is worth nothing.
+    /// Handles a grant. It counts from when the heartbeat was sent. Ignores grants from earlier terms.
     pub fn granted(&mut self, now: Now, grant: &Granted) {
         let Granted { ledger, session, term, permit_end_us, lease_end_us, recorded_up_to } = *grant;
         if ledger != self.ledger || term < self.term || self.session != Some(session) {
@@ -127,17 +145,17 @@ impl Runs {
         self.recorded(now, recorded_up_to);
     }
 
-    /// Takes over what an earlier life left behind: proof that a run did not start.
+    /// Restores a run that surely did not start before the restart.
     pub fn restore_not_started(&mut self, now: Now, run: RunId, epoch: Epoch) {
         self.bury(now, run, epoch);
     }
 
-    /// Takes over a run that may have been started in an earlier life, and has surely ended now.
+    /// Restores a run that may have started before the restart. It has surely ended now.
     pub fn restore_lost(&mut self, ended: Arc<Ended>) {
         self.enter_ended(ended);
     }
 
-    /// Takes over a run that ended in an earlier life. `closed_at` as in `Record::Acknowledged`.
+    /// Restores a run that ended before the restart. See `Record::Acknowledged` for `closed_at`.
     pub fn restore_ended(&mut self, ended: Arc<Ended>, closed_at: Option<u64>) {
         self.journal(Record::Ended(ended.clone()));
         self.hold_ended(ended.clone(), closed_at);
@@ -147,13 +165,13 @@ impl Runs {
         }
     }
 
-    /// Records of earlier lives may be missing, and with them runs that were started.
+    /// Notes that journal records may be missing, also those of runs that were started.
     pub fn restore_not_whole(&mut self) {
         self.journal_is_whole = false;
         self.journal(Record::NotWhole);
     }
 
-    /// What each journal file begins with: the session that is open, or the last one that was; and whether records may be missing.
+    /// The first records of each journal file: the open or last session, and whether records may be missing.
     pub fn head_records(&self) -> Vec<Record> {
         let session = self.session.or(self.previous);
         let session = self.cluster.zip(session).map(|(cluster, session)| Record::Session { cluster, ledger: self.ledger, session });

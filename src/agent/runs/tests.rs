@@ -1,4 +1,4 @@
-//! The table under a clock of the test's making: what it is told, what it asks for.
+//! Tests of the run table with a simulated clock.
 
 mod hanging;
 
@@ -12,7 +12,7 @@ use crate::rpc::wire::{Cancel, Order, Refusal, RunRef, Stage, StageResult};
 const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(7));
 const SESSION: SessionId = SessionId(40);
 const SECOND: i64 = 1_000_000;
-/// The wall clock's reading at BOOTTIME 0 of these tests.
+/// The wall-clock time at BOOTTIME 0 in these tests.
 const WALL_US: i64 = 1_790_000_000 * SECOND;
 
 fn run(n: u128) -> RunId {
@@ -35,7 +35,7 @@ fn stage(n: u128, epoch: Epoch, in_ms: i64) -> Stage {
     }
 }
 
-/// The same with another job.
+/// Changes the job of a stage.
 fn with_spec(stage: Stage, change: impl FnOnce(&mut JobSpec)) -> Stage {
     let mut spec = stage.spec.read().unwrap();
     change(&mut spec);
@@ -47,7 +47,7 @@ fn grant(session: SessionId, term: u64, ends_s: (i64, i64), recorded_up_to: u64)
     Granted { ledger: 0, session, term, permit_end_us, lease_end_us, recorded_up_to }
 }
 
-/// A table with a session whose permit holds until 5 s and whose lease holds until 15 s.
+/// A table with an open session. Its permit ends at 5 s, its lease at 15 s.
 fn table(slots: u32) -> Runs {
     let mut runs = Runs::new(Limits { slots, held_max: 1000 }, None, 0, None);
     runs.opened(at(0), CLUSTER, &grant(SESSION, 3, (5, 15), 0));
@@ -59,7 +59,7 @@ fn order<T>(body: T) -> Order<T> {
     Order { cluster: CLUSTER, ledger: 0, term: 3, session: SESSION, body }
 }
 
-/// The actions since the last call, in short.
+/// The actions since the last call, in short form.
 fn transcript(runs: &mut Runs) -> String {
     let n = |run: &RunId| run.0.as_u128();
     let actions = runs.take_actions();
@@ -108,7 +108,7 @@ fn captured() -> Captured {
     Captured { bytes: 3, inline: Some(vec![part]), ..Captured::default() }
 }
 
-/// Tells the table that run #token was started and has ended with `exit`.
+/// Starts run #`token`, and ends it with `exit`.
 fn live_and_die(runs: &mut Runs, now: Now, token: Token, exit: Exit) {
     runs.spawned(now, token, 100, 1, now.wall());
     runs.exited(now, token, exit, now.wall());
@@ -229,7 +229,7 @@ fn a_stage_is_answered_by_what_is_known_of_the_run() {
 }
 
 #[test]
-fn what_is_revoked_never_starts_and_the_tombstone_comes_before_the_answer() {
+fn a_revoked_run_never_starts_and_its_tombstone_is_written_before_the_answer() {
     let mut runs = table(1);
     let revoke = |runs: &mut Runs, n, epoch| runs.revoke(at(0), &[RunRef { run: run(n), epoch }])[0].not_started;
     accept(&mut runs, at(0), vec![stage(1, 2, 1000), stage(2, 1, 500)]);
@@ -331,6 +331,23 @@ fn a_spawn_that_came_too_late_waits_again_and_one_that_failed_ends_the_run() {
 }
 
 #[test]
+fn a_refusal_changes_the_next_request_for_a_session_only_if_it_is_news() {
+    let mut runs = table(1);
+    let mut is_news = |refusal: Refusal| [runs.refused(at(1), &refusal), runs.refused(at(1), &refusal)];
+    assert_eq!(is_news(Refusal::OtherSession { ours: None, given: SessionId(39) }), [false, false], "an earlier session");
+    assert_eq!(is_news(Refusal::OtherSession { ours: None, given: SESSION }), [true, false]);
+    assert_eq!(is_news(Refusal::NewerSession { newest: SessionId(50) }), [true, false]);
+    assert_eq!(is_news(Refusal::Busy { what: "it".into() }), [false, false]);
+    assert_eq!((runs.session(), runs.claims().previous), (None, Some(SessionId(50))));
+    let other_ledger = Refusal::OtherLedger { ours: 1, theirs: 0 };
+    assert_eq!([runs.refused(at(2), &other_ledger), runs.refused(at(2), &other_ledger)], [true, false]);
+    assert_eq!(runs.claims().previous, None, "the numbers of sessions begin again");
+    runs.opened(at(3), CLUSTER, &Granted { ledger: 1, ..grant(SessionId(3), 1, (20, 30), 0) });
+    runs.lapse(at(4));
+    assert_eq!((runs.claims().ledger, runs.claims().previous), (1, Some(SessionId(3))));
+}
+
+#[test]
 fn a_lapsed_lease_drops_what_has_not_started_first_and_the_next_session_adopts_what_runs() {
     let mut runs = table(2);
     accept(&mut runs, at(0), vec![stage(1, 1, 0), stage(2, 1, 0), stage(3, 4, 60_000)]);
@@ -340,7 +357,7 @@ fn a_lapsed_lease_drops_what_has_not_started_first_and_the_next_session_adopts_w
     runs.take_actions();
     runs.tick(at(15 * SECOND));
     assert_eq!(transcript(&mut runs), "journal revoked 3/4\nsession over");
-    let claims = runs.claims(None);
+    let claims = runs.claims();
     let of = |n, epoch| vec![RunRef { run: run(n), epoch }];
     let expected = Claims {
         cluster: Some(CLUSTER),
@@ -357,7 +374,7 @@ fn a_lapsed_lease_drops_what_has_not_started_first_and_the_next_session_adopts_w
     assert_eq!(transcript(&mut runs), "", "a grant for the session that is over");
     runs.opened(at(16 * SECOND), CLUSTER, &grant(SessionId(90), 4, (20, 30), 0));
     assert_eq!(transcript(&mut runs), "journal session 90\nlease 20 30");
-    assert!(runs.claims(None).not_started.is_empty(), "told");
+    assert!(runs.claims().not_started.is_empty(), "told");
     accept(&mut runs, at(16 * SECOND), vec![stage(3, 5, 0)]);
     runs.exited(at(1), 1, Exit::Signal(9), UnixMs(20));
     runs.captured(1, captured());
@@ -379,7 +396,7 @@ fn a_run_that_may_be_tried_again_elsewhere_ends_with_the_lease_and_is_lost_howev
         runs.spawned(at(0), token, 100, 1, UnixMs(0));
     }
     runs.take_actions();
-    // This process was held up, and the guardian, which has a clock of its own, was quicker.
+    // This process was paused, so the guardian noticed the end of the lease first.
     runs.exited(at(15 * SECOND), 2, Exit::Signal(15), UnixMs(1));
     runs.captured(2, captured());
     runs.group_gone(at(15 * SECOND), 2);

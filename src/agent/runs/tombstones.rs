@@ -1,23 +1,22 @@
-//! What is remembered of runs that are no longer held, so that a late order about them is answered truthfully (PROTOCOL E4).
+//! Remembers runs that are no longer in the table, so that late orders for them get the right reply (PROTOCOL E4).
 //!
-//! Bounded: the oldest go when they are older than `TOMBSTONE_KEPT_US` or more than `TOMBSTONES_MAX`. A stage that comes even later was
-//! sent by a leader that had learned the run's end minutes before, or over a connection that has been replaced since; orders over such a
-//! connection are refused altogether (`Runs::check`).
+//! Limited to `TOMBSTONES_MAX` entries and to an age of `TOMBSTONE_KEPT_US`. A later order can only come from a leader that learned of the
+//! run's end minutes earlier, or over a replaced connection, whose orders are refused anyway (`Runs::check`).
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::model::{Epoch, RunId};
 
-/// Tombstones, at most (about 30 MB).
+/// Maximum number of tombstones (about 30 MB).
 const TOMBSTONES_MAX: usize = 262_144;
-/// How long a tombstone is kept: many times a session's lease.
+/// How long a tombstone is kept. Much longer than a lease.
 const TOMBSTONE_KEPT_US: i64 = 600_000_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Grave {
-    /// It did not start under this or an earlier epoch.
+    /// The run has not started under this or an earlier epoch.
     Revoked,
-    /// It ended here, and the store has it.
+    /// The run ended here, and the database has it.
     Finished,
 }
 
@@ -44,12 +43,13 @@ impl Tombstones {
         self.by_age.push_back((now_us, run));
     }
 
-    /// A later epoch of the run was accepted.
+    /// Removes a tombstone, because a later epoch of the run was accepted.
     pub(super) fn remove(&mut self, run: RunId) {
         self.by_run.remove(&run);
     }
 
-    /// Drops what is too old or too much. Call it only while a session is open: until then the proofs have not been told.
+    /// Removes old tombstones and those beyond the limit. Must be called only while a session is open, because the next `OpenSession` needs
+    /// them as proofs.
     pub(super) fn prune(&mut self, now_us: i64) {
         while let Some((since_us, run)) = self.by_age.front().copied() {
             if self.by_age.len() <= TOMBSTONES_MAX && now_us - since_us < TOMBSTONE_KEPT_US {
@@ -62,7 +62,7 @@ impl Tombstones {
         }
     }
 
-    /// A session was opened, and the proofs of the earlier ones were told with it.
+    /// Removes the proofs that the last `OpenSession` has delivered.
     pub(super) fn forget_revoked(&mut self) {
         self.by_run.retain(|_, tombstone| tombstone.grave == Grave::Finished);
         let by_run = &self.by_run;

@@ -1,4 +1,4 @@
-//! The words of the run table: what it is told, what it asks for, and what the journal keeps of it.
+//! The types of the run table: events, actions and journal records.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{ClusterId, Epoch, JobSpec, Origin, Outcome, OutputPart, Reason, RunId, RunState, SessionId, UnixMs};
 
-/// One instant as both clocks of this machine show it, in microseconds: BOOTTIME to measure, the wall to tell people.
+/// The current time on both clocks of this machine, in microseconds: BOOTTIME for measuring, wall clock for people.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Now {
     pub boot_us: i64,
@@ -14,13 +14,13 @@ pub struct Now {
 }
 
 impl Now {
-    /// The wall clock, in milliseconds.
+    /// The wall-clock time in milliseconds.
     pub fn wall(self) -> UnixMs {
         UnixMs(self.wall_us.div_euclid(1000))
     }
 }
 
-/// Names one spawn at the guardian: never used twice in one life of the agent.
+/// Identifies a start at the guardian. Never used twice by the same agent process.
 pub type Token = u64;
 
 /// Everything that is needed to start a run.
@@ -28,20 +28,20 @@ pub type Token = u64;
 pub struct Launch {
     pub run: RunId,
     pub origin: Arc<Origin>,
-    /// The job as it runs.
+    /// The job in the revision that runs.
     pub spec: Arc<JobSpec>,
-    /// The guardian stops it when the session's lease is over: another worker gets a new attempt then (PROTOCOL C5, D2).
+    /// The guardian stops the run when the session's lease lapses, because another worker then gets a new attempt (PROTOCOL C5, D2).
     pub ends_with_lease: bool,
 }
 
 impl std::fmt::Debug for Launch {
-    /// Without the job, which may have secrets in its environment.
+    /// Omits the job, because its environment may have secrets.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Launch").field("run", &self.run).field("origin", &self.origin).finish_non_exhaustive()
     }
 }
 
-/// A grant of a leader, in this machine's BOOTTIME.
+/// A grant of a leader, converted to BOOTTIME.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Granted {
     pub ledger: u64,
@@ -59,60 +59,60 @@ pub enum Exit {
     Signal(i32),
 }
 
-/// Why a spawn did not come to a process.
+/// The reason why a start failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SpawnFailure {
-    /// Permit or deadline were over when the guardian looked: nothing was started.
+    /// The permit or the deadline had passed at the guardian. The command was not started.
     TooLate,
-    /// It hung, and was given up: nothing was started. Its slot is free when its process is gone.
+    /// The start hung and was given up. The command was not started. The slot is free when the process is gone.
     GivenUp,
-    /// The system refused; the text is for people.
+    /// The system refused, with a message for people.
     Failed(String),
 }
 
-/// A start that does not get to its command.
+/// A start that hangs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Hang {
-    /// Its working directory does not answer; else its program can't be loaded.
+    /// True if the working directory does not respond. False if the program can't be loaded.
     pub is_in_working_dir: bool,
     pub since: Now,
 }
 
 impl Hang {
-    /// Where it hangs, and since when; for people.
+    /// Describes where the start hangs, and since when.
     pub fn text(&self, spec: &JobSpec) -> String {
         let since = self.since.wall();
         match &spec.working_dir {
-            Some(dir) if self.is_in_working_dir => format!("its working directory `{dir}` has not answered since {since}"),
-            None if self.is_in_working_dir => format!("the home of its user has not answered since {since}"),
+            Some(dir) if self.is_in_working_dir => format!("its working directory `{dir}` has not responded since {since}"),
+            None if self.is_in_working_dir => format!("the home directory of its user has not responded since {since}"),
             _ => format!("its program has not been loaded since {since}"),
         }
     }
 }
 
-/// What is left of a run's output when both of its pipes are closed.
+/// The stored output of a run, after both pipes are closed.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Captured {
-    /// Bytes that the command wrote.
+    /// How many bytes the command has written.
     pub bytes: u64,
     /// Not all of them were kept.
     pub is_truncated: bool,
-    /// All that was kept, if it is small; else it is in the run's spool file.
+    /// All kept output, if it is small. Otherwise it is in the spool file.
     pub inline: Option<Vec<OutputPart>>,
-    /// Bytes of the spool file.
+    /// The size of the spool file.
     pub spooled_bytes: u64,
-    /// Why output was lost, if it was by more than its limit.
+    /// The reason why output was lost, other than its limit.
     pub error: Option<String>,
 }
 
-/// An end that was asked for while the command ran.
+/// The reason why a running command was stopped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ending {
     TimedOut,
     Cancelled(Reason),
-    /// The worker is stopped, and has given the run its time.
+    /// The worker is stopping, and the run's time to finish has passed.
     Drained,
-    /// The lease ran out, and the run may not outlive it: a new attempt may have begun elsewhere (PROTOCOL D2).
+    /// The lease has lapsed, and another worker may have started a new attempt (PROTOCOL D2).
     LeaseOver,
 }
 
@@ -126,96 +126,96 @@ impl Ending {
         }
     }
 
-    /// What state and reason don't say of a run that was ended.
+    /// An explanation, if state and reason of the run are not enough.
     pub(super) fn error(self) -> Option<String> {
-        (self == Ending::Drained).then(|| "the worker was stopped while the command ran".to_owned())
+        (self == Ending::Drained).then(|| "the worker was stopped while the command was running".to_owned())
     }
 }
 
-/// A run that has ended: what its report says, and what stays here until the store has it.
+/// A run that has ended: the data for its report, and the data to keep until the database has it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Ended {
     pub run: RunId,
     pub epoch: Epoch,
     pub origin: Arc<Origin>,
     pub outcome: Outcome,
-    /// All of the output that was kept, if it is small; else none: it is in the spool.
+    /// All kept output, if it is small. None if it is in the spool.
     pub output: Option<Vec<OutputPart>>,
-    /// Bytes of the spool file, 0 if there is none.
+    /// The size of the spool file. 0 if there is none.
     pub spooled_bytes: u64,
 }
 
 impl Ended {
-    /// Whether its output has been told in full with its report, as there was none.
+    /// Whether the report was complete because there was no output.
     pub fn is_without_output(&self) -> bool {
         self.output.as_ref().is_some_and(Vec::is_empty)
     }
 
-    /// Bytes of output that are held in memory and in the journal.
+    /// How much output is in memory and in the journal.
     pub fn inline_bytes(&self) -> u64 {
         self.output.iter().flatten().map(|part| part.bytes.len() as u64).sum()
     }
 }
 
-/// One line of the journal. The order of the variants is part of the format.
+/// A record of the journal. The order of the variants is part of the format.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Record {
-    /// A session was opened: proofs about what earlier ones did not start have been delivered. Repeated at the head of each file.
+    /// A session was opened, so the proofs about earlier sessions are delivered. Repeated at the beginning of each file.
     Session { cluster: ClusterId, ledger: u64, session: SessionId },
-    /// A stage was taken.
+    /// A stage was accepted.
     Accepted { run: RunId, epoch: Epoch, origin: Arc<Origin> },
-    /// Written before the spawn: from here on the run may have started (PROTOCOL E1).
+    /// Written before the start. From now on, the run may have started (PROTOCOL E1).
     Starting { run: RunId },
-    /// Its process lives. The start time in clock ticks tells it from a later process with the same number.
+    /// The process is running. Its start time in clock ticks distinguishes it from a later process with the same pid.
     Started { run: RunId, pid: u32, start_time_ticks: u64, at: UnixMs },
-    /// The guardian refused to spawn: the run waits again.
+    /// The guardian did not start the run, so it waits again.
     NotStarted { run: RunId },
-    /// It has ended; also all that is known of it.
+    /// The run has ended, with its outcome.
     Ended(Arc<Ended>),
-    /// It did not start under this epoch and will not; written before that is acknowledged (PROTOCOL E1).
+    /// The run has not started under this epoch, and never will. Written before the acknowledgement (PROTOCOL E1).
     Revoked { run: RunId, epoch: Epoch },
-    /// The leader has its end, applied at this ledger index; 0: nothing of it needs to be kept here any more.
+    /// The leader has closed the run at this index. 0 means that nothing of it needs to be kept.
     Acknowledged { run: RunId, closed_at: u64 },
-    /// The store has every run that was closed at or below this ledger index.
+    /// The database has all runs that were closed up to this index.
     RecordedUpTo { index: u64 },
-    /// The machine was started anew, and records from before that may be missing (PROTOCOL E1): so it is until the next session, however
-    /// often the process is started until then.
+    /// The machine was rebooted, and earlier records may be missing (PROTOCOL E1). Valid until the next session, even if the process
+    /// restarts before that.
     NotWhole,
 }
 
-/// What the table asks of its driver, in this order: all journal records first, written, then the others.
+/// The actions for the driver, in this order. It first writes all journal records, and then carries out the others.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Action {
     Journal(Record),
     Spawn {
         token: Token,
         launch: Arc<Launch>,
-        /// The guardian refuses at this BOOTTIME or later.
+        /// From this BOOTTIME on, the guardian refuses the start.
         not_after_us: i64,
-        /// How long after its instant the start is asked for.
+        /// The delay between the instant and this request.
         late_us: i64,
     },
-    /// SIGTERM, the grace, SIGKILL.
+    /// Send SIGTERM, and SIGKILL after the grace.
     Stop {
         token: Token,
         grace_ms: u64,
         why: Ending,
     },
-    /// The start does not get to its command. It keeps its slot.
+    /// The start hangs. It keeps its slot.
     ReportHang {
         token: Token,
         epoch: Epoch,
         hang: Hang,
     },
-    /// Another start hangs in the same directory: this one is to wait.
+    /// Another start hangs in the same directory, so this one must wait.
     GiveUp {
         token: Token,
     },
-    /// The spawn came to nothing and its output is of no interest.
+    /// The run did not start, so its output is not needed.
     DiscardOutput {
         token: Token,
     },
-    /// The processes are gone and something else holds the pipes: stop reading, what was read is the output.
+    /// The processes are gone, but something else still holds the pipes. Stop reading, and keep what was read.
     CloseOutput {
         token: Token,
     },
@@ -225,17 +225,17 @@ pub enum Action {
         at: UnixMs,
     },
     ReportEnded(Arc<Ended>),
-    /// It ended in an earlier life.
+    /// The run ended before the restart of the agent.
     ReportAgain(Arc<Ended>),
-    /// The store has it: its spool file may go.
+    /// The database has the run, so its spool file can be deleted.
     Forget(Arc<Ended>),
-    /// The guardian's fence moves.
+    /// Send the new permit and lease to the guardian.
     SetLease {
         permit_end_us: i64,
         lease_end_us: i64,
     },
-    /// An order has named a term of which no grant has come: ask for one at once.
+    /// An order has named a new term without a grant. Ask for a grant immediately.
     AskForGrant,
-    /// The session is over; a new one must be opened.
+    /// The session is closed. Open a new one.
     SessionOver,
 }

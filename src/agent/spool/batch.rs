@@ -1,19 +1,19 @@
-//! A batch of output: consecutive bytes with their streams, in memory as it is collected, on disk as one checksummed piece.
+//! A batch of output: consecutive bytes with their streams. In memory while it grows, and on disk as one block with a checksum.
 
 use std::io;
 
 use crate::model::{OutputPart, Stream};
 
-/// Bytes of output that a batch collects before it is written.
+/// The size at which a batch is written.
 pub const BATCH_BYTES: usize = 64 * 1024;
-/// Changes of stream that a batch collects before it is written.
+/// The number of stream changes at which a batch is written.
 const BATCH_SEGMENTS_MAX: usize = 8 * 1024;
-/// Checksum, bytes of the body, bytes of output in it, offset.
+/// Checksum, size of the body, size of its output, offset.
 pub(super) const HEADER_BYTES: usize = 4 + 4 + 4 + 8;
-/// No batch has a longer body: the last read may go beyond `BATCH_BYTES` by as much again, and a segment costs at most 4 bytes.
+/// The maximum size of a body: the last read can add another `BATCH_BYTES`, and each segment adds up to 4 bytes.
 pub(super) const BODY_BYTES_MAX: usize = 2 * BATCH_BYTES + 4 * (BATCH_SEGMENTS_MAX + 1);
 
-/// Consecutive bytes of output and the streams they came from.
+/// Consecutive output with its streams.
 #[derive(Debug, Default, Clone)]
 pub struct Batch {
     pub offset: u64,
@@ -21,7 +21,7 @@ pub struct Batch {
     data: Vec<u8>,
 }
 
-/// What stands before a batch on disk.
+/// The header of a batch on disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct BatchHeader {
     checksum: u32,
@@ -51,7 +51,7 @@ impl Batch {
         self.data.len() >= BATCH_BYTES || self.segments.len() >= BATCH_SEGMENTS_MAX
     }
 
-    /// Adds bytes, at most `BATCH_BYTES` at a time.
+    /// Adds up to `BATCH_BYTES` bytes.
     pub fn push(&mut self, stream: Stream, bytes: &[u8]) {
         match self.segments.last_mut() {
             Some((last, length)) if *last == stream => *length += bytes.len() as u32,
@@ -60,7 +60,7 @@ impl Batch {
         self.data.extend_from_slice(bytes);
     }
 
-    /// Empties the batch to go on at its end; its memory stays.
+    /// Empties the batch, which then begins at its old end. Keeps its memory.
     pub fn restart(&mut self) {
         self.offset = self.end();
         self.segments.clear();
@@ -77,7 +77,7 @@ impl Batch {
         })
     }
 
-    /// Header and body, for the disk.
+    /// Header and body for the disk.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = vec![0; HEADER_BYTES];
         bytes.reserve(self.data.len() + 4 * self.segments.len());
@@ -99,7 +99,7 @@ impl Batch {
         bytes
     }
 
-    /// Reads what `encode` wrote.
+    /// Reads a body that `encode` has written.
     pub(super) fn decode(header: BatchHeader, bytes: &[u8]) -> io::Result<Batch> {
         let damaged = || io::Error::new(io::ErrorKind::InvalidData, "a piece of spooled output is damaged");
         if crc32fast::hash(&bytes[4..]) != header.checksum {
@@ -131,7 +131,7 @@ impl Batch {
 }
 
 impl BatchHeader {
-    /// None: no batch can begin like this.
+    /// None if this is not the header of a batch.
     pub(super) fn decode(bytes: &[u8; HEADER_BYTES]) -> Option<BatchHeader> {
         let number = |at: usize| u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
         let header = BatchHeader {
@@ -148,7 +148,7 @@ impl BatchHeader {
     }
 }
 
-/// Appends bytes to a page, joined to its last part where they continue it.
+/// Appends bytes to a page. Extends its last part if they continue it.
 pub fn append_part(parts: &mut Vec<OutputPart>, offset: u64, stream: Stream, bytes: &[u8]) {
     match parts.last_mut() {
         Some(last) if last.stream == stream && last.end() == offset => last.bytes.extend_from_slice(bytes),

@@ -1,11 +1,13 @@
-//! The spool file of one run: the first half of what its output may keep, and a ring for the second.
+//! The spool file of one run. It has a fixed part for the beginning of the output, and a ring for its end.
 //!
 //! ```text
 //! header │ head: batches from offset 0, until they hold head_max │ tail A: batches, until they hold tail_max │ tail B: likewise
 //! ```
-//! The tails take turns: when one is full, the other is begun anew. So both together always hold the last `tail_max` bytes, and the file
-//! has at most `head_max` + 2 · `tail_max` bytes of output. What is kept is said by offsets alone ([`Keep`]); the file may hold more.
-//! What is left of an earlier turn behind a tail's last batch doesn't continue its offsets, which is how it is known.
+//!
+//! When one tail is full, the other is overwritten. So both together always have the last `tail_max` bytes, and the file has at most
+//! `head_max` + 2 · `tail_max` bytes of output. The file may have more than is kept: only the offsets count ([`Keep`]).
+//!
+//! Old batches after the last batch of a tail don't continue its offsets, so readers recognize them.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -22,7 +24,7 @@ const HEADER_BYTES: usize = 64;
 const HEAD: usize = 0;
 const REGIONS: usize = 3;
 
-/// Which bytes of a run's output are kept: the first `head_max` and the last `tail_max`.
+/// The part of a run's output that is kept: the first `head_max` and the last `tail_max` bytes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Keep {
     pub head_max: u64,
@@ -30,12 +32,12 @@ pub struct Keep {
 }
 
 impl Keep {
-    /// Half head, half tail.
+    /// Half for the beginning, half for the end.
     pub fn half_and_half(bytes_max: u64) -> Keep {
         Keep { head_max: bytes_max - bytes_max / 2, tail_max: bytes_max / 2 }
     }
 
-    /// The first kept offset at or behind `offset`, of `total` bytes.
+    /// The first kept offset from `offset` on, if there are `total` bytes.
     pub fn next(&self, offset: u64, total: u64) -> u64 {
         if offset < self.head_max { offset } else { offset.max(self.head_max).max(total.saturating_sub(self.tail_max)) }
     }
@@ -56,9 +58,9 @@ pub struct SpoolFile {
 #[derive(Default)]
 struct Region {
     start: u64,
-    /// Where the next batch goes.
+    /// The position of the next batch.
     end: u64,
-    /// The most it has ever held.
+    /// The largest size so far.
     high_water: u64,
     output_bytes: u64,
     batches: Vec<BatchAt>,
@@ -92,7 +94,7 @@ impl SpoolFile {
     }
 
     fn new(file: File, keep: Keep) -> SpoolFile {
-        // Twice the output, as a stream may change with every byte, and what the last batch adds to a full region.
+        // Each byte can change the stream, which doubles the size. The last batch can exceed the region.
         let room = |bytes: u64| 2 * (bytes + 2 * batch::BODY_BYTES_MAX as u64) + bytes / 128;
         let starts = [
             HEADER_BYTES as u64,
@@ -103,12 +105,12 @@ impl SpoolFile {
         SpoolFile { file, keep, regions, current: HEAD }
     }
 
-    /// Opens a file to read from it.
+    /// Opens a file for reading.
     pub fn open(path: &Path, run: RunId) -> io::Result<SpoolFile> {
         SpoolFile::open_checked(File::open(path)?, path, run, false)
     }
 
-    /// Opens a file whose writer may have been killed: reads every batch, and makes an end where a crash has torn one.
+    /// Opens a file after a crash. Reads every batch, and cuts off an incomplete one.
     pub fn recover(path: &Path, run: RunId) -> io::Result<SpoolFile> {
         SpoolFile::open_checked(OpenOptions::new().read(true).write(true).open(path)?, path, run, true)
     }
@@ -135,7 +137,7 @@ impl SpoolFile {
         Ok(spool)
     }
 
-    /// Finds the batches of a region: from its start, as long as each continues the one before.
+    /// Finds the batches of a region: from its start, as long as each continues the previous one.
     fn scan(&mut self, region: usize, is_verified: bool) -> io::Result<()> {
         let limit = self.regions.get(region + 1).map_or(u64::MAX, |next| next.start);
         let length = self.file.metadata()?.len();
@@ -166,12 +168,12 @@ impl SpoolFile {
         }
     }
 
-    /// Writes a batch that will be written again when it is longer.
+    /// Writes a batch that is still growing. The next write replaces it.
     pub fn write_open(&mut self, batch: &Batch) -> io::Result<()> {
         self.put(&batch.encode()).map(|_| ())
     }
 
-    /// Writes a batch for good.
+    /// Writes a complete batch.
     pub fn write(&mut self, batch: &Batch) -> io::Result<()> {
         let bytes = batch.encode();
         let position = self.put(&bytes)?;
@@ -184,19 +186,19 @@ impl SpoolFile {
         Ok(())
     }
 
-    /// Writes bytes where the next batch goes, and says where that was.
+    /// Writes bytes at the position of the next batch. Returns that position.
     fn put(&mut self, bytes: &[u8]) -> io::Result<u64> {
         let position = self.place();
         let region = &mut self.regions[self.current];
         region.high_water = region.high_water.max(position + bytes.len() as u64);
         self.file.write_all_at(bytes, position).inspect_err(|_| {
-            // Readers end here; what can't be written at all can't be read either.
+            // Marks the end for readers. If this fails, too, the file can't be read there anyway.
             let _ = self.file.write_all_at(&[0; batch::HEADER_BYTES], position);
         })?;
         Ok(position)
     }
 
-    /// Where the next batch goes; a full region is followed by the other tail, which forgets what it had.
+    /// The position of the next batch. If a region is full, empties the other tail and uses it.
     fn place(&mut self) -> u64 {
         let full = if self.current == HEAD { self.keep.head_max } else { self.keep.tail_max };
         if self.regions[self.current].output_bytes >= full && !self.regions[self.current].batches.is_empty() {
@@ -208,12 +210,12 @@ impl SpoolFile {
         self.regions[self.current].end
     }
 
-    /// Bytes on disk.
+    /// The size on disk.
     pub fn disk_bytes(&self) -> u64 {
         HEADER_BYTES as u64 + self.regions.iter().map(|region| region.high_water - region.start).sum::<u64>()
     }
 
-    /// The offset behind the last byte that was written.
+    /// The end offset of the written output.
     pub fn end(&self) -> u64 {
         self.regions.iter().filter_map(|region| region.batches.last()).map(BatchAt::output_end).max().unwrap_or(0)
     }
@@ -222,7 +224,8 @@ impl SpoolFile {
         self.keep
     }
 
-    /// Appends to `parts` what is kept of `total` bytes from `from` on, up to `bytes_max` bytes, and returns the offset to go on from.
+    /// Appends the kept output from `from` on to `parts`, up to `bytes_max` bytes. Returns the offset to continue from. `total` is the size
+    /// of the whole output.
     pub fn read(&self, parts: &mut Vec<OutputPart>, from: u64, total: u64, bytes_max: u64) -> io::Result<u64> {
         let mut batches: Vec<&BatchAt> =
             self.regions.iter().flat_map(|region| &region.batches).filter(|batch| batch.output_end() > from).collect();
@@ -256,13 +259,13 @@ impl Region {
     }
 }
 
-/// Collects a page from batches in order of offset.
+/// Builds a page from batches in the order of offsets.
 pub struct PageReader {
     pub keep: Keep,
     pub total: u64,
-    /// The next offset wanted; it is kept.
+    /// The next offset to read. It is a kept one.
     pub next: u64,
-    /// Bytes that the page may still take.
+    /// The remaining space in the page.
     pub left: u64,
 }
 
@@ -270,7 +273,7 @@ impl PageReader {
     pub fn take(&mut self, parts: &mut Vec<OutputPart>, batch: &Batch) {
         for (offset, stream, bytes) in batch.segments() {
             let end = offset + bytes.len() as u64;
-            // A segment can lie on both sides of what was dropped.
+            // A segment can begin before and end after the dropped output.
             while self.left > 0 && self.next < end {
                 let start = self.next.max(offset);
                 let is_head = start < self.keep.head_max;

@@ -1,5 +1,6 @@
-//! Output that is too large to travel in a report, in one file a run, until the store has it (PROTOCOL E4). The folder as a whole is
-//! bounded: beyond the limit output is lost, with the run's error saying so, and the worker takes no new work from well below it (B10).
+//! The spool: output that is too large for a report. Each run has a file until the database has its output (PROTOCOL E4). The size of the
+//! folder is limited. Above the limit, output is lost, and the error of the run says so. The worker stops accepting runs well before that
+//! (B10).
 
 mod batch;
 mod file;
@@ -18,15 +19,15 @@ pub use file::{Keep, PageReader, SpoolFile};
 
 use crate::model::RunId;
 
-/// New work is declined when so many hundredths of the limit are used: the rest is for what already runs.
+/// From this fill level, the worker declines new runs. The rest is for running ones.
 const DECLINE_PERCENT: u64 = 80;
-/// And taken again below so many.
+/// Below this fill level, it accepts runs again.
 const ACCEPT_PERCENT: u64 = 70;
 
 pub struct Spool {
     dir: PathBuf,
     bytes_max: u64,
-    /// Bytes of all files, and of small outputs that memory and journal hold.
+    /// The size of all files, and of small outputs in memory and in the journal.
     used: u64,
     inline: u64,
     inline_bytes_max: u64,
@@ -34,9 +35,9 @@ pub struct Spool {
 }
 
 impl Spool {
-    /// The spool in `dir`, which is made if it doesn't exist.
+    /// Opens the spool in `dir`, and creates it if necessary.
     pub fn open(dir: PathBuf, bytes_max: u64, inline_bytes_max: u64) -> Result<Spool> {
-        // What commands print is nobody else's business.
+        // Other users must not read the output of commands.
         let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir);
         made.with_context(|| format!("can't create {}", dir.display()))?;
         Ok(Spool { dir, bytes_max, used: 0, inline: 0, inline_bytes_max, is_declining: false })
@@ -46,7 +47,7 @@ impl Spool {
         path(&self.dir, run)
     }
 
-    /// Removes files of runs that are not in `wanted`; says how many.
+    /// Removes the files of runs that are not in `wanted`. Returns their number.
     pub fn remove_orphans(&self, wanted: &BTreeSet<RunId>) -> Result<usize> {
         let mut removed = 0;
         for entry in fs::read_dir(&self.dir).with_context(|| format!("can't read {}", self.dir.display()))? {
@@ -60,7 +61,7 @@ impl Spool {
         Ok(removed)
     }
 
-    /// Makes the file of a run.
+    /// Creates the file for a run.
     pub fn create(&mut self, run: RunId, keep: Keep) -> io::Result<SpoolFile> {
         self.check_room()?;
         let file = SpoolFile::create(&self.path(run), run, keep)?;
@@ -68,7 +69,7 @@ impl Spool {
         Ok(file)
     }
 
-    /// Lets `write` add to a file, if there is room, and counts what it added.
+    /// Calls `write` to extend a file, if there is space. Counts the additional size.
     pub fn write(&mut self, file: &mut SpoolFile, write: impl FnOnce(&mut SpoolFile) -> io::Result<()>) -> io::Result<()> {
         self.check_room()?;
         let before = file.disk_bytes();
@@ -81,24 +82,24 @@ impl Spool {
         if self.used >= self.bytes_max {
             return Err(io::Error::new(
                 io::ErrorKind::StorageFull,
-                format!("the worker's spool has reached its limit of {} bytes", self.bytes_max),
+                format!("the spool of the worker has reached its limit of {} bytes", self.bytes_max),
             ));
         }
         Ok(())
     }
 
-    /// Whether small outputs may still be held in memory.
+    /// Whether there is room for more small outputs in memory.
     pub fn has_inline_room(&self, bytes: u64) -> bool {
         self.inline + bytes <= self.inline_bytes_max
     }
 
-    /// Counts what an ended run holds; its file was counted as it was written.
+    /// Counts the output in memory of a run that has ended. Its file is counted already.
     pub fn hold_inline(&mut self, bytes: u64) {
         self.inline += bytes;
         self.used += bytes;
     }
 
-    /// Counts a file of an earlier life.
+    /// Counts a file from before the restart.
     pub fn hold_file(&mut self, bytes: u64) {
         self.used += bytes;
     }
@@ -108,7 +109,7 @@ impl Spool {
         self.used = self.used.saturating_sub(bytes);
     }
 
-    /// Removes a run's file of so many bytes.
+    /// Removes the file of a run. `bytes` is its size.
     pub fn remove(&mut self, run: RunId, bytes: u64) {
         self.used = self.used.saturating_sub(bytes);
         let path = self.path(run);
@@ -119,15 +120,16 @@ impl Spool {
         }
     }
 
-    /// Why no new work is taken, if so.
+    /// The reason why the worker declines new runs, if it does.
     pub fn trouble(&mut self) -> Option<String> {
         let percent = if self.is_declining { ACCEPT_PERCENT } else { DECLINE_PERCENT };
         self.is_declining = self.used >= self.bytes_max / 100 * percent;
-        self.is_declining.then(|| format!("the spool holds {} of {} bytes of output that is not recorded yet", self.used, self.bytes_max))
+        self.is_declining
+            .then(|| format!("its spool is almost full: {} of {} bytes of output wait for the database", self.used, self.bytes_max))
     }
 }
 
-/// The spool file of a run in the spool folder `dir`.
+/// The path of a run's spool file in the folder `dir`.
 pub fn path(dir: &Path, run: RunId) -> PathBuf {
     dir.join(format!("{run}.out"))
 }

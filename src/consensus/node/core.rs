@@ -1,4 +1,4 @@
-//! The node: what it knows, and its turn.
+//! The state of a node, and its turn.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,13 +20,13 @@ use crate::consensus::storage::{self, Disk, Identity, Image, Mark, Recovered, St
 use crate::model::NodeId;
 use crate::mutation::{self, Mutation};
 
-/// What the context of a normal entry says about its data. An empty entry without one is what raft itself writes on winning an election.
+/// The context of an entry with a command. When raft wins an election, it writes an empty entry without context.
 pub(super) const TAG_COMMAND: &[u8] = b"c";
 pub(super) const TAG_BIND: &[u8] = b"b";
-/// Turns of the Ready loop before the inbox is looked at again.
+/// How often the Ready loop repeats before it checks the inbox again.
 pub(super) const READY_ROUNDS_MAX: usize = 16;
 
-/// A change of the membership on its way.
+/// A change of members in progress.
 pub(super) struct PendingChange {
     pub token: Token,
     pub index: u64,
@@ -34,25 +34,25 @@ pub(super) struct PendingChange {
     pub deadline_ms: u64,
 }
 
-/// A hand-over of leadership on its way.
+/// A transfer of leadership in progress.
 pub(super) struct PendingTransfer {
     pub token: Token,
     pub deadline_ms: u64,
 }
 
-/// What became of a proposal, or of a change of the members.
+/// The result of a proposal, or of a change of members.
 pub(super) enum Settled<O> {
     Proposal(Token, Result<Applied<O>, ProposeError>),
     Change(Token, Result<(), RequestError>),
 }
 
-/// One member of the group. See the module for what it leaves to its driver.
+/// A member of the group. The module's comment says what the driver does.
 pub struct Core<S: StateMachine, D: Disk> {
     pub(super) config: NodeConfig,
     pub(super) raw: RawNode<Store<D>>,
     pub(super) machine: S,
     pub(super) membership: Membership,
-    /// The last entry that the state machine has seen.
+    /// The last applied entry.
     pub(super) applied: Mark,
     pub(super) proposals: Proposals,
     pub(super) reads: Reads,
@@ -62,23 +62,23 @@ pub struct Core<S: StateMachine, D: Disk> {
     pub(super) election: Election,
     pub(super) now_ms: u64,
     next_tick_ms: u64,
-    /// When each peer was last heard from.
+    /// When each peer was last heard.
     pub(super) heard_ms: BTreeMap<NodeId, u64>,
-    /// The directory from which each member was last heard (PROTOCOL G1).
+    /// The directory in which each member was last seen (PROTOCOL G1).
     pub(super) stores: BTreeMap<NodeId, Uuid>,
-    /// Members whose directory this leader has proposed to bind, in which term.
+    /// The term, and the members whose binding to a directory this leader has proposed in it.
     pub(super) bound: (u64, BTreeSet<NodeId>),
-    /// Who was told since the last tick that it is known under another directory.
+    /// Peers that were told since the last tick that they have the wrong directory.
     refused: BTreeSet<NodeId>,
     pub(super) status: Status,
-    /// Outcomes of this turn; given out once readers can see the state that they belong to.
+    /// The outcomes of this turn. They are sent when readers can see the new state.
     pub(super) settled: Vec<Settled<S::Outcome>>,
 }
 
 impl<S: StateMachine, D: Disk> Core<S, D> {
-    /// Opens the directory, and brings the state machine to where the snapshot has it; what is committed behind it comes with the turns.
+    /// Opens the directory, and restores the state machine from the snapshot. The next turns apply the committed entries after it.
     ///
-    /// `seed` is for election time-outs and names of reads, and differs between lives; `store` names the directory if it is a new one.
+    /// `seed` is for election timeouts and ids of reads, and must differ after each restart. `store` becomes the id of a new directory.
     pub fn open(disk: D, config: NodeConfig, mut machine: S, seed: u64, store: Uuid, now_ms: u64) -> Result<Core<S, D>, Failure> {
         let Recovered { store, image, membership, applied } = storage::open(disk, &config, store)?;
         if let Some(image) = &image {
@@ -112,9 +112,9 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         Ok(core)
     }
 
-    /// Takes `inputs` in, and goes as far as it can without waiting. `now_ms` is any clock that doesn't go back.
+    /// Handles `inputs`, and does everything that is possible without waiting. `now_ms` comes from any monotonic clock.
     ///
-    /// After an error the node is finished: nothing but [`Core::close`] may be called.
+    /// After an error, only [`Core::close`] may be called.
     pub fn turn(
         &mut self,
         now_ms: u64,
@@ -136,12 +136,12 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         self.tend(effects)
     }
 
-    /// When the next turn is due even without an input.
+    /// The time of the next turn if there is no input.
     pub fn next_turn_ms(&self) -> u64 {
         if self.raw.has_ready() { self.now_ms } else { self.next_tick_ms }
     }
 
-    /// As of the last turn; empty before the first.
+    /// The status after the last turn. Empty before the first.
     pub fn status(&self) -> &Status {
         &self.status
     }
@@ -154,7 +154,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         self.store().identity()
     }
 
-    /// Answers everything that waits, and closes the log in order.
+    /// Replies to all waiting callers, and closes the log.
     pub fn close(&mut self, effects: &mut dyn Effects<S::Outcome>) -> Result<(), Failure> {
         self.give_out_settled(effects);
         for token in self.proposals.drain() {
@@ -185,7 +185,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         Ok(())
     }
 
-    /// Steps a peer's message, if it is one that this node may listen to.
+    /// Passes a message from a peer to raft, if this node may accept it.
     fn receive(&mut self, bytes: Vec<u8>, fx: &mut dyn Effects<S::Outcome>) -> Result<(), Failure> {
         let Some(frame) = frame::decode(bytes) else {
             log::debug!("dropped a frame that can't be read");
@@ -222,14 +222,13 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         }
         match self.raw.step(*message) {
             Err(error @ (raft::Error::Io(_) | raft::Error::Store(_))) => Err(self.raft_failure(error)),
-            // Everything else is a message that came too late or from someone who left.
+            // The others are late messages, or come from former members.
             _ => Ok(()),
         }
     }
 
-    /// Not what is sent to another id; nor what a follower would pass on to the leader in the sender's name: proposals could not be
-    /// tracked,
-    /// and a passed-on message would come from another directory than its sender's. Who asked asks again.
+    /// Refuses messages for another node id. Also refuses messages that a follower forwards to the leader for another node: such proposals
+    /// could not be tracked, and the sender's directory would be wrong. The original caller retries.
     fn is_for_me(&self, message: &Message) -> bool {
         let id = self.config.node_id;
         let would_be_passed_on = match message.get_msg_type() {
@@ -240,7 +239,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         message.to == id && ![0, id].contains(&message.from) && !would_be_passed_on
     }
 
-    /// A leader that counts on entries that are not here: they were lost after they had been acknowledged.
+    /// Fails if the leader assumes entries that this node does not have. They were lost after they had been acknowledged.
     fn check_message(&self, message: &Message) -> Result<(), Failure> {
         let last_index = self.raw.raft.raft_log.last_index();
         let is_current = message.term >= self.raw.raft.term;
@@ -263,7 +262,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         }
     }
 
-    /// One tick at most, however late the turn is: a stall of this thread is not charged to the leader.
+    /// Ticks at most once, even if the turn is late. So a pause of this thread does not count against the leader.
     fn tick(&mut self) {
         if self.now_ms < self.next_tick_ms {
             return;
@@ -275,7 +274,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         self.election.steady(&mut self.raw.raft);
     }
 
-    /// A group of one has nobody to wait for: it elects itself at once. Says whether it tried.
+    /// The only member of a group elects itself immediately. Returns whether it tried.
     fn stand_alone(&mut self) -> bool {
         let alone = self.raw.raft.state == StateRole::Follower && self.membership.is_only(self.config.node_id);
         if alone {
@@ -300,7 +299,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         self.raw.store()
     }
 
-    /// The cause of an error that raft passed on.
+    /// The cause of an error that raft returned.
     pub(super) fn raft_failure(&self, error: raft::Error) -> Failure {
         self.store().take_fault().map_or_else(|| Failure::Raft(error.to_string()), Failure::Storage)
     }
@@ -311,7 +310,7 @@ pub(super) fn restore(machine: &mut impl StateMachine, image: &Image) -> Result<
     machine.restore(index, image.body()).map_err(|reason| Failure::Machine { index, reason })
 }
 
-/// Every field by name: raft's defaults leave sizes and flights unbounded, and elections without pre-vote.
+/// Sets every field explicitly. raft's defaults have no limits for sizes and messages in flight, and no pre-vote.
 fn raft_config(config: &NodeConfig, applied: u64) -> Config {
     let limits = &config.limits;
     Config {
@@ -327,11 +326,11 @@ fn raft_config(config: &NodeConfig, applied: u64) -> Config {
         max_election_tick: 2 * ELECTION_TICKS,
         read_only_option: ReadOnlyOption::Safe,
         skip_bcast_commit: false,
-        // raft 0.7 batches entries into a waiting message without entries whose index doesn't fit them, and then counts as stored what is
-        // not.
+        // With this option, raft 0.7 adds entries to a waiting message even if their indexes don't continue it. Then it counts entries as
+        // stored that are not.
         batch_append: false,
         priority: 0,
-        // The node's own limit comes first; this one only has to be above it, a message and a batch of bindings.
+        // The node's own limit applies first. This one must only be higher, by a message and a batch of bindings.
         max_uncommitted_size: 2 * (limits.pending_bytes_max as u64 + limits.message_bytes_max),
         max_committed_size_per_ready: limits.apply_bytes_per_ready_max,
     }

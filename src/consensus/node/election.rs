@@ -1,5 +1,5 @@
-//! Election time-outs from a seed. raft draws them from the operating system's randomness whenever it resets; they are overridden before
-//! they can have an effect, so that one seed gives one history.
+//! Deterministic election timeouts. raft draws random ones from the operating system at each reset. They are replaced before they have an
+//! effect, so the same seed gives the same history.
 
 use raft::{Raft, StateRole, Storage};
 
@@ -17,7 +17,7 @@ impl Election {
         Election { seed, draws: 0, seen: (0, StateRole::Follower, 0), ticks: draw(seed, 0) }
     }
 
-    /// To be called after whatever may have changed the term, the role or the leader, and before a tick.
+    /// Must be called before each tick, and whenever the term, the role or the leader may have changed.
     pub fn steady<T: Storage>(&mut self, raft: &mut Raft<T>) {
         let now = (raft.term, raft.state, raft.leader_id);
         if now != self.seen {
@@ -29,7 +29,7 @@ impl Election {
     }
 }
 
-/// A number of ticks in [shortest, twice the shortest).
+/// A number of ticks from the shortest timeout up to twice that.
 fn draw(seed: u64, count: u64) -> usize {
     ELECTION_TICKS + (mix(seed ^ mix(count)) % ELECTION_TICKS as u64) as usize
 }

@@ -1,4 +1,4 @@
-//! What members send each other: a raft message under the name of the cluster and of the sender's directory (PROTOCOL G1).
+//! The frames between members: a raft message with the ids of the cluster and of the sender's directory (PROTOCOL G1).
 //!
 //! ```text
 //! version u8 · kind u8 · cluster id 16 · store id 16 · payload
@@ -50,7 +50,7 @@ fn header(identity: &Identity, kind: u8, payload_bytes: usize) -> Vec<u8> {
     bytes
 }
 
-/// `None` for what is no frame of this version.
+/// `None` if this is not a frame of this version.
 pub fn decode(bytes: Vec<u8>) -> Option<Frame> {
     let bytes = Bytes::from(bytes);
     let header = bytes.get(..HEADER_BYTES)?;
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_frame_is_dropped_without_a_panic() {
+    fn invalid_frames_are_dropped_without_a_panic() {
         let whole = encode_refused(&IDENTITY, 9);
         for length in 0..whole.len() {
             assert!(decode(whole[..length].to_vec()).is_none(), "{length}");

@@ -1,5 +1,5 @@
-//! One member of the group without a thread, a runtime or a clock: time, inputs and the seed of its only randomness come from outside,
-//! so that a simulation drives it exactly as the thread in `driver` does.
+//! A member of the group without a thread, a runtime or a clock. Time, inputs and the random seed come from outside. So a simulation can
+//! drive it in the same way as the thread in `driver`.
 
 mod core;
 mod election;
@@ -20,32 +20,32 @@ use super::status::Status;
 use super::storage::StorageError;
 use crate::model::NodeId;
 
-/// What the log drives. The same commands at the same indexes give the same state on every member.
+/// The state machine that the log drives. The same commands at the same indexes must give the same state on every member.
 pub trait StateMachine: Send + 'static {
-    /// What a command led to, for its proposer.
+    /// The result of a command, for its proposer.
     type Outcome: Send + 'static;
-    /// Carries out a committed command. Total: what makes no sense is an outcome, never a panic. No clock, no randomness.
+    /// Applies a committed command. Never fails: an invalid command also has an outcome. Must not use a clock or random numbers.
     fn apply(&mut self, index: u64, term: u64, command: &[u8]) -> Self::Outcome;
-    /// Holds the present state in O(1); it is encoded on another thread while this one goes on.
+    /// Captures the current state in O(1). Another thread encodes it while this one continues.
     fn snapshot(&self) -> Box<dyn FnOnce() -> Vec<u8> + Send>;
-    /// Replaces the state by a snapshot taken behind entry `index`. An error means that the bytes can't be read, and stops the node.
+    /// Replaces the state by a snapshot taken after entry `index`. An error means that the snapshot can't be read, and stops the node.
     fn restore(&mut self, index: u64, bytes: &[u8]) -> Result<(), String>;
-    /// Called once after every turn that applied something or changed the status: the moment to show readers a new state.
+    /// Called after every turn that applied something or changed the status, so that readers see the new state.
     fn publish(&mut self, status: &Status);
 }
 
-/// Names a request until it is answered; chosen by the caller, who keeps them apart.
+/// Identifies a request until it gets its reply. The caller chooses it, and keeps it unique.
 pub type Token = u64;
 
-/// What a turn works on.
+/// The inputs of a turn.
 pub enum Input {
-    /// A frame from a peer, as it came.
+    /// A frame from a peer.
     Frame(Vec<u8>),
     Propose {
         token: Token,
         command: Vec<u8>,
     },
-    /// A Safe ReadIndex; `as_leader` is refused unless this node leads when it is asked and confirmed (PROTOCOL C3).
+    /// A Safe ReadIndex. With `as_leader`, it is refused unless this node leads at the request and at the confirmation (PROTOCOL C3).
     Read {
         token: Token,
         as_leader: bool,
@@ -54,73 +54,73 @@ pub enum Input {
         token: Token,
         changes: Vec<MemberChange>,
     },
-    /// Hands leadership to a voter, or with `None` to the one that lags least.
+    /// Transfers the leadership to a voter. `None` means the most up-to-date one.
     Transfer {
         token: Token,
         to: Option<NodeId>,
     },
-    /// Asks for an election now.
+    /// Starts an election.
     Campaign,
-    /// The last frame to this peer did not go out.
+    /// The last frame to this peer could not be sent.
     Unreachable {
         peer: NodeId,
     },
-    /// The last snapshot to this peer was handed over, or lost on the way.
+    /// The last snapshot to this peer has arrived or was lost.
     SnapshotSent {
         peer: NodeId,
         arrived: bool,
     },
-    /// Work given out by an earlier turn is done.
+    /// The result of a task from an earlier turn.
     Done(WorkDone),
 }
 
-/// What a turn does to the world, in the order in which it must happen.
+/// Carries out the effects of a turn. Their order matters.
 pub trait Effects<O> {
-    /// Queues a frame for a peer; may lose it.
+    /// Queues a frame for a peer. The frame may be lost.
     fn send(&mut self, to: NodeId, frame: Vec<u8>, is_snapshot: bool);
     fn proposed(&mut self, token: Token, result: Result<Applied<O>, ProposeError>);
     fn read(&mut self, token: Token, result: Result<ReadAt, ReadError>);
-    /// Answers a change of the membership or a transfer.
+    /// Replies to a change of members, or to a transfer of leadership.
     fn requested(&mut self, token: Token, result: Result<(), RequestError>);
-    /// Has work done off this thread; its result comes back as [`Input::Done`].
+    /// Starts a task on another thread. Its result returns as [`Input::Done`].
     fn work(&mut self, work: Work);
     fn publish(&mut self, status: &Status);
 }
 
-/// Why a change of the membership or a transfer of leadership did not happen.
+/// The reason why a change of members or a transfer of leadership failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RequestError {
     #[error("this node does not lead")]
     NotLeader { leader: Option<NodeId> },
-    #[error("another change is still under way, or too much is waiting; ask again")]
+    #[error("another change is still in progress, or the queue is full. Try again")]
     Busy,
     #[error("{0}")]
     Invalid(String),
-    #[error("it did not happen in time")]
+    #[error("it was not done in time")]
     TimedOut,
-    #[error("it may or may not have happened: this node lost track of it")]
+    #[error("the result is unknown. Check whether it was done")]
     Unknown,
     #[error("the node has stopped")]
     Stopped,
 }
 
-/// Why a node stopped by itself. Nothing is lost that was acknowledged, and nothing goes on.
+/// The reason why a node stopped itself. Nothing that was acknowledged is lost.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("the state machine refused the snapshot behind entry {index}: {reason}")]
+    #[error("the state machine has refused the snapshot at entry {index}: {reason}")]
     Machine { index: u64, reason: String },
-    #[error("the log holds entry {index} of a kind that this version of chrono-flow doesn't know. Start with the newer version")]
+    #[error("the log has entry {index} of an unknown kind. Use the newer version of chrono-flow that wrote it")]
     NewerEntry { index: u64 },
     #[error(
-        "node {leader} counts entries up to {commit} as stored here, and the log ends at {last_index}: the data directory was rolled back \
-         or replaced. Remove this member from the cluster and add it again with an empty directory"
+        "this node has lost log entries (leader {leader} expects {commit}, the log ends at {last_index}): the data directory was restored \
+         or replaced. Remove this controller from the cluster, and add it again with an empty data directory"
     )]
     RolledBack { leader: NodeId, commit: u64, last_index: u64 },
     #[error(
-        "node {by} knows this node under another data directory: this one was wiped or replaced, and must not vote under the old name. \
-         Remove this member from the cluster and add it again, or start with the directory that it had"
+        "node {by} knows this node with another data directory, so this one was wiped or replaced. Start with the original directory, \
+         or remove this controller from the cluster and add it again"
     )]
     Refused { by: NodeId },
     #[error("raft: {0}")]

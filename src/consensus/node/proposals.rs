@@ -1,12 +1,13 @@
-//! Proposals between their append and their fate. An entry's place in the log is known once raft took it; whoever is applied there
-//! decides: the same term means it is this entry, another term that it never will be applied.
+//! Follows proposals from their append to their result. raft assigns an index to each. When the entry at this index is applied, its term
+//! tells the result: if it is the term of the proposal, it is this proposal. Otherwise, another entry took its place, and it will never be
+//! applied.
 
 use std::collections::BTreeMap;
 
 use super::Token;
 use crate::model::NodeId;
 
-/// A command that was committed and applied here.
+/// The outcome of a command that was committed and applied here.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Applied<O> {
     pub index: u64,
@@ -14,25 +15,25 @@ pub struct Applied<O> {
     pub outcome: O,
 }
 
-/// Why a proposal has no outcome.
+/// The reason why a proposal has no outcome.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProposeError {
-    /// Surely not applied.
+    /// Not applied.
     #[error("this node does not lead")]
     NotLeader { leader: Option<NodeId> },
-    /// Surely not applied; ask again later.
-    #[error("too much is waiting")]
+    /// Not applied. The caller may retry later.
+    #[error("the queue is full")]
     Busy,
-    /// Surely not applied: another leader's entry took its place.
+    /// Not applied: an entry of another leader took its place.
     #[error("another leader's entry took its place")]
     Lost,
     /// It may have been applied, or may still be.
-    #[error("it may or may not be applied: this node lost track of it")]
+    #[error("the result is unknown. Check whether it was done")]
     Unknown,
-    /// Surely not applied.
-    #[error("the command has {bytes} bytes, more than {bytes_max}")]
+    /// Not applied.
+    #[error("the command has {bytes} bytes; allowed: {bytes_max}")]
     TooLarge { bytes: usize, bytes_max: usize },
-    /// Surely not applied: the node had stopped before it took the command.
+    /// Not applied: the node had already stopped.
     #[error("the node has stopped")]
     Stopped,
 }
@@ -44,7 +45,7 @@ struct Pending {
     deadline_ms: u64,
 }
 
-/// What became of a proposal.
+/// The result of a proposal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fate {
     Applied(Token),
@@ -66,7 +67,7 @@ impl Proposals {
         self.bytes
     }
 
-    /// Takes note of an appended entry. Gives back a proposal whose place it takes: its fate can't be seen any more.
+    /// Adds an appended entry. Returns an older proposal at the same index, because its result can no longer be observed.
     pub fn insert(&mut self, index: u64, term: u64, token: Token, bytes: usize, deadline_ms: u64) -> Option<Token> {
         self.bytes += bytes;
         let before = self.by_index.insert(index, Pending { term, token, bytes, deadline_ms })?;
@@ -74,20 +75,20 @@ impl Proposals {
         Some(before.token)
     }
 
-    /// The entry at `index` was applied, and is of `term`.
+    /// The entry at `index` was applied, and has this term.
     pub fn settle(&mut self, index: u64, term: u64) -> Option<Fate> {
         let pending = self.by_index.remove(&index)?;
         self.bytes -= pending.bytes;
         Some(if pending.term == term { Fate::Applied(pending.token) } else { Fate::Lost(pending.token) })
     }
 
-    /// A snapshot took the place of everything up to `index`.
+    /// A snapshot has replaced all entries up to `index`.
     pub fn jump(&mut self, index: u64) -> Vec<Token> {
         let later = self.by_index.split_off(&(index + 1));
         self.drop_all_but(later)
     }
 
-    /// Those that have waited too long.
+    /// Removes and returns proposals that have waited too long.
     pub fn expire(&mut self, now_ms: u64) -> Vec<Token> {
         if self.by_index.first_key_value().is_none_or(|(_, pending)| pending.deadline_ms > now_ms) {
             return Vec::new();
@@ -97,7 +98,7 @@ impl Proposals {
         self.drop_all_but(rest)
     }
 
-    /// All of them: the node stops.
+    /// Removes and returns all proposals, because the node stops.
     pub fn drain(&mut self) -> Vec<Token> {
         self.drop_all_but(BTreeMap::new())
     }

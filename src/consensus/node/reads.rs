@@ -1,9 +1,8 @@
-//! Safe ReadIndex (Raft thesis, section 6.4): a quorum confirms the leader's term after a read came in; then whatever was committed when it
-//! was asked is read by everyone who has applied that much. All reads of a turn share one confirmation.
+//! Safe ReadIndex (Raft thesis, section 6.4). After a read was requested, a quorum confirms the leader's term. The read sees everything
+//! that was committed at the request, on every member that has applied it. All reads of a turn share one confirmation.
 //!
-//! raft forgets a read without a word when there is no leader, no entry of the own term yet, or the leader changes. So each batch is asked
-//! again under a new context when no answer comes. An answer to any of its contexts counts, however long the way is: a later confirmation
-//! confirms all the more.
+//! raft silently drops a read if there is no leader, if there is no entry of the leader's own term yet, or if the leader changes. So a
+//! batch without a confirmation is requested again with a new context. A confirmation of any of its contexts counts, even a late one.
 
 use std::collections::VecDeque;
 
@@ -13,13 +12,13 @@ use crate::model::NodeId;
 /// A confirmed read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReadAt {
-    /// Applied here by now; everything committed before the read was asked is at or below it.
+    /// The index of the read. It is applied here, and includes everything that was committed before the request.
     pub index: u64,
-    /// The term in which this node itself was confirmed as the leader after the read was asked; `None` if another leader confirmed it.
+    /// The term in which this node was confirmed as the leader after the request. `None` if another leader confirmed the read.
     pub leader_term: Option<u64>,
 }
 
-/// Why a read was not confirmed.
+/// The reason why a read was not confirmed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ReadError {
     #[error("this node does not lead")]
@@ -39,26 +38,26 @@ pub struct ReadRequest {
     pub deadline_ms: u64,
 }
 
-struct Batch {
+struct ReadBatch {
     contexts: Vec<Vec<u8>>,
-    /// When it was asked last.
+    /// The time of the last request.
     issued_ms: u64,
     leader_term: Option<u64>,
     requests: Vec<ReadRequest>,
 }
 
-/// Reads on their way: waiting → issued → confirmed → answered once applied.
+/// The reads in progress. They go from waiting to issued, confirmed, and answered (when the index is applied).
 pub struct Reads {
     context_prefix: [u8; 16],
     contexts: u64,
     waiting: Vec<ReadRequest>,
-    issued: VecDeque<Batch>,
+    issued: VecDeque<ReadBatch>,
     confirmed: Vec<(ReadAt, Vec<ReadRequest>)>,
     count: usize,
 }
 
 impl Reads {
-    /// `seed` differs between lives of a node, so that no context comes twice.
+    /// `seed` must differ after each restart, so that no context is used twice.
     pub fn new(node_id: NodeId, seed: u64) -> Reads {
         let mut context_prefix = [0; 16];
         context_prefix[..8].copy_from_slice(&node_id.to_le_bytes());
@@ -75,10 +74,10 @@ impl Reads {
         self.waiting.push(request);
     }
 
-    /// Makes one batch of what waits; gives the context to ask raft with, also for those that were asked before `again_before_ms` and
-    /// have no answer. `None`: there is nothing to ask.
+    /// Combines the waiting reads, and those requested before `again_before_ms` without a confirmation. Returns the context for the request
+    /// to raft. `None` if there is nothing to request.
     pub fn issue(&mut self, now_ms: u64, again_before_ms: u64, leader_term: Option<u64>) -> Option<Vec<u8>> {
-        let is_late = |batch: &Batch| batch.issued_ms < again_before_ms;
+        let is_late = |batch: &ReadBatch| batch.issued_ms < again_before_ms;
         if self.waiting.is_empty() && !self.issued.iter().any(is_late) {
             return None;
         }
@@ -90,14 +89,14 @@ impl Reads {
         }
         let requests = std::mem::take(&mut self.waiting);
         if !requests.is_empty() {
-            self.issued.push_back(Batch { contexts: vec![context.clone()], issued_ms: now_ms, leader_term, requests });
+            self.issued.push_back(ReadBatch { contexts: vec![context.clone()], issued_ms: now_ms, leader_term, requests });
         }
         Some(context)
     }
 
-    /// raft confirmed a context. Batches issued before are confirmed with it, as raft's own queue has it, each by its own answer.
+    /// raft has confirmed a context. This also confirms all batches that were issued before it, as in raft's own queue.
     pub fn confirm(&mut self, context: &[u8], index: u64) {
-        let is_its = |batch: &Batch| batch.contexts.iter().any(|known| known == context);
+        let is_its = |batch: &ReadBatch| batch.contexts.iter().any(|known| known == context);
         for batch in std::mem::take(&mut self.issued) {
             if is_its(&batch) {
                 self.confirmed.push((ReadAt { index, leader_term: batch.leader_term }, batch.requests));
@@ -107,7 +106,7 @@ impl Reads {
         }
     }
 
-    /// What was asked in another term or role is asked anew.
+    /// Requests all reads again that were issued in another term or role.
     pub fn enter_term(&mut self, leader_term: Option<u64>) {
         for batch in std::mem::take(&mut self.issued) {
             if batch.leader_term != leader_term {
@@ -118,7 +117,7 @@ impl Reads {
         }
     }
 
-    /// Takes out what can be answered: confirmed reads up to `applied`.
+    /// Removes and returns confirmed reads up to `applied`.
     pub fn ripe(&mut self, applied: u64) -> Vec<(ReadAt, ReadRequest)> {
         let mut ripe = Vec::new();
         self.confirmed.retain_mut(|(at, requests)| {
@@ -132,7 +131,7 @@ impl Reads {
         ripe
     }
 
-    /// Takes out what `is_over` says so of, wherever it is, except for what is confirmed already.
+    /// Removes and returns unconfirmed reads for which `is_over` is true.
     pub fn take_unconfirmed(&mut self, is_over: impl Fn(&ReadRequest) -> bool) -> Vec<ReadRequest> {
         let mut over: Vec<ReadRequest> = self.waiting.extract_if(.., |request| is_over(request)).collect();
         for batch in &mut self.issued {
@@ -143,7 +142,7 @@ impl Reads {
         over
     }
 
-    /// All of them: the node stops.
+    /// Removes and returns all reads, because the node stops.
     pub fn drain(&mut self) -> Vec<Token> {
         let confirmed = std::mem::take(&mut self.confirmed).into_iter().flat_map(|(_, requests)| requests);
         let unconfirmed = self.take_unconfirmed(|_| true);
@@ -168,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_asked_in_another_term_is_asked_anew() {
+    fn reads_from_another_term_are_requested_again() {
         let mut reads = Reads::new(1, 7);
         reads.push(ReadRequest { token: 5, as_leader: true, deadline_ms: 5_000 });
         let old = reads.issue(0, 0, Some(2)).unwrap();

@@ -1,4 +1,4 @@
-//! The Ready loop: the order of the contract in `consensus`, step by step.
+//! The Ready loop. It implements the steps in the comment of `consensus`.
 
 use protobuf::Message as _;
 use raft::Ready;
@@ -20,17 +20,17 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
                 break;
             }
             let mut ready = self.raw.ready();
-            // 1. A leader's messages may go before its own fsync (Raft thesis, section 10.2.1).
+            // A leader may send messages before its own fsync (Raft thesis, section 10.2.1).
             self.send(ready.take_messages(), fx);
-            // 2. Reads that a quorum confirmed.
+            // Reads that a quorum has confirmed.
             for state in ready.take_read_states() {
                 self.reads.confirm(&state.request_ctx, state.index);
             }
-            // 3. Snapshot, entries, term and vote: on disk when this returns.
+            // Writes snapshot, entries, term and vote. They are on disk when this returns.
             self.persist(&ready, fx)?;
-            // 4. What promises that they are.
+            // Messages that promise that this data is on disk.
             self.send(ready.take_persisted_messages(), fx);
-            // 5. raft learns that they are, and may commit more.
+            // Tells raft, which may then commit more.
             let mut committed = ready.take_committed_entries();
             let mut light = self.raw.advance_append(ready);
             if let Some(commit) = light.commit_index() {
@@ -38,12 +38,12 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
             }
             self.send(light.take_messages(), fx);
             committed.extend(light.take_committed_entries());
-            // 6. The state machine follows. Its outcomes are given out after it was published.
+            // Applies the entries. The outcomes are sent after the state is published.
             for entry in committed {
                 self.apply(entry, fx)?;
             }
             self.raw.advance_apply();
-            // 7. A leader that has applied its own removal doesn't notice by itself, and would panic on the next entry.
+            // A leader that has applied its own removal does not notice it, and would panic at the next entry.
             if self.is_leader() && !self.raw.raft.promotable() {
                 let term = self.raw.raft.term;
                 self.raw.raft.become_follower(term, 0);
@@ -109,7 +109,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         if let Some(Fate::Lost(token)) = fate {
             self.settled.push(Settled::Proposal(token, Err(ProposeError::Lost)));
         }
-        // A change that another leader's entry replaced.
+        // An entry of another leader has replaced this change.
         if let Some(change) = self.change.take_if(|change| change.index == index) {
             fx.requested(change.token, Err(RequestError::NotLeader { leader: self.leader() }));
         }
@@ -124,13 +124,13 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         Ok(())
     }
 
-    /// An entry without data is raft's own: it leaves the joint configuration.
+    /// Applies a change of members. An entry without data comes from raft itself, and ends the joint configuration.
     fn apply_change(&mut self, entry: &Entry) -> Result<(), Failure> {
         let newer = |_| Failure::NewerEntry { index: entry.index };
         let change = ConfChangeV2::parse_from_carllerche_bytes(&entry.data).map_err(|_| Failure::NewerEntry { index: entry.index })?;
         let changes: Vec<MemberChange> =
             if change.context.is_empty() { Vec::new() } else { postcard::from_bytes(&change.context).map_err(newer)? };
-        // A commit index alone isn't synced; but after a crash nobody may need the vote of a member that was removed and is gone.
+        // Usually, a commit index is not synced. But after a crash, this node must not depend on the vote of a member that was removed.
         self.raw.mut_store().persist_commit(entry.index)?;
         let result = match self.raw.apply_conf_change(&change) {
             Ok(conf) => {
@@ -138,7 +138,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
                 log::info!("the members are now {}", self.membership);
                 Ok(())
             }
-            // The same on every member, for all apply it to the same configuration.
+            // All members get the same error, because they apply the change to the same configuration.
             Err(error) => Err(RequestError::Invalid(error.to_string())),
         };
         let removed = |id: &NodeId| !self.membership.contains(*id);

@@ -1,4 +1,4 @@
-//! Requests as they come in: proposals, reads, changes of the membership, hand-overs of leadership.
+//! Handles new requests: proposals, reads, changes of members, and transfers of leadership.
 
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, Message, MessageType};
 
@@ -12,7 +12,7 @@ use crate::consensus::storage::Disk;
 use crate::model::NodeId;
 
 impl<S: StateMachine, D: Disk> Core<S, D> {
-    /// Appends what may be appended, as one batch.
+    /// Appends the accepted proposals as one batch.
     pub(super) fn propose(&mut self, commands: Vec<(Token, Vec<u8>)>, fx: &mut dyn Effects<S::Outcome>) {
         if commands.is_empty() {
             return;
@@ -50,7 +50,8 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         }
     }
 
-    /// Appends entries as leader; gives the first one's index, or `None` if raft refuses (a hand-over, or too much uncommitted).
+    /// Appends entries as leader. Returns the index of the first. `None` if raft refuses, because of a transfer of leadership or too many
+    /// uncommitted entries.
     pub(super) fn append(&mut self, entries: Vec<Entry>) -> Option<u64> {
         let count = entries.len() as u64;
         if count == 0 || !self.is_leader() {
@@ -72,7 +73,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         self.reads.push(ReadRequest { token, as_leader, deadline_ms: self.now_ms + self.limits().read_timeout_ms });
     }
 
-    /// Asks raft for one confirmation of all reads that wait, if it can give one now.
+    /// Asks raft to confirm all waiting reads, if it can do that now.
     pub(super) fn issue_reads(&mut self) {
         let again_before_ms = self.now_ms.saturating_sub(2 * HEARTBEAT_TICKS as u64 * self.config.tick_ms());
         let leader_term = self.is_leader().then_some(self.raw.raft.term);
@@ -100,7 +101,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         if !self.is_leader() {
             return Err(RequestError::NotLeader { leader: self.leader() });
         }
-        // raft would turn a change into an empty entry without a word while another is pending.
+        // raft would silently replace this change by an empty entry while another one is pending.
         if self.change.is_some() || self.raw.raft.has_pending_conf() || self.membership.is_changing() {
             return Err(RequestError::Busy);
         }
@@ -116,9 +117,11 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         let target = match to.or_else(|| self.best_successor()) {
             _ if !self.is_leader() => Err(RequestError::NotLeader { leader: self.leader() }),
             _ if self.transfer.is_some() => Err(RequestError::Busy),
-            None => Err(RequestError::Invalid("there is no other voter".to_owned())),
-            Some(to) if to == self.config.node_id => Err(RequestError::Invalid(format!("node {to} leads already"))),
-            Some(to) if !self.membership.is_voter(to) => Err(RequestError::Invalid(format!("node {to} is no voter of this cluster"))),
+            None => Err(RequestError::Invalid("there is no other voting controller".to_owned())),
+            Some(to) if to == self.config.node_id => Err(RequestError::Invalid(format!("controller {to} is already the leader"))),
+            Some(to) if !self.membership.is_voter(to) => {
+                Err(RequestError::Invalid(format!("controller {to} is not a voting member of this cluster")))
+            }
             Some(to) => Ok(to),
         };
         match target {
@@ -130,7 +133,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         }
     }
 
-    /// The voter that lags least among those heard from lately.
+    /// The most up-to-date voter that was heard recently.
     fn best_successor(&self) -> Option<NodeId> {
         let progress = self.raw.raft.prs();
         let voters = self.membership.records().keys().copied().filter(|id| *id != self.config.node_id && self.membership.is_voter(*id));

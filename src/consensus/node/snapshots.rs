@@ -1,4 +1,4 @@
-//! When a snapshot is taken, and who is being sent one. Encoding and writing happen on another thread ([`Work`]).
+//! Decides when to take a snapshot, and which follower needs one. Another thread encodes and writes it ([`Work`]).
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use crate::consensus::members::Membership;
 use crate::consensus::storage::{Disk, Image, Mark, StorageError};
 use crate::model::{ClusterId, NodeId};
 
-/// Work for a thread that may block; its result goes back to the node as [`super::Input::Done`].
+/// A task for a thread that may block. Its result returns to the node as [`super::Input::Done`].
 pub struct Work(Box<dyn FnOnce() -> WorkDone + Send>);
 
 impl Work {
@@ -14,7 +14,7 @@ impl Work {
         (self.0)()
     }
 
-    /// Encodes a state and writes it durably. With `keep` the image stays in memory, to be sent.
+    /// Encodes a state and writes it durably. With `keep`, the snapshot also stays in memory for sending.
     pub(super) fn write_snapshot(
         disk: impl Disk,
         cluster: ClusterId,
@@ -32,22 +32,22 @@ impl Work {
     }
 }
 
-/// A snapshot was written, or not.
+/// The result of writing a snapshot.
 pub struct WorkDone {
     pub(super) mark: Mark,
     pub(super) image: Result<Option<Image>, StorageError>,
 }
 
-/// Where this node stands with its snapshots.
+/// The state of this node's snapshots.
 #[derive(Default)]
 pub struct Snapshots {
     pub is_writing: bool,
-    /// Applied since the last one.
+    /// Entries that were applied since the last snapshot.
     pub entries: u64,
     pub bytes: u64,
-    /// Followers that are being sent one, since when.
+    /// Followers that are being sent a snapshot, and since when.
     pub sent_ms: BTreeMap<NodeId, u64>,
-    /// When one was last held ready for sending.
+    /// When a snapshot was last kept in memory for sending.
     pub outgoing_ms: u64,
 }
 

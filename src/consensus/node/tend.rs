@@ -1,4 +1,4 @@
-//! What a turn looks after once the Ready loop has come to rest: snapshots, bindings, answers that are due, and the status.
+//! The end of a turn, after the Ready loop: snapshots, bindings to directories, due replies, and the status.
 
 use raft::{ProgressState, SnapshotStatus, StateRole};
 
@@ -26,7 +26,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         Ok(())
     }
 
-    /// Starts a snapshot if enough was applied since the last one, or a follower needs one.
+    /// Starts a snapshot if enough entries were applied since the last one, or if a follower needs one.
     fn take_snapshot(&mut self, fx: &mut dyn Effects<S::Outcome>) {
         let wanted = self.store().take_wanted();
         let limits = self.limits();
@@ -56,13 +56,14 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         Ok(())
     }
 
-    /// The transport knows what became of a snapshot that it was given.
+    /// The transport reports whether a snapshot has arrived.
     pub(super) fn snapshot_sent(&mut self, peer: NodeId, arrived: bool) {
         self.snapshots.sent_ms.remove(&peer);
         self.raw.report_snapshot(peer, if arrived { SnapshotStatus::Finish } else { SnapshotStatus::Failure });
     }
 
-    /// A follower whose snapshot got lost without a report would be stuck for ever; and an image that nobody needs is let go of.
+    /// Gives up snapshots that were lost without a report, because their followers would wait forever. Also drops the snapshot in memory if
+    /// nobody needs it.
     fn watch_outgoing(&mut self) {
         let (now_ms, timeout_ms) = (self.now_ms, self.limits().snapshot_send_timeout_ms);
         let progress = self.raw.raft.prs();
@@ -79,7 +80,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         }
     }
 
-    /// Records the directory of each member when it is first heard from (PROTOCOL G1).
+    /// Binds each member to its directory when it is first heard (PROTOCOL G1).
     fn bind_members(&mut self) {
         let term = self.raw.raft.term;
         if !self.has_own_applied() || self.raw.raft.lead_transferee.is_some() {
@@ -137,7 +138,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         }
     }
 
-    /// Shows the state machine and everyone else where the node stands, if that has changed.
+    /// Publishes the status if it has changed.
     fn publish(&mut self, fx: &mut dyn Effects<S::Outcome>) {
         let status = self.current_status();
         if status == self.status {
@@ -153,14 +154,14 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         let id = self.config.node_id;
         let was = &self.status;
         if now.is_leader() && (!was.is_leader() || was.term != now.term) {
-            log::info!("This node became the LEADER (node {id}, term {})", now.term);
+            log::info!(term = now.term; "This node became the LEADER (node {id}, term {})", now.term);
         } else if was.is_leader() && !now.is_leader() {
             let leader = now.leader.map_or("not known yet".to_owned(), |leader| leader.to_string());
-            log::info!("This node is now a FOLLOWER (node {id}, term {}, leader {leader})", now.term);
+            log::info!(term = now.term; "This node is now a FOLLOWER (node {id}, term {}, leader {leader})", now.term);
         } else if now.leader != was.leader
             && let Some(leader) = now.leader
         {
-            log::info!("node {leader} leads (term {}); this is node {id}", now.term);
+            log::info!(term = now.term; "node {leader} leads (term {}); this is node {id}", now.term);
         }
     }
 
@@ -189,7 +190,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         let matched = if self.is_leader() { self.raw.raft.prs().get(id).map_or(0, |peer| peer.matched) } else { 0 };
         Member {
             id,
-            // What this node was told at its start says where a peer is now; what was replicated, where it was once.
+            // This node's own configuration is newer than the replicated address.
             address: self.config.seed_members.get(&id).unwrap_or(&record.address).clone(),
             role: self.membership.role(id),
             store: record.store,

@@ -1,14 +1,14 @@
-//! The end of the log in memory: what was appended lately is what gets applied and sent next.
+//! The end of the log in memory. The latest entries are applied and sent next.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 
 use raft::eraftpb::Entry;
 
-/// What an entry costs beside its data, roughly.
+/// The approximate memory of an entry in addition to its data.
 const ENTRY_OVERHEAD_BYTES: usize = 96;
 
-/// A run of entries without gaps that ends at the log's last one.
+/// Consecutive entries up to the last one in the log.
 #[derive(Default)]
 pub struct EntryCache {
     entries: VecDeque<Entry>,
@@ -25,7 +25,7 @@ impl EntryCache {
         self.entries.front().map(|entry| entry.index)
     }
 
-    /// Adds entries; the first one replaces what is there from its index on.
+    /// Appends entries. They replace existing ones from the first index on.
     pub fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         while self.entries.back().is_some_and(|entry| entry.index >= first.index) {
@@ -43,7 +43,7 @@ impl EntryCache {
         }
     }
 
-    /// Forgets what comes before `index`.
+    /// Drops all entries before `index`.
     pub fn forget_before(&mut self, index: u64) {
         while self.entries.front().is_some_and(|entry| entry.index < index) {
             self.bytes -= self.entries.pop_front().map_or(0, |entry| cost(&entry));
@@ -60,7 +60,7 @@ impl EntryCache {
         self.entries.get(usize::try_from(at).ok()?)
     }
 
-    /// A whole range, if all of it is here; up to `bytes_max` of entries, but at least one.
+    /// The entries in this range, up to `bytes_max`, but at least one. None if a part of the range is not in memory.
     pub fn range(&self, indexes: Range<u64>, bytes_max: u64) -> Option<Vec<Entry>> {
         if indexes.is_empty() {
             return Some(Vec::new());

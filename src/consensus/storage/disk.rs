@@ -1,5 +1,5 @@
-//! The disk as this part sees it: one file for the log, and whole small-or-large files that are written once. Behind a trait, so that
-//! tests can lose what was not synced.
+//! Access to the disk: one file for the log, and other files that are written once as a whole. A trait, so that tests can lose data that
+//! was not synced.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -7,39 +7,41 @@ use std::path::{Path, PathBuf};
 
 /// The log, a redb file.
 pub const LOG_FILE: &str = "log.redb";
-/// Files that a crash may have left half written end so; they are removed at the next start.
+/// The suffix of files that may be incomplete after a crash. The next start removes them.
 pub const TEMPORARY_SUFFIX: &str = ".tmp";
 const NEW_LOG_FILE: &str = "log.redb.tmp";
 
-/// One directory of one node.
+/// The directory of a node.
 pub trait Disk: Clone + Send + Sync + 'static {
     type Log: redb::StorageBackend;
-    /// The log's file, which must be there.
+    /// Opens the log file. It must exist.
     fn open_log(&self) -> io::Result<Self::Log>;
-    /// A new, empty log under a temporary name. It takes the real one with `adopt_log`, so that a founding cut short leaves no half a log.
+    /// Creates an empty log under a temporary name. `adopt_log` gives it the real name. So a crash during the founding leaves no incomplete
+    /// log.
     fn create_log(&self) -> io::Result<Self::Log>;
-    /// Gives a log from `create_log` that is written and closed its name, durably.
+    /// Durably renames a log from `create_log` that is written and closed.
     fn adopt_log(&self) -> io::Result<()>;
     /// The names of all files.
     fn list(&self) -> io::Result<Vec<String>>;
-    /// The length of a file in bytes; `None` if there is none.
+    /// The size of a file. `None` if it does not exist.
     fn len(&self, name: &str) -> io::Result<Option<u64>>;
     fn read(&self, name: &str) -> io::Result<Vec<u8>>;
-    /// Writes a whole file: after `Ok` it survives a crash; without, the old one or none does, never a part.
+    /// Writes a complete file. After `Ok`, it survives a crash. After an error, the old file or none exists, but never a part of the new
+    /// one.
     fn write_durably(&self, name: &str, bytes: &[u8]) -> io::Result<()>;
     fn remove(&self, name: &str) -> io::Result<()>;
-    /// The file's name for people.
+    /// The path of the file for messages.
     fn path(&self, name: &str) -> PathBuf;
 }
 
-/// A directory of the file system.
+/// A directory in the file system.
 #[derive(Clone, Debug)]
 pub struct Directory {
     dir: PathBuf,
 }
 
 impl Directory {
-    /// The directory at `dir`, created if it is missing.
+    /// Opens the directory, and creates it if it is missing.
     pub fn open(dir: &Path) -> io::Result<Directory> {
         if !dir.is_dir() {
             std::fs::create_dir_all(dir)?;
@@ -101,7 +103,7 @@ impl Disk for Directory {
             std::fs::rename(&temporary, self.path(name))
         })();
         if let Err(error) = written {
-            // The space may be what is missing: don't keep the half.
+            // The disk may be full, so the incomplete file is removed.
             let _ = std::fs::remove_file(&temporary);
             return Err(error);
         }

@@ -1,32 +1,32 @@
-//! What can be wrong with a data directory. Every message names the file and says what to do.
+//! Errors of a data directory. Every message names the file and says what to do.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What to do about files that can't be used any more.
-pub(crate) const ADVICE_DAMAGED: &str = "Nothing was changed. Restore the directory from a backup; or, if other controllers of the cluster \
-     are healthy, remove this member and add it again with an empty directory; or move the directory away to start empty";
-const ADVICE_FOREIGN: &str = "Nothing was changed. Start with the directory that belongs to this node";
+/// The advice for files that can't be used any more.
+pub(crate) const ADVICE_DAMAGED: &str = "Nothing was changed. In a cluster with other healthy controllers, replace this one. Otherwise restore \
+                                         the directory from a backup, or move it away to start empty";
+const ADVICE_FOREIGN: &str = "Nothing was changed. Use the data directory of this node";
 
-/// Why a data directory is refused or a node had to stop.
+/// The reason why a data directory is refused, or why the node had to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// Corrupt, cut short, or contradicting itself.
+    /// A file is damaged, incomplete, or contradicts itself.
     #[error("{}: {problem}. {ADVICE_DAMAGED}", path.display())]
     Damaged { path: PathBuf, problem: String },
-    /// Sound, but of another cluster or node.
+    /// The directory belongs to another cluster or node.
     #[error("{}: {problem}. {ADVICE_FOREIGN}", path.display())]
     Foreign { path: PathBuf, problem: String },
-    /// Written by a later version of the program.
-    #[error("{}: written in format {found}, and this version of chrono-flow reads up to {known}. Start with the newer version", path.display())]
+    /// A later version of the program has written the file.
+    #[error("{}: it has format {found}, but this version of chrono-flow reads up to {known}. Use the newer version", path.display())]
     Newer { path: PathBuf, found: u32, known: u32 },
-    /// Open in another process.
-    #[error("{}: another process has it open. Stop that process, or start with another data directory", path.display())]
+    /// Another process has the file open.
+    #[error("{}: another process uses it. Stop that process, or use another --data-dir", path.display())]
     InUse { path: PathBuf },
-    /// The disk or a quota is full.
-    #[error("{}: no space left on the disk. What was acknowledged is safe; free some space and start again", path.display())]
+    /// The disk is full, or a quota is reached.
+    #[error("{}: the disk is full. Free some space, and start again. No confirmed data is lost", path.display())]
     Full { path: PathBuf },
-    /// The operating system failed.
+    /// The operating system returned an error.
     #[error("{}: cannot {action}: {source}", path.display())]
     Io { path: PathBuf, action: &'static str, source: io::Error },
 }
@@ -47,7 +47,7 @@ impl StorageError {
         }
     }
 
-    /// Translates what redb says while doing `action` with the log at `path`.
+    /// Converts an error of redb. `action` says what failed, for the log at `path`.
     pub(crate) fn redb(path: &Path, action: &'static str, error: impl Into<redb::Error>) -> StorageError {
         match error.into() {
             redb::Error::DatabaseAlreadyOpen => StorageError::InUse { path: path.to_owned() },
@@ -62,7 +62,7 @@ impl StorageError {
             | redb::Error::TableIsMultimap(_)
             | redb::Error::TableIsNotMultimap(_)
             | redb::Error::TypeDefinitionChanged { .. }
-            | redb::Error::TableDoesNotExist(_)) => StorageError::damaged(path, format!("it is no consensus log ({error})")),
+            | redb::Error::TableDoesNotExist(_)) => StorageError::damaged(path, format!("it is not a consensus log ({error})")),
             error => StorageError::Io { path: path.to_owned(), action, source: io::Error::other(error.to_string()) },
         }
     }

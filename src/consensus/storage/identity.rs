@@ -1,5 +1,5 @@
-//! Whose directory this is: a small text file beside the log, and the same in the log. The file is written last when a directory is
-//! founded, so that a log that has gone missing later is noticed instead of being founded anew.
+//! The identity of a directory: a small text file beside the log, and the same data in the log. At the founding, this file is written last.
+//! So if the log is missing later, the node notices it instead of founding a new cluster.
 
 use uuid::Uuid;
 
@@ -8,17 +8,17 @@ use super::error::StorageError;
 use crate::model::{ClusterId, NodeId};
 
 pub const IDENTITY_FILE: &str = "identity";
-/// The format of the directory as a whole: log, snapshots and this file.
+/// The format of the whole directory: log, snapshots and this file.
 pub const FORMAT_VERSION: u32 = 1;
 const FIRST_LINE: &str = "chrono-flow consensus directory, format ";
-const DAMAGED: &str = "it is no identity file, or was damaged";
+const DAMAGED: &str = "it is not an identity file, or it is damaged";
 
-/// Whose directory it is.
+/// The identity of a directory.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Identity {
     pub cluster_id: ClusterId,
     pub node_id: NodeId,
-    /// Drawn when the directory is founded: tells a wiped disk from the one that was known under the same node id (PROTOCOL G1).
+    /// A random id from the founding of the directory. It distinguishes a wiped disk from the old one of the same node (PROTOCOL G1).
     pub store: Uuid,
 }
 
@@ -28,7 +28,7 @@ impl Identity {
         disk.write_durably(IDENTITY_FILE, text.as_bytes()).map_err(|e| StorageError::io(&disk.path(IDENTITY_FILE), "write it", e))
     }
 
-    /// The identity in the file; `None` if there is no file.
+    /// Reads the identity from the file. `None` if there is no file.
     pub(crate) fn read(disk: &impl Disk) -> Result<Option<Identity>, StorageError> {
         let path = disk.path(IDENTITY_FILE);
         if disk.len(IDENTITY_FILE).map_err(|e| StorageError::io(&path, "look at it", e))?.is_none() {
@@ -56,7 +56,7 @@ impl Identity {
             node_id: field("node")?.parse().ok()?,
             store: field("store")?.parse().ok()?,
         };
-        // Written back it must be the same text to the letter: that covers the checksum and everything else.
+        // Formats the identity again, and compares the text. This checks the checksum and everything else.
         (identity.to_text() == text).then_some(identity)
     }
 }

@@ -1,10 +1,11 @@
-//! The log's file: a redb database with the entries and what belongs to them. One durable commit is one fsync.
+//! The log file: a redb database with the entries and their state. One durable commit is one fsync.
 //!
-//! Each entry carries a checksum of its own, because redb verifies pages only when it opens a file. Opening verifies every page, also
-//! after a clean stop: the log is short, and a damaged page would else end in a panic later.
+//! Each entry has its own checksum, because redb verifies pages only when it opens a file. The file is completely verified at each start,
+//! even after a clean stop: the log is short, and a damaged page would cause a panic later.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use bytes::Bytes;
 use protobuf::Message as _;
@@ -18,6 +19,7 @@ use super::error::StorageError;
 use super::identity::{FORMAT_VERSION, Identity};
 use super::snapshot::Mark;
 use crate::consensus::members::Membership;
+use crate::metrics;
 use crate::model::{ClusterId, NodeId};
 
 const ENTRIES: TableDefinition<u64, &[u8]> = TableDefinition::new("entries");
@@ -29,16 +31,16 @@ const KEY_STATE: &str = "state";
 const MAGIC: &[u8; 8] = b"CHRFLOG\0";
 const CRC_BYTES: usize = 4;
 
-/// Everything beside the entries that changes with them, in one value.
+/// The state that changes together with the entries, as one value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LogState {
     pub term: u64,
     pub vote: NodeId,
     pub commit: u64,
-    /// The last entry before the first one kept.
+    /// The last entry before the first one in the log.
     pub base_index: u64,
     pub base_term: u64,
-    /// The newest snapshot's mark (index, term); none before the first.
+    /// Index and term of the newest snapshot. None before the first.
     pub snapshot: Option<(u64, u64)>,
 }
 
@@ -63,24 +65,24 @@ struct IdentityRecord {
     store: Uuid,
 }
 
-/// An opened log.
+/// An open log.
 pub struct Log {
     database: Option<Database>,
     path: PathBuf,
 }
 
-/// What the file said when it was opened.
+/// The content of the file when it was opened.
 pub struct Opened {
     pub log: Log,
     pub identity: Identity,
-    /// The members at the founding; empty in a node that joined later.
+    /// The members at the founding. Empty if the node joined later.
     pub founding: Membership,
     pub state: LogState,
     pub entries: Vec<Entry>,
 }
 
 impl Log {
-    /// Opens the file, and verifies all of it.
+    /// Opens and verifies the file.
     pub fn open<D: Disk>(disk: &D, cache_bytes: usize) -> Result<Opened, StorageError> {
         let path = disk.path(LOG_FILE);
         let backend = disk.open_log().map_err(|e| StorageError::io(&path, "open it", e))?;
@@ -136,7 +138,7 @@ impl Log {
         Ok(())
     }
 
-    /// Makes a log with its first content. It is there as a whole, or not at all.
+    /// Creates a log with its first content. After a crash, it is complete or missing.
     pub fn found<D: Disk>(
         disk: &D,
         cache_bytes: usize,
@@ -161,7 +163,7 @@ impl Log {
         disk.adopt_log().map_err(|e| StorageError::io(&path, "create it", e))
     }
 
-    /// Writes `entries`, takes out what follows them up to `last_index` (a conflicting tail), and the state. One fsync.
+    /// Writes `entries` and the state, and removes later entries up to `last_index`, which conflict with the new ones. One fsync.
     pub fn append(&self, entries: &[Entry], last_index: u64, state: &LogState) -> Result<(), StorageError> {
         self.commit(|meta, table| {
             let mut record = Vec::new();
@@ -179,7 +181,7 @@ impl Log {
         })
     }
 
-    /// Takes out `indexes` and writes the state. One fsync.
+    /// Removes the entries at `indexes`, and writes the state. One fsync.
     pub fn remove(&self, indexes: Range<u64>, state: &LogState) -> Result<(), StorageError> {
         self.commit(|meta, table| {
             table.retain_in(indexes, |_, _| false)?;
@@ -188,7 +190,7 @@ impl Log {
         })
     }
 
-    /// The entries of a range, up to `bytes_max` of them but at least one.
+    /// The entries in this range, up to `bytes_max`, but at least one.
     pub fn read(&self, indexes: Range<u64>, bytes_max: u64) -> Result<Vec<Entry>, StorageError> {
         let read = self.database()?.begin_read().map_err(|e| self.error("read it", e))?;
         let table = read.open_table(ENTRIES).map_err(|e| self.error("read it", e))?;
@@ -220,7 +222,7 @@ impl Log {
         Ok(entries)
     }
 
-    /// Closes the file in order, so that it needs no repair at the next start.
+    /// Closes the file properly, so that it needs no repair at the next start.
     pub fn close(&mut self) -> Result<(), StorageError> {
         match self.database.take() {
             Some(database) => database.close().map_err(|e| self.error("close it", e)),
@@ -243,8 +245,11 @@ impl Log {
             change(&mut meta, &mut entries).map_err(|e| self.error("write it", e))?;
         }
         failpoint!("before-log-commit");
-        // Durability::Immediate and one phase are redb's defaults: one fsync, guarded by checksums.
-        write.commit().map_err(|e| self.error("write it", e))
+        // Durability::Immediate and one phase are redb's defaults: one fsync, protected by checksums.
+        let began = Instant::now();
+        let written = write.commit().map_err(|e| self.error("write it", e));
+        metrics::log_written(began.elapsed());
+        written
     }
 
     fn database(&self) -> Result<&Database, StorageError> {

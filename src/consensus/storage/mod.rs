@@ -1,20 +1,20 @@
-//! What a node keeps on disk, and how it comes back from it.
+//! The data of a node on disk, and its recovery after a restart.
 //!
 //! ```text
-//! identity                      whose directory this is; written last when it is founded
-//! log.redb                      entries, term, vote, commit, where the log begins, which snapshot it builds on
-//! snapshot-<term>-<index>       the state machine and the membership after an entry
+//! identity                      the cluster and node of this directory; written last at the founding
+//! log.redb                      entries, term, vote, commit index, start of the log, and the snapshot before it
+//! snapshot-<term>-<index>       the state machine and the members after an entry
 //! ```
 //!
-//! Invariants
-//! - The log names the snapshot that it builds on. A snapshot's file is durable before the log names it, and the one before is removed
-//!   only after that: at every instant one of the two is whole. Files that the log doesn't name are left-overs.
-//! - The log begins at or before the entry behind the snapshot: no gap.
-//! - `persist` returns after the fsync; what raft is told to be stable is stable.
-//! - A directory that breaks one of these is refused. Nothing is repaired by guessing, with one exception that loses nothing: a snapshot
-//!   that is damaged while the log still begins at the founding is dropped, for the log alone gives the same state.
+//! Invariants:
+//! - The log names the snapshot before it. The file of a snapshot is durable before the log names it, and the previous file is removed only
+//!   after that. So there is always one complete snapshot. Files that the log does not name are leftovers.
+//! - There is no gap between the snapshot and the first entry of the log.
+//! - `persist` returns after the fsync. So data that raft considers stable is stable.
+//! - A directory that violates one of these rules is refused. Nothing is repaired by guessing. The only exception loses no data: if a
+//!   snapshot is damaged, but the log still has all entries since the founding, the snapshot is dropped.
 //!
-//! Left out: locking the directory (the wiring's business; redb's own lock only guards the log's file).
+//! The caller must lock the directory. redb locks only the log file.
 
 mod cache;
 mod disk;
@@ -40,30 +40,30 @@ use self::log::{Log, LogState};
 use super::config::Limits;
 use crate::model::NodeId;
 
-/// A follower needs a snapshot that raft could not be given at once.
+/// A follower needs a snapshot that was not available immediately.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Wanted {
     pub request_index: u64,
     pub to: NodeId,
 }
 
-/// The log and its surroundings, as raft reads them. Written by the Ready loop only.
+/// The log and its snapshots, as raft reads them. Only the Ready loop writes them.
 pub(crate) struct Store<D: Disk> {
     disk: D,
     identity: Identity,
     log: Log,
     state: LogState,
-    /// The last entry, or the base if there is none.
+    /// The last entry, or the base if there are none.
     last: Mark,
-    /// The commit index on disk; the one in `state` may be ahead.
+    /// The commit index on disk. The one in `state` may be higher.
     durable_commit: u64,
     cache: EntryCache,
-    /// The configuration at the applied entry when the node started.
+    /// The configuration at the last applied entry when the node started.
     conf_state: ConfState,
-    /// A snapshot held in memory while it is being sent.
+    /// A snapshot in memory, while it is being sent.
     outgoing: Option<Image>,
     wanted: Cell<Option<Wanted>>,
-    /// The first error inside one of raft's reads, which raft itself can only panic about.
+    /// The first error in a read by raft. raft itself could only panic.
     fault: RefCell<Option<StorageError>>,
 }
 
@@ -76,7 +76,7 @@ impl<D: Disk> Store<D> {
         &self.disk
     }
 
-    /// Makes one batch of the Ready loop durable; without `must_sync` it only takes note (a commit index alone may be lost).
+    /// Writes a batch of the Ready loop. Without `must_sync`, it only remembers the commit index, which may be lost.
     pub fn persist(&mut self, entries: &[Entry], hard_state: Option<&HardState>, must_sync: bool) -> Result<(), StorageError> {
         if let Some(hard_state) = hard_state {
             self.state.term = hard_state.term;
@@ -95,12 +95,12 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Takes note of a commit index; it becomes durable with the next batch.
+    /// Remembers a commit index. The next batch makes it durable.
     pub fn note_commit(&mut self, commit: u64) {
         self.state.commit = self.state.commit.max(commit);
     }
 
-    /// Makes it durable that `index` is committed, unless it is already.
+    /// Makes a commit index durable, unless it already is.
     pub fn persist_commit(&mut self, index: u64) -> Result<(), StorageError> {
         self.note_commit(index);
         if self.durable_commit < index {
@@ -110,7 +110,7 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// Replaces log and snapshot by a snapshot from the leader, durably.
+    /// Durably replaces log and snapshot by a snapshot from the leader.
     pub fn install(&mut self, image: &Image, hard_state: Option<&HardState>) -> Result<(), StorageError> {
         Image::store(&self.disk, image.mark, image.bytes())?;
         if let Some(hard_state) = hard_state {
@@ -130,11 +130,11 @@ impl<D: Disk> Store<D> {
         self.remove_snapshot(before.filter(|mark| *mark != image.mark))
     }
 
-    /// Lets the log build on a snapshot of its own whose file is durable, and drops the entries behind it that nobody needs.
+    /// Uses a new snapshot of this node, whose file is durable, as the base of the log. Drops the entries before it that nobody needs.
     pub fn compact(&mut self, mark: Mark, limits: &Limits) -> Result<(), StorageError> {
         let before = self.state.snapshot();
         if before.is_some_and(|newer| newer.index >= mark.index) {
-            // A snapshot from the leader overtook it.
+            // A newer snapshot from the leader has arrived in the meantime.
             return self.remove_snapshot(Some(mark).filter(|mark| before != Some(*mark)));
         }
         let cached_from = self.cache.first_index().unwrap_or(mark.index);
@@ -157,7 +157,7 @@ impl<D: Disk> Store<D> {
         }
     }
 
-    /// What a follower needs and `snapshot` had not at hand, since the last call.
+    /// The snapshot that a follower needs and that `snapshot` could not return, since the last call.
     pub fn take_wanted(&self) -> Option<Wanted> {
         self.wanted.take()
     }
@@ -166,7 +166,7 @@ impl<D: Disk> Store<D> {
         self.outgoing.as_ref()
     }
 
-    /// Holds a snapshot ready for raft to send, or lets go of it.
+    /// Keeps a snapshot in memory for sending, or drops it.
     pub fn set_outgoing(&mut self, image: Option<Image>) {
         self.outgoing = image;
     }
@@ -193,7 +193,7 @@ impl<D: Disk> Store<D> {
         entries.first().map(|entry| entry.term).ok_or_else(|| StorageError::damaged(self.log.path(), format!("entry {index} is missing")))
     }
 
-    /// Keeps an error for the Ready loop, and gives raft something to hold.
+    /// Keeps the error for the Ready loop, and returns one that raft can handle.
     fn fail(&self, error: StorageError) -> raft::Error {
         ::log::error!("{error}");
         let text = error.to_string();
@@ -239,8 +239,8 @@ impl<D: Disk> raft::Storage for Store<D> {
         Ok(self.last.index)
     }
 
-    /// The snapshot at hand, if it serves: new enough, not behind the log's beginning, and one that knows the receiver as a member
-    /// (a node ignores a snapshot that doesn't). Otherwise raft asks again while one is fetched.
+    /// The snapshot in memory, if it can be used: it must be new enough, must not end before the log begins, and must include the receiver
+    /// as a member, because a node ignores others. Otherwise raft retries while a new one is prepared.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<raft::eraftpb::Snapshot> {
         let serves = |image: &&Image| image.mark.index >= request_index.max(self.state.base_index) && image.membership.contains(to);
         match self.outgoing.as_ref().filter(serves) {

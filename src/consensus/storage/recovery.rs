@@ -1,4 +1,4 @@
-//! Opening a directory: founding an empty one, or finding out whether the parts of an old one are whole and belong together.
+//! Opens a directory: founds an empty one, or checks that the parts of an existing one are complete and match.
 
 use std::cell::{Cell, RefCell};
 
@@ -14,21 +14,21 @@ use super::snapshot::{Image, Mark};
 use crate::consensus::config::NodeConfig;
 use crate::consensus::members::Membership;
 
-/// The founding counts as entry 1 of term 1 on every founder, so that a member that joins later (with entry 0) gets a snapshot first,
-/// and with it the membership that it has no other way to know.
+/// On every founder, the founding counts as entry 1 of term 1. A member that joins later has entry 0. So it first gets a snapshot, which
+/// contains the members. It can't learn them in another way.
 const FOUNDING: Mark = Mark { index: 1, term: 1 };
 
-/// An opened directory, and where the state machine has to start from.
+/// An open directory, and the starting point of the state machine.
 pub(crate) struct Recovered<D: Disk> {
     pub store: Store<D>,
-    /// To be restored before entries are applied; without it the state machine starts empty.
+    /// The snapshot to restore before entries are applied. Without it, the state machine starts empty.
     pub image: Option<Image>,
     pub membership: Membership,
-    /// The entry that `image` or the founding stands for.
+    /// The entry of `image`, or of the founding.
     pub applied: Mark,
 }
 
-/// Whose directory it is; `None` if nothing was founded there.
+/// The identity of the directory. `None` if it is empty.
 pub(crate) fn describe(disk: &impl Disk, cache_bytes: usize) -> Result<Option<Identity>, StorageError> {
     if let Some(identity) = Identity::read(disk)? {
         return Ok(Some(identity));
@@ -40,7 +40,7 @@ pub(crate) fn describe(disk: &impl Disk, cache_bytes: usize) -> Result<Option<Id
     log.close().map(|()| Some(identity))
 }
 
-/// Opens the directory, or founds it with a new `store` id if it is empty.
+/// Opens the directory. If it is empty, founds it with the new id `store`.
 pub(crate) fn open<D: Disk>(disk: D, config: &NodeConfig, store: Uuid) -> Result<Recovered<D>, StorageError> {
     let known = Identity::read(&disk)?;
     if let Some(known) = &known {
@@ -99,7 +99,7 @@ fn assemble<D: Disk>(disk: D, config: &NodeConfig, opened: Opened) -> Result<Rec
         let problem = format!("it reaches from entry {} to {}, the snapshot ends at {}", state.base_index + 1, last.index, applied.index);
         return Err(StorageError::damaged(log.path(), problem));
     }
-    // A commit index may lag behind on disk, for it needs no fsync of its own; what a snapshot holds was committed.
+    // The commit index on disk may be outdated, because it is not synced separately. Everything in a snapshot was committed.
     state.commit = state.commit.max(applied.index);
     let keep = state.snapshot().map(Mark::file_name);
     let is_left_over = |name: &&String| name.ends_with(TEMPORARY_SUFFIX) || (Mark::is_file_name(name) && Some(*name) != keep.as_ref());

@@ -1,4 +1,4 @@
-//! Snapshots: their bytes, which are the same in a file and on the wire, and their files.
+//! Snapshots and their files. The format is the same on disk and on the network.
 //!
 //! ```text
 //! magic 8 · version u32 · cluster id 16 · index u64 · term u64 · header length u32 · body length u64     (little endian)
@@ -21,7 +21,7 @@ const VERSION: u32 = 1;
 const FIXED_BYTES: usize = 8 + 4 + 16 + 8 + 8 + 4 + 8;
 const CRC_BYTES: usize = 4;
 
-/// The entry that a snapshot stands behind.
+/// The last entry that a snapshot includes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Mark {
     pub index: u64,
@@ -38,7 +38,7 @@ impl Mark {
     }
 }
 
-/// A checked snapshot.
+/// A snapshot that was checked.
 #[derive(Clone, Debug)]
 pub struct Image {
     pub mark: Mark,
@@ -47,7 +47,7 @@ pub struct Image {
     body_at: usize,
 }
 
-/// Why bytes are no snapshot that can be used.
+/// The reason why a snapshot can't be used.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImageError {
     #[error("{0}")]
@@ -59,7 +59,7 @@ pub enum ImageError {
 }
 
 impl Image {
-    /// Puts a snapshot together.
+    /// Creates a snapshot from its parts.
     pub fn encode(cluster: ClusterId, mark: Mark, membership: &Membership, body: &[u8]) -> Vec<u8> {
         let header = postcard::to_stdvec(membership).expect("a membership is maps and integers, which postcard always writes");
         let mut bytes = Vec::with_capacity(FIXED_BYTES + header.len() + body.len() + CRC_BYTES);
@@ -77,11 +77,11 @@ impl Image {
         bytes
     }
 
-    /// Checks and takes apart.
+    /// Checks a snapshot and separates its parts.
     pub fn decode(cluster: ClusterId, bytes: Bytes) -> Result<Image, ImageError> {
         let damaged = |what: &str| ImageError::Damaged(what.to_owned());
         if bytes.get(..8) != Some(MAGIC.as_slice()) {
-            return Err(damaged("it is no snapshot (wrong magic)"));
+            return Err(damaged("it is not a snapshot (wrong magic)"));
         }
         if bytes.len() < FIXED_BYTES + CRC_BYTES {
             return Err(damaged("it was cut short"));
@@ -117,7 +117,7 @@ impl Image {
         &self.bytes
     }
 
-    /// The same as raft passes it around.
+    /// The snapshot as a message of raft.
     pub fn to_raft(&self) -> eraftpb::Snapshot {
         let mut snapshot = eraftpb::Snapshot { data: self.bytes.clone(), ..eraftpb::Snapshot::default() };
         let metadata = snapshot.mut_metadata();
@@ -127,7 +127,7 @@ impl Image {
         snapshot
     }
 
-    /// Reads and checks a snapshot's file.
+    /// Reads and checks a snapshot file.
     pub fn load(disk: &impl Disk, cluster: ClusterId, mark: Mark) -> Result<Image, StorageError> {
         let name = mark.file_name();
         let path = disk.path(&name);
@@ -142,7 +142,7 @@ impl Image {
         Ok(image)
     }
 
-    /// Writes the file; durable once this returns `Ok`.
+    /// Writes the file. It is durable when this returns `Ok`.
     pub fn store(disk: &impl Disk, mark: Mark, bytes: &[u8]) -> Result<(), StorageError> {
         let name = mark.file_name();
         disk.write_durably(&name, bytes).map_err(|e| StorageError::io(&disk.path(&name), "write it", e))

@@ -1,20 +1,18 @@
-//! The audit on its way: into the ledger beside the change that it is about, and from there into the database.
+//! Writes audit records: first into the ledger, in the same entry as the change, and from there into the database.
 
 use crate::engine::api::Asker;
 use crate::ledger::{Audit, Command, Ledger};
 use crate::model::AuditRecord;
 
-use super::begin::note;
-use super::handle::Inner;
+use super::state::Inner;
 
-/// Records in one transaction, at most.
+/// Maximum number of records in one transaction.
 const RECORDS_MAX: usize = 500;
 
 impl Inner {
-    /// What goes behind a command that somebody asked for. Empty where nobody did, and while some controllers can't read it.
+    /// The audit command that follows a user's command in the same entry. None if no user made the request.
     pub fn audited(&self, asker: &Asker, action: &str, object: String) -> Option<Command> {
-        let is_read = self.shared.ledger().level() >= 3;
-        (is_read && !asker.address.is_empty()).then(|| {
+        (!asker.address.is_empty()).then(|| {
             Command::Audit(Box::new(Audit {
                 request: self.request(&Asker::default()),
                 at: self.clock.wall(),
@@ -26,21 +24,21 @@ impl Inner {
         })
     }
 
-    /// Notes what was done outside of the ledger. That it can't be noted does not undo it.
+    /// Records an action that did not go through the ledger. A failure to record does not undo the action.
     pub async fn note_done(&self, asker: &Asker, action: &str, object: String) {
         if let Some(audit) = self.audited(asker, action, object.clone())
             && let Err(error) = self.propose(audit).await
         {
-            log::warn!(target: "audit", "{action} {object} by {} ({}) is not in the audit: {error}", asker.author, asker.address);
+            log::warn!(target: "audit", "can't write to the audit log: {action} {object} by {} ({}): {error}", asker.author, asker.address);
         }
     }
 }
 
-/// Writes the oldest records into the database, and lets the ledger forget them.
+/// Writes the oldest records into the database, and then removes them from the ledger.
 pub async fn record(inner: &Inner, ledger: &Ledger) -> anyhow::Result<()> {
     let records: Vec<AuditRecord> = ledger.audit().take(RECORDS_MAX).collect();
     let Some(newest) = records.last().map(|record| record.number) else { return Ok(()) };
-    note(inner, inner.store.record_audit(records).await)?;
+    inner.soft.database.note(inner.store.record_audit(records).await)?;
     inner.proposer.propose(vec![Command::ForgetAudit { up_to: newest }]).await?;
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Counts the scheduled runs that were due, and compares them with what is recorded. If nothing is recorded of some, that is an error that
-//! names them: it can only be a bug, or a ledger or database that was lost.
+//! Compares the number of scheduled runs that were due with the number of recorded ones. If a run has no record, logs an error that names
+//! it. The cause is a bug, or lost data of the ledger or the database.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,32 +14,31 @@ use crate::schedule::JobFires;
 use crate::shutdown::Shutdown;
 use crate::store::{PastRevision, RunFilter};
 
-use super::begin::note;
-use super::handle::Inner;
 use super::live;
-use super::recorder::may_write;
+use super::state::Inner;
 
-/// Runs are counted when they were due so long ago.
+/// How long after its instant a run is counted.
 const LAG_MS: i64 = 3_000;
-/// Time that is counted at once, at most.
+/// The longest time span of one count.
 const SPAN_MS_MAX: i64 = 3_600_000;
-/// How often is counted, and how many times longer than it took to count once the next wait is at least.
+/// The pause between counts. If a count takes long, the pause is this many times longer, up to a limit.
 const EVERY: Duration = Duration::from_secs(3);
 const REST: u32 = 50;
-/// How long the database may take to record the changes of jobs that a count needs.
+const REST_MAX: Duration = Duration::from_secs(30);
+/// How long to wait until the database has the changes of jobs that a count needs.
 const CHANGES_WAIT: Duration = Duration::from_secs(2);
-/// Five minutes are compared when they ended so long ago: most of what was due then has ended, too.
+/// How long after its end a five-minute step is compared. By then, most of its runs have ended.
 const COMPARED_AFTER_MS: i64 = 60_000;
-/// How far back a new leader compares.
+/// How many steps back a new leader compares.
 const COMPARED_STEPS: i32 = 12;
-/// Jobs whose counts differ that are looked at, for each five minutes, and runs of each.
+/// Maximum number of jobs to inspect for each step, and of runs for each job.
 const JOBS_MAX: u32 = 100;
 const RUNS_MAX: u32 = 5_000;
 const PAST_MAX: u32 = 1_000;
-/// Instants that the log names.
+/// How many instants the log names.
 const NAMED_MAX: usize = 5;
 
-/// How many scheduled runs a row stands for, by five minutes.
+/// How many scheduled runs a row represents, by five-minute step.
 pub async fn stood_for(inner: &Inner, run: &Run) -> Vec<(i32, u64)> {
     let ledger = inner.shared.ledger();
     if !ledger.is_of_schedule(run) {
@@ -50,7 +49,7 @@ pub async fn stood_for(inner: &Inner, run: &Run) -> Vec<(i32, u64)> {
     due::stood_for(run, job.and_then(|job| JobFires::of(&job).ok()).as_ref())
 }
 
-/// The job as the run names it.
+/// The revision of the job that the run used.
 async fn version(inner: &Inner, ledger: &Ledger, run: &Run) -> Option<crate::model::Job> {
     let current = ledger.packed_job(run.job_id).filter(|job| job.head().revision == run.job_revision);
     if let Some(current) = current {
@@ -64,7 +63,7 @@ pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
     let mut compared_to = None;
     while !shutdown.is_requested() {
         let began = Instant::now();
-        let is_behind = if may_write(&inner) {
+        let is_behind = if inner.may_write() {
             count(&inner, &mut compared_to).await.unwrap_or_else(|error| {
                 log::debug!("due runs are not counted: {error}");
                 false
@@ -73,23 +72,19 @@ pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
             compared_to = None;
             false
         };
-        let wait = if is_behind { began.elapsed() } else { EVERY.max(began.elapsed() * REST) };
-        tokio::select! {
-            biased;
-            () = tokio::time::sleep(wait) => {}
-            () = shutdown.requested() => {}
-        }
+        let wait = if is_behind { began.elapsed() } else { (began.elapsed() * REST).clamp(EVERY, REST_MAX) };
+        shutdown.pause(wait).await;
     }
 }
 
-/// Counts on from where somebody has left off; true: there is more to count already.
+/// Continues the count where the last leader or the last call stopped. Returns true if there is more to count.
 async fn count(inner: &Inner, compared_to: &mut Option<i32>) -> anyhow::Result<bool> {
     let ledger = inner.shared.ledger();
     let end = inner.clock.wall() - LAG_MS;
     if !ledger.has_begun() || !has_changes_of(inner, &ledger).await {
         return Ok(false);
     }
-    let counted = note(inner, inner.store.due_up_to().await)?;
+    let counted = inner.soft.database.note(inner.store.due_up_to().await)?;
     let from = match counted {
         Some(from) => from,
         None => beginning(inner, &ledger, end).await?,
@@ -98,13 +93,13 @@ async fn count(inner: &Inner, compared_to: &mut Option<i32>) -> anyhow::Result<b
     if to > from {
         let past = past(inner, from, to).await?;
         let due = inner.look_aside(ledger.clone(), move |ledger| due::count(ledger, &past, from, to)).await;
-        note(inner, inner.store.add_due(counted, to, due).await)?;
+        inner.soft.database.note(inner.store.add_due(counted, to, due).await)?;
     }
     compare(inner, &ledger, to, compared_to).await?;
     Ok(to < end)
 }
 
-/// Waits until the database has all versions of jobs that this ledger knows of.
+/// Waits until the database has all revisions that this ledger has.
 async fn has_changes_of(inner: &Inner, ledger: &Ledger) -> bool {
     let recorded = async {
         while inner.shared.ledger().recorded_up_to(Lane::Changes) < ledger.newest_change() {
@@ -114,7 +109,7 @@ async fn has_changes_of(inner: &Inner, ledger: &Ledger) -> bool {
     tokio::time::timeout(CHANGES_WAIT, recorded).await.is_ok()
 }
 
-/// Nothing was due before the first job.
+/// The time of the first job. No run was due before it.
 async fn beginning(inner: &Inner, ledger: &Ledger, end: UnixMs) -> anyhow::Result<UnixMs> {
     let past = past(inner, UnixMs::MIN, end).await?;
     let first = ledger.jobs_after(JobId(i64::MIN)).map(|job| job.head().effective_from);
@@ -124,7 +119,7 @@ async fn beginning(inner: &Inner, ledger: &Ledger, end: UnixMs) -> anyhow::Resul
 async fn past(inner: &Inner, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<PastRevision>> {
     let (mut past, mut after) = (Vec::new(), (JobId(i64::MIN), 0));
     loop {
-        let page = note(inner, inner.store.past_revisions(from, to, after, PAST_MAX).await)?;
+        let page = inner.soft.database.note(inner.store.past_revisions(from, to, after, PAST_MAX).await)?;
         past.extend(page.revisions);
         match page.next {
             Some(next) => after = next,
@@ -133,13 +128,13 @@ async fn past(inner: &Inner, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<Pas
     }
 }
 
-/// Looks at the five minutes that have been counted and not compared yet.
+/// Compares the steps that are counted but not yet compared.
 async fn compare(inner: &Inner, ledger: &Ledger, counted_to: UnixMs, compared_to: &mut Option<i32>) -> anyhow::Result<()> {
     let end = step_of(counted_to - COMPARED_AFTER_MS);
     let first = compared_to.unwrap_or(end - COMPARED_STEPS).max(end - COMPARED_STEPS);
     for step in first..end {
         let (from, to) = (start_of(step) - 1, start_of(step + 1) - 1);
-        for job in note(inner, inner.store.unbalanced(step, JOBS_MAX).await)? {
+        for job in inner.soft.database.note(inner.store.unbalanced(step, JOBS_MAX).await)? {
             let past = past(inner, from, to).await?;
             let due = due::instants(ledger, &past, job, from, to);
             let missing = due::without_row(&due, &rows(inner, job, from, to).await?);
@@ -153,15 +148,15 @@ async fn compare(inner: &Inner, ledger: &Ledger, counted_to: UnixMs, compared_to
     Ok(())
 }
 
-/// All runs of a job that may stand for some of that time.
+/// All runs of a job that may represent fires in this time span.
 async fn rows(inner: &Inner, job: JobId, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<Run>> {
     let exact = RunFilter { job: Some(job), since: Some(from), until: Some(to + 1), states: Vec::new() };
-    // One row can stand for many skipped runs, and stands at the last of them.
+    // One row can represent many skipped runs, and has the instant of the last one.
     let skipped = RunFilter { states: vec![RunState::Skipped], until: None, ..exact.clone() };
-    // The ledger first: what is recorded in between is then found in the database.
+    // Reads the ledger first. A run that is recorded in between is then in the database.
     let mut rows = live::runs(&inner.shared.ledger(), &RunFilter { until: None, ..exact.clone() }, None, RUNS_MAX as usize);
     for filter in [exact, skipped] {
-        rows.extend(note(inner, inner.store.runs(&filter, None, RUNS_MAX).await)?);
+        rows.extend(inner.soft.database.note(inner.store.runs(&filter, None, RUNS_MAX).await)?);
     }
     Ok(rows)
 }
@@ -172,8 +167,8 @@ async fn report(inner: &Inner, ledger: &Ledger, past: &[PastRevision], job: JobI
     let job_name = job_name.unwrap_or_default();
     let named: Vec<String> = missing.iter().take(NAMED_MAX).map(UnixMs::to_string).collect();
     let more = if missing.len() > NAMED_MAX { ", …" } else { "" };
-    log::error!("job {job_name:?}: {} runs were due, and nothing is recorded of them: {}{more}", missing.len(), named.join(", "));
+    log::error!("job {job_name:?}: {} runs were due, but are missing in the history: {}{more}", missing.len(), named.join(", "));
     let runs = missing.iter().map(|at| Unexplained { job_id: job, job_name: job_name.clone(), at: *at }).collect();
-    note(inner, inner.store.add_unexplained(runs).await)?;
+    inner.soft.database.note(inner.store.add_unexplained(runs).await)?;
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! The ledger and its database: a leader claims the database for its ledger, and a new ledger begins with the jobs that it finds there
-//! (PROTOCOL A5, F1).
+//! Connects the ledger with its database. A new leader claims the database for its ledger, and a new ledger imports the jobs in the
+//! database (PROTOCOL A5, F1).
 
 use std::time::Duration;
 
@@ -10,17 +10,17 @@ use crate::mutation::{self, Mutation};
 use crate::shutdown::Shutdown;
 use crate::store::{Standing, StoreError};
 
-use super::handle::{EngineHandle, Inner};
 use super::queue::{ENTRY_BYTES_MAX, definition_bytes};
+use super::state::{EngineHandle, Inner};
 
-/// Jobs that are read at once, at most.
+/// Maximum number of jobs in one read.
 const JOBS_MAX: u32 = 1_000;
-/// Wait after a failure, and between two looks when there is nothing to do.
+/// The pause after a failure, and between checks when idle.
 const AGAIN: Duration = Duration::from_millis(500);
 const LOOK: Duration = Duration::from_millis(50);
-/// How often the database is asked whether it is there while nothing else is asked of it.
+/// How often to check the database while nothing else uses it.
 const WATCH_EVERY: Duration = Duration::from_secs(5);
-/// The old ledger may have given out ids that were never recorded: new ones start so far behind the last one that was.
+/// The gap before the first id of a new job. The old ledger may have used ids that were never recorded.
 const ID_GAP: i64 = 1_000_000;
 
 pub async fn run(engine: EngineHandle, shutdown: Shutdown) {
@@ -28,7 +28,7 @@ pub async fn run(engine: EngineHandle, shutdown: Shutdown) {
     let mut watched_at = tokio::time::Instant::now() - WATCH_EVERY;
     while !shutdown.is_requested() {
         let (status, has_begun) = (inner.shared.status(), inner.shared.ledger().has_begun());
-        let wait = if status.first_own_applied && !(inner.soft.has_claimed(status.term) && has_begun) {
+        let wait = if status.first_own_applied && !(inner.soft.database.has_claimed(status.term) && has_begun) {
             match take_over(&engine, status.term).await {
                 Ok(()) => Duration::ZERO,
                 Err(error) => {
@@ -39,20 +39,13 @@ pub async fn run(engine: EngineHandle, shutdown: Shutdown) {
         } else {
             if watched_at.elapsed() >= WATCH_EVERY {
                 watched_at = tokio::time::Instant::now();
-                // Where it could not write, reading proves nothing.
-                let is_there = match inner.soft.troubles().store {
-                    None => inner.store.cluster().await.map(drop),
-                    Some(_) => inner.store.check().await,
-                };
-                let _ = note(&inner, is_there);
+                // If writing failed, a successful read does not prove that the database works.
+                let is_there = if inner.soft.database.works() { inner.store.cluster().await.map(drop) } else { inner.store.check().await };
+                let _ = inner.soft.database.note(is_there);
             }
             LOOK
         };
-        tokio::select! {
-            biased;
-            () = tokio::time::sleep(wait) => {}
-            () = shutdown.requested() => {}
-        }
+        shutdown.pause(wait).await;
     }
 }
 
@@ -60,32 +53,32 @@ async fn take_over(engine: &EngineHandle, term: u64) -> anyhow::Result<()> {
     let inner = &engine.inner;
     let ledger = inner.shared.ledger();
     anyhow::ensure!(ledger.cluster().is_some(), "the ledger has no name yet");
-    let standing = match note(inner, inner.store.claim(ledger.number()).await) {
+    let standing = match inner.soft.database.note(inner.store.claim(ledger.number()).await) {
         Ok(standing) => standing,
         Err(StoreError::ClaimedBy(newer)) if !ledger.has_begun() => {
             propose(inner, Command::Renumber { number: newer + 1 }).await?;
             return Ok(());
         }
         Err(StoreError::ClaimedBy(newer)) => {
-            if inner.soft.set_shut_out(Some(newer)) {
+            if inner.soft.database.set_shut_out(Some(newer)) {
                 log::error!(
-                    "the cluster was founded anew: ledger {newer} has the database. This one (ledger {}) decides nothing any more; stop it",
+                    "a newer cluster (ledger {newer}) uses the database. This controller (ledger {}) starts no more runs. Stop it",
                     ledger.number()
                 );
             }
-            anyhow::bail!("ledger {newer} has the database");
+            anyhow::bail!("a newer cluster (ledger {newer}) uses the database");
         }
         Err(error) => return Err(error.into()),
     };
-    inner.soft.set_shut_out(None);
+    inner.soft.database.set_shut_out(None);
     if !ledger.has_begun() {
         import(engine, standing).await?;
     }
-    inner.soft.set_claimed(Some(term));
+    inner.soft.database.set_claimed(Some(term));
     Ok(())
 }
 
-/// Brings the database's jobs into the ledger, from where it has come to, then lets it decide.
+/// Imports the jobs of the database from where the import stopped, and then lets the ledger decide.
 async fn import(engine: &EngineHandle, standing: Standing) -> anyhow::Result<()> {
     let inner = &engine.inner;
     let mut left_out = Vec::new();
@@ -96,7 +89,7 @@ async fn import(engine: &EngineHandle, standing: Standing) -> anyhow::Result<()>
             return Ok(());
         }
         let after = ledger.imported();
-        let page = note(inner, inner.store.jobs_to_import(after, JOBS_MAX).await)?;
+        let page = inner.soft.database.note(inner.store.jobs_to_import(after, JOBS_MAX).await)?;
         let is_last = page.is_empty();
         let (jobs, up_to) = readable(page, after, &mut left_out);
         let begin = match is_last {
@@ -111,17 +104,17 @@ async fn import(engine: &EngineHandle, standing: Standing) -> anyhow::Result<()>
         }
         if last_said.elapsed() >= Duration::from_secs(2) {
             last_said = tokio::time::Instant::now();
-            log::info!("a new ledger reads the jobs of the database: {} so far", inner.shared.ledger().job_count() + count);
+            log::info!("reading the jobs from the database: {} so far", inner.shared.ledger().job_count() + count);
         }
     }
 }
 
-/// The jobs that can be read, as many as one entry takes, and the last id that was looked at.
+/// The readable jobs that fit into one entry, and the last id that was read.
 fn readable(page: Vec<Result<JobRecord, (JobId, String)>>, after: JobId, left_out: &mut Vec<String>) -> (Vec<Imported>, JobId) {
     let (mut jobs, mut up_to, mut bytes) = (Vec::new(), after, 0);
     for row in page {
         let read = row.and_then(|JobRecord { id, revision, created_at, updated_at, effective_from, spec, .. }| {
-            let text = spec.ok_or((id, "it has no specification".to_owned()))?;
+            let text = spec.ok_or((id, "its fields are missing".to_owned()))?;
             let definition = Definition::read(text).map_err(|error| (id, error.to_string()))?;
             Ok(Imported { id, revision, created_at, updated_at, effective_from, definition })
         });
@@ -135,7 +128,7 @@ fn readable(page: Vec<Result<JobRecord, (JobId, String)>>, after: JobId, left_ou
                 jobs.push(job);
             }
             Err((id, why)) => {
-                log::error!("job {id} can't be read from the database, and is left out: {why}");
+                log::error!("can't read job {id} from the database, so it is skipped: {why}");
                 left_out.push(id.to_string());
             }
         }
@@ -144,7 +137,7 @@ fn readable(page: Vec<Result<JobRecord, (JobId, String)>>, after: JobId, left_ou
     (jobs, up_to)
 }
 
-/// From when on the new ledger decides. Behind a lost one, beyond all that it can have staged.
+/// The first watermark of the new ledger. It is after every fire that a lost ledger can have staged.
 async fn begin(engine: &EngineHandle, standing: Standing) -> Result<Begin, EngineError> {
     let now = engine.checked_now().await?;
     let settings = engine.inner.settings;
@@ -157,28 +150,15 @@ async fn begin(engine: &EngineHandle, standing: Standing) -> Result<Begin, Engin
 fn finish(inner: &Inner, standing: Standing, left_out: &[String]) {
     let ledger = inner.shared.ledger();
     if standing.newest_job > 0 {
-        log::info!("the ledger begins with {} jobs of the database (ledger {})", ledger.job_count(), ledger.number());
+        log::info!("the new ledger has {} jobs from the database (ledger {})", ledger.job_count(), ledger.number());
     }
     if !left_out.is_empty() {
-        inner.soft.set_left_out(format!("these jobs could not be read from the database, and do not fire: {}", left_out.join(", ")));
+        inner.soft.database.set_left_out(left_out.join(", "));
     }
 }
 
 async fn propose(inner: &Inner, command: Command) -> anyhow::Result<()> {
     let applied = inner.proposer.propose(vec![command]).await?;
-    anyhow::ensure!(applied.replies.first() != Some(&Reply::Refused), "somebody else has gone on with it");
+    anyhow::ensure!(applied.replies.first() != Some(&Reply::Refused), "another leader has continued it");
     Ok(())
-}
-
-/// Notes whether the database works, and says so when that changes.
-pub(super) fn note<T>(inner: &Inner, result: Result<T, StoreError>) -> Result<T, StoreError> {
-    let trouble = result.as_ref().err().map(ToString::to_string);
-    let text = trouble.clone();
-    if inner.soft.set_store_trouble(trouble) {
-        match text {
-            Some(text) => log::error!("the database fails; schedules and changes go on, history waits in the ledger: {text}"),
-            None => log::info!("the database works again"),
-        }
-    }
-    result
 }

@@ -1,4 +1,4 @@
-//! Changes of configuration that clients ask for, and reading it back: the one door to the ledger for both.
+//! Changes of jobs, and lists of jobs: the only way for clients to write and read them.
 
 use std::time::Duration;
 
@@ -12,21 +12,21 @@ use crate::model::limits::PAGE_BYTES_MAX;
 use crate::model::{JobId, UnixMs};
 use crate::store::{JobFilter, JobPage};
 
-use super::handle::Inner;
+use super::state::Inner;
 
-/// How long a pause or a deletion waits for the workers' word that nothing of it will start (PROTOCOL B5).
+/// How long a pause or a deletion waits for workers to confirm that pending runs won't start (PROTOCOL B5).
 const PROOF_WAIT: Duration = Duration::from_secs(1);
 const PROOF_LOOK: Duration = Duration::from_millis(5);
-/// How long a search waits for the database to have the newest changes.
+/// How long a search waits until the database has the newest changes.
 const RECORD_WAIT: Duration = Duration::from_millis(300);
 const RECORD_LOOK: Duration = Duration::from_millis(10);
 
-/// Rows that the database is asked for first, and how many times as many as there are by then each time after that, at most: most lists
-/// are short and most jobs small, but a large one may follow.
+/// How many rows the first query requests, and the growth limit of each further query. Most lists are short and most jobs are small, but a
+/// job can be large.
 const ROWS_FIRST: u32 = 32;
 const ROWS_FACTOR: usize = 8;
 
-/// How many more rows to ask for, going by the size of those that are there; none if the page is whole.
+/// How many more rows to request, by the size of those already read. None if the page is complete.
 fn missing(page: &JobPage, limit: usize) -> Option<usize> {
     let rows = page.jobs.len();
     let bytes: usize = page.jobs.iter().filter_map(|job| job.spec.as_ref()).map(|spec| 100 + spec.as_str().len()).sum();
@@ -35,7 +35,7 @@ fn missing(page: &JobPage, limit: usize) -> Option<usize> {
 }
 
 impl Inner {
-    /// The request's id: drawn anew, or the same whenever the request is repeated (PROTOCOL A3).
+    /// The id of the request: random, or derived from the `Idempotency-Key`, so that a repeated request has the same id (PROTOCOL A3).
     pub fn request(&self, asker: &Asker) -> Request {
         match &asker.key {
             Some(key) => Request { id: Uuid::new_v5(&self.cluster.0, key.as_bytes()), is_named: true },
@@ -48,6 +48,9 @@ impl Inner {
             JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } => spec.name.to_string(),
             JobChange::Delete { .. } => String::new(),
         };
+        if let JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } = &change {
+            self.check_targets(spec.notify.to.iter().flatten().map(|name| &**name).collect()).await?;
+        }
         let request = self.request(&asker);
         let action = match &change {
             JobChange::Create(_) => "create_job",
@@ -56,7 +59,7 @@ impl Inner {
             JobChange::Delete { .. } => "delete_job",
         };
         let audit = asker.clone();
-        let change = self.defined(change).map_err(|error| EngineError::Conflict(format!("the job can't be written: {error}")))?;
+        let change = self.defined(change).map_err(|error| EngineError::Conflict(format!("can't save the job: {error}")))?;
         let takes_back = !change.may_fire();
         let write = Write { request, author: asker.author.into(), at: self.clock.wall(), beyond: UnixMs::MIN, change, missed: None };
         let commands = [Command::Write(write)].into_iter().chain(self.audited(&audit, action, String::new()));
@@ -65,8 +68,10 @@ impl Inner {
             Reply::NoSuchJob => return Err(EngineError::NoSuchJob),
             Reply::Stale { current } => return Err(EngineError::Stale { current }),
             Reply::NameTaken { by } => return Err(EngineError::NameTaken { name, by }),
-            Reply::Full => return Err(EngineError::Busy("the jobs take all the room that there is for them".into())),
-            other => return Err(EngineError::Unavailable(format!("the leader answered {other:?}"))),
+            Reply::Full => {
+                return Err(EngineError::Busy("all jobs together have reached their size limit. Delete some, or make them smaller".into()));
+            }
+            other => return Err(EngineError::Unavailable(format!("unexpected response from the leader: {other:?}"))),
         };
         let pending = if takes_back { self.proved(written.job).await } else { self.pending(written.job) };
         let Written { job, effective_from, is_new, .. } = written;
@@ -91,10 +96,10 @@ impl Inner {
         })
     }
 
-    /// Runs that are taken back and may still start.
+    /// Runs that are being taken back, but may still start.
     pub fn pending(&self, job: JobId) -> u32 {
         let ledger = self.shared.ledger();
-        let is_pending = |id| !self.soft.has_started(id);
+        let is_pending = |id| !self.soft.runs.has_started(id);
         ledger.open_runs_of(job).filter(|run| run.recalled.is_some() && run.assigned.is_some() && is_pending(run.id)).count() as u32
     }
 
@@ -111,8 +116,8 @@ impl Inner {
 
     // ---- lists
 
-    /// Without a filter, a page comes from the ledger. A search is the database's work, if it has the newest changes; else the ledger is
-    /// searched (PROTOCOL F7).
+    /// Returns a page of jobs: from the ledger if there is no filter. A search uses the database if it has the newest changes, otherwise
+    /// the ledger (PROTOCOL F7).
     pub async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobList, EngineError> {
         let after = after.unwrap_or(JobId(i64::MIN));
         let limit_rows = limit as usize;
@@ -123,21 +128,21 @@ impl Inner {
             && let Some(page) = self.search_database(filter, after, limit).await
         {
             let ledger = self.shared.ledger();
-            // What the database has found is read from the ledger: that is what runs.
+            // The database finds the ids. The jobs come from the ledger, which has the versions in use.
             let jobs = page.jobs.iter().filter_map(|job| Some(search::as_it_fires(&ledger, ledger.packed_job(job.id)?))).collect();
             return Ok(JobList { jobs, total: page.total, has_more: page.has_more });
         }
         let (ledger, filter) = (self.shared.ledger(), filter.clone());
         let _one_at_a_time = self.searches.acquire().await;
         let searched = tokio::task::spawn_blocking(move || search::jobs(&ledger, &filter, after, limit_rows)).await;
-        searched.map_err(|_| EngineError::Unavailable("the search was given up".into()))
+        searched.map_err(|_| EngineError::Unavailable("the search was stopped".into()))
     }
 
     async fn search_database(&self, filter: &JobFilter, after: JobId, limit: u32) -> Option<JobPage> {
         let wanted = self.shared.ledger().newest_change();
         let until = Instant::now() + RECORD_WAIT;
         while self.shared.ledger().recorded_up_to(Lane::Changes) < wanted {
-            if Instant::now() >= until || self.soft.troubles().store.is_some() {
+            if Instant::now() >= until || !self.soft.database.works() {
                 return None;
             }
             tokio::time::sleep(RECORD_LOOK).await;

@@ -1,4 +1,4 @@
-//! One batch of orders on its way to a worker: which call comes next, and what the answers come to. The calls themselves are the link's.
+//! Delivers one batch of orders to a worker: chooses the next call, and collects the results. `link` makes the calls.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,36 +9,36 @@ use crate::ledger::{Ledger, OpenRun, Session};
 use crate::model::{Origin, RunId, SessionId, UnixMs};
 use crate::rpc::wire::{Cancel, RevokeAck, RunRef, STAGE_BATCH_BYTES_MAX, STAGE_BATCH_RUNS_MAX, Stage, StageAck};
 
-/// Orders for one session, as the ledger and the leader's term have them.
-pub struct Batch {
+/// Orders for one session, for one term of the leader.
+pub struct OrderBatch {
     pub session: Arc<Session>,
-    /// Who gives them (PROTOCOL C2).
+    /// The ledger and term that the orders come from (PROTOCOL C2).
     pub ledger: u64,
     pub term: u64,
-    /// The clocks as they were judged to be good.
+    /// The clock reading that was judged as good.
     pub reading: Reading,
     pub stages: Vec<Stage>,
     pub orders: Orders,
 }
 
-impl Batch {
-    pub fn new(session: Arc<Session>, term: u64, reading: Reading, orders: Orders, ledger: &Ledger) -> Batch {
+impl OrderBatch {
+    pub fn new(session: Arc<Session>, term: u64, reading: Reading, orders: Orders, ledger: &Ledger) -> OrderBatch {
         let stages = orders.stage.iter().filter_map(|id| stage(ledger, ledger.open_run(*id)?)).collect();
-        Batch { session, ledger: ledger.number(), term, reading, stages, orders }
+        OrderBatch { session, ledger: ledger.number(), term, reading, stages, orders }
     }
 }
 
-/// What a batch came to.
+/// The result of a batch.
 #[derive(Default)]
 pub struct LinkEvent {
     pub session: SessionId,
     pub staged: Vec<StageAck>,
     pub revoked: Vec<RevokeAck>,
-    /// What was not acknowledged.
+    /// Orders that were not acknowledged.
     pub failed: Orders,
 }
 
-/// What a worker needs to know of a run that it has been assigned. `in_ms` is entered when it is sent.
+/// The data that a worker needs to start a run. `in_ms` is set when the order is sent.
 fn stage(ledger: &Ledger, run: &OpenRun) -> Option<Stage> {
     let assigned = run.assigned.as_ref()?;
     let head = assigned.job.head();
@@ -73,21 +73,22 @@ pub enum Call {
     Cancel(Vec<Cancel>),
 }
 
-/// What it came to.
-pub enum Answer {
+/// The result of a call.
+pub enum CallResult {
     Staged(Vec<StageAck>),
     Revoked(Vec<RevokeAck>),
     Cancelled,
-    /// It did not come to an answer, or the worker refused.
+    /// No answer, or a refusal.
     Failed,
 }
 
-/// First all stages, in calls of a size to send, then revocations, then cancellations: a run is taken back only after it was given.
+/// Sends all stages first, in calls of limited size, then revokes, then cancellations. So a worker gets a run before it is asked to give it
+/// back.
 pub struct Delivery {
     rest: VecDeque<Stage>,
-    /// Those of the stage call on its way.
+    /// The runs of the current stage call.
     staging: Vec<RunId>,
-    /// What has not been acknowledged.
+    /// Orders that are not acknowledged yet.
     orders: Orders,
     event: LinkEvent,
     has_asked: Asked,
@@ -106,14 +107,14 @@ impl Delivery {
         Delivery { rest: stages.into(), staging: Vec::new(), orders, event, has_asked: Asked::Stage }
     }
 
-    /// Whether a call is left to make.
+    /// Whether all calls are made.
     pub fn is_done(&self) -> bool {
         let may_revoke = self.has_asked == Asked::Stage && !self.orders.revoke.is_empty();
         let may_cancel = self.has_asked != Asked::Cancel && !self.orders.cancel.is_empty();
         self.rest.is_empty() && !may_revoke && !may_cancel
     }
 
-    /// The next call; none: all is done.
+    /// The next call. None if there are no more.
     pub fn next(&mut self, now: UnixMs, skew_ms: i64) -> Option<Call> {
         if !self.rest.is_empty() {
             let mut chunk = self.next_chunk();
@@ -140,19 +141,19 @@ impl Delivery {
         None
     }
 
-    pub fn answered(&mut self, answer: Answer) {
+    pub fn answered(&mut self, answer: CallResult) {
         match (answer, &self.has_asked) {
-            (Answer::Staged(acks), _) => self.event.staged.extend(acks),
-            (Answer::Revoked(acks), _) => self.event.revoked = acks,
-            (Answer::Cancelled, _) => {}
-            (Answer::Failed, Asked::Stage) => {
-                // Nothing that comes behind it was said.
+            (CallResult::Staged(acks), _) => self.event.staged.extend(acks),
+            (CallResult::Revoked(acks), _) => self.event.revoked = acks,
+            (CallResult::Cancelled, _) => {}
+            (CallResult::Failed, Asked::Stage) => {
+                // The stages after this one were not sent.
                 let unsent = std::mem::take(&mut self.rest).into_iter().map(|stage| stage.run);
                 let stage = std::mem::take(&mut self.staging).into_iter().chain(unsent).collect();
                 self.event.failed = Orders { stage, ..std::mem::take(&mut self.orders) };
             }
-            (Answer::Failed, Asked::Revoke) => self.event.failed.revoke = std::mem::take(&mut self.orders.revoke),
-            (Answer::Failed, Asked::Cancel) => self.event.failed.cancel = std::mem::take(&mut self.orders.cancel),
+            (CallResult::Failed, Asked::Revoke) => self.event.failed.revoke = std::mem::take(&mut self.orders.revoke),
+            (CallResult::Failed, Asked::Cancel) => self.event.failed.cancel = std::mem::take(&mut self.orders.cancel),
         }
     }
 
@@ -160,7 +161,7 @@ impl Delivery {
         self.event
     }
 
-    /// As many stages as fit into one call.
+    /// As many stages as one call can carry.
     fn next_chunk(&mut self) -> Vec<Stage> {
         let mut chunk = Vec::new();
         let mut bytes = 0;

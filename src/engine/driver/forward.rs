@@ -1,5 +1,4 @@
-//! Requests that only the leader can bring into the ledger, from whatever controller they came to. A follower passes them on, and waits
-//! until its own ledger has what came of them.
+//! Brings requests to the leader. A follower forwards them, and waits until its own ledger has the result.
 
 use std::time::Duration;
 
@@ -12,56 +11,82 @@ use crate::model::NodeId;
 use crate::rpc::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::wire::Refusal;
 
-use super::handle::{EngineHandle, Inner};
-use super::queue::{Answer, Applied};
+use super::queue::Applied;
+use super::state::{EngineHandle, Inner};
 
-/// How long a request waits for a leader to be found, and is repeated, before it is refused.
+/// How long a request is retried while there is no leader.
 const LEADER_PATIENCE: Duration = Duration::from_secs(3);
 const AGAIN: Duration = Duration::from_millis(50);
-/// How long the leader may take for commands that are passed on to it, and for a change of the members.
+/// The timeout of a call to the leader, and of a change of the members.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(45);
-/// How long this controller's ledger may lag behind the leader's before the answer comes all the same.
+/// How long to wait for this controller's ledger to catch up with the leader's. After that, the answer is sent anyway.
 const LAG_PATIENCE: Duration = Duration::from_secs(2);
-/// Commands that one controller passes on to another in one call, at most.
+/// A new ledger raises its level within this time, if all controllers are up.
+const NEW_LEDGER_MS: u64 = 2_500;
+/// Maximum number of commands in one forwarded call.
 const FORWARDED_MAX: usize = 100;
 
 impl Inner {
-    /// Has one command applied, here or by way of the leader, and returns its reply; repeated while a leader is looked for, so it must bear
-    /// repetition (PROTOCOL A3).
+    /// Applies a command, here or at the leader, and returns its reply. Retries while a leader is being elected, so the command must be
+    /// idempotent (PROTOCOL A3).
     pub async fn propose(&self, command: Command) -> Result<Reply, EngineError> {
         self.propose_all(vec![command]).await
     }
 
-    /// The same for commands that go into one entry. Returns the reply to the first.
-    pub async fn propose_all(&self, commands: Vec<Command>) -> Result<Reply, EngineError> {
-        let (has, needs) = (self.shared.ledger().level(), commands.iter().map(Command::level).max().unwrap_or(1));
-        if has < needs {
-            let why = format!("this needs level {needs}, and the cluster has level {has}: upgrade all controllers first");
-            return Err(EngineError::Conflict(why));
-        }
+    /// Like `propose`, for several commands in one entry. Returns the reply to the first.
+    pub async fn propose_all(&self, mut commands: Vec<Command>) -> Result<Reply, EngineError> {
         let until = Instant::now() + LEADER_PATIENCE;
+        let level = self.wait_for_level(&commands, until).await?;
+        // During an upgrade, changes go on without the audit until all controllers can read it.
+        commands.retain(|command| command.level() <= level);
+        if commands.is_empty() {
+            return Ok(Reply::Done);
+        }
         loop {
             let answer = self.propose_once(&commands).await.map(|applied| applied.replies.into_iter().next());
             match answer {
-                // The leader takes it once it has decided far enough.
+                // The leader accepts the command after its next decision.
                 Err(EngineError::NoLeader(_)) | Ok(Some(Reply::NotYet)) if Instant::now() < until => tokio::time::sleep(AGAIN).await,
-                Ok(Some(Reply::NotYet)) => return Err(EngineError::Unavailable("the cluster does not decide at the moment".into())),
-                Ok(reply) => return reply.ok_or_else(|| EngineError::Unavailable("the leader gave no answer".into())),
+                Ok(Some(Reply::NotYet)) => return Err(EngineError::Unavailable("the cluster is temporarily unavailable".into())),
+                Ok(reply) => return reply.ok_or_else(|| EngineError::Unavailable("the leader has sent no response".into())),
                 Err(error) => return Err(error),
             }
         }
     }
 
-    async fn propose_once(&self, commands: &[Command]) -> Answer {
+    /// Waits for the level that these commands need, and returns the level of the cluster. Only a new cluster waits for the level of the
+    /// audit, too: it raises its level as soon as it has heard from all controllers.
+    async fn wait_for_level(&self, commands: &[Command], until: Instant) -> Result<u32, EngineError> {
+        let wants = commands.iter().map(Command::level).max().unwrap_or(1).min(level_max());
+        let needs = commands.iter().filter(|command| !matches!(command, Command::Audit(_))).map(Command::level).max().unwrap_or(1);
+        loop {
+            let ledger = self.shared.ledger();
+            let (has, is_late) = (ledger.level(), Instant::now() >= until);
+            // The number of a ledger is the time of its founding.
+            let is_new = || ledger.number() == 0 || self.clock.wall().0.abs_diff(ledger.number() as i64) < NEW_LEDGER_MS;
+            if has >= needs && (has >= wants || is_late || !is_new()) {
+                return Ok(has);
+            }
+            if level_max() < needs || is_late {
+                return Err(EngineError::Conflict(format!(
+                    "this feature needs a newer version on all controllers (level {needs}, the cluster has {has}). Upgrade and start all of them"
+                )));
+            }
+            tokio::time::sleep(AGAIN).await;
+        }
+    }
+
+    async fn propose_once(&self, commands: &[Command]) -> Result<Applied, EngineError> {
         let Some(leader) = self.leader_elsewhere()? else { return self.proposer.propose(commands.to_vec()).await };
         let calling = self.peers.propose(leader, encode_entry(commands));
         let Proposed { index, term, replies } = answered(leader, PROPOSE_TIMEOUT, calling).await?;
-        let unreadable = |error| EngineError::Unavailable(format!("node {leader} answered what can't be read: {error}"));
+        let unreadable = |error| EngineError::Unavailable(format!("controller {leader} has sent an invalid response: {error}"));
         let replies: Vec<Reply> = postcard::from_bytes(&replies).map_err(unreadable)?;
         let mut status = self.consensus.status();
         if tokio::time::timeout(LAG_PATIENCE, status.wait_for(|status| status.applied >= index)).await.is_err() {
-            let why = "it is done, and this controller is too far behind the leader to say what came of it: ask again, or ask another one";
+            let why =
+                "the change is made, but this controller is too far behind to return the result. Read it again, or ask another controller";
             return Err(EngineError::Unavailable(why.into()));
         }
         Ok(Applied { index, term, replies })
@@ -74,25 +99,26 @@ impl Inner {
         }
     }
 
-    /// None: it is this controller.
+    /// None if this controller leads.
     fn leader_elsewhere(&self) -> Result<Option<NodeId>, EngineError> {
         let status = self.shared.status();
         match status.leader {
             Some(leader) => Ok((leader != status.node_id).then_some(leader)),
-            None => Err(EngineError::NoLeader("none is known".into())),
+            None => Err(EngineError::NoLeader("there is no leader".into())),
         }
     }
 }
 
-/// What the leader said, as an answer of this controller.
+/// Converts the leader's answer to one of this controller.
 async fn answered<T>(
     leader: NodeId,
     patience: Duration,
     calling: impl Future<Output = std::io::Result<Result<T, Refusal>>>,
 ) -> Result<T, EngineError> {
-    let unreachable = |why: &dyn std::fmt::Display| EngineError::NoLeader(format!("node {leader} leads, and can't be asked: {why}"));
+    let unreachable =
+        |why: &dyn std::fmt::Display| EngineError::NoLeader(format!("controller {leader} leads, but can't be reached: {why}"));
     match tokio::time::timeout(patience, calling).await {
-        Err(_) => Err(unreachable(&format_args!("no answer within {} s", patience.as_secs()))),
+        Err(_) => Err(unreachable(&format_args!("no response within {} s", patience.as_secs()))),
         Ok(Err(error)) => Err(unreachable(&error)),
         Ok(Ok(Ok(answer))) => Ok(answer),
         Ok(Ok(Err(refusal))) => Err(match refusal {
@@ -104,15 +130,22 @@ async fn answered<T>(
     }
 }
 
-/// What other controllers ask of this one.
+/// Requests from other controllers.
 impl EngineHandle {
     pub async fn propose_for_peer(&self, commands: &[u8]) -> Result<Proposed, Refusal> {
         let commands = decode_entry(commands).map_err(|error| Refusal::Failed(error.to_string()))?;
         let is_asked_for = |command: &Command| {
-            use Command::{Audit, Cancel, ForgetWorker, Put, SetParameters, Trigger, Write};
+            use Command::{Audit, Cancel, ForgetWorker, Join, Put, SetParameters, Trigger, Write};
             matches!(
                 command,
-                Audit(_) | Write(_) | Trigger { .. } | SetParameters { .. } | Cancel { .. } | ForgetWorker { .. } | Put { .. }
+                Audit(_)
+                    | Write(_)
+                    | Trigger { .. }
+                    | SetParameters { .. }
+                    | Cancel { .. }
+                    | ForgetWorker { .. }
+                    | Put { .. }
+                    | Join { .. }
             )
         };
         if commands.len() > FORWARDED_MAX || !commands.iter().all(is_asked_for) {

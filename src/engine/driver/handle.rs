@@ -1,136 +1,53 @@
-//! The engine as the HTTP side sees it.
+//! The engine's interface for the HTTP server: implements `engine::api`.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::sync::Semaphore;
 
-use crate::clock::Clock;
-use crate::consensus::{Handle, MemberRole};
 use crate::engine::api::{
-    Asker, AuditEnd, Changed, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, MemberInfo, Readiness, Triggered,
+    Asker, AuditEnd, Changed, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, Notifications,
+    NotificationsChange, Triggered,
 };
-use crate::engine::core::Settings;
 use crate::engine::plan::{self, Plan};
 use crate::engine::search;
-use crate::ledger::{Command, DRAINED, FOLDER, Ledger, Reply};
-use crate::level::level_max;
+use crate::ledger::{ACCESS, Command, DRAINED, FOLDER, Ledger, Reply};
 use crate::model::{
-    ClusterId, Folder, FolderInfo, Job, JobId, JobRecord, NodeId, PausedBy, Reason, Run, RunId, Token, UnixMs, WorkerId, WorkerInfo,
+    AccessRule, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, NodeId, PausedBy, Reason, Run, RunId, Token, UnixMs, WorkerId,
+    WorkerInfo,
 };
-use crate::mutation::{self, Mutation};
 use crate::rpc::peer::MembersWish;
-use crate::store::{JobFilter, RunCursor, RunFilter, Store, StoreError};
+use crate::store::{JobFilter, RunCursor, RunFilter, StoreError};
 
+use super::clocks::reading;
 use super::live;
-use super::machine::Shared;
-use super::members::Members;
-use super::outputs::Outputs;
-use super::peers::{Peers, Pulses};
-use super::queue::Proposer;
-use super::run_loop::reading;
-use super::soft::Soft;
+use super::state::{EngineHandle, Inner};
 
-/// How long a read waits for what the leader has.
-const CATCH_UP_WAIT: Duration = Duration::from_secs(2);
-/// Jobs whose usual durations are read at once.
+/// How many jobs one query for usual durations returns.
 const USUAL_PAGE: u32 = 10_000;
-/// How long a request waits for a clock that is not proved yet, or has just been set, and how often it looks.
+/// How long a request waits until the clock is compared, and the pause between checks.
 const CLOCK_WAIT: Duration = Duration::from_secs(2);
 const CLOCK_LOOK: Duration = Duration::from_millis(10);
 
-/// What the parts of the driver share.
-pub struct Inner {
-    pub cluster: ClusterId,
-    pub store: Arc<dyn Store>,
-    pub consensus: Handle<Vec<Reply>>,
-    pub shared: Arc<Shared>,
-    pub soft: Arc<Soft>,
-    pub proposer: Proposer,
-    pub outputs: Outputs,
-    pub members: Members,
-    pub peers: Arc<dyn Peers>,
-    pub pulses: Pulses,
-    pub clock: Clock,
-    /// One search of the whole ledger at a time.
-    pub searches: Semaphore,
-    /// Places for looks for tokens that are not known here.
-    pub strangers: Semaphore,
-    pub settings: Settings,
-}
-
-impl Inner {
-    /// PROTOCOL B1.
-    pub fn is_licensed(&self) -> bool {
-        self.shared.status().first_own_applied && !self.soft.is_shut_out()
-    }
-
-    pub async fn catch_up(&self) -> bool {
-        if mutation::is(Mutation::ReadsStale) {
-            return true;
-        }
-        let is_current = matches!(tokio::time::timeout(CATCH_UP_WAIT, self.consensus.read_index()).await, Ok(Ok(_)));
-        is_current && self.shared.ledger().has_begun()
-    }
-
-    /// Whether another controller leads.
-    fn is_led(&self) -> bool {
-        let status = self.shared.status();
-        status.leader.is_some_and(|leader| leader != status.node_id)
-    }
-
-    /// Looks at the runs of the ledger. While the database is away they may be a million: then elsewhere, and one after the other, so that
-    /// nothing that decides waits for it.
-    async fn look<T: Send + 'static>(&self, ledger: Ledger, look: impl FnOnce(&Ledger) -> T + Send + 'static) -> T {
-        const FEW: u64 = 5_000;
-        if ledger.unrecorded_len() + ledger.open_runs_len() as u64 <= FEW {
-            return look(&ledger);
-        }
-        self.look_aside(ledger, look).await
-    }
-
-    /// Looks at the whole ledger on a thread of its own, one after the other.
-    pub async fn look_aside<T: Send + 'static>(&self, ledger: Ledger, look: impl FnOnce(&Ledger) -> T + Send + 'static) -> T {
-        let _one_at_a_time = self.searches.acquire().await;
-        match tokio::task::spawn_blocking(move || look(&ledger)).await {
-            Ok(found) => found,
-            Err(error) => std::panic::resume_unwind(error.into_panic()),
-        }
-    }
-
-    /// Everything of this worker that closed at or below this index is in the database, with its output (PROTOCOL E4).
-    pub fn recorded_up_to(&self, worker: &WorkerId) -> u64 {
-        let ledger = self.shared.ledger();
-        let lane = ledger.unrecorded().next().map_or(ledger.applied(), |(index, _)| index - 1);
-        let outputs = ledger.missing_outputs().filter(|(_, output)| output.worker == *worker).map(|(_, output)| output.closed_at - 1);
-        outputs.min().map_or(lane, |output| output.min(lane))
-    }
-}
-
-/// The engine of this node. Clones are the same engine.
-#[derive(Clone)]
-pub struct EngineHandle {
-    pub(super) inner: Arc<Inner>,
-}
-
 impl EngineHandle {
-    /// Runs and changes that wait for the database.
+    /// Runs and changes that are not in the database yet.
     pub fn unrecorded(&self) -> u64 {
         let ledger = self.inner.shared.ledger();
         ledger.unrecorded_len() + ledger.changes().count() as u64
     }
 
     fn overlay(&self, ledger: &Ledger, run: Run) -> Run {
+        let run = self.inner.soft.timeline.complete(run);
         if run.state.is_final() {
             return run;
         }
-        let session = ledger.open_run(run.id).and_then(|open| open.assigned.as_ref()).map(|assigned| assigned.session);
-        self.inner.soft.overlay(run, session, self.inner.clock.boot_ms())
+        let Inner { soft, clock, .. } = &*self.inner;
+        let assigned = ledger.open_run(run.id).and_then(|open| open.assigned.as_ref());
+        soft.runs.overlay(run, assigned.is_some_and(|assigned| soft.workers.is_silent(assigned.session, clock.boot_ms())))
     }
 
-    /// A run, wherever it is.
+    /// Finds a run in the ledger or in the database.
     async fn find_run(&self, id: RunId) -> Result<Run, EngineError> {
         if let Some(run) = self.live_run(id) {
             return Ok(run);
@@ -143,8 +60,10 @@ impl EngineHandle {
 impl Engine for EngineHandle {
     fn now(&self) -> Result<UnixMs, EngineError> {
         let reading = reading(&self.inner.clock);
-        match self.inner.soft.clock_trouble() {
-            None if self.inner.soft.has_clock_jumped(reading) => Err(EngineError::Unavailable("the wall clock was set just now".into())),
+        match self.inner.soft.clocks.trouble() {
+            None if self.inner.soft.clocks.has_jumped(reading) => {
+                Err(EngineError::Unavailable("the clock of this machine was changed just now".into()))
+            }
             None => Ok(reading.wall),
             Some(trouble) => Err(EngineError::Unavailable(trouble)),
         }
@@ -152,7 +71,7 @@ impl Engine for EngineHandle {
 
     async fn checked_now(&self) -> Result<UnixMs, EngineError> {
         let settled = async {
-            while self.now().is_err() && !self.inner.soft.is_clock_outvoted() {
+            while self.now().is_err() && !self.inner.soft.clocks.is_outvoted() {
                 tokio::time::sleep(CLOCK_LOOK).await;
             }
         };
@@ -202,14 +121,18 @@ impl Engine for EngineHandle {
     }
 
     async fn coming(&self, folder: Option<String>, now: UnixMs, count: usize) -> Result<Vec<Coming>, EngineError> {
-        let ledger = self.inner.shared.ledger();
-        Ok(self.inner.look_aside(ledger, move |ledger| search::coming(ledger, folder.as_deref(), now, count)).await)
+        let inner = self.inner.clone();
+        let look = move |ledger: &Ledger| match folder {
+            Some(folder) => search::coming(ledger, Some(&folder), now, count),
+            None => inner.upcoming.lock().unwrap_or_else(PoisonError::into_inner).earliest(ledger, now, count),
+        };
+        Ok(self.inner.look_aside(self.inner.shared.ledger(), look).await)
     }
 
     async fn plan(&self, now: UnixMs) -> Result<Plan, EngineError> {
         let mut usual = HashMap::new();
         let mut after = JobId(i64::MIN);
-        // Without the database, all commands are taken to be short.
+        // Without the database, assumes that all commands are short.
         while let Ok(page) = self.inner.store.usual_ms(&[], after, USUAL_PAGE).await
             && let Some((last, _)) = page.last().copied()
         {
@@ -223,20 +146,20 @@ impl Engine for EngineHandle {
     // ---- folders
 
     async fn folders(&self) -> Result<Vec<FolderInfo>, EngineError> {
-        Ok(self.inner.look_aside(self.inner.shared.ledger(), search::folders).await)
+        let inner = self.inner.clone();
+        let look = move |ledger: &Ledger| {
+            // No code that can panic runs under this lock.
+            let mut counts = inner.folder_counts.lock().unwrap_or_else(PoisonError::into_inner);
+            counts.update(ledger);
+            search::folders(ledger, &counts)
+        };
+        Ok(self.inner.look_aside(self.inner.shared.ledger(), look).await)
     }
 
     async fn set_folder(&self, path: String, folder: Folder, asker: Asker) -> Result<(), EngineError> {
-        let request = self.inner.request(&asker);
-        let unwritable = |error: serde_json::Error| EngineError::Conflict(format!("the folder can't be written: {error}"));
-        let value = serde_json::to_string(&folder).map_err(unwritable)?;
-        let value = (folder != Folder::default()).then(|| value.into());
-        let audit = self.inner.audited(&asker, "set_folder", path.clone());
-        let put = Command::Put { request, kind: FOLDER.into(), key: path.into(), value };
-        match self.inner.propose_all([put].into_iter().chain(audit).collect()).await? {
-            Reply::Full => Err(EngineError::Busy("the jobs take all the room that there is for them".into())),
-            _ => Ok(()),
-        }
+        self.inner.check_targets(folder.notify.to.iter().flatten().map(|name| &**name).collect()).await?;
+        let value = (folder != Folder::default()).then_some(&folder);
+        self.inner.change_setting(FOLDER, &path, value, "set_folder", asker).await
     }
 
     fn paused_by(&self, name: &str) -> Option<PausedBy> {
@@ -248,7 +171,7 @@ impl Engine for EngineHandle {
     async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, asker: Asker) -> Result<Triggered, EngineError> {
         let at = match self.checked_now().await {
             Ok(at) => at,
-            // The leader enters its own.
+            // The leader sets its own time.
             Err(_) if !self.inner.shared.status().is_leader() => self.inner.clock.wall(),
             Err(error) => return Err(error),
         };
@@ -285,7 +208,7 @@ impl Engine for EngineHandle {
 
     async fn live_runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: usize) -> Vec<Run> {
         let (ledger, filter) = (self.inner.shared.ledger(), filter.clone());
-        // A run's state may be another one by what its worker says.
+        // The worker may know a newer state of a run.
         let states = filter.states.clone();
         let runs = self.inner.look(ledger.clone(), move |ledger| live::runs(ledger, &filter, after, limit)).await;
         let runs = runs.into_iter().map(|run| self.overlay(&ledger, run));
@@ -305,7 +228,7 @@ impl Engine for EngineHandle {
     // ---- workers and controllers
 
     fn workers(&self) -> Vec<WorkerInfo> {
-        self.inner.soft.workers(&self.inner.shared.ledger(), self.inner.is_led(), self.inner.clock.boot_ms())
+        self.inner.soft.workers.list(&self.inner.shared.ledger(), self.inner.is_led(), self.inner.clock.boot_ms())
     }
 
     async fn drain_worker(&self, worker: WorkerId, is_drained: bool, asker: Asker) -> Result<(), EngineError> {
@@ -327,11 +250,24 @@ impl Engine for EngineHandle {
         let forget = Command::ForgetWorker { at: self.inner.clock.wall(), worker, author: asker.author.into() };
         match self.inner.propose_all([forget].into_iter().chain(audit).collect()).await? {
             Reply::Refused => {
-                let why = format!("worker {name} may still be running: stop it, then wait until it has been silent for 20 s");
+                let why = format!("worker {name} may still be running. Stop it, and try again after 20 s");
                 Err(EngineError::Conflict(why))
             }
             _ => Ok(()),
         }
+    }
+
+    async fn invite_worker(&self, invitation: Invitation, asker: Asker) -> Result<String, EngineError> {
+        let now = self.checked_now().await?;
+        self.inner.invite_worker(invitation, now, asker).await
+    }
+
+    fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
+        self.inner.shared.ledger().invitations_with_workers()
+    }
+
+    async fn revoke_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError> {
+        self.inner.revoke_worker(worker, asker).await
     }
 
     // ---- tokens
@@ -348,6 +284,28 @@ impl Engine for EngineHandle {
         self.inner.put_token(id, token, asker).await
     }
 
+    fn notifications(&self) -> Notifications {
+        self.inner.notifications()
+    }
+
+    async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Result<(), EngineError> {
+        self.inner.change_notifications(change, asker).await
+    }
+
+    async fn test_target(&self, name: &str, asker: Asker) -> Result<(), EngineError> {
+        self.inner.test_target(name, asker).await
+    }
+
+    async fn access_rules(&self) -> Result<Vec<AccessRule>, EngineError> {
+        self.inner.needs_leader()?;
+        Ok(self.inner.shared.ledger().access_rules().collect())
+    }
+
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, asker: Asker) -> Result<(), EngineError> {
+        let action = if rule.is_some() { "set_access_rule" } else { "delete_access_rule" };
+        self.inner.change_setting(ACCESS, name, rule.as_ref(), action, asker).await
+    }
+
     fn audit(&self) -> AuditEnd {
         let ledger = self.inner.shared.ledger();
         let (number, hash) = ledger.audit_newest();
@@ -355,33 +313,11 @@ impl Engine for EngineHandle {
     }
 
     fn cluster(&self) -> ClusterInfo {
-        let status = self.inner.shared.status();
-        let now_boot_ms = self.inner.clock.boot_ms();
-        let member = |member: &crate::consensus::Member| {
-            let is_this = member.id == status.node_id;
-            let heard = self.inner.pulses.of(member.id, now_boot_ms);
-            MemberInfo {
-                id: member.id,
-                address: member.address.clone(),
-                role: match member.role {
-                    MemberRole::Learner => "learner",
-                    MemberRole::Voter if status.leader == Some(member.id) => "leader",
-                    MemberRole::Voter => "follower",
-                },
-                reachable: is_this || heard.is_some(),
-                applied: if is_this { Some(status.applied) } else { heard.map(|heard| heard.applied) },
-                level: if is_this { Some(level_max()) } else { heard.map(|heard| heard.level) },
-            }
-        };
-        ClusterInfo {
-            cluster_id: self.inner.cluster,
-            leader: status.leader,
-            term: status.term,
-            commit: status.commit,
-            applied: status.applied,
-            level: self.inner.shared.ledger().level(),
-            members: status.members.iter().map(member).collect(),
-        }
+        self.inner.standing()
+    }
+
+    async fn measure(&self, jobs_max: usize) -> Measures {
+        self.inner.measure(jobs_max).await
     }
 
     async fn add_member(&self, id: NodeId, address: String, asker: Asker) -> Result<(), EngineError> {
@@ -401,36 +337,9 @@ impl Engine for EngineHandle {
         self.inner.note_done(&asker, "transfer_leadership", to.map_or(String::new(), |to| to.to_string())).await;
         Ok(())
     }
-
-    fn readiness(&self) -> Readiness {
-        let status = self.inner.shared.status();
-        let troubles = self.inner.soft.troubles();
-        let ledger = self.inner.shared.ledger();
-        let now = self.inner.clock.wall();
-        let deciding = match troubles.shut_out_by {
-            Some(newer) => {
-                Some(format!("the cluster was founded anew: ledger {newer} has the database, this is ledger {}", ledger.number()))
-            }
-            None if !ledger.has_begun() => Some("the jobs of the database are still being read".into()),
-            None => troubles.is_full.then(|| "too many runs wait to be recorded".to_owned()),
-        };
-        let store = troubles.store.map(|why| format!("the database is away; schedules go on, and history waits: {why}"));
-        let waits = ledger.waits_until(now).map(|until| {
-            format!(
-                "the clock was wrong and has been set back: jobs from before that may have fired up to {until}, and fire again after that"
-            )
-        });
-        Readiness {
-            leader: status.leader.is_none().then(|| "no leader is known".to_owned()),
-            worker: self.inner.soft.worker_trouble(&ledger, self.inner.is_led(), self.inner.clock.boot_ms()),
-            clock: troubles.clock,
-            deciding,
-            warnings: [store, waits, troubles.left_out].into_iter().flatten().collect(),
-        }
-    }
 }
 
-/// A store's word for an engine's error.
+/// Converts an error of the database to an error of the engine.
 impl From<StoreError> for EngineError {
     fn from(error: StoreError) -> EngineError {
         EngineError::Unavailable(error.to_string())

@@ -1,4 +1,5 @@
-//! The lane of runs: rows with their output, as far as that can be had. What is still with a worker comes later (PROTOCOL F2).
+//! The lane of runs: writes ended runs with their output into the database. If a worker still has the output, it follows later (PROTOCOL
+//! F2).
 
 use std::iter::Peekable;
 use std::sync::Arc;
@@ -6,53 +7,58 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
+use tokio::time::Instant;
 
 use crate::engine::api::EngineError;
 use crate::ledger::{Command, Lane, Ledger};
+use crate::metrics;
 use crate::model::{Run, RunId};
+use crate::mutation::{self, Mutation};
 use crate::rpc::wire::OUTPUT_PAGE_BYTES_MAX;
 use crate::shutdown::Shutdown;
 use crate::store::{OutputRecord, RecordBatch, RunRecord, Step};
 
 use super::balance::stood_for;
-use super::begin::note;
-use super::handle::Inner;
-use super::recorder::{AGAIN_MIN, BATCH_ROWS_MAX, beyond, recorded, stepped, write_anew};
+use super::revisions::{BATCH_ROWS_MAX, write_anew};
+use super::state::Inner;
 
-/// Bytes of output in one transaction, roughly, at most.
+/// Approximate limit of output in one transaction.
 const BATCH_OUTPUT_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Outputs that are fetched at once: a worker that doesn't answer doesn't hold up the runs of all others.
+/// How many outputs are fetched at a time. A silent worker does not delay the runs of the others.
 const FETCHES_AT_ONCE_MAX: usize = 32;
-/// A run whose output can't be fetched so often is recorded without it; it comes when its worker answers again.
+/// After this many failed attempts, a run is recorded without its output. The output follows when the worker answers again.
 const FETCHES_MAX: u32 = 3;
-/// How often outputs that are missing are looked for, and how many at once.
+/// The pause after a failed attempt.
+const FETCH_AGAIN: Duration = Duration::from_millis(100);
+/// The pause between checks for missing outputs, and how many one check fetches.
 const LATE_OUTPUTS_EVERY: Duration = Duration::from_secs(1);
 const LATE_OUTPUTS_MAX: usize = 100;
 
-/// Writes the oldest rows; returns how many. `Recorded` names entries, so the rows of one entry are recorded as a whole, in several
-/// transactions if they are many or have much output.
+/// Writes the oldest rows, and returns their number. `Recorded` names an entry, so all rows of an entry must be written first, in several
+/// transactions if necessary.
 pub async fn record(inner: &Inner, ledger: &Ledger) -> anyhow::Result<usize> {
     let mut rest = ledger.unrecorded().peekable();
     let Some(first) = rest.peek().map(|(index, _)| *index) else { return Ok(0) };
     let mut lane = Written { number: ledger.number(), at: ledger.recorded_up_to(Lane::Runs), runs: Vec::new(), without_output: Vec::new() };
-    // Up to the end of the first entry at least.
+    // At least the first entry must be complete.
     while lane.at < first {
         lane.write(inner, &mut rest).await?;
     }
     let rows = lane.runs.len();
     failpoint!("before-recorded");
-    recorded(inner, Lane::Runs, beyond(lane.at), lane.without_output).await?;
+    let up_to = lane.at + u64::from(mutation::is(Mutation::RecordedBeyond));
+    inner.proposer.propose(vec![Command::Recorded { lane: Lane::Runs, up_to, without_output: lane.without_output }]).await?;
     failpoint!("after-recorded");
     let ledger = inner.shared.ledger();
-    inner.soft.forget(lane.runs.into_iter().filter(|id| ledger.closed_at(*id).is_none() && ledger.open_run(*id).is_none()));
+    inner.soft.runs.forget(lane.runs.into_iter().filter(|id| ledger.closed_at(*id).is_none() && ledger.open_run(*id).is_none()));
     Ok(rows)
 }
 
-/// What has been written of the lane.
+/// The progress in the lane.
 struct Written {
-    /// The ledger's.
+    /// The ledger number.
     number: u64,
-    /// Everything up to here is in the database.
+    /// The database has all entries up to this index.
     at: u64,
     runs: Vec<RunId>,
     without_output: Vec<RunId>,
@@ -81,17 +87,20 @@ impl Written {
             batch.runs.push(RunRecord { ledger_index: index, run, fires });
             last = index;
         }
-        // An entry that goes on in the next transaction is not there yet.
+        // An entry counts only when its last row is written.
         let is_whole = rest.peek().is_none_or(|(next, _)| *next != last);
         let to = if is_whole { last } else { self.at.max(last - 1) };
         failpoint!("before-record");
         let step = Step { ledger: self.number, from: self.at, to };
-        if let Some(lost_after) = stepped(inner, inner.store.record_runs(step, batch).await)?.lost_after {
+        let began = Instant::now();
+        let written = inner.store.record_runs(step, batch).await;
+        metrics::database_written("runs", began.elapsed());
+        if let Some(lost_after) = inner.soft.database.stepped(written)?.lost_after {
             log::error!(
-                "the database has lost history that it had: it stands at {lost_after}, not {}. It was restored, or lost commits",
+                "the database has lost history (it is at {lost_after}, not {}). It was restored from a backup, or has lost commits",
                 step.from
             );
-            // With it, changes of jobs.
+            // The database has lost commits, so its jobs may be outdated, too.
             write_anew(inner, &inner.shared.ledger()).await?;
         }
         self.at = to;
@@ -99,10 +108,10 @@ impl Written {
     }
 }
 
-/// A row with its output, as far as that can be had.
+/// Returns a row with its output, if that can be fetched.
 async fn whole(inner: &Inner, ledger: u64, index: u64, row: &Arc<Run>) -> (u64, Run, Vec<OutputRecord>) {
-    let mut run = Run::clone(row);
-    // Of one that was given up for good nobody has it.
+    let mut run = inner.soft.timeline.complete(Run::clone(row));
+    // Nobody has the output of a run that was declared lost for good.
     if run.output_bytes == 0 || run.output_missing.is_some() {
         return (index, run, Vec::new());
     }
@@ -114,7 +123,7 @@ async fn whole(inner: &Inner, ledger: u64, index: u64, row: &Arc<Run>) -> (u64, 
     (index, run, pages)
 }
 
-/// All of a run's output. What is large is written to the database page by page, so that no more than a page is in memory.
+/// Fetches all output of a run. Writes large output to the database page by page, so that only one page is in memory.
 async fn fetch_output(inner: &Inner, ledger: u64, run: RunId) -> Result<Vec<OutputRecord>, String> {
     let mut pages = Vec::new();
     let (mut kept_bytes, mut from, mut failures) = (0, 0, 0);
@@ -132,7 +141,7 @@ async fn fetch_output(inner: &Inner, ledger: u64, run: RunId) -> Result<Vec<Outp
                     return Ok(pages);
                 }
                 if is_stuck {
-                    return Err("the worker does not come to its end".into());
+                    return Err("the worker is too slow".into());
                 }
                 from = page.next;
                 if kept_bytes >= BATCH_OUTPUT_BYTES_MAX {
@@ -147,13 +156,13 @@ async fn fetch_output(inner: &Inner, ledger: u64, run: RunId) -> Result<Vec<Outp
                 if failures >= FETCHES_MAX {
                     return Err(error.to_string());
                 }
-                tokio::time::sleep(AGAIN_MIN).await;
+                tokio::time::sleep(FETCH_AGAIN).await;
             }
         }
     }
 }
 
-/// Outputs whose workers are back: their runs are recorded anew, with them.
+/// Fetches missing output from workers that are back, and records those runs again.
 pub async fn bring_late_outputs(inner: Arc<Inner>, shutdown: Shutdown) {
     while !shutdown.is_requested() {
         if inner.is_licensed()
@@ -161,11 +170,7 @@ pub async fn bring_late_outputs(inner: Arc<Inner>, shutdown: Shutdown) {
         {
             log::debug!("outputs that are missing wait: {error}");
         }
-        tokio::select! {
-            biased;
-            () = tokio::time::sleep(LATE_OUTPUTS_EVERY) => {}
-            () = shutdown.requested() => {}
-        }
+        shutdown.pause(LATE_OUTPUTS_EVERY).await;
     }
 }
 
@@ -176,10 +181,10 @@ async fn late_outputs(inner: &Inner) -> anyhow::Result<()> {
     for run in back.map(|(run, _)| run).take(LATE_OUTPUTS_MAX).collect::<Vec<_>>() {
         let output_missing = match inner.outputs.live(run, 0, 1, Duration::ZERO).await {
             Ok(_) => None,
-            Err(EngineError::NoSuchRun) => Some("its worker does not have it any more".to_owned()),
+            Err(EngineError::NoSuchRun) => Some("its worker no longer has it".to_owned()),
             Err(_) => continue,
         };
-        let Some(row) = note(inner, inner.store.run(run).await)? else { continue };
+        let Some(row) = inner.soft.database.note(inner.store.run(run).await)? else { continue };
         let row = Run { output_missing, ..row };
         inner.proposer.propose(vec![Command::Correct { at: inner.clock.wall(), run: Box::new(row) }]).await?;
     }

@@ -1,7 +1,7 @@
-//! The leader's connection to one worker session: a task that carries orders there, one batch at a time, and says what came of them.
+//! The leader's connection to one worker session. Its task sends one batch of orders at a time, and reports the result.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::mpsc;
 
@@ -10,22 +10,21 @@ use crate::engine::staging::Orders;
 use crate::ledger::Session;
 use crate::model::ClusterId;
 use crate::rpc::codec::transport;
-use crate::rpc::link::Dial;
+use crate::rpc::link::{Backoff, Dial};
 use crate::rpc::wire::{Order, Refusal, WorkerClient};
+use crate::rpc::{bounded, within};
 
-use super::delivery::{Answer, Batch, Call, Delivery, LinkEvent};
+use super::delivery::{Call, CallResult, Delivery, LinkEvent, OrderBatch};
 
-/// A call that takes longer has failed, and its connection with it.
+/// A call that takes longer counts as failed, and closes the connection.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-const BACKOFF_MS_MIN: u64 = 20;
-const BACKOFF_MS_MAX: u64 = 500;
 
-/// The driver's end.
-pub struct Link {
-    batches: mpsc::Sender<Batch>,
+/// The driver's side of a link.
+pub struct WorkerLink {
+    batches: mpsc::Sender<OrderBatch>,
 }
 
-/// What every link of a driver needs to know.
+/// Settings that all links share.
 #[derive(Clone)]
 pub struct LinkConfig {
     pub cluster: ClusterId,
@@ -35,18 +34,18 @@ pub struct LinkConfig {
     pub clock: Clock,
 }
 
-impl Link {
-    /// Ends when dropped.
-    pub fn start(session: Arc<Session>, config: LinkConfig) -> Link {
+impl WorkerLink {
+    /// Starts the link. It ends when it is dropped.
+    pub fn start(session: Arc<Session>, config: LinkConfig) -> WorkerLink {
         let (batches, inbox) = mpsc::channel(1);
-        let carrier = Carrier { session, config, client: None, backoff_ms: BACKOFF_MS_MIN };
+        let carrier = Carrier { session, config, client: None, backoff: Backoff::default() };
         tokio::spawn(carrier.run(inbox));
-        Link { batches }
+        WorkerLink { batches }
     }
 
-    /// Hands over a batch; gives the orders back if the link can't take one now: the channel has room for one. It is full if the event of
-    /// an earlier link to this session was taken for this one's.
-    pub fn send(&self, batch: Batch) -> Result<(), Orders> {
+    /// Sends a batch. Returns the orders if the link is busy: its channel has room for one batch. This can happen if the driver takes an
+    /// event of an earlier link to the same session for one of this link.
+    pub fn send(&self, batch: OrderBatch) -> Result<(), Orders> {
         self.batches.try_send(batch).map_err(|error| match error {
             mpsc::error::TrySendError::Full(batch) | mpsc::error::TrySendError::Closed(batch) => batch.orders,
         })
@@ -57,14 +56,14 @@ struct Carrier {
     session: Arc<Session>,
     config: LinkConfig,
     client: Option<WorkerClient>,
-    backoff_ms: u64,
+    backoff: Backoff,
 }
 
-/// A call did not come to an answer, or the worker refused.
+/// The worker refused, or did not answer.
 struct Failed;
 
 impl Carrier {
-    async fn run(mut self, mut inbox: mpsc::Receiver<Batch>) {
+    async fn run(mut self, mut inbox: mpsc::Receiver<OrderBatch>) {
         while let Some(batch) = inbox.recv().await {
             let event = self.carry(batch).await;
             let has_failed = !event.failed.is_empty();
@@ -73,42 +72,45 @@ impl Carrier {
             }
             if has_failed {
                 self.client = None;
-                tokio::time::sleep(Duration::from_millis(self.backoff_ms)).await;
-                self.backoff_ms = (self.backoff_ms * 2).min(BACKOFF_MS_MAX);
+                self.backoff.wait().await;
             } else {
-                self.backoff_ms = BACKOFF_MS_MIN;
+                self.backoff.reset();
             }
         }
     }
 
-    async fn carry(&mut self, batch: Batch) -> LinkEvent {
+    async fn carry(&mut self, batch: OrderBatch) -> LinkEvent {
         let mut delivery = Delivery::new(self.session.id, batch.stages, batch.orders);
         while !delivery.is_done() {
-            // First the connection: how long a run has to wait is said as of when it is sent.
+            // Connects first, because `in_ms` is relative to the time of sending.
             let client = self.client().await;
-            // The wall may have been set since it was judged, and the worker believes this more than its own (PROTOCOL C6).
+            // The clock may have jumped since it was judged, and the worker trusts this time more than its own (PROTOCOL C6).
             let now = batch.reading.wall + (self.config.clock.boot_ms() - batch.reading.boot_ms);
             let Some(call) = delivery.next(now, self.config.skew_ms) else { break };
             let answer = match client {
-                Ok(client) => self.call(client, (batch.ledger, batch.term), call).await.unwrap_or(Answer::Failed),
-                Err(Failed) => Answer::Failed,
+                Ok(client) => self.call(client, (batch.ledger, batch.term), call).await.unwrap_or(CallResult::Failed),
+                Err(Failed) => CallResult::Failed,
             };
             delivery.answered(answer);
         }
         delivery.finish()
     }
 
-    async fn call(&self, client: WorkerClient, of: (u64, u64), call: Call) -> Result<Answer, Failed> {
+    async fn call(&self, client: WorkerClient, of: (u64, u64), call: Call) -> Result<CallResult, Failed> {
+        let context = within(CALL_TIMEOUT);
         Ok(match call {
             Call::Stage(stages) => {
-                let acks = self.done("stage", client.stage(context(), self.order(of, stages)).await)?;
+                let acks = self.done("stage", bounded(CALL_TIMEOUT, client.stage(context, self.order(of, stages))).await)?;
                 failpoint!("after-stage");
-                Answer::Staged(acks)
+                CallResult::Staged(acks)
             }
-            Call::Revoke(runs) => Answer::Revoked(self.done("revoke", client.revoke(context(), self.order(of, runs)).await)?),
+            Call::Revoke(runs) => {
+                let acks = bounded(CALL_TIMEOUT, client.revoke(context, self.order(of, runs))).await;
+                CallResult::Revoked(self.done("revoke", acks)?)
+            }
             Call::Cancel(runs) => {
-                self.done("cancel", client.cancel(context(), self.order(of, runs)).await)?;
-                Answer::Cancelled
+                self.done("cancel", bounded(CALL_TIMEOUT, client.cancel(context, self.order(of, runs))).await)?;
+                CallResult::Cancelled
             }
         })
     }
@@ -122,11 +124,11 @@ impl Carrier {
         match result {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(refusal)) => {
-                log::debug!("worker {worker} refused to {what}: {refusal}");
+                log::debug!("worker {worker} has refused to {what}: {refusal}");
                 Err(Failed)
             }
             Err(error) => {
-                log::warn!("worker {worker} can't be told to {what}: {error}");
+                log::warn!("can't tell worker {worker} to {what}: {error}");
                 Err(Failed)
             }
         }
@@ -137,21 +139,15 @@ impl Carrier {
             return Ok(client.clone());
         }
         let client = connect(&*self.config.workers, &self.session).await.map_err(|error| {
-            log::debug!("worker {} at {} can't be reached: {error}", self.session.worker, self.session.address);
+            log::debug!("can't reach worker {} at {}: {error}", self.session.worker, self.session.address);
             Failed
         })?;
         Ok(self.client.insert(client).clone())
     }
 }
 
-/// Connects to a worker. The client's dispatch ends with the last clone of the client, or with the connection.
+/// Connects to a worker. The connection's task ends when all clones of the client are dropped, or when the connection closes.
 pub async fn connect(workers: &dyn Dial, session: &Session) -> std::io::Result<WorkerClient> {
     let connection = tokio::time::timeout(CALL_TIMEOUT, workers.dial_worker(&session.address, &session.worker)).await??;
     Ok(WorkerClient::new(tarpc::client::Config::default(), transport(connection)).spawn())
-}
-
-pub fn context() -> tarpc::context::Context {
-    let mut context = tarpc::context::current();
-    context.deadline = Instant::now() + CALL_TIMEOUT;
-    context
 }

@@ -1,4 +1,4 @@
-//! Runs of the ledger as lists: what is open, waits, or has ended and is not recorded yet. Pure.
+//! Lists of the runs in the ledger: open, waiting, or not recorded yet. Pure.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -7,8 +7,8 @@ use crate::ledger::Ledger;
 use crate::model::{JobId, Run, RunId, RunState, UnixMs};
 use crate::store::{RunCursor, RunFilter};
 
-/// The newest runs that match, behind `after`, newest first. Of open runs the state is not looked at: their workers know better. Of ended
-/// ones there are `limit` at most.
+/// Matching runs after the cursor `after`, newest first. Ignores the state of open runs, because their workers know it better. Returns at
+/// most `limit` ended runs.
 pub fn runs(ledger: &Ledger, filter: &RunFilter, after: Option<RunCursor>, limit: usize) -> Vec<Run> {
     let is_wanted = |job: JobId, scheduled_at: UnixMs, id: RunId| {
         filter.job.is_none_or(|wanted| wanted == job)
@@ -18,7 +18,7 @@ pub fn runs(ledger: &Ledger, filter: &RunFilter, after: Option<RunCursor>, limit
     };
     let has_state = |run: &Run| filter.states.is_empty() || filter.states.contains(&run.state);
     let ended = ledger.unrecorded().map(|(_, run)| run).filter(|run| is_wanted(run.job_id, run.scheduled_at, run.id) && has_state(run));
-    // Only references are sorted, and only as far as needed.
+    // Sorts only references, and only as many as needed.
     let mut ended: Vec<_> = ended.collect();
     if ended.len() > limit {
         ended.select_nth_unstable_by_key(limit, |run| Reverse((run.scheduled_at, run.id)));
@@ -31,7 +31,7 @@ pub fn runs(ledger: &Ledger, filter: &RunFilter, after: Option<RunCursor>, limit
     runs
 }
 
-/// The newest run of each job that was launched and whose instant has come.
+/// The latest run of each job that was launched and is due by now.
 pub fn last_runs(ledger: &Ledger, jobs: &[JobId], now: UnixMs) -> Vec<Run> {
     let wanted: HashSet<JobId> = jobs.iter().copied().collect();
     let mut newest: HashMap<JobId, Run> = HashMap::new();

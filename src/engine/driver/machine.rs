@@ -1,4 +1,4 @@
-//! The ledger as consensus drives it, and what everybody else on this node sees of it.
+//! The state machine that consensus drives, and the copy of the ledger that the rest of the node reads.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -7,11 +7,11 @@ use tokio::sync::Notify;
 use crate::consensus::{StateMachine, Status};
 use crate::ledger::{Effect, Ledger, Reply, decode_entry};
 
-/// Effects that are kept for the driver, at most; beyond that it is told to rebuild its index.
+/// Maximum number of effects to keep for the driver. If there are more, it must rebuild its index.
 const EFFECTS_KEPT_MAX: usize = 500_000;
 
-/// The ledger as of the last turn of the node. Reading it costs a few reference counts.
-pub struct Shared {
+/// The ledger after the node's last turn. A copy costs only a few reference counts.
+pub struct SharedLedger {
     published: Mutex<Published>,
     /// Wakes the driver.
     changed: Notify,
@@ -25,16 +25,16 @@ struct Published {
     must_rebuild: bool,
 }
 
-/// What the driver takes over after a turn.
+/// The changes since the driver's last look.
 pub struct Update {
     pub ledger: Ledger,
     pub status: Status,
     pub effects: Vec<Effect>,
-    /// The ledger came from a snapshot, or too much has happened: the index is to be made anew.
+    /// The driver must rebuild its index: the ledger came from a snapshot, or there were too many effects.
     pub must_rebuild: bool,
 }
 
-impl Shared {
+impl SharedLedger {
     fn lock(&self) -> MutexGuard<'_, Published> {
         // No code that can panic runs under this lock.
         self.published.lock().unwrap_or_else(PoisonError::into_inner)
@@ -48,7 +48,7 @@ impl Shared {
         self.lock().status.clone()
     }
 
-    /// Something else has happened that the driver should look at.
+    /// Wakes the driver for another reason.
     pub fn wake(&self) {
         self.changed.notify_one();
     }
@@ -57,7 +57,7 @@ impl Shared {
         self.changed.notified().await;
     }
 
-    /// Takes what has happened since the last call.
+    /// Returns the changes since the last call.
     pub fn take(&self) -> Update {
         let mut published = self.lock();
         Update {
@@ -69,17 +69,17 @@ impl Shared {
     }
 }
 
-/// The state machine. It lives on the node's thread.
+/// The state machine. It runs on the thread of the consensus node.
 pub struct Machine {
     ledger: Ledger,
     effects: Vec<Effect>,
     must_rebuild: bool,
-    shared: Arc<Shared>,
+    shared: Arc<SharedLedger>,
 }
 
 impl Machine {
-    pub fn new() -> (Machine, Arc<Shared>) {
-        let shared = Arc::new(Shared { published: Mutex::default(), changed: Notify::new() });
+    pub fn new() -> (Machine, Arc<SharedLedger>) {
+        let shared = Arc::new(SharedLedger { published: Mutex::default(), changed: Notify::new() });
         (Machine { ledger: Ledger::default(), effects: Vec::new(), must_rebuild: true, shared: shared.clone() }, shared)
     }
 }
@@ -88,12 +88,13 @@ impl StateMachine for Machine {
     type Outcome = Vec<Reply>;
 
     /// # Panics
-    /// If the entry can't be read: it passed its checksum, so a newer version wrote it, and to go on without it would make this replica
-    /// differ from the others. The node must stop.
+    ///
+    /// If the entry can't be read. Its checksum is right, so a newer version wrote it. To skip it would make this replica differ from the
+    /// others, so the node must stop.
     fn apply(&mut self, index: u64, _term: u64, entry: &[u8]) -> Vec<Reply> {
         match decode_entry(entry) {
             Ok(commands) => self.ledger.apply(index, commands, &mut self.effects),
-            Err(error) => panic!("log entry {index}: {error}; upgrade this node"),
+            Err(error) => panic!("can't read log entry {index}: {error}. Upgrade this node"),
         }
     }
 

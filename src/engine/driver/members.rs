@@ -1,4 +1,4 @@
-//! Changes of the membership and of who leads, on the leader.
+//! Changes of the members and of the leader. Runs on the leader.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use crate::ledger::Reply;
 use crate::model::NodeId;
 use crate::rpc::peer::MembersWish;
 
-/// How long a new member may take to catch up before the caller is told to ask again.
+/// How long a new member may take to catch up before the caller must retry.
 const CATCH_UP_PATIENCE: Duration = Duration::from_secs(30);
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
-/// A learner that lags by no more entries becomes a voter.
+/// A learner becomes a voter when it lags by at most this many entries.
 const LAG_ENTRIES_MAX: u64 = 1_000;
 
-/// The address of the only member of a server that runs in one process.
+/// The address of the only member of a standalone server.
 pub const IN_PROCESS: &str = "in-process";
 
 pub struct Members {
@@ -38,18 +38,17 @@ impl Members {
         let status = self.consensus.status();
         let now = status.borrow().clone();
         if !now.first_own_applied {
-            // It may not know yet that the member was removed.
-            return Err(EngineError::NoLeader(format!("node {} doesn't lead, or was only just elected", now.node_id)));
+            // A node that is no longer a member may not know that yet.
+            return Err(EngineError::NoLeader(format!("controller {} is not the leader, or was elected just now", now.node_id)));
         }
         if now.members.iter().any(|member| member.address == IN_PROCESS) {
-            let detail =
-                "this server runs in one process and takes no other members; controllers of a cluster are started with `--role controller`";
+            let detail = "this server runs in one process, and can't have other controllers. Start the controllers of a cluster with `--role controller`";
             return Err(EngineError::Conflict(detail.into()));
         }
         let known = now.members.into_iter().find(|member| member.id == id);
         match known {
             Some(member) if member.address != address => {
-                let detail = format!("node {id} is a member already, at {}; remove it first to replace it", member.address);
+                let detail = format!("controller {id} is already a member, at {}. To replace it, remove it first", member.address);
                 return Err(EngineError::Conflict(detail));
             }
             Some(member) if member.role == crate::consensus::MemberRole::Voter => return Ok(()),
@@ -60,7 +59,7 @@ impl Members {
         loop {
             let now = status.borrow().clone();
             if !now.is_leader() {
-                return Err(EngineError::NoLeader(format!("node {} has stopped leading", now.node_id)));
+                return Err(EngineError::NoLeader(format!("controller {} is no longer the leader", now.node_id)));
             }
             let member = now.members.iter().find(|member| member.id == id);
             if member.is_some_and(|member| member.reachable && member.applied + LAG_ENTRIES_MAX >= now.commit) {
@@ -68,8 +67,7 @@ impl Members {
             }
             if tokio::time::Instant::now() >= patience {
                 let s = CATCH_UP_PATIENCE.as_secs();
-                let detail =
-                    format!("node {id} is a learner now, and has not caught up within {s} s: start it, then ask again to make it a voter");
+                let detail = format!("controller {id} has not caught up within {s} s. Make sure that it runs, and repeat the request");
                 return Err(EngineError::Unavailable(detail));
             }
             tokio::time::sleep(LOOK_AGAIN).await;
@@ -83,10 +81,10 @@ impl Members {
 
 fn engine_error(error: RequestError) -> EngineError {
     match error {
-        RequestError::NotLeader { leader } => {
-            EngineError::NoLeader(leader.map_or_else(|| "none is known".to_owned(), |leader| format!("node {leader} leads")))
-        }
-        RequestError::Busy => EngineError::Busy("another change of the members is under way".into()),
+        RequestError::NotLeader { leader } => EngineError::NoLeader(
+            leader.map_or_else(|| "there is no leader".to_owned(), |leader| format!("controller {leader} is the leader")),
+        ),
+        RequestError::Busy => EngineError::Busy("another change of the members is in progress".into()),
         RequestError::Invalid(why) => EngineError::Conflict(why),
         error @ (RequestError::TimedOut | RequestError::Unknown | RequestError::Stopped) => EngineError::NoLeader(error.to_string()),
     }

@@ -1,39 +1,57 @@
-//! The engine's driver: one loop that joins ledger, core, workers and store. Each arm of its select calls one synchronous handler.
+//! The driver of the engine: one loop that connects the ledger, the core, the workers and the database. Each arm of its select calls one
+//! synchronous handler.
 //!
-//! Everything that changes the ledger goes through this loop, as commands in one proposal at a time: callers (HTTP, the recorder, a
-//! worker's report) hand in commands and wait for their replies; the core adds what is due. So a decision never meets a change of jobs
-//! that it doesn't know (PROTOCOL B2), and nothing is planned twice.
+//! All changes of the ledger go through this loop, one proposal at a time. Callers (HTTP, recorder, workers) send commands and wait for the
+//! replies, and the core adds its decisions. So no decision misses a change of a job (PROTOCOL B2), and nothing is planned twice.
 //!
-//! Only a licensed leader proposes (PROTOCOL B1), and orders go out only for what is committed and applied in its own term.
+//! Only a leader with a licence proposes (PROTOCOL B1). It sends only orders that are applied in its own term.
 
+mod announce;
 mod audit;
 mod balance;
 mod begin;
 mod changes;
+mod clocks;
+mod database;
 mod delivery;
 mod forward;
 mod handle;
 mod history;
+mod invitations;
 mod link;
 mod live;
 mod machine;
+mod measures;
 mod members;
+mod meter;
+mod notify;
 mod outputs;
 mod peers;
+mod pulse;
 mod queue;
+mod reads;
 mod recorder;
+mod revisions;
 mod run_loop;
+mod runs;
 mod service;
 mod soft;
+mod standing;
+mod state;
+mod timeline;
 mod tokens;
+mod traces;
 mod turns;
+mod watch;
+mod workers;
 
-pub use delivery::{Answer, Batch, Call, Delivery, LinkEvent};
-pub use handle::EngineHandle;
-pub use machine::{Machine, Shared, Update};
+pub use clocks::reading;
+pub use delivery::{Call, CallResult, Delivery, LinkEvent, OrderBatch};
+pub use machine::{Machine, SharedLedger, Update};
 pub use members::IN_PROCESS;
 pub use outputs::Spools;
 pub use peers::{NobodyElse, Peers};
 pub use queue::Request;
-pub use run_loop::{EngineConfig, Parts, Surroundings, assemble, reading, start};
+pub use run_loop::{Parts, Surroundings, assemble, start};
+pub use state::{EngineConfig, EngineHandle};
 pub use turns::{Todo, Turns};

@@ -1,8 +1,9 @@
-//! Output that the store does not have yet: in memory if it came with its run's report, else with the worker that holds it.
+//! Output that is not in the database yet. Small output is in memory, because it comes with the report of its run. The rest is read from
+//! the worker.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use async_trait::async_trait;
 
@@ -11,27 +12,28 @@ use crate::ledger::{Ledger, Session};
 use crate::model::{ClusterId, RunId, SessionId, WorkerId};
 use crate::rpc::link::Dial;
 use crate::rpc::wire::{OutputPage, ReadOutput, Refusal, WorkerClient};
+use crate::rpc::{bounded, within};
 
 use super::link::connect;
-use super::machine::Shared;
+use super::machine::SharedLedger;
 use super::soft::Soft;
 
-/// Added to the wait that a reader asks for.
+/// The timeout of a read, in addition to the wait that the reader asks for.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Outputs {
     spools: Arc<dyn Spools>,
-    shared: Arc<Shared>,
+    shared: Arc<SharedLedger>,
     soft: Arc<Soft>,
     cluster: ClusterId,
 }
 
 impl Outputs {
-    pub fn new(spools: Arc<dyn Spools>, shared: Arc<Shared>, soft: Arc<Soft>, cluster: ClusterId) -> Outputs {
+    pub fn new(spools: Arc<dyn Spools>, shared: Arc<SharedLedger>, soft: Arc<Soft>, cluster: ClusterId) -> Outputs {
         Outputs { spools, shared, soft, cluster }
     }
 
-    /// A page of the output of a run that is live; none if it is not.
+    /// A page of the output of a run that is open or not recorded yet. None for other runs.
     pub async fn live(&self, run: RunId, from: u64, bytes_max: u32, wait: Duration) -> Result<Option<LiveOutput>, EngineError> {
         let ledger = self.shared.ledger();
         if let Some(open) = ledger.open_run(run) {
@@ -42,7 +44,7 @@ impl Outputs {
             };
             return match self.read(session, run, from, bytes_max, wait).await {
                 Ok(page) => Ok(Some(page)),
-                // Staged here, but the worker has not heard of it yet.
+                // The run is assigned, but its worker does not know it yet.
                 Err(Refusal::UnknownRun(_)) => {
                     tokio::time::sleep(wait.min(Duration::from_millis(100))).await;
                     Ok(Some(LiveOutput { parts: Vec::new(), next: from, is_complete: false }))
@@ -64,13 +66,13 @@ impl Outputs {
         if row.output_bytes == 0 {
             return Ok(Some(LiveOutput { parts: Vec::new(), next: from, is_complete: true }));
         }
-        if let Some(parts) = self.soft.output(run) {
+        if let Some(parts) = self.soft.runs.output(run) {
             return Ok(Some(from_memory(parts, from)));
         }
         self.read_ended(&ledger, row.worker_id.as_ref(), run, from, bytes_max).await.map(Some)
     }
 
-    /// `NoSuchRun`: its worker is there and does not have it.
+    /// Returns `NoSuchRun` if the worker answers but does not have the run.
     async fn read_ended(
         &self,
         ledger: &Ledger,
@@ -81,7 +83,7 @@ impl Outputs {
     ) -> Result<LiveOutput, EngineError> {
         let Some(session) = ledger.sessions().find(|session| Some(&session.worker) == worker) else {
             let name = worker.map_or("its worker".to_owned(), |worker| format!("worker {worker}"));
-            return Err(EngineError::Unavailable(format!("{name}, which holds the output, is not connected")));
+            return Err(EngineError::Unavailable(format!("the output is still on {name}, which is not connected")));
         };
         self.read(session, run, from, bytes_max, Duration::ZERO).await.map_err(|refusal| match refusal {
             Refusal::UnknownRun(_) => EngineError::NoSuchRun,
@@ -97,21 +99,21 @@ impl Outputs {
     }
 }
 
-/// The way to what workers hold.
+/// Reads output from workers.
 #[async_trait]
 pub trait Spools: Send + Sync + 'static {
     async fn read(&self, session: &Session, request: ReadOutput, patience: Duration) -> Result<OutputPage, Refusal>;
 }
 
-/// Connections to the workers that have been asked, kept for the next question.
+/// Open connections to workers, kept for further reads.
 pub struct Connections {
     workers: Arc<dyn Dial>,
-    shared: Arc<Shared>,
+    shared: Arc<SharedLedger>,
     clients: Mutex<HashMap<SessionId, WorkerClient>>,
 }
 
 impl Connections {
-    pub fn new(workers: Arc<dyn Dial>, shared: Arc<Shared>) -> Connections {
+    pub fn new(workers: Arc<dyn Dial>, shared: Arc<SharedLedger>) -> Connections {
         Connections { workers, shared, clients: Mutex::default() }
     }
 }
@@ -119,15 +121,13 @@ impl Connections {
 #[async_trait]
 impl Spools for Connections {
     async fn read(&self, session: &Session, request: ReadOutput, patience: Duration) -> Result<OutputPage, Refusal> {
-        let away = |error: &dyn std::fmt::Display| Refusal::Failed(format!("worker {} can't be asked: {error}", session.worker));
+        let away = |error: &dyn std::fmt::Display| Refusal::Failed(format!("can't reach worker {}: {error}", session.worker));
         let known = self.clients.lock().unwrap_or_else(PoisonError::into_inner).get(&session.id).cloned();
         let client = match known {
             Some(client) => client,
             None => connect(&*self.workers, session).await.map_err(|error| away(&error))?,
         };
-        let mut context = tarpc::context::current();
-        context.deadline = Instant::now() + patience;
-        let answer = client.read_output(context, request).await;
+        let answer = bounded(patience, client.read_output(within(patience), request)).await;
         let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
         match answer {
             Ok(answer) => {

@@ -1,4 +1,4 @@
-//! Commands on their way into the ledger: what callers hand in, and how it becomes one entry.
+//! The queue of commands for the ledger. Combines the commands of many callers into one entry.
 
 use std::collections::VecDeque;
 
@@ -7,16 +7,14 @@ use tokio::sync::{mpsc, oneshot};
 use crate::engine::api::EngineError;
 use crate::ledger::{Change, Command, Definition, Reply};
 
-/// Callers that wait for a place in the queue's channel, at most; more are told `Busy`.
+/// How many callers may wait for a place in the channel. Others get `Busy`.
 pub const PROPOSALS_WAITING_MAX: usize = 4_096;
-/// Commands in one entry, of changes and of all others each, beyond what the core adds.
+/// Maximum number of commands in one entry, for changes and for other commands each. The commands of the core come on top.
 const COMMANDS_PER_ENTRY_MAX: usize = 2_000;
-/// The same in bytes, roughly.
+/// Approximate size limit of an entry.
 pub const ENTRY_BYTES_MAX: usize = 1024 * 1024;
 
-pub type Answer = Result<Applied, EngineError>;
-
-/// What came of a caller's commands.
+/// The result of a caller's commands.
 #[derive(Debug)]
 pub struct Applied {
     pub index: u64,
@@ -24,47 +22,50 @@ pub struct Applied {
     pub replies: Vec<Reply>,
 }
 
-/// Commands of one caller; they go into one entry together.
+/// The commands of one caller. They go into the same entry.
 pub struct Request {
     pub commands: Vec<Command>,
-    pub answer: oneshot::Sender<Answer>,
+    pub answer: oneshot::Sender<Result<Applied, EngineError>>,
 }
 
-/// Where callers hand in.
+/// Sends commands to the queue.
 #[derive(Clone)]
 pub struct Proposer(pub mpsc::Sender<Request>);
 
 impl Proposer {
-    /// Has commands applied. An error `NoLeader` may mean that they were applied all the same; every command can be repeated.
-    pub async fn propose(&self, commands: Vec<Command>) -> Answer {
+    /// Applies commands. After the error `NoLeader`, they may still have been applied. All commands are idempotent, so the caller can
+    /// retry.
+    pub async fn propose(&self, commands: Vec<Command>) -> Result<Applied, EngineError> {
         let (answer, answered) = oneshot::channel();
         self.0.try_send(Request { commands, answer }).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => EngineError::Busy(format!("{PROPOSALS_WAITING_MAX} requests wait already")),
+            mpsc::error::TrySendError::Full(_) => EngineError::Busy(format!("{PROPOSALS_WAITING_MAX} requests are already waiting")),
             mpsc::error::TrySendError::Closed(_) => EngineError::NoLeader("this node is stopping".into()),
         })?;
         answered.await.unwrap_or_else(|_| Err(EngineError::NoLeader("this node is stopping".into())))
     }
 }
 
-/// Requests that wait for the next entry. Changes that may fire wait apart: they go behind a decision only (PROTOCOL B3).
+/// Requests that wait for the next entry. Changes that could fire wait separately, because they need a decision in front of them (PROTOCOL
+/// B3).
 #[derive(Default)]
 pub struct Queue {
     changes: VecDeque<Request>,
     others: VecDeque<Request>,
 }
 
-/// An entry in the making.
+/// An entry under construction.
 #[derive(Default)]
-pub struct Batch {
+pub struct NextEntry {
     pub commands: Vec<Command>,
-    /// Who gets how many of the replies, in order, behind those to the first `unasked` commands.
+    /// The callers in the order of their commands, with the number of replies for each. The replies to the first `unasked` commands belong
+    /// to nobody.
     pub callers: Callers,
 }
 
 #[derive(Default)]
 pub struct Callers {
     unasked: usize,
-    callers: Vec<(usize, oneshot::Sender<Answer>)>,
+    callers: Vec<(usize, oneshot::Sender<Result<Applied, EngineError>>)>,
 }
 
 impl Queue {
@@ -73,7 +74,7 @@ impl Queue {
         if request.commands.iter().any(may_fire) { self.changes.push_back(request) } else { self.others.push_back(request) }
     }
 
-    /// Requests that wait here.
+    /// The number of waiting requests.
     pub fn len(&self) -> usize {
         self.changes.len() + self.others.len()
     }
@@ -82,23 +83,23 @@ impl Queue {
         !self.changes.is_empty()
     }
 
-    /// Fills an entry, behind what stands in it already.
-    pub fn fill(&mut self, batch: &mut Batch, takes_changes: bool) {
-        batch.callers.unasked = batch.commands.len();
+    /// Appends waiting requests to an entry.
+    pub fn fill(&mut self, entry: &mut NextEntry, takes_changes: bool) {
+        entry.callers.unasked = entry.commands.len();
         if takes_changes {
-            batch.fill(&mut self.changes);
+            entry.fill(&mut self.changes);
         }
-        batch.fill(&mut self.others);
+        entry.fill(&mut self.others);
     }
 
-    /// These can't be done now.
+    /// Refuses all waiting changes that could fire.
     pub fn refuse_changes(&mut self, error: &EngineError) {
         for request in self.changes.drain(..) {
             let _ = request.answer.send(Err(error.clone()));
         }
     }
 
-    /// Nobody here can do it.
+    /// Refuses all waiting requests.
     pub fn refuse_all(&mut self, error: &EngineError) {
         self.refuse_changes(error);
         for request in self.others.drain(..) {
@@ -107,9 +108,9 @@ impl Queue {
     }
 }
 
-impl Batch {
+impl NextEntry {
     fn fill(&mut self, from: &mut VecDeque<Request>) {
-        // A session is named by its entry's index: one a batch.
+        // The index of the entry becomes the id of the session, so an entry can open only one.
         let opens = |commands: &[Command]| commands.iter().any(|command| matches!(command, Command::OpenSession { .. }));
         let (mut count, mut bytes) = (0, 0);
         while let Some(request) = from.front() {
@@ -127,7 +128,7 @@ impl Batch {
 }
 
 impl Callers {
-    /// Hands each caller its replies.
+    /// Sends each caller its replies.
     pub fn answer(self, index: u64, term: u64, replies: Vec<Reply>) {
         let mut replies = replies.into_iter().skip(self.unasked);
         for (count, caller) in self.callers {
@@ -142,7 +143,7 @@ impl Callers {
     }
 }
 
-/// Roughly how many bytes a command adds to an entry.
+/// The approximate size of a command in an entry.
 fn weight(command: &Command) -> usize {
     match command {
         Command::Write(write) => 100 + write.author.len() + change_bytes(&write.change),
@@ -189,12 +190,12 @@ mod tests {
             queue.push(Request { commands: vec![large(n)], answer });
             answers.push(answered);
         }
-        let mut batch = Batch::default();
-        queue.fill(&mut batch, false);
-        assert!(batch.commands.is_empty(), "they wait for a decision");
-        queue.fill(&mut batch, true);
-        let count = batch.commands.len();
-        assert!((1..20).contains(&count) && encode_entry(&batch.commands).len() <= 2 * ENTRY_BYTES_MAX, "{count} jobs");
+        let mut entry = NextEntry::default();
+        queue.fill(&mut entry, false);
+        assert!(entry.commands.is_empty(), "they wait for a decision");
+        queue.fill(&mut entry, true);
+        let count = entry.commands.len();
+        assert!((1..20).contains(&count) && encode_entry(&entry.commands).len() <= 2 * ENTRY_BYTES_MAX, "{count} jobs");
         assert_eq!(queue.len(), 20 - count);
     }
 
@@ -203,9 +204,9 @@ mod tests {
         let mut queue = Queue::default();
         let (answer, mut answered) = oneshot::channel();
         queue.push(Request { commands: vec![large(1)], answer });
-        let mut batch = Batch { commands: vec![Command::Raise { level: 1 }], ..Batch::default() };
-        queue.fill(&mut batch, true);
-        batch.callers.answer(7, 1, vec![Reply::Refused, Reply::Full, Reply::Done]);
+        let mut entry = NextEntry { commands: vec![Command::Raise { level: 1 }], ..NextEntry::default() };
+        queue.fill(&mut entry, true);
+        entry.callers.answer(7, 1, vec![Reply::Refused, Reply::Full, Reply::Done]);
         let applied = answered.try_recv().unwrap().unwrap();
         assert_eq!((applied.index, applied.replies), (7, vec![Reply::Full]));
     }

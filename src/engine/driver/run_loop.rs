@@ -1,7 +1,7 @@
-//! The loop itself: waits for whatever happens first, tells it to `Turns`, and does what that says.
+//! The main loop: waits for the next event, passes it to `Turns`, and does what that returns.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -10,56 +10,49 @@ use tokio::task::JoinHandle;
 
 use crate::clock::Clock;
 use crate::consensus::{Applied, Handle, ProposeError};
-use crate::engine::clock::Reading;
-use crate::engine::core::Settings;
 use crate::ledger::{Lane, Reply};
-use crate::model::{ClusterId, SessionId};
+use crate::model::SessionId;
+use crate::notify::Mailer;
 use crate::rpc::link::Dial;
 use crate::shutdown::Shutdown;
 use crate::store::Store;
 
+use super::clocks::reading;
 use super::delivery::LinkEvent;
-use super::handle::{EngineHandle, Inner};
-use super::link::{Link, LinkConfig};
-use super::machine::Shared;
+use super::link::{LinkConfig, WorkerLink};
+use super::machine::SharedLedger;
 use super::members::Members;
+use super::meter::Meter;
 use super::outputs::{Connections, Outputs, Spools};
 use super::peers::{Peers, Pulses};
 use super::queue::{PROPOSALS_WAITING_MAX, Proposer, Request};
 use super::soft::Soft;
+use super::state::{EngineConfig, EngineHandle, Inner, Outlook};
 use super::tokens::STRANGERS_MAX;
+use super::traces::Traces;
 use super::turns::{Todo, Turns};
-use super::{balance, begin, history, peers, recorder};
+use super::{announce, balance, begin, history, notify, pulse, recorder, standing, traces, watch};
 
-/// Answers of worker links that wait for the loop, at most; a link waits for its place.
+/// How many results of worker links may wait for the loop. Further links wait until there is room.
 const LINK_EVENTS_MAX: usize = 256;
 
-/// What the engine is told at its start.
-#[derive(Clone, Debug)]
-pub struct EngineConfig {
-    pub cluster: ClusterId,
-    pub settings: Settings,
-    pub history_days: u32,
-    pub history_runs: u64,
-}
-
-/// What the engine works with.
+/// The parts of the program that the engine uses.
 pub struct Surroundings {
     pub store: Arc<dyn Store>,
     pub consensus: Handle<Vec<Reply>>,
-    pub shared: Arc<Shared>,
+    pub shared: Arc<SharedLedger>,
     pub spools: Arc<dyn Spools>,
     pub peers: Arc<dyn Peers>,
     pub clock: Clock,
 }
 
-/// An engine of which nothing runs yet.
+/// An engine that is built but not started.
 pub struct Parts {
     pub handle: EngineHandle,
     pub turns: Turns,
-    /// Requests for `turns`.
+    /// The requests for `turns`.
     pub inbox: mpsc::Receiver<Request>,
-    /// What talks to the database and to the other controllers. All of it ends when `shutdown` says so.
+    /// Tasks that talk to the database and to the other controllers. They end at shutdown.
     pub background: Vec<BoxFuture<'static, ()>>,
 }
 
@@ -82,12 +75,17 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         clock,
         searches: Semaphore::new(1),
         strangers: Semaphore::new(STRANGERS_MAX),
+        folder_counts: Mutex::default(),
+        upcoming: Mutex::default(),
+        mailer: Mailer::new(config.notify.clone()),
         settings: config.settings,
+        outlook: Outlook::default(),
+        meter: Arc::new(Meter::new(Traces::new(config.notify.traces_url.is_some()))),
     });
     let handle = EngineHandle { inner: inner.clone() };
     let background: Vec<BoxFuture<'static, ()>> = vec![
         Box::pin(begin::run(handle.clone(), shutdown.clone())),
-        Box::pin(peers::run(inner.clone(), shutdown.clone())),
+        Box::pin(pulse::run(inner.clone(), shutdown.clone())),
         Box::pin(recorder::run(inner.clone(), Lane::Changes, shutdown.clone())),
         Box::pin(recorder::run(inner.clone(), Lane::Runs, shutdown.clone())),
         Box::pin(history::bring_late_outputs(inner.clone(), shutdown.clone())),
@@ -96,12 +94,12 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
     Parts { handle, turns, inbox, background }
 }
 
-/// Starts the loop and what works beside it. All of it ends when `shutdown` says so.
+/// Starts the loop and the background tasks. They end at shutdown.
 pub fn start(
     config: EngineConfig,
     store: Arc<dyn Store>,
     consensus: Handle<Vec<Reply>>,
-    shared: Arc<Shared>,
+    shared: Arc<SharedLedger>,
     workers: Arc<dyn Dial>,
     peers: Arc<dyn Peers>,
     shutdown: Shutdown,
@@ -118,26 +116,43 @@ pub fn start(
     let spools = Arc::new(Connections::new(workers, shared.clone()));
     let surroundings = Surroundings { store, consensus: consensus.clone(), shared: shared.clone(), spools, peers, clock: clock.clone() };
     let Parts { handle, turns, inbox, background } = assemble(config, surroundings, shutdown.clone());
-    let driver = Driver { turns, shared, consensus, clock, in_flight: None, links: HashMap::new(), link_config: links };
-    let mut tasks = vec![tokio::spawn(driver.run(inbox, from_links, shutdown.clone()))];
+    let engine_loop = EngineLoop {
+        turns,
+        shared,
+        consensus,
+        clock,
+        in_flight: None,
+        links: HashMap::new(),
+        link_config: links,
+        meter: handle.inner.meter.clone(),
+        soft: handle.inner.soft.clone(),
+    };
+    let mut tasks = vec![tokio::spawn(engine_loop.run(inbox, from_links, shutdown.clone()))];
     tasks.extend(background.into_iter().map(tokio::spawn));
-    tasks.push(tokio::spawn(balance::run(handle.inner.clone(), shutdown)));
+    tasks.push(tokio::spawn(standing::watch(handle.inner.clone(), shutdown.clone())));
+    tasks.push(tokio::spawn(balance::run(handle.inner.clone(), shutdown.clone())));
+    tasks.push(tokio::spawn(notify::run(handle.inner.clone(), shutdown.clone())));
+    tasks.push(tokio::spawn(announce::run(handle.inner.clone(), shutdown.clone())));
+    tasks.push(tokio::spawn(traces::run(handle.inner.meter.traces.clone(), handle.inner.mailer.settings.clone(), shutdown.clone())));
+    tasks.push(tokio::spawn(watch::run(handle.inner.clone(), shutdown)));
     (handle, tasks)
 }
 
-struct Driver {
+struct EngineLoop {
     turns: Turns,
-    shared: Arc<Shared>,
+    shared: Arc<SharedLedger>,
     consensus: Handle<Vec<Reply>>,
     clock: Clock,
     in_flight: Option<oneshot::Receiver<Landed>>,
-    links: HashMap<SessionId, Link>,
+    links: HashMap<SessionId, WorkerLink>,
     link_config: LinkConfig,
+    meter: Arc<Meter>,
+    soft: Arc<Soft>,
 }
 
 type Landed = Result<Applied<Vec<Reply>>, ProposeError>;
 
-/// The result of the proposal in flight; never, if there is none.
+/// Waits for the result of the proposal in flight. Never returns if there is none.
 async fn landed(in_flight: &mut Option<oneshot::Receiver<Landed>>) -> Landed {
     match in_flight {
         Some(result) => result.await.unwrap_or(Err(ProposeError::Unknown)),
@@ -145,12 +160,7 @@ async fn landed(in_flight: &mut Option<oneshot::Receiver<Landed>>) -> Landed {
     }
 }
 
-pub fn reading(clock: &Clock) -> Reading {
-    let now = clock.now();
-    Reading { wall: now.wall, boot_ms: now.boot_ms as i64 }
-}
-
-impl Driver {
+impl EngineLoop {
     async fn run(mut self, mut inbox: mpsc::Receiver<Request>, mut from_links: mpsc::Receiver<LinkEvent>, shutdown: Shutdown) {
         loop {
             let wake = Duration::from_millis(self.turns.wake_in_ms(reading(&self.clock)).max(0) as u64);
@@ -158,7 +168,7 @@ impl Driver {
                 () = self.shared.changed() => self.on_changed(),
                 result = landed(&mut self.in_flight) => {
                     self.in_flight = None;
-                    // What was applied is published before it is answered.
+                    // Handlers must see the applied state before they get the replies.
                     self.on_changed();
                     self.turns.landed(result, reading(&self.clock));
                 }
@@ -179,7 +189,9 @@ impl Driver {
     }
 
     fn on_changed(&mut self) {
-        self.turns.changed(self.shared.take(), reading(&self.clock));
+        let update = self.shared.take();
+        self.meter.look(self.turns.ledger(), &update, &self.soft.timeline);
+        self.turns.changed(update, reading(&self.clock));
         let ledger = self.turns.ledger();
         self.links.retain(|session, _| ledger.session(*session).is_some());
     }
@@ -189,7 +201,7 @@ impl Driver {
             let consensus = self.consensus.clone();
             tokio::spawn(async move {
                 if let Err(error) = consensus.transfer_leadership(None).await {
-                    log::warn!("leadership can't be handed over: {error}");
+                    log::warn!("can't transfer the leadership: {error}");
                 }
             });
         }
@@ -205,7 +217,7 @@ impl Driver {
             self.links.clear();
         }
         for batch in todo.orders {
-            let start = || Link::start(batch.session.clone(), self.link_config.clone());
+            let start = || WorkerLink::start(batch.session.clone(), self.link_config.clone());
             let link = self.links.entry(batch.session.id).or_insert_with(start);
             if let Err(unsent) = link.send(batch) {
                 self.turns.unsent(&unsent);

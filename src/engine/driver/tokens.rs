@@ -1,71 +1,106 @@
-//! Tokens: kept in the ledger, so that every controller knows them without the database, and a revocation is one entry.
+//! Tokens and access rules. They are in the ledger, so every controller knows them without the database, and a single entry revokes a
+//! token.
+
+use std::cmp::Reverse;
+
+use serde::Serialize;
 
 use crate::engine::api::{Asker, EngineError};
 use crate::ledger::{Command, Reply, TOKEN};
-use crate::model::{Token, UnixMs};
+use crate::model::Token;
 
-use super::handle::Inner;
+use super::state::Inner;
 
-/// Tokens and sessions, at most.
+/// Maximum number of tokens and sessions.
 const TOKENS_MAX: usize = 10_000;
-/// Tokens that this controller does not know, and that it asks the leader about at once, at most.
+/// Maximum number of sessions for each person or token. A new session replaces the oldest, so that nobody can use up `TOKENS_MAX`.
+const SESSIONS_EACH_MAX: usize = 20;
+/// How many unknown tokens may be looked up at the leader at a time.
 pub const STRANGERS_MAX: usize = 16;
-/// One that is over is shown for so long, and then forgotten when another one is made.
+/// How long an expired token is shown. After that, the next new token replaces it. Expired sessions are deleted at once.
 const SHOWN_MS: i64 = 7 * 86_400_000;
-/// How many are forgotten at once, at most.
+/// Maximum number of tokens to delete at once.
 const FORGOTTEN_MAX: usize = 50;
 
 impl Inner {
-    pub async fn token(&self, id: &str) -> Result<Option<Token>, EngineError> {
-        if self.shared.status().leader.is_none() {
-            return Err(EngineError::NoLeader("whether a token is valid is not known now".into()));
+    /// Fails if there is no leader: a token may have been revoked, and this controller could not know.
+    pub fn needs_leader(&self) -> Result<(), EngineError> {
+        match self.shared.status().leader {
+            Some(_) => Ok(()),
+            None => Err(EngineError::NoLeader("can't check tokens now".into())),
         }
+    }
+
+    pub async fn token(&self, id: &str) -> Result<Option<Token>, EngineError> {
+        self.needs_leader()?;
         let known = self.shared.ledger().token(id);
         if known.is_some() {
             return Ok(known);
         }
-        // Another controller may have made it just now. Few ask at a time: a stranger can name any token.
+        // Another controller may have just created it. Limited, because anybody can send an unknown token.
         let Ok(_place) = self.strangers.try_acquire() else {
-            return Err(EngineError::Busy(format!("{STRANGERS_MAX} unknown tokens are being looked up")));
+            return Err(EngineError::Busy(format!("{STRANGERS_MAX} unknown tokens are already being checked")));
         };
         self.catch_up().await;
         Ok(self.shared.ledger().token(id))
     }
 
     pub async fn put_token(&self, id: &str, token: Option<Token>, asker: Asker) -> Result<(), EngineError> {
-        let put = |request, id: &str, value| Command::Put { request, kind: TOKEN.into(), key: id.into(), value };
-        let mut commands = Vec::new();
-        match &token {
-            None => {
-                commands.push(put(self.request(&asker), id, None));
-                let name = self.shared.ledger().token(id).map_or(String::new(), |token| token.name.into());
-                commands.extend(self.audited(&asker, "revoke_token", format!("{id} {name}")));
-            }
-            Some(token) => {
-                let text = serde_json::to_string(token).map_err(|error| EngineError::Conflict(format!("it can't be written: {error}")))?;
-                commands.push(put(self.request(&asker), id, Some(text.into())));
-                let action = if token.session_of.is_some() { "sign_in" } else { "make_token" };
-                commands.extend(self.audited(&asker, action, format!("{id} {}", token.name)));
-                let (forgotten, count) = self.forgotten(token.created_at);
-                if count >= TOKENS_MAX {
-                    return Err(EngineError::Conflict(format!(
-                        "there are {TOKENS_MAX} tokens, which is the most there may be: revoke some"
-                    )));
-                }
-                commands.extend(forgotten.iter().map(|id| put(self.request(&Asker::default()), id, None)));
-            }
+        let mut commands = vec![self.put(TOKEN, id, token.as_ref(), &asker)?];
+        let Some(token) = token else {
+            let name = self.shared.ledger().token(id).map_or(String::new(), |token| token.name.into());
+            commands.extend(self.audited(&asker, "revoke_token", format!("{id} {name}")));
+            return self.keep(commands).await;
+        };
+        commands.extend(self.audited(&asker, if token.is_session() { "sign_in" } else { "make_token" }, format!("{id} {}", token.name)));
+        let (forgotten, count) = self.forgotten(&token);
+        if count >= TOKENS_MAX {
+            return Err(EngineError::Conflict(format!("there are already {TOKENS_MAX} tokens, which is the limit. Revoke some")));
         }
+        for id in forgotten {
+            commands.push(self.put(TOKEN, &id, None::<&Token>, &Asker::default())?);
+        }
+        self.keep(commands).await
+    }
+
+    /// Sets or deletes a setting at a user's request. The audit has only its key, because the value may have secrets.
+    pub async fn change_setting(
+        &self,
+        kind: &str,
+        key: &str,
+        value: Option<&impl Serialize>,
+        action: &str,
+        asker: Asker,
+    ) -> Result<(), EngineError> {
+        let put = self.put(kind, key, value, &asker)?;
+        self.keep([put].into_iter().chain(self.audited(&asker, action, key.to_owned())).collect()).await
+    }
+
+    fn put(&self, kind: &str, key: &str, value: Option<&impl Serialize>, asker: &Asker) -> Result<Command, EngineError> {
+        let value = value.map(serde_json::to_string).transpose();
+        let value = value.map_err(|error| EngineError::Conflict(format!("can't save it: {error}")))?;
+        Ok(Command::Put { request: self.request(asker), kind: kind.into(), key: key.into(), value: value.map(Into::into) })
+    }
+
+    pub async fn keep(&self, commands: Vec<Command>) -> Result<(), EngineError> {
         match self.propose_all(commands).await? {
-            Reply::Full => Err(EngineError::Busy("the jobs take all the room that there is for them".into())),
+            Reply::Full => {
+                Err(EngineError::Busy("all jobs together have reached their size limit. Delete some, or make them smaller".into()))
+            }
             _ => Ok(()),
         }
     }
 
-    /// Tokens that have been over for long, and how many others there are.
-    fn forgotten(&self, now: UnixMs) -> (Vec<String>, usize) {
+    /// The tokens to delete for this new one, and the number of the others.
+    fn forgotten(&self, made: &Token) -> (Vec<String>, usize) {
         let ledger = self.shared.ledger();
-        let is_old = |token: &Token| now.since(token.expires_at) > SHOWN_MS;
-        let old = ledger.tokens().filter(|(_, token)| is_old(token)).map(|(id, _)| id.to_owned()).take(FORGOTTEN_MAX).collect();
-        (old, ledger.tokens().filter(|(_, token)| !is_old(token)).count())
+        let is_old = |token: &Token| made.created_at.since(token.expires_at) > if token.is_session() { 0 } else { SHOWN_MS };
+        let (old, kept): (Vec<_>, Vec<_>) = ledger.tokens().partition(|(_, token)| is_old(token));
+        let is_same = |token: &Token| made.is_session() && (&token.session_of, &token.subject) == (&made.session_of, &made.subject);
+        let mut same: Vec<_> = kept.iter().filter(|(_, token)| is_same(token)).collect();
+        same.sort_by_key(|(_, token)| Reverse(token.created_at));
+        let surplus = same.into_iter().skip(SESSIONS_EACH_MAX - 1);
+        let forgotten = surplus.chain(&old).map(|(id, _)| (*id).to_owned()).take(FORGOTTEN_MAX).collect();
+        (forgotten, kept.len())
     }
 }

@@ -1,5 +1,5 @@
-//! What the loop decides, turn by turn: may this node decide (PROTOCOL B1), what goes into the next entry, who is told what. Told what has
-//! happened and what the clocks show, it answers with what is to be done; the loop does it, and so does a simulation.
+//! The decisions of the main loop: whether this node may decide (PROTOCOL B1), what goes into the next entry, and which orders go to which
+//! worker. It gets events and clock readings, and returns a list of things to do. The main loop does them, and so does the simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,27 +15,27 @@ use crate::model::{Overlap, Reason, SessionId, UnixMs};
 use crate::mutation::{self, Mutation};
 use crate::rpc::wire::{RevokeAck, StageAck, StageResult};
 
-use super::delivery::{Batch as OrderBatch, LinkEvent};
+use super::delivery::{LinkEvent, OrderBatch};
 use super::machine::Update;
-use super::queue::{Batch, Callers, PROPOSALS_WAITING_MAX, Queue, Request};
-use super::run_loop::EngineConfig;
+use super::queue::{Callers, NextEntry, PROPOSALS_WAITING_MAX, Queue, Request};
 use super::soft::Soft;
+use super::state::EngineConfig;
 
-/// The loop looks around at least so often.
+/// The longest pause between two turns.
 const HOUSEKEEPING_MS: i64 = 500;
-/// A leader whose clock is bad hands over, and tries again after so long if nobody took it.
+/// A leader with a bad clock hands over. If nobody takes over, it tries again after this time.
 const HAND_OVER_AGAIN_MS: i64 = 2_000;
-/// Wait before proposing again after a proposal failed.
+/// The pause after a failed proposal.
 const PROPOSE_AGAIN_MS: i64 = 20;
-/// How often what runs is compared with the ledger, in which a run may have ended before its start was told here.
+/// How often to forget runs that are no longer open. A run can end in the ledger before its start is reported here.
 const SWEEP_EVERY_MS: i64 = 60_000;
-/// How often a worker is asked again for what it has not given back, and for what it can't start in time.
+/// How often to ask a worker again for runs that it has not given back, or can't start in time.
 const ASK_AGAIN_EVERY_MS: i64 = 1_000;
-/// Runs that wait for a worker, at most, before nobody may ask for more.
+/// How many runs may wait for a worker. Beyond that, manual runs are refused.
 const UNASSIGNED_MAX: usize = 10_000;
-/// Changes that wait to be recorded, at most; a snapshot of the ledger must hold them.
-const CHANGES_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// A worker that takes longer to answer its orders gets new work only if all others do.
+/// Maximum size of unrecorded changes. They are part of each snapshot of the ledger.
+pub const CHANGES_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// A worker that acknowledges orders more slowly gets new runs only if all others are slow, too.
 const ANSWER_MS_MAX: i64 = 500;
 
 pub struct Turns {
@@ -45,33 +45,35 @@ pub struct Turns {
     status: Status,
     soft: Arc<Soft>,
     queue: Queue,
-    /// Who waits for the proposal in flight.
+    /// The callers of the proposal in flight.
     in_flight: Option<Callers>,
     not_before_boot_ms: i64,
-    /// The term for which this node has its licence.
+    /// The term in which this node has the licence.
     licence: Option<u64>,
+    /// At the last look, the limit of unrecorded runs was reached.
+    is_full: bool,
     /// The time of the last plan.
     planned_at: UnixMs,
-    /// When this node last asked another one to lead, because of its clock.
+    /// When this node last asked another one to lead because of its bad clock.
     handed_over_at_boot_ms: Option<i64>,
     swept_at_boot_ms: i64,
     asked_again_at_boot_ms: i64,
-    /// Sessions that have a batch of orders on its way, and since when, in milliseconds of BOOTTIME.
-    busy: BTreeMap<SessionId, i64>,
+    /// Sessions with a batch of orders in flight, and since when.
+    busy: BTreeMap<SessionId, Reading>,
     /// Sessions whose last batch failed.
     failing: BTreeSet<SessionId>,
 }
 
-/// What a turn asks for, in this order.
+/// The things to do after a turn, in this order.
 #[derive(Default)]
 pub struct Todo {
     /// Ask another voter to lead.
     pub hand_over: bool,
-    /// Propose this; what becomes of it is told by `landed`.
+    /// Propose this entry. The caller passes the result to `landed`.
     pub entry: Option<Vec<u8>>,
-    /// Whatever is on its way to workers was ordered by a licence that is over.
+    /// Close all links to workers. Their orders come from a licence that has ended.
     pub must_relink: bool,
-    /// One batch a session; what becomes of it is told by `link_event`.
+    /// Send these batches, one for each session. The caller passes the results to `link_event`.
     pub orders: Vec<OrderBatch>,
 }
 
@@ -87,6 +89,7 @@ impl Turns {
             in_flight: None,
             not_before_boot_ms: now.boot_ms,
             licence: None,
+            is_full: false,
             planned_at: UnixMs(i64::MIN),
             handed_over_at_boot_ms: None,
             swept_at_boot_ms: now.boot_ms,
@@ -100,48 +103,49 @@ impl Turns {
         &self.ledger
     }
 
-    /// How long until the next turn, if nothing happens before.
+    /// How long to wait until the next turn if nothing happens.
     pub fn wake_in_ms(&self, now: Reading) -> i64 {
         let until = self.core.wake_at(&self.ledger).filter(|_| self.licence.is_some() && self.in_flight.is_none());
         let ms = match until {
-            // What was due at the last plan and still waits (for a worker, say) waits for something to happen.
+            // Work that was due at the last plan waits for an event, such as a free worker. It needs no timer.
             Some(at) if at > self.planned_at => at.since(now.wall).clamp(1, HOUSEKEEPING_MS),
             _ => HOUSEKEEPING_MS,
         };
         ms.max(self.not_before_boot_ms - now.boot_ms)
     }
 
-    // ---- what has happened
+    // ---- events
 
-    /// The node has applied something, or its status has changed.
+    /// Handles new entries, or a new status of the node.
     pub fn changed(&mut self, update: Update, now: Reading) {
         self.ledger = update.ledger;
         self.status = update.status;
         if update.must_rebuild {
             self.core.rebuild(&self.ledger);
-            self.soft.sweep_started(&self.ledger);
+            self.soft.runs.sweep(&self.ledger);
         } else {
             self.warn_of_lost_workers(&update.effects);
+            self.soft.timeline.note_decisions(&update.effects);
             let runs = update.effects.iter().filter_map(|effect| if let Effect::Run(id) = effect { Some(*id) } else { None });
-            self.soft.ended(runs.filter(|id| self.ledger.open_run(*id).is_none()));
+            self.soft.runs.ended(runs.filter(|id| self.ledger.open_run(*id).is_none()));
             self.core.absorb(&self.ledger, &update.effects);
         }
-        self.soft.follow(&self.ledger, now.wall, now.boot_ms);
+        self.soft.workers.follow(&self.ledger, now.wall, now.boot_ms);
         self.set_other_voters();
         let ledger = &self.ledger;
         self.busy.retain(|session, _| ledger.session(*session).is_some());
         self.failing.retain(|session| ledger.session(*session).is_some());
     }
 
-    /// Whose clocks count. A node that has not come up yet says nothing of them.
+    /// Sets the voters whose clocks count. A node that is still starting does not know them.
     fn set_other_voters(&self) {
         if !self.status.members.is_empty() {
             let others = self.status.members.iter().filter(|member| member.role == MemberRole::Voter && member.id != self.status.node_id);
-            self.soft.set_other_voters(others.map(|member| member.id));
+            self.soft.clocks.set_other_voters(others.map(|member| member.id));
         }
     }
 
-    /// The proposal in flight has come to its end. What was applied must have been told by `changed` before.
+    /// Handles the result of the proposal. The caller must call `changed` first, with what was applied.
     pub fn landed(&mut self, result: Result<Applied<Vec<Reply>>, ProposeError>, now: Reading) {
         let Some(callers) = self.in_flight.take() else { return };
         match result {
@@ -161,7 +165,7 @@ impl Turns {
         }
     }
 
-    /// Whether a further request may wait here.
+    /// Whether there is room for another request.
     pub fn has_room(&self) -> bool {
         self.queue.len() < PROPOSALS_WAITING_MAX
     }
@@ -169,16 +173,16 @@ impl Turns {
     pub fn request(&mut self, request: Request) {
         let is_trigger = request.commands.iter().any(|command| matches!(command, Command::Trigger { .. }));
         if is_trigger && self.core.unassigned_len() >= UNASSIGNED_MAX {
-            let why = format!("{UNASSIGNED_MAX} runs wait for a worker already");
+            let why = format!("{UNASSIGNED_MAX} runs are already waiting for a worker");
             let _ = request.answer.send(Err(EngineError::Busy(why)));
             return;
         }
         self.queue.push(request);
     }
 
-    /// A batch of orders has come to its end.
+    /// Handles the result of a batch of orders.
     pub fn link_event(&mut self, event: LinkEvent) {
-        self.busy.remove(&event.session);
+        let sent_at = self.busy.remove(&event.session).map(|sent| sent.wall);
         if mutation::is(Mutation::SilenceIsProof) {
             let epoch = |run: &crate::model::RunId| Some((*run, self.ledger.open_run(*run)?.epoch));
             let unheard: Vec<_> = event.failed.stage.iter().filter_map(epoch).collect();
@@ -192,12 +196,12 @@ impl Turns {
         }
         for StageAck { run, epoch, result } in event.staged {
             match result {
-                StageResult::Accepted => {}
+                StageResult::Accepted => self.soft.timeline.note_staged(run, epoch, sent_at),
                 StageResult::Revoked => self.core.not_started(run, epoch),
                 StageResult::Declined(why) => {
-                    // One word for all of a batch; the next heartbeat says whether it takes work again.
-                    if self.soft.declined(event.session, &why) {
-                        log::warn!("worker session {} takes no work: {why}", event.session);
+                    // One refusal covers the whole batch. The next heartbeat says whether the worker takes runs again.
+                    if self.soft.workers.declined(event.session, &why) {
+                        log::warn!("worker session {} gets no runs: {why}", event.session);
                     }
                     self.core.not_started(run, epoch);
                 }
@@ -208,17 +212,17 @@ impl Turns {
         }
     }
 
-    /// These orders could not be handed over.
+    /// Puts back orders that could not be sent.
     pub fn unsent(&mut self, orders: &crate::engine::staging::Orders) {
         self.core.staging.failed(orders);
     }
 
-    /// The node stops.
+    /// Refuses all waiting requests because the node stops.
     pub fn stop(&mut self) {
         self.queue.refuse_all(&EngineError::NoLeader("this node is stopping".into()));
     }
 
-    // ---- what follows
+    // ---- a turn
 
     pub fn turn(&mut self, now: Reading) -> Todo {
         self.check_clock(now);
@@ -226,7 +230,8 @@ impl Turns {
         todo.must_relink = self.check_licence(now);
         if now.boot_ms - self.swept_at_boot_ms >= SWEEP_EVERY_MS {
             self.swept_at_boot_ms = now.boot_ms;
-            self.soft.sweep_started(&self.ledger);
+            self.soft.runs.sweep(&self.ledger);
+            self.soft.timeline.sweep(&self.ledger);
         }
         if self.licence.is_some() {
             if now.boot_ms >= self.not_before_boot_ms {
@@ -240,21 +245,21 @@ impl Turns {
     }
 
     fn check_clock(&mut self, now: Reading) {
-        let (jump_ms, news) = self.soft.observe_clock(now);
+        let (jump_ms, news) = self.soft.clocks.observe(now);
         if let Some(jump_ms) = jump_ms {
-            log::warn!("the wall clock jumped by {jump_ms} ms; deciding waits until it goes steadily (now {})", now.wall);
+            log::warn!("the clock of this machine jumped by {jump_ms} ms. Scheduling waits until the clock is steady (now {})", now.wall);
         }
         match news {
-            Some(Some(trouble)) if self.soft.is_clock_outvoted() => log::error!("{trouble}; this node doesn't decide"),
-            Some(None) => log::info!("the clock is good"),
+            Some(Some(trouble)) if self.soft.clocks.is_outvoted() => log::error!("{trouble}. This controller starts no runs"),
+            Some(None) => log::info!("the clock is correct"),
             _ => {}
         }
     }
 
-    /// A leader whose clock is bad keeps replicating, and asks another one to lead (PROTOCOL H1).
+    /// Whether to ask another node to lead because of a bad clock. This node keeps replicating (PROTOCOL H1).
     fn must_hand_over(&mut self, now: Reading) -> bool {
         let is_recent = self.handed_over_at_boot_ms.is_some_and(|at| now.boot_ms - at < HAND_OVER_AGAIN_MS);
-        if !self.status.is_leader() || is_recent || !self.soft.is_clock_outvoted() {
+        if !self.status.is_leader() || is_recent || !self.soft.clocks.is_outvoted() {
             return false;
         }
         let is_other = |member: &Member| member.role == MemberRole::Voter && member.reachable && member.id != self.status.node_id;
@@ -262,115 +267,120 @@ impl Turns {
             return false;
         }
         self.handed_over_at_boot_ms = Some(now.boot_ms);
-        log::warn!("this node leads, and its clock is not with the majority: it hands leadership over");
+        log::warn!("the clock of this leader differs from the majority, so another controller takes over");
         true
     }
 
-    /// PROTOCOL B1: only a leader that has applied an entry of its own term and whose clock is good. Answers whether there is another
-    /// licence, or none any more.
+    /// PROTOCOL B1: the licence needs an applied entry of this term and a good clock. Returns whether the licence has changed.
     fn check_licence(&mut self, now: Reading) -> bool {
-        // Between two looks it can be lost and won again.
-        let licence = (self.status.first_own_applied && !self.soft.is_shut_out()).then_some(self.status.term);
+        // The licence can be lost and regained between two turns, so the term is compared, too.
+        let licence = (self.status.first_own_applied && !self.soft.database.is_shut_out()).then_some(self.status.term);
         let is_other = licence != self.licence;
         if is_other {
             self.core.take_over(&self.ledger);
             self.busy.clear();
             self.failing.clear();
-            self.soft.begin_licence(now.boot_ms);
+            self.soft.workers.lead(now.boot_ms);
+            self.soft.runs.forget_outputs();
+            self.ledger.open_runs().for_each(|run| self.soft.timeline.note_staged(run.id, run.epoch, None));
         }
         self.licence = licence;
         let is_full = self.core.is_full(&self.ledger);
-        if self.soft.set_full(is_full) {
+        if std::mem::replace(&mut self.is_full, is_full) != is_full {
             if is_full {
                 let held = self.ledger.unrecorded_len();
                 log::error!(
-                    "{held} runs wait to be recorded: deciding stops until the database takes them (fires come late, none is lost)"
+                    "{held} ended runs wait for the database, which is the limit. Nothing new starts until it is back. Due runs start late, and none is lost"
                 );
             } else {
-                log::info!("the database has caught up: deciding goes on");
+                log::info!("the database has caught up; runs start again");
             }
         }
         is_other
     }
 
     fn refuse(&mut self) {
-        let leader = self.status.leader.map_or_else(|| "none is known".to_owned(), |leader| format!("node {leader} leads"));
+        let leader =
+            self.status.leader.map_or_else(|| "there is no leader".to_owned(), |leader| format!("controller {leader} is the leader"));
         self.queue.refuse_all(&EngineError::NoLeader(leader));
     }
 
-    /// The next entry, unless one is in flight or there is nothing to say.
+    /// The next entry. None if a proposal is in flight or there is nothing to propose.
     fn entry(&mut self, now: Reading) -> Option<Vec<u8>> {
         if self.in_flight.is_some() {
             return None;
         }
         self.planned_at = now.wall;
-        let mut batch = self.fill(now);
-        if batch.commands.is_empty() {
+        let mut entry = self.fill(now);
+        if entry.commands.is_empty() {
             return None;
         }
-        self.complete(&mut batch.commands, now);
+        self.complete(&mut entry.commands, now);
         if mutation::is(Mutation::StagesProposals) {
             let mut effects = Vec::new();
-            self.ledger.apply(self.ledger.applied() + 1, batch.commands.clone(), &mut effects);
+            self.ledger.apply(self.ledger.applied() + 1, entry.commands.clone(), &mut effects);
             self.core.absorb(&self.ledger, &effects);
         }
-        self.in_flight = Some(batch.callers);
-        Some(encode_entry(&batch.commands))
+        self.in_flight = Some(entry.callers);
+        Some(encode_entry(&entry.commands))
     }
 
-    /// The commands of the next entry: a decision, then what callers want, then what else the core says. Changes that may fire go behind a
-    /// decision only (PROTOCOL B3); however many requests come, fires are decided in time.
-    fn fill(&mut self, now: Reading) -> Batch {
-        let mut batch = Batch::default();
+    /// The commands of the next entry: first a decision, then the callers' commands, then other commands of the core. Changes that could
+    /// fire need the decision in front of them (PROTOCOL B3). The decision comes first, so many requests can't delay it.
+    fn fill(&mut self, now: Reading) -> NextEntry {
+        let mut entry = NextEntry::default();
         if self.ledger.cluster().is_none() {
-            batch.commands.push(Command::Found { cluster: self.config.cluster, number: now.wall.0.max(1) as u64 });
-            return batch;
+            entry.commands.push(Command::Found { cluster: self.config.cluster, number: now.wall.0.max(1) as u64 });
+            return entry;
         }
-        if !self.soft.is_clock_good() {
-            // Late fires, retries and what a silence proves are judged by the clock too: until it can be trusted, only what callers want.
-            self.queue.refuse_changes(&EngineError::NoLeader("the leader's clock is not good".into()));
-            self.queue.fill(&mut batch, false);
-            return batch;
+        if !self.soft.clocks.is_good() {
+            // Late fires, retries and lost workers depend on the clock, too. While it is not good, only the callers' commands go into the
+            // entry.
+            self.queue.refuse_changes(&EngineError::NoLeader("the clock of the leader is wrong".into()));
+            self.queue.fill(&mut entry, false);
+            return entry;
         }
         let mut fleet = self.fleet(now);
         let plan = self.core.plan(&self.ledger, now.wall, &mut fleet, self.queue.has_changes());
         if let Some(error) = self.refuses_changes(plan.takes_changes) {
             self.queue.refuse_changes(&error);
         }
-        batch.commands.extend(plan.first);
-        self.queue.fill(&mut batch, plan.takes_changes);
-        batch.commands.extend(plan.others);
-        batch.commands.extend(self.soft.plan_lost(&self.ledger, &self.core.staging, now));
-        batch
+        entry.commands.extend(plan.first);
+        self.queue.fill(&mut entry, plan.takes_changes);
+        entry.commands.extend(plan.others);
+        entry.commands.extend(self.soft.workers.plan_lost(&self.ledger, &self.core.staging, now, self.config.settings.skew_ms_max));
+        entry
     }
 
-    /// Why jobs can't be made or changed now, beside that they wait for a decision. Pausing and deleting go on (PROTOCOL B5, B10).
+    /// The reason why jobs can't be created or edited now, apart from waiting for a decision. They can still be paused and deleted
+    /// (PROTOCOL B5, B10).
     fn refuses_changes(&self, takes_changes: bool) -> Option<EngineError> {
-        let only = "until the database takes them, jobs can only be paused or deleted";
+        let only = "until it is back, jobs can only be paused or deleted";
         if !self.ledger.has_begun() {
-            Some(EngineError::NoLeader("the jobs of the database are still being read".into()))
+            Some(EngineError::NoLeader("the leader is still reading the jobs from the database".into()))
         } else if self.core.is_full(&self.ledger) && !takes_changes {
-            Some(EngineError::Busy(format!("{} runs wait to be recorded: {only}", self.ledger.unrecorded_len())))
+            Some(EngineError::Busy(format!("{} ended runs wait for the database; {only}", self.ledger.unrecorded_len())))
         } else if self.ledger.changes_bytes() > CHANGES_BYTES_MAX {
             let mib = self.ledger.changes_bytes() >> 20;
-            Some(EngineError::Busy(format!("{mib} MiB of changes wait to be recorded: {only}")))
+            Some(EngineError::Busy(format!("{mib} MiB of changes wait for the database; {only}")))
         } else {
             None
         }
     }
 
-    /// Enters what only the leader knows: who gets a manual run, the time of a change, and how far the watermark must have come for it.
+    /// Sets the fields that only the leader knows: the worker of a manual run, the time of a change, and the instant that the watermark
+    /// must have reached.
     fn complete(&mut self, commands: &mut [Command], now: Reading) {
         let mut fleet = self.fleet(now);
         let beyond = self.core.beyond(now.wall);
         for command in commands {
             match command {
                 Command::Trigger { at, job, session, .. } => {
-                    if self.soft.is_clock_good() {
+                    if self.soft.clocks.is_good() {
                         *at = now.wall;
                     }
                     let job = self.ledger.job(*job);
-                    *session = job.and_then(|job| fleet.choose(&job.spec.worker_selector));
+                    *session = job.and_then(|job| fleet.choose(&job.spec));
                 }
                 Command::Write(write) => {
                     (write.at, write.beyond) = (now.wall, beyond);
@@ -381,7 +391,7 @@ impl Turns {
         }
     }
 
-    /// Fires of a job that is to be switched off that were due, and that nobody has decided (PROTOCOL B5).
+    /// Due fires without a decision of a job that is being paused or deleted (PROTOCOL B5).
     fn missed(&self, change: &Change, now: Reading) -> Option<Skip> {
         let id = match change {
             Change::Delete { job, .. } | Change::Replace { job, .. } => *job,
@@ -389,7 +399,7 @@ impl Turns {
             Change::Create(_) => return None,
         };
         let decided_up_to = self.ledger.decided_up_to(id);
-        if change.may_fire() || decided_up_to >= now.wall || !self.soft.is_clock_good() {
+        if change.may_fire() || decided_up_to >= now.wall || !self.soft.clocks.is_good() {
             return None;
         }
         let job = self.ledger.job(id).filter(|job| job.spec.is_enabled)?;
@@ -400,7 +410,7 @@ impl Turns {
         Some(Skip { job: id, from: first, to: last, count, reason: Reason::Missed })
     }
 
-    /// Says which runs nobody knows about any more, and which jobs wait for them.
+    /// Logs runs of lost workers, and the jobs that wait for them.
     fn warn_of_lost_workers(&self, effects: &[Effect]) {
         let ended = effects.iter().filter_map(|effect| match effect {
             Effect::Session(id) if self.licence.is_some() => self.ledger.any_session(*id).filter(|session| session.ended_at.is_some()),
@@ -416,41 +426,45 @@ impl Turns {
     fn fleet(&self, now: Reading) -> Fleet {
         let staging = &self.core.staging;
         let answers = |id: SessionId| match self.busy.get(&id) {
-            Some(since) => !self.failing.contains(&id) && now.boot_ms - since <= ANSWER_MS_MAX,
-            // What failed may have come to nothing meanwhile; then nothing would show that it answers again.
+            Some(since) => !self.failing.contains(&id) && now.boot_ms - since.boot_ms <= ANSWER_MS_MAX,
+            // If the failed orders are no longer needed, nothing would show that the worker answers again. So such a worker counts as
+            // answering.
             None => !(self.failing.contains(&id) && staging.has_orders(id)),
         };
-        self.soft.fleet(&self.ledger, staging, &self.core.full_workers, answers, now.boot_ms)
+        self.soft.workers.fleet(&self.ledger, staging, &self.core.full_workers, answers, now.boot_ms)
     }
 
-    /// What each worker has to know whose last orders have arrived. Only what is applied, and by a leader of this term (PROTOCOL B1, B2).
+    /// The next orders for each worker without a batch in flight. Only applied decisions, and only by a leader with a licence (PROTOCOL B1,
+    /// B2).
     fn orders(&mut self, now: Reading) -> Vec<OrderBatch> {
-        if !self.soft.is_clock_good() {
-            return Vec::new(); // it could not say how long a worker has to wait
+        if !self.soft.clocks.is_good() {
+            return Vec::new(); // The duration until the start would be wrong.
         }
-        self.core.staging.hand_back(&self.soft.draining(&self.ledger));
+        self.core.staging.hand_back(&self.soft.workers.draining(&self.ledger));
         if now.boot_ms - self.asked_again_at_boot_ms >= ASK_AGAIN_EVERY_MS {
             self.asked_again_at_boot_ms = now.boot_ms;
             let (fleet, soft) = (self.fleet(now), self.soft.clone());
-            self.core.staging.ask_again(|run| soft.has_started(run));
-            self.core.ask_back_stuck(&self.ledger, now.wall, &fleet, |run| soft.has_started(run));
+            self.core.staging.ask_again(|run| soft.runs.has_started(run));
+            self.core.ask_back_stuck(&self.ledger, now.wall, &fleet, |run| soft.runs.has_started(run));
         }
         let sessions: Vec<SessionId> = self.core.staging.sessions().collect();
         let mut batches = Vec::new();
         for id in sessions.into_iter().filter(|id| !self.busy.contains_key(id)) {
-            // One that is over takes no orders, and one without a permit could start nothing.
-            let Some(session) = self.ledger.session(id).filter(|_| self.soft.has_permit(id, now.boot_ms)) else { continue };
+            // Sessions that are closed, have no permit, or belong to a revoked worker get no orders.
+            let takes_orders =
+                |session: &&Arc<Session>| self.soft.workers.has_permit(id, now.boot_ms) && !self.ledger.is_revoked(&session.worker);
+            let Some(session) = self.ledger.session(id).filter(takes_orders) else { continue };
             let orders = self.core.staging.take_orders(id);
             if !orders.is_empty() {
                 batches.push(OrderBatch::new(session.clone(), self.status.term, now, orders, &self.ledger));
             }
         }
-        self.busy.extend(batches.iter().map(|batch| (batch.session.id, now.boot_ms)));
+        self.busy.extend(batches.iter().map(|batch| (batch.session.id, now)));
         batches
     }
 }
 
-/// What a worker's silence means for its runs and for other fires of their jobs; none if it holds nothing.
+/// Describes the effects of a silent worker: its runs, and the fires that wait for them. None if it has no runs.
 fn lost_worker(ledger: &Ledger, session: &Session) -> Option<String> {
     const NAMED_MAX: usize = 10;
     let is_its = |run: &&Arc<OpenRun>| run.assigned.as_ref().is_some_and(|assigned| assigned.session == session.id);
@@ -469,10 +483,10 @@ fn lost_worker(ledger: &Ledger, session: &Session) -> Option<String> {
         return None;
     }
     let waits =
-        if blocked.is_empty() { String::new() } else { format!("; these jobs wait for them: {}", list(blocked.into_iter().collect())) };
+        if blocked.is_empty() { String::new() } else { format!(". These jobs wait for them: {}", list(blocked.into_iter().collect())) };
     let worker = &session.worker;
     Some(format!(
-        "worker {worker} is silent, and nobody knows what became of its runs {}{waits}. If its machine is gone for good: chrono-flow worker forget {worker}",
+        "worker {worker} does not respond, so the state of its runs is unknown: {}{waits}. If its machine is gone for good: chrono-flow worker forget {worker}",
         list(held)
     ))
 }

@@ -1,29 +1,38 @@
-//! The audit, in SQL.
+//! The SQL of the audit.
 
 use std::borrow::Cow;
+
+use uuid::Uuid;
 
 use super::connect::Session;
 use super::error::Outcome;
 use super::sql;
 use super::text::{escape, unescape};
-use crate::model::AuditRecord;
-use crate::store::codec;
+use crate::model::{AuditRecord, RunId};
 use crate::store::position::{signed, unsigned};
+use crate::store::{AUDIT_OF_RUN_MAX, codec};
 
 pub(super) async fn record(session: &Session, records: &[AuditRecord]) -> Outcome<()> {
     let texts = records.iter().map(codec::encode_audit).collect::<Result<Vec<String>, _>>()?;
     let texts: Vec<Cow<'_, str>> = texts.iter().map(|text| escape(text)).collect();
     let ledgers = records.iter().map(|record| signed(record.ledger)).collect::<Result<Vec<i64>, _>>()?;
     let numbers = records.iter().map(|record| signed(record.number)).collect::<Result<Vec<i64>, _>>()?;
-    session.alone(sql!("audit_put"), &[&ledgers, &numbers, &texts]).await.map(drop)
+    let runs: Vec<Option<Uuid>> = records.iter().map(|record| record.run().map(|run| run.0)).collect();
+    session.alone(sql!("audit_put"), &[&ledgers, &numbers, &texts, &runs]).await.map(drop)
 }
 
 pub(super) async fn list(session: &Session, before: Option<(u64, u64)>, limit: u32) -> Outcome<Vec<AuditRecord>> {
     let (ledger, number) = before.unwrap_or((i64::MAX as u64, i64::MAX as u64));
     let rows = session.alone(sql!("audit_list"), &[&signed(ledger)?, &signed(number)?, &i64::from(limit)]).await?;
-    let read = |row: &tokio_postgres::Row| {
-        let text = unescape(row.try_get(2)?);
-        Ok(codec::decode_audit(unsigned(row.try_get(0)?)?, unsigned(row.try_get(1)?)?, &text))
-    };
     rows.iter().map(read).collect()
+}
+
+pub(super) async fn of_run(session: &Session, run: RunId) -> Outcome<Vec<AuditRecord>> {
+    let rows = session.alone(sql!("audit_of_run"), &[&run.0, &i64::from(AUDIT_OF_RUN_MAX)]).await?;
+    rows.iter().map(read).collect()
+}
+
+fn read(row: &tokio_postgres::Row) -> Outcome<AuditRecord> {
+    let text = unescape(row.try_get(2)?);
+    Ok(codec::decode_audit(unsigned(row.try_get(0)?)?, unsigned(row.try_get(1)?)?, &text))
 }

@@ -1,4 +1,4 @@
-//! How to reach the database: what the user says, made into what tokio-postgres takes. Nothing here is shown with its password.
+//! Settings of the database connection: converts the user's settings for tokio-postgres. Messages never contain the password.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -11,31 +11,31 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use crate::store::{Result, StoreError};
 use crate::tls;
 
-/// How long a connection over TCP may take to come about, for each host.
+/// The timeout of a TCP connection, for each host.
 const CONNECT_MS_MAX: u64 = 3_000;
-/// What was sent and is not acknowledged by the other machine for so long breaks the connection.
+/// If sent data is not acknowledged for this long, the connection is closed.
 const UNACKNOWLEDGED_MS_MAX: u64 = 7_000;
 const KEEPALIVE_IDLE_S: u64 = 10;
 const KEEPALIVE_INTERVAL_S: u64 = 3;
 const KEEPALIVE_RETRIES: u32 = 3;
-/// Connections that the pool holds, if nobody says otherwise.
+/// The default size of the connection pool.
 pub const POOL_MAX_DEFAULT: usize = 8;
-/// A password file is read up to this size.
+/// The maximum size of a password file.
 const PASSWORD_BYTES_MAX: usize = 4_096;
 
-/// How to reach the database.
-#[derive(Clone)]
+/// The settings of the database connection.
+#[derive(Clone, PartialEq)]
 pub struct PostgresConfig {
-    /// `postgres://user@host:port/database?…`, or libpq's `key=value` form; may name several hosts.
+    /// `postgres://user@host:port/database?…`, or the `key=value` form of libpq. Can have several hosts.
     pub url: String,
-    /// Read at the start; its first line is the password.
+    /// Read at the start. Its first line is the password.
     pub password_file: Option<PathBuf>,
-    /// The password from the environment, if it is there; the file goes before it.
+    /// The password from the environment. The file overrides it.
     pub password: Option<String>,
-    /// Authorities (PEM) of which one must have signed the server's certificate. Without it the URL says whether TLS is used
-    /// (`sslmode=require`, with the system's authorities) or not (`sslmode=disable`); only a server on this machine needs neither.
+    /// The authorities (PEM) that the server's certificate must come from. Without them, the URL decides about TLS: `sslmode=require` uses
+    /// the authorities of the system, `sslmode=disable` uses plain text. Only a server on this machine needs neither.
     pub ca_file: Option<PathBuf>,
-    /// Connections that the pool holds at most.
+    /// Maximum number of connections in the pool.
     pub pool_max: usize,
 }
 
@@ -54,41 +54,43 @@ impl fmt::Debug for PostgresConfig {
     }
 }
 
-/// A database that can be connected to.
+/// A database with everything needed to connect.
 #[derive(Clone)]
 pub(super) struct Target {
     pub(super) config: tokio_postgres::Config,
-    /// None: in plain text.
+    /// None for plain text.
     pub(super) tls: Option<MakeRustlsConnect>,
-    /// For people: hosts and database, without user and password.
+    /// Hosts and database for messages, without user and password.
     pub(super) place: String,
 }
 
 impl Target {
     /// # Errors
-    /// `Refused`, with what is wrong with the settings.
+    ///
+    /// `Refused`, with the problem of the settings.
     pub(super) fn of(settings: &PostgresConfig) -> Result<Target> {
         let mut config = parse(&settings.url)?;
         if let Some(password) = password(settings)? {
             config.password(password);
         }
         let tls = match (&settings.ca_file, config.get_ssl_mode()) {
-            (Some(_), SslMode::Disable) => return refuse("the database URL says sslmode=disable, but --database-ca-file asks for TLS"),
+            (Some(_), SslMode::Disable) => {
+                return refuse("sslmode=disable in the database URL contradicts --database-ca-file, which needs TLS. Remove one of them");
+            }
             (Some(file), _) => Some(tls::trusting_file(file)),
             (None, SslMode::Require) => Some(tls::trusting_system()),
             (None, SslMode::Disable) => None,
             (None, _) if is_local(&config) => None,
             (None, _) => {
                 return refuse(&format!(
-                    "the database {} is on another machine, and nothing says how to speak to it. Encrypted: name the authority of its \
-                     certificate with --database-ca-file FILE, or add sslmode=require to the URL if this system trusts it. In plain text, \
-                     which others on the way can read and change: add sslmode=disable",
+                    "the database {} is on another machine. To use TLS, set --database-ca-file FILE, or add sslmode=require to the URL if this \
+                     system trusts the certificate of the database. To use plain text in a network that you trust, add sslmode=disable",
                     place(&config)
                 ));
             }
         };
-        let tls = tls.transpose().map_err(|error| StoreError::Refused(format!("{error:#}; name one with --database-ca-file")))?;
-        // With TLS wanted, plain text is never fallen back to.
+        let tls = tls.transpose().map_err(|error| StoreError::Refused(format!("{error:#}. Set --database-ca-file")))?;
+        // If TLS is wanted, never uses plain text instead.
         config.ssl_mode(if tls.is_some() { SslMode::Require } else { SslMode::Disable });
         complete(&mut config);
         let place = place(&config);
@@ -102,17 +104,17 @@ fn is_local(config: &tokio_postgres::Config) -> bool {
         Host::Tcp(name) => name == "localhost" || name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback()),
         Host::Unix(_) => true,
     };
-    // Where both are given, the addresses are those that are connected to.
+    // If there are both names and addresses, tokio-postgres connects to the addresses.
     match config.get_hostaddrs() {
         [] => config.get_hosts().iter().all(is_local),
         addresses => addresses.iter().all(IpAddr::is_loopback),
     }
 }
 
-/// Fills in what the URL leaves open.
+/// Sets defaults for everything that is not in the URL.
 fn complete(config: &mut tokio_postgres::Config) {
     if config.get_hosts().len().max(config.get_hostaddrs().len()) > 1 && config.get_target_session_attrs() == TargetSessionAttrs::Any {
-        config.target_session_attrs(TargetSessionAttrs::ReadWrite); // a standby can't serve a scheduler
+        config.target_session_attrs(TargetSessionAttrs::ReadWrite); // A standby can't write.
     }
     if config.get_connect_timeout().is_none() {
         config.connect_timeout(Duration::from_millis(CONNECT_MS_MAX));
@@ -140,26 +142,26 @@ fn password(settings: &PostgresConfig) -> Result<Option<String>> {
     }
 }
 
-/// Reads the URL. The parser's words are repeated only where they can't be a piece of a password.
+/// Parses the URL. Repeats the parser's message only if it can't contain a part of the password.
 fn parse(url: &str) -> Result<tokio_postgres::Config> {
     let options = url.to_ascii_lowercase();
     if ["sslmode=verify-ca", "sslmode=verify-full", "sslrootcert="].iter().any(|option| options.contains(option)) {
         return refuse(
-            "in the database URL, sslmode=verify-… and sslrootcert are not understood: name the authority with --database-ca-file FILE, \
-             which verifies the certificate and its host name, and leave them out",
+            "the database URL can't contain sslmode=verify-… and sslrootcert. Remove them, and set --database-ca-file FILE, which verifies \
+             the certificate and its host name",
         );
     }
     if let Some(option) = ["passfile", "sslcert", "sslkey", "service"].iter().find(|option| options.contains(&format!("{option}="))) {
-        return refuse(&format!("in the database URL, {option} is not understood; for a password there is --database-password-file"));
+        return refuse(&format!("the database URL can't contain {option}. For a password, use --database-password-file"));
     }
     let config: tokio_postgres::Config = url.parse().map_err(|error: tokio_postgres::Error| {
         let said = std::error::Error::source(&error).map(ToString::to_string).filter(|said| said.starts_with("invalid value for option"));
-        let hint = "expected postgres://user@host:port/database; special characters in a password are percent-encoded, or put it into \
+        let hint = "allowed: postgres://user@host:port/database. Percent-encode special characters in a password, or put it into \
                     --database-password-file";
-        StoreError::Refused(format!("the database URL can't be read{}: {hint}", said.map_or(String::new(), |said| format!(" ({said})"))))
+        StoreError::Refused(format!("the database URL is not valid{}; {hint}", said.map_or(String::new(), |said| format!(" ({said})"))))
     })?;
     if config.get_hosts().is_empty() && config.get_hostaddrs().is_empty() {
-        return refuse("the database URL names no host: expected postgres://user@host:port/database");
+        return refuse("the database URL has no host; allowed: postgres://user@host:port/database");
     }
     Ok(config)
 }
@@ -197,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_refused_with_what_to_do() {
+    fn unsupported_parts_of_the_url_are_refused_with_advice() {
         assert!(why("postgres://u@h/d?sslmode=verify-full").contains("--database-ca-file"));
         assert!(why("postgres://u@h/d?sslrootcert=/ca.pem").contains("--database-ca-file"));
         assert!(why("host=h passfile=/x").contains("--database-password-file"));
@@ -233,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_hosts_the_one_that_writes_is_wanted() {
+    fn a_host_that_accepts_writes_is_requested() {
         let attributes = |url: &str| Target::of(&PostgresConfig::new(url)).map(|target| target.config.get_target_session_attrs());
         assert_eq!(attributes("postgres://u@a,b/d?sslmode=disable"), Ok(TargetSessionAttrs::ReadWrite));
         assert_eq!(attributes("postgres://u@a,b/d?sslmode=disable&target_session_attrs=read-only"), Ok(TargetSessionAttrs::ReadOnly));

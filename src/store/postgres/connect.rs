@@ -1,4 +1,4 @@
-//! Connections and the pool of them, and the transactions on them.
+//! Connections, their pool, and transactions.
 
 use std::future::Future;
 use std::ops::Deref;
@@ -15,21 +15,20 @@ use super::error::{Fault, Outcome};
 use super::statement::{Values, query};
 use crate::store::{Result, StoreError};
 
-/// How long a caller waits for a connection to be free, and for a new one: TCP, TLS and the log-in together.
+/// How long a caller waits for a free connection, and for a new one (TCP, TLS and login together).
 const POOL_WAIT_MS_MAX: u64 = 4_000;
 const OPEN_MS_MAX: u64 = 4_000;
 
-/// How each transaction begins. Its settings are its own, because a pooler may give the next one another connection:
-/// - A statement ends before its caller's patience does; a lock is not waited for without end; a transaction whose owner has stopped lets
-///   go of its locks.
-/// - What is answered is on disk (PROTOCOL F2), whatever the server's default is.
-/// - Lists over many partitions look dear enough to be compiled, which takes longer than to run them: no `jit`.
+/// The beginning of each transaction. It contains all settings, because a pooler may use another connection for the next transaction:
+/// - Timeouts: a statement ends before its caller gives up, waiting for a lock is limited, and an idle transaction releases its locks.
+/// - Committed data is on disk (PROTOCOL F2), whatever the server's default is.
+/// - No `jit`: for lists over many partitions, compiling would take longer than the query.
 pub(super) const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL statement_timeout = '20s'; SET LOCAL lock_timeout = '5s'; SET LOCAL idle_in_transaction_session_timeout = '10s';
     SET LOCAL client_min_messages = warning; SET LOCAL jit = off;
     SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
 
-/// Makes connections.
+/// Opens connections.
 #[derive(Clone)]
 pub(super) struct Connector(pub(super) Target);
 
@@ -50,11 +49,11 @@ impl Connector {
         }
     }
 
-    /// A connection outside of the pool, which ends when the client is dropped.
+    /// A connection outside the pool. It closes when the client is dropped.
     pub(super) async fn alone(&self) -> Outcome<Client> {
         match timeout(Duration::from_millis(OPEN_MS_MAX), Connector::open(self.0.clone())).await {
             Ok(opened) => Ok(opened?.0),
-            Err(_) => Err(Fault::Store(StoreError::Unavailable(format!("{} does not answer within {OPEN_MS_MAX} ms", self.0.place)))),
+            Err(_) => Err(Fault::Store(StoreError::Unavailable(format!("{} has not responded within {OPEN_MS_MAX} ms", self.0.place)))),
         }
     }
 
@@ -79,8 +78,8 @@ async fn drive(connection: impl Future<Output = std::result::Result<(), tokio_po
     }
 }
 
-/// A connection of the pool, in use. Only `finish` gives it back: one whose caller has lost patience may have an answer on its way that
-/// never comes, and is closed.
+/// A connection from the pool, in use. Only `finish` returns it to the pool. If the caller gives up, the connection is closed, because an
+/// answer may still be pending.
 pub(super) struct Session {
     object: Option<Object>,
     is_in_transaction: bool,
@@ -91,15 +90,15 @@ impl Session {
         Ok(Session { object: Some(pool.get().await?), is_in_transaction: false })
     }
 
-    /// Begins a transaction. One that was begun before and not committed is undone.
+    /// Begins a transaction. Rolls back an earlier one that was not committed.
     pub(super) async fn begin(&mut self) -> Outcome<()> {
         self.roll_back().await?;
         self.is_in_transaction = true;
         Ok(self.batch_execute(BEGIN).await?)
     }
 
-    /// Begins a transaction with its first statement, in a single round trip: each future sends its message when it is polled first, in
-    /// order.
+    /// Begins a transaction together with its first statement, in one round trip. This works because each future sends its message at its
+    /// first poll, in order.
     pub(super) async fn begin_with(&mut self, text: &str, values: Values<'_>) -> Outcome<Vec<Row>> {
         self.roll_back().await?;
         self.is_in_transaction = true;
@@ -122,7 +121,7 @@ impl Session {
         Ok(())
     }
 
-    /// One statement in a transaction of its own, in a single round trip.
+    /// Runs one statement in its own transaction, in one round trip.
     pub(super) async fn alone(&self, text: &str, values: Values<'_>) -> Outcome<Vec<Row>> {
         let (began, rows, ended) = futures::join!(self.batch_execute(BEGIN), query(self, text, values), self.batch_execute("COMMIT"));
         began?;
@@ -131,11 +130,11 @@ impl Session {
         Ok(rows)
     }
 
-    /// Gives the connection back, unless the outcome says that it, or the server that it leads to, is of no use any more.
+    /// Returns the connection to the pool, unless the outcome shows that the connection or its server no longer works.
     pub(super) async fn finish<T>(mut self, outcome: Outcome<T>) -> Outcome<T> {
         let is_lost = matches!(outcome, Err(Fault::Store(StoreError::Unavailable(_))));
         if !is_lost && self.roll_back().await.is_ok() {
-            drop(self.object.take()); // into the pool
+            drop(self.object.take()); // Returns it to the pool.
         }
         outcome
     }
@@ -144,7 +143,7 @@ impl Session {
 impl Drop for Session {
     fn drop(&mut self) {
         if let Some(object) = self.object.take() {
-            drop(Object::take(object)); // out of the pool
+            drop(Object::take(object)); // Removes it from the pool.
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Counted runs and usual durations, in SQL.
+//! The SQL of counted runs and usual durations.
 
 use tokio_postgres::Client;
 
@@ -15,12 +15,12 @@ use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
 use crate::store::{PastPage, PastRevision};
 
-/// Rows that one statement writes, at most.
+/// Maximum number of rows in one statement.
 const ROWS_MAX: usize = 10_000;
-/// Counts of runs that one call of `prune` removes, at most.
+/// How many counts one call of `prune` removes.
 const PRUNED_MAX: i64 = 100_000;
 
-/// Adds what a batch of rows has changed, in the transaction that writes them.
+/// Adds the changes of a batch to the counts, in the transaction that writes the batch.
 pub(super) async fn add(client: &Client, counts: &Counts) -> Outcome<()> {
     let rows: Vec<(&str, i32, Fates)> = counts.fates.iter().map(|((scope, step), fates)| (scope.as_str(), *step, *fates)).collect();
     add_fates(client, &rows).await?;
@@ -56,7 +56,7 @@ pub(super) async fn due_up_to(session: &Session) -> Outcome<Option<UnixMs>> {
 pub(super) async fn add_due(session: &mut Session, from: Option<UnixMs>, to: UnixMs, due: &[(Scope, i32, u64)]) -> Outcome<bool> {
     session.begin().await?;
     if execute(session, sql!("due_move"), &[&from.map(|from| from.0), &to.0]).await? == 0 {
-        return Ok(false);
+        return session.commit().await.map(|()| false);
     }
     let mut rows: Vec<(String, i32, Fates)> = Vec::with_capacity(due.len());
     for (scope, step, count) in due {
@@ -136,7 +136,7 @@ pub(super) async fn usual_ms(session: &Session, jobs: &[JobId], after: JobId, li
     rows.iter().map(|row| Ok((JobId(row.try_get(0)?), unsigned(row.try_get(1)?)?))).collect()
 }
 
-/// Removes what is older than the history that is kept, and what belongs to deleted jobs.
+/// Removes counts that are older than the history, and those of deleted jobs.
 pub(super) async fn prune(session: &mut Session, older_than: UnixMs) -> Outcome<()> {
     session.begin().await?;
     query(session, sql!("fates_prune"), &[&step_of(older_than), &PRUNED_MAX]).await?;

@@ -1,7 +1,8 @@
-//! The days of history, each a partition of `runs` and one of `run_output`: made when the first row of a day comes, dropped whole.
+//! Partitions of the history: `runs` and `run_output` have one for each day. It is created with the first row of the day, and later dropped
+//! as a whole.
 //!
-//! A register of each says which are there. Who writes rows locks the register's rows of their days first, and who drops a day takes its
-//! row away first, so that no day goes while it is written. Making and dropping are serial, under an advisory lock.
+//! A table lists the existing days. A writer first locks the rows of its days there. To drop a day, its row is deleted first. So a day
+//! can't disappear during a write. An advisory lock ensures that only one partition is created or dropped at a time.
 
 use jiff::SignedDuration;
 use jiff::civil::Date;
@@ -15,41 +16,41 @@ use crate::model::{RunId, UnixMs};
 use crate::store::StoreError;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
-/// The day of output whose run's id tells no time.
+/// The day for output if the run's id contains no time.
 pub(super) const UNDATED: i32 = i32::MIN;
-/// The advisory lock of who makes or drops partitions: "CrFl" and 2.
+/// The advisory lock for creating and dropping partitions: "CrFl" and 2.
 const PARTITIONS_LOCK: i64 = 0x4372_466C_0000_0002;
-/// Days that a list looks into first.
+/// How many days a list reads first.
 const SPAN_DAYS_MIN: usize = 3;
 const EPOCH: Date = Date::constant(1970, 1, 1);
 
-/// Days since the Unix epoch; none for an instant that is outside of the calendar.
+/// Days since 1970. None for an instant outside the calendar.
 pub(super) fn of(instant: UnixMs) -> Option<i32> {
     let day = i32::try_from(instant.0.div_euclid(DAY_MS)).ok()?;
     date(day).map(|_| day)
 }
 
-/// As `of`, for bounds: beyond what a day can be, the nearest one.
+/// Like `of`, for bounds: uses the nearest day if the instant is outside the calendar.
 pub(super) fn bound(instant: UnixMs) -> i32 {
     instant.0.div_euclid(DAY_MS).clamp(i64::from(i32::MIN), i64::from(i32::MAX)) as i32
 }
 
-/// Where the output of a run lies: by the instant in an id of version 7.
+/// The day of a run's output, from the time in its id (version 7).
 pub(super) fn of_output(run: RunId) -> i32 {
     if run.0.get_version_num() != 7 {
         return UNDATED;
     }
-    let ms = (run.0.as_u128() >> 80) as i64; // 48 bits
+    let ms = (run.0.as_u128() >> 80) as i64; // The upper 48 bits.
     of(UnixMs(ms)).unwrap_or(UNDATED)
 }
 
-/// Whether all of the day lies before the instant.
+/// Whether the whole day is before the instant.
 pub(super) fn is_past(day: i32, instant: UnixMs) -> bool {
     (i64::from(day) + 1) * DAY_MS <= instant.0
 }
 
-/// The days that have runs from `newest` down to `oldest`, in spans of a few at first and then of more: most lists end within the first,
-/// and a statement over few partitions is planned quickly.
+/// The days with runs from `newest` back to `oldest`, in groups. The first groups are small, because most lists end there, and a query for
+/// few partitions is planned quickly.
 pub(super) async fn spans(session: &Session, newest: i32, oldest: i32) -> Outcome<Vec<(i32, i32)>> {
     let rows = session.alone(sql!("days_between"), &[&newest, &oldest]).await?;
     let days: Vec<i32> = rows.iter().map(|row| Ok(row.try_get(0)?)).collect::<Outcome<_>>()?;
@@ -66,7 +67,7 @@ fn date(day: i32) -> Option<Date> {
     EPOCH.checked_add(SignedDuration::from_hours(i64::from(day) * 24)).ok()
 }
 
-/// One of the two tables that lie in days.
+/// One of the two tables with a partition for each day.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Table {
     Runs,
@@ -88,16 +89,17 @@ impl Table {
         }
     }
 
-    /// The name of a day's partition, quoted; it tells the date.
+    /// The quoted name of a day's partition. It contains the date.
     fn partition(self, day: i32) -> Outcome<String> {
         let date = date(day).ok_or_else(|| StoreError::Internal(format!("day {day} is outside of the calendar")))?;
         Ok(format!("\"{}_{}\"", self.name(), date.to_string().replace('-', "_")))
     }
 
-    /// Locks the days, which are sorted, against being dropped.
+    /// Protects these days (in ascending order) from being dropped.
     ///
     /// # Errors
-    /// `NoPartition`: one of them is not there.
+    ///
+    /// `NoPartition`: one of them does not exist.
     pub(super) async fn lock(self, client: &Client, days: &[i32]) -> Outcome<()> {
         let days: Vec<i32> = days.iter().copied().filter(|day| *day != UNDATED).collect();
         if days.is_empty() {
@@ -108,7 +110,7 @@ impl Table {
         if found == days.len() { Ok(()) } else { Err(Fault::NoPartition) }
     }
 
-    /// Makes what is missing of the days.
+    /// Creates the missing partitions for these days.
     pub(super) async fn create(self, session: &mut Session, days: &[i32]) -> Outcome<()> {
         session.begin().await?;
         execute(session, "SELECT pg_advisory_xact_lock($1)", &[&PARTITIONS_LOCK]).await?;
@@ -117,7 +119,7 @@ impl Table {
             let columns = if self == Table::Runs { "(day, runs) VALUES ($1, 0)" } else { "(day) VALUES ($1)" };
             let is_new = execute(session, &format!("INSERT INTO {register} {columns} ON CONFLICT DO NOTHING"), &[&day]).await? == 1;
             if is_new {
-                // Attached, not made in place: that lets readers and writers of the other days go on.
+                // Creates the table first and attaches it then, so that readers and writers of other days can continue.
                 let partition = self.partition(day)?;
                 let end = i64::from(day) + 1;
                 let make = format!(
@@ -125,13 +127,14 @@ impl Table {
                      ALTER TABLE {table} ATTACH PARTITION {partition} FOR VALUES FROM ({day}) TO ({end})"
                 );
                 session.batch_execute(&make).await?;
-                log::info!("history: partition {partition} was made");
+                log::info!("history: created partition {partition}");
             }
         }
         session.commit().await
     }
 
-    /// Drops a day, with `before` done first in the same transaction. Answers whether it was there; of runs, how many rows it had.
+    /// Drops a day. `before` runs first in the same transaction. Returns the number of its runs (0 for output). None if the day did not
+    /// exist.
     pub(super) async fn drop_day(self, session: &mut Session, day: i32, before: Option<&str>) -> Outcome<Option<i64>> {
         session.begin().await?;
         execute(session, "SELECT pg_advisory_xact_lock($1)", &[&PARTITIONS_LOCK]).await?;
@@ -145,7 +148,7 @@ impl Table {
         let partition = self.partition(day)?;
         session.batch_execute(&format!("DROP TABLE {partition}")).await?;
         session.commit().await?;
-        log::info!("history: partition {partition} was dropped");
+        log::info!("history: dropped partition {partition}");
         Ok(Some(rows))
     }
 }

@@ -1,5 +1,5 @@
-//! What PostgreSQL's errors mean to callers of a store. Only the server's message and code are repeated: a detail may quote a whole row,
-//! with the secrets of a job in it.
+//! Converts errors of PostgreSQL to those of `store`. Repeats only message and code, because the details may contain a whole row with the
+//! secrets of a job.
 
 use std::error::Error;
 use std::str::Utf8Error;
@@ -10,15 +10,15 @@ use tokio_postgres::types::{WasNull, WrongType};
 
 use crate::store::StoreError;
 
-/// Why something was not done, while it may still be mended.
+/// An error that may still be handled.
 #[derive(Debug)]
 pub(super) enum Fault {
     Store(StoreError),
-    /// Two transactions were in each other's way; the same may succeed at once.
+    /// A conflict between two transactions. An immediate retry may succeed.
     Again(String),
-    /// It is of the row that was to be written: it would fail again, however often it is tried, and others would not.
+    /// A permanent error of the row. Other rows are not affected.
     Row(String),
-    /// A day of history has no partition yet.
+    /// A day of the history has no partition yet.
     NoPartition,
 }
 
@@ -51,7 +51,8 @@ impl From<&tokio_postgres::Error> for Fault {
     fn from(error: &tokio_postgres::Error) -> Fault {
         let text = describe(error);
         let Some(code) = error.code() else {
-            // A conversion of a parameter or a column is the program's fault; all else without a code is of the connection.
+            // If a parameter or a column can't be converted, there is a bug in this program. All other errors without a code come from the
+            // connection.
             let is_ours =
                 error.source().is_some_and(|source| source.is::<WrongType>() || source.is::<WasNull>() || source.is::<Utf8Error>());
             return Fault::Store(if is_ours { StoreError::Internal(text) } else { StoreError::Unavailable(text) });
@@ -60,10 +61,10 @@ impl From<&tokio_postgres::Error> for Fault {
             return Fault::Again(text);
         }
         match &code.code()[..2] {
-            // Connections, credentials, a missing database, resources, an operator, the system; a server that only reads; rights; locks.
+            // Connection, login, missing database, resources, shutdown, system; a read-only server; permissions; locks.
             "08" | "28" | "3D" | "53" | "57" | "58" => Fault::Store(StoreError::Unavailable(text)),
             _ if ["25006", "42501", "55P03", "25P03"].contains(&code.code()) => Fault::Store(StoreError::Unavailable(text)),
-            // Data, constraints, limits, and what a trigger raises.
+            // Data, constraints, limits, and errors of triggers.
             "22" | "23" | "54" | "P0" => Fault::Row(text),
             _ => Fault::Store(StoreError::Internal(text)),
         }
@@ -74,16 +75,16 @@ impl From<PoolError> for Fault {
     fn from(error: PoolError) -> Fault {
         match error {
             PoolError::Backend(error) => error.into(),
-            PoolError::Timeout(_) => Fault::Store(StoreError::Unavailable("no connection to PostgreSQL within the time allowed".into())),
+            PoolError::Timeout(_) => Fault::Store(StoreError::Unavailable("the connection to PostgreSQL has timed out".into())),
             other => Fault::Store(StoreError::Unavailable(other.to_string())),
         }
     }
 }
 
-/// What the server said, or what became of the connection.
+/// The message of the server, or the error of the connection.
 pub(super) fn describe(error: &tokio_postgres::Error) -> String {
     if let Some(said) = error.as_db_error() {
-        return format!("PostgreSQL says: {} ({})", said.message(), said.code().code());
+        return format!("PostgreSQL reports: {} ({})", said.message(), said.code().code());
     }
     let mut text = error.to_string();
     let mut cause = error.source();

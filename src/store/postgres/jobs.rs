@@ -1,4 +1,4 @@
-//! Jobs and their revisions, in SQL.
+//! The SQL of jobs and revisions.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -21,12 +21,12 @@ use crate::store::{ChangeRecord, JobFilter, JobPage, Recorded, Step, StoreError}
 
 type Legible = std::result::Result<JobRecord, (JobId, String)>;
 
-/// A change on its way into the tables.
+/// A change in the form of the tables.
 struct ChangeRow<'a> {
     job: &'a JobRecord,
     revision: i64,
     ledger_index: i64,
-    /// What lists look for; of a deletion nothing.
+    /// The fields for filters. None for a deletion.
     listed: Option<ListedRow<'a>>,
 }
 
@@ -38,7 +38,7 @@ struct ListedRow<'a> {
 }
 
 impl<'a> ChangeRow<'a> {
-    /// An error is of this change, whatever is tried.
+    /// An error is permanent, and affects only this change.
     fn of(change: &'a ChangeRecord) -> std::result::Result<ChangeRow<'a>, String> {
         let number = |number| signed(number).map_err(|error| error.to_string());
         let job = &change.job;
@@ -56,7 +56,7 @@ impl<'a> ListedRow<'a> {
     }
 }
 
-/// An element of the column `labels`. As JSON, so that no two labels look the same, and none holds a NUL.
+/// An element of the column `labels`. It is JSON, so that different labels have different texts, without NUL.
 fn label(name: &str, value: Option<&str>) -> String {
     match value {
         None => json!([name]).to_string(),
@@ -67,7 +67,7 @@ fn label(name: &str, value: Option<&str>) -> String {
 pub(super) async fn record(session: &mut Session, step: Step, changes: &[ChangeRecord]) -> Outcome<Recorded> {
     let lost_after = Lane::Changes.step(session, step).await?;
     if lost_after.is_some() {
-        return Ok(Recorded { aside: Vec::new(), lost_after }); // and the lane stays where it was
+        return Ok(Recorded { aside: Vec::new(), lost_after }); // The lane stays where it was.
     }
     let aside = write(session, signed(step.ledger)?, changes).await?;
     session.commit().await?;
@@ -78,7 +78,7 @@ pub(super) async fn rewrite(session: &mut Session, ledger: u64, at: u64, after: 
     let lane = Lane::Changes.enter(session, ledger, Some(LOST)).await?;
     let (ledger, index) = (signed(ledger)?, signed(at)?);
     if lane.up_to > index {
-        return Ok(()); // it has all of this, and more
+        return Ok(()); // The database has all of this, and more.
     }
     let changes: Vec<ChangeRecord> = jobs.iter().map(|job| ChangeRecord { ledger_index: at, job: job.clone() }).collect();
     let aside = write(session, ledger, &changes).await?;
@@ -93,10 +93,10 @@ pub(super) async fn rewrite(session: &mut Session, ledger: u64, at: u64, after: 
     Ok(())
 }
 
-/// Writes changes, and sets aside those that can't be written.
+/// Writes changes. Sets aside those that can't be written.
 async fn write(session: &Session, ledger: i64, changes: &[ChangeRecord]) -> Outcome<Vec<Aside>> {
     let mut aside = Vec::new();
-    // Each revision once, in order: a statement can't write a row twice.
+    // Each revision only once, in order, because a statement can't write a row twice.
     let mut rows = BTreeMap::new();
     for change in changes {
         match ChangeRow::of(change) {
@@ -121,7 +121,7 @@ async fn write_rows(client: &Client, ledger: i64, rows: &[ChangeRow<'_>]) -> Out
     let values: Values<'_> = &[id, revision, created_at, updated_at, effective_from, author, spec, ledger_index, &ledger];
     execute(client, sql!("job_revisions_put"), values).await?;
     execute(client, sql!("job_revisions_replace"), &[id]).await?;
-    // Of several revisions of a job the last one is current.
+    // The last revision of a job is the current one.
     let current: BTreeMap<JobId, &ChangeRow<'_>> = rows.iter().map(|row| (row.job.id, row)).collect();
     let (kept, gone): (Vec<_>, Vec<_>) = current.into_values().partition(|row| row.listed.is_some());
     if !kept.is_empty() {
@@ -139,7 +139,7 @@ async fn write_rows(client: &Client, ledger: i64, rows: &[ChangeRow<'_>]) -> Out
     Ok(())
 }
 
-/// Changes turned into columns, for `unnest`.
+/// Changes as columns for `unnest`.
 #[derive(Default)]
 struct Columns<'a> {
     id: Vec<i64>,
@@ -177,7 +177,7 @@ impl<'a> Columns<'a> {
 
 pub(super) async fn to_import(session: &Session, after: JobId, limit: u32) -> Outcome<Vec<Legible>> {
     match import(session, after.0, i64::from(limit)).await {
-        // The server can't read one of the rows, and has answered none.
+        // The server can't read one of the rows, so it returned none. They are read one by one below.
         Err(Fault::Row(_) | Fault::Store(StoreError::Internal(_))) => {}
         done => return done,
     }
@@ -208,7 +208,7 @@ pub(super) async fn list(session: &Session, filter: &JobFilter, after: Option<Jo
     loop {
         let room = i64::from(limit) - page.as_ref().map_or(0, |page| page.jobs.len() as i64);
         let rows = session.alone(sql!("job_list"), &[&name, &filter.is_enabled, &wanted, &after, &(room + 1), &folder]).await?;
-        // A second look follows only where rows could not be read; the first one says what the page covers.
+        // A second query follows only if rows could not be read. The position comes from the first one.
         let page = match &mut page {
             Some(page) => page,
             None => page.insert(covered(rows.first())?),
@@ -228,7 +228,7 @@ pub(super) async fn list(session: &Session, filter: &JobFilter, after: Option<Jo
     }
 }
 
-/// An empty page, with what each row of a list begins with.
+/// An empty page, with the position that each row of a list begins with.
 fn covered(row: Option<&Row>) -> Outcome<JobPage> {
     let Some(row) = row else { return Err(StoreError::Internal("the lane of changes is missing".into()).into()) };
     let (ledger, up_to) = Position { ledger: row.try_get(0)?, up_to: row.try_get(1)? }.covered()?;
@@ -254,8 +254,8 @@ pub(super) async fn revisions(session: &Session, job: JobId, before: Option<Revi
     }
 }
 
-/// Reads the columns in the order that all queries of jobs name them in, from the column `first` on; of a row that can't be read, what is
-/// wrong with it.
+/// Reads a job from the columns of a row, beginning at `first`. All queries of jobs use the same order. If the row can't be read, returns
+/// the reason.
 pub(super) fn read(row: &Row, first: usize) -> Outcome<Legible> {
     let id = JobId(row.try_get(first)?);
     let record = || -> Outcome<JobRecord> {

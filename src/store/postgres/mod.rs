@@ -1,12 +1,12 @@
-//! The store of a cluster: one PostgreSQL database, with jobs and history, shared by all controllers.
+//! The database of a cluster: PostgreSQL, with jobs and history, shared by all controllers.
 //!
-//! - It may be away: `open` needs no server, and whoever comes first when it is there brings the schema up to date (`schema`). Each call
-//!   ends within `CALL_MS_MAX` or `BULK_MS_MAX`, whatever the server does; what it does not do is `Unavailable`.
-//! - Durable: a commit has been synced when a call answers (PROTOCOL F2).
-//! - A pool of connections (`connect`). Nothing is left on one from a transaction to the next: no prepared statement, no setting, no lock.
-//!   So a pooler may stand in between, PgBouncer's transaction mode included.
-//! - History lies in partitions, one a day (`days`), which retention drops whole (`retention`).
-//! - SQL lies in `sql/postgres`: numbered migrations, and one file a query.
+//! - It may be unavailable. `open` works without a server. The first connection updates the schema (`schema`). Each call ends within
+//!   `CALL_MS_MAX` or `BULK_MS_MAX`, if necessary with `Unavailable`.
+//! - When a call returns, its commit is synced (PROTOCOL F2).
+//! - Transactions leave nothing on their connection: no prepared statements, settings or locks. So a pooler can be used, even PgBouncer in
+//!   transaction mode (`connect`).
+//! - The history has one partition for each day (`days`), which retention drops as a whole (`retention`).
+//! - The SQL is in `sql/postgres`: numbered migrations, and one file for each query.
 
 mod audit;
 mod config;
@@ -48,11 +48,11 @@ use super::{
 };
 use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, Scope, Unexplained, UnixMs};
 
-/// How long a call may take, the wait for a connection included.
+/// The timeout of a call, including the wait for a connection.
 const CALL_MS_MAX: u64 = 7_000;
-/// The same for what writes or removes many rows at once.
+/// The timeout of calls that write or remove many rows.
 const BULK_MS_MAX: u64 = 20_000;
-/// How often a transaction is begun again that was in another's way, and the wait before it.
+/// How often a transaction is retried after a conflict, and the pause before that.
 const TRIES_MAX: u32 = 5;
 const AGAIN_WAIT_MS: u64 = 20;
 
@@ -64,55 +64,57 @@ macro_rules! sql {
 }
 use sql;
 
-/// The store in a database. Dropping it closes its connections.
+/// A PostgreSQL database. Dropping it closes the connections.
 pub struct PostgresStore {
     connector: Connector,
     pool: Pool,
     /// The cluster that the database must belong to.
     expected: OnceLock<ClusterId>,
-    /// Whether the database was seen to have this program's schema, and to belong to that cluster. Looked at anew after each failure: it
-    /// may have been replaced meanwhile, even by an empty one.
+    /// Whether the schema and the cluster of the database were checked. Reset after each failure, because the database may have been
+    /// replaced, even by an empty one.
     is_checked: AtomicBool,
     checking: Mutex<()>,
 }
 
-/// Brings a database's schema up to date; says, in a sentence, what was done.
+/// Updates the schema of the database. Returns a sentence about the result.
 ///
 /// # Errors
-/// Bad settings, a database that can't be reached or is a newer version's.
+///
+/// Invalid settings, an unreachable database, or one of a newer version.
 pub async fn migrate(settings: &PostgresConfig) -> anyhow::Result<String> {
     let connector = Connector(Target::of(settings)?);
     let place = connector.0.place.clone();
     let prepared = schema::prepare(&connector).await.map_err(StoreError::from)?;
     Ok(match (prepared.before, prepared.after) {
         (before, after) if before == after => format!("{place}: the schema is up to date (version {after})"),
-        (0, after) => format!("{place}: the schema was made (version {after})"),
-        (before, after) => format!("{place}: the schema was brought from version {before} to {after}"),
+        (0, after) => format!("{place}: created the schema (version {after})"),
+        (before, after) => format!("{place}: upgraded the schema from version {before} to {after}"),
     })
 }
 
 impl PostgresStore {
-    /// A store in the database that the settings name, which need not be there yet.
+    /// Opens the database in the settings. It need not be available yet.
     ///
     /// # Errors
-    /// `Refused`: the settings can't be used; the message says which one, and what to do.
+    ///
+    /// `Refused`: a setting is invalid. The message names it and says what to do.
     pub fn open(settings: &PostgresConfig) -> Result<PostgresStore> {
         let connector = Connector(Target::of(settings)?);
         let pool = connector.pool(settings.pool_max)?;
         Ok(PostgresStore { connector, pool, expected: OnceLock::new(), is_checked: AtomicBool::new(false), checking: Mutex::new(()) })
     }
 
-    /// Where the database is, for people: hosts and database, no user and no password.
+    /// The location of the database for messages: hosts and database, without user and password.
     pub fn place(&self) -> &str {
         &self.connector.0.place
     }
 
-    /// Closes all connections. Calls that come later are `Unavailable`.
+    /// Closes all connections. Later calls are `Unavailable`.
     pub fn close(&self) {
         self.pool.close();
     }
 
-    /// A connection to a database that is known to be the right one.
+    /// A connection to a database that was checked.
     async fn session(&self) -> Outcome<Session> {
         if !self.is_checked.load(Ordering::Acquire) {
             let _one_at_a_time = self.checking.lock().await;
@@ -125,8 +127,8 @@ impl PostgresStore {
         Session::of(&self.pool).await
     }
 
-    /// From now on nothing is read or written in a database of another cluster: every call is then `Refused`. The first one counts. A
-    /// database that is away is checked when it is there.
+    /// From now on, every call is `Refused` if the database belongs to another cluster. Only the first call of this function counts. If the
+    /// database is unavailable, it is checked later.
     pub fn expect_cluster(&self, cluster: ClusterId) {
         let _ = self.expected.set(cluster);
         self.is_checked.store(false, Ordering::Release);
@@ -144,12 +146,12 @@ impl PostgresStore {
 
     fn other_cluster(&self, bound: ClusterId, cluster: ClusterId) -> StoreError {
         StoreError::Refused(format!(
-            "the database {} belongs to cluster {bound}, not to {cluster}; name the database that it was made with, or an empty one",
+            "the database {} belongs to cluster {bound}, not to {cluster}. Use the database of this cluster, or an empty one",
             self.place()
         ))
     }
 
-    /// In a task of its own: a caller that loses patience must not undo a long migration.
+    /// Runs in a separate task, so that a caller that gives up does not abort a long migration.
     async fn prepare(&self) -> Outcome<()> {
         if self.pool.is_closed() {
             return Err(StoreError::Unavailable("the store is closed".into()).into());
@@ -161,7 +163,7 @@ impl PostgresStore {
         }
     }
 
-    /// Does `work` within `ms_max`, again if it was in another's way.
+    /// Runs `work` within `ms_max`. Retries it after a conflict.
     async fn within<T, F>(&self, ms_max: u64, work: impl Fn() -> F + Send) -> Result<T>
     where
         F: Future<Output = Outcome<T>> + Send,
@@ -184,17 +186,17 @@ impl PostgresStore {
         };
         match timeout(Duration::from_millis(ms_max), tries).await {
             Ok(done) => done,
-            Err(_) => Err(StoreError::Unavailable(format!("{} does not answer within {ms_max} ms", self.place()))),
+            Err(_) => Err(StoreError::Unavailable(format!("{} has not responded within {ms_max} ms", self.place()))),
         }
     }
 }
 
-/// Does `$work` with a session named `$session`, which goes back to the pool if it is of further use.
+/// Runs `$work` with a connection named `$session`, and returns the connection to the pool if it still works.
 macro_rules! with_session {
     ($store:ident, $ms_max:expr, |$session:ident| $work:expr) => {
         $store
             .within($ms_max, || async {
-                #[allow(unused_mut)] // what only reads needs none
+                #[allow(unused_mut)] // Not needed for reads.
                 let mut $session = $store.session().await?;
                 let outcome = $work.await;
                 $session.finish(outcome).await
@@ -304,6 +306,10 @@ impl Store for PostgresStore {
         with_session!(self, CALL_MS_MAX, |session| audit::record(&session, &records))
     }
 
+    async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
+        with_session!(self, CALL_MS_MAX, |session| audit::of_run(&session, run))
+    }
+
     async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
         with_session!(self, CALL_MS_MAX, |session| audit::list(&session, before, limit))
     }
@@ -317,7 +323,7 @@ async fn turn(session: &Session) -> Outcome<()> {
     session.alone(sql!("check_turn"), &[]).await.map(drop)
 }
 
-/// Keeps a row aside, and forgets the oldest ones beyond the limit.
+/// Stores a row that was set aside, and deletes the oldest ones beyond the limit.
 async fn set_aside(client: &Client, aside: &Aside) -> Outcome<()> {
     execute(client, sql!("set_aside_put"), &[&aside.what, &escape(&aside.error), &aside.content]).await?;
     execute(client, sql!("set_aside_trim"), &[&i64::from(aside::ROWS_MAX)]).await.map(drop)

@@ -1,4 +1,4 @@
-//! Captured output, in SQL: pages of parts.
+//! The SQL of output, which is stored in pages.
 
 use tokio_postgres::Client;
 
@@ -12,10 +12,10 @@ use crate::store::StoredOutput;
 use crate::store::codec::OutputReader;
 use crate::store::position::signed;
 
-/// Pages (of about a MiB) that are fetched at once.
+/// How many pages (of about 1 MiB) one query reads.
 const PAGES_AT_ONCE: i64 = 4;
 
-/// A page on its way into the table.
+/// A page in the form of the table.
 pub(super) struct Page {
     pub(super) day: i32,
     pub(super) run: RunId,

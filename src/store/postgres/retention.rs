@@ -1,4 +1,4 @@
-//! What goes from history: whole days, where all of them is beyond retention; of the one day at the limit, the oldest runs in batches.
+//! Deletes old history. Drops complete days that are beyond retention, and deletes the oldest runs of the day at the limit in batches.
 
 use uuid::Uuid;
 
@@ -12,9 +12,9 @@ use crate::model::{RunId, RunState, UnixMs};
 use crate::store::Retention;
 use crate::store::position::unsigned;
 
-/// Pages of output without a run that one call removes, at most.
+/// How many pages of output without a run one call removes.
 const ORPHANS_BATCH_MAX: i64 = 1_000;
-/// Days of output that one call drops, at most.
+/// How many days of output one call drops.
 const OUTPUT_DAYS_BATCH_MAX: usize = 64;
 
 pub(super) async fn prune(session: &mut Session, retention: Retention) -> Outcome<u64> {
@@ -28,7 +28,7 @@ pub(super) async fn prune(session: &mut Session, retention: Retention) -> Outcom
         let excess = retention.runs_max.map_or(0, |max| unsigned(total).unwrap_or(0).saturating_sub(max));
         let is_past = retention.older_than.is_some_and(|limit| days::is_past(day, limit));
         if is_past || (excess > 0 && excess >= unsigned(runs)?) {
-            // Output that lies elsewhere goes by the runs' ids, that of their own day below with its partition.
+            // Output of these runs in other days is deleted by run id. The output in the same day is dropped below with its partition.
             let dropped = Table::Runs.drop_day(session, day, Some(sql!("output_delete_of_day"))).await?;
             gone += unsigned(dropped.unwrap_or(0))?;
             output_before = output_before.max(Some(day.saturating_add(1)));
@@ -53,7 +53,7 @@ pub(super) async fn prune(session: &mut Session, retention: Retention) -> Outcom
     Ok(gone)
 }
 
-/// Removes the oldest runs of a day that stays, with their output.
+/// Deletes the oldest runs of a day that stays, with their output.
 async fn delete_oldest(session: &mut Session, day: i32, excess: u64, older_than: Option<UnixMs>, rows_max: u64) -> Outcome<u64> {
     let states: Vec<&str> = RunState::ALL.iter().map(|state| state.name()).collect();
     let limit = older_than.unwrap_or(UnixMs(i64::MIN));
@@ -62,7 +62,7 @@ async fn delete_oldest(session: &mut Session, day: i32, excess: u64, older_than:
     Table::Runs.lock(session, &[day]).await?;
     let rows = query(session, sql!("run_delete_oldest"), &[&day, &excess, &limit.0, &rows_max, &states]).await?;
     if rows.is_empty() {
-        return Ok(0);
+        return session.commit().await.map(|()| 0);
     }
     let mut gone: (Vec<Uuid>, Vec<i32>) = Default::default();
     for row in &rows {
@@ -75,7 +75,7 @@ async fn delete_oldest(session: &mut Session, day: i32, excess: u64, older_than:
     Ok(rows.len() as u64)
 }
 
-/// Removes revisions of jobs that were replaced before `limit`, oldest first.
+/// Deletes revisions of jobs that were replaced before `limit`, oldest first.
 async fn prune_revisions(session: &mut Session, limit: UnixMs, rows_max: u64) -> Outcome<u64> {
     let rows_max = i64::try_from(rows_max).unwrap_or(i64::MAX);
     session.begin().await?;
@@ -84,7 +84,7 @@ async fn prune_revisions(session: &mut Session, limit: UnixMs, rows_max: u64) ->
     Ok(gone)
 }
 
-/// Drops days of output before `before` that no run needs any more.
+/// Drops days of output before `before` if no run needs them.
 async fn drop_output(session: &mut Session, before: i32) -> Outcome<()> {
     let rows = session.alone(sql!("days_of_output_before"), &[&before]).await?;
     for row in rows.iter().take(OUTPUT_DAYS_BATCH_MAX) {

@@ -1,4 +1,4 @@
-//! Rows of history, in SQL: batches written in one transaction, lists read from indexes.
+//! The SQL of runs: writes batches in one transaction, and reads lists from indexes.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -23,10 +23,10 @@ use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
 use crate::store::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, RunRecord, Step, StoreError};
 
-/// How often a batch is begun anew because a day had no partition, or lost it meanwhile.
+/// How often to retry a batch because the partition of a day was missing or dropped.
 const DAYS_TRIES_MAX: u32 = 4;
 
-/// A row on its way into the table.
+/// A run in the form of the table.
 struct RunRow<'a> {
     day: i32,
     output_day: i32,
@@ -35,7 +35,7 @@ struct RunRow<'a> {
     run: &'a Run,
 }
 
-/// A batch as the tables take it: each row once, in one order, so that two writers don't wait for each other in a circle.
+/// A batch in the form of the tables: each row once, in a fixed order, which prevents deadlocks between two writers.
 #[derive(Default)]
 struct Work<'a> {
     runs: Vec<RunRow<'a>>,
@@ -52,7 +52,7 @@ impl<'a> Work<'a> {
                 Err(error) => work.aside.push(Aside::of_run(&record.run, error)),
             }
         }
-        // Of several rows of one run the greatest index stays, of equal ones the first (PROTOCOL F1).
+        // Of several rows for one run, the one with the highest index counts. If the indexes are equal, the first one (PROTOCOL F1).
         work.runs.sort_by_key(|row| (row.day, row.run.id, std::cmp::Reverse(row.ledger_index)));
         work.runs.dedup_by_key(|row| (row.day, row.run.id));
         for record in &batch.output {
@@ -61,7 +61,7 @@ impl<'a> Work<'a> {
                 Err(error) => work.aside.push(Aside::of_output(record.run, record.offset, error)),
             }
         }
-        // Of several pages of one name the last stays.
+        // If a page occurs several times, the last one counts.
         work.pages.reverse();
         work.pages.sort_by_key(|page| (page.day, page.run, page.offset));
         work.pages.dedup_by_key(|page| (page.day, page.run, page.offset));
@@ -144,7 +144,7 @@ async fn attempt(session: &mut Session, step: Step, work: Work<'_>) -> Outcome<R
     Ok(Recorded { aside: aside.into_iter().map(Aside::report).collect(), lost_after })
 }
 
-/// Writes rows, which differ in their ids; returns those that were written, with the state that a row had before, if there was one.
+/// Writes rows with different ids. Returns the written ones, with the previous state of each row.
 async fn write_runs<'r, 'a>(client: &Client, ledger: i64, rows: &'r [RunRow<'a>]) -> Outcome<Vec<(&'r RunRow<'a>, Option<RunState>)>> {
     let columns = Columns::of(rows);
     let by_id: HashMap<Uuid, &RunRow<'a>> = rows.iter().map(|row| (row.run.id.0, row)).collect();
@@ -161,7 +161,7 @@ async fn write_runs<'r, 'a>(client: &Client, ledger: i64, rows: &'r [RunRow<'a>]
     Ok(written)
 }
 
-/// Rows turned into columns, for `unnest`.
+/// Rows as columns for `unnest`.
 #[derive(Default)]
 struct Columns<'a> {
     day: Vec<i32>,
@@ -188,6 +188,8 @@ struct Columns<'a> {
     skipped_from: Vec<Option<i64>>,
     skipped_count: Vec<Option<i64>>,
     ledger_index: Vec<i64>,
+    decided_at: Vec<Option<i64>>,
+    staged_at: Vec<Option<i64>>,
 }
 
 impl<'a> Columns<'a> {
@@ -199,7 +201,7 @@ impl<'a> Columns<'a> {
         columns
     }
 
-    /// `RunRow::of` has seen that the numbers fit.
+    /// `RunRow::of` has checked that the numbers fit.
     fn push(&mut self, row: &RunRow<'a>) {
         let run = row.run;
         self.day.push(row.day);
@@ -226,9 +228,11 @@ impl<'a> Columns<'a> {
         self.skipped_from.push(run.skipped_from.map(|at| at.0));
         self.skipped_count.push(run.skipped_count.map(|count| count as i64));
         self.ledger_index.push(row.ledger_index);
+        self.decided_at.push(run.decided_at.map(|at| at.0));
+        self.staged_at.push(run.staged_at.map(|at| at.0));
     }
 
-    fn values<'v>(&'v self, ledger: &'v i64) -> [&'v (dyn Value + Sync); 25] {
+    fn values<'v>(&'v self, ledger: &'v i64) -> [&'v (dyn Value + Sync); 27] {
         [
             &self.day,
             &self.id,
@@ -254,12 +258,14 @@ impl<'a> Columns<'a> {
             &self.skipped_from,
             &self.skipped_count,
             &self.ledger_index,
+            &self.decided_at,
+            &self.staged_at,
             ledger,
         ]
     }
 }
 
-/// Looks into the day that the id tells, and into all others only if it is not there.
+/// Searches the day in the id first, and then all others.
 pub(super) async fn run(session: &Session, id: RunId) -> Outcome<Option<Run>> {
     let day = days::of_output(id);
     if day != UNDATED {
@@ -295,14 +301,14 @@ pub(super) async fn list(session: &Session, filter: &RunFilter, after: Option<Ru
     Ok(runs)
 }
 
-/// The states' names, each once.
+/// The names of the states, each once.
 fn names(states: &[RunState]) -> Vec<&'static str> {
     RunState::ALL.iter().filter(|state| states.contains(state)).map(|state| state.name()).collect()
 }
 
-/// The place in the order of the list below which rows are wanted.
+/// The upper end of the list, in its order.
 fn upper_bound(until: Option<UnixMs>, after: Option<RunCursor>) -> (UnixMs, Uuid) {
-    let until = until.map(|until| (until, Uuid::nil())); // before all ids of that instant
+    let until = until.map(|until| (until, Uuid::nil())); // Before all ids of that instant.
     let after = after.map(|after| (after.scheduled_at, after.id.0));
     [until, after].into_iter().flatten().min().unwrap_or((UnixMs(i64::MAX), Uuid::max()))
 }
@@ -326,7 +332,7 @@ pub(super) async fn last_of_each(session: &Session, jobs: &[JobId]) -> Outcome<V
     Ok(last)
 }
 
-/// Reads the columns in the order that all queries of runs name them in.
+/// Reads a run from the columns of a row. All queries of runs use the same order.
 fn read(row: &Row) -> Outcome<Run> {
     let id = RunId(row.try_get(0)?);
     let bad = |what: &str| StoreError::Internal(format!("run {id}: its {what} can't be read"));
@@ -354,5 +360,7 @@ fn read(row: &Row) -> Outcome<Run> {
         output_missing: row.try_get::<_, Option<String>>(18)?.map(unescape),
         skipped_from: row.try_get::<_, Option<i64>>(19)?.map(UnixMs),
         skipped_count: row.try_get::<_, Option<i64>>(20)?.map(unsigned).transpose()?,
+        decided_at: row.try_get::<_, Option<i64>>(21)?.map(UnixMs),
+        staged_at: row.try_get::<_, Option<i64>>(22)?.map(UnixMs),
     })
 }

@@ -1,4 +1,5 @@
-//! The schema: numbered migrations, applied by whoever comes first while the others wait, and refused where a newer version was before.
+//! The schema of the database: applies numbered migrations. If several controllers start, the first one does it, and the others wait.
+//! Refuses the schema of a newer version.
 
 use refinery::Migration;
 use tokio_postgres::Client;
@@ -8,32 +9,35 @@ use super::error::{Fault, Outcome};
 use super::statement::{execute, one, query};
 use crate::store::{Result, StoreError};
 
-/// In the order of their versions. A migration that was released is never changed.
-const MIGRATIONS: [(&str, &str); 3] = [
+/// In the order of their versions. Never change a migration that was released.
+const MIGRATIONS: [(&str, &str); 5] = [
     ("V1__jobs_and_history", include_str!("../../../sql/postgres/migrations/V1__jobs_and_history.sql")),
     ("V2__counted_runs", include_str!("../../../sql/postgres/migrations/V2__counted_runs.sql")),
     ("V3__audit", include_str!("../../../sql/postgres/migrations/V3__audit.sql")),
+    ("V4__audit_of_runs", include_str!("../../../sql/postgres/migrations/V4__audit_of_runs.sql")),
+    ("V5__times_of_runs", include_str!("../../../sql/postgres/migrations/V5__times_of_runs.sql")),
 ];
-/// Which migrations the database has seen.
+/// The table with the applied migrations.
 const MIGRATIONS_TABLE: &str = "chrono_flow_schema";
 const MIGRATIONS_COLUMNS: &str =
     "(version INTEGER PRIMARY KEY, name TEXT NOT NULL, applied_on TIMESTAMPTZ NOT NULL, checksum TEXT NOT NULL)";
-/// The advisory lock that a migration holds: "CrFl" and 1.
+/// The advisory lock for migrations: "CrFl" and 1.
 const MIGRATION_LOCK: i64 = 0x4372_466C_0000_0001;
-/// The oldest server that is supported, as `server_version_num` has it.
+/// The oldest supported server, as `server_version_num`.
 const SERVER_VERSION_MIN: i32 = 140_000;
 
-/// What `prepare` found and did.
+/// The result of `prepare`.
 pub(super) struct Prepared {
-    /// The schema's version before.
+    /// The previous version of the schema.
     pub(super) before: i32,
     pub(super) after: i32,
 }
 
-/// Brings the database's schema up to date, on a connection of its own.
+/// Updates the schema of the database, on a separate connection.
 ///
 /// # Errors
-/// `Refused`: the server is too old, or the schema newer than this program.
+///
+/// `Refused`: the server is too old, or the schema is newer than this program.
 pub(super) async fn prepare(connector: &Connector) -> Outcome<Prepared> {
     let client = connector.alone().await?;
     let place = &connector.0.place;
@@ -45,24 +49,24 @@ pub(super) async fn prepare(connector: &Connector) -> Outcome<Prepared> {
     if before == newest {
         return Ok(Prepared { before, after: newest });
     }
-    // A migration may take long; waiting for another's may not.
+    // A migration may take long, but waiting for one of another controller is limited.
     execute(&client, "SELECT pg_advisory_xact_lock($1)", &[&MIGRATION_LOCK]).await?;
     client.batch_execute("SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = 0").await?;
-    let before = applied_version(&client, &known, place).await?; // another may have been first
+    let before = applied_version(&client, &known, place).await?; // Another controller may have been first.
     if before < newest {
         client.batch_execute(&format!("CREATE TABLE IF NOT EXISTS {MIGRATIONS_TABLE} {MIGRATIONS_COLUMNS}")).await?;
         for migration in known.iter().filter(|migration| migration.version() > before) {
             apply(&client, migration).await?;
         }
         client.batch_execute("COMMIT").await?; // of all, so that a crash leaves the old schema or the new one
-        log::info!("the schema of {place} was brought from version {before} to {newest}");
+        log::info!("upgraded the schema of {place} from version {before} to {newest}");
     }
     Ok(Prepared { before, after: newest })
 }
 
 async fn apply(client: &Client, migration: &Migration) -> Outcome<()> {
     let wrong = |fault| match fault {
-        Fault::Row(why) => Fault::Store(StoreError::Internal(format!("the schema was not brought up to date: {why}"))),
+        Fault::Row(why) => Fault::Store(StoreError::Internal(format!("can't upgrade the schema: {why}"))),
         other => other,
     };
     client.batch_execute(migration.sql().unwrap_or_default()).await.map_err(|error| wrong(error.into()))?;
@@ -77,18 +81,18 @@ async fn check_server(client: &Client, place: &str) -> Outcome<()> {
     let (number, version, encoding): (i32, String, String) = (row.try_get(0)?, row.try_get(1)?, row.try_get(2)?);
     if number < SERVER_VERSION_MIN {
         let needed = SERVER_VERSION_MIN / 10_000;
-        return Err(StoreError::Refused(format!("{place} is PostgreSQL {version}; chrono-flow needs version {needed} or newer")).into());
+        return Err(StoreError::Refused(format!("{place} is PostgreSQL {version}, but chrono-flow needs version {needed} or newer")).into());
     }
     if encoding != "UTF8" {
-        let what = format!("{place} has the encoding {encoding}; chrono-flow needs a database with ENCODING 'UTF8'");
+        let what = format!("{place} has the encoding {encoding}, but chrono-flow needs a database with ENCODING 'UTF8'");
         return Err(StoreError::Refused(what).into());
     }
     Ok(())
 }
 
-/// The version of the schema that is there, 0 for none; refused, if it is not one of ours.
+/// The version of the existing schema. 0 if there is none. Refused if it is not a version of this program.
 async fn applied_version(client: &Client, known: &[Migration], place: &str) -> Outcome<i32> {
-    // Read from the catalogue itself: `to_regclass` remembers within a transaction that a table was missing.
+    // Reads the catalogue directly, because `to_regclass` caches within a transaction that a table was missing.
     let is_there = "SELECT EXISTS (SELECT 1 FROM pg_class WHERE relname = $1 AND pg_table_is_visible(oid))";
     let table = one(client, is_there, &[&MIGRATIONS_TABLE]).await?;
     if !table.try_get::<_, bool>(0)? {
@@ -100,11 +104,11 @@ async fn applied_version(client: &Client, known: &[Migration], place: &str) -> O
     for (version, checksum) in &applied {
         let refusal = match known.iter().find(|migration| i64::from(migration.version()) == *version) {
             None => format!(
-                "{place} was written by a newer version of chrono-flow (schema {}; this one knows {newest}); run that version",
+                "{place} was written by a newer version of chrono-flow (schema {}, this one supports {newest}). Use the newer version",
                 applied.last().map_or(0, |(version, _)| *version)
             ),
             Some(migration) if migration.checksum().to_string() != *checksum => {
-                format!("{place} has another schema {version} than this version of chrono-flow; run the version that wrote it")
+                format!("{place} has another schema {version} than this version of chrono-flow. Use the version that wrote it")
             }
             Some(_) => continue,
         };

@@ -1,4 +1,4 @@
-//! Writes rows of which some may not be writable (PROTOCOL F4).
+//! Writes rows even if some of them are invalid (PROTOCOL F4).
 
 use std::future::Future;
 
@@ -6,13 +6,13 @@ use tokio_postgres::Client;
 
 use super::error::{Fault, Outcome};
 
-/// Rows that were written, part by part, and those that can't be, with the reason.
+/// The written rows in groups, and the rows that can't be written with the reasons.
 pub(super) struct Sifted<'r, R, T> {
     pub(super) written: Vec<T>,
     pub(super) aside: Vec<(&'r R, String)>,
 }
 
-/// Writes all rows at once, if that can be done; otherwise halves what fails until the rows that spoil it are found, and leaves these out.
+/// Writes all rows at once if possible. Otherwise divides them in halves until the invalid rows are found, and leaves those out.
 pub(super) async fn sift<'r, R, T, F>(client: &Client, rows: &'r [R], write: impl Fn(&'r [R]) -> F) -> Outcome<Sifted<'r, R, T>>
 where
     F: Future<Output = Outcome<T>>,
@@ -23,7 +23,7 @@ where
         if part.is_empty() {
             continue;
         }
-        // Sent together. The commit releases the savepoints of what was written.
+        // Sends both together. The commit releases the savepoints.
         let (saved, written) = futures::join!(client.batch_execute("SAVEPOINT part"), write(part));
         saved?;
         match written {

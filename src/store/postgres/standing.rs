@@ -1,4 +1,4 @@
-//! What the database as a whole stands for: its cluster, the ledger that claimed it, and how far it has recorded that one.
+//! The state of the whole database: its cluster, the ledger that claimed it, and the positions of the lanes.
 
 use tokio_postgres::Client;
 use uuid::Uuid;
@@ -11,7 +11,7 @@ use crate::model::ClusterId;
 use crate::store::position::{LOST, Position, signed};
 use crate::store::{Standing, Step, StoreError};
 
-/// A lane, by its name in the table.
+/// A lane, as a column of the table.
 #[derive(Clone, Copy)]
 pub(super) enum Lane {
     Changes,
@@ -26,14 +26,14 @@ impl Lane {
         }
     }
 
-    /// Begins a transaction that takes a step along the lane; answers after which index the lane has lost what it had, if it has.
+    /// Begins a transaction that writes to the lane. Returns the index after which the lane has lost data, if it has.
     pub(super) async fn step(self, session: &mut Session, step: Step) -> Outcome<Option<u64>> {
         let up_to = if step.from == step.to { None } else { Some(signed(step.to)?) };
         Ok(self.enter(session, step.ledger, up_to).await?.lost_after(step)?)
     }
 
-    /// Begins a transaction that writes to the lane, and moves it on to `up_to`; answers where it stood. Until the transaction ends, no
-    /// other ledger claims the database.
+    /// Begins a transaction that writes to the lane, and moves it to `up_to`. Returns its previous position. Until the transaction ends, no
+    /// other ledger can claim the database.
     pub(super) async fn enter(self, session: &mut Session, ledger: u64, up_to: Option<i64>) -> Outcome<Position> {
         let number = signed(ledger)?;
         loop {
@@ -52,7 +52,7 @@ impl Lane {
         }
     }
 
-    /// Moves the lane on to `up_to`, or leaves it where it is if that is later.
+    /// Moves the lane to `up_to`, unless it is further already.
     pub(super) async fn move_on(self, client: &Client, up_to: u64) -> Outcome<()> {
         execute(client, sql!("lane_move"), &[&self.name(), &signed(up_to)?]).await.map(drop)
     }
@@ -78,6 +78,6 @@ pub(super) async fn found_cluster(session: &Session, candidate: ClusterId) -> Ou
     if let Some(bound) = cluster_of(session).await? {
         return Ok(bound);
     }
-    session.alone(sql!("meta_found_cluster"), &[&candidate.0]).await?; // waits for another founder's commit
+    session.alone(sql!("meta_found_cluster"), &[&candidate.0]).await?; // Waits for the commit of another founder.
     Ok(cluster_of(session).await?.unwrap_or(candidate))
 }

@@ -1,5 +1,5 @@
-//! Statements that leave nothing behind on their connection: they have no name, and each parameter tells its type. So the next one may run
-//! on another connection, as it does behind a pooler (PgBouncer's transaction mode).
+//! Statements that leave nothing on their connection: they have no name, and each parameter has its type. So the next statement can use
+//! another connection, as with a pooler (PgBouncer in transaction mode).
 
 use std::borrow::Cow;
 
@@ -10,12 +10,12 @@ use uuid::Uuid;
 use super::error::Outcome;
 use crate::store::StoreError;
 
-/// A value that knows its type in SQL.
+/// A value with its SQL type.
 pub(super) trait Value: ToSql {
     fn sql_type(&self) -> Type;
 }
 
-/// A Rust type's type in SQL, and that of an array of it.
+/// The SQL type of a Rust type, and of an array of it.
 trait Typed {
     const ONE: Type;
     const ARRAY: Type;
@@ -47,7 +47,7 @@ impl<T: Typed> Typed for Option<T> {
 
 impl<T: Typed> Typed for Vec<T> {
     const ONE: Type = T::ARRAY;
-    const ARRAY: Type = T::ARRAY; // arrays of arrays are arrays
+    const ARRAY: Type = T::ARRAY; // In PostgreSQL, an array of arrays has the same type as an array.
 }
 
 impl<T: ToSql + Typed> Value for T {
@@ -71,7 +71,7 @@ pub(super) async fn one(client: &Client, text: &str, values: Values<'_>) -> Outc
     rows.into_iter().next().ok_or_else(|| StoreError::Internal("a row that is always there is missing".into()).into())
 }
 
-/// Answers how many rows were written.
+/// Runs a statement. Returns the number of written rows.
 pub(super) async fn execute(client: &Client, text: &str, values: Values<'_>) -> Outcome<u64> {
     Ok(client.execute_typed(text, &typed(values)).await?)
 }

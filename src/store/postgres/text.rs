@@ -1,4 +1,4 @@
-//! Texts that PostgreSQL can't hold as they are: NUL becomes two characters, and so does the character that says so.
+//! Escapes texts for PostgreSQL, which can't store NUL. NUL and the escape character each become two characters.
 
 use std::borrow::Cow;
 
@@ -21,7 +21,7 @@ pub(super) fn escape(text: &str) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
-/// What `escape` made; any other text is left as it is.
+/// Reverses `escape`. Any other text does not change.
 pub(super) fn unescape(text: String) -> String {
     if !text.contains(MARK) {
         return text;

@@ -1,16 +1,21 @@
-//! The audit, in SQL. Each function runs inside a transaction that its caller began.
+//! The SQL of the audit. Each function runs in a transaction of its caller.
 
-use rusqlite::{Connection, params};
+use rusqlite::{Connection, Rows, params};
 
 use super::sql;
-use crate::model::AuditRecord;
+use crate::model::{AuditRecord, RunId};
 use crate::store::position::{signed, unsigned};
-use crate::store::{Result, codec};
+use crate::store::{AUDIT_OF_RUN_MAX, Result, codec};
 
 pub(super) fn record(connection: &Connection, records: &[AuditRecord]) -> Result<()> {
     let mut put = connection.prepare_cached(sql!("audit_put"))?;
     for record in records {
-        put.execute(params![signed(record.ledger)?, signed(record.number)?, codec::encode_audit(record)?])?;
+        put.execute(params![
+            signed(record.ledger)?,
+            signed(record.number)?,
+            codec::encode_audit(record)?,
+            record.run().map(|run| *run.0.as_bytes())
+        ])?;
     }
     Ok(())
 }
@@ -18,7 +23,15 @@ pub(super) fn record(connection: &Connection, records: &[AuditRecord]) -> Result
 pub(super) fn list(connection: &Connection, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
     let (ledger, number) = before.unwrap_or((i64::MAX as u64, i64::MAX as u64));
     let mut query = connection.prepare_cached(sql!("audit_list"))?;
-    let mut rows = query.query(params![signed(ledger)?, signed(number)?, limit])?;
+    read(query.query(params![signed(ledger)?, signed(number)?, limit])?)
+}
+
+pub(super) fn of_run(connection: &Connection, run: RunId) -> Result<Vec<AuditRecord>> {
+    let mut query = connection.prepare_cached(sql!("audit_of_run"))?;
+    read(query.query(params![run.0.as_bytes(), AUDIT_OF_RUN_MAX])?)
+}
+
+fn read(mut rows: Rows<'_>) -> Result<Vec<AuditRecord>> {
     let mut records = Vec::new();
     while let Some(row) = rows.next()? {
         let text: String = row.get(2)?;

@@ -1,4 +1,4 @@
-//! Counted runs and usual durations, in SQL. Each function runs inside a transaction that its caller began.
+//! The SQL of counted runs and usual durations. Each function runs in a transaction of its caller.
 
 use rusqlite::{Connection, Row, params};
 
@@ -11,10 +11,10 @@ use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
 use crate::store::{PastPage, PastRevision, Result};
 
-/// Counts of runs that one call of `prune` removes, at most.
+/// How many counts one call of `prune` removes.
 const PRUNED_MAX: u32 = 10_000;
 
-/// Adds what a batch of rows has changed.
+/// Adds the changes of a batch to the counts.
 pub(super) fn add(connection: &Connection, counts: &Counts) -> Result<()> {
     for ((scope, step), fates) in &counts.fates {
         add_fates(connection, scope, *step, fates)?;
@@ -123,7 +123,7 @@ pub(super) fn usual_ms(connection: &Connection, jobs: &[JobId], after: JobId, li
     found.into_iter().map(|(job, ms)| Ok((job, unsigned(ms)?))).collect()
 }
 
-/// Removes what is older than the history that is kept, and what belongs to deleted jobs.
+/// Removes counts that are older than the history, and those of deleted jobs.
 pub(super) fn prune(connection: &Connection, older_than: UnixMs) -> Result<()> {
     connection.prepare_cached(sql!("fates_prune"))?.execute(params![step_of(older_than), PRUNED_MAX])?;
     connection.prepare_cached(sql!("unexplained_prune"))?.execute([older_than.0])?;

@@ -1,4 +1,4 @@
-//! What SQLite's errors mean to callers of a store.
+//! Converts errors of SQLite to those of `store`.
 
 use rusqlite::ErrorCode::*;
 
@@ -20,27 +20,27 @@ impl From<rusqlite::Error> for StoreError {
                 | NoLargeFileSupport,
             ) => StoreError::Unavailable(error.to_string()),
             Some(DatabaseCorrupt | NotADatabase) => {
-                StoreError::Internal(format!("its file is damaged ({error}); stop the process and restore the file from a backup"))
+                StoreError::Internal(format!("its file is damaged ({error}). Stop the process, and restore the file from a backup"))
             }
             _ => StoreError::Internal(error.to_string()),
         }
     }
 }
 
-/// Whether a write failed because of the row: it would fail again, however often it is tried, and others would not.
+/// Whether the row caused the error. Such an error is permanent, and does not affect other rows.
 fn is_of_the_row(error: &rusqlite::Error) -> bool {
     matches!(error, rusqlite::Error::ToSqlConversionFailure(_))
         || matches!(error.sqlite_error_code(), Some(ConstraintViolation | TooBig | TypeMismatch))
 }
 
-/// Whether the file, not the attempt, is at fault.
+/// Whether the file is damaged.
 pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
     matches!(error.sqlite_error_code(), Some(DatabaseCorrupt | NotADatabase))
 }
 
-/// Why a row was not written.
+/// The reason why a row was not written.
 pub(super) enum RowError {
-    /// It can't be, ever.
+    /// A permanent error of the row.
     Row(String),
     Store(StoreError),
 }

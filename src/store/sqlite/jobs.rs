@@ -1,4 +1,4 @@
-//! Jobs and their revisions, in SQL. Each function runs inside a transaction that its caller began.
+//! The SQL of jobs and revisions. Each function runs in a transaction of its caller.
 
 use rusqlite::{CachedStatement, Connection, Row, params};
 use serde_json::Value;
@@ -28,7 +28,7 @@ pub(super) fn rewrite(connection: &Connection, ledger: u64, at: u64, after: JobI
     let lane = standing::lanes_for(connection, ledger)?.changes;
     lane.admit(ledger)?;
     if lane.up_to > signed(at)? {
-        return Ok(()); // it has all of this, and more
+        return Ok(()); // The database has all of this, and more.
     }
     let last = if is_last { i64::MAX } else { jobs.last().map_or(after.0, |job| job.id.0) };
     let changes: Vec<ChangeRecord> = jobs.into_iter().map(|job| ChangeRecord { ledger_index: at, job }).collect();
@@ -47,14 +47,14 @@ pub(super) fn rewrite(connection: &Connection, ledger: u64, at: u64, after: JobI
     move_on(connection, if is_last { signed(at)? } else { lane.up_to }, &changes)
 }
 
-/// Moves the lane to `up_to`, or leaves it where it is if that is later.
+/// Moves the lane to `up_to`, unless it is further already.
 fn move_on(connection: &Connection, up_to: i64, changes: &[ChangeRecord]) -> Result<()> {
     let newest = changes.iter().map(|change| change.job.id.0).max().unwrap_or(0);
     connection.prepare_cached(sql!("meta_add_changes"))?.execute([up_to, newest])?;
     Ok(())
 }
 
-/// Writes a change whole or, if it can't be written, sets it aside.
+/// Writes a change completely. If that is not possible, sets it aside.
 fn write(connection: &Connection, ledger: u64, change: &ChangeRecord) -> Result<Option<Aside>> {
     connection.prepare_cached("SAVEPOINT change")?.execute([])?;
     let error = match write_rows(connection, ledger, change) {
@@ -138,7 +138,7 @@ pub(super) fn revisions(connection: &Connection, job: JobId, before: Option<Revi
     Ok(read_some(query, [job.0, before], limit, Ok)?.0)
 }
 
-/// The first `limit` rows that can be read, and whether there are more.
+/// The first `limit` readable rows, and whether there are more.
 fn read_some(
     mut query: CachedStatement<'_>,
     values: impl rusqlite::Params,
@@ -157,7 +157,7 @@ fn read_some(
     Ok((jobs, false))
 }
 
-/// Reads the columns in the order that all queries of jobs name them in; of a row that can't be read, what is wrong with it.
+/// Reads a job from the columns of a row. All queries of jobs use the same order. If the row can't be read, returns the reason.
 pub(super) fn read(row: &Row<'_>) -> Result<std::result::Result<JobRecord, (JobId, String)>> {
     let id = JobId(row.get(0)?);
     let record = || -> Result<JobRecord> {

@@ -1,10 +1,10 @@
-//! The store of standalone: one SQLite file, with jobs and history.
+//! The database of standalone: one SQLite file, with jobs and history.
 //!
-//! - Durable: write-ahead log with `synchronous = FULL`, so that a commit has been synced when a call answers (PROTOCOL F2).
-//! - One thread writes, a few read; each has a connection of its own (`queue`). Writes that wait together share a transaction.
-//! - Small: page caches of 2 MiB together, a WAL of about 32 MiB. The file does not shrink; what pruning frees is used again.
-//! - SQL lies in `sql/sqlite`: numbered migrations, and one file a query.
-//! - Left out: locking the file against a second instance. The data directory around it is locked by whoever opens it.
+//! - When a call returns, its commit is synced: write-ahead log (WAL) with `synchronous = FULL` (PROTOCOL F2).
+//! - One thread writes, and a few threads read. Each has its own connection (`queue`). Waiting writes share a transaction.
+//! - Page caches of 2 MiB in total, and a WAL of about 32 MiB. The file does not shrink, but free space is reused.
+//! - The SQL is in `sql/sqlite`: numbered migrations, and one file for each query.
+//! - The caller must lock the data directory, because the file itself has no lock against a second instance.
 
 mod audit;
 mod counts;
@@ -31,13 +31,13 @@ use super::{
 };
 use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, Scope, Unexplained, UnixMs};
 
-/// Threads that read, each with a connection.
+/// How many threads read, each with its own connection.
 const READERS: usize = 2;
-/// How long `close` waits for what is queued and for the WAL to be emptied.
+/// How long `close` waits for queued tasks and for the WAL.
 const CLOSE_WAIT_MS_MAX: u64 = 30_000;
-/// Rows that a change of a job writes, about.
+/// Approximately how many rows a change of a job writes.
 const CHANGE_ROWS: usize = 4;
-/// Bytes of output that count as one row.
+/// This much output counts as one row.
 const OUTPUT_BYTES_PER_ROW: usize = 1_024;
 
 /// The text of a query, by the name of its file.
@@ -48,7 +48,7 @@ macro_rules! sql {
 }
 use sql;
 
-/// An open store. `close` ends it in order; dropping it ends its threads too, after what is queued, but waits for nothing.
+/// An open SQLite database. `close` closes it properly. If it is dropped, its threads finish the queued tasks, but nothing waits for them.
 pub struct SqliteStore {
     path: PathBuf,
     writer: Queue,
@@ -56,26 +56,28 @@ pub struct SqliteStore {
 }
 
 impl SqliteStore {
-    /// Opens the store in the file `path`, which is made if there is none. Blocks, for some tens of milliseconds at most; a new schema
-    /// takes longer.
+    /// Opens the database in the file `path`, and creates it if it is missing. Blocks for some tens of milliseconds, and longer for a new
+    /// schema.
     ///
     /// # Errors
-    /// `Refused`: the file is not a store of Chrono-Flow, is damaged, or is a newer version's. `Unavailable`: it can't be opened or
-    /// written. The message names the file and says what to do.
+    ///
+    /// `Refused`: the file is damaged, is not a database of Chrono-Flow, or belongs to a newer version. `Unavailable`: it can't be opened
+    /// or written. The message names the file and says what to do.
     pub fn open(path: &Path) -> Result<SqliteStore> {
         let connection = open::writer(path)?;
         let readers = (0..READERS).map(|_| open::reader(path)).collect::<Result<Vec<Connection>>>()?;
         Ok(SqliteStore { path: path.to_path_buf(), writer: Queue::writer(connection)?, readers: Queue::readers(readers)? })
     }
 
-    /// Ends the store: what is queued is done, then the WAL is emptied into the file and all is closed. Calls that come later answer
-    /// `Unavailable`. May be called more than once.
+    /// Closes the database: finishes the queued tasks, copies the WAL into the file, and closes it. Later calls are `Unavailable`. Can be
+    /// called repeatedly.
     ///
     /// # Errors
-    /// `Unavailable`, if that takes too long; what was acknowledged is safe all the same.
+    ///
+    /// `Unavailable` if it takes too long. Acknowledged data is safe anyway.
     pub async fn close(&self) -> Result<()> {
         let stop = async {
-            self.readers.stop().await; // first, because the last to leave empties the WAL
+            self.readers.stop().await; // First, because the last connection to close empties the WAL.
             self.writer.stop().await;
         };
         let stopped = timeout(Duration::from_millis(CLOSE_WAIT_MS_MAX), stop).await;
@@ -197,6 +199,10 @@ impl Store for SqliteStore {
         self.write(records.len(), move |connection| audit::record(connection, &records)).await
     }
 
+    async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
+        self.read(move |connection| audit::of_run(connection, run)).await
+    }
+
     async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
         self.read(move |connection| audit::list(connection, before, limit)).await
     }
@@ -206,12 +212,13 @@ impl Store for SqliteStore {
     }
 }
 
-/// After some failures SQLite undoes the whole transaction; what came then would stay, although the rest is gone.
+/// After some errors, SQLite rolls back the whole transaction. Later writes would then be committed without the earlier ones, so this check
+/// stops them.
 fn ensure_transaction(connection: &Connection) -> Result<()> {
     if connection.is_autocommit() { Err(StoreError::Unavailable("the transaction was lost; nothing was written".into())) } else { Ok(()) }
 }
 
-/// Keeps a row aside, and forgets the oldest ones beyond the limit.
+/// Stores a row that was set aside, and deletes the oldest ones beyond the limit.
 fn set_aside(connection: &Connection, aside: Aside) -> Result<Aside> {
     ensure_transaction(connection)?;
     connection.prepare_cached(sql!("set_aside_put"))?.execute(params![aside.what, aside.error, aside.content])?;

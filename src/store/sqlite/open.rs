@@ -1,7 +1,7 @@
-//! From a path to connections that can be trusted: the file is ours, whole as far as a quick look tells, and of this version's schema.
+//! Opens SQLite connections, and checks the file: it must belong to Chrono-Flow, be undamaged, and have a schema of this version.
 //!
-//! A file is ours if it says so in SQLite's application id. Up to `QUICK_CHECK_BYTES_MAX` it is read through for damage; of a greater
-//! one SQLite checks header, length and schema here, and each page when it is read.
+//! SQLite's application id identifies the file. A file up to `QUICK_CHECK_BYTES_MAX` is read completely to find damage. For a larger one,
+//! SQLite checks header, length and schema now, and each page when it is read.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -16,32 +16,35 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension};
 use super::error::is_damage;
 use crate::store::{Result, StoreError};
 
-/// "CrFl": says that a SQLite file is a store of Chrono-Flow.
+/// "CrFl": the application id of databases of Chrono-Flow.
 const APPLICATION_ID: i32 = 0x4372_466C;
-/// In the order of their versions. A migration that was released is never changed.
-const MIGRATIONS: [(&str, &str); 3] = [
+/// In the order of their versions. Never change a migration that was released.
+pub(super) const MIGRATIONS: [(&str, &str); 5] = [
     ("V1__jobs_and_history", include_str!("../../../sql/sqlite/migrations/V1__jobs_and_history.sql")),
     ("V2__counted_runs", include_str!("../../../sql/sqlite/migrations/V2__counted_runs.sql")),
     ("V3__audit", include_str!("../../../sql/sqlite/migrations/V3__audit.sql")),
+    ("V4__audit_of_runs", include_str!("../../../sql/sqlite/migrations/V4__audit_of_runs.sql")),
+    ("V5__times_of_runs", include_str!("../../../sql/sqlite/migrations/V5__times_of_runs.sql")),
 ];
-/// refinery's name for the table of the migrations that were applied.
+/// The name of refinery's table with the applied migrations.
 const MIGRATIONS_TABLE: &str = "refinery_schema_history";
 
-/// How long a connection waits for another process's lock.
+/// How long a connection waits for the lock of another process.
 const BUSY_WAIT_MS_MAX: u64 = 5_000;
-/// Page caches, together at most 2 MiB: the system's cache lies behind them.
+/// The page caches, 2 MiB in total. The system also caches the file.
 const WRITER_CACHE_KIB: u32 = 1_536;
 const READER_CACHE_KIB: u32 = 256;
-/// The WAL goes into the file when it is this long (pages of 4 KiB): 32 MiB. Longer means fewer, greater fsyncs of the file.
+/// When the WAL has this many pages of 4 KiB (32 MiB), it is copied into the file. A higher value means fewer but larger fsyncs of the
+/// file.
 const WAL_PAGES_MAX: u32 = 8_192;
-/// What the WAL, having been longer, is cut down to.
+/// A larger WAL is cut to this size after it was copied.
 const WAL_KEPT_BYTES_MAX: u32 = 32 * 1024 * 1024;
-/// Statements that a connection keeps prepared.
+/// How many prepared statements a connection keeps.
 const STATEMENTS_MAX: usize = 64;
-/// Files up to this size are read through at the start; that takes some tens of milliseconds.
+/// Files up to this size are read completely at the start, which takes some tens of milliseconds.
 const QUICK_CHECK_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
-/// The connection that writes. Makes the file if there is none, and brings its schema up to date.
+/// Opens the connection for writing. Creates the file if it is missing, and updates its schema.
 pub(super) fn writer(path: &Path) -> Result<Connection> {
     let path = absolute(path)?;
     create_private(&path)?;
@@ -54,7 +57,7 @@ pub(super) fn writer(path: &Path) -> Result<Connection> {
     Ok(connection)
 }
 
-/// A connection that only reads, to a file that `writer` has opened.
+/// Opens a read-only connection to a file that `writer` has opened.
 pub(super) fn reader(path: &Path) -> Result<Connection> {
     let path = absolute(path)?;
     let open = || {
@@ -67,8 +70,8 @@ pub(super) fn reader(path: &Path) -> Result<Connection> {
     open().map_err(|error| refuse(&path, error))
 }
 
-/// Keeps statements prepared, and each with the plan that it was prepared with: by default SQLite plans anew when a parameter's value
-/// changes, which costs ten times as much as asking for a job's last run.
+/// Keeps prepared statements with their query plans. By default, SQLite plans again when the value of a parameter changes. That takes ten
+/// times as long as reading the last run of a job.
 fn keep_plans(connection: &Connection) -> rusqlite::Result<()> {
     connection.set_prepared_statement_cache_capacity(STATEMENTS_MAX);
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true).map(drop)
@@ -91,12 +94,13 @@ impl From<StoreError> for OpenError {
     }
 }
 
-/// A path that SQLite can't take for a URI or for one of its special names.
+/// An absolute path, which SQLite can't take for a URI or a special name.
 fn absolute(path: &Path) -> Result<PathBuf> {
     std::path::absolute(path).map_err(|error| unavailable(path, &error))
 }
 
-/// Makes the file, if need be, for its owner alone: jobs may carry secrets. SQLite gives its side files the same mode.
+/// Creates the file, if necessary, with access only for its owner, because jobs may contain secrets. SQLite uses the same mode for its
+/// other files.
 fn create_private(path: &Path) -> Result<()> {
     let created = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(path);
     match created {
@@ -110,7 +114,7 @@ fn prepare(connection: &mut Connection, path: &Path) -> std::result::Result<(), 
     let is_fresh = identify(connection, path)?;
     let mode: String = connection.query_row("PRAGMA journal_mode = WAL", [], |row| row.get(0))?;
     if mode != "wal" {
-        return Err(refused(path, "cannot keep a write-ahead log, which needs a local file system; move the data directory to one").into());
+        return Err(refused(path, "needs a local file system for its write-ahead log. Move the data directory to a local disk").into());
     }
     connection.execute_batch(&format!(
         "PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON; PRAGMA cache_size = -{WRITER_CACHE_KIB};
@@ -125,14 +129,14 @@ fn prepare(connection: &mut Connection, path: &Path) -> std::result::Result<(), 
     migrate(connection, path)
 }
 
-/// Refuses what is not ours before anything is changed. True: the file is empty.
+/// Refuses a file of another program before anything is changed. Returns true if the file is empty.
 fn identify(connection: &Connection, path: &Path) -> std::result::Result<bool, OpenError> {
     let application: i32 = connection.query_row("PRAGMA application_id", [], |row| row.get(0))?;
     let tables: i64 = connection.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))?;
     match (application, tables) {
         (APPLICATION_ID, _) => Ok(false),
         (0, 0) => Ok(true),
-        _ => Err(refused(path, "is the SQLite database of another program; name another data directory, or move the file away").into()),
+        _ => Err(refused(path, "is the SQLite database of another program. Use another --data-dir, or move the file away").into()),
     }
 }
 
@@ -154,23 +158,22 @@ fn migrate(connection: &mut Connection, path: &Path) -> std::result::Result<(), 
             None => {
                 let newest = known.last().map_or(0, Migration::version);
                 let found = applied.last().map_or(0, |(version, _)| *version);
-                let what =
-                    format!("was written by a newer version of chrono-flow (schema {found}; this one knows {newest}); run that version");
+                let what = format!(
+                    "was written by a newer version of chrono-flow (schema {found}, this one supports {newest}). Use the newer version"
+                );
                 return Err(refused(path, &what).into());
             }
             Some(migration) if migration.checksum().to_string() != *checksum => {
-                let what = format!("has another schema {version} than this version of chrono-flow; run the version that wrote it");
+                let what = format!("has another schema {version} than this version of chrono-flow. Use the version that wrote it");
                 return Err(refused(path, &what).into());
             }
             Some(_) => {}
         }
     }
     if applied.len() < known.len() {
-        // All in one transaction, so that a crash leaves the old schema or the new one.
+        // One transaction, so a crash leaves the old or the new schema.
         let runner = Runner::new(&known).set_grouped(true);
-        runner
-            .run(connection)
-            .map_err(|error| StoreError::Internal(format!("{}: its schema was not brought up to date: {error}", path.display())))?;
+        runner.run(connection).map_err(|error| StoreError::Internal(format!("can't upgrade the schema of {}: {error}", path.display())))?;
     }
     Ok(())
 }
@@ -181,7 +184,7 @@ fn migrations() -> Result<Vec<Migration>> {
     read.map_err(|error| StoreError::Internal(format!("a migration in the program is unusable: {error}")))
 }
 
-/// Versions and checksums of the migrations that the file has seen.
+/// Versions and checksums of the applied migrations.
 fn applied(connection: &Connection) -> rusqlite::Result<Vec<(i64, String)>> {
     let table = connection.query_row("SELECT 1 FROM sqlite_schema WHERE name = ?1", [MIGRATIONS_TABLE], |_| Ok(())).optional()?;
     if table.is_none() {
@@ -193,9 +196,7 @@ fn applied(connection: &Connection) -> rusqlite::Result<Vec<(i64, String)>> {
 
 fn refuse(path: &Path, error: rusqlite::Error) -> StoreError {
     match error.sqlite_error_code() {
-        Some(rusqlite::ErrorCode::NotADatabase) => {
-            refused(path, "is not a SQLite database; name another data directory, or move the file away")
-        }
+        Some(rusqlite::ErrorCode::NotADatabase) => refused(path, "is not a SQLite database. Use another --data-dir, or move the file away"),
         _ if is_damage(&error) => damaged(path, &error.to_string()),
         _ => match StoreError::from(error) {
             StoreError::Unavailable(why) => unavailable(path, &why),
@@ -205,19 +206,16 @@ fn refuse(path: &Path, error: rusqlite::Error) -> StoreError {
 }
 
 fn damaged(path: &Path, finding: &str) -> StoreError {
-    let what = "restore it from a backup, or move it and its -wal and -shm files away to start without its jobs and history";
-    refused(path, &format!("is damaged ({finding}); {what}"))
+    let what = "Restore it from a backup, or move it and its -wal and -shm files away to start without its jobs and history";
+    refused(path, &format!("is damaged ({finding}). {what}"))
 }
 
 fn refused(path: &Path, what: &str) -> StoreError {
-    StoreError::Refused(format!("the store {} {what}", path.display()))
+    StoreError::Refused(format!("the database {} {what}", path.display()))
 }
 
 fn unavailable(path: &Path, why: &dyn std::fmt::Display) -> StoreError {
-    StoreError::Unavailable(format!(
-        "{} cannot be opened for writing ({why}); check that its directory exists and may be written",
-        path.display()
-    ))
+    StoreError::Unavailable(format!("can't open {} for writing ({why}). Check that its directory exists and is writable", path.display()))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Captured output, in SQL: pages of parts. Each function runs inside a transaction that its caller began.
+//! The SQL of output, which is stored in pages. Each function runs in a transaction of its caller.
 
 use rusqlite::{Connection, params};
 
@@ -16,7 +16,7 @@ pub(super) fn write(connection: &Connection, page: &OutputRecord) -> std::result
     Ok(())
 }
 
-/// Parts from `offset` on, the first and the last cut so that they start there and are `bytes_max` bytes together at most.
+/// Reads output from `offset` on, up to `bytes_max` bytes. Cuts the first and the last part accordingly.
 pub(super) fn read(connection: &Connection, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput> {
     let mut reader = OutputReader::new(run, offset, bytes_max);
     let Ok(from) = signed(offset) else { return Ok(reader.finish()) };

@@ -1,11 +1,11 @@
-//! The threads that own the connections, and the bounded queues in front of them: one queue for the thread that writes, one for the few
-//! that read, so that neither holds up the other (SQLite's WAL lets them run side by side).
+//! The threads with the SQLite connections, and their bounded queues. One queue is for the thread that writes, and one for the threads that
+//! read. With SQLite's WAL, both can work at the same time.
 //!
-//! The writer takes what waits in its queue together and commits it in one transaction, so that many callers share one fsync. Of several,
-//! each has a savepoint of its own: one that fails undoes itself alone. A caller is answered after the commit, never before.
+//! The writer takes all waiting tasks and commits them in one transaction, so many callers share one fsync. Each task has its own
+//! savepoint, so a failure affects no other task. Callers get their results after the commit.
 //!
-//! Threads stop when they are told to, after what was queued before, or when the last handle of their queue is dropped. A caller that goes
-//! away does not undo its write.
+//! Threads stop after the queued tasks when they are told to, or when the last handle of their queue is dropped. If a caller gives up, its
+//! write is done anyway.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -17,36 +17,36 @@ use tokio::time::timeout;
 
 use crate::store::{Result, StoreError};
 
-/// Tasks that wait in a queue, at most.
+/// Maximum number of tasks in a queue.
 const QUEUE_TASKS_MAX: usize = 1024;
 /// How long a caller waits for a place in a full queue.
 const QUEUE_WAIT_MS_MAX: u64 = 10_000;
-/// How long a caller waits for an answer once it has its place.
+/// How long a caller then waits for the result.
 const ANSWER_WAIT_MS_MAX: u64 = 60_000;
-/// Rows that share a transaction, about: whoever waits behind it should not wait long.
+/// Approximate limit of rows in one transaction. Other callers wait for its end.
 const GROUP_ROWS_MAX: usize = 4096;
 
-/// The way to the threads of one kind.
+/// The queue of the threads of one kind.
 pub(super) struct Queue {
     tasks: mpsc::Sender<Message>,
-    /// Closes when the last thread has let go of its connection.
+    /// Closes when the last thread has closed its connection.
     ended: watch::Receiver<()>,
     name: &'static str,
 }
 
 enum Message {
     Do(Box<dyn Task>),
-    /// Do nothing that comes after this.
+    /// Do nothing after this.
     Stop,
 }
 
-/// A caller's work on its way through a queue.
+/// A caller's task in a queue.
 trait Task: Send {
-    /// How many rows the work writes, about.
+    /// Approximately how many rows the task writes.
     fn rows(&self) -> usize;
-    /// Does the work; false: what it wrote is to be undone.
+    /// Runs the task. Returns false if its writes must be undone.
     fn work(&mut self, connection: &Connection) -> bool;
-    /// Answers the caller: with the work's own answer, unless the transaction around it failed.
+    /// Sends the result to the caller, or the error of the transaction if that failed.
     fn answer(self: Box<Self>, transaction: &Result<()>);
 }
 
@@ -78,12 +78,12 @@ where
             (Some(done), Ok(())) => done,
             (None, Ok(())) => Err(StoreError::Internal("a task was passed over".into())),
         };
-        self.reply.send(answer).ok(); // the caller may have gone away
+        self.reply.send(answer).ok(); // The caller may have given up.
     }
 }
 
 impl Queue {
-    /// One thread, which writes through `connection`.
+    /// Starts one thread that writes through `connection`.
     pub(super) fn writer(connection: Connection) -> Result<Queue> {
         let (tasks, queue) = mpsc::channel(QUEUE_TASKS_MAX);
         let (end, ended) = watch::channel(());
@@ -95,7 +95,7 @@ impl Queue {
         Ok(Queue { tasks, ended, name: "writer" })
     }
 
-    /// One thread for each of `connections`, which only read.
+    /// Starts one thread for each of `connections`, for reading only.
     pub(super) fn readers(connections: Vec<Connection>) -> Result<Queue> {
         let (tasks, queue) = mpsc::channel(QUEUE_TASKS_MAX);
         let (end, ended) = watch::channel(());
@@ -111,7 +111,7 @@ impl Queue {
         Ok(Queue { tasks, ended, name: "readers" })
     }
 
-    /// Has `work` done, and waits for the answer. A write that ran out of time may still be done later.
+    /// Runs `work` on a thread, and waits for its result. A write may still be done after its timeout.
     pub(super) async fn call<T, W>(&self, rows: usize, work: W) -> Result<T>
     where
         W: FnOnce(&Connection) -> Result<T> + Send + 'static,
@@ -129,13 +129,13 @@ impl Queue {
         match timeout(Duration::from_millis(ANSWER_WAIT_MS_MAX), answer).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(self.is_closed()),
-            Err(_) => Err(StoreError::Unavailable(format!("its {} did not answer for {ANSWER_WAIT_MS_MAX} ms", self.name))),
+            Err(_) => Err(StoreError::Unavailable(format!("its {} has not responded for {ANSWER_WAIT_MS_MAX} ms", self.name))),
         }
     }
 
-    /// Ends the threads after what is queued, and waits until they have let go of their connections.
+    /// Stops the threads after the queued tasks, and waits until they have closed their connections.
     pub(super) async fn stop(&self) {
-        self.tasks.send(Message::Stop).await.ok(); // an error says that they have ended
+        self.tasks.send(Message::Stop).await.ok(); // An error means that they have ended.
         let mut ended = self.ended.clone();
         while ended.changed().await.is_ok() {}
     }
@@ -152,7 +152,8 @@ fn spawn(name: String, body: impl FnOnce() + Send + 'static) -> Result<()> {
 
 fn read_all(connection: &Connection, queue: &Mutex<mpsc::Receiver<Message>>) {
     loop {
-        // The lock is held while waiting: the other readers wait for the lock instead. A reader that panicked has left the queue whole.
+        // This thread holds the lock while it waits for a task. The other readers wait for the lock. If a reader panics, the queue is still
+        // valid.
         let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
         match queue.blocking_recv() {
             Some(Message::Do(mut task)) => {
@@ -174,7 +175,7 @@ fn write_all(connection: &Connection, mut queue: mpsc::Receiver<Message>) {
         let mut group = Vec::new();
         gather(message, &mut queue, &mut group);
         if group.is_empty() {
-            continue; // it was the word to stop
+            continue; // The message was `Stop`.
         }
         let outcome = in_transaction(connection, "BEGIN IMMEDIATE", || match &mut group[..] {
             [task] => work_alone(connection, task.as_mut()),
@@ -184,7 +185,7 @@ fn write_all(connection: &Connection, mut queue: mpsc::Receiver<Message>) {
     }
 }
 
-/// Takes `first` and what waits behind it, up to about `GROUP_ROWS_MAX` rows.
+/// Takes `first` and the waiting tasks behind it, up to about `GROUP_ROWS_MAX` rows.
 fn gather(first: Message, queue: &mut mpsc::Receiver<Message>, group: &mut Vec<Box<dyn Task>>) {
     let (mut next, mut rows) = (Some(first), 0);
     while let Some(message) = next {
@@ -199,22 +200,22 @@ fn gather(first: Message, queue: &mut mpsc::Receiver<Message>, group: &mut Vec<B
     }
 }
 
-/// Does the work of a task that has the transaction to itself, which is what undoes it. A savepoint would cost a copy of each page that
-/// is changed: half the speed of a batch of history.
+/// Runs the only task of a transaction. If it fails, the whole transaction is rolled back. A savepoint would copy each changed page, and
+/// halve the speed of large batches.
 fn work_alone(connection: &Connection, task: &mut dyn Task) -> Result<()> {
     let is_kept = task.work(connection);
     if connection.is_autocommit() {
         return Err(StoreError::Unavailable("the transaction was lost; nothing was written".into()));
     }
-    if is_kept { Ok(()) } else { Err(StoreError::Internal("the task failed and was undone".into())) } // it has said why itself
+    if is_kept { Ok(()) } else { Err(StoreError::Internal("the task failed and was undone".into())) } // The task has returned its own error.
 }
 
-/// Does a task's work such that it can be undone without the others'. An error is of the whole transaction.
+/// Runs a task in a savepoint, so that it can be undone separately. An error affects the whole transaction.
 fn work_apart(connection: &Connection, task: &mut dyn Task) -> Result<()> {
     connection.prepare_cached("SAVEPOINT task")?.execute([])?;
     let is_kept = task.work(connection);
     if connection.is_autocommit() {
-        // After some failures (disk full, for one) SQLite has rolled back everything by itself.
+        // After some errors, such as a full disk, SQLite has already rolled back everything.
         return Err(StoreError::Unavailable("a write that shared the transaction lost it; nothing was written".into()));
     }
     if !is_kept {
@@ -233,13 +234,13 @@ fn in_transaction(connection: &Connection, begin: &str, work: impl FnOnce() -> R
     outcome
 }
 
-/// Empties the WAL into the file. What fails here is made up for at the next start.
+/// Copies the WAL into the file. If this fails, the next start does it.
 fn finish(connection: Connection) {
     if let Err(error) = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(())) {
-        log::warn!("the store's write-ahead log was not emptied at the end; the next start will: {error}");
+        log::warn!("can't empty the write-ahead log of the database. The next start does it: {error}");
     }
     if let Err((_, error)) = connection.close() {
-        log::warn!("the store's file was not closed in order; the next start makes up for it: {error}");
+        log::warn!("the database was not closed cleanly. The next start repairs it: {error}");
     }
 }
 
@@ -249,7 +250,7 @@ mod tests {
 
     use super::*;
 
-    /// A table of numbers in a file, and the folder that it lies in.
+    /// A table of numbers in a file, and its folder.
     fn numbers() -> (tempfile::TempDir, Connection) {
         let folder = tempfile::tempdir().unwrap();
         let connection = Connection::open(folder.path().join("numbers")).unwrap();
@@ -261,7 +262,7 @@ mod tests {
         Ok(connection.execute("INSERT INTO numbers VALUES (?1)", [number as i64]).map(drop)?)
     }
 
-    /// How many numbers others see.
+    /// How many numbers are committed.
     fn committed(folder: &Path) -> Result<i64> {
         let other = Connection::open(folder.join("numbers"))?;
         Ok(other.query_row("SELECT count(*) FROM numbers", [], |row| row.get(0))?)
@@ -279,7 +280,7 @@ mod tests {
         });
         let held_back = async {
             started.await.unwrap();
-            // Joined futures are begun in this order: all writes are queued before the gate opens.
+            // Joined futures start in this order, so all writes are queued before the gate opens.
             let all = futures::future::join_all((0..20).map(|number| {
                 let folder = folder.path().to_owned();
                 writer.call(1, move |connection| {

@@ -1,8 +1,8 @@
-//! Rows of history, in SQL. Each function runs inside a transaction that its caller began.
+//! The SQL of runs. Each function runs in a transaction of its caller.
 //!
-//! A list of runs is the merge of one list for each state asked for (all, if none is): each comes out of an index in the right order,
-//! and SQLite merges them (`UNION ALL … ORDER BY`) row by row, so that a page costs its own length, whatever the filter and however
-//! long the history.
+//! A list of runs combines one list for each requested state (or for all states). Each comes from an index in the right order, and SQLite
+//! merges them row by row (`UNION ALL … ORDER BY`). So the cost of a page depends only on its length, not on the filter or the size of the
+//! history.
 
 use rusqlite::{CachedStatement, Connection, Row, params};
 use uuid::Uuid;
@@ -15,12 +15,12 @@ use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
 use crate::store::{RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, RunRecord, Step, StoreError};
 
-/// Pages of output without a run that one call of `prune` removes, at most.
+/// How many pages of output without a run one call of `prune` removes.
 const ORPHANS_BATCH_MAX: u32 = 1_000;
-/// Behind every id.
+/// Greater than every id.
 const ID_END: [u8; 17] = [0xff; 17];
 
-/// A failed statement undoes itself alone, so that a bad row needs no search for it: the others stay and go on.
+/// Writes the rows of a batch. In SQLite, a failed statement undoes only itself, so an invalid row does not affect the others.
 pub(super) fn record(connection: &Connection, step: Step, batch: &RecordBatch) -> Result<Recorded> {
     let lost_after = standing::lanes_for(connection, step.ledger)?.runs.lost_after(step)?;
     let mut aside = Vec::new();
@@ -51,13 +51,13 @@ pub(super) fn record(connection: &Connection, step: Step, batch: &RecordBatch) -
     Ok(Recorded { aside, lost_after })
 }
 
-/// What came of a row.
+/// The result of writing a row.
 #[derive(Clone, Copy, PartialEq)]
 enum Written {
     New,
-    /// It replaced one with this state.
+    /// It replaced a row with this state.
     Over(RunState),
-    /// One from a later place stands.
+    /// The existing row is newer.
     Not,
 }
 
@@ -95,6 +95,8 @@ fn write_run(
         run.skipped_count.map(|count| fits(count, "skipped_count")).transpose()?,
         fits(ledger, "ledger")?,
         fits(record.ledger_index, "ledger_index")?,
+        run.decided_at.map(|at| at.0),
+        run.staged_at.map(|at| at.0),
     ];
     if insert.execute(values)? == 1 {
         return Ok(Written::New);
@@ -127,17 +129,17 @@ pub(super) fn list(connection: &Connection, filter: &RunFilter, after: Option<Ru
     Ok(runs)
 }
 
-/// The place in the order of the list below which rows are wanted.
+/// The upper end of the list, in its order.
 fn upper_bound(until: Option<UnixMs>, after: Option<RunCursor>) -> (UnixMs, Vec<u8>) {
-    let until = until.map(|until| (until, Vec::new())); // before all ids of that instant
+    let until = until.map(|until| (until, Vec::new())); // Before all ids of that instant.
     let after = after.map(|after| (after.scheduled_at, after.id.0.as_bytes().to_vec()));
     [until, after].into_iter().flatten().min().unwrap_or_else(|| (UnixMs(i64::MAX), ID_END.to_vec()))
 }
 
-/// The parts of a list, one for each of `states` (all, if none is named), merged in `order`; the limit is parameter number `limit`.
+/// The SQL of a list: one `part` for each of `states` (or for all states), merged in `order`. The limit is parameter number `limit`.
 fn merged(part: &str, states: &[RunState], order: &str, limit: usize) -> String {
     let states = if states.is_empty() { &RunState::ALL[..] } else { states };
-    // In a fixed order and each once, so that few different statements come of it.
+    // Each state once and in a fixed order, so that there are few different statements.
     let asked = RunState::ALL.iter().filter(|state| states.contains(state));
     let parts: Vec<String> = asked.map(|state| part.replace("@state", &format!("'{}'", state.name()))).collect();
     format!("{} ORDER BY {order} LIMIT ?{limit}", parts.join(" UNION ALL "))
@@ -189,7 +191,7 @@ pub(super) fn prune(connection: &Connection, retention: Retention) -> Result<u64
     Ok(rows as u64)
 }
 
-/// Reads the columns in the order that all queries of runs name them in.
+/// Reads a run from the columns of a row. All queries of runs use the same order.
 fn read(row: &Row<'_>) -> Result<Run> {
     let id = RunId(uuid(&row.get::<_, Vec<u8>>(0)?)?);
     let bad = |what: &str| StoreError::Internal(format!("run {id}: its {what} can't be read"));
@@ -220,6 +222,8 @@ fn read(row: &Row<'_>) -> Result<Run> {
         output_missing: row.get(18)?,
         skipped_from: row.get::<_, Option<i64>>(19)?.map(UnixMs),
         skipped_count: skipped_count.map(unsigned).transpose()?,
+        decided_at: row.get::<_, Option<i64>>(21)?.map(UnixMs),
+        staged_at: row.get::<_, Option<i64>>(22)?.map(UnixMs),
     })
 }
 
@@ -232,10 +236,10 @@ mod tests {
     use super::super::open;
     use super::*;
 
-    /// How SQLite goes about a query: one line a step.
+    /// SQLite's plan for a query, one line for each step.
     fn plan(text: &str, parameters: usize) -> Vec<String> {
         let connection = Connection::open_in_memory().unwrap();
-        connection.execute_batch(include_str!("../../../sql/sqlite/migrations/V1__jobs_and_history.sql")).unwrap();
+        open::MIGRATIONS.iter().for_each(|(_, sql)| connection.execute_batch(sql).unwrap());
         let mut explain = connection.prepare(&format!("EXPLAIN QUERY PLAN {text}")).unwrap();
         let nothing = rusqlite::params_from_iter(vec![rusqlite::types::Null; parameters]);
         explain.query_map(nothing, |row| row.get(3)).unwrap().map(std::result::Result::unwrap).collect()

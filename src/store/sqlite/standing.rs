@@ -1,5 +1,5 @@
-//! What the file as a whole stands for: its cluster, the ledger that claimed it, and how far it has recorded that one. Each function runs
-//! inside a transaction that its caller began.
+//! The state of the whole database: its cluster, the ledger that claimed it, and the positions of the lanes. Each function runs in a
+//! transaction of its caller.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use crate::model::ClusterId;
 use crate::store::position::{LOST, Position, signed};
 use crate::store::{Result, Standing, StoreError};
 
-/// Where the two lanes stand.
+/// The positions of the two lanes.
 pub(super) struct Lanes {
     pub(super) changes: Position,
     pub(super) runs: Position,
@@ -32,7 +32,7 @@ pub(super) fn bind_cluster(connection: &Connection, cluster: ClusterId, path: &P
     match found_cluster(connection, cluster)? {
         bound if bound == cluster => Ok(()),
         bound => Err(StoreError::Refused(format!(
-            "the store {} belongs to cluster {bound}, not to {cluster}; put back the data that it was made with, or move it away",
+            "the database {} belongs to cluster {bound}, not to {cluster}. Restore the matching data directory, or move the file away",
             path.display()
         ))),
     }

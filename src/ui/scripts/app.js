@@ -1,9 +1,10 @@
-// All scripts of the pages. Every page works without them.
+// Loads all scripts. Every page works without them.
 import { start } from './live.js'
 import './form.js'
 import './keys.js'
 import './output.js'
 import './picks.js'
 import './send.js'
+import './zone.js'
 
 start()

@@ -1,7 +1,7 @@
-// Keys: everything can be reached without them, by Tab and Enter.
+// Keyboard shortcuts. Everything also works with Tab and Enter.
 
 const KEYS = [
-  ['/', 'Find: in the output of a run, else among the jobs'],
+  ['/', 'Find text in the output of a run, or find a job'],
   ['j', 'Next row'],
   ['k', 'Previous row'],
   ['Enter', 'Open the row'],

@@ -1,20 +1,20 @@
-// Keeps the parts of a page that are marked with `data-live` up to date, and touches only what has changed: focus, selection, scroll
-// position and what somebody is typing stay.
+// Refreshes all elements with `data-live`. Updates only what has changed, so that focus, selection, scroll position and typed text
+// stay.
 
 const EVERY_MS = 3000
 
 export const parse = async answer => new DOMParser().parseFromString(await answer.text(), 'text/html')
 
-// ---- making one piece of a page like another
+// ---- updating elements
 
-// Rows are told apart by where they lead, so that a tick or the focus stays with its job and not with its place.
+// Rows are identified by their link, so that a checkbox and the focus stay with their job when rows move.
 const key = node => node.id || node.dataset?.key || node.matches?.('tr, li') && node.querySelector('a[href]')?.getAttribute('href')
 
 export function morph(old, fresh) {
   if (old.isEqualNode(fresh)) return
   if (old.nodeType !== fresh.nodeType || old.nodeName !== fresh.nodeName) return old.replaceWith(fresh)
   if (old.nodeType !== Node.ELEMENT_NODE) return old.data = fresh.data
-  // What the reader has unfolded stays so.
+  // Sections that the reader has opened stay open.
   for (const { name } of [...old.attributes]) if (!fresh.hasAttribute(name) && name !== 'open') old.removeAttribute(name)
   for (const { name, value } of fresh.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value)
   morphChildren(old, fresh)
@@ -48,7 +48,7 @@ function morphChildren(old, fresh) {
   }
 }
 
-// ---- what the page has to say by itself
+// ---- messages
 
 export function tell(id, text, look = 'lost') {
   document.getElementById(id)?.remove()
@@ -61,25 +61,30 @@ export function tell(id, text, look = 'lost') {
 
 let isAway = false
 export function away(is) {
-  if (is !== isAway) tell('away', is && 'The server does not answer. What you see may be old, and nothing that you type is lost. The page tries again by itself.')
+  if (is !== isAway) tell('away', is && 'The server does not respond, so this page may be outdated. It reconnects by itself, and keeps what you type.')
   isAway = is
 }
 
 // ---- refreshing
 
 let tag, timer
-export async function refresh() {
+// A periodic refresh accepts content that the server has just created for another tab.
+const poll = () => refresh({ 'cache-control': 'max-age=1' })
+
+export async function refresh(headers = {}) {
   clearTimeout(timer)
   if (document.hidden) return
   const parts = [...document.querySelectorAll('[data-live]')]
   try {
-    // Without anything to refresh, it is enough to know that the server is there.
-    const answer = await fetch(parts.length || isAway ? location.href : '/healthz', { headers: tag ? { 'if-none-match': tag } : {}, cache: 'no-store' })
+    // If there is nothing to refresh, only check that the server responds.
+    const answer = await fetch(parts.length || isAway ? location.href : '/healthz', { headers: tag ? { ...headers, 'if-none-match': tag } : headers, cache: 'no-store' })
     away(answer.status >= 500)
     if (answer.status === 200 && parts.length) {
       tag = answer.headers.get('etag')
       const fresh = await parse(answer)
       document.documentElement.dataset.theme = fresh.documentElement.dataset.theme ?? ''
+      // Another tab may have switched the time zone.
+      morph(document.querySelector('.zone summary'), fresh.querySelector('.zone summary'))
       for (const part of parts) {
         const next = fresh.querySelector(`[data-live="${part.dataset.live}"]`)
         if (next) morph(part, next)
@@ -89,10 +94,10 @@ export async function refresh() {
     away(true)
   }
   clearTimeout(timer)
-  timer = setTimeout(refresh, EVERY_MS)
+  timer = setTimeout(poll, EVERY_MS)
 }
 
 export function start() {
-  document.addEventListener('visibilitychange', refresh)
-  timer = setTimeout(refresh, EVERY_MS)
+  document.addEventListener('visibilitychange', () => refresh())
+  timer = setTimeout(poll, EVERY_MS)
 }

@@ -1,5 +1,5 @@
-// The output of a run: more lines come as one scrolls and older ones go, so that a page holds few of them however long the output is.
-// While a run goes on, its event stream says when there is something new.
+// The output of a run. Loads more lines when the user scrolls, and removes others, so that the page stays small. While the run
+// continues, its event stream tells when there is new output.
 import { morph, parse, refresh } from './live.js'
 
 const LINES_MAX = 3000
@@ -12,7 +12,7 @@ if (output) {
   const lists = () => [...sheets.querySelectorAll('ol')]
   const ask = async query => (await parse(await fetch(`${address}?${query}`, { cache: 'no-store' }))).querySelector('.output')
 
-  // Keeps `line` where it is on the screen while others come or go.
+  // Keeps `line` at its position on the screen while other lines are added or removed.
   const steadily = (line, change) => {
     const before = line?.getBoundingClientRect().top
     change()
@@ -56,7 +56,7 @@ if (output) {
     watch()
   }
 
-  // Drops the sheet at the other end, and leaves a link to it.
+  // Removes the sheet at the other end, and leaves a link to it.
   function trim(list, isLast) {
     if (sheets.querySelectorAll('li').length <= LINES_MAX) return
     const neighbour = isLast ? list.previousElementSibling : list.nextElementSibling
@@ -77,7 +77,7 @@ if (output) {
     const line = /^#L(\d+)$/.exec(location.hash)?.[1]
     if (!line || document.getElementById(`L${line}`)) return
     show(await ask(`line=${line}`))
-    // The browser looks for the line anew, and marks it.
+    // Makes the browser search for the line again and mark it.
     if (document.getElementById(`L${line}`)) location.replace(location.hash)
   }
   addEventListener('hashchange', jump)
@@ -138,7 +138,7 @@ if (output) {
     })
   }
 
-  // Who scrolls up wants to read.
+  // If the user scrolls up, stop following.
   addEventListener('wheel', event => {
     if (event.deltaY < 0 && stream && scrollY > 0) {
       follow.checked = false

@@ -1,4 +1,4 @@
-// Ticks in a list: says how many there are, and sets them all at once. Filters act as soon as they are chosen.
+// Checkboxes in a list: shows how many are checked, and checks all at once. Filters apply as soon as they are chosen.
 
 const ticks = form => [...form.querySelectorAll('tbody [type=checkbox]')]
 

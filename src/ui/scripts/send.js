@@ -1,4 +1,4 @@
-// Sends forms without leaving the page. So nothing is lost when the server is away or refuses what was typed.
+// Sends forms without leaving the page. So the input is not lost if the server is down or refuses it.
 import { preview } from './form.js'
 import { away, morph, parse, refresh, tell } from './live.js'
 
@@ -11,7 +11,7 @@ addEventListener('submit', async event => {
   isSending = true
   try {
     const body = new URLSearchParams(new FormData(form, event.submitter))
-    const answer = await fetch(form.getAttribute('action'), { method: 'POST', body })
+    const answer = await fetch(event.submitter?.getAttribute('formaction') ?? form.getAttribute('action'), { method: 'POST', body })
     away(false)
     tell('refused')
     if (answer.redirected) {
@@ -20,7 +20,7 @@ addEventListener('submit', async event => {
       const main = document.querySelector('main')
       form.closest('details.menu')?.removeAttribute('open')
       for (const tick of form.querySelectorAll('input:checked')) tick.checked = false
-      // `output.js` knows better which lines are shown.
+      // `output.js` decides which lines are shown.
       if (!main.querySelector('.sheets')) morph(main, (await parse(answer)).querySelector('main'))
       return await refresh()
     }
@@ -31,7 +31,7 @@ addEventListener('submit', async event => {
       preview(form)
       form.querySelector('[role=alert]')?.scrollIntoView({ block: 'center' })
     } else if (answer.ok) {
-      // A question before anything is done.
+      // Asks for confirmation first.
       isReplaced = true
       morph(document.querySelector('main'), fresh.querySelector('main'))
     } else {
@@ -45,11 +45,11 @@ addEventListener('submit', async event => {
   }
 })
 
-// ---- what is typed into the form of a job outlives a reload
+// ---- keeping the input of a job's form after a reload
 
 const draft = `draft:${location.pathname}`
 const edit = document.querySelector('form.edit')
-// With the version that it began with, so that nobody's change is lost either.
+// Also keeps the revision at which the edit began, so that changes by others are not overwritten.
 const fields = () => [...edit.elements].filter(field => field.name)
 const forget = () => sessionStorage.removeItem(draft)
 
@@ -57,7 +57,7 @@ if (edit) {
   const saved = JSON.parse(sessionStorage.getItem(draft) ?? 'null')
   if (saved && !edit.querySelector('[role=alert]')) {
     for (const field of fields()) if (field.name in saved) field.value = saved[field.name]
-    tell('restored', 'This is what you had typed before. “Cancel” drops it.', 'staged')
+    tell('restored', 'Your earlier input is restored. “Cancel” discards it.', 'staged')
   }
   edit.addEventListener('input', () => sessionStorage.setItem(draft, JSON.stringify(Object.fromEntries(fields().map(field => [field.name, field.value])))))
   edit.querySelector('a.cancel')?.addEventListener('click', forget)

@@ -1,10 +1,10 @@
-//! What a leader proposes. It plans from the state as it will be once everything is applied that it has proposed so far.
+//! The proposals of a leader. It plans from the state after all its earlier proposals are applied.
 
 use super::steps::Deciding;
 use super::world::{After, Entry, Half, LOOKAHEAD, Revision, SKEW, Tick, World};
 
 impl Deciding {
-    /// Everything that the leader may propose now.
+    /// All possible proposals in this state.
     pub fn proposals(&self, world: &World) -> Vec<Entry> {
         let mut entries = Vec::new();
         if world.log.len() == self.scope.pipeline {
@@ -29,7 +29,7 @@ impl Deciding {
         entries
     }
 
-    /// The state as it will be, and which entry will have decided or changed something last.
+    /// The expected state, and the entry that will have been the last to decide or change something.
     fn foresee(&self, world: &World) -> (World, After) {
         let mut foreseen = world.clone();
         let mut count = 0;
@@ -42,7 +42,7 @@ impl Deciding {
         (foreseen, After::Coming(count))
     }
 
-    /// The next decision, whole or in parts, or the rest of one that is half done.
+    /// The next decision, complete or in parts, or the rest of a half-finished one.
     fn decisions(&self, foreseen: &World, after: After, now: Tick, entries: &mut Vec<Entry>) {
         let ledger = &foreseen.ledger;
         let half = if self.rules.parts_noted { ledger.half } else { foreseen.leader.half };
@@ -55,7 +55,7 @@ impl Deciding {
             let from = ledger.floor.map_or(from, |floor| floor.max(from));
             let from = ledger.again_from.map_or(from, |again| again.min(from));
             let is_due = from < foreseen.instant && foreseen.instant <= job_to;
-            // At its limit the ledger takes no launches: if deciding went on, this one would be gone.
+            // At its limit, the ledger accepts no launches. If deciding continued, this one would be lost.
             let fire = ledger.job.filter(|job| is_due && job.fires() && !foreseen.is_full);
             entries.push(Entry::Decide { after, to, job_to, is_last, fire });
         };
@@ -65,7 +65,7 @@ impl Deciding {
         }
     }
 
-    /// What somebody may want the job to be.
+    /// The possible changes of the job.
     fn revisions(&self, world: &World, foreseen: &World) -> Vec<Revision> {
         let is_late = world.now >= world.instant;
         let job = foreseen.ledger.job;
@@ -79,7 +79,7 @@ impl Deciding {
         wishes.into_iter().filter(is_new).map(revision).collect()
     }
 
-    /// Proposes an entry. The leader remembers a decision that it has begun, in case the ledger doesn't.
+    /// Proposes an entry. The leader remembers a decision that it has begun, in case the ledger does not.
     pub fn propose(&self, world: &mut World, entry: Entry) {
         match entry {
             Entry::Change { .. } => world.left.edits -= 1,

@@ -1,10 +1,10 @@
-//! What entries do when they are applied. Every controller does the same, whoever proposed them.
+//! The effects of applied entries. They are the same on every controller.
 
 use super::steps::Deciding;
 use super::world::{After, Entry, Half, LOOKAHEAD, Revision, SKEW, Tick, World};
 
 impl Deciding {
-    /// Applies the first entry of the log. Those behind it that didn't foresee it are void.
+    /// Applies the first entry of the log. Later entries that did not expect it become invalid.
     pub fn apply_first(&self, world: &mut World) {
         let entry = world.log.remove(0);
         world.leader.unseen = world.leader.unseen.saturating_sub(1);

@@ -1,7 +1,7 @@
 //! Deciding (PROTOCOL B1 to B5, B10, H2 to H4): a job is created, edited, paused and resumed while leaders decide ahead.
 //!
-//! One instant of the job's schedule is watched. Decisions go whole or in parts, several at a time; proposals are lost; leaders change, and
-//! their clocks differ; a clock is set. What becomes of a run after its decision is in `taking_back`.
+//! The model follows one instant of the job's schedule. Decisions are complete or in parts, and several can be proposed at the same time.
+//! Proposals are lost, leaders change, their clocks differ, and a clock is set. `taking_back` has the run after its decision.
 
 mod leader;
 mod ledger;
@@ -16,7 +16,7 @@ use world::{Left, SKEW};
 
 const NOTHING: Left = Left { edits: 0, takeovers: 0, drops: 0, clock_sets: 0, fills: 0 };
 
-/// Leaders change, proposals are lost, and decisions go in parts.
+/// Leaders change, proposals are lost, and decisions have several parts.
 const CLUSTER: Scope = Scope {
     end: 3,
     instants: &[3],
@@ -27,11 +27,11 @@ const CLUSTER: Scope = Scope {
     pipeline: 2,
 };
 
-/// The job is edited again and again, also while deciding stands still.
+/// The job is edited repeatedly, also while deciding has stopped.
 const EDITS: Scope =
     Scope { end: 5, instants: &[2, 4], left: Left { edits: 3, fills: 1, ..NOTHING }, clocks: &[0], parts: false, ..CLUSTER };
 
-/// One of the clocks is wrong, and the others tell.
+/// One of the clocks is wrong, and the other controllers say so.
 const WRONG_CLOCK: Scope = Scope {
     end: 3,
     instants: &[3],
@@ -41,7 +41,7 @@ const WRONG_CLOCK: Scope = Scope {
     ..CLUSTER
 };
 
-/// A single controller, whose clock is set forward and back.
+/// A single controller whose clock is set forward and back.
 const CLOCK_SET: Scope = Scope {
     end: 5,
     instants: &[2, 4, 7],
@@ -82,7 +82,7 @@ fn clock_set_holds() {
     holds(CLOCK_SET, 350_000);
 }
 
-/// The decisions of a leader that has begun too early are refused, so it only wastes them.
+/// The decisions of a leader that begins too early are refused, so the rule only avoids useless ones.
 #[test]
 fn no_promise_depends_on_the_own_term() {
     let rules = Rules { own_term: false, ..Rules::ALL };

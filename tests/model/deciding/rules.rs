@@ -1,39 +1,39 @@
-//! The rules that can be taken out, and how much of the world a check looks at.
+//! The rules that can be removed, and the limits of a check.
 
 use super::world::{Left, Tick};
 
-/// A test takes out each rule alone. The names in front are those of docs/protocol.md.
+/// Tests remove each rule separately. The names are those in docs/protocol.md.
 #[derive(Clone, Debug)]
 pub struct Rules {
     /// B1: a leader proposes nothing before it has applied an entry of its own term.
     pub own_term: bool,
-    /// B1: a leader whose clock is bad decides nothing.
+    /// B1: a leader with a bad clock decides nothing.
     pub licence: bool,
     /// B2: a decision names the last entry that decided or changed something, and is refused if there was another one.
     pub compare_and_set: bool,
-    /// B2: the ledger notes how far a decision in parts has come.
+    /// B2: the ledger notes which parts of a decision are applied.
     pub parts_noted: bool,
-    /// B3: a change takes effect at the watermark, not when somebody asks for it.
+    /// B3: a change takes effect at the watermark, not immediately.
     pub at_watermark: bool,
-    /// B3: that is the watermark of its own job, which is ahead of the others' while a decision is half done.
+    /// B3: the watermark of its own job counts, which is ahead of the others while a decision is half done.
     pub own_watermark: bool,
-    /// B3: a change is refused if the watermark has not come far enough.
+    /// B3: a change is refused if the watermark is not far enough ahead.
     pub change_refused: bool,
-    /// B3: far enough is now + look-ahead, not just now.
+    /// B3: far enough means now + look-ahead, not just now.
     pub margin: bool,
-    /// B4: an instant that has its fate is not decided again.
+    /// B4: an instant with a fate is not decided again.
     pub one_fate: bool,
     /// B5: a pause is never refused.
     pub pause_always: bool,
-    /// B10: at the limit of unrecorded runs the watermark stands still.
+    /// B10: at the limit of unrecorded runs, the watermark stands still.
     pub stands_still: bool,
-    /// H2: a clock is good once a majority of the controllers has confirmed it, not until somebody objects.
+    /// H2: a clock is good only after a majority of the controllers has confirmed it.
     pub confirmed: bool,
-    /// H3: a clock that has jumped is not good until it was compared again.
+    /// H3: after a jump, a clock is not good until it is compared again.
     pub jump_noticed: bool,
-    /// H4: a watermark that a wrong clock has left ahead is taken back.
+    /// H4: a watermark that a wrong clock moved ahead is set back.
     pub rewind: bool,
-    /// H4: jobs that existed then wait for the time that it showed.
+    /// H4: existing jobs then wait until the time of the old watermark.
     pub floor: bool,
 }
 
@@ -57,19 +57,19 @@ impl Rules {
     };
 }
 
-/// The bounds of one check.
+/// The limits of one check.
 #[derive(Clone, Debug)]
 pub struct Scope {
     pub end: Tick,
-    /// Each of these instants is watched in turn.
+    /// The model follows each of these instants in turn.
     pub instants: &'static [Tick],
     pub left: Left,
     /// How far the clocks of possible leaders are ahead.
     pub clocks: &'static [Tick],
-    /// Do controllers compare their clocks? A single one can't.
+    /// Whether controllers compare their clocks. A single one can't.
     pub clocks_compared: bool,
-    /// May a decision go in parts?
+    /// Whether a decision can have several parts.
     pub parts: bool,
-    /// Entries that are proposed and not applied, at most.
+    /// Maximum number of entries that are proposed but not applied.
     pub pipeline: usize,
 }

@@ -1,4 +1,4 @@
-//! All steps, and what must always hold.
+//! All steps, and the promises.
 
 use stateright::{Model, Property};
 
@@ -10,7 +10,7 @@ pub const NOT_INTO_PAST: &str = "no revision fires at an instant that had passed
 pub const PAUSE_WORKS: &str = "a pause is never refused";
 pub const SOON: &str = "a change doesn't wait for the time that a wrong clock showed";
 
-/// The model: one instant of one job is decided.
+/// The model: one instant of a job is decided.
 #[derive(Clone, Debug)]
 pub struct Deciding {
     pub rules: Rules,
@@ -109,7 +109,7 @@ impl Model for Deciding {
             Step::TakeOver { survive, clock_ahead } => {
                 next.left.takeovers -= 1;
                 next.log.truncate(survive);
-                // The first entry of its own term comes behind all these.
+                // The first entry of its own term comes after all these.
                 while !next.log.is_empty() && self.rules.own_term {
                     self.apply_first(&mut next);
                 }

@@ -1,20 +1,20 @@
-//! The state: one job, one instant of its schedule that is watched, the ledger, and the leader with its clock.
+//! The state: a job, one instant of its schedule, the ledger, and the leader with its clock.
 
-/// A moment, or a span of time. What counts is their order, so a few are enough.
+/// An instant or a duration. Only their order matters, so a few values are enough.
 pub type Tick = i8;
 
-/// How far ahead of their instants fires are decided.
+/// How early fires are decided.
 pub const LOOKAHEAD: Tick = 2;
-/// How far a good clock may be off the true time.
+/// How much a good clock may differ from the true time.
 pub const SKEW: Tick = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct World {
     pub now: Tick,
-    /// The instant that is watched. What holds for it holds for all others.
+    /// The instant that the model follows. The results apply to all others.
     pub instant: Tick,
     pub ledger: Ledger,
-    /// Entries in the log that are not applied yet, in order.
+    /// Entries in the log that are not applied, in order.
     pub log: Vec<Entry>,
     pub leader: Leader,
     /// The ledger has reached its limit of unrecorded runs.
@@ -23,16 +23,16 @@ pub struct World {
     pub seen: Seen,
 }
 
-/// What may still happen, so that there is an end to it.
+/// How often each event can still happen. Limits the number of states.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Left {
     pub edits: u8,
     pub takeovers: u8,
-    /// Proposals that are lost without a change of leader.
+    /// How many proposals are lost without a change of the leader.
     pub drops: u8,
-    /// The leader's clock is set.
+    /// How often the leader's clock is set.
     pub clock_sets: u8,
-    /// The limit of unrecorded runs is reached.
+    /// How often the limit of unrecorded runs is reached.
     pub fills: u8,
 }
 
@@ -41,36 +41,36 @@ pub struct Leader {
     /// How far its clock is ahead of the true time, and whether it counts as good.
     pub clock_ahead: Tick,
     pub is_good: bool,
-    /// The log's first entries, which it has not applied and doesn't reckon with. Only without `own_term`.
+    /// Entries in the log that it has not applied and ignores. Only without `own_term`.
     pub unseen: usize,
-    /// A decision of which it has proposed a part. Only used if the ledger doesn't note that.
+    /// A decision of which it has proposed a part. Only used if the ledger does not note it.
     pub half: Option<Half>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Ledger {
-    /// Every fire up to here is decided.
+    /// All fires up to here are decided.
     pub watermark: Tick,
     pub half: Option<Half>,
-    /// The job may have fired up to here by a clock that was wrong.
+    /// The job may have fired up to here because of a wrong clock.
     pub floor: Option<Tick>,
     /// The job's current revision, if the job exists.
     pub job: Option<Revision>,
-    /// The revision that is in force at the watched instant.
+    /// The revision in force at the instant.
     pub in_force: Option<Revision>,
-    /// How many fates the watched instant has got, and from which revision the last one came.
+    /// How many fates the instant has, and the revision of the last one.
     pub fates: u8,
     pub decided_by: Option<Revision>,
-    /// Instants after this one are decided again. Only used without `one_fate`.
+    /// Instants after this one are decided again. Only without `one_fate`.
     pub again_from: Option<Tick>,
 }
 
-/// A decision of which only a part is applied.
+/// A decision of which only some parts are applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Half {
     pub to: Tick,
-    /// How far the job is decided: up to `to` if its id comes early, to the watermark if it comes late, between them if it is the last one
-    /// of its part.
+    /// The instant up to which the job is decided: `to` if its id comes early, the watermark if it comes late, or in between if it is the
+    /// last one of its part.
     pub job_to: Tick,
 }
 
@@ -79,9 +79,9 @@ pub struct Revision {
     pub number: u8,
     /// Enabled, and not paused or deleted.
     pub is_enabled: bool,
-    /// Does its schedule name the watched instant?
+    /// Whether the schedule includes the instant.
     pub has_instant: bool,
-    /// Somebody asked for it when the watched instant had come, by the true time.
+    /// Whether the change was requested after the instant, by the true time.
     pub is_late: bool,
 }
 
@@ -90,16 +90,16 @@ pub enum Entry {
     Decide {
         after: After,
         to: Tick,
-        /// Less than `to`, or followed by another part.
+        /// Before `to`, or followed by another part.
         job_to: Tick,
         is_last: bool,
-        /// The revision by which the job fires at the watched instant, if it does.
+        /// The revision by which the job fires at the instant, if it does.
         fire: Option<Revision>,
     },
     Change {
         /// The leader's time.
         at: Tick,
-        /// The watermark must have come so far.
+        /// The watermark must have reached this instant.
         beyond: Tick,
         revision: Revision,
     },
@@ -109,16 +109,16 @@ pub enum Entry {
     },
 }
 
-/// The last entry that decided anything or changed a job, as the proposer foresaw it. Counted in entries that are still to come, so that
-/// states which differ in nothing else are one.
+/// The last entry that decided anything or changed a job, as the proposer expected it. It counts entries that are not applied yet, so that
+/// equivalent states are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum After {
     Coming(u8),
-    /// Another entry came between, or that one was refused or lost.
+    /// Another entry came in between, or the expected one was refused or lost.
     Missed,
 }
 
-/// What the promises are about.
+/// The facts that the promises are about.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Seen {
     pub pause_refused: bool,
@@ -132,7 +132,7 @@ impl Leader {
     }
 }
 
-/// What the other controllers say of such a clock.
+/// Whether the other controllers accept such a clock.
 pub fn is_good(clock_ahead: Tick) -> bool {
     clock_ahead.abs() <= SKEW
 }
@@ -144,7 +144,7 @@ impl Revision {
 }
 
 impl Ledger {
-    /// How far the job is decided.
+    /// The instant up to which the job is decided.
     pub fn decided_up_to(&self) -> Tick {
         let decided = self.half.map_or(self.watermark, |half| half.job_to);
         self.floor.map_or(decided, |floor| floor.max(decided))

@@ -1,15 +1,15 @@
 //! Time, the death of the worker's process or machine, and the end of all faults.
 //!
-//! Messages need no faults of their own: one that was sent may arrive at any later time, any number of times, or never (`World::sent`). Nor
-//! do pauses: a part that takes no step is paused, and every part may be, for as long as it likes.
+//! Messages need no faults: a message may arrive at any later time, repeatedly, or never (`World::sent`). Pauses need none either: every
+//! part can take no step for any time.
 
 use super::rules::{LEASE, Tick};
 use super::steps::Launch;
 use super::world::{Journal, Spool, Weather, World};
 
 impl Launch {
-    /// A moment passes. The worker's clock goes along (1), or its rate is off for once: it stands still (0) or goes two (2). The guardian
-    /// kills what has outlived its lease. A guardian that is itself stopped is beyond the promises.
+    /// Time passes. The worker's clock advances normally (1), stops once (0) or advances twice (2). The guardian kills runs after their
+    /// lease. There are no promises if the guardian itself is paused.
     pub fn tick(&self, world: &mut World, beats: Tick) -> bool {
         let clock_ahead = (world.worker.clock_ahead + beats).checked_sub(1);
         let Some(clock_ahead @ 0..=1) = clock_ahead else { return false };
@@ -38,7 +38,7 @@ impl Launch {
         world.worker.alive = false;
     }
 
-    /// The agent's process dies. Its memory is gone; the command still runs, the journal and the spool are still there.
+    /// The agent's process dies and loses its memory. The command continues, and journal and spool remain.
     pub fn crash(&self, world: &mut World) -> bool {
         if !world.worker.up || world.left.crashes == 0 {
             return false;
@@ -51,7 +51,7 @@ impl Launch {
         true
     }
 
-    /// The machine reboots: nothing runs any more, and what was not synced is gone.
+    /// The machine reboots. Nothing runs any more, and unsynced data is lost.
     pub fn reboot(&self, world: &mut World) -> bool {
         if !self.scope.reboot || !self.crash(world) {
             return false;
@@ -62,7 +62,7 @@ impl Launch {
         true
     }
 
-    /// The guardian finds the agent's pipe closed, and kills what runs, before the next moment.
+    /// The guardian notices that the agent is gone, and kills all runs before the next moment.
     pub fn guardian_notices(&self, world: &mut World) -> bool {
         if world.worker.up || !world.worker.alive {
             return false;
@@ -71,7 +71,7 @@ impl Launch {
         true
     }
 
-    /// A new process on the same data directory makes sure that nothing of the old one runs, and says that it may have run (PROTOCOL E2).
+    /// A new process in the same data directory ensures that no old run continues, and reports that it may have run (PROTOCOL E2).
     pub fn restart(&self, world: &mut World) -> bool {
         if world.worker.up {
             return false;
@@ -89,7 +89,7 @@ impl Launch {
         true
     }
 
-    /// No more faults: messages under way arrive or are lost, a worker that is down comes back or doesn't.
+    /// The end of all faults: messages in transit arrive or are lost, and a worker that is down returns or not.
     pub fn calm(&self, world: &mut World, messages_lost: bool, worker_lost: bool) -> bool {
         if self.scope.calm_by.is_none() || (worker_lost && world.worker.up) {
             return false;

@@ -1,17 +1,16 @@
-//! The leader that the quorum follows, and the ledger.
+//! The current leader and the ledger.
 //!
-//! There are two leaders, and never more than one whose entries are applied. A deposed one needs few steps of its own: its proposals are
-//! void or were applied before, a message that it sends late is one of old that arrives late, and its view is one that it had before. Only
-//! its answers to new heartbeats are new (`grant_deposed`).
+//! There are two leaders, but only one can apply entries. A deposed leader needs few steps: its proposals are lost or were applied before,
+//! and its late messages are old ones that arrive late. Only its answers to new heartbeats are new (`grant_deposed`).
 //!
-//! Entries other than decisions and closes are proposed and applied in one step, as `apply` checks their conditions anyway.
+//! Entries other than decisions and closes are proposed and applied in one step, because `apply` checks their conditions anyway.
 
 use super::rules::{LEASE, MARGIN, PERMIT};
 use super::steps::Launch;
 use super::world::{Fate, Known, Message, Place, Proposal, Spool, TERMS, Weather, World};
 
 impl Launch {
-    /// Decides the fire by the applied state. The leader does so again if it hears nothing of its proposal.
+    /// Decides the fire by the applied state. The leader repeats this if its proposal gets no answer.
     pub fn propose(&self, world: &mut World, to: Place) -> bool {
         let is_open = to == Place::Elsewhere || world.ledger.session_open;
         if world.ledger.fate != Fate::Undecided || !is_open || world.proposals.len() == self.scope.proposals {
@@ -24,7 +23,7 @@ impl Launch {
         true
     }
 
-    /// A quorum has the next proposal on its disks.
+    /// A quorum has stored the next proposal.
     pub fn apply(&self, world: &mut World) -> bool {
         if world.proposals.is_empty() {
             return false;
@@ -43,7 +42,7 @@ impl Launch {
         true
     }
 
-    /// The first attempt has ended on the worker. It may have been given up by then, so that there is a second one.
+    /// The first attempt has ended on the worker. It may have been given up before, so that there is a second one.
     fn close(&self, world: &mut World, killed: bool) {
         let ledger = &mut world.ledger;
         ledger.outcome_known = true;
@@ -59,7 +58,7 @@ impl Launch {
         world.send(Message::Recorded);
     }
 
-    /// Gives the worker what it is to hold. An order is repeated to the same session only.
+    /// Sends the run to the worker. An order is repeated only to the same session.
     pub fn stage(&self, world: &mut World) -> bool {
         let term = world.ledger.term;
         let applied = match world.ledger.fate {
@@ -75,7 +74,7 @@ impl Launch {
         true
     }
 
-    /// Asks the run back: since the job is paused, or to give it to a worker that has room.
+    /// Asks the run back, because the job is paused, or to give it to a worker with a free slot.
     pub fn revoke(&self, world: &mut World) -> bool {
         let Fate::Given { to: Place::Worker(session), epoch, attempt: 1 } = world.ledger.fate else { return false };
         let may_ask = world.ledger.recalled || (self.scope.ask_back && world.is_stormy());
@@ -86,8 +85,8 @@ impl Launch {
         true
     }
 
-    /// Answers a heartbeat that has just arrived, once a quorum has confirmed that this leader still leads. The worker sent it this very
-    /// moment: an older one is worth less.
+    /// Answers a heartbeat after a quorum has confirmed that this leader still leads. The worker has just sent it. An older one would give
+    /// a shorter lease.
     pub fn grant(&self, world: &mut World) -> bool {
         let Some(sent_at) = self.heartbeat(world) else { return false };
         if !world.ledger.session_open && self.rules.no_grant_after_end {
@@ -97,7 +96,7 @@ impl Launch {
         self.answer(world, world.ledger.term, sent_at)
     }
 
-    /// A leader that was paused wakes up, and answers without asking a quorum.
+    /// A leader that was paused continues, and answers without asking a quorum.
     pub fn grant_deposed(&self, world: &mut World) -> bool {
         let Some(sent_at) = self.heartbeat(world) else { return false };
         if self.rules.grant_after_quorum || world.ledger.term == TERMS[0] {
@@ -127,8 +126,8 @@ impl Launch {
         is_new
     }
 
-    /// Opens a session if the request names the newest one. In the same entry, the run moves or stays by what the worker's journal says of
-    /// it (PROTOCOL D1).
+    /// Opens a session if the request names the newest one. In the same entry, the run moves or stays, as the worker's journal says
+    /// (PROTOCOL D1).
     pub fn open(&self, world: &mut World, message: Message) -> bool {
         let Message::Open { process, previous, run } = message else { return false };
         let is_overtaken = previous < world.ledger.session && self.rules.open_compare_and_set;
@@ -152,12 +151,12 @@ impl Launch {
         true
     }
 
-    /// The run is proved not to have started where it was. After a pause it ends here, whatever the leader had planned.
+    /// The run has surely not started at its last place. After a pause, it ends here, whatever the leader had planned.
     fn take_in(&self, world: &mut World, epoch: u8) {
         world.ledger.fate = if world.ledger.recalled { Fate::Skipped } else { Fate::Free { epoch, attempt: 1 } };
     }
 
-    /// Gives up on a session: in a storm, whenever the leader has heard nothing of it.
+    /// Gives up a session. While there are faults, this can happen whenever the leader has not heard from it.
     pub fn end_session(&self, world: &mut World) -> bool {
         let is_silent = world.is_stormy() || (!world.worker.up && world.now >= world.leader.granted_at + LEASE + MARGIN);
         if !is_silent || !world.ledger.session_open {
@@ -167,7 +166,7 @@ impl Launch {
         true
     }
 
-    /// The session that has the run may not start it any more: its permit ends before the run's start (PROTOCOL D1).
+    /// The session with the run can't start it any more, because its permit ends before the run's start (PROTOCOL D1).
     pub fn prove_permit_over(&self, world: &mut World) -> bool {
         let Fate::Given { to: Place::Worker(session), epoch, attempt: 1 } = world.ledger.fate else { return false };
         let margin = if self.rules.margin { MARGIN } else { 0 };
@@ -181,7 +180,7 @@ impl Launch {
         true
     }
 
-    /// The worker has said that the run has not started, and won't (PROTOCOL D1).
+    /// The worker has reported that the run has not started, and never will (PROTOCOL D1).
     pub fn hear_not_started(&self, world: &mut World, message: Message) -> bool {
         let Message::NotStarted { epoch: said } = message else { return false };
         let Fate::Given { to: Place::Worker(_), epoch, attempt: 1 } = world.ledger.fate else { return false };
@@ -192,7 +191,7 @@ impl Launch {
         true
     }
 
-    /// The attempt went down with its worker, and by now the guardian has killed it (PROTOCOL D2).
+    /// The attempt was lost with its worker, and the guardian has surely killed it by now (PROTOCOL D2).
     pub fn new_attempt(&self, world: &mut World) -> bool {
         let Fate::Given { to: Place::Worker(session), epoch, attempt: 1 } = world.ledger.fate else { return false };
         let margin = if self.rules.margin { MARGIN } else { 0 };
@@ -204,10 +203,10 @@ impl Launch {
         true
     }
 
-    /// Gives a free run out, with an epoch of its own.
+    /// Assigns a free run, with a new epoch.
     pub fn give(&self, world: &mut World, to: Place) -> bool {
         let Fate::Free { epoch, attempt } = world.ledger.fate else { return false };
-        // Second attempts are not followed into the worker: they run elsewhere.
+        // Second attempts run elsewhere, and their worker is not modelled.
         let is_here = matches!(to, Place::Worker(_));
         if is_here && (attempt > 1 || !world.ledger.session_open || epoch >= self.scope.epochs) {
             return false;
@@ -217,7 +216,7 @@ impl Launch {
         true
     }
 
-    /// The worker reports the end of the first attempt. Its report is acknowledged when `Close` is applied.
+    /// The worker reports the end of the first attempt. The report is acknowledged when `Close` is applied.
     pub fn take_report(&self, world: &mut World) -> bool {
         let killed = match world.worker.spool {
             Spool::Ended => false,
@@ -239,7 +238,7 @@ impl Launch {
         true
     }
 
-    /// The second leader is elected. What the first one has under way is void. Its last grant was now at the latest.
+    /// The second leader is elected. The proposals in progress of the first one are lost. It may have sent its last grant just now.
     pub fn elect(&self, world: &mut World) -> bool {
         if !self.scope.election || world.ledger.term != TERMS[0] {
             return false;
@@ -250,7 +249,7 @@ impl Launch {
         true
     }
 
-    /// Somebody pauses the job while its worker has the run. What nobody has ends at once, which `taking_back` looks at.
+    /// The job is paused while its worker has the run. `taking_back` has the case in which no worker has it.
     pub fn pause(&self, world: &mut World) -> bool {
         let is_out = matches!(world.ledger.fate, Fate::Given { to: Place::Worker(_), attempt: 1, .. });
         if !self.scope.pause || world.ledger.recalled || !is_out {
@@ -260,7 +259,7 @@ impl Launch {
         true
     }
 
-    /// What the API says while a run's worker is silent: it may have started or not, and nobody guesses.
+    /// Whether the API shows the run as unreachable: its worker is silent, so it may have started or not.
     pub fn is_unreachable(world: &World) -> bool {
         let is_out = matches!(world.ledger.fate, Fate::Given { to: Place::Worker(_), .. });
         is_out && world.weather == Weather::CalmWithoutWorker && !world.ledger.session_open

@@ -1,19 +1,23 @@
 //! One launch (PROTOCOL B2, B11, C, D, E, F3): leader, ledger and worker, with everything that can happen between them.
 //!
-//! One fire of one job: two leaders (the second may be elected at any moment), a ledger, one worker that is modelled whole (agent,
-//! guardian, journal, spool), and a second worker that never fails, to which the run may move. `leader.rs` and `worker.rs` say what each
-//! may do, `world.rs` what there is, `properties.rs` what is promised.
+//! The model has one fire of a job, two leaders (the second can be elected at any moment), a ledger, and a complete worker with agent,
+//! guardian, journal and spool. A second worker, which never fails, can get the run, too. `leader.rs` and `worker.rs` have their steps,
+//! `world.rs` the state, and `properties.rs` the promises.
 //!
-//! What can go wrong, in any order and at any moment within a scope's bounds: messages come late, twice, out of order or never; a leader is
-//! deposed and doesn't know it; a leader or the agent is paused between any two steps; the agent's process dies and comes back, or stays
-//! away; the worker's machine reboots; its clock is off by `MARGIN`, and its rate changes; the job is paused.
+//! These faults can happen in any order and at any moment, within the limits of a scope:
+//! - Messages arrive late, twice, out of order or never.
+//! - A leader is deposed without knowing it, and a leader or the agent is paused between any two steps.
+//! - The agent's process dies, and returns or not. The worker's machine reboots.
+//! - The worker's clock differs by `MARGIN`, and its speed changes.
+//! - The job is paused.
 //!
-//! What the model leaves out: Raft itself (here only the leader of the highest term can write; `tests/consensus` and the simulation have
-//! the real one), a second worker that fails, a second attempt on the worker itself, `lost_after_s`, a guardian that is stopped (beyond the
-//! promises), rival data directories (C1), and the grant that comes with a new session (here the next heartbeat brings it).
+//! Not in the model: Raft itself (only the leader of the highest term can write here; `tests/consensus` and the simulation have the real
+//! one), a second worker that fails, a second attempt on the worker itself, `lost_after_s`, a paused guardian (there are no promises for
+//! that), several data directories with the same worker name (C1), and the grant in the answer to a new session (the next heartbeat brings
+//! it).
 //!
-//! Without the term check (C2) a stale order is obeyed, but nothing else breaks: sessions, epochs, tombstones and the quorum behind each
-//! grant leave a stale leader nothing to say that would do harm. `nothing_else_depends_on_the_term_check` shows it.
+//! Without the check of terms (C2), a worker accepts outdated orders, but nothing else breaks. Because of sessions, epochs, tombstones and
+//! the quorum for each grant, an outdated leader can't do any harm. `nothing_else_depends_on_the_term_check` shows it.
 
 mod faults;
 mod leader;
@@ -28,7 +32,7 @@ use properties::*;
 use rules::{Rules, Scope};
 use steps::Launch;
 
-/// Deciding, staging and moving, around a change of leader. The instant lies so far ahead that a silent worker's permit ends before it.
+/// Deciding, staging and moving a run while the leader changes. The instant is so far ahead that a silent worker's permit ends before it.
 const LAUNCH: Scope = Scope {
     start: 4,
     end: 6,
@@ -46,7 +50,7 @@ const PAUSE: Scope = Scope { election: true, pause: true, grants: 1, skew: true,
 /// The leader asks the run back, and may give it to the same worker again.
 const ASK_BACK: Scope = Scope { election: true, ask_back: true, grants: 1, epochs: 2, examples: &[RUNS_HERE, GIVEN_AGAIN], ..Scope::QUIET };
 
-/// The worker's process dies and comes back, or its machine reboots. It may register anew without that, too.
+/// The worker's process dies and returns, or its machine reboots. It may also open a new session without that.
 const RESTART: Scope = Scope {
     election: true,
     crashes: 1,
@@ -62,20 +66,20 @@ const RESTART: Scope = Scope {
 const RETRY: Scope =
     Scope { retry: true, end: 7, election: true, grants: 1, skew: true, examples: &[RUNS_HERE, RUNS_AGAIN], ..Scope::QUIET };
 
-/// The same, and its process dies.
+/// Like `RETRY`, and the worker's process dies.
 const RETRY_RESTART: Scope =
     Scope { retry: true, end: 7, crashes: 1, grants: 1, epochs: 2, sessions: 2, examples: &[RUNS_HERE, RUNS_AGAIN], ..Scope::QUIET };
 
-/// Requests to open a session come late, twice or never, and so do the answers; the process that asked may die.
+/// Requests to open a session and their answers arrive late, twice or never. The process that sent the request may die.
 const REOPEN: Scope =
     Scope { crashes: 1, grants: 1, epochs: 2, sessions: 3, examples: &[RUNS_HERE, RUNS_HERE_THIRD, RUNS_ELSEWHERE], ..Scope::QUIET };
 
-// What single rules are missed in, as small as that can be.
+// The smallest scopes that show the failure without a single rule.
 const MOVE: Scope = Scope { election: false, proposals: 1, skew: false, ..LAUNCH };
 const TAKEOVER: Scope = Scope { election: true, ..MOVE };
 const RETURN: Scope = Scope { election: false, ..RESTART };
 
-/// Anything of that, and then no more faults.
+/// Any of these faults, and then their end.
 const HEAL: Scope = Scope {
     start: 1,
     end: 10,

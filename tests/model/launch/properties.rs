@@ -1,4 +1,4 @@
-//! What must always hold, and what must be possible.
+//! The promises, and the examples that must be possible.
 
 use stateright::Property;
 

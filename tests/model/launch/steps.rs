@@ -1,4 +1,4 @@
-//! All steps, who may take them when, and when time may pass.
+//! All steps, their conditions, and the condition for time to pass.
 
 use stateright::{Model, Property};
 
@@ -13,10 +13,10 @@ pub struct Launch {
     pub scope: Scope,
 }
 
-/// One step of one part. `leader.rs`, `worker.rs` and `faults.rs` say when each is possible and what it does.
+/// A step of one part. `leader.rs`, `worker.rs` and `faults.rs` have its condition and its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    // The leader that the quorum follows. It goes by the applied state.
+    // The current leader. It uses the applied state.
     Propose(Place),
     Apply,
     Stage,
@@ -24,22 +24,22 @@ pub enum Step {
     /// Answers a heartbeat.
     Grant,
     EndSession,
-    /// The run's start lies behind the last permit of a session that is over.
+    /// The run's start is after the last permit of a closed session.
     ProvePermitOver,
     NewAttempt,
     Give(Place),
     TakeReport,
-    // A leader that was deposed and doesn't know it.
+    // A leader that was deposed and does not know it.
     GrantDeposed,
 
     // The worker.
-    /// Asks for a session, or asks again.
+    /// Asks for a session. Can be repeated.
     Register,
     Begin,
     Spawn,
-    /// The guardian refuses what the agent has begun.
+    /// The guardian refuses a start that the agent has begun.
     Refuse,
-    /// The journal follows when the process exists already (only without `journal_before_spawn`).
+    /// The journal is written after the process exists (only without `journal_before_spawn`).
     NoteStarted,
     Finish,
 
@@ -47,10 +47,10 @@ pub enum Step {
     StartElsewhere,
     FinishElsewhere,
 
-    // Outside.
+    // Events from outside.
     Arrive(Message),
     Pause,
-    /// Time passes, and by how much on the worker's clock.
+    /// Time passes. The value is the progress of the worker's clock.
     Tick(Tick),
     Elect,
     Crash,
@@ -64,7 +64,7 @@ pub enum Step {
 }
 
 impl Launch {
-    /// Takes a step, or says that it isn't possible.
+    /// Takes a step. Returns false if it is not possible.
     fn take(&self, world: &mut World, step: Step) -> bool {
         match step {
             Step::Propose(place) => self.propose(world, place),
@@ -105,7 +105,7 @@ impl Launch {
         (self.take(&mut after, step) && after != *world).then_some(after)
     }
 
-    /// What the parts of the protocol can do, apart from time, faults and people.
+    /// The possible steps of the protocol, apart from time, faults and users.
     fn own_steps(&self, world: &World) -> Vec<Step> {
         let here = Place::Worker(world.ledger.session);
         let mut steps = vec![
@@ -138,7 +138,7 @@ impl Launch {
         steps
     }
 
-    /// In calm weather, time waits until everything is done that can be.
+    /// After the end of all faults, time passes only when everything possible is done.
     fn may_time_pass(&self, world: &World) -> bool {
         world.is_stormy() || self.own_steps(world).into_iter().all(|step| self.after(world, step).is_none())
     }

@@ -1,14 +1,14 @@
-//! The worker that is modelled whole: agent, guardian, journal and spool. The second one, which never fails, takes a few lines.
+//! The complete worker: agent, guardian, journal and spool. The second worker, which never fails, needs only a few lines.
 
 use super::rules::{LEASE, MARGIN, PERMIT, Tick};
 use super::steps::Launch;
 use super::world::{Elsewhere, Fate, Known, Message, Place, Proposal, Session, Spool, Weather, World};
 
-/// As if a lease never lapsed.
+/// A time for leases that never lapse.
 const NO_END: Tick = 100;
 
 impl Launch {
-    /// An order has arrived, for the first time or again.
+    /// An order has arrived, for the first time or repeatedly.
     pub fn obey(&self, world: &mut World, message: Message) -> bool {
         let (term, to) = match message {
             Message::Stage { term, session, .. } | Message::Revoke { term, session, .. } | Message::Grant { term, session, .. } => {
@@ -55,7 +55,7 @@ impl Launch {
         true
     }
 
-    /// Gives back a run that has not begun, even one whose order has not come yet. From now on it is refused.
+    /// Gives back a run that has not started, even if its order has not arrived yet. From then on it is refused.
     fn give_back(&self, world: &mut World, epoch: u8) -> bool {
         let worker = &mut world.worker;
         let Some(session) = &mut worker.session else { return false };
@@ -74,7 +74,7 @@ impl Launch {
         world.seen.not_started_said = world.seen.not_started_said.max(epoch);
     }
 
-    /// Checks permit and session, on the worker's own clock.
+    /// Checks permit and session by the worker's own clock.
     fn may_start(&self, world: &World) -> bool {
         let clock = world.worker_clock();
         let permit = |session: &Session| session.granted_at.is_some_and(|at| clock < at + PERMIT);
@@ -82,7 +82,7 @@ impl Launch {
         world.worker.up && clock >= self.scope.start && (has_permit || !self.rules.start_permit)
     }
 
-    /// The instant has come: `starting` goes into the journal.
+    /// The instant has come. Writes `starting` to the journal.
     pub fn begin(&self, world: &mut World) -> bool {
         if world.worker.held.is_none() || world.worker.journal.starting || !self.may_start(world) || !self.rules.journal_before_spawn {
             return false;
@@ -91,7 +91,7 @@ impl Launch {
         true
     }
 
-    /// The guardian checks once more and spawns, in one step.
+    /// The guardian checks once more and starts the process, in one step.
     pub fn spawn(&self, world: &mut World) -> bool {
         let has_begun = world.worker.journal.starting || !self.rules.journal_before_spawn;
         let is_checked = !self.rules.check_with_spawn || self.may_start(world);
@@ -110,7 +110,7 @@ impl Launch {
         true
     }
 
-    /// The guardian refuses: by now the permit is over.
+    /// The guardian refuses the start, because the permit has ended.
     pub fn refuse(&self, world: &mut World) -> bool {
         let has_begun = world.worker.up && world.worker.journal.starting && world.worker.held.is_some();
         if !has_begun || self.may_start(world) || !self.rules.check_with_spawn {
@@ -121,7 +121,7 @@ impl Launch {
         true
     }
 
-    /// The journal follows the process, if it doesn't go before it.
+    /// Writes the journal after the start, if the rule is removed.
     pub fn note_started(&self, world: &mut World) -> bool {
         if self.rules.journal_before_spawn || !world.worker.up || !world.worker.alive {
             return false;
@@ -130,7 +130,7 @@ impl Launch {
         true
     }
 
-    /// The command ends by itself.
+    /// The command ends.
     pub fn finish(&self, world: &mut World) -> bool {
         if !(world.worker.up && world.worker.alive) {
             return false;
@@ -141,7 +141,7 @@ impl Launch {
         true
     }
 
-    /// The result is recorded: the worker deletes it.
+    /// The result is recorded, so the worker deletes it.
     fn forget_result(&self, world: &mut World) -> bool {
         let has_result = matches!(world.worker.spool, Spool::Ended | Spool::Killed);
         if !(world.worker.up && has_result) {
@@ -151,8 +151,8 @@ impl Launch {
         true
     }
 
-    /// Asks for a session when the last one is over: with the process, by the worker's own clock, or because the leader says so. The worker
-    /// drops what it holds first. If it hears nothing or is refused, it asks again, and by then knows which session is the newest.
+    /// Asks for a new session when the last one has ended: with the process, by the worker's own clock, or because the leader says so. The
+    /// worker first drops its waiting runs. If there is no answer or a refusal, it retries, and then knows the newest session.
     pub fn register(&self, world: &mut World) -> bool {
         let clock = world.worker_clock();
         let is_over = |session: &Session| session.granted_at.is_some_and(|at| clock >= at + LEASE) || world.is_over(session.id);
@@ -171,7 +171,7 @@ impl Launch {
         };
         let is_bound = match world.weather {
             Weather::Stormy => newest >= self.scope.sessions,
-            _ => worker.has_asked && world.sent.iter().any(is_answered), // It waits for that.
+            _ => worker.has_asked && world.sent.iter().any(is_answered), // It waits for the answer.
         };
         if is_bound {
             return false;
@@ -212,7 +212,7 @@ impl Launch {
         true
     }
 
-    /// The second worker starts what it was given, at its instant.
+    /// The second worker starts the run at its instant.
     pub fn start_elsewhere(&self, world: &mut World) -> bool {
         let applied = match world.ledger.fate {
             Fate::Given { to: Place::Elsewhere, attempt, .. } => Some(attempt),

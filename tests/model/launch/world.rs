@@ -1,9 +1,9 @@
-//! The state: a ledger, the leader that its quorum follows, a network, a worker that is modelled whole, and a second worker that never
-//! fails and that the run may move to. Last, what an observer has seen, which no part of the protocol reads.
+//! The state: a ledger, the current leader, a network, a complete worker, and a second worker that never fails. Also the observations for
+//! the promises, which no part of the protocol reads.
 
 use super::rules::{Scope, Tick};
 
-/// The first leader's term, and the second's.
+/// The terms of the first and the second leader.
 pub const TERMS: [u8; 2] = [1, 2];
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -12,26 +12,26 @@ pub struct World {
     pub weather: Weather,
     pub left: Left,
     pub ledger: Ledger,
-    /// What the current leader has proposed and not seen applied, in order. The next election voids it.
+    /// The current leader's proposals that are not applied, in order. The next election discards them.
     pub proposals: Vec<Proposal>,
     pub leader: Leader,
-    /// Every message that was ever sent, in order. Each may arrive at any later time, again and again, or never.
+    /// All messages that were ever sent, in order. Each may arrive at any later time, repeatedly, or never.
     pub sent: Vec<Message>,
     pub worker: Worker,
     pub elsewhere: Elsewhere,
     pub seen: Seen,
 }
 
-/// Faults happen until they don't.
+/// Whether faults can still happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Weather {
     Stormy,
     Calm,
-    /// The same, but the worker's process was down, and stays so.
+    /// There are no more faults, but the worker's process was down, and stays down.
     CalmWithoutWorker,
 }
 
-/// What may still happen, so that there is an end to it.
+/// How often each event can still happen. Limits the number of states.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Left {
     pub crashes: u8,
@@ -39,23 +39,23 @@ pub struct Left {
     pub changes_of_rate: u8,
 }
 
-/// The replicated state, as of the last entry that was applied. Only the leader that the quorum follows can add entries.
+/// The replicated state after the last applied entry. Only the current leader can add entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Ledger {
-    /// The term of the leader that the quorum follows.
+    /// The term of the current leader.
     pub term: u8,
     pub fate: Fate,
-    /// The job was paused: the run is taken back unless it has started.
+    /// The job was paused, so the run is taken back unless it has started.
     pub recalled: bool,
     /// The worker's latest session, and whether it is open.
     pub session: u8,
     pub session_open: bool,
-    /// What came of the first attempt.
+    /// Whether the outcome of the first attempt is known.
     pub outcome_known: bool,
     pub succeeded: bool,
 }
 
-/// What became of the fire.
+/// The fate of the fire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fate {
     Undecided,
@@ -64,7 +64,7 @@ pub enum Fate {
         epoch: u8,
         attempt: u8,
     },
-    /// This attempt has not started where it was, and won't: another worker may get it.
+    /// This attempt has surely not started at its last place, so another worker can get it.
     Free {
         epoch: u8,
         attempt: u8,
@@ -87,7 +87,7 @@ pub enum Proposal {
     Close { killed: bool },
 }
 
-/// The leader's memory: when the worker's last heartbeat was answered at the latest, by whichever leader.
+/// The leader's memory: the latest possible time of the worker's last grant, from any leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Leader {
     pub granted_at: Tick,
@@ -112,7 +112,7 @@ pub enum Message {
         session: u8,
         sent_at: Tick,
     },
-    /// The run's end is recorded.
+    /// The end of the run is recorded.
     Recorded,
     /// Answers `Open { process, previous, .. }`.
     Opened {
@@ -121,11 +121,12 @@ pub enum Message {
         session: u8,
     },
     // To the leader.
-    /// What was given with this epoch has not started, and won't.
+    /// The run has not started under this epoch, and never will.
     NotStarted {
         epoch: u8,
     },
-    /// Asks for a session after this one, and says what the journal knows of the run. Requests that say the same are one here, sent again.
+    /// Asks for the session after `previous`, with the knowledge of the journal about the run. Equal requests are one message that is sent
+    /// repeatedly.
     Open {
         process: u8,
         previous: u8,
@@ -133,33 +134,33 @@ pub enum Message {
     },
 }
 
-/// What a worker's journal knows of the run when it asks for a session.
+/// The knowledge of a worker's journal about the run when it asks for a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Known {
-    /// It has not started, and won't.
+    /// The run has not started, and never will.
     NotStarted,
-    /// It has started. The worker keeps it, or its result.
+    /// The run has started. The worker has it or its result.
     Started,
-    /// Nobody can say: records may be missing.
+    /// Unknown, because records may be missing.
     Nothing,
 }
 
-/// The agent's memory, the guardian's child, and the data directory.
+/// The agent's memory, the guardian's process, and the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Worker {
-    /// Does the agent's process live, and which one is it?
+    /// Whether the agent's process is running, and its number.
     pub up: bool,
     pub process: u8,
     /// How far its clock is ahead of the leaders'.
     pub clock_ahead: Tick,
-    /// In the agent's memory. Without a session it has to register, or has asked and waits.
+    /// The session in the agent's memory. Without one, it must ask for one, or waits for the answer.
     pub session: Option<Session>,
     pub has_asked: bool,
-    /// The newest session that it knows of. After a crash it may know less, and is told when it asks.
+    /// The newest session that it knows. After a crash it may know only an older one, and gets the newest when it asks.
     pub newest: u8,
-    /// The epoch of the run that it holds until the instant.
+    /// The epoch of the waiting run.
     pub held: Option<u8>,
-    /// The guardian: does the command run, and from when does it count the lease? A new session doesn't change that, only a new grant does.
+    /// The guardian: whether the command is running, and the start of its lease. Only a new grant changes the lease, not a new session.
     pub alive: bool,
     pub leased_from: Tick,
     pub journal: Journal,
@@ -169,35 +170,35 @@ pub struct Worker {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Session {
     pub id: u8,
-    /// Permit and lease count from here, on the worker's clock.
+    /// Permit and lease count from here, by the worker's clock.
     pub granted_at: Option<Tick>,
     pub term_seen: u8,
-    /// The run was given back unstarted up to this epoch.
+    /// The run was given back up to this epoch.
     pub tombstone: u8,
-    /// The run was started in this session.
+    /// Whether the run was started in this session.
     pub started: bool,
 }
 
-/// Written but not synced: it outlives the process, and a reboot may cost it its last records.
+/// Written but not synced. It survives the process, but a reboot may remove its last records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Journal {
     pub accepted: Option<u8>,
     pub starting: bool,
-    /// It comes from an earlier boot of the machine.
+    /// It comes from before a reboot.
     pub has_gap: bool,
 }
 
-/// The first attempt's result, for as long as it is kept.
+/// The result of the first attempt, as long as it is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Spool {
     Empty,
     Ended,
-    /// Killed by the guardian, or after a restart: it may have run or not.
+    /// Killed by the guardian or after a restart. It may have run or not.
     Killed,
     Deleted,
 }
 
-/// The second worker. It holds its permit, keeps its promises and reports what it has run.
+/// The second worker. It always has a permit, keeps all rules, and reports its runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Elsewhere {
     Idle,
@@ -205,12 +206,12 @@ pub enum Elsewhere {
     Done,
 }
 
-/// What the promises are about.
+/// The facts that the promises are about.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Seen {
-    /// Starts of the first attempt, anywhere.
+    /// How often the first attempt has started, on any worker.
     pub starts: u8,
-    /// Up to this epoch the worker said that the run has not started and won't.
+    /// The worker has reported that the run has not started up to this epoch.
     pub not_started_said: u8,
     pub started_after_saying_so: bool,
     pub started_after_permit: bool,
@@ -225,14 +226,14 @@ impl Session {
 }
 
 impl Worker {
-    /// The journal says that the run was started, or may have been.
+    /// The journal says that the run has started or may have started.
     pub fn has_started(&self) -> bool {
         self.alive || self.journal.starting || self.spool != Spool::Empty
     }
 }
 
 impl World {
-    /// When time begins, the worker has a permit and nothing is decided yet.
+    /// At the beginning, the worker has a permit, and nothing is decided.
     pub fn new(scope: &Scope, clock_ahead: Tick) -> World {
         let session = Session { granted_at: Some(clock_ahead), ..Session::new(1) };
         World {
@@ -279,12 +280,12 @@ impl World {
         }
     }
 
-    /// What the worker's own clock shows.
+    /// The time on the worker's clock.
     pub fn worker_clock(&self) -> Tick {
         self.now + self.worker.clock_ahead
     }
 
-    /// Whether the session that the run was given to is over, as the ledger says.
+    /// Whether the ledger has closed the run's session.
     pub fn is_over(&self, session: u8) -> bool {
         session < self.ledger.session || !self.ledger.session_open
     }

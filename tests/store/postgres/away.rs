@@ -1,4 +1,4 @@
-//! A database that is not there, goes away, or hangs.
+//! Tests of a database that is missing, goes down, or hangs.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use super::{OnPostgres, until};
 use crate::postgres_server::Postgres;
 use crate::suite::{Harness, LEDGER, NO_STEP, NOON, all_jobs, change, job, open_fresh, record, run, run_id, spec};
 
-/// Beyond this no call may take, whatever the server does.
+/// No call may take longer, whatever the server does.
 const CALL_S_MAX: u64 = 9;
 
 async fn assert_unavailable_in_time(store: &PostgresStore) {
@@ -96,7 +96,7 @@ async fn a_server_without_room_for_connections_is_unavailable() {
     until("it goes on", || async { store.check().await.is_ok() }).await;
 }
 
-/// As after the loss of a disk: the cluster runs on, and its record begins anew.
+/// As after the loss of a disk: the cluster continues, and its record begins again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_empty_database_in_the_place_of_the_old_one_is_filled_again() {
     let (harness, store) = open_fresh::<OnPostgres>().await;

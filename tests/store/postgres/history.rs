@@ -1,4 +1,4 @@
-//! History in days, and texts that PostgreSQL can't hold.
+//! Tests of daily partitions, and of texts that PostgreSQL can't store.
 
 use chrono_flow::model::{JobId, JobRecord, JobSpec, Run, RunId, RunState, Stream, UnixMs, WorkerId};
 use chrono_flow::store::{JobFilter, OutputRecord, RecordBatch, Retention, RunFilter, RunRecord, Store};
@@ -14,7 +14,7 @@ async fn partitions(harness: &OnPostgres) -> Vec<String> {
     harness.raw().await.query(text, &[]).await.unwrap().iter().map(|row| row.get(0)).collect()
 }
 
-/// A run whose id tells its instant, as those of schedules do.
+/// A run whose id contains its instant, like that of a scheduled run.
 fn dated(number: u64, at: UnixMs) -> Run {
     Run { id: RunId::at(at, u128::from(number)), ..run(number, JobId(1), at, RunState::Succeeded) }
 }
@@ -35,19 +35,19 @@ async fn each_day_has_its_partition_and_goes_whole() {
     newest_first.sort_by_key(|run| std::cmp::Reverse((run.scheduled_at, run.id)));
     assert_eq!(listed, newest_first);
 
-    // The first day whole, and of the second what lies before its noon: nothing yet.
+    // Removes the whole first day. On the second day, removes everything before noon, which is nothing yet.
     let retention = Retention { older_than: Some(NOON + DAY_MS), runs_max: None, batch_max: 100 };
     assert_eq!(store.prune_runs(retention).await, Ok(3));
     assert_eq!(partitions(&harness).await, ["run_output_2026_09_22", "run_output_2026_09_23", "runs_2026_09_22", "runs_2026_09_23"]);
     assert_eq!(store.output(runs[0].id, 0, 10).await.unwrap().parts, []);
     assert_eq!(store.output(runs[3].id, 0, 10).await.unwrap().parts.len(), 1);
-    // Whole days count as what they hold: a call that reaches its batch says that more may follow.
+    // A whole day counts with all its rows. If a call reaches its limit, there may be more to remove.
     let retention = Retention { older_than: None, runs_max: Some(1), batch_max: 2 };
     assert_eq!(store.prune_runs(retention).await, Ok(3));
     assert_eq!(store.prune_runs(retention).await, Ok(2));
     assert_eq!(store.prune_runs(retention).await, Ok(0));
     assert_eq!(partitions(&harness).await, ["run_output_2026_09_23", "runs_2026_09_23"]);
-    // A row that comes late finds its day again.
+    // A late row creates its day again.
     record(&*store, 1, &runs[..1]).await;
     assert_eq!(store.run(runs[0].id).await.unwrap().as_ref(), Some(&runs[0]));
 }
@@ -121,7 +121,7 @@ async fn rows_that_the_database_refuses_are_set_aside_with_their_content() {
     assert_eq!(store.prune_runs(retention).await, Ok(1), "what was set aside is not counted");
 }
 
-/// How PostgreSQL goes about the lists of runs: out of the indexes, one day after the other.
+/// PostgreSQL must read lists of runs from the indexes, one day after the other.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_list_of_runs_is_scanned_for_or_sorted() {
     let (harness, store) = open_fresh::<OnPostgres>().await;

@@ -1,4 +1,4 @@
-//! Rows of jobs that can't be read.
+//! Tests of unreadable rows of jobs.
 
 use chrono_flow::model::{JobId, JobRecord};
 use chrono_flow::store::{JobFilter, Store};
@@ -6,7 +6,7 @@ use chrono_flow::store::{JobFilter, Store};
 use super::OnPostgres;
 use crate::suite::{Harness, all_jobs, change, job, open_fresh, spec};
 
-/// Whatever somebody has done to the table, and also if the server itself fails at a row, as it does where its files are damaged.
+/// For any change of the table, and even if the server itself fails at a row because of damaged files.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_spoilt_row_is_left_out_of_an_import() {
     let (harness, store) = open_fresh::<OnPostgres>().await;

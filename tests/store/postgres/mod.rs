@@ -1,5 +1,5 @@
-//! The suite on PostgreSQL, and what only a server can promise: that it may be away (`away`), whom it is shared with (`shared`), and how
-//! it is reached (`reach`, `pooler`).
+//! Runs the suite with PostgreSQL. Additional tests: an unavailable server (`away`), several controllers (`shared`), and connections
+//! (`reach`, `pooler`).
 
 mod away;
 mod history;
@@ -18,7 +18,7 @@ use crate::suite::Harness;
 
 pub struct OnPostgres {
     url: String,
-    /// Goes with the harness, if it was made for it.
+    /// Dropped with the harness, if it was created for it.
     server: Option<Postgres>,
 }
 
@@ -60,13 +60,13 @@ impl OnPostgres {
         self.server.as_mut().unwrap()
     }
 
-    /// A connection to the database behind the store, to be tampered with.
+    /// A direct connection to the database, to change its data.
     async fn raw(&self) -> tokio_postgres::Client {
         self.server.as_ref().unwrap().client(&self.url).await
     }
 }
 
-/// Tries until it is so; panics if that takes too long.
+/// Waits until a condition is true. Panics if that takes too long.
 async fn until<F: Future<Output = bool>>(what: &str, mut is_so: impl FnMut() -> F) {
     for _ in 0..1_000 {
         if is_so().await {

@@ -1,5 +1,5 @@
-//! PgBouncer between the stores and the server, in transaction mode: each transaction may get another connection to the server, and others
-//! use the same ones.
+//! Tests with PgBouncer between program and server, in transaction mode: each transaction may use another connection, and others use the
+//! same ones.
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};
@@ -17,12 +17,12 @@ use tempfile::TempDir;
 use crate::postgres_server::{PASSWORD, Postgres, USER, as_unprivileged};
 use crate::suite::{LEDGER, NOON, all_jobs, change, job, record, run, spec};
 
-/// Connections to the server, fewer than the stores have to the pooler.
+/// Fewer connections to the server than to the pooler.
 const SERVER_CONNECTIONS: usize = 3;
 const START_S_MAX: u64 = 20;
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
-/// A server behind a pooler. Dropping it ends both.
+/// A server behind a pooler. Dropping it stops both.
 struct Pooled {
     url: String,
     server: Postgres,
@@ -37,7 +37,7 @@ impl Drop for Pooled {
     }
 }
 
-/// Where the program is; none: said so, and nothing to test.
+/// The path of PgBouncer. If it is missing, prints that the test is skipped.
 fn program() -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
@@ -85,12 +85,12 @@ impl Pooled {
     }
 }
 
-/// Two controllers that do everything that they do, at once.
+/// Two controllers do everything at the same time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everything_works_behind_a_pooler_that_shares_connections() {
     let Some(program) = program() else { return };
     let pooled = Pooled::start(program);
-    let stores = [pooled.open(), pooled.open()]; // nobody has made the schema yet
+    let stores = [pooled.open(), pooled.open()]; // There is no schema yet.
     let claims = stores.iter().map(|store| store.claim(LEDGER));
     futures::future::join_all(claims).await.into_iter().for_each(|claim| assert!(claim.is_ok(), "{claim:?}"));
     let tasks = (0..12u64).map(|task| {
@@ -116,7 +116,7 @@ async fn everything_works_behind_a_pooler_that_shares_connections() {
     let retention = Retention { older_than: Some(NOON + 3 * DAY_MS), runs_max: None, batch_max: 10_000 };
     assert_eq!(stores[0].prune_runs(retention).await, Ok(1_800));
 
-    // Nothing is left behind for others who share the pooler.
+    // Transactions leave nothing on the connections of the pooler.
     for _ in 0..2 * SERVER_CONNECTIONS {
         let other = pooled.server.client(&pooled.url).await;
         let rows = other.simple_query("BEGIN; SHOW statement_timeout; SELECT count(*) FROM pg_prepared_statements; COMMIT").await.unwrap();

@@ -1,4 +1,4 @@
-//! How a database is reached: passwords, TLS, several hosts.
+//! Tests of connections: passwords, TLS, and several hosts.
 
 use std::fs;
 
@@ -44,7 +44,7 @@ async fn a_password_comes_from_the_url_a_file_or_the_environment() {
     assert!(error.contains("password authentication failed") && !error.contains("sesame-open"), "{error}");
 }
 
-/// A server that speaks TLS, and the folder with the authority that signed its certificate (`ca.pem`) and another (`other.pem`).
+/// A server with TLS, and a folder with its authority (`ca.pem`) and another one (`other.pem`).
 fn with_tls(names: &[&str]) -> (Postgres, TempDir) {
     let folder = tempfile::tempdir().unwrap();
     let authority = || {
@@ -82,10 +82,10 @@ async fn with_an_authority_the_connection_is_encrypted_and_verified() {
     let why_missing = why(check(&trusting("missing.pem")).await);
     assert!(why_missing.contains("missing.pem") && why_missing.contains("--database-ca-file"), "{why_missing}");
     fs::write(folder.path().join("empty.pem"), "nothing").unwrap();
-    assert!(why(check(&trusting("empty.pem")).await).contains("no certificate"));
+    assert!(why(check(&trusting("empty.pem")).await).contains("no valid certificate"));
     let off = PostgresConfig { url: format!("{}?sslmode=disable", server.url()), ..trusting("ca.pem") };
     assert!(why(check(&off).await).contains("sslmode=disable"));
-    // Without an authority of its own: the system's, which don't know this server.
+    // Without `ca_file`, the authorities of the system are used, which don't include that of this server.
     let required = why(check(&PostgresConfig::new(&format!("{}?sslmode=require", server.url()))).await);
     assert!(required.contains("certificate") || required.contains("--database-ca-file"), "{required}");
 }
@@ -109,7 +109,7 @@ async fn a_server_without_tls_is_not_spoken_to_in_plain_text_where_tls_is_wanted
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_several_hosts_the_one_that_can_be_written_is_taken() {
+async fn the_host_that_accepts_writes_is_used() {
     let reads = Postgres::start_with(&["default_transaction_read_only=on"]);
     let writes = Postgres::start();
     let url = |first: &Postgres, second: &Postgres| {

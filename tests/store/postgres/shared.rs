@@ -1,4 +1,4 @@
-//! Several stores on one database, as several controllers have them.
+//! Tests of several controllers with the same database.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::{OnPostgres, until};
 use crate::suite::{Harness, LEDGER, NOON, all_jobs, job, record, run, run_id, spec};
 
-/// More than one day, so that partitions are made by several at once.
+/// More than one day, so that several controllers create partitions at the same time.
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 async fn three() -> (OnPostgres, Vec<Arc<PostgresStore>>) {
@@ -22,7 +22,7 @@ async fn three() -> (OnPostgres, Vec<Arc<PostgresStore>>) {
     (harness, stores)
 }
 
-/// While one writes to a lane, nobody else does; and a claim waits for it, so that nothing of a lower ledger comes after.
+/// Only one controller can write to a lane at a time. A claim waits for it, so that a lower ledger can't write later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_claim_waits_for_writes_and_lanes_do_not_wait_for_each_other() {
     let (harness, stores) = three().await;
@@ -54,10 +54,10 @@ async fn a_claim_waits_for_writes_and_lanes_do_not_wait_for_each_other() {
     held.rollback().await.unwrap();
 }
 
-/// Several controllers that each take themselves for the leader: the highest ledger stays, and nothing of the others comes after its claim.
+/// Several controllers think that they are the leader. The highest ledger wins, and the others can't write after its claim.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_several_ledgers_the_highest_has_the_last_word() {
-    let (_harness, stores) = three().await; // nobody has made the schema yet: they do it at once
+async fn the_ledger_with_the_highest_number_wins() {
+    let (_harness, stores) = three().await; // There is no schema yet. All create it at the same time.
     let writers = stores.iter().zip(1..).map(|(store, number)| {
         let store = store.clone();
         tokio::spawn(async move {
@@ -88,7 +88,7 @@ async fn of_several_ledgers_the_highest_has_the_last_word() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_several_founders_all_learn_the_same_cluster() {
+async fn several_founders_get_the_same_cluster_id() {
     let (_harness, stores) = three().await;
     let founders = stores.iter().zip(1..).map(|(store, number)| {
         let store = store.clone();
@@ -114,8 +114,8 @@ async fn several_migrate_at_once() {
     for migration in migrations.collect::<Vec<_>>() {
         said.push(migration.await.unwrap());
     }
-    let made = said.iter().filter(|text| text.contains("was made")).count();
-    assert!(said.iter().all(|text| text.contains("was made") || text.contains("up to date")), "{said:?}");
+    let made = said.iter().filter(|text| text.contains("created the schema")).count();
+    assert!(said.iter().all(|text| text.contains("created the schema") || text.contains("up to date")), "{said:?}");
     assert!(made >= 1, "{said:?}");
     assert!(migrate(&harness.config()).await.unwrap().contains("up to date"));
 }
@@ -146,7 +146,7 @@ async fn days_are_made_and_dropped_by_several_at_once() {
         let store = store.clone();
         tokio::spawn(async move {
             for round in 0..8i64 {
-                // The same runs through each store, on four days each round.
+                // All write the same runs, on four days in each round.
                 let runs: Vec<_> = (0..40u64)
                     .map(|number| {
                         let number = number + 40 * round as u64;
@@ -170,7 +170,7 @@ async fn days_are_made_and_dropped_by_several_at_once() {
     let left = store.runs(&Default::default(), None, 1_000).await.unwrap();
     assert_eq!(left.len(), 320 - 200);
     assert!(store.run(run_id(199)).await.unwrap().is_none() && store.run(run_id(200)).await.unwrap().is_some());
-    // The count was kept through all of it.
+    // The counts are still right.
     let keep = |runs_max| Retention { older_than: None, runs_max: Some(runs_max), batch_max: 1_000 };
     assert_eq!(store.prune_runs(keep(120)).await, Ok(0));
     assert_eq!(store.prune_runs(keep(105)).await, Ok(15));

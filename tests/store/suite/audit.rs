@@ -1,6 +1,6 @@
-//! Promises about the audit: it stays as it was written, and what was touched shows.
+//! Promises about the audit: records don't change, and manipulations are noticed.
 
-use chrono_flow::model::{AuditRecord, UnixMs};
+use chrono_flow::model::{AuditRecord, RunId, UnixMs};
 use chrono_flow::store::Store;
 
 use super::{Harness, open_fresh};
@@ -8,7 +8,14 @@ use super::{Harness, open_fresh};
 pub async fn the_audit_reads_back_newest_first_and_shows_what_was_touched<H: Harness>() {
     let (harness, store) = open_fresh::<H>().await;
     let mut written: Vec<AuditRecord> = Vec::new();
-    for (ledger, number) in [(1, 1), (1, 2), (1, 3), (2, 1)] {
+    let (run, other) = (RunId::at(UnixMs(7), 1), RunId::at(UnixMs(7), 2));
+    let done = [
+        ("run_job", format!("job 1 a b, run {run}")),
+        ("cancel_run", run.to_string()),
+        ("cancel_run", other.to_string()),
+        ("", run.to_string()),
+    ];
+    for ((ledger, number), (action, object)) in [(1, 1), (1, 2), (1, 3), (2, 1)].into_iter().zip(done) {
         let previous = written.last().filter(|_| number > 1).map_or(String::new(), |last| last.hash.to_string());
         let record = AuditRecord {
             ledger,
@@ -16,12 +23,15 @@ pub async fn the_audit_reads_back_newest_first_and_shows_what_was_touched<H: Har
             at: UnixMs(7),
             actor: "alice\0\u{1A}".into(),
             changed: vec!["env.A".into()],
+            action: action.into(),
+            object: object.into(),
             ..AuditRecord::default()
         };
         written.push(record.behind(&previous));
     }
     store.record_audit(written[..2].to_vec()).await.unwrap();
     store.record_audit(written.clone()).await.unwrap();
+    assert_eq!(store.audit_of_run(run).await.unwrap(), written[..2]);
     written.reverse();
     assert_eq!(store.audit(None, 9).await.unwrap(), written);
     assert_eq!(store.audit(Some((1, 3)), 1).await.unwrap(), written[2..3]);

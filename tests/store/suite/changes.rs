@@ -1,4 +1,4 @@
-//! Promises about how changes of jobs are recorded (PROTOCOL F1, F4, F6).
+//! Promises about recording changes of jobs (PROTOCOL F1, F4, F6).
 
 use chrono_flow::model::{JobId, JobRecord, SpecText};
 use chrono_flow::store::{ChangeRecord, Recorded, Step, Store};
@@ -9,7 +9,7 @@ fn at(ledger_index: u64, job: JobRecord) -> ChangeRecord {
     ChangeRecord { ledger_index, job }
 }
 
-/// In short: each job's revision, and what its name says.
+/// The revision and the name of each job, in short form.
 async fn short(store: &impl Store) -> Vec<String> {
     let name = |job: &JobRecord| job.spec.as_ref().unwrap().read().unwrap().name;
     all_jobs(store).await.iter().map(|job| format!("{}r{} {}", job.id, job.revision, name(job))).collect()
@@ -30,7 +30,7 @@ pub async fn a_change_written_again_changes_nothing<H: Harness>() {
 
 pub async fn of_several_changes_of_a_job_the_last_is_current<H: Harness>() {
     let (_harness, store) = open_fresh::<H>().await;
-    // All in one entry, and the entry in two transactions, of which the first comes again.
+    // All changes are in one entry, which needs two transactions. The first one is repeated.
     let front = [job(1, 1, &spec("a")), job(2, 1, &spec("b")), job(1, 2, &spec("a2"))];
     let back = [job(1, 3, &spec("a3")), deletion(2, 2), job(3, 1, &spec("c")), deletion(3, 2)];
     for jobs in [&front[..], &back, &front] {
@@ -63,7 +63,7 @@ pub async fn jobs_are_written_anew_as_the_ledger_has_them<H: Harness>() {
     let old: Vec<JobRecord> = (1..=9).map(|id| job(id, 1, &spec("old"))).collect();
     change(&*store, 3, &old).await;
     harness.tamper("UPDATE jobs SET name = 'scribbled', author = 'nobody' WHERE id = 8").await;
-    // The ledger has edited 2, deleted 1, 4, 5 and 9, and made 12.
+    // The ledger has edited 2, deleted 1, 4, 5 and 9, and created 12.
     let chunks = [
         (0, vec![job(2, 5, &spec("new")), job(3, 1, &spec("old"))], false),
         (3, vec![job(6, 1, &spec("old")), job(7, 1, &spec("old"))], false),
@@ -86,16 +86,16 @@ pub async fn jobs_are_written_anew_as_the_ledger_has_them<H: Harness>() {
     assert_eq!(store.claim(LEDGER).await.unwrap().newest_job, 12);
 }
 
-/// From a leader that does not know yet that it is none.
+/// From a leader that does not know yet that it was deposed.
 pub async fn a_rewrite_that_comes_late_changes_nothing<H: Harness>() {
     let (_harness, store) = open_fresh::<H>().await;
     change(&*store, 10, &[job(1, 1, &spec("a")), job(2, 1, &spec("b")), job(3, 1, &spec("c"))]).await;
     let late = [job(1, 1, &spec("a")), job(2, 1, &spec("b")), job(3, 1, &spec("c"))];
-    // The next leader is half done: 1 was edited since, 2 was deleted, and 4 was made.
+    // The next leader has done half of it: 1 was edited since, 2 was deleted, and 4 was created.
     change(&*store, 30, &[job(1, 2, &spec("a2")), deletion(2, 2), job(4, 1, &spec("d"))]).await;
     store.rewrite_jobs(LEDGER, 20, JobId(0), late.to_vec(), true).await.unwrap();
     assert_eq!(short(&*store).await, ["1r2 a2", "3r1 c", "4r1 d"]);
-    // It is done, and 3 is gone without a trace.
+    // Now it is complete, and 3 is gone.
     store.rewrite_jobs(LEDGER, 40, JobId(0), vec![job(4, 1, &spec("d"))], true).await.unwrap();
     for is_last in [false, true] {
         store.rewrite_jobs(LEDGER, 20, JobId(0), late.to_vec(), is_last).await.unwrap();

@@ -1,4 +1,4 @@
-//! Promises about counted runs and usual durations.
+//! Promises about counts of runs and usual durations.
 
 use chrono_flow::model::fates::step_of;
 use chrono_flow::model::{Fates, JobId, Run, RunState, Scope, Trigger, Unexplained, UnixMs};
@@ -12,7 +12,7 @@ const fn step_of_noon() -> i32 {
     (NOON.0 / 300_000) as i32
 }
 
-/// Records runs that each stand for `count` scheduled ones of this step.
+/// Records runs that each represent `count` scheduled ones in this step.
 async fn record(store: &impl Store, ledger_index: u64, runs: &[(Run, u64)]) {
     let record = |(run, count): &(Run, u64)| RunRecord { fires: vec![(STEP, *count)], ..RunRecord::new(ledger_index, run.clone()) };
     let batch = RecordBatch { runs: runs.iter().map(record).collect(), output: Vec::new() };
@@ -69,7 +69,7 @@ pub async fn due_runs_are_counted_by_one_only<H: Harness>() {
 
 pub async fn versions_that_counted_at_a_time_are_found<H: Harness>() {
     let (_harness, store) = open_fresh::<H>().await;
-    // Revision n counts from 0.1 s after second n - 1 on.
+    // Revision n applies from 0.1 s after second n - 1.
     for id in [1, 2] {
         change(&*store, id as u64, &[job(id, 1, &spec("a")), job(id, 2, &spec("b")), deletion(id, 3)]).await;
     }

@@ -1,4 +1,4 @@
-//! Promises about what is on disk, and about many callers at once.
+//! Promises about durability, and about many callers at the same time.
 
 use std::any::type_name;
 use std::io::{BufRead, BufReader, Write};
@@ -10,15 +10,14 @@ use uuid::Uuid;
 
 use super::{Harness, LEDGER, NO_STEP, NOON, all_jobs, change, job, open_fresh, record, reopen, run, run_id, spec};
 
-/// Tells a child process which harness is meant and where the store is.
+/// Tells a child process the harness and the location of the store.
 const LOCATION_VARIABLE: &str = "CHRONO_FLOW_TEST_STORE";
-/// Writes that a child does at most, should nobody kill it.
+/// Maximum number of writes by a child, in case it is not killed.
 const CHILD_WRITES_MAX: u64 = 5_000;
-/// Acknowledgements after which the child is killed.
+/// After this many acknowledgements, the child is killed.
 const ACKNOWLEDGED_MIN: usize = 200;
 
-/// The child: one task that moves the lane of changes on, one that does so with runs, and six that write beside them; each prints a line
-/// for what was acknowledged.
+/// The child: one task writes changes, one writes runs, and six others write in parallel. Each prints a line for every acknowledgement.
 pub fn child<H: Harness>() {
     let Ok(wanted) = std::env::var(LOCATION_VARIABLE) else { return };
     let Some(location) = wanted.strip_prefix(type_name::<H>()) else { return };
@@ -57,7 +56,7 @@ async fn write_and_tell(store: std::sync::Arc<impl Store>, task: u64) {
             }
         };
         let line = format!("\nacknowledged {number} {what} {}\n", step.to);
-        std::io::stdout().write_all(line.as_bytes()).unwrap(); // one write a line, so that a kill cuts none in half
+        std::io::stdout().write_all(line.as_bytes()).unwrap(); // One write for each line, so that a kill can't split it.
     }
 }
 
@@ -74,13 +73,15 @@ pub async fn what_was_acknowledged_survives_kill_9<H: Harness>() {
     for line in BufReader::new(child.stdout.take().unwrap()).lines() {
         acknowledged.extend(line.unwrap().strip_prefix("acknowledged ").map(str::to_owned));
         if acknowledged.len() == ACKNOWLEDGED_MIN {
-            child.kill().unwrap(); // SIGKILL; what it printed before is still read
+            child.kill().unwrap(); // SIGKILL. Earlier output can still be read.
         }
     }
     child.wait().unwrap();
     assert!((ACKNOWLEDGED_MIN..CHILD_WRITES_MAX as usize).contains(&acknowledged.len()), "{} lines", acknowledged.len());
 
     let store = harness.open().await;
+    // PostgreSQL may still finish a commit of the killed child. So the position is read before the rows.
+    let stands_at = store.jobs(&JobFilter::default(), None, 1).await.unwrap().up_to;
     let jobs: Vec<i64> = all_jobs(&*store).await.iter().map(|job| job.id.0).collect();
     let (mut changes_up_to, mut runs_up_to) = (0, 0);
     for line in &acknowledged {
@@ -95,8 +96,7 @@ pub async fn what_was_acknowledged_survives_kill_9<H: Harness>() {
             if what.contains("run") { store.run(run_id(number)).await.unwrap().is_some() } else { jobs.contains(&(number as i64 + 1)) };
         assert!(is_there, "lost: {line}");
     }
-    // A lane stands where it was acknowledged, or one step further on; and what it covers is there.
-    let stands_at = store.jobs(&JobFilter::default(), None, 1).await.unwrap().up_to;
+    // A lane is at its last acknowledged position or one step further, and has all rows up to there.
     assert!(stands_at == changes_up_to || stands_at == changes_up_to + 8, "{stands_at}, acknowledged {changes_up_to}");
     assert!((0..stands_at).step_by(8).all(|number| jobs.contains(&(number as i64 + 1))));
     let next = Step { ledger: LEDGER, from: runs_up_to, to: runs_up_to };
@@ -125,7 +125,7 @@ pub async fn a_check_changes_nothing<H: Harness>() {
     assert_eq!(store.jobs(&JobFilter::default(), None, 10).await.unwrap(), before);
 }
 
-/// What a reader sees is always whole: a batch is there with all its rows or with none.
+/// A reader sees either all rows of a batch or none.
 pub async fn readers_and_writers_run_side_by_side<H: Harness>() {
     const BATCH_ROWS: u64 = 25;
     const BATCHES: u64 = 10;

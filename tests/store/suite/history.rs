@@ -23,6 +23,8 @@ pub async fn a_run_reads_back_as_it_was_recorded<H: Harness>() {
         output_missing: Some("worker-1 is away\n".into()),
         skipped_from: Some(NOON + -5),
         skipped_count: Some(u64::from(u32::MAX) * 3),
+        decided_at: Some(UnixMs(11)),
+        staged_at: Some(UnixMs(12)),
         ..run(1, JobId(i64::MAX), UnixMs(-1), RunState::Lost)
     };
     let bare = Run { worker_id: None, started_at: None, finished_at: None, exit_code: None, ..run(2, JobId(1), NOON, RunState::Queued) };
@@ -84,7 +86,7 @@ pub async fn recording_again_changes_nothing<H: Harness>() {
 
 pub async fn pages_of_history_neither_overlap_nor_leave_gaps<H: Harness>() {
     let (_harness, store) = open_fresh::<H>().await;
-    // Three instants only, so that most rows share theirs with others.
+    // Only three instants, so that most rows share theirs with others.
     let states = [RunState::Succeeded, RunState::Skipped, RunState::Failed];
     let mut runs: Vec<Run> =
         (0..60).map(|number| run(number, JobId(1 + number as i64 % 2), NOON + number as i64 % 3, states[number as usize % 3])).collect();
@@ -160,7 +162,7 @@ pub async fn last_runs_are_the_newest_launched<H: Harness>() {
     assert_eq!(store.last_runs(&[]).await, Ok(Vec::new()));
 }
 
-/// Stores count in signed 64 bits at most: a greater number can't be written by any.
+/// Databases use signed 64-bit numbers, so none can store a larger one.
 pub async fn a_bad_row_is_set_aside_and_stops_nothing_else<H: Harness>() {
     let (harness, store) = open_fresh::<H>().await;
     let mut runs: Vec<Run> = (0..50).map(|number| run(number, JobId(1), NOON, RunState::Succeeded)).collect();

@@ -1,11 +1,11 @@
-//! Promises about jobs, as lists, imports and histories of edits show them.
+//! Promises about lists of jobs, imports and revisions.
 
 use chrono_flow::model::{CatchUp, JobId, JobRecord, JobSpec, OnWorkerLost, Overlap, Retry, SpecText, UnixMs};
 use chrono_flow::store::{JobFilter, Store};
 
 use super::{Harness, LEDGER, all_jobs, change, deletion, job, open_fresh, reopen, spec};
 
-/// A specification with no default in it, and texts that are hard on escaping.
+/// A specification without default values, and with texts that are difficult to escape.
 fn hard_spec() -> JobSpec {
     let odd = "\0 '; DROP TABLE jobs; -- \"\\%_\u{1F552}\u{FEFF}\r\n\u{2028}é";
     JobSpec {
@@ -33,7 +33,7 @@ fn hard_spec() -> JobSpec {
     }
 }
 
-/// Also what a newer version has written.
+/// Also for data of a newer version.
 pub async fn a_job_reads_back_byte_for_byte<H: Harness>() {
     let (harness, store) = open_fresh::<H>().await;
     let hard = JobRecord { author: "\0 '; -- \u{1F552}\u{1A}".into(), ..job(1, 7, &hard_spec()) };
@@ -90,7 +90,7 @@ pub async fn revisions_come_newest_first<H: Harness>() {
     assert_eq!(store.revisions(JobId(5), Some(u64::MAX), 1).await.unwrap(), revisions[6..]);
 }
 
-/// One of a newer version, and one that somebody has spoilt.
+/// One of a newer version, and one that was manipulated.
 pub async fn an_unreadable_row_stops_nothing<H: Harness>() {
     let (harness, store) = open_fresh::<H>().await;
     let jobs: Vec<JobRecord> = (1..=6).map(|id| job(id, 1, &spec("job"))).collect();

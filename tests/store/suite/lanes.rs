@@ -1,4 +1,4 @@
-//! Promises about who may write, and how far the store has come (PROTOCOL F1, F2, F6).
+//! Promises about claims and positions (PROTOCOL F1, F2, F6).
 
 use chrono_flow::model::{JobId, RunState};
 use chrono_flow::store::{ChangeRecord, JobFilter, RecordBatch, Recorded, RunRecord, Standing, Step, Store, StoreError};
@@ -83,7 +83,7 @@ pub async fn lost_commits_are_noticed<H: Harness>() {
     assert_eq!(store.record_runs(step(50, 51), runs(52..53)).await, Ok(Recorded::default()), "it is said once");
 }
 
-/// Also where this ledger had recorded nothing yet, and whichever lane comes first.
+/// Even if this ledger has not recorded anything yet, and for both lanes.
 pub async fn a_store_from_before_the_claim_has_lost_everything<H: Harness>() {
     for is_runs_first in [false, true] {
         let (harness, store) = open_fresh::<H>().await;

@@ -1,5 +1,5 @@
-//! The conformance suite: one function for each promise of `chrono_flow::store`, over a `Harness` that says how to come by a store.
-//! `promises!` makes them the tests of one store.
+//! The conformance suite: one function for each promise of `chrono_flow::store`. A `Harness` creates the database. `promises!` turns the
+//! promises into tests.
 
 pub mod audit;
 pub mod changes;
@@ -20,23 +20,23 @@ use chrono_flow::model::{
 use chrono_flow::store::{ChangeRecord, JobFilter, OutputRecord, RecordBatch, Recorded, RunRecord, Step, Store};
 use uuid::Uuid;
 
-/// One store that nobody else uses, and how to open it.
+/// A separate database for a test.
 pub trait Harness: Sized + Send + Sync + 'static {
     type Store: Store;
     /// An empty store.
     fn fresh() -> Self;
-    /// The one that another process knows by its `location`.
+    /// The database at this location, which another process has created.
     fn at(location: &str) -> Self;
     fn location(&self) -> String;
-    /// Opens the store as it was left.
+    /// Opens the database with its existing data.
     fn open(&self) -> impl Future<Output = Arc<Self::Store>> + Send;
-    /// Ends an open store in order.
+    /// Closes an open database properly.
     fn close(&self, store: Arc<Self::Store>) -> impl Future<Output = ()> + Send;
-    /// Writes to the database behind the store's back.
+    /// Changes the database directly.
     fn tamper(&self, sql: &str) -> impl Future<Output = ()> + Send;
 }
 
-/// Makes the suite's promises the tests of one store. A promise that is not listed is dead code, which the lints refuse.
+/// Turns the promises into tests of one database. If a promise is missing here, the compiler reports dead code.
 macro_rules! promises {
     ($harness:ty) => {
         $crate::suite::promises! { $harness:
@@ -96,12 +96,12 @@ pub(crate) use promises;
 
 pub const NOON: UnixMs = UnixMs::from_secs(1_790_000_000);
 
-/// The ledger that writes, unless a test says otherwise.
+/// The ledger that writes, unless a test uses another one.
 pub const LEDGER: u64 = 1_790_000_000_000;
-/// A step that leaves its lane where it is.
+/// A step that does not move its lane.
 pub const NO_STEP: Step = Step { ledger: LEDGER, from: 0, to: 0 };
 
-/// An empty store that `LEDGER` has claimed.
+/// An empty database that `LEDGER` has claimed.
 pub async fn open_fresh<H: Harness>() -> (H, Arc<H::Store>) {
     let harness = H::fresh();
     let store = harness.open().await;
@@ -118,7 +118,7 @@ pub fn spec(name: &str) -> JobSpec {
     JobSpec::new(name, "* * * * *", "true")
 }
 
-/// Revision `revision` of the job `id`, a second after the one before.
+/// Revision `revision` of the job `id`, a second after the previous one.
 pub fn job(id: i64, revision: Revision, spec: &JobSpec) -> JobRecord {
     let updated_at = NOON + 1_000 * (revision as i64 - 1);
     JobRecord {
@@ -137,7 +137,7 @@ pub fn deletion(id: i64, revision: Revision) -> JobRecord {
     JobRecord { spec: None, ..job(id, revision, &spec("")) }
 }
 
-/// Records changes at one ledger index; none may be set aside.
+/// Records changes at one index. None may be set aside.
 pub async fn change(store: &impl Store, ledger_index: u64, jobs: &[JobRecord]) {
     let changes = jobs.iter().map(|job| ChangeRecord { ledger_index, job: job.clone() }).collect();
     assert_eq!(store.record_changes(NO_STEP, changes).await, Ok(Recorded::default()));
@@ -147,7 +147,7 @@ pub async fn all_jobs(store: &impl Store) -> Vec<JobRecord> {
     store.jobs(&JobFilter::default(), None, 10_000).await.unwrap().jobs
 }
 
-/// Run number `number`, whose id says nothing about its instant.
+/// The id of run number `number`. It does not contain the instant.
 pub fn run_id(number: u64) -> RunId {
     RunId(Uuid::from_u64_pair(number.wrapping_mul(0x9E37_79B9_7F4A_7C15), number))
 }
@@ -165,6 +165,8 @@ pub fn run(number: u64, job: JobId, scheduled_at: UnixMs, state: RunState) -> Ru
         state,
         reason: None,
         worker_id: Some(WorkerId("worker-1".into())),
+        decided_at: None,
+        staged_at: None,
         started_at: Some(scheduled_at + 3),
         finished_at: Some(scheduled_at + 20),
         exit_code: Some(0),
@@ -178,7 +180,7 @@ pub fn run(number: u64, job: JobId, scheduled_at: UnixMs, state: RunState) -> Ru
     }
 }
 
-/// Records runs at one ledger index; none may be set aside.
+/// Records runs at one index. None may be set aside.
 pub async fn record(store: &impl Store, ledger_index: u64, runs: &[Run]) {
     let runs = runs.iter().map(|run| RunRecord::new(ledger_index, run.clone())).collect();
     assert_eq!(store.record_runs(NO_STEP, RecordBatch { runs, output: Vec::new() }).await, Ok(Recorded::default()));
@@ -194,7 +196,7 @@ pub async fn record_page(store: &impl Store, run: RunId, parts: Vec<OutputPart>)
     assert_eq!(store.record_runs(NO_STEP, RecordBatch { runs: Vec::new(), output: vec![page] }).await, Ok(Recorded::default()));
 }
 
-/// A small generator of numbers: the same seed gives the same ones.
+/// A small random number generator with a seed.
 pub struct Dice(pub u64);
 
 impl Dice {

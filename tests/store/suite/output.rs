@@ -1,4 +1,4 @@
-//! Promises about captured output.
+//! Promises about output.
 
 use chrono_flow::model::output::render;
 use chrono_flow::model::{OutputPart, RunId, Stream};
@@ -6,7 +6,7 @@ use chrono_flow::store::Store;
 
 use super::{Harness, open_fresh, part, record_page, reopen, run_id};
 
-/// Reads all of a run's output from `offset` on, `bytes_max` at a time.
+/// Reads all output of a run from `offset` on, `bytes_max` at a time.
 async fn read_all(store: &impl Store, run: RunId, mut offset: u64, bytes_max: u32) -> Vec<OutputPart> {
     let mut parts: Vec<OutputPart> = Vec::new();
     loop {
@@ -74,7 +74,7 @@ pub async fn holes_stay_holes<H: Harness>() {
     }
 }
 
-/// As much as a run may keep, in small: pages of a quarter of a MiB, read in pieces that fit neither pages nor parts.
+/// The largest output of a run, scaled down: pages of a quarter of a MiB, read in pieces that match neither pages nor parts.
 pub async fn long_output_is_read_in_bounded_pieces<H: Harness>() {
     const PART_BYTES: usize = 16 * 1024;
     let (_harness, store) = open_fresh::<H>().await;

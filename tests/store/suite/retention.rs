@@ -1,4 +1,4 @@
-//! Promises about what is removed from history, and what is not.
+//! Promises about the deletion of old history.
 
 use chrono_flow::model::{JobId, RunId, RunState, Stream};
 use chrono_flow::store::{RecordBatch, Retention, RunFilter, RunRecord, Store};
@@ -7,7 +7,7 @@ use super::{Harness, NO_STEP, NOON, all_jobs, change, deletion, job, open_fresh,
 
 const KEEP_ALL: Retention = Retention { older_than: None, runs_max: None, batch_max: 100 };
 
-/// Runs 0 to `count`, one a millisecond, of all states in turn, each with output.
+/// Runs 0 to `count`, one for each millisecond, with all states and with output.
 async fn fill(store: &impl Store, count: u64) {
     let state = |number: u64| RunState::ALL[number as usize % 10];
     let runs: Vec<_> = (0..count).map(|number| run(number, JobId(1), NOON + number as i64, state(number))).collect();
@@ -18,7 +18,7 @@ async fn fill(store: &impl Store, count: u64) {
     }
 }
 
-/// The runs that are left, oldest first, of the first `of`; their output must be there, and that of the others must not.
+/// The remaining runs among the first `of`, oldest first. They must have their output, and the others must not.
 async fn left(store: &impl Store, of: u64) -> Vec<u64> {
     let rows = store.runs(&RunFilter::default(), None, 1_000).await.unwrap();
     let mut left = Vec::new();
@@ -39,7 +39,7 @@ pub async fn runs_beyond_their_age_go_with_their_output<H: Harness>() {
     assert_eq!(store.prune_runs(Retention { older_than: Some(NOON), ..KEEP_ALL }).await, Ok(0), "the limit itself stays");
     assert_eq!(store.prune_runs(Retention { older_than: Some(NOON + 12), ..KEEP_ALL }).await, Ok(12));
     assert_eq!(left(&*store, 20).await, (12..20).collect::<Vec<_>>());
-    // Output that comes after its run was removed does not stay for ever; that of runs to come does.
+    // Output that arrives after its run was deleted is deleted later. Output that arrives before its run is kept.
     let (late, coming) = (RunId::at(NOON + 1, 7), RunId::at(NOON + 30, 7));
     for run in [late, coming] {
         record_page(&*store, run, vec![part(0, Stream::Stdout, b"a")]).await;
@@ -74,7 +74,7 @@ pub async fn pruning_goes_in_batches_until_nothing_is_left<H: Harness>() {
 pub async fn the_number_of_runs_stays_exact<H: Harness>() {
     let (harness, store) = open_fresh::<H>().await;
     fill(&*store, 10).await;
-    // Rows that are written again, with another index or the same, are not new ones.
+    // Repeated rows with the same or another index don't count again.
     for index in [1, 2, 2, 1] {
         record(&*store, index, &(0..10).map(|number| run(number, JobId(1), NOON + number as i64, RunState::Lost)).collect::<Vec<_>>())
             .await;
@@ -90,7 +90,7 @@ pub async fn the_number_of_runs_stays_exact<H: Harness>() {
     assert_eq!(left(&*store, 10).await, (1..10).collect::<Vec<_>>());
 }
 
-/// Revisions follow each other by a second, and take effect 100 ms after they are written.
+/// There is one revision each second. It takes effect 100 ms after it was written.
 pub async fn replaced_revisions_go_with_the_history_of_their_time<H: Harness>() {
     let (_harness, store) = open_fresh::<H>().await;
     change(&*store, 1, &[job(1, 1, &spec("a")), job(2, 1, &spec("b")), job(3, 1, &spec("c"))]).await;
@@ -103,7 +103,7 @@ pub async fn replaced_revisions_go_with_the_history_of_their_time<H: Harness>() 
     let older_than = |ms| Retention { older_than: Some(NOON + ms), runs_max: None, batch_max: 100 };
     for (limit_ms, gone, of_1, of_2) in [
         (1_100, 0, vec![4, 3, 2, 1], vec![2, 1]),
-        // The first revision of both was replaced at this instant, and the deletion is of the same one.
+        // The first revision of both was replaced at this instant. The deletion replaced the same one.
         (1_101, 3, vec![4, 3, 2], vec![]),
         (3_100, 1, vec![4, 3], vec![]),
         (1_000_000_000, 1, vec![4], vec![]),

@@ -1,16 +1,16 @@
-//! Working directories that do not answer.
+//! Tests with working directories that do not respond.
 
 use super::*;
 use crate::model::RunState;
 
 const HANGS_IN_DIR: Hang = Hang { is_in_working_dir: true, since: Now { boot_us: 0, wall_us: WALL_US } };
 
-/// Due at 0, in `/dead`, for at most 3 s.
+/// A run in `/dead` that is due at 0, with a timeout of 3 s.
 fn stage_in_dead(n: u128) -> Stage {
     with_spec(stage(n, 1, 0), |spec| (spec.working_dir, spec.timeout_s) = (Some("/dead".into()), Some(3)))
 }
 
-/// Runs 1 to `count` begin in `/dead` and start at once, as #1 to #`count`.
+/// Runs 1 to `count` in `/dead`. They start at once, as #1 to #`count`.
 fn starting(slots: u32, count: u128) -> Runs {
     let mut runs = table(slots);
     accept(&mut runs, at(0), (1..=count).map(stage_in_dead).collect());
@@ -60,7 +60,7 @@ fn a_start_that_hangs_ends_by_its_time_out_and_keeps_its_slot_until_its_process_
     });
     let ended = ended.expect("an end is reported, whatever the kernel does with the process");
     assert_eq!((ended.state, ended.started_at), (RunState::TimedOut, None));
-    let error = "the command never ran: its working directory `/dead` has not answered since 2026-09-21T14:13:20Z";
+    let error = "the command never ran: its working directory `/dead` has not responded since 2026-09-21T14:13:20Z";
     assert_eq!(ended.error.as_deref(), Some(error));
     runs.tick(at(4 * SECOND));
     assert_eq!((runs.counts().running, transcript(&mut runs)), (1, String::new()));

@@ -1,8 +1,9 @@
-//! Secrets: files on the worker (`--secrets-dir`) that jobs name in their environment. They are read just before the start, so a new
-//! content counts for the next run. Only the guardian and the command get to see them.
+//! Reads secrets from files (`--secrets-dir`). Jobs name them in their environment, and targets of notifications use them, too. A secret is
+//! read just before it is used, so a change counts from then on. Only the guardian and the command see the secrets of jobs.
 //!
-//! A job finds the secrets of its folder and of those above: `billing/eu/nightly` looks for `billing/eu/NAME`, `billing/NAME` and `NAME`.
-//! Names come from whoever writes jobs, so they are checked. Links are followed: only the worker's owner can make them, as Kubernetes does.
+//! A job can use the secrets of its folder and of the folders above: `billing/eu/nightly` tries `billing/eu/NAME`, `billing/NAME` and
+//! `NAME`. The names come from the authors of jobs, so they are checked. Links are allowed, because only the owner of the worker can create
+//! them. Kubernetes uses them.
 
 use std::fs::OpenOptions;
 use std::io::{self, Read};
@@ -14,26 +15,39 @@ use crate::model::EnvValue;
 use crate::model::folder::folders_of;
 use crate::model::limits::ENV_BYTES_MAX;
 
-/// The directory may be on a file system that does not answer.
+/// The timeout for reading, because the file system may not respond.
 const READ_WAIT: Duration = Duration::from_secs(5);
 
-/// An environment with its secrets filled in.
+/// An environment with its secrets.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Filled {
     pub env: Vec<(String, String)>,
-    /// What may not show in the output.
+    /// The texts to mask in the output.
     pub secrets: Vec<String>,
 }
 
-/// Reads what an environment names. An error names the secret that is missing.
+/// Reads the secrets that an environment names. The error names a missing secret.
 pub async fn fill_in(dir: Option<PathBuf>, job_name: String, env: Vec<(String, EnvValue)>) -> Result<Filled, String> {
     if !env.iter().any(|(_, value)| value.is_secret()) {
         return fill_in_now(None, &job_name, env);
     }
     let reading = tokio::task::spawn_blocking(move || fill_in_now(dir.as_deref(), &job_name, env));
     match tokio::time::timeout(READ_WAIT, reading).await {
-        Ok(read) => read.map_err(|error| format!("its secrets can't be read: {error}"))?,
-        Err(_) => Err(format!("its secrets can't be read: --secrets-dir has not answered for {} s", READ_WAIT.as_secs())),
+        Ok(read) => read.map_err(|error| format!("can't read its secrets: {error}"))?,
+        Err(_) => Err(format!("can't read its secrets: --secrets-dir has not responded for {} s", READ_WAIT.as_secs())),
+    }
+}
+
+/// Reads a secret that does not belong to a folder.
+pub async fn read_one(dir: Option<PathBuf>, secret: String) -> Result<String, String> {
+    let dir = dir.ok_or_else(|| format!("it needs the secret `{secret}`, but this controller has no --secrets-dir"))?;
+    let reading = tokio::task::spawn_blocking(move || {
+        let missing = || format!("the secret `{secret}` is missing. Create a file with this name in --secrets-dir of every controller");
+        find(&dir, "", &secret)?.ok_or_else(missing)
+    });
+    match tokio::time::timeout(READ_WAIT, reading).await {
+        Ok(read) => read.map_err(|error| format!("can't read its secrets: {error}"))?,
+        Err(_) => Err(format!("can't read its secrets: --secrets-dir has not responded for {} s", READ_WAIT.as_secs())),
     }
 }
 
@@ -43,8 +57,10 @@ fn fill_in_now(dir: Option<&Path>, job_name: &str, env: Vec<(String, EnvValue)>)
         let value = match value {
             EnvValue::Text(text) => text,
             EnvValue::Secret(secret) => {
-                let dir = dir.ok_or_else(|| format!("it needs the secret `{secret}`, and this worker has no --secrets-dir"))?;
-                let text = find(dir, job_name, &secret)?;
+                let dir = dir.ok_or_else(|| format!("it needs the secret `{secret}`, but this worker has no --secrets-dir"))?;
+                let missing =
+                    || format!("the secret `{secret}` is missing: --secrets-dir of this worker has no such file for the folder of the job");
+                let text = find(dir, job_name, &secret)?.ok_or_else(missing)?;
                 filled.secrets.push(text.clone());
                 text
             }
@@ -54,42 +70,46 @@ fn fill_in_now(dir: Option<&Path>, job_name: &str, env: Vec<(String, EnvValue)>)
     Ok(filled)
 }
 
-fn find(dir: &Path, job_name: &str, secret: &str) -> Result<String, String> {
-    // What begins with a dot leads up, or is hidden.
+/// None if there is no such file.
+fn find(dir: &Path, job_name: &str, secret: &str) -> Result<Option<String>, String> {
+    // A name that begins with a dot is hidden, or leads to the parent folder.
     let is_plain = |part: &str| !part.is_empty() && !part.starts_with('.') && !part.contains('\0');
     let folders = folders_of(job_name).filter(|folder| folder.split('/').all(is_plain));
     if is_plain(secret) && !secret.contains('/') {
         for path in folders.map(|folder| format!("{folder}/{secret}")).chain([secret.to_owned()]) {
             match read(&dir.join(&path)) {
-                Ok(Some(text)) => return Ok(text),
+                Ok(Some(text)) => return Ok(Some(text)),
                 Ok(None) => {}
-                Err(error) => return Err(format!("the secret `{secret}` can't be read: `{path}` in --secrets-dir: {error}")),
+                Err(error) => return Err(format!("can't read the secret `{secret}`: `{path}` in --secrets-dir: {error}")),
             }
         }
     }
-    Err(format!("the secret `{secret}` is missing: this worker has none of that name for the job's folder in --secrets-dir"))
+    Ok(None)
 }
 
-/// The text of a file without the line end behind it; none if there is no such file.
+/// The content of a file without the final line end. None if there is no such file.
 fn read(path: &Path) -> io::Result<Option<String>> {
-    // Of a pipe or a device, an open would wait, or do something.
+    // With these flags, opening a pipe or a device neither waits nor has an effect.
     let file = match OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK | libc::O_NOCTTY).open(path) {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => return Ok(None),
         opened => opened?,
     };
     let is = file.metadata()?;
     if is.is_dir() {
-        return Ok(None); // a folder with that name
+        return Ok(None); // This is a folder with the same name.
     }
     if !is.is_file() {
-        return Err(io::Error::other("it is no regular file"));
+        return Err(io::Error::other("it is not a regular file"));
     }
     let mut bytes = Vec::new();
     file.take(ENV_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > ENV_BYTES_MAX {
         return Err(io::Error::other(format!("it has more than {ENV_BYTES_MAX} bytes")));
     }
-    let mut text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0')).ok_or_else(|| io::Error::other("it is no text"))?;
+    let mut text = String::from_utf8(bytes)
+        .ok()
+        .filter(|text| !text.contains('\0'))
+        .ok_or_else(|| io::Error::other("it is not valid text (UTF-8 without NUL bytes)"))?;
     if text.ends_with('\n') {
         text.truncate(text.trim_end_matches('\n').trim_end_matches('\r').len());
     }
@@ -136,7 +156,7 @@ mod tests {
         std::fs::write(secrets.join("long"), vec![b'x'; ENV_BYTES_MAX + 1]).unwrap();
         std::fs::write(secrets.join("binary"), b"a\0b").unwrap();
         rustix::fs::mknodat(rustix::fs::CWD, secrets.join("pipe"), rustix::fs::FileType::Fifo, 0o600.into(), 0).unwrap();
-        for (secret, why) in [("long", "more than 65536 bytes"), ("binary", "no text"), ("pipe", "no regular file")] {
+        for (secret, why) in [("long", "more than 65536 bytes"), ("binary", "not valid text"), ("pipe", "not a regular file")] {
             let refused = fill(&secrets, "x", secret).unwrap_err();
             assert!(refused.contains(why) && refused.contains(&format!("`{secret}`")), "{refused}");
         }

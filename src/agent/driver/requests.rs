@@ -1,19 +1,19 @@
-//! What the driver is asked, and what it answers.
+//! Requests to the driver, and their replies.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use tokio::sync::{oneshot, watch};
 
-use crate::agent::runs::{Claims, Counts, Granted};
+use crate::agent::runs::{Claims, Counts, Granted, Runs};
 use crate::model::{ClusterId, RunId, SessionId};
 use crate::rpc::wire::{Cancel, HeldRun, Order, OutputPage, ReadOutput, Refusal, RevokeAck, RunRef, Stage, StageAck};
 
-/// An answer to come.
+/// Receives the reply to a request.
 pub type Reply<T> = oneshot::Sender<T>;
 
-/// What the driver is asked.
-pub enum Command {
+/// A request to the driver.
+pub enum AgentRequest {
     Stage {
         order: Order<Vec<Stage>>,
         connection: u64,
@@ -38,9 +38,8 @@ pub enum Command {
         request: ReadOutput,
         reply: Reply<Result<OutputSource, Refusal>>,
     },
-    /// Ends the session here, if one is open, and says what the next one is to be told.
+    /// Ends the open session, and returns the data for the next `OpenSession`.
     Claims {
-        newest: Option<SessionId>,
         reply: Reply<Claims>,
     },
     Opened {
@@ -49,13 +48,12 @@ pub enum Command {
         reply: Reply<()>,
     },
     Granted(Granted),
-    /// The cluster has this newer ledger.
-    NewerLedger(u64),
-    /// The leader says that this session is over.
-    SessionOver {
-        session: SessionId,
+    /// A controller has refused a call. See `Runs::refused` for the reply.
+    Refused {
+        refusal: Refusal,
+        reply: Reply<bool>,
     },
-    /// These ends are applied, at these indexes.
+    /// The leader has applied these ends, at these indexes.
     Acknowledged(Vec<(RunId, u64)>),
     Drain {
         in_us: i64,
@@ -64,24 +62,24 @@ pub enum Command {
     Stop,
 }
 
-/// Where the reader of an output gets it.
+/// Tells a reader where to find the output of a run.
 pub enum OutputSource {
     Page(OutputPage),
-    /// Nothing behind `page` yet; the number is how much can be read, and it grows until the run has ended.
+    /// There is no output after `page` yet. The receiver gets the readable length, which grows until the run has ended.
     Growing {
         page: OutputPage,
         readable: watch::Receiver<u64>,
     },
-    /// The run waits for its instant.
+    /// The run has not started yet.
     NotYet,
-    /// In this file; nothing is added to it.
+    /// The output is complete, and in this file.
     Spooled {
         path: PathBuf,
         has_ended: bool,
     },
 }
 
-/// What the agent as a whole does.
+/// The state of the agent.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct AgentStatus {
     pub cluster: Option<ClusterId>,
@@ -89,6 +87,20 @@ pub struct AgentStatus {
     pub session: Option<SessionId>,
     pub counts: Counts,
     pub is_draining: bool,
-    /// Why no new work is taken, if it can't be.
+    /// The reason why the worker takes no new runs.
     pub trouble: Option<Arc<str>>,
+}
+
+impl AgentStatus {
+    /// The state of an agent with this run table.
+    pub fn of(runs: &Runs) -> AgentStatus {
+        AgentStatus {
+            cluster: runs.cluster(),
+            ledger: runs.ledger(),
+            session: runs.session(),
+            counts: runs.counts(),
+            is_draining: runs.is_draining(),
+            trouble: runs.trouble(),
+        }
+    }
 }

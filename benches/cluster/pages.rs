@@ -1,0 +1,165 @@
+//! How long the pages take with many jobs and a long history, and how much open browser tabs cost a controller.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow};
+use chrono_flow::model::JobSpec;
+
+use crate::api::Api;
+use crate::cluster::Cluster;
+use crate::database::Database;
+use crate::support::figures::{Cpu, median, percentile};
+use crate::support::{Effort, now};
+use crate::takeover::{ELECTION_TIMEOUT_MS, ms};
+
+const SLOTS: u32 = 16;
+const DAYS: i64 = 30;
+const DAY_MS: i64 = 86_400_000;
+const TABS: usize = 100;
+/// How often a page refreshes itself (`src/ui/scripts/live.js`).
+const REFRESH: Duration = Duration::from_secs(3);
+const WATCHED: Duration = Duration::from_secs(21);
+/// Typical runs: one in 40 fails, one in 200 is skipped. `$1` is their number, `$2` the first instant, `$3` the time span. The ids are
+/// those of `RunId::at`.
+const RUNS: &str = "INSERT INTO runs
+    SELECT at / 86400000, id, at / 86400000, job_id, name, 1, 'schedule', NULL, at, 1, state, CASE state WHEN 'skipped' THEN 'missed' END,
+        worker, started, started + 400, CASE state WHEN 'succeeded' THEN 0 WHEN 'failed' THEN 2 END, NULL, NULL, 0, false, NULL,
+        CASE state WHEN 'skipped' THEN at END, CASE state WHEN 'skipped' THEN 1 END, 1, 1
+    FROM (
+        SELECT at, job_id, name, state, (lpad(to_hex(at), 12, '0') || '7000' || '8000' || lpad(to_hex(n), 12, '0'))::uuid AS id,
+            CASE WHEN state <> 'skipped' THEN 'worker-1' END AS worker, CASE WHEN state <> 'skipped' THEN at + 2 END AS started
+        FROM (
+            SELECT n, $2::bigint + n * $3::bigint / $1::bigint AS at, job_id, name,
+                CASE WHEN n % 200 = 7 THEN 'skipped' WHEN n % 40 = 3 THEN 'failed' ELSE 'succeeded' END AS state
+            FROM generate_series(0, $1::bigint - 1) AS n
+            JOIN (SELECT id AS job_id, name, row_number() OVER (ORDER BY id) - 1 AS place FROM jobs) AS jobs
+                ON place = n % (SELECT count(*) FROM jobs)
+        ) AS fires
+    ) AS rows";
+const FATES: &str = "INSERT INTO fates
+    SELECT scope, scheduled_at / 300000, count(*), count(*) FILTER (WHERE state = 'succeeded'), count(*) FILTER (WHERE state = 'failed'), 0, 0,
+        count(*) FILTER (WHERE state = 'skipped'), 0, 0
+    FROM runs, LATERAL (VALUES ('/'), (split_part(job_name, '/', 1) || '/'), (job_id::text)) AS scopes (scope)
+    GROUP BY 1, 2 ON CONFLICT DO NOTHING";
+
+pub fn run(effort: Effort) -> Result<()> {
+    let (jobs, runs, rounds) = (effort.pick(100_000, 10_000), effort.pick(5_000_000, 500_000), effort.pick(30, 10));
+    println!("\n## Pages, with {jobs} jobs and {runs} runs in PostgreSQL: {rounds} times each, one after the other\n");
+    let mut cluster = Cluster::start(SLOTS, ELECTION_TIMEOUT_MS)?;
+    cluster.populate((0..jobs).map(job))?;
+    fill(&cluster.database, jobs as i64, runs)?;
+    let leader = cluster.wait_ready()?;
+    let api = cluster.api(leader);
+    println!("| page                                      | first byte, ms: p50 |   max | kB |");
+    println!("|-------------------------------------------|--------------------:|------:|---:|");
+    for path in paths(&api)? {
+        let (mut took, mut bytes) = (Vec::new(), 0);
+        for _ in 0..rounds {
+            let began = Instant::now();
+            let answer = api.open(&path, None)?;
+            took.push(ms(began.elapsed()));
+            bytes = answer.into_body().read_to_string()?.len();
+        }
+        took.sort_by(f64::total_cmp);
+        let name = path.split(['?', '%']).next().unwrap_or_default();
+        let name = if path.contains('?') {
+            format!("{name}?{}", path.split_once('?').map_or("", |(_, rest)| &rest[..rest.len().min(24)]))
+        } else {
+            name.to_owned()
+        };
+        println!("| {name:<41} | {:>19.1} | {:>5.1} | {:>2} |", median(took.clone()), percentile(&took, 100.0), bytes.div_ceil(1_000));
+    }
+    println!("\naim: 50 ms, 100 kB");
+    let pid = cluster.controller(leader)?.pid()?;
+    let alone = share(pid)?;
+    let with_tabs = while_open(&cluster, leader, || share(pid))?;
+    println!("\n{TABS} open tabs take {:.1} % of a core ({with_tabs:.1} % with them, {alone:.1} % without); aim: 5 %", with_tabs - alone);
+    Ok(())
+}
+
+/// Each runs once a day. They are in a hundred folders.
+fn job(n: usize) -> JobSpec {
+    JobSpec::new(&format!("team-{}/job number {n}", n % 100), &format!("{} {} * * *", n % 60, n / 60 % 24), ":")
+}
+
+fn fill(database: &Database, jobs: i64, runs: i64) -> Result<()> {
+    let began = Instant::now();
+    while database.count("jobs")? < jobs {
+        std::thread::sleep(Duration::from_millis(100)); // The recorder writes them.
+    }
+    let to = now().0 - 60_000;
+    let from = to - DAYS * DAY_MS;
+    for day in from / DAY_MS..=to / DAY_MS {
+        let is_new = database.execute("INSERT INTO run_days VALUES ($1, 0) ON CONFLICT DO NOTHING", &[&(day as i32)])? == 1;
+        if is_new {
+            database.execute(&format!("CREATE TABLE runs_of_{day} PARTITION OF runs FOR VALUES FROM ({day}) TO ({})", day + 1), &[])?;
+        }
+    }
+    database.execute(RUNS, &[&runs, &from, &(to - from)])?;
+    database.execute("UPDATE run_days SET runs = (SELECT count(*) FROM runs WHERE runs.day = run_days.day)", &[])?;
+    database.execute(FATES, &[])?;
+    database.execute("VACUUM ANALYZE", &[])?;
+    eprintln!("the history was made in {:.0} s", began.elapsed().as_secs_f64());
+    Ok(())
+}
+
+fn paths(api: &Api) -> Result<Vec<String>> {
+    let failed: serde_json::Value = serde_json::from_str(&api.get("/runs?state=failed&limit=1")?)?;
+    let (run, job) = (&failed[0]["id"], &failed[0]["job_id"]);
+    let (run, at) = (run.as_str().context("a run has an id")?, failed[0]["scheduled_at"].as_str().context("a run has an instant")?);
+    let month = format!("from={}", jiff::Timestamp::from_millisecond(now().0 - DAYS * DAY_MS + DAY_MS)?);
+    Ok(vec![
+        "/ui/".into(),
+        "/ui/jobs".into(),
+        "/ui/jobs?folder=team-7".into(),
+        "/ui/jobs?name=number%2077".into(),
+        "/ui/jobs?last=failed".into(),
+        "/ui/jobs?last=lost".into(),
+        format!("/ui/jobs/{job}"),
+        format!("/ui/jobs/{job}/definition"),
+        format!("/ui/jobs/{job}/changes"),
+        format!("/ui/jobs/{job}/edit"),
+        "/ui/runs".into(),
+        "/ui/runs?show=failed".into(),
+        format!("/ui/runs/{run}"),
+        format!("/ui/why?job={job}&at={at}"),
+        "/ui/plan".into(),
+        "/ui/cluster".into(),
+        "/ui/audit".into(),
+        format!("/fates?{month}"),
+        format!("/fates?folder=team-7&{month}"),
+        format!("/fates?job={job}&{month}"),
+    ])
+}
+
+/// The processor usage of a process, in percent of a core.
+fn share(pid: u32) -> Result<f64> {
+    let (before, began) = (Cpu::of(pid)?, Instant::now());
+    std::thread::sleep(WATCHED);
+    Ok(Cpu::of(pid)?.since(before).own_ms / ms(began.elapsed()) * 100.0)
+}
+
+/// Runs `act` while browsers show the overview. Each checks for changes every few seconds.
+fn while_open<T>(cluster: &Cluster, leader: u64, act: impl FnOnce() -> Result<T>) -> Result<T> {
+    let is_over = AtomicBool::new(false);
+    let tab = |n: usize| -> Result<()> {
+        let (api, mut tag) = (cluster.api(leader), None);
+        std::thread::sleep(REFRESH * n as u32 / TABS as u32);
+        while !is_over.load(Ordering::Relaxed) {
+            let answer = api.open("/ui/", tag.as_deref())?;
+            tag = answer.headers().get("etag").and_then(|tag| tag.to_str().ok()).map(str::to_owned);
+            answer.into_body().read_to_string()?;
+            std::thread::sleep(REFRESH);
+        }
+        Ok(())
+    };
+    std::thread::scope(|scope| {
+        let tabs: Vec<_> = (0..TABS).map(|n| scope.spawn(move || tab(n))).collect();
+        std::thread::sleep(REFRESH);
+        let done = act();
+        is_over.store(true, Ordering::Relaxed);
+        tabs.into_iter().try_for_each(|tab| tab.join().map_err(|_| anyhow!("a tab has panicked"))?)?;
+        done
+    })
+}

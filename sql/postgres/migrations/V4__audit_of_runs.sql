@@ -1,0 +1,3 @@
+-- The run that somebody started or cancelled.
+ALTER TABLE audit ADD COLUMN run_id UUID;
+CREATE INDEX audit_of_run ON audit (run_id) WHERE run_id IS NOT NULL;

@@ -1,0 +1,304 @@
+//! The kinds of objects in documents. To add a kind, add it to [`KINDS`].
+
+use std::sync::LazyLock;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+use crate::client::api::encode;
+use crate::client::{job_fields, schedules};
+use crate::model::{AccessRule, Announcements, Folder, Job, JobId, JobSpec, Misfit, Target, UnixMs, form, job, job_rules};
+use crate::schedule::{self, JobFires, Schedule};
+
+/// The name of an object that exists only once: `notifications: all`.
+const ALL: &str = "all";
+/// How many runs a plan shows.
+const RUNS_SHOWN: usize = 5;
+
+type Settle = fn(&str, Map<String, Value>, &Value, &World) -> Result<Value, Wrong>;
+
+/// A kind of object that documents can describe and the API can list.
+pub struct Kind {
+    /// The name for display.
+    pub noun: &'static str,
+    /// The order in which objects are created or changed. An object can refer to those with lower numbers.
+    pub turn: u8,
+    pub is_in_folders: bool,
+    /// The object always exists, with its defaults.
+    pub is_setting: bool,
+    /// The field with the name in a document. It shows which kind the document has.
+    pub key: &'static str,
+    /// The field with the name in the API.
+    listed_as: &'static str,
+    pub list: &'static str,
+    /// The path of an object without its name. If it does not end with `/`, there is only one.
+    item: &'static str,
+    /// Fields that the server adds, in addition to the name.
+    given: &'static [&'static str],
+    schema: fn() -> &'static Value,
+    /// Completes the fields of a document with all defaults. Gets its name and the existing object.
+    settle: Settle,
+    /// Describes the next runs.
+    runs: fn(&Value, &Value, UnixMs) -> String,
+}
+
+/// The context for reading documents.
+pub struct World {
+    pub now: UnixMs,
+    /// The time zone of jobs that don't name one.
+    pub time_zone: String,
+}
+
+/// An error in a document, with its field.
+#[derive(Debug, PartialEq)]
+pub struct Wrong {
+    pub path: String,
+    pub why: String,
+}
+
+impl From<Misfit> for Wrong {
+    fn from(misfit: Misfit) -> Wrong {
+        Wrong { path: misfit.path().to_owned(), why: misfit.to_string() }
+    }
+}
+
+/// Jobs come last: a document without the key of another kind is a job.
+pub static KINDS: &[Kind] = &[
+    Kind {
+        noun: "target",
+        turn: 0,
+        is_in_folders: false,
+        is_setting: false,
+        key: "target",
+        listed_as: "name",
+        list: "/targets",
+        item: "/targets/",
+        given: &["waiting", "failing_since", "trouble", "given_up"],
+        schema: || {
+            static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Target>);
+            &SCHEMA
+        },
+        settle: |_, fields, _, _| write(&read::<Target>(fields, Kind::of_key("target").schema())?),
+        runs: |_, _, _| String::new(),
+    },
+    Kind {
+        noun: "notifications",
+        turn: 1,
+        is_in_folders: false,
+        is_setting: true,
+        key: "notifications",
+        listed_as: "name",
+        list: "/notifications",
+        item: "/notifications",
+        given: &[],
+        schema: || {
+            static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Announcements>);
+            &SCHEMA
+        },
+        settle: |_, fields, _, _| write(&read::<Announcements>(fields, Kind::of_key("notifications").schema())?),
+        runs: |_, _, _| String::new(),
+    },
+    Kind {
+        noun: "access rule",
+        turn: 0,
+        is_in_folders: false,
+        is_setting: false,
+        key: "access",
+        listed_as: "name",
+        list: "/access",
+        item: "/access/",
+        given: &[],
+        schema: || {
+            static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<AccessRule>);
+            &SCHEMA
+        },
+        settle: |_, fields, _, _| write(&read::<AccessRule>(fields, Kind::of_key("access").schema())?),
+        runs: |_, _, _| String::new(),
+    },
+    Kind {
+        noun: "folder",
+        turn: 1,
+        is_in_folders: true,
+        is_setting: true,
+        key: "folder",
+        listed_as: "path",
+        list: "/folders",
+        item: "/folders/",
+        given: &["jobs"],
+        schema: || {
+            static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Folder>);
+            &SCHEMA
+        },
+        settle: settle_folder,
+        runs: |_, _, _| String::new(),
+    },
+    Kind {
+        noun: "job",
+        turn: 2,
+        is_in_folders: true,
+        is_setting: false,
+        key: "name",
+        listed_as: "name",
+        list: "/jobs",
+        item: "/jobs/by-name/",
+        given: job::GIVEN,
+        schema: JobSpec::schema,
+        settle: settle_job,
+        runs: runs_of_job,
+    },
+];
+
+impl Kind {
+    pub fn of(fields: &Map<String, Value>) -> &'static Kind {
+        KINDS.iter().find(|kind| fields.contains_key(kind.key)).unwrap_or(Kind::job())
+    }
+
+    fn of_key(key: &str) -> &'static Kind {
+        KINDS.iter().find(|kind| kind.key == key).unwrap_or(Kind::job())
+    }
+
+    pub fn job() -> &'static Kind {
+        &KINDS[KINDS.len() - 1]
+    }
+
+    pub fn is_job(&self) -> bool {
+        self.key == "name"
+    }
+
+    pub fn plural(&self) -> String {
+        format!("{}s", self.noun.trim_end_matches('s'))
+    }
+
+    pub fn path(&self, name: &str) -> String {
+        if self.item.ends_with('/') { format!("{}{}", self.item, encode(name)) } else { self.item.to_owned() }
+    }
+
+    pub fn schema(&self) -> &'static Value {
+        (self.schema)()
+    }
+
+    /// The name of an object from the API. Empty if there is only one.
+    pub fn name_of<'a>(&self, there: &'a Value) -> &'a str {
+        there[self.listed_as].as_str().unwrap_or(ALL)
+    }
+
+    /// The fields that users can set: without the name, and without those that the server adds.
+    pub fn fields(&self, thing: &Map<String, Value>) -> Map<String, Value> {
+        let is_own = |name: &str| name != self.key && name != self.listed_as && !self.given.contains(&name);
+        thing.iter().filter(|(name, _)| is_own(name)).map(|(name, value)| (name.clone(), value.clone())).collect()
+    }
+
+    /// The document for an object: its name, and the fields that differ from the defaults. None if there are none.
+    pub fn document(&self, there: &Value) -> Option<Map<String, Value>> {
+        let mut fields = self.fields(there.as_object()?);
+        job_fields::shorten(&mut fields, self.schema());
+        let name = (self.key.to_owned(), Value::from(self.name_of(there)));
+        (!fields.is_empty()).then(|| std::iter::once(name).chain(fields).collect())
+    }
+
+    /// Completes the fields of a document with all defaults. `there` is the existing object, or null.
+    pub fn settle(&self, name: &str, fields: &Map<String, Value>, there: &Value, world: &World) -> Result<Value, Wrong> {
+        let mut fields = fields.clone();
+        // In YAML, null is a field without a value.
+        fields.retain(|_, value| !value.is_null());
+        (self.settle)(name, fields, there, world)
+    }
+
+    /// Describes the next runs. `there` is the existing object, or null.
+    pub fn runs(&self, whole: &Value, there: &Value, now: UnixMs) -> String {
+        (self.runs)(whole, there, now)
+    }
+}
+
+fn read<T: DeserializeOwned>(fields: Map<String, Value>, schema: &Value) -> Result<T, Wrong> {
+    let fields = Value::Object(fields);
+    form::check(schema, &fields, "")?;
+    serde_json::from_value(fields).map_err(|error| Wrong { path: String::new(), why: format!("it is not valid: {error}") })
+}
+
+fn write(thing: &impl Serialize) -> Result<Value, Wrong> {
+    serde_json::to_value(thing).map_err(|error| Wrong { path: String::new(), why: format!("can't convert it to JSON: {error}") })
+}
+
+/// Removes a pause that has ended.
+fn settle_folder(_: &str, fields: Map<String, Value>, _: &Value, world: &World) -> Result<Value, Wrong> {
+    let mut folder: Folder = read(fields, Kind::of_key("folder").schema())?;
+    folder.pause = folder.pause.filter(|pause| pause.until.is_none_or(|until| until > world.now));
+    write(&folder)
+}
+
+fn settle_job(name: &str, mut fields: Map<String, Value>, there: &Value, world: &World) -> Result<Value, Wrong> {
+    fields.insert("name".to_owned(), name.into());
+    let given = fields.clone();
+    let mut spec: JobSpec = read(fields, JobSpec::schema())?;
+    let old: Option<JobSpec> = serde_json::from_value(there.clone()).ok();
+    job_rules::check(&mut spec, &given, old.as_ref(), world.now)?;
+    let expression = spec.schedule.as_deref().unwrap_or("@daily");
+    let zone = schedule::zone_of(expression, given.contains_key("time_zone").then_some(&*spec.time_zone), &world.time_zone);
+    let schedule = Schedule::parse(expression, zone, schedule::seed(&spec.name), world.now)
+        .map_err(|error| Wrong { path: error.property().to_owned(), why: format!("`{}`: {error}", error.property()) })?;
+    spec.time_zone = schedule.zone_name().into();
+    write(&spec)
+}
+
+/// For example `Mon 2026-12-21 06:00, Tue 2026-12-22 06:00 (Europe/Berlin)`.
+fn runs_of_job(whole: &Value, there: &Value, now: UnixMs) -> String {
+    let Ok(spec) = serde_json::from_value::<JobSpec>(whole.clone()) else { return String::new() };
+    if !spec.is_enabled {
+        return "none, because it is paused".to_owned();
+    }
+    let created_at = there["created_at"].as_str().and_then(|text| text.parse().ok()).unwrap_or(now);
+    let job = Job { id: JobId(0), revision: 0, created_at, updated_at: now, effective_from: now, spec };
+    let fires = JobFires::of(&job).map_or(Vec::new(), |fires| fires.between(now, UnixMs::MAX).take(RUNS_SHOWN).collect());
+    if fires.is_empty() {
+        return if job.spec.schedule.is_some() || job.spec.at.is_some() { "none" } else { "none, because it has no schedule" }.to_owned();
+    }
+    let fires: Vec<String> = fires.into_iter().map(|fire| schedules::short(fire, &job.spec.time_zone)).collect();
+    format!("{} ({})", fires.join(", "), job.spec.time_zone)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn world() -> World {
+        World { now: "2026-12-18T12:00:00Z".parse().unwrap(), time_zone: "Europe/Berlin".to_owned() }
+    }
+
+    fn settle(fields: Value) -> Result<Value, Wrong> {
+        let Value::Object(fields) = fields else { unreachable!() };
+        Kind::job().settle("a", &fields, &Value::Null, &world())
+    }
+
+    #[test]
+    fn a_job_is_settled_as_the_server_does_it() {
+        let job = settle(json!({"schedule": "0 6 * * *", "command": "x", "retry": {"backoff_s": 7200}, "timeout_s": null})).unwrap();
+        assert_eq!(
+            (&job["time_zone"], &job["retry"]["max_backoff_s"], &job["overlap"]),
+            (&json!("Europe/Berlin"), &json!(7200), &json!("allow"))
+        );
+        let runs = Kind::job().runs(&job, &Value::Null, world().now);
+        assert!(runs.starts_with("Sat 2026-12-19 06:00, Sun 2026-12-20 06:00, ") && runs.ends_with(" (Europe/Berlin)"), "{runs}");
+        let wrong = settle(json!({"schedule": "0 25 * * *", "command": "x"})).unwrap_err();
+        assert_eq!((wrong.path.as_str(), wrong.why.as_str()), ("schedule", "`schedule`: hour, column 3: found `25`; allowed: 0-23"));
+        assert_eq!(settle(json!({"schedule": "@daily"})).unwrap_err().path, "command");
+        assert!(settle(json!({"comand": "x"})).unwrap_err().why.ends_with("did you mean `command`?"));
+    }
+
+    #[test]
+    fn a_document_has_what_differs_from_the_defaults() {
+        let job = settle(json!({"schedule": "0 6 * * *", "command": "x", "retry": {"max_attempts": 3}})).unwrap();
+        let mut there = job.clone();
+        there["id"] = json!(7);
+        there["next_fire_at"] = json!("2026-12-19T05:00:00Z");
+        let document = Kind::job().document(&there).unwrap();
+        let expected =
+            json!({"name": "a", "schedule": "0 6 * * *", "time_zone": "Europe/Berlin", "command": "x", "retry": {"max_attempts": 3}});
+        assert_eq!(Value::Object(document.clone()), expected);
+        assert_eq!(settle(Value::Object(Kind::job().fields(&document))).unwrap(), job, "it makes the same job");
+        assert_eq!(Kind::of_key("folder").document(&json!({"path": "a", "jobs": 3, "pause": null})), None);
+    }
+}

@@ -1,0 +1,111 @@
+//! Shell completions and manual pages. The shell asks this program for the next words, and this program asks the server for names.
+
+use std::ffi::OsStr;
+use std::path::Path;
+
+use clap::{Command, CommandFactory};
+use clap_complete::CompleteEnv;
+use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
+use clap_complete::env::{Bash, EnvCompleter, Fish, Zsh};
+use serde_json::Value;
+
+use crate::cli::Cli;
+use crate::cli::client::{SERVER_DEFAULT, Shell};
+
+use super::api::{Api, Ask, encode};
+use super::failure::Failure;
+use super::screen::{Screen, note, text};
+use super::{Outcome, credentials};
+
+/// Set by a shell that asks for completions. Contains the name of the shell.
+const VARIABLE: &str = "CHRONO_FLOW_COMPLETE";
+const PROGRAM: &str = "chrono-flow";
+/// Maximum number of suggested names.
+const NAMES_MAX: usize = 200;
+
+/// Values that the server can complete, by their name in the help: the list in the API, and the field with the name.
+const LISTS: &[(&str, &str, &str)] =
+    &[("JOB", "/jobs?limit=200", "name"), ("RUN", "/jobs?limit=200", "name"), ("FOLDER", "/folders", "path"), ("WORKER", "/workers", "id")];
+
+/// Prints completions if a shell asks for them.
+pub fn answer() -> Result<bool, String> {
+    let complete = CompleteEnv::with_factory(|| with_names(Cli::command())).var(VARIABLE);
+    complete.try_complete(std::env::args_os(), std::env::current_dir().ok().as_deref()).map_err(|error| error.to_string())
+}
+
+/// Lets the server complete all values that are names.
+fn with_names(command: Command) -> Command {
+    let command = command.mut_args(|arg| {
+        let called = arg.get_value_names().and_then(|names| names.first()).map(|name| name.to_string());
+        match LISTS.iter().find(|(name, ..)| called.as_deref() == Some(*name)) {
+            Some((_, list, field)) => arg.add(ArgValueCompleter::new(move |typed: &OsStr| names(list, field, typed))),
+            None => arg,
+        }
+    });
+    command.mut_subcommands(with_names)
+}
+
+/// The names with this beginning. Without a server, there are none, because a completion can't show errors.
+fn names(list: &str, field: &str, typed: &OsStr) -> Vec<CompletionCandidate> {
+    let typed = typed.to_string_lossy().replace('\\', "");
+    // The shell passes on the typed words. One of them may name the server.
+    let words: Vec<String> = std::env::args().collect();
+    let flag = words.iter().position(|word| word == "--server").and_then(|at| words.get(at + 1)).cloned();
+    let servers = flag.or_else(|| std::env::var("CHRONO_FLOW_SERVER").ok()).unwrap_or_else(|| SERVER_DEFAULT.to_owned());
+    let servers: Vec<String> = servers.split(',').map(str::to_owned).collect();
+    let file = |variable: &str| std::env::var_os(variable).filter(|path| !path.is_empty());
+    let query = if list.starts_with("/jobs") && !typed.is_empty() { format!("&name={}", encode(&typed)) } else { String::new() };
+    let ask = || -> Result<Value, Failure> {
+        let token = credentials::read(file("CHRONO_FLOW_TOKEN_FILE").as_deref().map(Path::new))?;
+        let api = Api::new(&servers, file("CHRONO_FLOW_CA_FILE").as_deref().map(Path::new), token)?;
+        api.call(&Ask::get(format!("{list}{query}")).impatient())?.json()
+    };
+    let things = ask().unwrap_or_default();
+    let names = things.as_array().into_iter().flatten().map(|thing| text(&thing[field])).filter(|name| name.starts_with(&typed));
+    // Only Bash sets this. It inserts the words without escaping them.
+    let is_bash = std::env::var_os("_CLAP_COMPLETE_COMP_TYPE").is_some();
+    names.take(NAMES_MAX).map(|name| CompletionCandidate::new(if is_bash { escaped(&name) } else { name })).collect()
+}
+
+/// Adds a backslash before all characters with a special meaning in Bash.
+fn escaped(name: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "_-./:@%+,=".contains(c);
+    name.chars().flat_map(|c| ['\\'].into_iter().filter(move |_| !is_plain(c)).chain([c])).collect()
+}
+
+/// The script by which a shell asks this program.
+pub fn script(screen: &Screen, shell: Shell) -> Outcome {
+    let shell: &dyn EnvCompleter = match shell {
+        Shell::Bash => &Bash,
+        Shell::Zsh => &Zsh,
+        Shell::Fish => &Fish,
+    };
+    let mut script = Vec::new();
+    shell.write_registration(VARIABLE, PROGRAM, PROGRAM, PROGRAM, &mut script)?;
+    screen.raw(&script)?;
+    Ok(0)
+}
+
+/// The manual page of the program, or one page for each command in a folder.
+pub fn man(screen: &Screen, folder: Option<&Path>) -> Outcome {
+    let Some(folder) = folder else {
+        let mut page = Vec::new();
+        clap_mangen::Man::new(Cli::command()).render(&mut page)?;
+        screen.raw(&page)?;
+        return Ok(0);
+    };
+    let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(Cli::command(), folder));
+    written.map_err(|error| Failure::Failed(format!("{}: {error}", folder.display())))?;
+    note(format_args!("the manual pages are in {}", folder.display()));
+    Ok(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_one_word_for_bash() {
+        assert_eq!(escaped("Date Printer's/ä"), "Date\\ Printer\\'s/ä");
+    }
+}

@@ -1,0 +1,198 @@
+//! Imports jobs of Dkron from the response of `GET /v1/jobs`.
+
+use serde_json::{Map, Value, json};
+
+use super::words::words;
+use super::{Carried, Import, go};
+
+/// Unsupported parts of a job, with the alternatives.
+const LOST: &[(&str, &str)] = &[
+    ("parent_job", "dependencies on other jobs are not supported (`parent_job`)"),
+    ("processors", "processors are not supported. The output is in the history of each run"),
+    ("ephemeral", "`ephemeral` is not supported. The job stays after its last run"),
+];
+
+pub fn read(path: &str, text: &str, zone: &str, import: &mut Import) {
+    let jobs = match serde_json::from_str::<Value>(text) {
+        Ok(Value::Array(jobs)) => jobs,
+        Ok(job @ Value::Object(_)) => vec![job],
+        Ok(_) => return import.lose(path, "it is neither a job nor a list of jobs"),
+        Err(error) => return import.lose(path, format!("it is not valid JSON: {error}")),
+    };
+    for job in jobs {
+        let name = job["name"].as_str().unwrap_or("job");
+        let mut carried = Carried::new(format!("{path}: job {name}"), name);
+        if let Err(why) = carried.set_schedule(&job, zone) {
+            import.lose(carried.source, why);
+            continue;
+        }
+        if let Err(why) = carried.set_executor(&job) {
+            import.lose(carried.source, why);
+            continue;
+        }
+        carried.set_others(&job);
+        for (field, what) in LOST {
+            if !matches!(&job[*field], Value::Null | Value::Bool(false)) && job[*field] != "" && job[*field] != json!({}) {
+                import.lose(&carried.source, *what);
+            }
+        }
+        import.jobs.push(carried);
+    }
+}
+
+fn is_true(value: &Value) -> bool {
+    *value == true || *value == "true"
+}
+
+impl Carried {
+    fn set_schedule(&mut self, job: &Value, zone: &str) -> Result<(), String> {
+        let text = job["schedule"].as_str().unwrap_or_default().trim();
+        if let Some(at) = text.strip_prefix("@at ") {
+            self.set("at", at.trim());
+        } else if text != "@manually" && !text.is_empty() {
+            self.set("schedule", go::schedule(text)?);
+            let named = job["timezone"].as_str().filter(|zone| !zone.is_empty());
+            self.set("time_zone", named.unwrap_or(zone));
+        }
+        if text.contains('~') {
+            self.note("`~` is now `H`. Both depend on the name of the job, but their values differ.");
+        }
+        Ok(())
+    }
+
+    fn set_executor(&mut self, job: &Value) -> Result<(), String> {
+        let config = &job["executor_config"];
+        let text = |name: &str| config[name].as_str().unwrap_or_default().to_owned();
+        match job["executor"].as_str().unwrap_or_default() {
+            "shell" | "" => {
+                let command = text("command");
+                if is_true(&config["shell"]) {
+                    self.set("command", command);
+                } else {
+                    self.set("exec", words(&command).ok_or_else(|| format!("the quotes in `{command}` don't match"))?);
+                }
+                let env: Map<String, Value> = text("env")
+                    .split(',')
+                    .filter_map(|pair| pair.split_once('='))
+                    .map(|(name, value)| (name.trim().to_owned(), value.into()))
+                    .collect();
+                if !env.is_empty() {
+                    self.set("env", env);
+                }
+                if !text("cwd").is_empty() {
+                    self.set("working_dir", text("cwd"));
+                }
+                if !text("su").is_empty() {
+                    self.set("user", text("su").split(':').next().unwrap_or_default());
+                }
+            }
+            "http" => self.set_request(config),
+            other => return Err(format!("the executor `{other}` is not supported")),
+        }
+        let timeout = text("timeout");
+        if let Some(seconds) = timeout.parse::<f64>().ok().or_else(|| go::duration_s(&timeout)) {
+            self.set("timeout_s", seconds.ceil() as u64);
+        }
+        if let Some(kib) = text("mem_limit_kb").parse::<u64>().ok().or_else(|| config["mem_limit_kb"].as_u64()) {
+            self.set("memory_max_bytes", kib.saturating_mul(1024));
+        }
+        Ok(())
+    }
+
+    fn set_request(&mut self, config: &Value) {
+        let text = |name: &str| config[name].as_str().unwrap_or_default();
+        let mut request =
+            Map::from_iter([("url".to_owned(), json!(text("url"))), ("method".to_owned(), json!(text("method").to_uppercase()))]);
+        let headers: Vec<String> = serde_json::from_str(text("headers")).unwrap_or_default();
+        let pair = |header: &String| header.split_once(':').map(|(name, value)| (name.trim().to_owned(), json!(value.trim())));
+        request.insert("headers".to_owned(), Value::Object(headers.iter().filter_map(pair).collect()));
+        if !text("body").is_empty() {
+            request.insert("body".to_owned(), json!(text("body")));
+        }
+        let statuses: Vec<u16> = text("expectCode").split(',').filter_map(|status| status.trim().parse().ok()).collect();
+        request.insert("expect_status".to_owned(), json!(statuses));
+        if !text("expectBody").is_empty() {
+            self.note("`expectBody` is not supported. Only the status of the response is checked.");
+        }
+        request.retain(|_, value| *value != json!([]) && *value != json!({}) && *value != json!(""));
+        self.set("http", request);
+    }
+
+    fn set_others(&mut self, job: &Value) {
+        if is_true(&job["disabled"]) {
+            self.set("is_enabled", false);
+        }
+        if job["concurrency"] == "forbid" {
+            self.set("overlap", "skip");
+        }
+        self.set("catch_up", "none");
+        if let Some(retries @ 1..) = job["retries"].as_u64() {
+            self.set("retry", json!({"max_attempts": retries + 1}));
+        }
+        for (field, here) in [("starts_at", "starts_at"), ("expires_at", "ends_at")] {
+            if let Some(at) = job[field].as_str().filter(|at| !at.is_empty() && !at.starts_with("0001")) {
+                self.set(here, at);
+            }
+        }
+        if let Some(name) = job["displayname"].as_str().filter(|name| !name.is_empty()) {
+            self.set("description", name);
+        }
+        if let Some(labels) = job["metadata"].as_object().filter(|labels| !labels.is_empty()) {
+            self.set("labels", labels.clone());
+        }
+        let mut selector = Map::new();
+        let mut is_for_one = false;
+        for (name, value) in job["tags"].as_object().into_iter().flatten() {
+            let (value, count) = value.as_str().unwrap_or_default().split_once(':').unwrap_or((value.as_str().unwrap_or_default(), ""));
+            is_for_one |= count == "1";
+            selector.insert(name.clone(), value.into());
+        }
+        if !is_for_one {
+            self.note("Dkron runs this job on ALL of these nodes at once. Chrono-Flow runs it on one worker. If all must run it, create one job per worker.");
+        }
+        if !selector.is_empty() {
+            self.set("worker_selector", selector);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn one(job: Value) -> (Value, Vec<String>) {
+        let mut import = Import::default();
+        read("f", &json!([job]).to_string(), "Europe/Rome", &mut import);
+        let job = import.jobs.pop().unwrap_or_else(|| panic!("{:?}", import.lost));
+        (Value::Object(job.fields), job.notes.into_iter().chain(import.lost.into_iter().map(|(_, what)| what)).collect())
+    }
+
+    #[test]
+    fn a_command_without_a_shell_stays_one() {
+        let (job, notes) = one(json!({
+            "name": "a", "displayname": "A job", "schedule": "0 30 2 */2 * FRI", "timezone": "Europe/Berlin", "disabled": true, "retries": 2,
+            "concurrency": "forbid", "tags": {"role": "web:1"}, "metadata": {"team": "ops"}, "expires_at": "2027-01-01T00:00:00Z", "processors": {"log": {}},
+            "executor": "shell", "executor_config": {"command": "backup --to 'a b'", "shell": "false", "env": "A=1,B=2", "cwd": "/srv", "timeout": "1m30s"},
+        }));
+        let expected = json!({
+            "schedule": "30 2 1-31/2 * FRI", "time_zone": "Europe/Berlin", "exec": ["backup", "--to", "a b"], "env": {"A": "1", "B": "2"},
+            "working_dir": "/srv", "timeout_s": 90, "is_enabled": false, "overlap": "skip", "catch_up": "none", "retry": {"max_attempts": 3},
+            "ends_at": "2027-01-01T00:00:00Z", "description": "A job", "labels": {"team": "ops"}, "worker_selector": {"role": "web"},
+        });
+        assert_eq!((job, notes.len()), (expected, 1), "{notes:?}");
+    }
+
+    #[test]
+    fn requests_and_single_runs_are_carried_over() {
+        let config = json!({"url": "https://a.example", "method": "post", "headers": "[\"A: 1\"]", "body": "x", "expectCode": "200,204", "timeout": "30"});
+        let (job, notes) = one(json!({"name": "a", "schedule": "@at 2027-01-01T00:00:00Z", "executor": "http", "executor_config": config}));
+        let request =
+            json!({"url": "https://a.example", "method": "POST", "headers": {"A": "1"}, "body": "x", "expect_status": [200, 204]});
+        assert_eq!(job, json!({"at": "2027-01-01T00:00:00Z", "http": request, "timeout_s": 30, "catch_up": "none"}));
+        assert!(notes.iter().any(|note| note.contains("ALL of these nodes")), "without a count, all nodes run it");
+        let (job, _) = one(
+            json!({"name": "a", "schedule": "@manually", "executor": "shell", "executor_config": {"command": "x | y", "shell": "true"}}),
+        );
+        assert_eq!(job, json!({"command": "x | y", "catch_up": "none"}));
+    }
+}

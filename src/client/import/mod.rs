@@ -1,0 +1,251 @@
+//! `chrono-flow import`: converts the schedules of other programs to documents for `apply`.
+//!
+//! Each source has a pure file that converts its texts to jobs. This file reads the input and prints the result: documents on standard
+//! output, with comments about differences, and everything that can't be converted on standard error.
+
+mod calendar;
+mod cronicle;
+mod crontab;
+mod dkron;
+mod fields;
+mod go;
+mod kubernetes;
+mod names;
+mod systemd;
+mod units;
+mod words;
+
+use std::collections::{BTreeSet, HashMap};
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+
+use jiff::tz::TimeZone;
+use serde_json::{Map, Value};
+
+use crate::cli::client::{ImportCommand, ImportFrom};
+use crate::model::text::visible;
+use crate::model::{JobSpec, UnixMs, form};
+use crate::schedule::{self, Schedule};
+
+use super::Outcome;
+use super::apply::{Kind, World, text_of, yaml};
+use super::failure::Failure;
+use super::screen::{Screen, note};
+
+/// Maximum size of a file.
+const FILE_BYTES_MAX: u64 = 64 << 20;
+/// The folders in which systemd searches for units.
+const UNIT_FOLDERS: &[&str] = &["/etc/systemd/system", "/run/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system"];
+/// Clock changes within this number of days are mentioned.
+const CLOCK_CHANGE_DAYS: i64 = 366;
+
+/// A job from another program.
+pub struct Carried {
+    /// Its position in the source.
+    source: String,
+    name: String,
+    fields: Map<String, Value>,
+    /// The differences to the other program.
+    notes: Vec<String>,
+}
+
+impl Carried {
+    fn new(source: impl Into<String>, name: impl Into<String>) -> Carried {
+        Carried { source: source.into(), name: name.into(), fields: Map::new(), notes: Vec::new() }
+    }
+
+    fn set(&mut self, field: &str, value: impl Into<Value>) {
+        self.fields.insert(field.to_owned(), value.into());
+    }
+
+    fn note(&mut self, text: impl Into<String>) {
+        self.notes.push(text.into());
+    }
+}
+
+/// The result of an import.
+#[derive(Default)]
+pub struct Import {
+    jobs: Vec<Carried>,
+    /// Parts that can't be converted, with their positions.
+    lost: Vec<(String, String)>,
+}
+
+impl Import {
+    fn lose(&mut self, place: impl Into<String>, what: impl Into<String>) {
+        self.lost.push((place.into(), what.into()));
+    }
+}
+
+/// A text with its path.
+struct Source {
+    path: String,
+    text: String,
+}
+
+/// The time zone of this machine, which its schedules use.
+fn local_zone() -> String {
+    TimeZone::system().iana_name().unwrap_or("UTC").to_owned()
+}
+
+pub fn run(screen: &Screen, command: ImportCommand) -> Outcome {
+    let from = match &command {
+        ImportCommand::Crontab { from, .. }
+        | ImportCommand::Systemd { from }
+        | ImportCommand::Kubernetes { from }
+        | ImportCommand::Dkron { from }
+        | ImportCommand::Cronicle { from } => from.clone(),
+    };
+    let zone = from.time_zone.clone().unwrap_or_else(local_zone);
+    let mut import = Import::default();
+    match command {
+        ImportCommand::Crontab { system, .. } => {
+            for source in sources(&from, crontab::is_read, Some(&mut import))? {
+                crontab::read(&source.path, &source.text, system, &zone, &mut import);
+            }
+        }
+        ImportCommand::Systemd { .. } => {
+            let sources = sources(&from, |name| name.ends_with(".timer"), None)?;
+            systemd::read(&with_drop_ins(sources), &zone, &mut import);
+        }
+        ImportCommand::Kubernetes { .. } => {
+            let zone = from.time_zone.as_deref().unwrap_or("UTC");
+            for source in sources(&from, is_data, None)? {
+                kubernetes::read(&source.path, &source.text, zone, &mut import);
+            }
+        }
+        ImportCommand::Dkron { .. } => {
+            for source in sources(&from, is_data, None)? {
+                dkron::read(&source.path, &source.text, &zone, &mut import);
+            }
+        }
+        ImportCommand::Cronicle { .. } => {
+            for source in sources(&from, |_| true, None)? {
+                cronicle::read(&source.path, &source.text, &zone, &mut import);
+            }
+        }
+    }
+    print(screen, import, from.folder.as_deref())
+}
+
+fn is_data(name: &str) -> bool {
+    [".yaml", ".yml", ".json"].iter().any(|ending| name.ends_with(ending))
+}
+
+/// The given files, the files in given folders that the other program reads, or standard input. Adds skipped files to `import`.
+fn sources(from: &ImportFrom, is_read: fn(&str) -> bool, mut import: Option<&mut Import>) -> Result<Vec<Source>, Failure> {
+    let mut paths: Vec<PathBuf> = Vec::new();
+    if from.files.is_empty() {
+        if std::io::stdin().is_terminal() {
+            return Err(Failure::Usage("there is no input. Name a file, or pipe one to standard input".to_owned()));
+        }
+        paths.push("-".into());
+    }
+    for path in &from.files {
+        if !path.is_dir() {
+            paths.push(path.clone());
+            continue;
+        }
+        let unreadable = |error: std::io::Error| Failure::Failed(format!("can't read {}: {error}", path.display()));
+        let mut entries: Vec<PathBuf> = std::fs::read_dir(path)
+            .map_err(unreadable)?
+            .filter_map(|entry| Some(entry.ok()?.path()))
+            .filter(|entry| entry.is_file())
+            .collect();
+        entries.sort();
+        for entry in entries {
+            let name = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            if is_read(&name) {
+                paths.push(entry);
+            } else if let Some(import) = import.as_mut().filter(|_| !name.starts_with('.')) {
+                import.lose(entry.display().to_string(), "skipped, because cron ignores files with such a name");
+            }
+        }
+    }
+    let read = |path: &PathBuf| Ok(Source { path: shown(path), text: text_of(path, FILE_BYTES_MAX)? });
+    paths.iter().map(read).collect()
+}
+
+fn shown(path: &Path) -> String {
+    if path.as_os_str() == "-" { "standard input".to_owned() } else { path.display().to_string() }
+}
+
+/// Each unit, followed by the files in its folder `UNIT.d`. After a timer comes its service, from any folder.
+fn with_drop_ins(sources: Vec<Source>) -> Vec<(String, String)> {
+    let mut units = Vec::new();
+    let named: Vec<String> = sources.iter().map(|source| source.path.clone()).collect();
+    for Source { path, text } in sources {
+        let service = systemd::service_of(&path, &text);
+        let beside = Path::new(&path).parent().map(Path::to_path_buf);
+        units.push((path.clone(), text));
+        add_drop_ins(Path::new(&path), &mut units);
+        let Some(service) = service.filter(|service| !named.iter().any(|path| path.rsplit('/').next() == Some(service.as_str()))) else {
+            continue;
+        };
+        let places = beside.into_iter().chain(UNIT_FOLDERS.iter().map(PathBuf::from)).map(|folder| folder.join(&service));
+        if let Some((path, text)) = places.into_iter().find_map(|path| Some((path.clone(), std::fs::read_to_string(path).ok()?))) {
+            units.push((shown(&path), text));
+            add_drop_ins(&path, &mut units);
+        }
+    }
+    units
+}
+
+fn add_drop_ins(unit: &Path, units: &mut Vec<(String, String)>) {
+    let folder = PathBuf::from(format!("{}.d", unit.display()));
+    let mut files: Vec<PathBuf> = std::fs::read_dir(folder).into_iter().flatten().filter_map(|entry| Some(entry.ok()?.path())).collect();
+    files.retain(|path| path.extension().is_some_and(|ending| ending == "conf"));
+    files.sort();
+    units.extend(files.iter().filter_map(|path| Some((shown(path), std::fs::read_to_string(path).ok()?))));
+}
+
+fn print(screen: &Screen, import: Import, folder: Option<&str>) -> Outcome {
+    let Import { jobs, mut lost } = import;
+    let (mut texts, mut users, mut names) = (Vec::new(), BTreeSet::new(), HashMap::new());
+    for mut job in jobs {
+        let folder = folder.map(|folder| format!("{}/", folder.trim_matches('/'))).unwrap_or_default();
+        let name = format!("{folder}{}", job.name);
+        let count = names.entry(name.clone()).and_modify(|count| *count += 1).or_insert(1);
+        job.name = if *count > 1 { format!("{name}-{count}") } else { name };
+        match document(&job, screen.now) {
+            Ok(text) => {
+                texts.push(text);
+                users.extend(job.fields.get("user").and_then(Value::as_str).map(str::to_owned));
+            }
+            Err(why) => lost.push((job.source, why)),
+        }
+    }
+    screen.raw(texts.join("---\n").as_bytes())?;
+    for (place, what) in &lost {
+        note(format_args!("{place}: {what}"));
+    }
+    if !users.is_empty() {
+        let flags: Vec<String> = users.iter().map(|user| format!("--run-as /={user}")).collect();
+        note(format_args!("These jobs run as other users. Start the server or its workers as root with: {}", flags.join(" ")));
+    }
+    let jobs = if texts.len() == 1 { "1 job".to_owned() } else { format!("{} jobs", texts.len()) };
+    note(format_args!("{jobs} converted. Not converted: {}.", lost.len()));
+    Ok(0)
+}
+
+/// The document of a job with its comments. The error says why the job is not possible.
+fn document(job: &Carried, now: UnixMs) -> Result<String, String> {
+    let world = World { now, time_zone: "UTC".to_owned() };
+    let whole = Kind::job().settle(&job.name, &job.fields, &Value::Null, &world).map_err(|wrong| wrong.why)?;
+    let comments = std::iter::once(&job.source).chain(&job.notes).cloned().chain(clock_change(&whole, now));
+    let comments: String = comments.map(|comment| format!("# {}\n", visible(&comment))).collect();
+    let mut document = Map::from_iter([("name".to_owned(), Value::from(job.name.as_str()))]);
+    // The usual order of the fields.
+    for (name, _) in form::properties(JobSpec::schema()) {
+        document.extend(job.fields.get(name).map(|value| (name.to_owned(), value.clone())));
+    }
+    Ok(format!("{comments}{}", yaml(document)))
+}
+
+/// Describes the effect of the next clock change on the job, because other programs handle it differently.
+fn clock_change(whole: &Value, now: UnixMs) -> Option<String> {
+    let (text, zone) = (whole["schedule"].as_str()?, whole["time_zone"].as_str());
+    let schedule = Schedule::parse(text, zone, schedule::seed(whole["name"].as_str()?), now).ok()?;
+    let change = schedule.clock_changes(now, 1).into_iter().next()?;
+    (change.at.since(now) < CLOCK_CHANGE_DAYS * 86_400_000).then_some(change.in_words)
+}

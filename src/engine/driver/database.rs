@@ -1,0 +1,86 @@
+//! The state of the database as this controller knows it: whether it works, and which ledger has claimed it.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::store::{Recorded, StoreError};
+
+#[derive(Default)]
+pub struct Database {
+    state: Mutex<State>,
+}
+
+#[derive(Clone, Default)]
+pub struct State {
+    /// The term in which this leader claimed the database for its ledger (PROTOCOL A5).
+    claimed_in: Option<u64>,
+    /// The number of a later ledger that has claimed the database (PROTOCOL F1).
+    pub shut_out_by: Option<u64>,
+    pub trouble: Option<String>,
+    /// The jobs that could not be imported.
+    pub left_out: Option<String>,
+}
+
+impl Database {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // No code that can panic runs under this lock.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn state(&self) -> State {
+        self.lock().clone()
+    }
+
+    /// Notes whether the database works. Logs a message when that changes.
+    pub fn note<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
+        let trouble = result.as_ref().err().map(|error| match error {
+            StoreError::Unavailable(why) => why.clone(),
+            _ => error.to_string(),
+        });
+        let before = std::mem::replace(&mut self.lock().trouble, trouble.clone());
+        match trouble {
+            Some(text) if before.is_none() => log::error!("can't use the database ({text}). Jobs keep running, and the history waits"),
+            None if before.is_some() => log::info!("the database works again"),
+            _ => {}
+        }
+        result
+    }
+
+    /// Handles the result of a write. If the database belongs to another ledger, it must be claimed again before the next write.
+    pub fn stepped(&self, result: Result<Recorded, StoreError>) -> Result<Recorded, StoreError> {
+        if matches!(result, Err(StoreError::ClaimedBy(_) | StoreError::Refused(_))) {
+            self.set_claimed(None);
+        }
+        let recorded = self.note(result)?;
+        for aside in &recorded.aside {
+            log::error!("can't write {} to the database, so it is skipped: {}", aside.what, aside.error);
+        }
+        Ok(recorded)
+    }
+
+    pub fn works(&self) -> bool {
+        self.lock().trouble.is_none()
+    }
+
+    /// Notes the term in which the database was claimed, so that history may be written. None: it must be claimed again.
+    pub fn set_claimed(&self, term: Option<u64>) {
+        self.lock().claimed_in = term;
+    }
+
+    pub fn has_claimed(&self, term: u64) -> bool {
+        self.lock().claimed_in == Some(term)
+    }
+
+    /// Returns whether this has changed.
+    pub fn set_shut_out(&self, by: Option<u64>) -> bool {
+        std::mem::replace(&mut self.lock().shut_out_by, by) != by
+    }
+
+    /// A later ledger has claimed the database, so this one decides nothing more.
+    pub fn is_shut_out(&self) -> bool {
+        self.lock().shut_out_by.is_some()
+    }
+
+    pub fn set_left_out(&self, jobs: String) {
+        self.lock().left_out = Some(jobs);
+    }
+}

@@ -1,0 +1,68 @@
+//! Remembers when runs were decided and sent to their workers, until the database has them. These times are only for people, so they are
+//! not replicated. A controller that has not seen a step leaves its time out.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use crate::ledger::{Effect, Ledger};
+use crate::model::{Epoch, Run, RunId, UnixMs};
+
+/// Maximum number of runs with times. Further runs have none.
+const RUNS_MAX: usize = 1_000_000;
+
+#[derive(Default)]
+pub struct Timeline(Mutex<HashMap<RunId, Times>>);
+
+#[derive(Default)]
+struct Times {
+    decided_at: Option<UnixMs>,
+    staged_at: Option<UnixMs>,
+    /// The newest assignment that a worker may have received. To send it again is not a new step.
+    epoch: Epoch,
+}
+
+fn times_of(all: &mut HashMap<RunId, Times>, run: RunId) -> Option<&mut Times> {
+    if all.len() < RUNS_MAX { Some(all.entry(run).or_default()) } else { all.get_mut(&run) }
+}
+
+impl Timeline {
+    fn lock(&self) -> MutexGuard<'_, HashMap<RunId, Times>> {
+        // No code that can panic runs under this lock.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes the decisions among these effects.
+    pub fn note_decisions(&self, effects: &[Effect]) {
+        let mut all = self.lock();
+        for effect in effects {
+            if let Effect::Decided(run, at) = effect
+                && let Some(times) = times_of(&mut all, *run)
+            {
+                times.decided_at = Some(*at);
+            }
+        }
+    }
+
+    /// Notes when an assignment was sent. None: an earlier leader may have sent it.
+    pub fn note_staged(&self, run: RunId, epoch: Epoch, at: Option<UnixMs>) {
+        if let Some(times) = times_of(&mut self.lock(), run).filter(|times| times.epoch < epoch) {
+            (times.epoch, times.staged_at) = (epoch, at);
+        }
+    }
+
+    /// Adds the known times to a run.
+    pub fn complete(&self, mut run: Run) -> Run {
+        if let Some(times) = self.lock().get(&run.id) {
+            run.decided_at = times.decided_at;
+            run.staged_at = times.staged_at.filter(|_| run.worker_id.is_some());
+        }
+        run
+    }
+
+    /// Forgets the runs that have left the ledger.
+    pub fn sweep(&self, ledger: &Ledger) {
+        let mut all = self.lock();
+        all.retain(|run, _| ledger.has_run(*run));
+        all.shrink_to_fit();
+    }
+}

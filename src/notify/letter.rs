@@ -1,0 +1,187 @@
+//! The texts of notifications. Pure.
+
+use serde::Serialize;
+use url::form_urlencoded::byte_serialize;
+use uuid::Uuid;
+
+use crate::ledger::{About, Message};
+use crate::model::{ClusterTrouble, Event, JobId, Run, RunState, UnixMs, ending};
+
+/// A notification in readable form. Webhooks get it as JSON.
+#[derive(Clone, PartialEq, Debug, Serialize)]
+pub struct Letter {
+    /// The id of the message. Stays the same when the message is repeated.
+    #[serde(skip)]
+    pub id: Uuid,
+    /// For example `job.failure` or `cluster.trouble`.
+    #[serde(skip)]
+    pub kind: String,
+    #[serde(skip)]
+    pub at: UnixMs,
+    /// The subject of the message. A problem and its end have the same subject.
+    #[serde(skip)]
+    pub subject: String,
+    /// Whether this is good news.
+    #[serde(skip)]
+    pub is_good: bool,
+    /// Whether all problems of the subject are over.
+    #[serde(skip)]
+    pub is_over: bool,
+    pub title: String,
+    pub text: String,
+    /// The last lines of the run's output.
+    pub output: Option<String>,
+    pub link: Option<String>,
+    /// The folder, if the message is about several jobs. None if it is about one job or about the cluster.
+    pub folder: Option<String>,
+    /// The total number of runs. `runs` has only the first ones.
+    pub count: u64,
+    pub runs: Vec<Run>,
+}
+
+/// Additional data for the texts.
+pub struct Background<'a> {
+    /// The public address of the pages.
+    pub public_url: Option<&'a str>,
+    pub output: Option<String>,
+    /// Whether the same job or folder still has another problem.
+    pub is_in_trouble: bool,
+}
+
+pub fn letter(message: &Message, background: &Background) -> Letter {
+    let blank = Letter {
+        id: message.id,
+        kind: String::new(),
+        at: message.at,
+        subject: String::new(),
+        is_good: false,
+        is_over: false,
+        title: String::new(),
+        text: String::new(),
+        output: None,
+        link: None,
+        folder: None,
+        count: 0,
+        runs: Vec::new(),
+    };
+    let link = |path: String| background.public_url.map(|url| format!("{}{path}", url.trim_end_matches('/')));
+    match &message.about {
+        About::Jobs { event, folder, runs, count } => {
+            let is_good = *event == Event::Recovery;
+            let (subject, path) = match (folder.as_deref(), runs.first()) {
+                (None, Some((run, _))) if run.state == RunState::Skipped => (of_job(run.job_id), format!("/ui/jobs/{}", run.job_id)),
+                (None, Some((run, _))) => (of_job(run.job_id), format!("/ui/runs/{}", run.id)),
+                (None | Some(""), _) => ("all jobs".to_owned(), "/ui/jobs".to_owned()),
+                (Some(folder), _) => {
+                    (format!("folder {folder}"), format!("/ui/jobs?folder={}", byte_serialize(folder.as_bytes()).collect::<String>()))
+                }
+            };
+            let (title, text) = match (*count, runs.as_slice()) {
+                (1, [(run, failures)]) => (title(*event, &run.job_name, *failures), about_one(*event, run, *failures)),
+                _ => (title_of_many(*event, folder.as_deref().unwrap_or_default(), *count), about_many(runs, *count)),
+            };
+            Letter {
+                kind: format!("job.{}", event.name()),
+                subject,
+                is_good,
+                is_over: is_good && !background.is_in_trouble,
+                title,
+                text,
+                output: background.output.clone().filter(|output| !output.is_empty()),
+                link: link(path),
+                folder: folder.as_deref().map(str::to_owned),
+                count: *count,
+                runs: runs.iter().map(|(run, _)| Run::clone(run)).collect(),
+                ..blank
+            }
+        }
+        About::Cluster { trouble, is_over } => {
+            let ClusterTrouble { code, since, sentence, advice } = trouble;
+            Letter {
+                kind: if *is_over { "cluster.recovery" } else { "cluster.trouble" }.to_owned(),
+                subject: format!("cluster {code}"),
+                is_good: *is_over,
+                is_over: *is_over,
+                title: if *is_over { format!("Over: {sentence}") } else { sentence.to_string() },
+                text: if *is_over { format!("It started at {since}.") } else { format!("Since {since}. {advice}") },
+                link: link("/ui/cluster".to_owned()),
+                ..blank
+            }
+        }
+    }
+}
+
+/// A test message for a target.
+pub fn test(id: Uuid, at: UnixMs, target: &str, public_url: Option<&str>) -> Letter {
+    Letter {
+        id,
+        kind: "test".to_owned(),
+        at,
+        subject: format!("test {target}"),
+        is_good: true,
+        is_over: true,
+        title: "This is a test".to_owned(),
+        text: format!("The notification target `{target}` of Chrono-Flow works."),
+        output: None,
+        link: public_url.map(|url| format!("{}/ui/", url.trim_end_matches('/'))),
+        folder: None,
+        count: 0,
+        runs: Vec::new(),
+    }
+}
+
+fn of_job(job: JobId) -> String {
+    format!("job {job}")
+}
+
+fn title(event: Event, name: &str, failures: u32) -> String {
+    match event {
+        Event::Failure if failures > 1 => format!("{name} failed {failures} times in a row"),
+        Event::Failure => format!("{name} failed"),
+        Event::Recovery => format!("{name} works again"),
+        Event::Missed => format!("{name} did not run"),
+        Event::Late => format!("{name} is late"),
+        Event::LongRunning => format!("{name} takes too long"),
+        Event::Overdue => format!("{name} is overdue"),
+    }
+}
+
+fn title_of_many(event: Event, folder: &str, count: u64) -> String {
+    let place = if folder.is_empty() { String::new() } else { format!(" in {folder}") };
+    let (jobs, is_one) = if count == 1 { ("1 job".to_owned(), true) } else { (format!("{count} jobs"), false) };
+    let what = match (event, is_one) {
+        (Event::Failure, _) => "failed",
+        (Event::Recovery, true) => "works again",
+        (Event::Recovery, false) => "work again",
+        (Event::Missed, _) => "did not run",
+        (Event::Late, true) => "is late",
+        (Event::Late, false) => "are late",
+        (Event::LongRunning, true) => "takes too long",
+        (Event::LongRunning, false) => "take too long",
+        (Event::Overdue, true) => "is overdue",
+        (Event::Overdue, false) => "are overdue",
+    };
+    format!("{jobs}{place} {what}")
+}
+
+fn about_one(event: Event, run: &Run, failures: u32) -> String {
+    let mut text = ending::sentence(run);
+    match (run.skipped_count, run.skipped_from) {
+        (Some(count), Some(from)) => text += &format!(" {count} runs were due from {from} to {}.", run.scheduled_at),
+        _ => text += &format!(" It was due at {}.", run.scheduled_at),
+    }
+    if event == Event::Recovery && failures > 1 {
+        text += &format!(" Before that, {failures} runs in a row had failed.");
+    }
+    text
+}
+
+fn about_many(runs: &[(std::sync::Arc<Run>, u32)], count: u64) -> String {
+    let line = |(run, _): &(std::sync::Arc<Run>, u32)| format!("{}: {}", run.job_name, ending::sentence(run));
+    let mut lines: Vec<String> = runs.iter().map(line).collect();
+    let more = count.saturating_sub(runs.len() as u64);
+    if more > 0 {
+        lines.push(format!("… and {more} more."));
+    }
+    lines.join("\n")
+}

@@ -1,0 +1,90 @@
+//! Converts runs to traces, in the JSON format of OTLP (OpenTelemetry Protocol 1.x, "JSON Protobuf Encoding"). Pure.
+//!
+//! A trace has the id of its run. The root span is the time from the decision to the end. It contains the waiting time and the command,
+//! which gets its own span in `TRACEPARENT`.
+
+use serde_json::{Value, json};
+
+use crate::model::{Run, RunId, RunState, UnixMs, ending};
+
+/// SPAN_KIND_INTERNAL, STATUS_CODE_OK and STATUS_CODE_ERROR.
+const INTERNAL: u8 = 1;
+const OK: u8 = 1;
+const ERROR: u8 = 2;
+
+/// The body of a request to `/v1/traces`.
+pub fn request(runs: &[Run]) -> Value {
+    let spans: Vec<Value> = runs.iter().flat_map(spans).collect();
+    json!({"resourceSpans": [{
+        "resource": {"attributes": [text("service.name", "chrono-flow"), text("service.version", env!("CARGO_PKG_VERSION"))]},
+        "scopeSpans": [{"scope": {"name": "chrono-flow"}, "spans": spans}],
+    }]})
+}
+
+fn spans(run: &Run) -> Vec<Value> {
+    let ended = run.finished_at.unwrap_or(run.scheduled_at);
+    let began = run.started_at.unwrap_or(ended).min(run.scheduled_at).min(run.decided_at.unwrap_or(ended)).min(ended);
+    let event = |(name, at): (&str, Option<UnixMs>)| Some(json!({"name": name, "timeUnixNano": nanos(at?)}));
+    let events: Vec<Value> = [("decided", run.decided_at), ("staged", run.staged_at)].into_iter().filter_map(event).collect();
+    let root = run.id.command_span() ^ 1;
+    let mut spans = vec![json!({
+        "traceId": trace_id(run.id), "spanId": span_id(root), "name": run.job_name, "kind": INTERNAL,
+        "startTimeUnixNano": nanos(began), "endTimeUnixNano": nanos(ended),
+        "attributes": attributes(run), "status": status(run), "events": events,
+        "links": run.retry_of.iter().map(|first| json!({"traceId": trace_id(*first), "spanId": span_id(first.command_span() ^ 1)})).collect::<Vec<_>>(),
+    })];
+    let mut add = |id: u64, name: &str, from: UnixMs, to: UnixMs| {
+        spans.push(json!({
+            "traceId": trace_id(run.id), "spanId": span_id(id), "parentSpanId": span_id(root), "name": name, "kind": INTERNAL,
+            "startTimeUnixNano": nanos(from), "endTimeUnixNano": nanos(to.max(from)),
+        }));
+    };
+    if let Some(started) = run.started_at {
+        if started > run.scheduled_at {
+            add(root ^ 2, "waits", run.scheduled_at, started);
+        }
+        add(run.id.command_span(), "command", started, ended);
+    }
+    spans
+}
+
+fn attributes(run: &Run) -> Vec<Value> {
+    let number = |key: &str, value: i64| json!({"key": key, "value": {"intValue": value.to_string()}});
+    let mut attributes = vec![
+        text("chrono_flow.job", &run.job_name),
+        number("chrono_flow.job_id", run.job_id.0),
+        text("chrono_flow.run", &run.id.to_string()),
+        text("chrono_flow.trigger", run.trigger.name()),
+        text("chrono_flow.state", run.state.name()),
+        number("chrono_flow.attempt", run.attempt.into()),
+    ];
+    attributes.extend(run.reason.map(|reason| text("chrono_flow.reason", reason.name())));
+    attributes.extend(run.worker_id.as_ref().map(|worker| text("chrono_flow.worker", &worker.0)));
+    attributes.extend(run.exit_code.map(|code| number("process.exit.code", code.into())));
+    attributes
+}
+
+fn status(run: &Run) -> Value {
+    match run.state {
+        RunState::Succeeded => json!({"code": OK}),
+        RunState::Cancelled | RunState::Skipped => json!({}),
+        _ => json!({"code": ERROR, "message": ending::sentence(run)}),
+    }
+}
+
+fn text(key: &str, value: &str) -> Value {
+    json!({"key": key, "value": {"stringValue": value}})
+}
+
+fn trace_id(run: RunId) -> String {
+    run.0.simple().to_string()
+}
+
+fn span_id(id: u64) -> String {
+    format!("{id:016x}")
+}
+
+/// This encoding writes 64-bit numbers as texts.
+fn nanos(at: UnixMs) -> String {
+    (i128::from(at.0.max(0)) * 1_000_000).to_string()
+}

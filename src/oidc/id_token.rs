@@ -1,0 +1,216 @@
+//! ID tokens (RFC 7515, RFC 7519), and the public keys of their providers. Pure.
+//!
+//! The key decides which algorithms are allowed for a signature, not the token. There are only public keys, so a token without a signature,
+//! or with a shared secret, is refused.
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use ring::signature::{self, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm};
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+/// How much the clock of a provider may differ.
+const CLOCK_S_MAX: f64 = 30.0;
+
+/// A key of a provider (RFC 7517).
+pub struct Key {
+    id: Option<String>,
+    public: Public,
+}
+
+enum Public {
+    Rsa { n: Vec<u8>, e: Vec<u8> },
+    P256(Vec<u8>),
+    P384(Vec<u8>),
+    Ed25519(Vec<u8>),
+}
+
+impl Key {
+    /// None if the key is not for signatures, or has an unsupported type.
+    pub fn read(key: &Value) -> Option<Key> {
+        let number = |name: &str| URL_SAFE_NO_PAD.decode(key[name].as_str()?).ok();
+        let point = || Some([vec![4], number("x")?, number("y")?].concat());
+        let public = match (key["kty"].as_str()?, key["crv"].as_str()) {
+            _ if key["use"] == "enc" => return None,
+            ("RSA", _) => Public::Rsa { n: number("n")?, e: number("e")? },
+            ("EC", Some("P-256")) => Public::P256(point()?),
+            ("EC", Some("P-384")) => Public::P384(point()?),
+            ("OKP", Some("Ed25519")) => Public::Ed25519(number("x")?),
+            _ => return None,
+        };
+        Some(Key { id: key["kid"].as_str().map(str::to_owned), public })
+    }
+
+    fn has_signed(&self, algorithm: &str, text: &str, by: &[u8]) -> bool {
+        let rsa =
+            |n: &[u8], e: &[u8], how: &'static RsaParameters| RsaPublicKeyComponents { n, e }.verify(how, text.as_bytes(), by).is_ok();
+        let curve =
+            |key: &[u8], how: &'static dyn VerificationAlgorithm| UnparsedPublicKey::new(how, key).verify(text.as_bytes(), by).is_ok();
+        match (&self.public, algorithm) {
+            (Public::Rsa { n, e }, "RS256") => rsa(n, e, &signature::RSA_PKCS1_2048_8192_SHA256),
+            (Public::Rsa { n, e }, "RS384") => rsa(n, e, &signature::RSA_PKCS1_2048_8192_SHA384),
+            (Public::Rsa { n, e }, "RS512") => rsa(n, e, &signature::RSA_PKCS1_2048_8192_SHA512),
+            (Public::Rsa { n, e }, "PS256") => rsa(n, e, &signature::RSA_PSS_2048_8192_SHA256),
+            (Public::Rsa { n, e }, "PS384") => rsa(n, e, &signature::RSA_PSS_2048_8192_SHA384),
+            (Public::Rsa { n, e }, "PS512") => rsa(n, e, &signature::RSA_PSS_2048_8192_SHA512),
+            (Public::P256(key), "ES256") => curve(key, &signature::ECDSA_P256_SHA256_FIXED),
+            (Public::P384(key), "ES384") => curve(key, &signature::ECDSA_P384_SHA384_FIXED),
+            (Public::Ed25519(key), "EdDSA") => curve(key, &signature::ED25519),
+            _ => false,
+        }
+    }
+}
+
+#[derive(Deserialize)]
+struct Header {
+    alg: String,
+    kid: Option<String>,
+    /// Extensions that a reader must support. None are supported here.
+    crit: Option<Value>,
+}
+
+/// A token that is not checked yet.
+pub struct IdToken<'a> {
+    header: Header,
+    signed: &'a str,
+    signature: Vec<u8>,
+    pub claims: Map<String, Value>,
+}
+
+impl IdToken<'_> {
+    /// None if this is not a complete ID token.
+    pub fn read(text: &str) -> Option<IdToken<'_>> {
+        let (signed, signature) = text.rsplit_once('.')?;
+        let (header, claims) = signed.split_once('.')?;
+        let bytes = |part: &str| URL_SAFE_NO_PAD.decode(part).ok();
+        let header: Header = serde_json::from_slice(&bytes(header)?).ok()?;
+        let claims = serde_json::from_slice(&bytes(claims)?).ok()?;
+        header.crit.is_none().then_some(IdToken { header, signed, signature: bytes(signature)?, claims })
+    }
+
+    /// The issuer that the token names.
+    pub fn issuer(&self) -> &str {
+        self.claims.get("iss").and_then(Value::as_str).unwrap_or_default()
+    }
+
+    /// Whether one of these keys has signed the token. If the token names no key, all are tried.
+    pub fn is_signed_by(&self, keys: &[Key]) -> bool {
+        let is_meant = |key: &&Key| self.header.kid.is_none() || key.id.is_none() || self.header.kid == key.id;
+        keys.iter().filter(is_meant).any(|key| key.has_signed(&self.header.alg, self.signed, &self.signature))
+    }
+
+    /// Checks that the token is valid for `audience` at this time, in seconds since 1970. The error gives the reason.
+    pub fn check(&self, issuer: &str, audience: &str, now: f64) -> Result<(), String> {
+        let claim = |name: &str| self.claims.get(name).filter(|value| !value.is_null());
+        let is_for = match claim("aud") {
+            Some(Value::Array(several)) => several.iter().any(|one| one == audience),
+            one => one.is_some_and(|one| one == audience),
+        };
+        let expires = claim("exp").and_then(Value::as_f64).ok_or("the ID token has no valid expiry (`exp`)")?;
+        let begins = claim("nbf").map_or(Some(0.0), Value::as_f64).ok_or("the `nbf` of the ID token is not a time")?;
+        match () {
+            () if self.issuer() != issuer => Err("the ID token is from another issuer".into()),
+            () if !is_for => Err(format!("the ID token is for another audience; `aud` must be `{audience}`")),
+            () if claim("sub").and_then(Value::as_str).is_none_or(str::is_empty) => Err("the ID token has no `sub`".into()),
+            () if expires + CLOCK_S_MAX <= now => Err("the ID token has expired".into()),
+            () if begins - CLOCK_S_MAX > now => {
+                Err("the ID token is not valid yet (`nbf`). Check the clocks of the provider and of this server".into())
+            }
+            () => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ring::signature::{Ed25519KeyPair, KeyPair};
+    use serde_json::json;
+
+    use super::*;
+
+    fn encode(value: &Value) -> String {
+        URL_SAFE_NO_PAD.encode(value.to_string())
+    }
+
+    fn pair(seed: u8) -> (Ed25519KeyPair, Key) {
+        let pair = Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap();
+        let x = URL_SAFE_NO_PAD.encode(pair.public_key());
+        let key = Key::read(&json!({"kty": "OKP", "crv": "Ed25519", "kid": seed.to_string(), "x": x})).unwrap();
+        (pair, key)
+    }
+
+    fn token(by: &Ed25519KeyPair, header: &Value, claims: &Value) -> String {
+        let signed = format!("{}.{}", encode(header), encode(claims));
+        let signature = URL_SAFE_NO_PAD.encode(by.sign(signed.as_bytes()));
+        format!("{signed}.{signature}")
+    }
+
+    #[test]
+    fn only_the_key_that_has_signed_a_token_says_so() {
+        let ((own, key), (_, other)) = (pair(1), pair(2));
+        let is_signed = |header: Value, keys: &[Key]| {
+            let text = token(&own, &header, &json!({"sub": "a"}));
+            IdToken::read(&text).is_some_and(|token| token.is_signed_by(keys))
+        };
+        let keys = [other, key];
+        assert!(is_signed(json!({"alg": "EdDSA"}), &keys) && is_signed(json!({"alg": "EdDSA", "kid": "1"}), &keys));
+        assert!(!is_signed(json!({"alg": "EdDSA"}), &keys[..1]), "another key");
+        assert!(!is_signed(json!({"alg": "EdDSA", "kid": "2"}), &keys), "it names another key");
+        for algorithm in ["none", "HS256", "RS256", "ES256", "eddsa", ""] {
+            assert!(!is_signed(json!({"alg": algorithm}), &keys), "{algorithm}");
+        }
+        assert!(!is_signed(json!({"alg": "EdDSA", "crit": ["exp"]}), &keys));
+
+        let good = token(&own, &json!({"alg": "EdDSA"}), &json!({"sub": "a"}));
+        let (signed, signature) = good.rsplit_once('.').unwrap();
+        let changed = format!("{}.{}.{signature}", signed.split_once('.').unwrap().0, encode(&json!({"sub": "b"})));
+        assert!(!IdToken::read(&changed).unwrap().is_signed_by(&keys));
+        for text in ["", ".", "..", "a.b.c", signed, &format!("{good}="), &format!("{good}.x"), &format!("{signed}.\u{fffd}")] {
+            assert!(IdToken::read(text).is_none(), "{text}");
+        }
+        assert!(!IdToken::read(&format!("{signed}.")).unwrap().is_signed_by(&keys));
+    }
+
+    #[test]
+    fn a_shared_secret_is_not_accepted_as_a_key() {
+        for key in [
+            json!({"kty": "oct", "k": "c2VjcmV0"}),
+            json!({"kty": "RSA", "n": "AQAB", "e": "AQAB", "use": "enc"}),
+            json!({"kty": "EC", "crv": "secp256k1", "x": "AA", "y": "AA"}),
+            json!({"kty": "RSA", "n": "not base64!", "e": "AQAB"}),
+            json!([]),
+            json!(null),
+        ] {
+            assert!(Key::read(&key).is_none(), "{key}");
+        }
+    }
+
+    #[test]
+    fn a_token_counts_for_its_audience_for_a_while() {
+        let check = |change: Value| {
+            let mut claims = json!({"iss": "i", "sub": "s", "aud": "a", "exp": 1_000});
+            claims.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
+            let text = token(&pair(1).0, &json!({"alg": "EdDSA"}), &claims);
+            IdToken::read(&text).unwrap().check("i", "a", 900.0)
+        };
+        for good in [json!({}), json!({"aud": ["b", "a"]}), json!({"nbf": 900}), json!({"exp": 880.5})] {
+            assert_eq!(check(good.clone()), Ok(()), "{good}");
+        }
+        for bad in [
+            json!({"iss": "j"}),
+            json!({"iss": ["i"]}),
+            json!({"aud": "b"}),
+            json!({"aud": []}),
+            json!({"aud": null}),
+            json!({"sub": ""}),
+            json!({"sub": 1}),
+            json!({"exp": 869}),
+            json!({"exp": "1000"}),
+            json!({"exp": null}),
+            json!({"nbf": 931}),
+            json!({"nbf": "never"}),
+        ] {
+            assert!(check(bad.clone()).is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! `apply`, `export`.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use serde_json::json;
+
+use crate::server::Place;
+use crate::shell::Shell;
+
+const JOBS: &str = "\
+# What the shop needs.
+name: shop/report
+schedule: 0 6 * * *
+time_zone: Europe/Berlin
+command: |
+  set -e
+  report --day \"$(date +%F)\"
+env: {TOKEN: s3cret, DB: {secret: db}}
+retry: {max_attempts: 3}
+---
+name: shop/sync
+schedule: '@every 1h'
+exec: [rsync, -a, /srv/, 'backup:/srv/']
+---
+folder: shop/old
+pause:
+  reason: the bank is closed
+";
+
+#[test]
+fn apply_creates_objects_once_and_follows_changes_of_the_files() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    let folder = place.path("jobs");
+    fs::create_dir_all(folder.join("more")).unwrap();
+    fs::write(folder.join("shop.yaml"), JOBS).unwrap();
+    fs::write(folder.join("more/one.json"), r#"{"name": "one", "command": "true"}"#).unwrap();
+    fs::write(folder.join("README.md"), "not a job").unwrap();
+    symlink(folder.join("shop.yaml"), folder.join(".hidden.yaml")).unwrap();
+    let folder = folder.display().to_string();
+    let apply = ["apply", "-f", &folder];
+
+    let plan = shell.run(&[&apply[..], &["--dry-run", "--detailed-exit-code"]].concat());
+    assert_eq!(plan.code, 2, "{}", plan.err);
+    assert!(plan.out.contains("+ job shop/report\n    next runs: ") && plan.out.contains("~ folder shop/old\n"), "{}", plan.out);
+    assert!(plan.out.ends_with("3 created, 1 changed (--dry-run: nothing was changed)\n"), "{}", plan.out);
+    assert!(!plan.out.contains("s3cret"));
+    assert_eq!(shell.json(&["job", "list"]), json!([]));
+
+    assert!(shell.ok(&apply).ends_with("\n3 created, 1 changed\n"));
+    assert_eq!(shell.ok(&apply), "no changes: 4 up to date\n");
+    assert_eq!(shell.run(&[&apply[..], &["--detailed-exit-code"]].concat()).code, 0);
+    let job = shell.json(&["job", "show", "shop/report"]);
+    assert_eq!((&job["revision"], &job["retry"]["max_attempts"], &job["env"]["DB"]), (&json!(1), &json!(3), &json!({"secret": "db"})));
+
+    let changed = JOBS.replace("0 6 * * *", "30 7 * * *").replace("s3cret", "other");
+    let left = shell.run_with_input(&["apply", "-f", "-"], &changed);
+    assert_eq!(left.code, 0, "{}", left.err);
+    for line in ["~ job shop/report", "    schedule: \"0 6 * * *\" -> \"30 7 * * *\"", "    env.TOKEN: another value (not shown)"] {
+        assert!(left.out.lines().any(|shown| shown == line), "{line}\n{}", left.out);
+    }
+    assert!(left.out.contains("    next runs before the change: ") && left.out.contains(" 07:30, "), "{}", left.out);
+    let told = shell.json(&[&apply[..], &["--dry-run"]].concat());
+    let step = json!({"action": "change", "kind": "job", "name": "shop/report", "fields": ["schedule", "env.TOKEN"]});
+    assert_eq!((&told["steps"], &told["unchanged"]), (&json!([step]), &json!(3)));
+}
+
+#[test]
+fn a_mistake_leaves_the_others_and_keeps_everything_from_being_deleted() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    shell.ok(&["job", "create", "a/old", "--command", "true"]);
+    shell.ok(&["job", "create", "b", "--command", "true"]);
+    let good = "name: a/new\ncommand: 'true'\n";
+    let bad = "---\nname: a/bad\ncommand: x\ntimeout_s: soon\n---\nname: [\n---\nname: a/zone\ncommand: x\nschedule: 0 25 * * *\n";
+    let file = place.path("jobs.yaml").display().to_string();
+    fs::write(&file, format!("{good}{bad}")).unwrap();
+    let left = shell.run(&["apply", "-f", &file, "--prune", "a"]);
+    assert_eq!((left.code, left.out.lines().last()), (1, Some("1 created, 3 failed")), "{}", left.err);
+    for said in [
+        ":6 (document 2): job `a/bad`: `timeout_s`: found the text `soon`; allowed: a whole number from 1 to 31622400\n",
+        " (document 3): it is not valid YAML: ",
+        ":12 (document 4): job `a/zone`: `schedule`: hour, column 3: found `25`; allowed: 0-23\n",
+        "nothing is deleted",
+    ] {
+        assert!(left.err.contains(said), "{said}\n{}", left.err);
+    }
+    assert_eq!(shell.json(&["job", "list"]).as_array().unwrap().len(), 3);
+
+    fs::write(&file, good).unwrap();
+    let out = shell.ok(&["apply", "-f", &file, "--prune", "a/"]);
+    assert_eq!(out, "- job a/old\n1 deleted, 1 unchanged\n");
+    assert_eq!(shell.json(&["job", "list"]).as_array().unwrap().len(), 2, "b lies elsewhere");
+    fs::write(&file, "# nothing\n").unwrap();
+    assert!(shell.fails(1, &["apply", "-f", &file, "--prune", "/"]).contains("contains no documents"));
+    assert!(shell.fails(1, &["apply", "-f", "/nowhere"]).contains("can't read /nowhere"));
+    shell.fails(2, &["apply"]);
+}
+
+#[test]
+fn an_export_makes_the_same_on_an_empty_server() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    let mut jobs = JOBS.to_owned();
+    for n in 0..300 {
+        jobs += &format!("---\nname: many/{n}\nschedule: H {} * * *\ncommand: echo {n}\n", n % 24);
+    }
+    jobs += "---\nname: 'yes'\ncommand: \"a\\r\\nb\\t\\x7f\"\nis_enabled: false\nstarts_at: 2027-01-01T00:00:00+01:00\ncpu_max: 0.5\n";
+    jobs += "---\nname: later\nat: 2099-01-01T00:00:00Z\nhttp: {url: 'https://a.example', headers: {A: '1'}}\n";
+    jobs += "---\nnotifications: all\nnotify: {to: [ops]}\n---\ntarget: ops\nkind: job\njob: many/1\n";
+    jobs += "---\naccess: team\ngroup: billing\ngrants: [{role: viewer, folder: shop}]\n";
+    let left = shell.run_with_input(&["apply", "-f", "-", "--yes"], &jobs);
+    assert_eq!((left.code, left.out.lines().last()), (0, Some("306 created, 2 changed")), "{}", left.err);
+    let export = shell.ok(&["export"]);
+    assert!(
+        export.starts_with("target: ops\nkind: job\njob: many/1\n---\nnotifications: all\nnotify:\n  to:\n  - ops\n---\naccess: team\n"),
+        "{export}"
+    );
+    assert!(export.contains("---\nfolder: shop/old\npause:\n  reason: the bank is closed\n---\nname: later\n"), "{export}");
+
+    let other_place = Place::new();
+    let other = other_place.start_with(&["--default-time-zone", "Asia/Tokyo"], &[]);
+    let other = Shell::new(&other);
+    let left = other.run_with_input(&["apply", "-f", "-"], &export);
+    assert_eq!(left.code, 0, "{}", left.err);
+    assert_eq!(other.ok(&["export"]), export);
+    let part = other.ok(&["export", "shop"]);
+    assert_eq!(part.matches("name: ").count(), 2, "{part}");
+
+    // A list of the API is also a valid document, and so is the JSON of an export.
+    for args in [&["-o", "json", "job", "list"][..], &["-o", "json", "export"]] {
+        let left = other.run_with_input(&["apply", "-f", "-", "--dry-run"], &other.ok(args));
+        assert!(left.out.starts_with("no changes"), "{args:?}\n{}\n{}", left.out, left.err);
+    }
+}
+
+#[test]
+fn without_a_server_apply_ends_soon() {
+    let left = Shell::at("http://127.0.0.1:1").run_with_input(&["apply", "-f", "-"], JOBS);
+    assert_eq!(left.code, 3, "{}", left.err);
+}
+
+#[test]
+fn a_misspelt_field_in_a_file_or_a_flag_is_refused_with_the_right_name() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    for (line, said) in [
+        ("shedule: 0 6 * * *", "the field `shedule` is unknown: did you mean `schedule`?"),
+        ("retry: {max_atempts: 3}", "the field `retry.max_atempts` is unknown: did you mean `retry.max_attempts`?"),
+    ] {
+        let left = shell.run_with_input(&["apply", "-f", "-"], &format!("name: a\ncommand: date\n{line}\n"));
+        assert_eq!(left.code, 1, "{}", left.err);
+        assert!(left.err.contains(&format!("standard input:3: job `a`: {said}")), "{}", left.err);
+    }
+    let said = shell.fails(2, &["job", "create", "a", "--command", "date", "--shedule", "0 6 * * *"]);
+    assert!(said.contains("'--shedule'") && said.contains("'--schedule'"), "{said}");
+    assert_eq!(shell.json(&["job", "list"]), json!([]));
+}

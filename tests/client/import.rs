@@ -1,0 +1,77 @@
+//! Tests that the output of `import` can be applied.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::cron::PACKAGES;
+use crate::server::Place;
+use crate::shell::Shell;
+
+#[test]
+fn the_crontabs_of_debians_packages_import_without_surprise() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    let left = shell.run(&["import", "crontab", PACKAGES, "--folder", "cron", "--time-zone", "Europe/Berlin"]);
+    assert_eq!(left.code, 0, "{}", left.err);
+    let lines: String = fs::read_dir(PACKAGES).unwrap().map(|entry| fs::read_to_string(entry.unwrap().path()).unwrap()).collect();
+    let entries = lines.lines().filter(|line| line.starts_with(|c: char| c.is_ascii_digit() || c == '*' || c == '@')).count();
+    let reboots = lines.matches("@reboot").count();
+    let mails = lines.matches("MAILTO=").count();
+    assert_eq!(
+        left.err.lines().last(),
+        Some(&*format!("{} jobs converted. Not converted: {}.", entries - reboots, reboots + mails)),
+        "{}",
+        left.err
+    );
+    assert!(left.err.contains("--run-as /=root") && left.err.contains("--run-as /=www-data"), "{}", left.err);
+
+    let applied = shell.run_with_input(&["apply", "-f", "-"], &left.out);
+    assert_eq!(applied.code, 0, "{}", applied.err);
+    let job = shell.json(&["job", "show", "cron/php/sessionclean"]);
+    let command = "[ -x /usr/lib/php/sessionclean ] && if [ ! -d /run/systemd/system ]; then /usr/lib/php/sessionclean; fi";
+    assert_eq!((&job["schedule"], &job["user"], &job["command"]), (&json!("09,39 * * * *"), &json!("root"), &json!(command)));
+    assert_eq!((&job["time_zone"], &job["catch_up"]), (&json!("Europe/Berlin"), &json!("none")));
+    let mdadm = shell.json(&["job", "show", "cron/mdadm/checkarray"]);
+    assert!(mdadm["command"].as_str().unwrap().contains("$(date +%d)"), "a crontab has `\\%`");
+}
+
+#[test]
+fn documents_say_what_works_differently() {
+    let shell = Shell::at("http://127.0.0.1:1").env("TZ", "Europe/Berlin");
+    let crontab = "MAILTO=me\n30 2 * * * flock -n /tmp/lock backup.sh\n@reboot x\n30 2 * * * backup.sh\n";
+    let left = shell.run_with_input(&["import", "crontab"], crontab);
+    assert!(left.out.starts_with("# standard input:2\n# `overlap: skip` replaces `flock -n`"), "{}", left.out);
+    assert!(left.out.contains("the clock jumps to 03:00") && left.out.contains("time_zone: Europe/Berlin\n"), "{}", left.out);
+    assert!(left.out.contains("\nname: backup\n") && left.out.contains("\nname: backup-2\n"), "{}", left.out);
+    assert!(left.err.contains("standard input:1: MAILTO=me") && left.err.contains("standard input:3: @reboot"), "{}", left.err);
+    assert!(left.err.ends_with("2 jobs converted. Not converted: 2.\n"), "{}", left.err);
+    assert!(shell.run_with_input(&["import", "crontab"], "@daily x\n").err.ends_with("1 job converted. Not converted: 0.\n"));
+}
+
+#[test]
+fn timers_bring_their_services() {
+    let place = Place::new();
+    fs::create_dir(place.path("a.timer.d")).unwrap();
+    fs::write(place.path("a.timer"), "[Timer]\nOnCalendar=daily\nPersistent=true\n").unwrap();
+    fs::write(place.path("a.timer.d/later.conf"), "[Timer]\nOnCalendar=\nOnCalendar=06:00\n").unwrap();
+    fs::write(place.path("a.service"), "[Service]\nExecStart=/bin/true\nUser=shop\n").unwrap();
+    fs::write(place.path("other.txt"), "x").unwrap();
+    let shell = Shell::at("http://127.0.0.1:1");
+    for path in [place.path("a.timer"), place.path("")] {
+        let out = shell.ok(&["import", "systemd", "--time-zone", "UTC", &path.display().to_string()]);
+        let job: Value = serde_saphyr::from_str(&out).unwrap();
+        assert_eq!((&job["name"], &job["schedule"], &job["user"]), (&json!("a"), &json!("0 6 * * *"), &json!("shop")));
+    }
+}
+
+#[test]
+fn mistakes_are_said() {
+    let shell = Shell::at("http://127.0.0.1:1");
+    assert!(shell.fails(1, &["import", "dkron", "/nowhere"]).contains("can't read /nowhere"));
+    shell.fails(2, &["import", "at"]);
+    let left = shell.run_with_input(&["import", "kubernetes"], "kind: CronJob\nspec: {schedule: '61 * * * *'}\n");
+    assert_eq!((left.code, left.out.as_str()), (0, ""));
+    assert!(left.err.contains("found `61`") && left.err.contains("0 jobs converted. Not converted: 1."), "{}", left.err);
+}
