@@ -1,0 +1,79 @@
+# Alerts for Chrono-Flow, for Prometheus 2.42 and later. docs/monitoring.md says what each of them means.
+#
+# Only the leader tells of jobs. So that a change of leader ends no alert, those about jobs go on for two minutes.
+groups:
+  - name: chrono-flow
+    rules:
+      - alert: ChronoFlowNoLeader
+        # If no controller answers at all, nobody says whether it leads. Then what Prometheus itself says of the targets counts.
+        expr: (sum by (job) (chrono_flow_raft_leader) or 0 * count by (job) (up{job=~"chrono-flow.*"})) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: No controller of {{ $labels.job }} leads. Nothing new starts.
+          description: Start the controllers that are down. More than half of them must run and reach each other.
+
+      - alert: ChronoFlowControllerDown
+        expr: up{job=~"chrono-flow.*"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Controller {{ $labels.instance }} does not answer.
+          description: Jobs run as usual while more than half of the controllers are up.
+
+      - alert: ChronoFlowTrouble
+        expr: max by (job, code) (chrono_flow_troubles{code!~"starting|no_leader|controller_away|no_worker|reading_jobs|history_.*|api_open|not_encrypted"}) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Chrono-Flow needs attention: {{ $labels.code }}."
+          description: "`chrono-flow cluster status` says what it means and what to do."
+
+      - alert: ChronoFlowNotDeciding
+        expr: max by (job, code) (chrono_flow_troubles{code=~"no_worker|history_full|reading_jobs"}) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No job starts: {{ $labels.code }}."
+          description: "`chrono-flow cluster status` says what it means and what to do."
+
+      - alert: ChronoFlowJobFailing
+        expr: max by (job, job_name) (chrono_flow_job_failures) > 0
+        keep_firing_for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: The last {{ $value }} runs of {{ $labels.job_name }} went wrong.
+          description: "`chrono-flow job show '{{ $labels.job_name }}'` shows its runs, and `chrono-flow run logs RUN` what they printed."
+
+      - alert: ChronoFlowJobOverdue
+        expr: max by (job, job_name) (chrono_flow_job_overdue) > 0
+        for: 30s
+        keep_firing_for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job_name }} should have run, and did not."
+          description: "`chrono-flow why '{{ $labels.job_name }}' TIME` says why."
+
+      - alert: ChronoFlowRunsStartLate
+        expr: histogram_quantile(0.99, sum by (job, le) (rate(chrono_flow_run_start_delay_seconds_bucket[10m]))) > 5
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: One of 100 commands starts more than {{ $value | humanizeDuration }} late.
+          description: Most often, all slots of the workers are taken. See `chrono-flow worker list`, and the page Plan.
+
+      - alert: ChronoFlowHistoryWaits
+        expr: max by (job) (chrono_flow_unrecorded_runs / chrono_flow_unrecorded_runs_limit) > 0.5
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: The database has not taken {{ $value | humanizePercentage }} of the runs that may wait for it.
+          description: At 100%, nothing new starts until the database is back.
