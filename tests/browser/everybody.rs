@@ -12,7 +12,7 @@ use crate::browser::Browser;
 use crate::server::{Place, eventually};
 
 /// `scripts/test` installs it there.
-const AXE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/axe/axe_core_python/axe.min.js");
+const AXE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/python/axe.min.js");
 const WIDE: u32 = 1440;
 const NARROW: u32 = 390;
 /// The minimum width that a page must support.

@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::server::Place;
 
 /// `scripts/test` installs it there.
-const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/schemathesis/bin/schemathesis");
+const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/python/bin/schemathesis");
 
 #[test]
 fn no_request_is_answered_by_what_the_description_does_not_say() {

@@ -233,7 +233,7 @@ fn a_monitor_elsewhere_hears_that_jobs_are_scheduled() {
 // ---- mail
 
 /// `scripts/test` installs it there, with schemathesis.
-const PYTHON: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/schemathesis/bin/python");
+const PYTHON: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/python/bin/python");
 
 /// A mail server with TLS, from the beginning or by STARTTLS, and with a password. Writes each mail to a file.
 const MAIL_SERVER: &str = r#"
