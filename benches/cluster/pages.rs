@@ -42,6 +42,9 @@ const FATES: &str = "INSERT INTO fates
         count(*) FILTER (WHERE state = 'skipped'), 0, 0
     FROM runs, LATERAL (VALUES ('/'), (split_part(job_name, '/', 1) || '/'), (job_id::text)) AS scopes (scope)
     GROUP BY 1, 2 ON CONFLICT DO NOTHING";
+/// Each job always ends in the same way, so no job has recovered.
+const FAILURES: &str = "INSERT INTO failures
+    SELECT job_id, state, max(scheduled_at) FROM runs WHERE state = 'failed' GROUP BY 1, 2 ON CONFLICT DO NOTHING";
 
 pub fn run(effort: Effort) -> Result<()> {
     let (jobs, runs, rounds) = (effort.pick(100_000, 10_000), effort.pick(5_000_000, 500_000), effort.pick(30, 10));
@@ -78,9 +81,10 @@ pub fn run(effort: Effort) -> Result<()> {
     Ok(())
 }
 
-/// Each runs once a day. They are in a hundred folders.
+/// Each runs once a day. They are in a hundred folders, and have one of ten labels.
 fn job(n: usize) -> JobSpec {
-    JobSpec::new(&format!("team-{}/job number {n}", n % 100), &format!("{} {} * * *", n % 60, n / 60 % 24), ":")
+    let spec = JobSpec::new(&format!("team-{}/job number {n}", n % 100), &format!("{} {} * * *", n % 60, n / 60 % 24), ":");
+    JobSpec { labels: [("tier".to_owned(), (n % 10).to_string())].into(), ..spec }
 }
 
 fn fill(database: &Database, jobs: i64, runs: i64) -> Result<()> {
@@ -99,6 +103,7 @@ fn fill(database: &Database, jobs: i64, runs: i64) -> Result<()> {
     database.execute(RUNS, &[&runs, &from, &(to - from)])?;
     database.execute("UPDATE run_days SET runs = (SELECT count(*) FROM runs WHERE runs.day = run_days.day)", &[])?;
     database.execute(FATES, &[])?;
+    database.execute(FAILURES, &[])?;
     database.execute("VACUUM ANALYZE", &[])?;
     eprintln!("the history was made in {:.0} s", began.elapsed().as_secs_f64());
     Ok(())
@@ -114,6 +119,9 @@ fn paths(api: &Api) -> Result<Vec<String>> {
         "/ui/jobs".into(),
         "/ui/jobs?folder=team-7".into(),
         "/ui/jobs?name=number%2077".into(),
+        "/ui/jobs?label=tier%3D1".into(),
+        "/ui/jobs?paused=no".into(),
+        "/ui/jobs?last=succeeded".into(),
         "/ui/jobs?last=failed".into(),
         "/ui/jobs?last=lost".into(),
         format!("/ui/jobs/{job}"),

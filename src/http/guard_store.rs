@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 
 use crate::engine::api::Engine;
 use crate::model::folder::lies_in;
-use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, Scope, Unexplained, UnixMs};
+use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 use crate::store::{
     ChangeRecord, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Standing, Step, Store,
     StoreError, StoredOutput,
@@ -141,6 +141,17 @@ impl Store for Guard {
         let mut runs = self.store.unexplained(from, to, limit).await?;
         runs.retain(|run| self.on_job(run.job_id).is_some());
         Ok(runs)
+    }
+    async fn failing_jobs(&self, states: &[RunState], mut after: JobId, limit: u32) -> Result<Vec<JobId>> {
+        loop {
+            let mut jobs = self.store.failing_jobs(states, after, limit).await?;
+            let Some(last) = jobs.last() else { return Ok(jobs) };
+            after = *last;
+            jobs.retain(|job| self.on_job(*job).is_some());
+            if !jobs.is_empty() {
+                return Ok(jobs);
+            }
+        }
     }
     async fn usual_ms(&self, jobs: &[JobId], after: JobId, limit: u32) -> Result<Vec<(JobId, u64)>> {
         match jobs.iter().copied().filter(|job| self.on_job(*job).is_some()).collect::<Vec<_>>() {

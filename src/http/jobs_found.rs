@@ -4,29 +4,28 @@ use std::collections::BTreeSet;
 
 use crate::engine::api::JobList;
 use crate::model::{JobId, RunState};
-use crate::store::{JobFilter, RunFilter};
+use crate::store::{JobFilter, RunFilter, StoreError};
 use crate::ui::{self, Question};
 
 use super::pages::Visit;
 use super::problem::Problem;
 use super::query::{Query, not_allowed};
 use super::router::Answer;
-use super::{Context, history, jobs};
+use super::{Context, jobs};
 
-/// The batch sizes for reading jobs and their last runs.
+/// How many jobs are read at once.
 const JOBS_AT_ONCE: u32 = 500;
-const LAST_RUNS_AT_ONCE: usize = 100;
-/// One page checks at most this many jobs.
+/// One page checks the last runs of at most this many jobs.
 const LOOKED_AT_MAX: usize = 5_000;
-/// A state is rare if the history has at most this many runs with it.
-const RARE_RUNS_MAX: u32 = 2_000;
+/// If the ledger has this many runs with a state, the state is common.
+const LIVE_RUNS_MAX: usize = 2_000;
 /// How many names a confirmation lists.
 const NAMES_SHOWN: usize = 20;
 /// How many failures a report lists. This is more than the jobs of one page.
 const FAILURES_SHOWN: usize = 100;
 
-/// A page of matching jobs, and the job after which the next page begins. There is no index for the state of the last run, so the jobs are
-/// checked one after the other. If that takes too many, the page ends early, even if it is empty.
+/// A page of matching jobs, and the job after which the next page begins. The filter by last run checks possible jobs one after the other.
+/// If that takes too many, the page ends early, even if it is empty.
 pub async fn find(
     context: &Context,
     filter: &JobFilter,
@@ -43,14 +42,14 @@ pub async fn find(
         "bad" => vec![RunState::Failed, RunState::TimedOut, RunState::Lost, RunState::Unreachable],
         name => vec![RunState::from_name(name).ok_or_else(|| not_allowed("last", name, "a state"))?],
     };
-    let rare = jobs_if_rare(context, &states).await?;
+    let live = live_if_rare(context, &states).await;
     let (mut found, mut seen) = (JobList::default(), 0);
     while seen < LOOKED_AT_MAX {
-        let page = match &rare {
-            Some(ids) => among(context, ids, filter, after),
+        let page = match &live {
+            Some(live) => candidates(context, &states, live, filter, after).await?,
             None => context.engine.jobs(filter, after, JOBS_AT_ONCE).await?,
         };
-        for some in page.jobs.chunks(LAST_RUNS_AT_ONCE) {
+        for some in page.jobs.chunks(limit as usize + 1) {
             let last = jobs::last_runs(context, some).await?.newest;
             for job in some {
                 if last.get(&job.id).is_some_and(|run| states.contains(&run.state)) {
@@ -71,22 +70,41 @@ pub async fn find(
     Ok((found, after))
 }
 
-/// All jobs that ever had a run with one of these states. None if there are too many such runs.
-async fn jobs_if_rare(context: &Context, states: &[RunState]) -> Result<Option<BTreeSet<JobId>>, Problem> {
-    // This caller sees only some folders, and the database can't find runs by folder quickly.
-    if context.caller.rights.everywhere().is_none() {
-        return Ok(None);
+/// The jobs that have a run with one of these states in the ledger. None if the states are so common that any job can have them.
+async fn live_if_rare(context: &Context, states: &[RunState]) -> Option<BTreeSet<JobId>> {
+    if states.contains(&RunState::Succeeded) {
+        return None;
     }
     let filter = RunFilter { states: states.to_vec(), ..RunFilter::default() };
-    let page = history::page(&*context.store, &*context.engine, &filter, None, RARE_RUNS_MAX).await?;
-    Ok(page.next.is_none().then(|| page.runs.iter().map(|run| run.job_id).collect()))
+    let runs = context.engine.live_runs(&filter, None, LIVE_RUNS_MAX).await;
+    (runs.len() < LIVE_RUNS_MAX).then(|| runs.iter().map(|run| run.job_id).collect())
 }
 
-/// A page of the matching jobs among these.
-fn among(context: &Context, ids: &BTreeSet<JobId>, filter: &JobFilter, after: Option<JobId>) -> JobList {
-    let jobs = ids.iter().filter(|id| Some(**id) > after).filter_map(|id| context.engine.job(*id));
-    let mut jobs = jobs.filter(|job| filter.accepts(&job.spec.name, job.spec.is_enabled) && filter.accepts_labels(&job.spec));
-    JobList { jobs: jobs.by_ref().take(LAST_RUNS_AT_ONCE).collect(), has_more: jobs.next().is_some(), ..JobList::default() }
+/// A page of the matching jobs whose last run may have one of these states: those that the database names, and those of `live`.
+async fn candidates(
+    context: &Context,
+    states: &[RunState],
+    live: &BTreeSet<JobId>,
+    filter: &JobFilter,
+    after: Option<JobId>,
+) -> Result<JobList, Problem> {
+    let mut after = after.unwrap_or(JobId(i64::MIN));
+    loop {
+        let recorded = match context.store.failing_jobs(states, after, JOBS_AT_ONCE).await {
+            Err(StoreError::Unavailable(_)) => Vec::new(),
+            recorded => recorded?,
+        };
+        let last = recorded.last().copied();
+        let live = live.iter().copied().filter(|id| *id > after && last.is_none_or(|last| *id <= last));
+        let ids: BTreeSet<JobId> = live.chain(recorded).collect();
+        let jobs = ids.into_iter().filter_map(|id| context.engine.job(id));
+        let jobs: Vec<_> =
+            jobs.filter(|job| filter.accepts(&job.spec.name, job.spec.is_enabled) && filter.accepts_labels(&job.spec)).collect();
+        match last {
+            Some(last) if jobs.is_empty() => after = last,
+            _ => return Ok(JobList { jobs, has_more: last.is_some(), ..JobList::default() }),
+        }
+    }
 }
 
 /// Asks for confirmation, with the number of affected jobs.

@@ -1,4 +1,4 @@
-//! Calculates how a batch of rows changes the counts of runs (`model::fates`) and the durations of commands. Pure.
+//! Calculates how a batch of rows changes the counts of runs (`model::fates`), the durations of commands and the failing jobs. Pure.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -11,6 +11,10 @@ pub(super) struct Counts {
     pub(super) fates: BTreeMap<(String, i32), Fates>,
     /// Total duration and number of the successful commands, by job.
     took: HashMap<i64, (i64, i64)>,
+    /// When the newest run without success was due, by job and state.
+    pub(super) failures: BTreeMap<(i64, &'static str), i64>,
+    /// When the newest successful run was due, by job. It clears the earlier failures.
+    pub(super) successes: BTreeMap<i64, i64>,
 }
 
 impl Counts {
@@ -33,6 +37,12 @@ impl Counts {
             let took = self.took.entry(run.job_id.0).or_default();
             *took = (took.0.saturating_add(finished.since(started).max(0)), took.1 + 1);
         }
+        let newest = match run.state {
+            RunState::Skipped => return,
+            RunState::Succeeded => self.successes.entry(run.job_id.0).or_insert(i64::MIN),
+            state => self.failures.entry((run.job_id.0, state.name())).or_insert(i64::MIN),
+        };
+        *newest = run.scheduled_at.0.max(*newest);
     }
 
     /// The average durations: job ids and milliseconds.

@@ -270,6 +270,9 @@ pub trait Store: Send + Sync + 'static {
     async fn add_unexplained(&self, runs: Vec<Unexplained>) -> Result<()>;
     /// Runs without a record that were due in `from..to`, newest first.
     async fn unexplained(&self, from: UnixMs, to: UnixMs, limit: u32) -> Result<Vec<Unexplained>>;
+    /// Jobs whose last run may have one of these states, in the order of their ids. Not for `succeeded` and `skipped`. Only an empty
+    /// result means that there are no more.
+    async fn failing_jobs(&self, states: &[RunState], after: JobId, limit: u32) -> Result<Vec<JobId>>;
     /// The usual durations of these jobs in milliseconds. If `jobs` is empty, those of all jobs with ids greater than `after`.
     async fn usual_ms(&self, jobs: &[JobId], after: JobId, limit: u32) -> Result<Vec<(JobId, u64)>>;
 

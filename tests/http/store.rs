@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
-use chrono_flow::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, Scope, Unexplained, UnixMs};
+use chrono_flow::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 use chrono_flow::store::sqlite::SqliteStore;
 use chrono_flow::store::{
     ChangeRecord, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Standing, Step, Store,
@@ -93,6 +93,9 @@ impl Store for SwitchedStore {
     }
     async fn unexplained(&self, from: UnixMs, to: UnixMs, limit: u32) -> Result<Vec<Unexplained>> {
         self.reach()?.unexplained(from, to, limit).await
+    }
+    async fn failing_jobs(&self, states: &[RunState], after: JobId, limit: u32) -> Result<Vec<JobId>> {
+        self.reach()?.failing_jobs(states, after, limit).await
     }
     async fn usual_ms(&self, jobs: &[JobId], after: JobId, limit: u32) -> Result<Vec<(JobId, u64)>> {
         self.reach()?.usual_ms(jobs, after, limit).await

@@ -269,6 +269,9 @@ impl Store for Client {
     async fn unexplained(&self, _: UnixMs, _: UnixMs, _: u32) -> Result<Vec<Unexplained>> {
         not_here()
     }
+    async fn failing_jobs(&self, _: &[RunState], _: JobId, _: u32) -> Result<Vec<JobId>> {
+        not_here()
+    }
     async fn usual_ms(&self, _: &[JobId], _: JobId, _: u32) -> Result<Vec<(JobId, u64)>> {
         not_here()
     }

@@ -1,4 +1,4 @@
-//! The SQL of counted runs and usual durations.
+//! The SQL of counted runs, usual durations and failing jobs.
 
 use tokio_postgres::Client;
 
@@ -9,7 +9,7 @@ use super::sql;
 use super::statement::{execute, query};
 use super::text::{escape, unescape};
 use crate::model::fates::step_of;
-use crate::model::{Fates, JobId, Revision, Scope, Unexplained, UnixMs};
+use crate::model::{Fates, JobId, Revision, RunState, Scope, Unexplained, UnixMs};
 use crate::store::codec::note_unreadable;
 use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
@@ -27,6 +27,15 @@ pub(super) async fn add(client: &Client, counts: &Counts) -> Outcome<()> {
     let (jobs, took_ms) = counts.took();
     if !jobs.is_empty() {
         execute(client, sql!("durations_add"), &[&jobs, &took_ms]).await?;
+    }
+    if !counts.failures.is_empty() {
+        let (jobs, states): (Vec<i64>, Vec<&str>) = counts.failures.keys().copied().unzip();
+        let due: Vec<i64> = counts.failures.values().copied().collect();
+        execute(client, sql!("failures_add"), &[&jobs, &states, &due]).await?;
+    }
+    if !counts.successes.is_empty() {
+        let (jobs, due): (Vec<i64>, Vec<i64>) = counts.successes.iter().unzip();
+        execute(client, sql!("failures_clear"), &[&jobs, &due]).await?;
     }
     Ok(())
 }
@@ -136,11 +145,18 @@ pub(super) async fn usual_ms(session: &Session, jobs: &[JobId], after: JobId, li
     rows.iter().map(|row| Ok((JobId(row.try_get(0)?), unsigned(row.try_get(1)?)?))).collect()
 }
 
+pub(super) async fn failing_jobs(session: &Session, states: &[RunState], after: JobId, limit: u32) -> Outcome<Vec<JobId>> {
+    let states: Vec<&str> = states.iter().map(|state| state.name()).collect();
+    let rows = session.alone(sql!("failures_list"), &[&states, &after.0, &i64::from(limit)]).await?;
+    rows.iter().map(|row| Ok(JobId(row.try_get(0)?))).collect()
+}
+
 /// Removes counts that are older than the history, and those of deleted jobs.
 pub(super) async fn prune(session: &mut Session, older_than: UnixMs) -> Outcome<()> {
     session.begin().await?;
     query(session, sql!("fates_prune"), &[&step_of(older_than), &PRUNED_MAX]).await?;
     execute(session, sql!("unexplained_prune"), &[&older_than.0]).await?;
     execute(session, sql!("durations_prune"), &[]).await?;
+    execute(session, sql!("failures_prune"), &[&older_than.0]).await?;
     session.commit().await
 }

@@ -46,7 +46,7 @@ use super::{
     ChangeRecord, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Standing, Step, Store,
     StoreError, StoredOutput,
 };
-use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, Scope, Unexplained, UnixMs};
+use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 
 /// The timeout of a call, including the wait for a connection.
 const CALL_MS_MAX: u64 = 7_000;
@@ -292,6 +292,10 @@ impl Store for PostgresStore {
 
     async fn unexplained(&self, from: UnixMs, to: UnixMs, limit: u32) -> Result<Vec<Unexplained>> {
         with_session!(self, CALL_MS_MAX, |session| counts::unexplained(&session, from, to, limit))
+    }
+
+    async fn failing_jobs(&self, states: &[RunState], after: JobId, limit: u32) -> Result<Vec<JobId>> {
+        with_session!(self, CALL_MS_MAX, |session| counts::failing_jobs(&session, states, after, limit))
     }
 
     async fn usual_ms(&self, jobs: &[JobId], after: JobId, limit: u32) -> Result<Vec<(JobId, u64)>> {

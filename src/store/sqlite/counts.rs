@@ -1,11 +1,11 @@
-//! The SQL of counted runs and usual durations. Each function runs in a transaction of its caller.
+//! The SQL of counted runs, usual durations and failing jobs. Each function runs in a transaction of its caller.
 
 use rusqlite::{Connection, Row, params};
 
 use super::jobs::read;
 use super::sql;
 use crate::model::fates::step_of;
-use crate::model::{Fates, JobId, Revision, Scope, Unexplained, UnixMs};
+use crate::model::{Fates, JobId, Revision, RunState, Scope, Unexplained, UnixMs};
 use crate::store::codec::note_unreadable;
 use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
@@ -22,6 +22,12 @@ pub(super) fn add(connection: &Connection, counts: &Counts) -> Result<()> {
     let (jobs, took_ms) = counts.took();
     for (job, took_ms) in jobs.into_iter().zip(took_ms) {
         connection.prepare_cached(sql!("durations_add"))?.execute([job, took_ms])?;
+    }
+    for ((job, state), due) in &counts.failures {
+        connection.prepare_cached(sql!("failures_add"))?.execute(params![job, state, due])?;
+    }
+    for (job, due) in &counts.successes {
+        connection.prepare_cached(sql!("failures_clear"))?.execute([job, due])?;
     }
     Ok(())
 }
@@ -123,10 +129,17 @@ pub(super) fn usual_ms(connection: &Connection, jobs: &[JobId], after: JobId, li
     found.into_iter().map(|(job, ms)| Ok((job, unsigned(ms)?))).collect()
 }
 
+pub(super) fn failing_jobs(connection: &Connection, states: &[RunState], after: JobId, limit: u32) -> Result<Vec<JobId>> {
+    let states: serde_json::Value = states.iter().map(|state| state.name()).collect();
+    let mut query = connection.prepare_cached(sql!("failures_list"))?;
+    Ok(query.query_map(params![states.to_string(), after.0, limit], |row| row.get(0).map(JobId))?.collect::<rusqlite::Result<_>>()?)
+}
+
 /// Removes counts that are older than the history, and those of deleted jobs.
 pub(super) fn prune(connection: &Connection, older_than: UnixMs) -> Result<()> {
     connection.prepare_cached(sql!("fates_prune"))?.execute(params![step_of(older_than), PRUNED_MAX])?;
     connection.prepare_cached(sql!("unexplained_prune"))?.execute([older_than.0])?;
     connection.prepare_cached(sql!("durations_prune"))?.execute([])?;
+    connection.prepare_cached(sql!("failures_prune"))?.execute([older_than.0])?;
     Ok(())
 }

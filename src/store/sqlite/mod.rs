@@ -29,7 +29,7 @@ use super::{
     ChangeRecord, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Standing, Step, Store,
     StoreError, StoredOutput,
 };
-use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, Scope, Unexplained, UnixMs};
+use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 
 /// How many threads read, each with its own connection.
 const READERS: usize = 2;
@@ -184,6 +184,11 @@ impl Store for SqliteStore {
 
     async fn unexplained(&self, from: UnixMs, to: UnixMs, limit: u32) -> Result<Vec<Unexplained>> {
         self.read(move |connection| counts::unexplained(connection, from, to, limit)).await
+    }
+
+    async fn failing_jobs(&self, states: &[RunState], after: JobId, limit: u32) -> Result<Vec<JobId>> {
+        let states = states.to_vec();
+        self.read(move |connection| counts::failing_jobs(connection, &states, after, limit)).await
     }
 
     async fn usual_ms(&self, jobs: &[JobId], after: JobId, limit: u32) -> Result<Vec<(JobId, u64)>> {

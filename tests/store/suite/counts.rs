@@ -120,3 +120,22 @@ pub async fn what_is_not_explained_is_kept_as_long_as_history<H: Harness>() {
     assert_eq!(counted(&*store, Scope::All).await, Fates::default());
     assert_eq!(step_of(NOON), STEP);
 }
+
+pub async fn a_job_is_failing_until_a_later_run_succeeds<H: Harness>() {
+    use RunState::{Failed, Lost, Skipped, Succeeded};
+    let (_harness, store) = open_fresh::<H>().await;
+    let ended = |job: i64, ms: i64, state| (run((job * 100 + ms) as u64, JobId(job), NOON + ms, state), 1);
+    let failing = async |states: &[RunState], after, limit| -> Vec<i64> {
+        store.failing_jobs(states, JobId(after), limit).await.unwrap().iter().map(|job| job.0).collect()
+    };
+    record(&*store, 1, &[ended(1, 5, Failed), ended(2, 5, Failed), ended(3, 5, Failed), ended(3, 6, Lost)]).await;
+    record(&*store, 2, &[ended(4, 5, Failed), ended(4, 6, Succeeded)]).await;
+    assert_eq!(failing(&[Failed, Lost], 0, 9).await, [1, 2, 3]);
+    assert_eq!(failing(&[Failed], 1, 1).await, [2]);
+    assert_eq!(failing(&[Lost], 0, 9).await, [3]);
+    // Job 2 has older runs that end late.
+    record(&*store, 3, &[ended(1, 6, Succeeded), ended(2, 3, Failed), ended(2, 4, Succeeded), ended(3, 7, Skipped)]).await;
+    assert_eq!(failing(&[Failed], 0, 9).await, [2, 3]);
+    store.prune_runs(Retention { older_than: Some(NOON + 6), runs_max: None, batch_max: 100 }).await.unwrap();
+    assert_eq!(failing(&[Failed, Lost], 0, 9).await, [3]);
+}

@@ -48,6 +48,7 @@ macro_rules! promises {
             counts: [
                 each_run_counts_once_by_how_it_ended, a_run_that_is_corrected_moves, due_runs_are_counted_by_one_only,
                 versions_that_counted_at_a_time_are_found, usual_durations_follow_the_last_runs,
+                a_job_is_failing_until_a_later_run_succeeds,
                 what_is_not_explained_is_kept_as_long_as_history,
             ]
             durability: [

@@ -1,0 +1,1 @@
+DELETE FROM failures WHERE scheduled_at < ?1;
