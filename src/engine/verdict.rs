@@ -221,7 +221,7 @@ fn database(facts: &Facts) -> Vec<Trouble> {
     if let Some(why) = &facts.store {
         found.push(
             trouble("database_away", &format!("the database is unreachable: {why}"))
-                .means("Jobs run as usual, and you can change them. Old runs and searches are missing. New history waits for the database.")
+                .means("Jobs run as usual, and you can change them. Old runs are missing. New history waits for the database.")
                 .advise("Start the database, and check that this controller reaches it. The controllers then write everything that waits."),
         );
     }

@@ -74,7 +74,7 @@ impl PackedJob {
     }
 
     pub fn head(&self) -> Head<'_> {
-        self.parts().0
+        postcard::from_bytes(&self.0).expect("it begins with a head")
     }
 
     pub fn text(&self) -> SpecText {

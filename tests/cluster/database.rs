@@ -34,6 +34,7 @@ fn check_reads(cluster: &Cluster, work: &Work) {
         assert_eq!(jobs.header("x-chrono-flow-source"), Some("ledger"));
         assert_eq!(jobs.expect(200).as_array().map(Vec::len), Some(work.jobs.len()));
         assert_eq!(api.get("/jobs?name=long").expect(200)[0]["name"], "long");
+        assert_eq!(api.get("/jobs?label=unknown").expect(200), json!([]));
         assert_eq!(api.wait_ended(&newest.run).state, "succeeded");
         eventually("it says so, and does its part", || {
             let answer = api.get("/readyz");

@@ -21,9 +21,10 @@ fn while_the_database_is_away_jobs_fire_are_made_edited_and_run_and_the_record_i
     other.execute_batch("BEGIN EXCLUSIVE").expect("a lock");
     let locked_ms = now_ms();
     let made = api.create(json!({"name": "made meanwhile", "schedule": "* * * * * *", "command": witness.command("w end")}));
-    let edited = api.patch(&made, json!({"description": "and edited"}));
+    let edited = api.patch(&made, json!({"labels": {"edited": "yes"}}));
     api.run_now(&made, None);
     assert_eq!(api.get("/jobs?name=meanwhile").expect(200)[0]["revision"], 2);
+    assert_eq!(api.get("/jobs?label=edited").expect(200)[0]["revision"], 2);
     eventually("fires go on", || (witness.starts_of(&ticking).iter().filter(|line| line.at_ms > locked_ms).count() >= 5).then_some(()));
     // Reads still work, even for new runs.
     let newest = witness.starts_of(&ticking).pop().unwrap().run;

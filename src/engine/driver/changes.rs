@@ -116,15 +116,16 @@ impl Inner {
 
     // ---- lists
 
-    /// Returns a page of jobs: from the ledger if there is no filter. A search uses the database if it has the newest changes, otherwise
-    /// the ledger (PROTOCOL F7).
+    /// Returns a page of jobs. A search for labels uses the index of the database, if that has the newest changes (PROTOCOL F7). For all
+    /// other filters, the ledger is faster.
     pub async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobList, EngineError> {
         let after = after.unwrap_or(JobId(i64::MIN));
         let limit_rows = limit as usize;
         if *filter == JobFilter::default() {
             return Ok(search::page(&self.shared.ledger(), after, limit_rows));
         }
-        if filter.within.is_none()
+        if !filter.labels.is_empty()
+            && filter.within.is_none()
             && let Some(page) = self.search_database(filter, after, limit).await
         {
             let ledger = self.shared.ledger();
