@@ -22,6 +22,7 @@ use crate::store::{JobFilter, RunCursor, RunFilter, StoreError};
 
 use super::clocks::reading;
 use super::live;
+use super::reads::in_turn;
 use super::state::{EngineHandle, Inner};
 
 /// How many jobs one query for usual durations returns.
@@ -139,8 +140,8 @@ impl Engine for EngineHandle {
             after = last;
             usual.extend(page);
         }
-        let workers = self.workers();
-        Ok(self.inner.look_aside(self.inner.shared.ledger(), move |ledger| plan::plan(ledger, &usual, &workers, now)).await)
+        let (ledger, workers) = (self.inner.shared.ledger(), self.workers());
+        Ok(in_turn(&self.inner.plans, move || plan::plan(&ledger, &usual, &workers, now)).await)
     }
 
     // ---- folders

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tokio::sync::Semaphore;
+
 use crate::ledger::Ledger;
 use crate::mutation::{self, Mutation};
 
@@ -32,10 +34,15 @@ impl Inner {
 
     /// Reads the whole ledger on a separate thread, one read at a time.
     pub async fn look_aside<T: Send + 'static>(&self, ledger: Ledger, look: impl FnOnce(&Ledger) -> T + Send + 'static) -> T {
-        let _one_at_a_time = self.searches.acquire().await;
-        match tokio::task::spawn_blocking(move || look(&ledger)).await {
-            Ok(found) => found,
-            Err(error) => std::panic::resume_unwind(error.into_panic()),
-        }
+        in_turn(&self.searches, move || look(&ledger)).await
+    }
+}
+
+/// Waits for a turn, and then calculates on a separate thread.
+pub async fn in_turn<T: Send + 'static>(turns: &Semaphore, work: impl FnOnce() -> T + Send + 'static) -> T {
+    let _turn = turns.acquire().await;
+    match tokio::task::spawn_blocking(work).await {
+        Ok(found) => found,
+        Err(error) => std::panic::resume_unwind(error.into_panic()),
     }
 }

@@ -74,6 +74,7 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         pulses: Pulses::default(),
         clock,
         searches: Semaphore::new(1),
+        plans: Semaphore::new(1),
         strangers: Semaphore::new(STRANGERS_MAX),
         folder_counts: Mutex::default(),
         upcoming: Mutex::default(),

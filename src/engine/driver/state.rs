@@ -55,6 +55,8 @@ pub struct Inner {
     pub clock: Clock,
     /// Allows one search of the whole ledger at a time.
     pub searches: Semaphore,
+    /// Allows one plan at a time. A plan can take seconds, so searches don't wait for it.
+    pub plans: Semaphore,
     /// Limits how many unknown tokens are looked up at the leader at a time.
     pub strangers: Semaphore,
     pub folder_counts: Mutex<FolderCounts>,
