@@ -99,6 +99,9 @@ fn every_page_passes_axe_in_both_themes_and_fits_a_phone() {
         if browser.eval("document.documentElement.scrollWidth > innerWidth") == true {
             wrong.push(format!("{name} is wider than a phone: {:#}", browser.eval(widest)));
         }
+        if browser.eval("[...document.querySelectorAll('.top nav')].some(nav => nav.scrollWidth > nav.clientWidth)") == true {
+            wrong.push(format!("{name}: the navigation is clipped on a phone"));
+        }
         shoot(&browser, shots.as_deref(), name);
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
