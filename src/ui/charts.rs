@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use crate::model::fates::{start_of, step_of};
 use crate::model::{Fates, Run, RunState, UnixMs};
 
-use super::{Clock, note, word};
+use super::{Clock, note, plural, word};
 
 /// The number of five-minute steps in 24 hours.
 pub const DAY: i32 = 288;
@@ -73,7 +73,7 @@ pub fn density(day: &Day, marks: &[Run], clock: &Clock) -> Markup {
                 svg viewBox={ "0 0 " (DAY) " 80" } width="100%" height="80" preserveAspectRatio="none" { path.many d=(skyline(&due, HEIGHT)) {} }
                 @if due[fullest] > 1.0 {
                     text x=(percent(fullest as f64)) y="10" text-anchor=[(fullest > 200).then_some("end")] {
-                        (number(due[fullest] as i64)) " runs at " (clock.hour(start_of(day.from + fullest as i32)))
+                        (number(due[fullest] as i64)) (plural(due[fullest] as i64, " run at ", " runs at ")) (clock.hour(start_of(day.from + fullest as i32)))
                     }
                 }
                 line.base x2="100%" y1="80.5" y2="80.5" {}

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use crate::engine::api::{ClusterInfo, MemberInfo};
 use crate::model::{WorkerInfo, WorkerState};
 
-use super::{Clock, mark, percent, trouble};
+use super::{Clock, mark, percent, plural, trouble};
 
 pub fn cluster(cluster: &ClusterInfo, workers: &[WorkerInfo], clock: &Clock) -> Markup {
     html! {
@@ -58,7 +58,7 @@ fn controllers(cluster: &ClusterInfo) -> Markup {
                         td { b { (member.id) } }
                         td { @match member.role { "leader" => b { "Leader" }, "learner" => "Catching up", _ => "Follower" } }
                         td { @if member.reachable { (mark("ready", "Ready")) } @else { (mark("unreachable", "Silent")) } }
-                        td.num { @match member.applied { Some(applied) if applied < cluster.commit => { (cluster.commit - applied) " entries behind" } Some(_) => { "up to date" } None => {} } }
+                        td.num { @match member.applied { Some(applied) if applied < cluster.commit => { (cluster.commit - applied) (plural(cluster.commit - applied, " entry behind", " entries behind")) } Some(_) => { "up to date" } None => {} } }
                         td.wide.muted { (member.address) }
                         td.end { (changes(cluster, member)) }
                     }
@@ -92,7 +92,7 @@ fn list(workers: &[WorkerInfo], clock: &Clock) -> Markup {
     let taking = workers.iter().filter(|worker| worker.state == WorkerState::Ready).count();
     let (busy, slots) = workers.iter().fold((0, 0), |(busy, slots), worker| (busy + worker.running, slots + worker.slots));
     html! {
-        h2 { "Workers " span { (taking) " of " (workers.len()) @if taking == 1 { " takes" } @else { " take" } " runs, " (busy) " of " (slots) " slots are busy" } }
+        h2 { "Workers " span { (taking) " of " (workers.len()) @if taking == 1 { " takes" } @else { " take" } " runs, " (busy) " of " (slots) (plural(slots, " slot", " slots")) " busy" } }
         @if workers.is_empty() {
             div.empty { h2 { "There are no workers" } p { "Start a worker. It then runs the commands that wait." } }
         } @else {

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use crate::engine::api::Plan;
 use crate::model::{JobSpec, UnixMs, form};
 
-use super::Clock;
+use super::{Clock, plural};
 
 /// The groups of fields. Rarely used ones are collapsed. Fields without a group come last, so a new field needs no edit here.
 const GROUPS: &[(&str, &[&str])] = &[
@@ -124,7 +124,7 @@ fn load(ahead: &Ahead) -> Option<Markup> {
     Some(html! {
         h3 { "How busy that time is" }
         p {
-            "At " (ahead.clock.hour(at)) ", the existing jobs need " (at_once) " of " (plan.slots) " slots. "
+            "At " (ahead.clock.hour(at)) ", the existing jobs need " (at_once) " of " (plan.slots) (plural(plan.slots, " slot. ", " slots. "))
             @if plan.slots == 0 { "No worker takes runs." }
             @else if at_once < plan.slots { "There is room." }
             @else { b { "This minute is busy," } " so runs may start late. Choose another minute, or " code { "H" } " to spread the load." }

@@ -169,6 +169,7 @@ fn summary(runs: &[&Run]) -> String {
         .collect();
     match (all, parts.is_empty()) {
         (0, _) => "No runs".to_owned(),
+        (1, true) => "1 succeeded".to_owned(),
         (_, true) => format!("All {good} succeeded"),
         (_, false) => parts.join(", "),
     }

@@ -6,7 +6,7 @@ use crate::engine::api::{Peak, Plan};
 use crate::model::UnixMs;
 
 use super::charts::{FILLED, number, skyline};
-use super::{Clock, icon, percent};
+use super::{Clock, icon, percent, plural};
 
 const MINUTE_MS: i64 = 60_000;
 
@@ -17,10 +17,10 @@ pub fn plan(plan: &Plan, clock: &Clock) -> Markup {
         main #main {
             header.title { h1 { "The next 24 hours" } }
             p.lead {
-                (number(plan.due as i64)) " runs are due. "
+                (number(plan.due as i64)) (plural(plan.due, " run is due. ", " runs are due. "))
                 @match fullest {
                     Some(peak) if is_short => { "At " b { (clock.when(peak.at)) } ", more commands are due than there are slots. Some will start late." }
-                    _ if plan.shortages.is_empty() => { "There are enough slots for all of them." }
+                    _ if plan.shortages.is_empty() => { "There are enough slots for " (plural(plan.due, "it.", "all of them.")) }
                     _ => { "There are enough slots, but not every worker can run every job. Some will start late, or not at all." }
                 }
             }
@@ -40,8 +40,8 @@ pub fn plan(plan: &Plan, clock: &Clock) -> Markup {
                         li {
                             b { (clock.hour(short.at)) }
                             p {
-                                @if short.slots == 0 { b { "No worker" (with) " can run " (short.job) "." } " " (short.at_once) " commands need one." }
-                                @else { b { (short.at_once) " commands need a slot, but there are " (short.slots) "." } " They need workers" (with) " that can run " (short.job) "." }
+                                @if short.slots == 0 { b { "No worker" (with) " can run " (short.job) "." } " " (short.at_once) (plural(short.at_once, " command needs one.", " commands need one.")) }
+                                @else { b { (short.at_once) (plural(short.slots, " commands need a slot, but there is ", " commands need a slot, but there are ")) (short.slots) "." } " They need workers" (with) " that can run " (short.job) "." }
                             }
                             span { a.button href="/ui/cluster" { "Show the workers" } }
                         }
@@ -64,11 +64,11 @@ fn chart(plan: &Plan, clock: &Clock) -> Markup {
     html! {
         figure.plan {
             figcaption { "Commands that run at once, based on their usual duration" }
-            svg height="224" role="img" aria-label={ "Commands at once, by minute. The most is " (most) ", with " (plan.slots) " slots." } {
+            svg height="224" role="img" aria-label={ "Commands at once, by minute. The most is " (most) ", with " (plan.slots) (plural(plan.slots, " slot.", " slots.")) } {
                 svg viewBox={ "0 0 " (minutes) " 200" } width="100%" height="200" preserveAspectRatio="none" { path.many d=(skyline(&at_once, 200.0)) {} }
                 @if limit > 12.0 {
                     line.limit x2="100%" y1=(limit) y2=(limit) {}
-                    text x="0" y=(limit - 6.0) { (plan.slots) " slots" }
+                    text x="0" y=(limit - 6.0) { (plan.slots) (plural(plan.slots, " slot", " slots")) }
                 }
                 @if let Some(peak) = peak {
                     @let minute = (peak.at.since(plan.from) / MINUTE_MS) as usize;
@@ -100,7 +100,7 @@ fn said(peak: &Peak, slots: u32) -> Markup {
         p {
             b {
                 (peak.at_once) @if peak.at_once == 1 { " command" } @else { " commands" }
-                @if peak.at_once > slots { " for " (slots) " slots, so " (peak.at_once - slots) " must wait." } @else { ", and enough slots." }
+                @if peak.at_once > slots { " for " (slots) (plural(slots, " slot, so ", " slots, so ")) (peak.at_once - slots) " must wait." } @else { ", and enough slots." }
             }
             br;
             (peak.jobs) @if peak.jobs == 1 { " job starts: " } @else { " jobs start: " }

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use crate::model::{Announcements, EnvValue, Standing, Target, TargetKind};
 
-use super::{Clock, icon, prose};
+use super::{Clock, icon, plural, prose};
 
 pub struct TargetsPage<'a> {
     /// By name, without their secrets.
@@ -49,7 +49,7 @@ fn row(name: &str, target: &Target, standing: &Standing, clock: &Clock) -> Marku
                     (Some(trouble), Some(since)) => { "Failing since " (clock.when(since)) ": " (trouble) }
                     _ => { "Working" }
                 }
-                @if standing.given_up > 0 { " " (standing.given_up) " messages were dropped." }
+                @if standing.given_up > 0 { " " (standing.given_up) (plural(standing.given_up, " message was dropped.", " messages were dropped.")) }
             }
             td.end {
                 form.actions method="post" action="/ui/targets" {
