@@ -7,6 +7,7 @@ pub mod ending;
 pub mod env_value;
 pub mod fates;
 pub mod folder;
+pub mod folder_change;
 pub mod form;
 pub mod identity;
 pub mod ids;

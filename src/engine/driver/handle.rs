@@ -15,7 +15,7 @@ use crate::engine::search;
 use crate::ledger::{ACCESS, Command, DRAINED, FOLDER, Ledger, Reply};
 use crate::model::{
     AccessRule, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, NodeId, PausedBy, Reason, Run, RunId, Token, UnixMs, WorkerId,
-    WorkerInfo,
+    WorkerInfo, folder_change,
 };
 use crate::rpc::peer::MembersWish;
 use crate::store::{JobFilter, RunCursor, RunFilter, StoreError};
@@ -160,7 +160,9 @@ impl Engine for EngineHandle {
     async fn set_folder(&self, path: String, folder: Folder, asker: Asker) -> Result<(), EngineError> {
         self.inner.check_targets(folder.notify.to.iter().flatten().map(|name| &**name).collect()).await?;
         let value = (folder != Folder::default()).then_some(&folder);
-        self.inner.change_setting(FOLDER, &path, value, "set_folder", asker).await
+        let put = self.inner.put(FOLDER, &path, value, &asker)?;
+        let audit = self.inner.audited(&asker, folder_change::ACTION, folder_change::object(&path, folder.pause.as_ref()));
+        self.inner.keep([put].into_iter().chain(audit).collect()).await
     }
 
     fn paused_by(&self, name: &str) -> Option<PausedBy> {

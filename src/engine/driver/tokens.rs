@@ -76,7 +76,7 @@ impl Inner {
         self.keep([put].into_iter().chain(self.audited(&asker, action, key.to_owned())).collect()).await
     }
 
-    fn put(&self, kind: &str, key: &str, value: Option<&impl Serialize>, asker: &Asker) -> Result<Command, EngineError> {
+    pub fn put(&self, kind: &str, key: &str, value: Option<&impl Serialize>, asker: &Asker) -> Result<Command, EngineError> {
         let value = value.map(serde_json::to_string).transpose();
         let value = value.map_err(|error| EngineError::Conflict(format!("can't save it: {error}")))?;
         Ok(Command::Put { request: self.request(asker), kind: kind.into(), key: key.into(), value: value.map(Into::into) })
