@@ -162,6 +162,15 @@ impl Store for Guard {
     async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
         if self.caller.may_do_all() { self.store.audit(before, limit).await } else { Ok(Vec::new()) }
     }
+    /// Adds the records that wait in the ledger, because `Engine::audit` shows them only to admins. A record may appear twice.
+    async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>> {
+        let seen: Vec<String> = folders.iter().filter(|folder| self.caller.rights.sees_pauses_of(folder)).cloned().collect();
+        // Reads the ledger first. A record that is written in between is then in the database.
+        let mut records = self.engine.audit().waiting;
+        records.retain(|record| record.is_of_folders(&seen));
+        records.extend(self.store.audit_of_folders(&seen, at).await?);
+        Ok(records)
+    }
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
         if self.run(run).await?.is_some() { self.store.audit_of_run(run).await } else { Ok(Vec::new()) }
     }

@@ -63,6 +63,7 @@ mod targets;
 mod targets_page;
 mod tokens;
 mod why;
+mod why_folder;
 mod zone;
 
 use std::ops::Deref;

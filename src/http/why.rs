@@ -6,15 +6,16 @@ use hyper::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::model::{CatchUp, Job, JobId, JobRecord, JobSpec, PausedBy, Reason, Run, RunState, Trigger, UnixMs, ending};
+use crate::model::folder::folders_of;
+use crate::model::{AuditRecord, CatchUp, Job, JobId, JobRecord, JobSpec, PausedBy, Reason, Run, RunState, Trigger, UnixMs, ending};
 use crate::schedule::{self, JobFires};
-use crate::store::RunFilter;
+use crate::store::{RunFilter, StoreError};
 
 use super::problem::Problem;
 use super::query::not_allowed;
 use super::request::Request;
 use super::router::Answer;
-use super::{Context, history, jobs, reply, revisions};
+use super::{Context, history, jobs, reply, revisions, why_folder};
 
 /// How many runs around an instant are read.
 const RUNS_MAX: u32 = 1_000;
@@ -25,6 +26,8 @@ const MINUTE_MS: i64 = 60_000;
 const CLOCK_CHANGE_MS: i64 = 2 * 3_600_000;
 /// How far back to search for the run that blocked this one.
 const LONG_RUN_MS: i64 = 7 * 86_400_000;
+/// An audit record has the time of the request, by the clock of any controller. The change can take effect this much earlier or later.
+const PAUSE_MARGIN_MS: i64 = 2_000;
 
 /// Explains why a job ran, or did not run, at a given time.
 #[derive(Clone, PartialEq, Debug, Serialize, JsonSchema)]
@@ -60,7 +63,15 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     let Some(newest) = records.first() else { return Ok(None) };
     let paused_by = revisions::spec(newest).and_then(|spec| context.engine.paused_by(&spec.name));
     let records = back_to(context, records, at).await?;
-    let mut story = Story { records: &records, at, now: context.now_to_show(), runs: Vec::new(), paused_by, last_start: None };
+    let mut story = Story {
+        records: &records,
+        at,
+        now: context.now_to_show(),
+        runs: Vec::new(),
+        paused_by,
+        folder_changes: Vec::new(),
+        last_start: None,
+    };
     story.at = story.due().unwrap_or(at);
     let exact = RunFilter { job: Some(id), since: Some(story.at), until: Some(story.at + 1), states: Vec::new() };
     let launched = RunState::ALL.into_iter().filter(|state| *state != RunState::Skipped).collect();
@@ -77,7 +88,23 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
         let newest = history::page(&*context.store, &*context.engine, &before, None, 1).await?.runs.pop();
         story.last_start = newest.and_then(|run| run.started_at);
     }
+    let folders = story.folders_to_read();
+    if !folders.is_empty() {
+        story.folder_changes = folder_changes(context, &folders, story.at).await?;
+    }
     Ok(Some(story.tell()))
+}
+
+/// Returns no records while the database is down, because the newest ones alone could name the wrong author.
+async fn folder_changes(context: &Context, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>, Problem> {
+    // Only admins get records here. For other callers, the guard adds them to those of the database.
+    let mut records = context.engine.audit().waiting;
+    records.retain(|record| record.is_of_folders(folders));
+    match context.store.audit_of_folders(folders, at).await {
+        Err(StoreError::Unavailable(_)) => records.clear(),
+        stored => records.extend(stored?),
+    }
+    Ok(records)
 }
 
 /// Reads older revisions until one was in force at `at`. Drops those that are too new to matter.
@@ -121,6 +148,8 @@ struct Story<'a> {
     now: UnixMs,
     runs: Vec<Run>,
     paused_by: Option<PausedBy>,
+    /// The audit records of the folders of the job, around the instant.
+    folder_changes: Vec<AuditRecord>,
     /// The last start of any job before an outage.
     last_start: Option<UnixMs>,
 }
@@ -206,12 +235,29 @@ impl Story<'_> {
         }
     }
 
-    /// Describes the current pause of a folder. The ledger keeps neither its start nor its author, and no earlier pauses.
+    /// The folders whose pauses can explain this instant. The job may have moved since.
+    fn folders_to_read(&self) -> Vec<String> {
+        let may_be_paused = match self.run() {
+            Some(run) => run.reason == Some(Reason::Paused),
+            None => self.at > self.now && self.paused_by.is_some(),
+        };
+        let spec = self.in_force(self.at).filter(|_| may_be_paused).and_then(revisions::spec);
+        spec.iter().flat_map(|spec| folders_of(&spec.name)).map(str::to_owned).collect()
+    }
+
+    /// Describes the pauses of folders at this instant. If the audit has none, describes the current pause.
     fn tell_folder_pause(&self, told: &mut Explanation) {
+        let (decided_at, ended_at) = self.run().map_or((None, None), |run| (run.decided_at, run.finished_at));
+        let times = || [decided_at, ended_at].into_iter().flatten();
+        let open = (times().fold(self.at, Ord::min) - PAUSE_MARGIN_MS, times().fold(self.at, Ord::max) + PAUSE_MARGIN_MS);
+        let pauses = why_folder::tell(&self.folder_changes, self.at, open);
+        if !pauses.is_empty() {
+            told.evidence.extend(pauses);
+            return;
+        }
         if let Some(pause) = self.paused_by.as_ref().filter(|pause| pause.until.is_none_or(|until| self.now < until)) {
-            let until = pause.until.map(|until| format!(", until {until}")).unwrap_or_default();
-            let reason = pause.reason.as_deref().map(|reason| format!(": {}", reason.trim_end_matches('.'))).unwrap_or_default();
-            told.evidence.push(format!("The folder `{}` is paused now{until}{reason}.", pause.folder));
+            let terms = why_folder::terms(pause.until, pause.reason.as_deref());
+            told.evidence.push(format!("The folder `{}` is paused now{terms}.", pause.folder));
         }
         told.advice.push("Admins can see who changed a folder: `chrono-flow audit list`.".to_owned());
     }
@@ -279,7 +325,7 @@ impl Story<'_> {
             let reason = run.reason.map_or(String::new(), |reason| format!(" ({})", reason.name()));
             told.evidence.push(format!("Attempt {} {}{reason}: {}.", run.attempt, run.state.name(), run.id));
         }
-        if let Some(count) = run.skipped_count {
+        if let Some(count) = run.skipped_count.filter(|count| *count > 1) {
             let from = run.skipped_from.unwrap_or(run.scheduled_at);
             told.evidence.push(format!("{count} runs were skipped for the same reason, from {from} to {}.", run.scheduled_at));
         }
@@ -363,7 +409,15 @@ mod tests {
             JobRecord { id: JobId(1), revision, created_at: at, updated_at: at, effective_from: at, author: "x".into(), spec }
         };
         let due = |records: &[JobRecord], at_ms: i64| {
-            let story = Story { records, at: minute + at_ms, now: minute, runs: Vec::new(), paused_by: None, last_start: None };
+            let story = Story {
+                records,
+                at: minute + at_ms,
+                now: minute,
+                runs: Vec::new(),
+                paused_by: None,
+                folder_changes: Vec::new(),
+                last_start: None,
+            };
             story.due().map(|due| due.since(minute))
         };
         let each_second = record(1, -9_500, "* * * * * *", true);
@@ -383,7 +437,7 @@ mod tests {
             JobRecord { id: JobId(1), revision, created_at: at, updated_at: at, effective_from: at, author: author.into(), spec }
         };
         let answer = |records: &[JobRecord]| {
-            let story = Story { records, at: now, now, runs: Vec::new(), paused_by: None, last_start: None };
+            let story = Story { records, at: now, now, runs: Vec::new(), paused_by: None, folder_changes: Vec::new(), last_start: None };
             story.tell().answer
         };
         let records = [record(4, 10, "dora", false), record(3, 20, "carl", false), record(2, 30, "bob", true), record(1, 40, "ann", false)];
@@ -399,8 +453,15 @@ mod tests {
         let records =
             [JobRecord { id: JobId(1), revision: 1, created_at: at, updated_at: at, effective_from: at, author: "x".into(), spec }];
         let evidence = |text: &str| {
-            let story =
-                Story { records: &records, at: text.parse().unwrap(), now: at, runs: Vec::new(), paused_by: None, last_start: None };
+            let story = Story {
+                records: &records,
+                at: text.parse().unwrap(),
+                now: at,
+                runs: Vec::new(),
+                paused_by: None,
+                folder_changes: Vec::new(),
+                last_start: None,
+            };
             story.tell().evidence.join(" ")
         };
         assert!(evidence("2026-03-29T02:30:00+01:00").contains("runs at 03:00 and not at 02:30"));

@@ -72,6 +72,11 @@ impl Rights {
         self.best(|folder| path == folder || lies_in(path, folder))
     }
 
+    /// Whether the pauses of a folder are visible. Those of the folders above count too, because they stop the visible jobs.
+    pub fn sees_pauses_of(&self, path: &str) -> bool {
+        self.on_folder(path).is_some() || self.best(|folder| lies_in(folder, path)).is_some()
+    }
+
     /// The role on all folders.
     pub fn everywhere(&self) -> Option<Role> {
         self.best(|_| false)
@@ -96,6 +101,12 @@ impl Rights {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_viewer_sees_no_pauses_of_other_folders() {
+        let rights = Rights::of(vec![Grant { role: Role::Viewer, folder: Some("a/b".into()) }]);
+        assert_eq!(["a", "a/b", "a/b/c", "a/bc", "b"].map(|path| rights.sees_pauses_of(path)), [true, true, true, false, false]);
+    }
 
     #[test]
     fn a_role_holds_beneath_its_folder_and_nowhere_else() {

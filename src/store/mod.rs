@@ -29,6 +29,8 @@ pub mod sqlite;
 
 /// How many audit records are read for one run.
 pub const AUDIT_OF_RUN_MAX: u32 = 10;
+/// How many audit records of a folder are read on each side of an instant.
+pub const AUDIT_OF_FOLDER_MAX: u32 = 100;
 
 /// The reason why a call failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -284,6 +286,8 @@ pub trait Store: Send + Sync + 'static {
     /// Audit records before the one with this ledger and number, newest first, at most `limit`. A record that can't be read has only its
     /// position.
     async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>>;
+    /// The audit records of each of these folders, in any order: the last `AUDIT_OF_FOLDER_MAX` up to `at`, and as many after it.
+    async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>>;
     /// The audit records about starting or cancelling this run, oldest first, at most `AUDIT_OF_RUN_MAX`.
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>>;
     /// Checks that the database can write and sync. Changes nothing.

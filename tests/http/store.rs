@@ -106,6 +106,9 @@ impl Store for SwitchedStore {
     async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()> {
         self.reach()?.record_audit(records).await
     }
+    async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>> {
+        self.reach()?.audit_of_folders(folders, at).await
+    }
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
         self.reach()?.audit_of_run(run).await
     }

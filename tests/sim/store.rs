@@ -281,6 +281,9 @@ impl Store for Client {
     async fn record_audit(&self, _: Vec<AuditRecord>) -> Result<()> {
         not_here()
     }
+    async fn audit_of_folders(&self, _: &[String], _: UnixMs) -> Result<Vec<AuditRecord>> {
+        not_here()
+    }
     async fn audit_of_run(&self, _: RunId) -> Result<Vec<AuditRecord>> {
         not_here()
     }

@@ -90,17 +90,23 @@ fn a_missed_run_says_whether_there_was_an_outage_or_no_free_slot() {
 }
 
 #[test]
-fn a_run_in_a_paused_folder_names_the_folder_and_the_reason() {
+fn a_run_in_a_paused_folder_names_the_pause_even_after_its_end() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
     api.call("PUT", "/folders/bank", &[], Some(r#"{"pause": {"reason": "it is closed"}}"#)).expect(200);
     let job = api.create(json!({"name": "bank/eu/pay", "schedule": "* * * * * *", "command": "true"}));
     let skipped = eventually("a run is skipped", || api.runs_of(&job).into_iter().find(|run| run.reason == "paused"));
+    let evidence = |at_ms: i64| {
+        let told = api.get(&format!("/jobs/{}/explain?at={}", job["id"], instant(at_ms))).expect(200)["evidence"].to_string();
+        assert!(told.contains("The folder `bank` was paused by local at ") && told.contains(": it is closed."), "{told}");
+        told
+    };
     for at_ms in [skipped.at_ms, skipped.at_ms + 3_600_000] {
-        let told = api.get(&format!("/jobs/{}/explain?at={}", job["id"], instant(at_ms))).expect(200);
-        assert!(told["evidence"].to_string().contains("The folder `bank` is paused now: it is closed."), "{told}");
+        assert!(!evidence(at_ms).contains("resumed"));
     }
+    api.call("PUT", "/folders/bank", &[], Some("{}")).expect(200);
+    assert!(evidence(skipped.at_ms).contains("The folder was resumed by local at "));
 }
 
 #[test]

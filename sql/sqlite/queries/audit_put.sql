@@ -1,1 +1,1 @@
-INSERT OR IGNORE INTO audit (ledger, number, record, run_id) VALUES (?1, ?2, ?3, ?4);
+INSERT OR IGNORE INTO audit (ledger, number, record, run_id, folder, at_ms) VALUES (?1, ?2, ?3, ?4, ?5, ?6);

@@ -8,9 +8,9 @@ use super::connect::Session;
 use super::error::Outcome;
 use super::sql;
 use super::text::{escape, unescape};
-use crate::model::{AuditRecord, RunId};
+use crate::model::{AuditRecord, RunId, UnixMs};
 use crate::store::position::{signed, unsigned};
-use crate::store::{AUDIT_OF_RUN_MAX, codec};
+use crate::store::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, codec};
 
 pub(super) async fn record(session: &Session, records: &[AuditRecord]) -> Outcome<()> {
     let texts = records.iter().map(codec::encode_audit).collect::<Result<Vec<String>, _>>()?;
@@ -18,7 +18,9 @@ pub(super) async fn record(session: &Session, records: &[AuditRecord]) -> Outcom
     let ledgers = records.iter().map(|record| signed(record.ledger)).collect::<Result<Vec<i64>, _>>()?;
     let numbers = records.iter().map(|record| signed(record.number)).collect::<Result<Vec<i64>, _>>()?;
     let runs: Vec<Option<Uuid>> = records.iter().map(|record| record.run().map(|run| run.0)).collect();
-    session.alone(sql!("audit_put"), &[&ledgers, &numbers, &texts, &runs]).await.map(drop)
+    let folders: Vec<Option<Cow<'_, str>>> = records.iter().map(|record| record.folder().map(escape)).collect();
+    let times: Vec<i64> = records.iter().map(|record| record.at.0).collect();
+    session.alone(sql!("audit_put"), &[&ledgers, &numbers, &texts, &runs, &folders, &times]).await.map(drop)
 }
 
 pub(super) async fn list(session: &Session, before: Option<(u64, u64)>, limit: u32) -> Outcome<Vec<AuditRecord>> {
@@ -29,6 +31,15 @@ pub(super) async fn list(session: &Session, before: Option<(u64, u64)>, limit: u
 
 pub(super) async fn of_run(session: &Session, run: RunId) -> Outcome<Vec<AuditRecord>> {
     let rows = session.alone(sql!("audit_of_run"), &[&run.0, &i64::from(AUDIT_OF_RUN_MAX)]).await?;
+    rows.iter().map(read).collect()
+}
+
+pub(super) async fn of_folders(session: &Session, folders: &[String], at: UnixMs) -> Outcome<Vec<AuditRecord>> {
+    let mut rows = Vec::new();
+    for folder in folders {
+        let folder = escape(folder).into_owned();
+        rows.extend(session.alone(sql!("audit_of_folder"), &[&folder, &at.0, &i64::from(AUDIT_OF_FOLDER_MAX)]).await?);
+    }
     rows.iter().map(read).collect()
 }
 

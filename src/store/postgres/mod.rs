@@ -310,6 +310,10 @@ impl Store for PostgresStore {
         with_session!(self, CALL_MS_MAX, |session| audit::record(&session, &records))
     }
 
+    async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>> {
+        with_session!(self, CALL_MS_MAX, |session| audit::of_folders(&session, folders, at))
+    }
+
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
         with_session!(self, CALL_MS_MAX, |session| audit::of_run(&session, run))
     }

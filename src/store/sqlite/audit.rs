@@ -3,9 +3,9 @@
 use rusqlite::{Connection, Rows, params};
 
 use super::sql;
-use crate::model::{AuditRecord, RunId};
+use crate::model::{AuditRecord, RunId, UnixMs};
 use crate::store::position::{signed, unsigned};
-use crate::store::{AUDIT_OF_RUN_MAX, Result, codec};
+use crate::store::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, Result, codec};
 
 pub(super) fn record(connection: &Connection, records: &[AuditRecord]) -> Result<()> {
     let mut put = connection.prepare_cached(sql!("audit_put"))?;
@@ -14,7 +14,9 @@ pub(super) fn record(connection: &Connection, records: &[AuditRecord]) -> Result
             signed(record.ledger)?,
             signed(record.number)?,
             codec::encode_audit(record)?,
-            record.run().map(|run| *run.0.as_bytes())
+            record.run().map(|run| *run.0.as_bytes()),
+            record.folder(),
+            record.at.0
         ])?;
     }
     Ok(())
@@ -29,6 +31,15 @@ pub(super) fn list(connection: &Connection, before: Option<(u64, u64)>, limit: u
 pub(super) fn of_run(connection: &Connection, run: RunId) -> Result<Vec<AuditRecord>> {
     let mut query = connection.prepare_cached(sql!("audit_of_run"))?;
     read(query.query(params![run.0.as_bytes(), AUDIT_OF_RUN_MAX])?)
+}
+
+pub(super) fn of_folders(connection: &Connection, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>> {
+    let mut query = connection.prepare_cached(sql!("audit_of_folder"))?;
+    let mut records = Vec::new();
+    for folder in folders {
+        records.extend(read(query.query(params![folder, at.0, AUDIT_OF_FOLDER_MAX])?)?);
+    }
+    Ok(records)
 }
 
 fn read(mut rows: Rows<'_>) -> Result<Vec<AuditRecord>> {

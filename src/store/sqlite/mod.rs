@@ -204,6 +204,11 @@ impl Store for SqliteStore {
         self.write(records.len(), move |connection| audit::record(connection, &records)).await
     }
 
+    async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>> {
+        let folders = folders.to_vec();
+        self.read(move |connection| audit::of_folders(connection, &folders, at)).await
+    }
+
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
         self.read(move |connection| audit::of_run(connection, run)).await
     }

@@ -1,7 +1,7 @@
 //! Promises about the audit: records don't change, and manipulations are noticed.
 
 use chrono_flow::model::{AuditRecord, RunId, UnixMs};
-use chrono_flow::store::Store;
+use chrono_flow::store::{AUDIT_OF_FOLDER_MAX, Store};
 
 use super::{Harness, open_fresh};
 
@@ -41,4 +41,29 @@ pub async fn the_audit_reads_back_newest_first_and_shows_what_was_touched<H: Har
     harness.tamper("UPDATE audit SET record = 'x' WHERE ledger = 1 AND number = 3").await;
     let whole: Vec<(u64, bool)> = store.audit(None, 9).await.unwrap().iter().map(|record| (record.number, record.is_whole())).collect();
     assert_eq!(whole, [(1, true), (3, false), (2, false), (1, true)]);
+}
+
+pub async fn the_audit_of_a_folder_has_the_nearest_records<H: Harness>() {
+    let (_harness, store) = open_fresh::<H>().await;
+    let record = |ledger: u64, number: u32, action: &str, object: &str| AuditRecord {
+        ledger,
+        number: number.into(),
+        at: UnixMs(number.into()),
+        action: action.into(),
+        object: object.into(),
+        ..AuditRecord::default()
+    };
+    let middle = AUDIT_OF_FOLDER_MAX + 1;
+    let of_a: Vec<AuditRecord> = (1..=2 * middle).map(|number| record(1, number, "set_folder", "a // paused")).collect();
+    let others = vec![
+        record(2, 1, "set_folder", "a/b // not paused"),
+        record(3, middle, "set_folder", "a/c // paused"),
+        record(4, middle, "set_target", "a"),
+    ];
+    let expected = [&of_a[1..of_a.len() - 1], &others[..1]].concat();
+    store.record_audit(of_a).await.unwrap();
+    store.record_audit(others).await.unwrap();
+    let mut found = store.audit_of_folders(&["a".to_owned(), "a/b".to_owned()], UnixMs(middle.into())).await.unwrap();
+    found.sort_by_key(|record| (record.ledger, record.number));
+    assert_eq!(found, expected);
 }

@@ -40,7 +40,7 @@ pub trait Harness: Sized + Send + Sync + 'static {
 macro_rules! promises {
     ($harness:ty) => {
         $crate::suite::promises! { $harness:
-            audit: [the_audit_reads_back_newest_first_and_shows_what_was_touched]
+            audit: [the_audit_reads_back_newest_first_and_shows_what_was_touched, the_audit_of_a_folder_has_the_nearest_records]
             changes: [
                 a_change_written_again_changes_nothing, of_several_changes_of_a_job_the_last_is_current, a_bad_change_is_set_aside_and_stops_nothing_else,
                 jobs_are_written_anew_as_the_ledger_has_them, a_rewrite_that_comes_late_changes_nothing,
