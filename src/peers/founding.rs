@@ -63,11 +63,22 @@ pub async fn decide(own: NodeId, configured: &Addresses, dial: Arc<dyn Dial>) ->
         }
         if said.is_none_or(|at| at.elapsed() >= SAY_EVERY) {
             said = Some(Instant::now());
-            let silent = answers.iter().filter_map(|(id, answer)| Some((id, answer.as_ref().err()?)));
-            let silent: Vec<String> = silent.map(|(id, error)| format!("controller {id} at {} ({error})", configured[id])).collect();
-            log::warn!("controller {own} has an empty data directory. Waiting for the other controllers: {}", silent.join(", "));
+            let awaited = answers.iter().filter_map(|(id, answer)| Some((id, why_awaited(own, answer)?)));
+            let awaited: Vec<String> = awaited.map(|(id, why)| format!("controller {id} at {} ({why})", configured[id])).collect();
+            log::warn!("controller {own} has an empty data directory. Waiting for the other controllers: {}", awaited.join(", "));
         }
         tokio::time::sleep(ASK_EVERY).await;
+    }
+}
+
+/// The reason why controller `own` waits for the peer with this answer, if it does.
+fn why_awaited(own: NodeId, answer: &Result<Standing, String>) -> Option<String> {
+    match answer {
+        Err(error) => Some(error.clone()),
+        Ok(Standing::Founded { asker: AskerStanding::Known { .. }, .. }) => {
+            Some(format!("it still knows the old directory, and has not seen `chrono-flow cluster replace {own}`"))
+        }
+        Ok(_) => None,
     }
 }
 
@@ -95,6 +106,8 @@ async fn ask(own: NodeId, dial: &dyn Dial, address: &str) -> Result<Standing, St
 ///
 /// One peer that knows this controller with another directory is enough to refuse the start. One that knows it as a new member is enough to
 /// join. Founding needs the answers of all, because a single member may not know that the cluster has heard from this controller before.
+///
+/// If one peer knows another directory and one knows a new member, one of them lags. The answers don't say which, so the controller waits.
 pub fn judge(own: NodeId, answers: &BTreeMap<NodeId, Option<&Standing>>) -> Result<Option<Founding>, FoundingError> {
     let founded = answers.iter().filter_map(|(id, answer)| match answer {
         Some(Standing::Founded { cluster, asker }) => Some((*id, *cluster, *asker)),
@@ -107,12 +120,13 @@ pub fn judge(own: NodeId, answers: &BTreeMap<NodeId, Option<&Standing>>) -> Resu
     if let Some((other, theirs, _)) = founded.iter().find(|(_, theirs, _)| *theirs != cluster) {
         return Err(FoundingError::Mixed { one: (first, cluster), other: (*other, *theirs) });
     }
+    let is_newcomer = founded.iter().any(|(_, _, asker)| *asker == AskerStanding::Newcomer);
     for (by, _, asker) in &founded {
         if let AskerStanding::Known { store } = asker {
-            return Err(FoundingError::Wiped { own, by: *by, store: *store });
+            return if is_newcomer { Ok(None) } else { Err(FoundingError::Wiped { own, by: *by, store: *store }) };
         }
     }
-    if founded.iter().any(|(_, _, asker)| *asker == AskerStanding::Newcomer) {
+    if is_newcomer {
         return Ok(Some(Founding::Join { cluster }));
     }
     Ok(answers.values().all(Option::is_some).then_some(Founding::Found { cluster: Some(cluster) }))
@@ -158,13 +172,21 @@ mod tests {
     }
 
     #[test]
-    fn a_wiped_disk_is_named_and_told_what_to_do_whatever_others_say() {
+    fn a_wiped_disk_is_named_and_told_what_to_do() {
         let known = founded(C, AskerStanding::Known { store: STORE });
-        for other in [None, Some(Standing::Empty), founded(C, AskerStanding::Founder), founded(C, AskerStanding::Newcomer)] {
+        for other in [None, Some(Standing::Empty), founded(C, AskerStanding::Founder)] {
             let error = judged(&[other, known.clone()]).unwrap_err();
             assert_eq!(error, FoundingError::Wiped { own: 1, by: 3, store: STORE });
             assert!(error.to_string().contains("chrono-flow cluster replace 1"), "{error}");
         }
+    }
+
+    #[test]
+    fn a_replaced_controller_waits_for_a_peer_that_still_knows_its_old_directory() {
+        let (known, newcomer) = (founded(C, AskerStanding::Known { store: STORE }), founded(C, AskerStanding::Newcomer));
+        assert_eq!(judged(&[known.clone(), newcomer.clone()]), Ok(None));
+        assert_eq!(judged(&[newcomer, known.clone()]), Ok(None));
+        assert!(why_awaited(1, &Ok(known.unwrap())).unwrap().contains("cluster replace 1"));
     }
 
     #[test]

@@ -242,7 +242,7 @@ impl Cluster {
         eventually("every controller is at the level", || self.up().iter().all(has_it).then_some(()));
     }
 
-    /// Waits until no running controller lists this one as a voter. Until then, it refuses to start with an empty directory.
+    /// Waits until no running controller lists this one as a voter. Until then, it does not start with an empty directory.
     #[track_caller]
     pub fn wait_no_vote(&self, id: u64) {
         for other in self.up() {

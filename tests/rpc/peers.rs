@@ -142,11 +142,6 @@ async fn a_wiped_controller_is_told_so_and_joins_once_it_was_replaced() {
     group.change(MemberChange::Remove { id: wiped }).await;
     let add = MembersWish::Add { id: wiped, address: address.clone() };
     group.controllers[&wiped].calls.change_members(leader, Duration::from_secs(10), add).await.unwrap();
-    // A follower knows the old directory until it has applied the removal.
-    let added = group.status(leader).applied;
-    for id in (1..=3).filter(|id| *id != wiped) {
-        group.until(id, "the new member", |status| status.applied >= added).await;
-    }
     let founding = group.decide(wiped).await.unwrap();
     assert_eq!(founding, Founding::Join { cluster: CLUSTER });
     group.open(wiped, founding);
