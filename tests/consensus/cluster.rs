@@ -184,6 +184,18 @@ fn leadership_moves_to_the_member_that_was_named_and_stays_there() {
 }
 
 #[test]
+fn a_transfer_to_the_leader_succeeds_and_changes_nothing() {
+    let mut sim = Sim::new(10, 3);
+    sim.commit();
+    let leader = sim.until_leader();
+    let token = sim.transfer(leader, Some(leader));
+    sim.until("an answer", |sim| sim.requests.contains_key(&token));
+    assert_eq!(sim.requests[&token], Ok(()));
+    sim.commit();
+    assert_eq!(sim.leader(), Some(leader));
+}
+
+#[test]
 fn a_transfer_to_a_dead_member_is_given_up_and_the_leader_goes_on() {
     let mut sim = Sim::new(11, 3);
     sim.commit();

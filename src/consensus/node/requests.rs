@@ -118,7 +118,8 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
             _ if !self.is_leader() => Err(RequestError::NotLeader { leader: self.leader() }),
             _ if self.transfer.is_some() => Err(RequestError::Busy),
             None => Err(RequestError::Invalid("there is no other voting controller".to_owned())),
-            Some(to) if to == self.config.node_id => Err(RequestError::Invalid(format!("controller {to} is already the leader"))),
+            // A client repeats its request if the answer was lost, and then reaches the new leader.
+            Some(to) if to == self.config.node_id => return fx.requested(token, Ok(())),
             Some(to) if !self.membership.is_voter(to) => {
                 Err(RequestError::Invalid(format!("controller {to} is not a voting member of this cluster")))
             }
