@@ -2,7 +2,7 @@
 //! same ones.
 
 use std::fs;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
@@ -14,7 +14,7 @@ use chrono_flow::store::postgres::{PostgresConfig, PostgresStore};
 use chrono_flow::store::{Retention, Store};
 use tempfile::TempDir;
 
-use crate::postgres_server::{PASSWORD, Postgres, USER, as_unprivileged};
+use crate::postgres_server::{PASSWORD, Postgres, USER, as_unprivileged, reserve_port};
 use crate::suite::{LEDGER, NOON, all_jobs, change, job, record, run, spec};
 
 /// Fewer connections to the server than to the pooler.
@@ -53,7 +53,8 @@ impl Pooled {
         let server = Postgres::start();
         let folder = tempfile::Builder::new().prefix("chrono-flow-pgbouncer-").tempdir().unwrap();
         fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let reserved = reserve_port("127.0.0.1");
+        let port = reserved.local_addr().unwrap().port();
         let write = |name: &str, text: String| {
             let path = folder.path().join(name);
             fs::write(&path, text).unwrap();
