@@ -11,7 +11,7 @@ fn each_change_is_on_record_and_a_touched_record_is_named() {
     let server = place.start();
     let shell = Shell::new(&server);
     let done: [&[&str]; 10] = [
-        &["job", "create", "a/x", "--schedule", "@yearly", "--command", "true", "--env", "KEY=secret"],
+        &["job", "create", "a/x", "--command", "true", "--env", "KEY=secret"],
         &["job", "edit", "a/x", "--env", "KEY=other", "--command", "sleep 9"],
         &["job", "edit", "a/x", "--command", "sleep 9"],
         &["job", "run", "a/x"],

@@ -10,9 +10,9 @@ use serde_json::json;
 use crate::server::Place;
 use crate::shell::{Shell, left};
 
-/// A job that fires once a year.
+/// A job without a schedule.
 fn create(shell: &Shell, name: &str) {
-    shell.ok(&["job", "create", name, "--schedule", "0 0 1 1 *", "--command", "true", "--catch-up", "none"]);
+    shell.ok(&["job", "create", name, "--command", "true", "--catch-up", "none"]);
 }
 
 /// A script in place of an editor.
@@ -86,7 +86,9 @@ fn lists_are_tables_or_one_array_of_all_pages() {
     let api = server.api();
     let add = |number: usize| {
         let labels = json!({"n": (number % 2).to_string()});
-        server.api().create(json!({"name": format!("job {number}"), "schedule": "0 0 1 1 *", "command": "true", "labels": labels}));
+        server.api().create(json!({
+            "name": format!("job {number}"), "schedule": "0 0 1 1 *", "starts_at": "2098-06-01T00:00:00Z", "command": "true", "labels": labels,
+        }));
     };
     add(1);
     std::thread::scope(|scope| {

@@ -13,7 +13,7 @@ use crate::server::{Place, Server, eventually};
 use crate::shell::{Shell, left};
 
 fn create(shell: &Shell, name: &str, command: &str) {
-    shell.ok(&["job", "create", name, "--schedule", "0 0 1 1 *", "--catch-up", "none", "--command", command]);
+    shell.ok(&["job", "create", name, "--catch-up", "none", "--command", command]);
 }
 
 #[test]

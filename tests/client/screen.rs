@@ -20,7 +20,7 @@ fn names_and_errors_do_not_steer_the_terminal_and_output_stays_as_it_was_printed
     let shell = Shell::new(&server);
     let (name, shown) = ("pay\u{202e}roll\u{200b}", "pay\\u{202e}roll\\u{200b}");
     let command = "printf '\\033[1mbold\\007'; exit 3";
-    server.api().create(json!({"name": name, "description": "\u{1b}[2J", "schedule": "0 0 1 1 *", "command": command, "catch_up": "none"}));
+    server.api().create(json!({"name": name, "description": "\u{1b}[2J", "command": command, "catch_up": "none"}));
     let run = shell.json(&["job", "run", name])["id"].as_str().unwrap().to_owned();
     eventually("it ends", || (shell.json(&["run", "show", &run])["state"] == "failed").then_some(()));
     for args in [

@@ -85,7 +85,7 @@ fn a_worker_that_stays_away_costs_its_runs_only_after_they_are_surely_dead() {
     let mut work = Work::default();
     work.add(&cluster, "tick", 1, "w end", json!({}));
     let long = |name: &str, more: Value| {
-        let mut job = json!({"name": name, "schedule": "0 0 1 1 *", "catch_up": "none", "command": cluster.witness.command(ALIVE)});
+        let mut job = json!({"name": name, "catch_up": "none", "command": cluster.witness.command(ALIVE)});
         job.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         api.put(job)
     };
@@ -158,7 +158,7 @@ fn past_its_lease(is_all: bool) {
     }
     let long = |name: &str, more: Value| {
         let command = cluster.witness.command(ALIVE_FOR_25_S);
-        let mut job = json!({"name": name, "schedule": "0 0 1 1 *", "catch_up": "none", "command": command, "kill_grace_s": 1});
+        let mut job = json!({"name": name, "catch_up": "none", "command": command, "kill_grace_s": 1});
         job.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         api.put(job)
     };

@@ -45,7 +45,7 @@ fn start() -> Option<(Vec<Clock>, Cluster)> {
 fn check_dates_no_job(cluster: &Cluster, id: u64) -> bool {
     static NUMBER: AtomicU32 = AtomicU32::new(0);
     let name = format!("dated-{}", NUMBER.fetch_add(1, Ordering::Relaxed));
-    let job = json!({"name": name, "schedule": "0 0 29 2 *", "command": "true"}).to_string();
+    let job = json!({"name": name, "schedule": "0 0 29 2 *", "starts_at": "2098-06-01T00:00:00Z", "command": "true"}).to_string();
     let Ok(answer) = Api::any_of(&[cluster.http_address(id)]).try_call("POST", "/jobs", &[], Some(&job)) else { return false };
     if answer.status == 503 {
         return false;
@@ -138,7 +138,7 @@ fn a_worker_whose_clock_is_set_gets_no_work_and_starts_what_it_has_in_time() {
     let api = cluster.api();
     let fails_once = cluster.witness.command("sleep 4; w end; [ $CHRONO_FLOW_ATTEMPT = 2 ]");
     let retry = json!({"max_attempts": 2, "backoff_s": 1});
-    let retried = api.put(json!({"name": "retried", "schedule": "0 0 1 1 *", "command": fails_once, "catch_up": "none", "retry": retry}));
+    let retried = api.put(json!({"name": "retried", "command": fails_once, "catch_up": "none", "retry": retry}));
     for (round, ahead_s) in [HOUR_S, -HOUR_S].into_iter().enumerate() {
         let runs: Vec<String> = (0..4).map(|key| api.run_now(&retried, Some(&format!("{round} {key}")))["id"].to_string()).collect();
         for run in &runs {

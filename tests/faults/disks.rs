@@ -74,7 +74,7 @@ fn a_worker_whose_disk_is_full_loses_output_then_stops_loudly_and_the_other_one_
     // Its output can't be stored, which the run reports. The run itself is not affected.
     let small = json!({"disk": "small"});
     let printing = cluster.witness.command("head -c 300000 /dev/zero; w end");
-    let printing = json!({"name": "printing", "schedule": "0 0 1 1 *", "command": printing, "catch_up": "none", "worker_selector": small});
+    let printing = json!({"name": "printing", "command": printing, "catch_up": "none", "worker_selector": small});
     let printing = api.put(printing);
     let run = api.run_now(&printing, Some("one"))["id"].as_str().expect("an id").to_owned();
     assert_eq!(api.wait_ended(&run).state, "succeeded");

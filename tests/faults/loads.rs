@@ -42,7 +42,7 @@ fn start_apart() -> (Cluster, Work, Value) {
 }
 
 fn manual(cluster: &Cluster, name: &str, command: &str, selector: &Value) -> Value {
-    let job = json!({"name": name, "schedule": "0 0 1 1 *", "catch_up": "none", "command": command, "worker_selector": selector});
+    let job = json!({"name": name, "catch_up": "none", "command": command, "worker_selector": selector});
     cluster.api().put(job)
 }
 

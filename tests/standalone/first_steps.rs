@@ -38,7 +38,7 @@ fn a_command_sees_its_job_and_nothing_of_the_servers_environment_and_values_stay
     let server = place.start_with(&[], &[("SECRET", "of-the-server"), ("RUST_LOG", "trace")]);
     let api = server.api();
     let job = api.create(json!({
-        "name": "It's \"quoted\"", "schedule": "0 0 1 1 *", "command": witness.command("env; w end"),
+        "name": "It's \"quoted\"", "command": witness.command("env; w end"),
         "env": {"TOKEN": "s3cr3t-of-the-job", "LANG": "de_DE.UTF-8"},
     }));
     // The log contains the output of commands. This one prints nothing.

@@ -76,7 +76,7 @@ fn great_output_keeps_its_head_and_tail_and_says_what_is_missing() {
     let api = server.api();
     let limit = 1024 * 1024;
     let job = api.create(json!({
-        "name": "great", "schedule": "0 0 1 1 *", "command": "seq -f %09g 1 500000", "max_output_bytes": limit,
+        "name": "great", "command": "seq -f %09g 1 500000", "max_output_bytes": limit,
     }));
     let run = Row::read(&api.run_now(&job, None)).id;
     assert_eq!(api.wait_ended(&run).state, "succeeded");

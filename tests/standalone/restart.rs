@@ -16,7 +16,7 @@ fn a_restart_finds_jobs_history_output_cursors_and_keys_again_and_uses_no_id_twi
         "name": "full", "schedule": "0 0 1 1 *", "time_zone": "Europe/Berlin", "command": witness.command("echo out; echo err >&2; w end"),
         "description": "all of it", "labels": {"team": "a"}, "env": {"A": "b"}, "timeout_s": 30, "kill_grace_s": 3,
         "retry": {"max_attempts": 2, "backoff_s": 7, "max_backoff_s": 70}, "overlap": "queue_one", "catch_up": "none",
-        "start_deadline_s": 5, "max_output_bytes": 5000,
+        "start_deadline_s": 5, "max_output_bytes": 5000, "starts_at": "2098-06-01T00:00:00Z",
     });
     let job = api.create(full);
     // One after the other, because a queue of one has room for only one.

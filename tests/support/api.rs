@@ -156,7 +156,7 @@ impl Api {
 
     /// A job without a schedule.
     pub fn create_manual(&self, name: &str, command: &str) -> Value {
-        self.create(json!({"name": name, "schedule": "0 0 1 1 *", "command": command, "catch_up": "none"}))
+        self.create(json!({"name": name, "command": command, "catch_up": "none"}))
     }
 
     #[track_caller]
