@@ -92,7 +92,20 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     if !folders.is_empty() {
         story.folder_changes = folder_changes(context, &folders, story.at).await?;
     }
-    Ok(Some(story.tell()))
+    let mut told = story.tell();
+    if let (Some(job), Ok(now)) = (context.engine.job(id), context.engine.now()) {
+        tell_wait(&mut told, job.effective_from, now);
+    }
+    Ok(Some(told))
+}
+
+/// Says that the job waits because a clock was ahead (PROTOCOL H4). Otherwise, `effective_from` is at most seconds ahead.
+fn tell_wait(told: &mut Explanation, effective_from: UnixMs, now: UnixMs) {
+    let has_started = told.run.as_ref().is_some_and(|run| run.started_at.is_some());
+    if effective_from > now + MINUTE_MS && told.at <= effective_from && !has_started {
+        told.evidence.push(format!("The clock was ahead and is now set back. The schedule starts no runs until {effective_from}."));
+        told.advice.push("If the job can't wait, delete it and create it again.".to_owned());
+    }
 }
 
 /// Returns no records while the database is down, because the newest ones alone could name the wrong author.
@@ -426,6 +439,20 @@ mod tests {
         let moved = [record(2, 10_500, "40 * * * * *", true), record(1, -9_500, "30 * * * * *", true)];
         assert_eq!([due(&moved, 0), due(&moved, 30_000)], [Some(40_000), None], "the run at 30 s was not due any more");
         assert_eq!(due(&[each_second], -60_000), Some(-9_000), "the minute in which the job was created");
+    }
+
+    #[test]
+    fn a_job_that_waits_after_a_wrong_clock_says_until_when() {
+        let now = UnixMs(1_790_000_040_000);
+        let evidence = |at: UnixMs, effective_from: UnixMs| {
+            let mut told = Explanation { at, answer: String::new(), evidence: Vec::new(), advice: Vec::new(), run: None, blocked_by: None };
+            tell_wait(&mut told, effective_from, now);
+            told.evidence.join(" ")
+        };
+        let until = now + 120 * MINUTE_MS;
+        assert!(evidence(now, until).ends_with(&format!("starts no runs until {until}.")));
+        assert_eq!(evidence(until + 1, until), "");
+        assert_eq!(evidence(now, now + 3_000), "", "the job was edited just now");
     }
 
     #[test]
