@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 
 use chrono_flow::engine::staging::Staging;
-use chrono_flow::ledger::{Closing, Command, OpenRun, Reply, Stranger};
-use chrono_flow::model::{Epoch, JobSpec, OnWorkerLost, Origin, Outcome, Reason, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId};
+use chrono_flow::ledger::{Closing, Command, OpenRun, Reply, Request, Stranger};
+use chrono_flow::model::{
+    Epoch, JobSpec, OnWorkerLost, Origin, Outcome, Overlap, Reason, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId,
+};
 use uuid::Uuid;
 
 use super::world::{DAY, Habit, World};
@@ -146,4 +148,14 @@ fn runs_that_ended_under_a_lost_ledger_get_no_further_attempt() {
         world.apply(vec![Command::Close { at: world.now, runs: vec![Closing { run, epoch: 9, outcome }] }]);
         assert_eq!(world.ledger.open_runs_of(job).count(), attempts, "the lost ledger may have begun it: {has_ended}");
     }
+}
+
+#[test]
+fn a_cancelled_run_does_not_start_when_its_worker_returns() {
+    let (mut world, first, run) = with_a_run_at(2_400);
+    world.apply(vec![Command::Cancel { at: world.now, run: run.id, reason: Reason::Requested }]);
+    assert!(world.ledger.open_run(run.id).is_some(), "only its worker knows whether it has started");
+    assert!(matches!(open(&mut world, Some(first), (Vec::new(), true)), Reply::Session(_)));
+    let row = world.ledger.run(run.id).expect("it is not recorded yet");
+    assert_eq!((row.state, row.started_at), (RunState::Cancelled, None));
 }
