@@ -2,11 +2,12 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
+use std::process::Stdio;
 use std::time::Instant;
 
 use serde_json::json;
 
-use crate::server::Place;
+use crate::server::{Place, eventually};
 use crate::shell::Shell;
 
 #[test]
@@ -58,6 +59,31 @@ fn workers_and_the_cluster_are_shown() {
     assert!(err.contains("[conflict]"), "{err}");
     assert!(shell.fails(1, &["cluster", "add", "2", "nowhere"]).contains("[invalid_value, field address]"));
     shell.fails(2, &["cluster", "replace", "9"]);
+}
+
+#[test]
+fn a_drain_waits_for_running_commands_and_can_be_undone() {
+    let place = Place::new();
+    let server = place.start();
+    let (shell, api) = (Shell::new(&server), server.api());
+    let worker = |field: &str| api.get("/workers").expect(200)[0][field].clone();
+    let gate = place.path("gate");
+    let job = api.create_manual("long", &format!("until [ -e {} ]; do sleep 0.05; done", gate.display()));
+    let run = api.run_now(&job, None);
+    eventually("the command is running", || (worker("running") == 1).then_some(()));
+
+    let mut drain = shell.command(&["worker", "drain", "standalone"]).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut notes = BufReader::new(drain.stderr.take().unwrap()).lines();
+    let note = notes.next().unwrap().unwrap();
+    std::fs::write(&gate, "").unwrap();
+    assert!(drain.wait().unwrap().success());
+    assert!(note.contains("waiting: 1 running"), "{note}");
+    assert_eq!(api.wait_ended(run["id"].as_str().unwrap()).state, "succeeded");
+    eventually("the worker stays drained", || (worker("state") == "draining").then_some(()));
+    assert!(shell.fails(1, &["worker", "forget", "standalone", "--yes"]).contains("may still be running"));
+
+    shell.ok(&["worker", "drain", "standalone", "--undo"]);
+    shell.ok(&["job", "run", "long", "--wait"]);
 }
 
 #[test]

@@ -126,6 +126,13 @@ fn a_worker_that_stays_away_costs_its_runs_only_after_they_are_surely_dead() {
         assert_eq!(row(&cluster, run).state, "running", "the other worker's runs are nobody's business");
     }
 
+    eventually("the leader names the runs of the lost worker", || {
+        let mut lines = cluster.controllers.values().flat_map(|node| node.log());
+        let run = on(&waiting_runs, "worker-1")[0];
+        // A long list of runs is cut short.
+        lines.find(|line| line.contains("chrono-flow worker forget worker-1") && (line.contains(run) || line.contains(" more.")))
+    });
+
     // The worker returns, and reports the results.
     cluster.worker("worker-1").start();
     cluster.wait_ready();

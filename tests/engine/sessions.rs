@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use chrono_flow::engine::staging::Staging;
-use chrono_flow::ledger::{Closing, Command, OpenRun, Reply, Request, Stranger};
+use chrono_flow::ledger::{Closing, Command, OpenRun, Reply, Stranger};
 use chrono_flow::model::{
     Epoch, JobSpec, OnWorkerLost, Origin, Outcome, Overlap, Reason, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId,
 };
@@ -158,4 +158,26 @@ fn a_cancelled_run_does_not_start_when_its_worker_returns() {
     assert!(matches!(open(&mut world, Some(first), (Vec::new(), true)), Reply::Session(_)));
     let row = world.ledger.run(run.id).expect("it is not recorded yet");
     assert_eq!((row.state, row.started_at), (RunState::Cancelled, None));
+}
+
+#[test]
+fn a_forgotten_worker_no_longer_blocks_a_job() {
+    let mut world = World::new(DAY);
+    world.worker_up("w", BTreeMap::new());
+    let spec = JobSpec { overlap: Overlap::Skip, on_worker_lost: OnWorkerLost::Wait, ..JobSpec::new("a", "*/10 * * * * *", "c") };
+    world.create(spec, Habit { lasts_ms: 600_000, succeeds: true });
+    world.run_to(DAY + 11_000);
+    let run = world.ledger.open_runs().next().expect("it is running").id;
+    world.worker_up("idle", BTreeMap::new());
+    world.worker_dies("w");
+    let forget = |at: UnixMs| vec![Command::ForgetWorker { at, worker: WorkerId("w".into()), author: "ann".into() }];
+    assert_eq!(world.apply(forget(world.now)), [Reply::Refused], "its lease is still valid");
+    world.run_to(DAY + 65_000);
+    assert_eq!(world.starts.len(), 1);
+
+    assert_eq!(world.apply(forget(world.now)), [Reply::Done]);
+    world.run_to(DAY + 75_000);
+    let row = &world.history[&run];
+    assert_eq!((row.state, row.error.as_deref()), (RunState::Lost, Some("ann said that worker w is gone for good")));
+    assert_eq!(world.starts.len(), 2);
 }
