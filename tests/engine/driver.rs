@@ -307,3 +307,18 @@ async fn fires_are_decided_however_many_requests_come() {
     callers.iter().for_each(|caller| caller.abort());
     controller.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn manual_runs_are_refused_while_too_many_wait_for_a_worker() {
+    let controller = Controller::start().await;
+    let (job, at) = (controller.create(spec("by hand", false)).await, Moment::now().wall);
+    let trigger = |run: RunId| Command::Trigger { at, request: Request { id: run.0, is_named: false }, job, run, session: None };
+    let commands: Vec<Command> = (0..10_000).map(|n| trigger(RunId::at(at, n))).collect();
+    controller.node.propose(encode_entry(&commands)).await.unwrap();
+    // The loop may not have seen the entry yet.
+    let patience = Instant::now() + Duration::from_secs(30);
+    while !matches!(controller.engine.trigger(job, BTreeMap::new(), Asker::default()).await, Err(EngineError::Busy(_))) {
+        assert!(Instant::now() < patience, "there is no limit");
+    }
+    controller.stop().await;
+}

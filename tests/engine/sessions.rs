@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use chrono_flow::engine::staging::Staging;
-use chrono_flow::ledger::{Closing, Command, OpenRun, Reply, Stranger};
+use chrono_flow::ledger::{Closing, Command, OpenRun, Reply, Request, Stranger};
 use chrono_flow::model::{
     Epoch, JobSpec, OnWorkerLost, Origin, Outcome, Overlap, Reason, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId,
 };
@@ -180,4 +180,21 @@ fn a_forgotten_worker_no_longer_blocks_a_job() {
     let row = &world.history[&run];
     assert_eq!((row.state, row.error.as_deref()), (RunState::Lost, Some("ann said that worker w is gone for good")));
     assert_eq!(world.starts.len(), 2);
+}
+
+#[test]
+fn a_manual_run_that_no_worker_can_take_ends_and_names_the_missing_label() {
+    let mut world = World::new(DAY);
+    world.worker_up("w", BTreeMap::new());
+    let worker_selector = [("gpu".to_owned(), "yes".to_owned())].into();
+    let spec = JobSpec { is_enabled: false, worker_selector, ..JobSpec::new("a", "@daily", "c") };
+    let job = world.create(spec, Habit { lasts_ms: 100, succeeds: true });
+    let run = RunId::at(DAY, 1);
+    world.apply(vec![Command::Trigger { at: DAY, request: Request { id: run.0, is_named: false }, job, run, session: None }]);
+    world.run_to(DAY + 9 * 60_000);
+    assert!(world.ledger.open_run(run).is_some());
+    world.run_to(DAY + 11 * 60_000);
+    let row = &world.history[&run];
+    assert_eq!((row.state, row.reason), (RunState::Skipped, Some(Reason::NoWorker)));
+    assert!(row.error.as_deref().is_some_and(|error| error.contains("gpu=yes")), "{row:?}");
 }
