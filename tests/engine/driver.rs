@@ -12,8 +12,10 @@ use chrono_flow::consensus::{self, NoPeers, NodeConfig};
 use chrono_flow::engine::api::{Asker, Engine, EngineError, JobChange};
 use chrono_flow::engine::core::{FATES_PER_ENTRY_MAX, Settings};
 use chrono_flow::engine::driver::{self, EngineConfig, EngineHandle, Machine, SharedLedger};
-use chrono_flow::ledger::{Command, OpenRun, Reply, Request, encode_entry};
-use chrono_flow::model::{CatchUp, JobId, JobSpec, Overlap, Reason, RunId, SessionId, UnixMs, WorkerId, WorkerState};
+use chrono_flow::ledger::{Closing, Command, OpenRun, Reply, Request, encode_entry};
+use chrono_flow::model::{
+    CatchUp, JobId, JobSpec, Outcome, OutputPart, Overlap, Reason, RunId, RunState, SessionId, Stream, UnixMs, WorkerId, WorkerState,
+};
 use chrono_flow::rpc::codec;
 use chrono_flow::rpc::link::{Connection, Dial};
 use chrono_flow::rpc::wire::{
@@ -41,6 +43,11 @@ impl Dial for Nobody {
     }
 }
 
+/// The output of every run: one byte.
+fn output() -> Vec<OutputPart> {
+    vec![OutputPart { offset: 0, stream: Stream::Stdout, bytes: b"x".to_vec() }]
+}
+
 /// A worker that accepts all runs but starts none.
 #[derive(Clone)]
 struct Taker;
@@ -60,7 +67,7 @@ impl Worker for Taker {
         Ok(Vec::new())
     }
     async fn read_output(self, _: Context, _: ReadOutput) -> Result<OutputPage, Refusal> {
-        Err(Refusal::Failed("there is none".into()))
+        Ok(OutputPage { parts: output(), next: 1, is_complete: true })
     }
     async fn health(self, _: Context) -> WorkerHealth {
         WorkerHealth { session: None, is_draining: false, trouble: None }
@@ -320,5 +327,33 @@ async fn manual_runs_are_refused_while_too_many_wait_for_a_worker() {
     while !matches!(controller.engine.trigger(job, BTreeMap::new(), Asker::default()).await, Err(EngineError::Busy(_))) {
         assert!(Instant::now() < patience, "there is no limit");
     }
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_says_why_its_output_is_missing_and_gets_it_when_the_worker_is_back() {
+    let workers = Takers::default();
+    workers.is_away.store(true, Ordering::SeqCst);
+    let controller = Controller::start_with(workers.clone()).await;
+    let (job, at) = (controller.create(spec("by hand", false)).await, Moment::now().wall);
+    let first = first_session(&controller, 0).await;
+    let away = OpenSession { address: "away:1".into(), ..request(Some(first), 0) };
+    let session = Some(controller.engine.open_session(away).await.unwrap().session);
+    let run = RunId::at(at, 1);
+    let trigger = Command::Trigger { at, request: Request { id: run.0, is_named: false }, job, run, session };
+    controller.node.propose(encode_entry(&[trigger])).await.unwrap();
+    until("the run is not opened", || controller.shared.ledger().open_run(run).is_some()).await;
+    let epoch = controller.shared.ledger().open_run(run).expect("it is open").epoch;
+    let outcome = Outcome { started_at: Some(at), output_bytes: 1, ..Outcome::unstarted(RunState::Succeeded, None, at) };
+    controller.node.propose(encode_entry(&[Command::Close { at, runs: vec![Closing { run, epoch, outcome }] }])).await.unwrap();
+
+    until("the run is not recorded", || controller.shared.ledger().missing_outputs().count() == 1).await;
+    let why = controller.store.run(run).await.unwrap().unwrap().output_missing.expect("the row has a reason");
+    assert!(why.contains("worker w"), "{why}");
+
+    controller.engine.open_session(request(session, 0)).await.unwrap();
+    until("the output is not fetched", || controller.shared.ledger().missing_outputs().count() == 0).await;
+    assert_eq!(controller.store.run(run).await.unwrap().unwrap().output_missing, None);
+    assert_eq!(controller.store.output(run, 0, 1_024).await.unwrap().parts, output());
     controller.stop().await;
 }
