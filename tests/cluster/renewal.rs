@@ -17,6 +17,13 @@ const BACK_MS_MAX: i64 = 20_000;
 #[test]
 fn a_ledger_that_is_lost_is_made_anew_from_the_database_while_the_workers_run_on() {
     let mut cluster = Cluster::start();
+    // The workers must know a higher term than the first one of the new ledger.
+    eventually("the leader has changed three times", || {
+        let leader = cluster.wait_leader();
+        cluster.api_of(leader).try_call("POST", "/cluster/transfer", &[], Some("{}")).ok()?;
+        (cluster.view(leader)?["term"].as_u64()? > 3).then_some(())
+    });
+    cluster.wait_ready();
     let mut work = Work::default();
     for number in 1..=3 {
         work.add(&cluster, &format!("tick-{number}"), 1, "w end", json!({}));
