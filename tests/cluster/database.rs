@@ -10,7 +10,7 @@ use crate::work::{Work, says_revision};
 
 const QUIET_MS: i64 = 4_000;
 
-/// Creates, edits, runs and deletes jobs through each controller.
+/// Creates, edits, runs, pauses and deletes jobs through each controller.
 #[track_caller]
 fn check_writes(cluster: &Cluster, work: &mut Work) {
     for id in cluster.up() {
@@ -20,6 +20,7 @@ fn check_writes(cluster: &Cluster, work: &mut Work) {
         let asked = api.create_manual(&format!("asked-{name}"), "true");
         let run = api.run_now(&asked, None);
         assert_eq!(api.wait_ended(run["id"].as_str().expect("an id")).state, "succeeded");
+        assert_eq!(api.patch(&asked, json!({"is_enabled": false}))["is_enabled"], false);
         api.delete(&asked);
     }
 }
