@@ -544,6 +544,20 @@ fn no_file_of_the_sources_is_dead() {
 }
 
 /// If somebody renames a test that `scripts/changed` names, the script would silently run fewer tests.
+/// The tests usually don't compile in Docker, so they would not notice a missing file.
+#[test]
+fn docker_gets_every_file_that_the_program_includes() {
+    let (dockerfile, ignored) = (document("Dockerfile"), document(".dockerignore"));
+    let copied = dockerfile.lines().filter_map(|line| line.strip_prefix("COPY ")?.split(' ').next());
+    let copied: Vec<&str> = copied.filter(|name| ignored.lines().any(|line| line.strip_prefix('!') == Some(name))).collect();
+    for (path, text) in sources("src") {
+        for (_, line) in product(&text).filter(|(_, line)| line.contains("include_str!") || line.contains("include_bytes!")) {
+            let Some((_, outside)) = line.rsplit_once("../") else { continue };
+            assert!(copied.iter().any(|name| outside.starts_with(name)), "{path}: add this file to Dockerfile and .dockerignore: {line}");
+        }
+    }
+}
+
 #[test]
 fn the_tests_for_a_changed_module_exist() {
     let changed = sources("src").into_iter().map(|(path, _)| path);

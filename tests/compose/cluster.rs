@@ -11,20 +11,8 @@ use crate::shell::{Shell, docker, try_run};
 use crate::wait::eventually;
 use crate::witness::Witness;
 
-/// The files that a build and a start need.
-const NEEDED: &[&str] = &[
-    "Cargo.toml",
-    "Cargo.lock",
-    "LICENSE-APACHE",
-    "LICENSE-MIT",
-    "Dockerfile",
-    ".dockerignore",
-    "compose.yaml",
-    "packaging",
-    "scripts",
-    "src",
-    "sql",
-];
+/// The files that a start needs.
+const NEEDED: &[&str] = &["compose.yaml", "packaging", "scripts"];
 pub const CONTROLLERS: [u64; 3] = [1, 2, 3];
 const LEADS: &str = "This node became the LEADER";
 
@@ -55,6 +43,7 @@ impl Cluster {
         assert!(others.is_empty(), "these containers have the names of compose.yaml; remove them first: {others:?}");
         let place = tempfile::tempdir().expect("a temporary directory");
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+        assert!(root.join("target/image").exists(), "the image is missing: run tests/compose/image");
         let status = Command::new("cp").arg("-a").args(NEEDED.iter().map(|name| root.join(name))).arg(place.path()).status();
         assert!(status.expect("cp").success());
         std::fs::copy(root.join("tests/compose/override.yaml"), place.path().join("override.yaml")).expect("the override");
@@ -67,6 +56,7 @@ impl Cluster {
             ("COMPOSE_PROJECT_NAME", "chrono-flow-test".to_owned()),
             ("COMPOSE_FILE", "compose.yaml:override.yaml".to_owned()),
             ("DOCKER_BUILDKIT", "0".to_owned()),
+            ("IMAGE_FILES", root.join("target/image").to_string_lossy().into_owned()),
             ("WITNESS", witness_dir.to_string_lossy().into_owned()),
         ]
         .map(|(name, value)| (name.to_owned(), value));

@@ -4,6 +4,7 @@
 //! - `walk` runs the commands of the README.
 //! - `faults` stops, kills, disconnects and recreates containers under load.
 //! - `cluster` is a fresh copy of the repository with its containers. `override.yaml` adds the folder of the witness.
+//! - `image` builds the image. By default, it has the program of the other tests, and does not compile it again.
 //!
 //! If no registry of images can be reached, `base-images` creates replacements for the three base images. These tests need the names and
 //! ports of compose.yaml, so only one can run at a time. Without a Docker Engine, they are skipped, with a message.

@@ -1,6 +1,6 @@
-# For the tests: the folder of the witness, a log of staged runs, and a faster build.
+# For the tests: the folder of the witness, a log of staged runs, and a faster build (tests/compose/image).
 x-build: &build
-  build: { context: ., args: { LTO: "off", OPT_LEVEL: "1" } }
+  build: { context: "${IMAGE_FILES:?}" }
 x-worker: &worker
   <<: *build
   environment: { RUST_LOG: "info,chrono_flow::agent=debug" }
