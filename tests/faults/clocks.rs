@@ -1,10 +1,10 @@
-//! The wall clock of one node is set an hour forward or back.
+//! The wall clock of one node, or of all nodes, is set forward or back.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use serde_json::{Value, json};
 
-use crate::api::{Api, instant_ms};
+use crate::api::{Api, instant, instant_ms};
 use crate::clock::Clock;
 use crate::cluster::{Cluster, Options};
 use crate::wait::{eventually, now_ms, wait_until_ms};
@@ -203,4 +203,38 @@ fn a_silent_worker_is_not_judged_by_a_clock_that_jumped() {
     cluster.wait_ready();
     // None of them started a second time.
     work.finish_beside(&cluster, &[&long]).check_undisturbed(&work);
+}
+
+/// PROTOCOL H4. All clocks agree, so no majority can stop the wrong time.
+#[test]
+fn after_all_clocks_were_ahead_new_jobs_fire_and_old_jobs_say_why_they_wait() {
+    let mut cluster = Cluster::prepare(Options { workers: 1, ..Options::default() });
+    let nodes = cluster.controllers.values_mut().chain(cluster.workers.values_mut());
+    let Some(clocks) = nodes.map(Clock::give).collect::<Option<Vec<_>>>() else { return };
+    cluster.start_all();
+    cluster.wait_ready();
+    let (api, witness) = (cluster.api(), &cluster.witness);
+    let ticking =
+        |name: &str| api.put(json!({"name": name, "schedule": "* * * * * *", "catch_up": "none", "command": witness.command("")}));
+    let old = ticking("old");
+    witness.wait_starts(&old, 1);
+
+    clocks.iter().for_each(|clock| clock.set(2 * HOUR_S));
+    let in_an_hour_ms = now_ms() + HOUR_S * 1_000;
+    let ahead =
+        eventually("the job fires by the wrong time", || witness.starts_of(&old).into_iter().find(|line| line.at_ms > in_an_hour_ms));
+    clocks.iter().for_each(|clock| clock.set(0));
+
+    eventually("/readyz warns", || api.get("/readyz").text.contains("the clock was ahead").then_some(()));
+    let path = format!("/jobs/{}", old["id"]);
+    eventually("the next fire is after those that ran", || {
+        (instant_ms(&api.get(&path).expect(200)["next_fire_at"]) > ahead.at_ms).then_some(())
+    });
+    let why = format!("{path}/explain?at={}", instant(in_an_hour_ms));
+    eventually("the explanation names the clock", || api.get(&why).text.contains("The clock was ahead").then_some(()));
+
+    let new = witness.wait_starts(&ticking("new"), 3);
+    assert!(new.iter().all(|line| line.at_ms < in_an_hour_ms), "{new:?}");
+    let again = witness.starts_of(&old).into_iter().find(|line| (new[1].at_ms..in_an_hour_ms).contains(&line.at_ms));
+    assert_eq!(again, None, "this instant already has a fate");
 }
