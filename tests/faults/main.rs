@@ -36,6 +36,7 @@ mod bits;
 mod clocks;
 mod deaths;
 mod disks;
+mod latency;
 mod loads;
 mod partitions;
 mod pauses;
