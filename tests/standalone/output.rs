@@ -1,11 +1,15 @@
 //! Tests of output: live and with limits.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 
+use chrono_flow::http::FOLLOWERS_MAX_DEFAULT;
 use serde_json::json;
 
 use crate::api::Row;
 use crate::server::Place;
+use crate::wait::PATIENCE;
 
 #[derive(Default, Debug)]
 struct Event {
@@ -96,4 +100,41 @@ fn great_output_keeps_its_head_and_tail_and_says_what_is_missing() {
     assert!(head.len() > 10_000 && tail.len() > 10_000, "{} {}", head.len(), tail.len());
     assert!(head.iter().enumerate().all(|(number, line)| **line == format!("{:09}", number + 1)));
     assert!(tail.iter().rev().enumerate().all(|(number, line)| **line == format!("{:09}", 500_000 - number)));
+}
+
+#[test]
+fn five_hundred_followers_get_output_or_a_refusal_and_lock_nobody_out() {
+    let place = Place::new();
+    let server = place.start();
+    let gate = place.path("go");
+    let job = server.api().create_manual("watched", &format!("until [ -e '{}' ]; do sleep 0.1; done; echo finished", gate.display()));
+    let run = Row::read(&server.api().run_now(&job, None)).id;
+    let request = format!("GET /runs/{run}/output?follow=true HTTP/1.1\r\nhost: localhost\r\n\r\n");
+    // Refused clients keep their connections, too.
+    let (mut following, mut refused) = (Vec::new(), Vec::new());
+    for _ in 0..500 {
+        let mut stream = TcpStream::connect(server.address()).unwrap();
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.write_all(request.as_bytes()).unwrap();
+        let mut lines = BufReader::new(stream).lines();
+        let status = lines.next().expect("a response").unwrap();
+        match status.split(' ').nth(1) {
+            Some("200") => following.push(lines),
+            Some("503") => refused.push(lines),
+            _ => panic!("{status}"),
+        }
+    }
+    assert_eq!((following.len(), refused.len()), (FOLLOWERS_MAX_DEFAULT, 500 - FOLLOWERS_MAX_DEFAULT));
+
+    let api = server.api();
+    api.get("/healthz").expect(200);
+    api.get("/jobs").expect(200);
+    let other = Row::read(&api.run_now(&api.create_manual("other", "true"), None)).id;
+    assert_eq!(api.wait_ended(&other).state, "succeeded");
+
+    fs::write(gate, "").unwrap();
+    for mut lines in following {
+        let first = lines.find(|line| line.as_ref().unwrap().starts_with("data:"));
+        assert_eq!(first.expect("an event").unwrap(), "data: finished");
+    }
 }
