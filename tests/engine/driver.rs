@@ -23,9 +23,9 @@ use chrono_flow::rpc::wire::{
     StageAck, StageResult, Worker, WorkerHealth,
 };
 use chrono_flow::shutdown::Shutdown;
-use chrono_flow::store::Store;
 use chrono_flow::store::sqlite::SqliteStore;
-use futures::StreamExt;
+use chrono_flow::store::{RunFilter, Store};
+use futures::{FutureExt, StreamExt};
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
 
@@ -355,5 +355,41 @@ async fn a_row_says_why_its_output_is_missing_and_gets_it_when_the_worker_is_bac
     until("the output is not fetched", || controller.shared.ledger().missing_outputs().count() == 0).await;
     assert_eq!(controller.store.run(run).await.unwrap().unwrap().output_missing, None);
     assert_eq!(controller.store.output(run, 0, 1_024).await.unwrap().parts, output());
+    controller.stop().await;
+}
+
+/// Whether `read` waits while no blocking thread is free. If it does not, it works on the thread that polls it.
+fn needs_a_blocking_thread(read: impl Future) -> bool {
+    let runtime = tokio::runtime::Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    runtime.spawn_blocking(move || released.recv());
+    let waits = {
+        let _entered = runtime.enter();
+        read.now_or_never().is_none()
+    };
+    drop(release);
+    runtime.shutdown_background();
+    waits
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lists_do_not_scan_many_unrecorded_runs_on_the_threads_of_the_scheduler() {
+    let controller = Controller::start().await;
+    let job = controller.create(spec("often", false)).await;
+    controller.store.close().await.unwrap();
+    let ended = |n: u128| {
+        let run = RunId::at(DAY, n);
+        let request = Request { id: run.0, is_named: false };
+        [Command::Trigger { at: DAY, request, job, run, session: None }, Command::Cancel { at: DAY, run, reason: Reason::Requested }]
+    };
+    for entry in 0..3 {
+        let commands: Vec<Command> = (entry * RUNS..(entry + 1) * RUNS).flat_map(ended).collect();
+        controller.node.propose(encode_entry(&commands)).await.unwrap();
+    }
+    until("the runs do not wait for the database", || u128::from(controller.shared.ledger().unrecorded_len()) == 3 * RUNS).await;
+
+    assert!(needs_a_blocking_thread(controller.engine.live_last_runs(&[job])), "the list of jobs");
+    assert!(needs_a_blocking_thread(controller.engine.live_runs(&RunFilter::default(), None, 10)), "the list of runs");
+    assert_eq!(controller.engine.live_last_runs(&[job]).await.len(), 1);
     controller.stop().await;
 }
