@@ -490,3 +490,6 @@ fn lost_worker(ledger: &Ledger, session: &Session) -> Option<String> {
         list(held)
     ))
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,69 @@
+//! Tests of the limit of unrecorded changes. They need neither a log nor a database.
+
+use tokio::sync::oneshot;
+use uuid::Uuid;
+
+use super::*;
+use crate::engine::core::{FATES_PER_ENTRY_MAX, Settings};
+use crate::ledger::{Begin, Definition, Import, Lane, Write, decode_entry};
+use crate::model::{ClusterId, JobId, JobSpec};
+
+const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(1));
+const NOW: UnixMs = UnixMs(1_800_000_000_000);
+
+fn apply(ledger: &mut Ledger, command: Command) {
+    ledger.apply(ledger.applied() + 1, vec![command], &mut Vec::new());
+}
+
+fn write(ledger: &Ledger, author: &str, change: Change) -> Command {
+    let request = crate::ledger::Request { id: Uuid::from_u128(ledger.applied().into()), is_named: false };
+    Command::Write(Write { request, author: author.into(), at: NOW, beyond: UnixMs::MIN, change, missed: None })
+}
+
+fn put(name: &str, command: &str, is_enabled: bool) -> Change {
+    let spec = JobSpec { is_enabled, ..JobSpec::new(name, "@yearly", command) };
+    Change::PutByName { expected: None, definition: Definition::of(&spec, None).unwrap() }
+}
+
+/// The error with which a leader refuses the change. None if it proposes the change.
+fn refusal(ledger: &Ledger, change: Change) -> Option<EngineError> {
+    let settings = Settings { lookahead_ms: 2_000, skew_ms_max: 500, unrecorded_max: 1_000, fates_max: FATES_PER_ENTRY_MAX };
+    let config = EngineConfig { cluster: CLUSTER, settings, history_days: 1, history_runs: 1, notify: Default::default() };
+    let soft = Arc::new(Soft::new(settings.skew_ms_max));
+    soft.clocks.set_other_voters([]);
+    let now = Reading { wall: NOW, boot_ms: 0 };
+    let mut turns = Turns::new(config, ledger.clone(), Status { first_own_applied: true, ..Status::default() }, soft, now);
+    let (answer, mut answered) = oneshot::channel();
+    turns.request(Request { commands: vec![write(ledger, "a test", change)], answer });
+    let proposed = turns.turn(now).entry.map(|entry| decode_entry(&entry).unwrap()).unwrap_or_default();
+    let error = answered.try_recv().ok().and_then(Result::err);
+    assert_eq!(proposed.iter().any(|command| matches!(command, Command::Write(_))), error.is_none(), "{error:?}");
+    error
+}
+
+#[test]
+fn while_unrecorded_changes_are_full_jobs_can_only_be_paused_or_deleted() {
+    let mut ledger = Ledger::default();
+    apply(&mut ledger, Command::Found { cluster: CLUSTER, number: 1 });
+    let begin = Some(Begin { next_job: 1, watermark: NOW });
+    apply(&mut ledger, Command::Import(Import { after: JobId(0), up_to: JobId(0), jobs: Vec::new(), begin }));
+    // A long author counts like a large job, but nothing has to parse it.
+    let author = "x".repeat(1 << 20);
+    for revision in 0..CHANGES_BYTES_MAX >> 20 {
+        let edit = put("old", &format!("echo {revision}"), true);
+        assert_eq!(refusal(&ledger, edit.clone()), None, "at {revision} MiB");
+        let command = write(&ledger, &author, edit);
+        apply(&mut ledger, command);
+    }
+
+    let why = "256 MiB of changes wait for the database; until it is back, jobs can only be paused or deleted";
+    for name in ["old", "new"] {
+        assert_eq!(refusal(&ledger, put(name, "true", true)), Some(EngineError::Busy(why.into())));
+    }
+    assert_eq!(refusal(&ledger, put("old", "echo 255", false)), None);
+    assert_eq!(refusal(&ledger, Change::Delete { job: JobId(1), expected: None }), None);
+
+    let up_to = ledger.applied();
+    apply(&mut ledger, Command::Recorded { lane: Lane::Changes, up_to, without_output: Default::default() });
+    assert_eq!(refusal(&ledger, put("new", "true", true)), None);
+}
