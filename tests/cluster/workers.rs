@@ -332,3 +332,20 @@ fn a_second_worker_of_the_same_name_waits_until_the_first_is_surely_gone() {
         assert!((died_ms - 2_000..died_ms + 6_000).contains(&row.at_ms), "the first one can't have started it: {row:?}");
     }
 }
+
+#[test]
+fn the_warning_about_a_lost_worker_names_only_the_jobs_that_wait_for_its_runs() {
+    let mut cluster = Cluster::start_with(Options { workers: 1, ..Options::default() });
+    let api = cluster.api();
+    let runs = [("blocked", "skip"), ("free", "allow")].map(|(name, overlap)| {
+        let job = api.put(json!({"name": name, "overlap": overlap, "catch_up": "none", "command": cluster.witness.command("sleep 300")}));
+        let run = api.run_now(&job, Some(name));
+        cluster.witness.wait_word(run["id"].as_str().expect("an id"), "start").run
+    });
+    cluster.worker("worker-1").kill();
+    let warning = eventually("the leader names both runs", || {
+        let mut lines = cluster.controllers.values().flat_map(|node| node.log());
+        lines.find(|line| line.contains("worker forget worker-1") && runs.iter().all(|run| line.contains(run.as_str())))
+    });
+    assert!(warning.contains(r#"These jobs wait for them: "blocked". "#), "{warning}");
+}
