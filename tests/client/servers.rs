@@ -1,8 +1,11 @@
 //! Tests of the choice of a server, and of commands without one.
 
-use std::io::{BufRead, BufReader, Write};
+use std::fs::File;
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
+use std::os::fd::FromRawFd;
 use std::process::Stdio;
+use std::ptr::{null, null_mut};
 use std::time::Instant;
 
 use serde_json::json;
@@ -124,4 +127,37 @@ fn a_list_without_the_database_is_told_from_a_whole_one() {
     let jobs = shell.run(&["job", "list"]);
     assert_eq!(jobs.code, 0, "the ledger has all jobs");
     assert!(jobs.err.contains("the database is unreachable"), "{}", jobs.err);
+}
+
+/// A pseudo-terminal: the side of the user, and the side of the program.
+fn terminal() -> (File, File) {
+    let (mut user, mut program) = (0, 0);
+    // SAFETY: both pointers are valid, and the other arguments may be null.
+    assert_eq!(unsafe { libc::openpty(&mut user, &mut program, null_mut(), null(), null()) }, 0);
+    // SAFETY: both descriptors are open, and nothing else owns them.
+    let (user, program) = unsafe { (File::from_raw_fd(user), File::from_raw_fd(program)) };
+    // Other processes don't inherit the copies.
+    (user.try_clone().unwrap(), program.try_clone().unwrap())
+}
+
+#[test]
+fn at_a_terminal_worker_forget_sends_its_request_only_after_a_yes() {
+    let place = Place::new();
+    let server = place.start();
+    let (shell, api) = (Shell::new(&server), server.api());
+    eventually("the worker is ready", || (api.get("/workers").expect(200)[0]["state"] == "ready").then_some(()));
+    // The server refuses to forget a live worker. So exit code 1 shows that it got the request.
+    for (answer, code) in [("n", 0), ("", 0), ("y", 1)] {
+        let (mut user, program) = terminal();
+        writeln!(user, "{answer}").unwrap();
+        let output =
+            shell.command(&["worker", "forget", "standalone"]).stdin(program.try_clone().unwrap()).stderr(program).output().unwrap();
+        let mut bytes = Vec::new();
+        // A closed terminal ends with an error.
+        let _ = user.read_to_end(&mut bytes);
+        let shown = String::from_utf8_lossy(&bytes);
+        assert_eq!(output.status.code(), Some(code), "{answer:?}: {shown}");
+        assert!(shown.contains("Is the machine of worker standalone gone for good?"), "{shown}");
+        assert_eq!(shown.contains("may still be running"), code == 1, "{shown}");
+    }
 }
