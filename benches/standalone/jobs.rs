@@ -71,7 +71,7 @@ fn start(dir: &std::path::Path, extra: &str) -> Result<Start> {
         Ok::<f64, anyhow::Error>(median(times.collect::<Result<_>>()?))
     };
     let list_ms = timed(&|_| server.list())?;
-    let edit_ms = timed(&|n| server.create(&format!("{extra}-{n}")))?;
+    let edit_ms = timed(&|n| server.edit(extra, &format!(": {n}")))?;
     let bytes = resident_bytes(server.pid())?;
     let ready_ms = server.ready_after.as_secs_f64() * 1000.0;
     server.stop()?;

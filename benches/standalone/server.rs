@@ -76,6 +76,15 @@ impl Server {
         anyhow::bail!("the ledger did not take the job")
     }
 
+    /// Changes the command of a job that `create` has made.
+    pub fn edit(&self, name: &str, command: &str) -> Result<()> {
+        let body = serde_json::json!({"schedule": "@yearly", "command": command}).to_string();
+        let mut answer = ureq::put(self.url(&format!("/jobs/by-name/{name}"))).header("content-type", "application/json").send(&body)?;
+        let job: serde_json::Value = serde_json::from_str(&answer.body_mut().read_to_string()?)?;
+        ensure!(job["revision"].as_u64() > Some(1), "the job has no new revision");
+        Ok(())
+    }
+
     /// Creates a notification target on this machine. Nothing listens there.
     pub fn create_target(&self, name: &str) -> Result<()> {
         let target = r#"{"kind": "webhook", "url": "http://127.0.0.1:9/"}"#;
