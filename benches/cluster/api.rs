@@ -43,6 +43,11 @@ impl Api {
         Ok(serde_json::from_str(&answer.body_mut().read_to_string()?)?)
     }
 
+    pub fn patch(&self, path: &str, body: &str) -> Result<Value> {
+        let mut answer = self.agent.patch(self.url(path)).header("content-type", "application/json").send(body)?;
+        Ok(serde_json::from_str(&answer.body_mut().read_to_string()?)?)
+    }
+
     /// The cluster, as the controller sees it.
     pub fn cluster(&self) -> Result<Value> {
         Ok(serde_json::from_str(&self.get("/cluster")?)?)

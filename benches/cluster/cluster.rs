@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use chrono_flow::model::JobSpec;
 
 use crate::api::Api;
@@ -18,7 +18,7 @@ const CONTROLLERS: [u64; 3] = [1, 2, 3];
 const PORT: u64 = 12_000;
 /// The timeout of every wait.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// How many connections create jobs in parallel.
+/// How many connections create or edit jobs in parallel.
 const CLIENTS: usize = 64;
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
@@ -125,13 +125,29 @@ impl Cluster {
     /// Creates jobs at the leader, as fast as possible. Returns when all controllers have them.
     pub fn populate(&mut self, jobs: impl Iterator<Item = JobSpec>) -> Result<()> {
         let jobs: Vec<String> = jobs.map(|job| serde_json::to_string(&job)).collect::<Result<_, _>>()?;
+        self.send_all(&jobs, |api, job| api.post("/jobs", job).map(drop))
+    }
+
+    /// Changes the command of the first `count` jobs, as fast as possible. Returns when all controllers have the changes.
+    pub fn edit(&mut self, count: usize) -> Result<()> {
+        let paths: Vec<String> = (1..=count).map(|id| format!("/jobs/{id}")).collect();
+        self.send_all(&paths, |api, path| {
+            let job = api.patch(path, r#"{"command": ": edited"}"#)?;
+            ensure!(job["revision"] == 2, "{path} has no new revision");
+            Ok(())
+        })
+    }
+
+    /// Sends one request for each job to the leader, over parallel connections.
+    fn send_all(&mut self, jobs: &[String], send: fn(&Api, &str) -> Result<()>) -> Result<()> {
         let leader = self.wait_ready()?;
-        let create = |jobs: &[String]| {
+        let send_each = |jobs: &[String]| {
             let api = self.api(leader);
-            jobs.iter().try_for_each(|job| api.post("/jobs", job).map(drop))
+            jobs.iter().try_for_each(|job| send(&api, job))
         };
         std::thread::scope(|scope| {
-            let clients: Vec<_> = jobs.chunks(jobs.len().div_ceil(CLIENTS).max(1)).map(|jobs| scope.spawn(move || create(jobs))).collect();
+            let clients: Vec<_> =
+                jobs.chunks(jobs.len().div_ceil(CLIENTS).max(1)).map(|jobs| scope.spawn(move || send_each(jobs))).collect();
             clients.into_iter().try_for_each(|client| client.join().map_err(|_| anyhow!("a client has panicked"))?)
         })?;
         // A list includes everything that the leader has applied.

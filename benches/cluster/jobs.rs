@@ -1,4 +1,4 @@
-//! Whether a takeover takes longer if there are more jobs.
+//! Whether a takeover takes longer if there are more jobs, and how fast jobs are created and edited.
 
 use std::time::{Duration, Instant};
 
@@ -10,6 +10,8 @@ use crate::support::Effort;
 use crate::takeover::{ELECTION_TIMEOUT_MS, bound_ms, kill_leader, ms, spread};
 
 const SIZES: [usize; 2] = [10_000, 100_000];
+/// How many jobs are edited, once each.
+const EDITS: usize = SIZES[0];
 const SLOTS: u32 = 64;
 /// The pause between a restart and the next kill.
 const SETTLE: Duration = Duration::from_millis(500);
@@ -21,7 +23,7 @@ pub fn run(effort: Effort) -> Result<()> {
     println!("\n## Takeover with many jobs, none of them due: from the kill of the leader, in ms, {kills} times\n");
     println!("|    jobs | to the first entry: p50 |   p95 | to a run on demand: p50 |   p95 |");
     println!("|--------:|------------------------:|------:|------------------------:|------:|");
-    let mut rates = Vec::new();
+    let (mut rates, mut edit_rates) = (Vec::new(), Vec::new());
     for size in SIZES {
         let mut cluster = Cluster::start(SLOTS, ELECTION_TIMEOUT_MS)?;
         let began = Instant::now();
@@ -42,8 +44,14 @@ pub fn run(effort: Effort) -> Result<()> {
         }
         let ((applied_p50, applied_p95, _), (works_p50, works_p95, _)) = (spread(applied), spread(works));
         println!("| {size:>7} | {applied_p50:>23.0} | {applied_p95:>5.0} | {works_p50:>23.0} | {works_p95:>5.0} |");
+        // After the kills, so that the edits don't affect the takeovers.
+        cluster.wait_ready()?;
+        let began = Instant::now();
+        cluster.edit(EDITS)?;
+        edit_rates.push(EDITS as f64 / began.elapsed().as_secs_f64());
     }
     println!("\njobs created a second, over 64 connections: {:.0} and {:.0}", rates[0], rates[1]);
+    println!("edits a second, over 64 connections: {:.0} and {:.0}", edit_rates[0], edit_rates[1]);
     println!("aim: the same with {} jobs as with {}; p95 at most {:.0} ms", SIZES[1], SIZES[0], bound_ms(ELECTION_TIMEOUT_MS));
     Ok(())
 }
