@@ -5,12 +5,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::agent::{AgentConfig, SPOOL_BYTES_MAX_DEFAULT};
-use crate::engine::core::{FATES_PER_ENTRY_MAX, Settings};
 use crate::engine::driver::EngineConfig;
 use crate::http;
 use crate::model::form::is_private_url;
-use crate::model::{ClusterId, NodeId, UnixMs, WorkerId, limits};
-use crate::notify;
+use crate::model::{NodeId, UnixMs, WorkerId, limits};
 use crate::oidc;
 use crate::rpc::credentials::CredentialFiles;
 use crate::schedule::Schedule;
@@ -64,17 +62,6 @@ pub struct HttpTls {
     pub is_insecure: bool,
 }
 
-/// The settings of a controller's engine.
-#[derive(Clone, Debug, PartialEq)]
-pub struct EngineSettings {
-    pub lookahead_ms: i64,
-    pub clock_skew_ms: i64,
-    pub history_days: u32,
-    pub history_runs: u64,
-    pub unrecorded_max: u64,
-    pub notify: notify::Settings,
-}
-
 /// The settings for executing commands.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Execution {
@@ -93,7 +80,7 @@ pub struct Execution {
 pub struct StandaloneConfig {
     pub data_dir: PathBuf,
     pub http: HttpConfig,
-    pub engine: EngineSettings,
+    pub engine: EngineConfig,
     pub execution: Execution,
 }
 
@@ -143,7 +130,7 @@ pub struct ControllerConfig {
     pub database: PostgresConfig,
     pub data_dir: PathBuf,
     pub http: HttpConfig,
-    pub engine: EngineSettings,
+    pub engine: EngineConfig,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -217,14 +204,7 @@ impl HttpConfig {
     }
 }
 
-impl EngineSettings {
-    /// The settings for the engine of `cluster`.
-    pub fn for_cluster(&self, cluster: ClusterId) -> EngineConfig {
-        let EngineSettings { lookahead_ms, clock_skew_ms: skew_ms_max, history_days, history_runs, unrecorded_max, .. } = *self;
-        let settings = Settings { lookahead_ms, skew_ms_max, unrecorded_max, fates_max: FATES_PER_ENTRY_MAX };
-        EngineConfig { cluster, settings, history_days, history_runs, notify: self.notify.clone() }
-    }
-
+impl EngineConfig {
     fn validate(&self) -> Checked {
         if let Some(url) = self.notify.public_url.as_ref().filter(|url| !is_address(url)) {
             return Err(format!("--public-url is `{url}`; it must be the URL of the web pages, such as https://cron.example.com"));
@@ -233,11 +213,11 @@ impl EngineSettings {
             return Err(format!("--traces-url is `{url}`; it must be the URL of a collector, such as http://collector:4318"));
         }
         // A run must be staged well before the permit ends that allows its start (PROTOCOL C5).
-        within("lookahead-ms", self.lookahead_ms.into(), 0, (limits::START_PERMIT_MS - limits::HEARTBEAT_MS).into(), " ms")?;
-        within("max-clock-skew-ms", self.clock_skew_ms.into(), 10, 60_000, " ms")?;
+        within("lookahead-ms", self.settings.lookahead_ms.into(), 0, (limits::START_PERMIT_MS - limits::HEARTBEAT_MS).into(), " ms")?;
+        within("max-clock-skew-ms", self.settings.skew_ms_max.into(), 10, 60_000, " ms")?;
         within("history-days", self.history_days.into(), 1, 36_500, " days")?;
         within("history-runs", self.history_runs.into(), 1, i64::MAX.into(), "")?;
-        within("max-unrecorded", self.unrecorded_max.into(), 1_000, 100_000_000, "")
+        within("max-unrecorded", self.settings.unrecorded_max.into(), 1_000, 100_000_000, "")
     }
 }
 
@@ -342,17 +322,12 @@ fn address(flag: &str, text: &str, port_min: u16) -> Checked {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::engine::core::{FATES_PER_ENTRY_MAX, Settings};
+    use crate::notify;
 
-    fn engine() -> EngineSettings {
-        let notify = notify::Settings::default();
-        EngineSettings {
-            lookahead_ms: 2_000,
-            clock_skew_ms: 500,
-            history_days: 30,
-            history_runs: 10_000_000,
-            unrecorded_max: 1_000_000,
-            notify,
-        }
+    fn engine() -> EngineConfig {
+        let settings = Settings { lookahead_ms: 2_000, skew_ms_max: 500, unrecorded_max: 1_000_000, fates_max: FATES_PER_ENTRY_MAX };
+        EngineConfig { settings, history_days: 30, history_runs: 10_000_000, notify: notify::Settings::default() }
     }
 
     fn execution() -> Execution {
@@ -405,7 +380,7 @@ mod tests {
             says(StandaloneConfig { execution: Execution { slots: 0, ..execution() }, ..standalone() }),
             "--slots is 0; allowed: 1 to 100000"
         );
-        let engine = EngineSettings { lookahead_ms: 5_000, ..engine() };
+        let engine = EngineConfig { settings: Settings { lookahead_ms: 5_000, ..engine().settings }, ..engine() };
         assert_eq!(says(StandaloneConfig { engine, ..standalone() }), "--lookahead-ms is 5000; allowed: 0 to 4000 ms");
         let listen = |text: &str| StandaloneConfig { http: HttpConfig { listen: text.into(), ..http() }, ..standalone() };
         assert_eq!(says(listen("8080")), "--http-listen is `8080`; allowed: HOST:PORT");

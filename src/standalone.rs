@@ -81,7 +81,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     let node = consensus::start(NodeConfig::new(NODE, data_dir.join("raft"), cluster, members), machine, NoPeers)
         .context("can't open the ledger")?;
     let shutdown = Shutdown::default();
-    let mut engine_config = config.engine.for_cluster(cluster);
+    let mut engine_config = config.engine.clone();
     if engine_config.notify.public_url.is_none() && !address.ip().is_unspecified() {
         // Messages have links to the pages, and the reader is probably on this machine.
         engine_config.notify.public_url = Some(url.clone());

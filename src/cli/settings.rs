@@ -5,9 +5,11 @@ use std::path::PathBuf;
 
 use super::{DatabaseFlags, Flags, LogFormat};
 use crate::config::{
-    CLUSTER_SECRET_VARIABLE, Config, ControllerConfig, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, EngineSettings, Execution,
-    HttpConfig, HttpTls, INVITATION_VARIABLE, RpcConfig, SecretConfig, Secrets, StandaloneConfig, WorkerConfig,
+    CLUSTER_SECRET_VARIABLE, Config, ControllerConfig, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, Execution, HttpConfig, HttpTls,
+    INVITATION_VARIABLE, RpcConfig, SecretConfig, Secrets, StandaloneConfig, WorkerConfig,
 };
+use crate::engine::core::{FATES_PER_ENTRY_MAX, Settings};
+use crate::engine::driver::EngineConfig;
 use crate::http;
 use crate::model::{NodeId, limits};
 use crate::notify;
@@ -162,13 +164,16 @@ impl Flags {
         }
     }
 
-    fn engine(&self) -> EngineSettings {
-        EngineSettings {
-            lookahead_ms: self.lookahead_ms.unwrap_or(limits::LOOKAHEAD_MS_DEFAULT),
-            clock_skew_ms: self.max_clock_skew_ms.unwrap_or(limits::CLOCK_SKEW_MS_DEFAULT),
+    fn engine(&self) -> EngineConfig {
+        EngineConfig {
+            settings: Settings {
+                lookahead_ms: self.lookahead_ms.unwrap_or(limits::LOOKAHEAD_MS_DEFAULT),
+                skew_ms_max: self.max_clock_skew_ms.unwrap_or(limits::CLOCK_SKEW_MS_DEFAULT),
+                unrecorded_max: self.max_unrecorded.unwrap_or(limits::UNRECORDED_MAX_DEFAULT),
+                fates_max: FATES_PER_ENTRY_MAX,
+            },
             history_days: self.history_days.unwrap_or(limits::HISTORY_DAYS_DEFAULT),
             history_runs: self.history_runs.unwrap_or(limits::HISTORY_RUNS_DEFAULT),
-            unrecorded_max: self.max_unrecorded.unwrap_or(limits::UNRECORDED_MAX_DEFAULT),
             notify: notify::Settings {
                 allows_private: self.private_targets.unwrap_or_default(),
                 secrets_dir: self.secrets_dir.clone(),
@@ -307,7 +312,7 @@ mod tests {
         let Ok(Config::Standalone(config)) = config(&[]) else { panic!("not standalone") };
         assert_eq!(config.http.listen, "127.0.0.1:8080");
         assert_eq!(config.data_dir, PathBuf::from("./chrono-flow-data/standalone"));
-        assert_eq!((config.execution.slots, config.engine.lookahead_ms), (64, 2_000));
+        assert_eq!((config.execution.slots, config.engine.settings.lookahead_ms), (64, 2_000));
     }
 
     #[test]

@@ -172,7 +172,7 @@ impl Surroundings {
         let shutdown = Shutdown::default();
         let calls = PeerCalls::new(config.node_id, config.cluster.clone(), queues.watch_members(), self.dial.to(Service::Peer));
         let links = PeerLinks::start(config.node_id, config.cluster.clone(), queues, Arc::new(node.clone()), &self.dial);
-        let engine_config = config.engine.for_cluster(cluster);
+        let engine_config = config.engine.clone();
         let workers = self.dial.to(Service::Worker);
         let peers = Arc::new(ToPeers { calls, credentials: self.credentials.clone() });
         let (engine, tasks) = driver::start(engine_config, self.store.clone(), node.clone(), shared, workers, peers, shutdown.clone());

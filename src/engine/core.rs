@@ -32,7 +32,7 @@ const WORKERS_COME_MS: i64 = 5_000;
 /// How long a manual run waits for a worker.
 const MANUAL_WAIT_MS: i64 = 10 * 60 * 1000;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Settings {
     pub lookahead_ms: i64,
     /// The clock limit.

@@ -148,7 +148,6 @@ impl Controller {
             clock: self.clock.clock(),
         };
         let engine_config = EngineConfig {
-            cluster: CLUSTER,
             settings: Settings { lookahead_ms: 2_000, skew_ms_max: SKEW_MS, unrecorded_max: self.unrecorded_max, fates_max: FATES_MAX },
             history_days: 30,
             history_runs: 1_000_000,

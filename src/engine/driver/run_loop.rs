@@ -60,12 +60,13 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
     let Surroundings { store, consensus, shared, spools, peers, clock } = surroundings;
     let (requests, inbox) = mpsc::channel(PROPOSALS_WAITING_MAX);
     let soft = Arc::new(Soft::new(config.settings.skew_ms_max));
-    let turns = Turns::new(config.clone(), shared.ledger(), shared.status(), soft.clone(), reading(&clock));
+    let cluster = consensus.identity().cluster_id;
+    let turns = Turns::new(cluster, config.settings, shared.ledger(), shared.status(), soft.clone(), reading(&clock));
     let inner = Arc::new(Inner {
-        cluster: config.cluster,
+        cluster,
         store,
         consensus: consensus.clone(),
-        outputs: Outputs::new(spools, shared.clone(), soft.clone(), config.cluster),
+        outputs: Outputs::new(spools, shared.clone(), soft.clone(), cluster),
         shared,
         soft,
         proposer: Proposer(requests),
@@ -108,7 +109,7 @@ pub fn start(
     let clock = Clock::default();
     let (events, from_links) = mpsc::channel(LINK_EVENTS_MAX);
     let links = LinkConfig {
-        cluster: config.cluster,
+        cluster: consensus.identity().cluster_id,
         skew_ms: config.settings.skew_ms_max,
         workers: workers.clone(),
         events,

@@ -25,9 +25,8 @@ use super::queue::Proposer;
 use super::soft::Soft;
 
 /// The settings of the engine.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct EngineConfig {
-    pub cluster: ClusterId,
     pub settings: Settings,
     pub history_days: u32,
     pub history_runs: u64,

@@ -7,11 +7,11 @@ use std::sync::Arc;
 use crate::consensus::{Applied, Member, MemberRole, ProposeError, Status};
 use crate::engine::api::EngineError;
 use crate::engine::clock::Reading;
-use crate::engine::core::Core;
+use crate::engine::core::{Core, Settings};
 use crate::engine::placement::Fleet;
 use crate::engine::timers;
 use crate::ledger::{Change, Command, Effect, Ledger, OpenRun, Reply, Session, Skip, encode_entry};
-use crate::model::{Overlap, Reason, SessionId, UnixMs};
+use crate::model::{ClusterId, Overlap, Reason, SessionId, UnixMs};
 use crate::mutation::{self, Mutation};
 use crate::rpc::wire::{RevokeAck, StageAck, StageResult};
 
@@ -19,7 +19,6 @@ use super::delivery::{LinkEvent, OrderBatch};
 use super::machine::Update;
 use super::queue::{Callers, NextEntry, PROPOSALS_WAITING_MAX, Queue, Request};
 use super::soft::Soft;
-use super::state::EngineConfig;
 
 /// The longest pause between two turns.
 const HOUSEKEEPING_MS: i64 = 500;
@@ -39,7 +38,8 @@ pub const CHANGES_BYTES_MAX: u64 = 256 * 1024 * 1024;
 const ANSWER_MS_MAX: i64 = 500;
 
 pub struct Turns {
-    config: EngineConfig,
+    cluster: ClusterId,
+    settings: Settings,
     core: Core,
     ledger: Ledger,
     status: Status,
@@ -78,10 +78,11 @@ pub struct Todo {
 }
 
 impl Turns {
-    pub fn new(config: EngineConfig, ledger: Ledger, status: Status, soft: Arc<Soft>, now: Reading) -> Turns {
+    pub fn new(cluster: ClusterId, settings: Settings, ledger: Ledger, status: Status, soft: Arc<Soft>, now: Reading) -> Turns {
         Turns {
-            core: Core::new(config.settings, &ledger),
-            config,
+            core: Core::new(settings, &ledger),
+            cluster,
+            settings,
             ledger,
             status,
             soft,
@@ -330,7 +331,7 @@ impl Turns {
     fn fill(&mut self, now: Reading) -> NextEntry {
         let mut entry = NextEntry::default();
         if self.ledger.cluster().is_none() {
-            entry.commands.push(Command::Found { cluster: self.config.cluster, number: now.wall.0.max(1) as u64 });
+            entry.commands.push(Command::Found { cluster: self.cluster, number: now.wall.0.max(1) as u64 });
             return entry;
         }
         if !self.soft.clocks.is_good() {
@@ -348,7 +349,7 @@ impl Turns {
         entry.commands.extend(plan.first);
         self.queue.fill(&mut entry, plan.takes_changes);
         entry.commands.extend(plan.others);
-        entry.commands.extend(self.soft.workers.plan_lost(&self.ledger, &self.core.staging, now, self.config.settings.skew_ms_max));
+        entry.commands.extend(self.soft.workers.plan_lost(&self.ledger, &self.core.staging, now, self.settings.skew_ms_max));
         entry
     }
 
