@@ -3,6 +3,8 @@
 #[allow(dead_code, reason = "shared with the tests of the server")]
 #[path = "../support/api.rs"]
 mod api;
+#[path = "../support/examples.rs"]
+mod examples;
 #[allow(dead_code, reason = "shared with the tests of the server")]
 #[path = "../support/inbox.rs"]
 mod inbox;
@@ -16,6 +18,7 @@ mod wait;
 
 mod apply;
 mod audit;
+mod book;
 mod completion;
 mod cron;
 mod docs;

@@ -1,0 +1,166 @@
+//! Runs the examples of the README and of the pages in docs/. A new shell example runs here, unless `EXCEPTIONS` names it.
+
+use std::fs;
+use std::process::Command;
+
+use crate::examples::{bash, blocks, example};
+use crate::server::Place;
+use crate::shell::Shell;
+
+/// Examples that need more than one running server: the page, and a part of each example. An empty part means all of them.
+const EXCEPTIONS: &[(&str, &[&str])] = &[
+    // These build and test the program.
+    ("README.md", &["cargo run", "scripts/test"]),
+    // tests/compose/walk.rs runs these.
+    ("README.md", &["docker ", "curl -f "]),
+    // notified.rs runs these.
+    ("docs/notifications.md", &[""]),
+    // The tests of backups below run these.
+    ("docs/backup.md", &["chrono-flow-data"]),
+    // tests/cluster/by_hand.rs runs these.
+    ("docs/operations.md", &["for n in", "worker invite", "worker drain", "new-secret"]),
+    ("docs/security.md", &["worker invite"]),
+    // These change the machine.
+    ("docs/install.md", &["apt install", "service install"]),
+    ("docs/operations.md", &["docker run"]),
+    // These are only flags of a server.
+    ("docs/security.md", &["--oidc-issuer"]),
+];
+
+/// Examples that start a server, or need other machines or an identity provider. The program only parses their flags.
+const ONLY_PARSED: &[&str] = &[
+    "--role worker …",
+    "--traces-url",
+    "controller-1.example",
+    "revoke --person",
+    "worker forget",
+    "cluster add",
+    "cluster remove",
+    "cluster replace",
+];
+
+/// Makes `curl` fail on an error status, and replaces programs that would change the machine, or that are not installed.
+const PRELUDE: &str = r#"
+curl() { command curl --fail-with-body -sS "$@"; }
+sudo() { test "$1" = -u; "${@:3}"; }
+crontab() { echo '30 6 * * * report'; }
+jq() { python3 -c 'import json, sys; print(json.load(sys.stdin)["id"])'; }
+kubectl() { cat kubernetes; }
+echo https://hooks.slack.example/1 > slack-url.txt
+export CHRONO_FLOW_SERVER=http://localhost:8080 CHRONO_FLOW_CLUSTER_SECRET=0123456789abcdef0123456789abcdef
+"#;
+
+/// Texts that a reader would replace too, and commands that need an existing job.
+const REPLACEMENTS: &[(&str, &str)] = &[
+    ("curl -s localhost:8080/v1/jobs", "cat dkron"),
+    ("/opt/cronicle/bin/control.sh export", "cat cronicle"),
+    ("/etc/prometheus/", ""),
+    ("https://chrono-flow.example", "http://localhost:8080"),
+    ("cflow_…", "$(chrono-flow token create reader --role admin)"),
+    ("chrono-flow why JOB", "chrono-flow job create JOB --schedule @daily --command true; chrono-flow why JOB"),
+    ("chrono-flow export", "chrono-flow job create JOB --schedule @daily --command true; chrono-flow export"),
+];
+
+fn pages() -> Vec<String> {
+    let entries = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap();
+    let paths = entries.map(|entry| format!("docs/{}", entry.unwrap().file_name().to_string_lossy()));
+    paths.filter(|path| path.ends_with(".md")).chain(["README.md".to_owned()]).collect()
+}
+
+fn contains_any(block: &str, parts: &[&str]) -> bool {
+    parts.iter().any(|part| block.contains(part))
+}
+
+#[test]
+fn the_shell_examples_of_each_page_work_in_their_order() {
+    let mut count = 0;
+    for page in pages() {
+        let is_exception = |block: &str| EXCEPTIONS.iter().any(|(name, parts)| *name == page && contains_any(block, parts));
+        let mut examples = blocks(&page, "sh");
+        examples.retain(|block| !is_exception(block) && !contains_any(block, ONLY_PARSED));
+        if examples.is_empty() {
+            continue;
+        }
+        count += examples.len();
+        let place = Place::new();
+        let server = place.start_with(&["--oidc-audience", "chrono-flow"], &[]);
+        for source in ["kubernetes", "dkron", "cronicle"] {
+            fs::write(place.path(source), blocks(&page, source).concat()).unwrap();
+        }
+        let script = REPLACEMENTS.iter().fold(examples.concat(), |script, (from, to)| script.replace(from, to));
+        bash(place.as_ref(), &format!(": {page}{PRELUDE}{script}").replace("localhost:8080", server.address()));
+    }
+    assert!(count >= 25, "only {count} examples ran");
+}
+
+#[test]
+fn examples_for_other_machines_have_valid_commands_and_flags() {
+    let place = Place::new();
+    let examples = pages().into_iter().flat_map(|page| blocks(&page, "sh"));
+    let script: String = examples.filter(|block| contains_any(block, ONLY_PARSED)).collect();
+    let commands: Vec<&str> = script.lines().filter(|line| line.starts_with("chrono-flow ")).collect();
+    assert!(commands.len() >= ONLY_PARSED.len(), "{commands:?}");
+    // The program refuses an unknown command or flag before it reaches `--help`.
+    let parse = r#"chrono-flow() { command chrono-flow "$@" --help > /dev/null; }"#;
+    bash(place.as_ref(), &format!("{parse}\n{}", commands.join("\n").replace(" …", "")));
+}
+
+#[test]
+fn the_server_accepts_the_jobs_and_rules_in_the_documents() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    let jobs = blocks("docs/api.md", "json").into_iter().filter(|block| block.starts_with("{\"name\""));
+    for document in jobs.chain(blocks("docs/cli.md", "yaml")) {
+        let left = shell.run_with_input(&["apply", "-f", "-"], &document);
+        assert_eq!(left.code, 0, "{document}\n{}", left.err);
+    }
+    assert!(shell.ok(&["job", "list", "-o", "name"]).lines().count() >= 3);
+    let rule = place.path("billing.yaml");
+    fs::write(&rule, &blocks("docs/security.md", "yaml")[0]).unwrap();
+    shell.ok(&["access", "set", "billing", "-f", rule.to_str().unwrap()]);
+}
+
+/// Makes a backup with the example that contains `backup`, and creates another job. Then kills the server, and restores the backup.
+fn check_restore(backup: &str, restore: &str) {
+    let place = Place::new();
+    let run = |part: &str| bash(place.as_ref(), &example("docs/backup.md", part).replace("chrono-flow-data/standalone", "data"));
+    let mut server = place.start();
+    server.api().create_manual("before", "true");
+    // The server writes all jobs to the database before it stops.
+    server.stop();
+    run(backup);
+    server = place.start();
+    server.api().create_manual("after", "true");
+    Shell::new(&server).ok(&["job", "run", "after", "--wait"]);
+    server.kill();
+    server.wait_exit();
+    run(restore);
+    server = place.start();
+    let shell = Shell::new(&server);
+    assert_eq!(shell.ok(&["job", "list", "-o", "name"]), "before\n");
+    shell.ok(&["job", "run", "before", "--wait"]);
+}
+
+#[test]
+fn a_copy_of_the_data_directory_restores_the_jobs() {
+    check_restore("cp -a chrono-flow-data", "cp -a chrono-flow-backup");
+}
+
+#[test]
+fn a_copy_of_the_database_restores_the_jobs() {
+    if Command::new("sqlite3").arg("--version").output().is_err() {
+        return eprintln!("SKIPPED: sqlite3 is not installed");
+    }
+    check_restore("sqlite3 ", "cp chrono-flow-backup.sqlite");
+}
+
+#[test]
+fn the_index_and_the_book_have_every_page() {
+    let (index, summary) = (include_str!("../../docs/README.md"), include_str!("../../book/SUMMARY.md"));
+    for page in pages() {
+        assert!(summary.contains(&format!("({page})")), "add {page} to book/SUMMARY.md");
+        let name = page.trim_start_matches("docs/");
+        assert!(name == "README.md" || index.contains(&format!("({name})")), "add {page} to docs/README.md");
+    }
+}
