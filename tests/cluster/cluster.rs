@@ -311,7 +311,7 @@ impl Drop for Cluster {
 
 /// A loopback address that no other process uses, and ports below those that the system assigns. So a port stays free while its owner is
 /// down.
-fn unshared_address() -> (String, u16) {
+pub fn unshared_address() -> (String, u16) {
     static CLUSTERS: AtomicU16 = AtomicU16::new(0);
     let pid = std::process::id();
     let host = format!("127.{}.{}.{}", 1 + (pid >> 16 & 0x7F), pid >> 8 & 0xFF, pid & 0xFF);

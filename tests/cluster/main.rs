@@ -16,6 +16,8 @@ mod audit;
 #[path = "../browser/browser.rs"]
 mod browser;
 mod cluster;
+#[path = "../support/examples.rs"]
+mod examples;
 #[allow(dead_code)]
 #[path = "../support/inbox.rs"]
 mod inbox;
@@ -37,6 +39,7 @@ mod wait;
 mod witness;
 mod work;
 
+mod by_hand;
 mod database;
 mod edits;
 mod first_steps;
