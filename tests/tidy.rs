@@ -358,6 +358,23 @@ fn files_are_short_and_begin_with_their_purpose() {
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
 }
 
+/// General words that fit many types. Only one type has each of these names.
+const RESERVED_NAMES: &[&str] = &["Answer", "Batch", "Command", "Driver", "Link", "Outbox", "Service", "Shared"];
+
+#[test]
+fn a_general_name_means_one_type() {
+    let mut places = BTreeMap::new();
+    for (path, text) in sources("src") {
+        for (number, line) in product(&text) {
+            let words = line.split(|c: char| !c.is_alphanumeric());
+            let name = words.skip_while(|word| !matches!(*word, "struct" | "enum" | "trait" | "type")).nth(1);
+            let Some(name) = name.filter(|name| RESERVED_NAMES.contains(name)) else { continue };
+            let other = places.insert(name.to_owned(), path.clone());
+            assert_eq!(other, None, "{path}:{number}: a second `{name}`: use a more exact name, as in `OrderBatch`");
+        }
+    }
+}
+
 /// Rules of docs/protocol.md that have no code yet.
 const NOT_BUILT: &[&str] = &["B11"];
 
