@@ -10,11 +10,12 @@ use tarpc::context::Context;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::rpc::ControllerClient;
+use crate::rpc::client::Connected;
 use crate::rpc::codec;
 pub use crate::rpc::link::Backoff;
 use crate::rpc::link::{Connection, Dial};
 use crate::rpc::wire::Refusal;
-use crate::rpc::{ControllerClient, bounded, within};
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of controllers to connect to.
@@ -51,13 +52,7 @@ pub struct Links {
 pub struct Link {
     /// The address of the controller. It is also its name in the log.
     pub address: String,
-    connected: watch::Sender<Option<Connected>>,
-}
-
-#[derive(Clone)]
-struct Connected {
-    client: ControllerClient,
-    hang_up: CancellationToken,
+    connected: watch::Sender<Option<Connected<ControllerClient>>>,
 }
 
 impl Links {
@@ -168,12 +163,10 @@ impl Link {
     /// Uses a connection until it fails or is given up.
     async fn converse(&self, io: Connection) {
         let NewClient { client, dispatch } = ControllerClient::new(tarpc::client::Config::default(), codec::transport(io));
-        let hang_up = CancellationToken::new();
-        self.connected.send_replace(Some(Connected { client, hang_up: hang_up.clone() }));
-        match hang_up.run_until_cancelled(dispatch).await {
-            Some(Ok(())) | None => log::debug!("the connection to {} has ended", self.address),
-            Some(Err(error)) => log::debug!("the connection to {} was lost: {error}", self.address),
-        }
+        let connected = Connected::new(client, dispatch);
+        self.connected.send_replace(Some(connected.clone()));
+        connected.hold().await;
+        log::debug!("the connection to {} has ended", self.address);
         self.connected.send_replace(None);
     }
 
@@ -193,39 +186,7 @@ impl Link {
     where
         F: Future<Output = Result<Result<T, Refusal>, RpcError>>,
     {
-        let Some(Connected { client, hang_up }) = self.connected.borrow().clone() else { return Err(Missed::NotConnected) };
-        match bounded(timeout, call(client, within(timeout))).await {
-            Ok(answer) => answer.map_err(Missed::Refused),
-            Err(error) => {
-                hang_up.cancel();
-                Err(Missed::Broken(error))
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use uuid::Uuid;
-
-    use super::*;
-    use crate::model::{ClusterId, SessionId, WorkerId};
-    use crate::rpc::wire::CloseSession;
-
-    const TIMEOUT: Duration = Duration::from_secs(10);
-
-    #[tokio::test(start_paused = true)]
-    async fn a_call_that_got_lost_on_its_way_to_the_connection_ends_in_time() {
-        let (io, _controller) = tokio::io::duplex(1024);
-        let connection: Connection = Box::new(io);
-        // Nobody takes the call out of the channel to this connection, so tarpc doesn't watch its deadline.
-        let NewClient { client, dispatch: _dispatch } =
-            ControllerClient::new(tarpc::client::Config::default(), codec::transport(connection));
-        let connected = Connected { client, hang_up: CancellationToken::new() };
-        let link = Link { address: "controller".into(), connected: watch::Sender::new(Some(connected)) };
-        let request = CloseSession { cluster: ClusterId(Uuid::nil()), ledger: 1, worker: WorkerId("w".into()), session: SessionId(1) };
-        let call = link.call(TIMEOUT, |client, context| async move { client.close_session(context, request).await });
-        let answer = tokio::time::timeout(2 * TIMEOUT, call).await.expect("it ends");
-        assert!(matches!(answer, Err(Missed::Broken(RpcError::DeadlineExceeded))), "{answer:?}");
+        let Some(connected) = self.connected.borrow().clone() else { return Err(Missed::NotConnected) };
+        connected.call(timeout, call).await.map_err(Missed::Broken)?.map_err(Missed::Refused)
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -10,14 +9,14 @@ use serde_bytes::ByteBuf;
 use tarpc::client::RpcError;
 use tarpc::context::Context;
 use tokio::sync::watch;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::{Addresses, client, peers_of};
 use crate::model::NodeId;
+use crate::rpc::PeerClient;
+use crate::rpc::client::{Connected, Reconnecting};
 use crate::rpc::link::Dial;
 use crate::rpc::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::wire::Refusal;
-use crate::rpc::{PeerClient, bounded, within};
 
 /// The reason why a call failed.
 #[derive(Debug, thiserror::Error)]
@@ -43,23 +42,16 @@ pub struct PeerCalls {
     configured: Arc<Addresses>,
     members: watch::Receiver<Addresses>,
     dial: Arc<dyn Dial>,
-    places: Arc<Mutex<HashMap<NodeId, Place>>>,
+    clients: Arc<Mutex<Clients>>,
 }
 
-/// The connection to one peer. Locked while it is being opened.
-type Place = Arc<tokio::sync::Mutex<Option<Open>>>;
-
-struct Open {
-    client: PeerClient,
-    address: String,
-    has_ended: Arc<AtomicBool>,
-    _driver: AbortOnDropHandle<()>,
-}
+/// By peer and address.
+type Clients = HashMap<(NodeId, String), Arc<Reconnecting<PeerClient>>>;
 
 impl PeerCalls {
     /// `members` comes from `PeerQueues::watch_members`. `configured` is used until there are any. `dial` must be for `Service::Peer`.
     pub fn new(own: NodeId, configured: Addresses, members: watch::Receiver<Addresses>, dial: Arc<dyn Dial>) -> PeerCalls {
-        PeerCalls { own, configured: Arc::new(configured), members, dial, places: Arc::default() }
+        PeerCalls { own, configured: Arc::new(configured), members, dial, clients: Arc::default() }
     }
 
     /// Forwards commands to `peer`, the leader.
@@ -84,51 +76,19 @@ impl PeerCalls {
         F: Future<Output = Result<T, RpcError>>,
     {
         let deadline = Instant::now() + limit;
-        let late = || Err(io::Error::new(io::ErrorKind::TimedOut, "the connection has timed out"));
-        let connecting = tokio::time::timeout_at(deadline.into(), self.client(peer)).await.unwrap_or_else(|_| late());
-        let (client, has_ended) = connecting.map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => CallError::Unknown(peer),
-            _ => CallError::Unreachable { peer, error },
-        })?;
-        let rest = deadline.saturating_duration_since(Instant::now());
-        bounded(rest, call(client, within(rest))).await.map_err(|error| {
-            has_ended.store(true, Ordering::Relaxed);
-            CallError::Broken { peer, error }
-        })
-    }
-
-    async fn client(&self, peer: NodeId) -> io::Result<(PeerClient, Arc<AtomicBool>)> {
         let peers = peers_of(self.own, &self.members.borrow(), &self.configured);
-        let place = {
+        let address = peers.get(&peer).ok_or(CallError::Unknown(peer))?;
+        let reconnecting = {
             // No code that can panic runs under this lock.
-            let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
-            places.retain(|id, _| peers.contains_key(id));
-            match peers.get(&peer) {
-                Some(_) => places.entry(peer).or_default().clone(),
-                None => return Err(io::ErrorKind::NotFound.into()),
-            }
+            let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+            clients.retain(|(id, address), _| peers.get(id) == Some(address));
+            clients.entry((peer, address.clone())).or_default().clone()
         };
-        let address = &peers[&peer];
-        let mut place = place.lock().await;
-        let usable = place.take().filter(|open| open.address == *address && !open.has_ended.load(Ordering::Relaxed));
-        let open = match usable {
-            Some(open) => open,
-            None => Open::new(&*self.dial, address).await?,
+        let connect = async {
+            let (client, ended) = client(self.dial.dial(address).await?);
+            Ok(Connected::new(client, ended))
         };
-        let open = place.insert(open);
-        Ok((open.client.clone(), open.has_ended.clone()))
-    }
-}
-
-impl Open {
-    async fn new(dial: &dyn Dial, address: &str) -> io::Result<Open> {
-        let (client, ended) = client(dial.dial(address).await?);
-        let has_ended = Arc::new(AtomicBool::new(false));
-        let flag = has_ended.clone();
-        let driver = tokio::spawn(async move {
-            ended.await;
-            flag.store(true, Ordering::Relaxed);
-        });
-        Ok(Open { client, address: address.to_owned(), has_ended, _driver: AbortOnDropHandle::new(driver) })
+        let connected = reconnecting.get(limit, connect).await.map_err(|error| CallError::Unreachable { peer, error })?;
+        connected.call(deadline.saturating_duration_since(Instant::now()), call).await.map_err(|error| CallError::Broken { peer, error })
     }
 }

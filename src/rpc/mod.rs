@@ -4,6 +4,7 @@
 pub mod admission;
 pub mod callers;
 mod certificates;
+pub mod client;
 pub mod codec;
 mod complaints;
 pub mod credentials;

@@ -3,16 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tarpc::client::NewClient;
 use tokio::sync::mpsc;
 
 use crate::clock::Clock;
 use crate::engine::staging::Orders;
 use crate::ledger::Session;
 use crate::model::ClusterId;
+use crate::rpc::client::{Connected, Reconnecting};
 use crate::rpc::codec::transport;
 use crate::rpc::link::{Backoff, Dial};
 use crate::rpc::wire::{Order, Refusal, WorkerClient};
-use crate::rpc::{bounded, within};
 
 use super::delivery::{Call, CallResult, Delivery, LinkEvent, OrderBatch};
 
@@ -38,7 +39,7 @@ impl WorkerLink {
     /// Starts the link. It ends when it is dropped.
     pub fn start(session: Arc<Session>, config: LinkConfig) -> WorkerLink {
         let (batches, inbox) = mpsc::channel(1);
-        let carrier = Carrier { session, config, client: None, backoff: Backoff::default() };
+        let carrier = Carrier { session, config, client: Reconnecting::default(), backoff: Backoff::default() };
         tokio::spawn(carrier.run(inbox));
         WorkerLink { batches }
     }
@@ -55,7 +56,7 @@ impl WorkerLink {
 struct Carrier {
     session: Arc<Session>,
     config: LinkConfig,
-    client: Option<WorkerClient>,
+    client: Reconnecting<WorkerClient>,
     backoff: Backoff,
 }
 
@@ -71,7 +72,7 @@ impl Carrier {
                 return;
             }
             if has_failed {
-                self.client = None;
+                self.client = Reconnecting::default();
                 self.backoff.wait().await;
             } else {
                 self.backoff.reset();
@@ -83,33 +84,37 @@ impl Carrier {
         let mut delivery = Delivery::new(self.session.id, batch.stages, batch.orders);
         while !delivery.is_done() {
             // Connects first, because `in_ms` is relative to the time of sending.
-            let client = self.client().await;
+            let client = connect(&self.client, &*self.config.workers, &self.session).await;
             // The clock may have jumped since it was judged, and the worker trusts this time more than its own (PROTOCOL C6).
             let now = batch.reading.wall + (self.config.clock.boot_ms() - batch.reading.boot_ms);
             let Some(call) = delivery.next(now, self.config.skew_ms) else { break };
             let answer = match client {
                 Ok(client) => self.call(client, (batch.ledger, batch.term), call).await.unwrap_or(CallResult::Failed),
-                Err(Failed) => CallResult::Failed,
+                Err(error) => {
+                    log::debug!("can't reach worker {} at {}: {error}", self.session.worker, self.session.address);
+                    CallResult::Failed
+                }
             };
             delivery.answered(answer);
         }
         delivery.finish()
     }
 
-    async fn call(&self, client: WorkerClient, of: (u64, u64), call: Call) -> Result<CallResult, Failed> {
-        let context = within(CALL_TIMEOUT);
+    async fn call(&self, worker: Connected<WorkerClient>, of: (u64, u64), call: Call) -> Result<CallResult, Failed> {
         Ok(match call {
             Call::Stage(stages) => {
-                let acks = self.done("stage", bounded(CALL_TIMEOUT, client.stage(context, self.order(of, stages))).await)?;
+                let acks = worker.call(CALL_TIMEOUT, |client, context| async move { client.stage(context, self.order(of, stages)).await });
+                let acks = self.done("stage", acks.await)?;
                 failpoint!("after-stage");
                 CallResult::Staged(acks)
             }
             Call::Revoke(runs) => {
-                let acks = bounded(CALL_TIMEOUT, client.revoke(context, self.order(of, runs))).await;
-                CallResult::Revoked(self.done("revoke", acks)?)
+                let acks = worker.call(CALL_TIMEOUT, |client, context| async move { client.revoke(context, self.order(of, runs)).await });
+                CallResult::Revoked(self.done("revoke", acks.await)?)
             }
             Call::Cancel(runs) => {
-                self.done("cancel", bounded(CALL_TIMEOUT, client.cancel(context, self.order(of, runs))).await)?;
+                let ack = worker.call(CALL_TIMEOUT, |client, context| async move { client.cancel(context, self.order(of, runs)).await });
+                self.done("cancel", ack.await)?;
                 CallResult::Cancelled
             }
         })
@@ -133,21 +138,18 @@ impl Carrier {
             }
         }
     }
-
-    async fn client(&mut self) -> Result<WorkerClient, Failed> {
-        if let Some(client) = &self.client {
-            return Ok(client.clone());
-        }
-        let client = connect(&*self.config.workers, &self.session).await.map_err(|error| {
-            log::debug!("can't reach worker {} at {}: {error}", self.session.worker, self.session.address);
-            Failed
-        })?;
-        Ok(self.client.insert(client).clone())
-    }
 }
 
-/// Connects to a worker. The connection's task ends when all clones of the client are dropped, or when the connection closes.
-pub async fn connect(workers: &dyn Dial, session: &Session) -> std::io::Result<WorkerClient> {
-    let connection = tokio::time::timeout(CALL_TIMEOUT, workers.dial_worker(&session.address, &session.worker)).await??;
-    Ok(WorkerClient::new(tarpc::client::Config::default(), transport(connection)).spawn())
+/// Connects to a worker, unless `client` has a connection.
+pub async fn connect(
+    client: &Reconnecting<WorkerClient>,
+    workers: &dyn Dial,
+    session: &Session,
+) -> std::io::Result<Connected<WorkerClient>> {
+    let connect = async {
+        let connection = workers.dial_worker(&session.address, &session.worker).await?;
+        let NewClient { client, dispatch } = WorkerClient::new(tarpc::client::Config::default(), transport(connection));
+        Ok(Connected::new(client, dispatch))
+    };
+    client.get(CALL_TIMEOUT, connect).await
 }

@@ -10,9 +10,9 @@ use async_trait::async_trait;
 use crate::engine::api::{EngineError, LiveOutput};
 use crate::ledger::{Ledger, Session};
 use crate::model::{ClusterId, RunId, SessionId, WorkerId};
+use crate::rpc::client::Reconnecting;
 use crate::rpc::link::Dial;
 use crate::rpc::wire::{OutputPage, ReadOutput, Refusal, WorkerClient};
-use crate::rpc::{bounded, within};
 
 use super::link::connect;
 use super::machine::SharedLedger;
@@ -109,7 +109,7 @@ pub trait Spools: Send + Sync + 'static {
 pub struct Connections {
     workers: Arc<dyn Dial>,
     shared: Arc<SharedLedger>,
-    clients: Mutex<HashMap<SessionId, WorkerClient>>,
+    clients: Mutex<HashMap<SessionId, Arc<Reconnecting<WorkerClient>>>>,
 }
 
 impl Connections {
@@ -122,25 +122,15 @@ impl Connections {
 impl Spools for Connections {
     async fn read(&self, session: &Session, request: ReadOutput, patience: Duration) -> Result<OutputPage, Refusal> {
         let away = |error: &dyn std::fmt::Display| Refusal::Failed(format!("can't reach worker {}: {error}", session.worker));
-        let known = self.clients.lock().unwrap_or_else(PoisonError::into_inner).get(&session.id).cloned();
-        let client = match known {
-            Some(client) => client,
-            None => connect(&*self.workers, session).await.map_err(|error| away(&error))?,
+        let client = {
+            let ledger = self.shared.ledger();
+            let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+            clients.retain(|id, _| ledger.session(*id).is_some());
+            clients.entry(session.id).or_default().clone()
         };
-        let answer = bounded(patience, client.read_output(within(patience), request)).await;
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
-        match answer {
-            Ok(answer) => {
-                let ledger = self.shared.ledger();
-                clients.retain(|id, _| ledger.session(*id).is_some());
-                clients.insert(session.id, client);
-                answer
-            }
-            Err(error) => {
-                clients.remove(&session.id);
-                Err(away(&error))
-            }
-        }
+        let worker = connect(&client, &*self.workers, session).await.map_err(|error| away(&error))?;
+        let answer = worker.call(patience, |client, context| async move { client.read_output(context, request).await }).await;
+        answer.map_err(|error| away(&error))?
     }
 }
 
