@@ -2,7 +2,7 @@
 
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, Message, MessageType};
 
-use super::core::{Core, PendingChange, PendingTransfer, TAG_COMMAND};
+use super::core::{Core, PendingChange, PendingTransfer, Settled, TAG_COMMAND};
 use super::proposals::ProposeError;
 use super::reads::{ReadError, ReadRequest};
 use super::{Effects, RequestError, StateMachine, Token};
@@ -119,7 +119,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
             _ if self.transfer.is_some() => Err(RequestError::Busy),
             None => Err(RequestError::Invalid("there is no other voting controller".to_owned())),
             // A client repeats its request if the answer was lost, and then reaches the new leader.
-            Some(to) if to == self.config.node_id => return fx.requested(token, Ok(())),
+            Some(to) if to == self.config.node_id => return self.settled.push(Settled::Change(token, Ok(()))),
             Some(to) if !self.membership.is_voter(to) => {
                 Err(RequestError::Invalid(format!("controller {to} is not a voting member of this cluster")))
             }
