@@ -20,8 +20,8 @@ use crate::rpc::wire::{
 };
 use crate::rpc::{Worker, codec};
 
-/// Maximum number of concurrent calls on one connection.
-const CALLS_MAX: usize = 256;
+/// Maximum number of concurrent calls on one connection. Each follower of output holds one, so this leaves room beside 256 of them.
+const CALLS_MAX: usize = 512;
 /// How long one call may wait for more output.
 const READ_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The pause between checks for output of a run that has not started, or that has closed its output.
