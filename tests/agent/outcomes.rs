@@ -134,6 +134,7 @@ async fn a_cancelled_command_is_stopped_and_killed_if_it_ignores_that() {
 async fn a_grandchild_that_holds_the_pipe_is_ended_with_its_run() {
     let world = World::new().await;
     let ended = world.run("sleep 300 & echo $!").await;
+    assert!(ended.outcome.error.as_deref().is_some_and(|text| text.contains("background processes were stopped")), "{ended:?}");
     assert_end(&ended, RunState::Succeeded, Some(0), None);
     let pid: u32 = inline_text(&ended).trim().parse().unwrap();
     assert!(!is_alive(pid), "{pid} is still there");

@@ -117,7 +117,7 @@ impl Fixture {
         while matches!(notice, Notice::Hangs { .. }) {
             notice = self.notice().await; // On a slow machine, any start may take long.
         }
-        let Notice::Exited { token: exited, end, at } = notice else { panic!("its group can't go before its main process") };
+        let Notice::Exited { token: exited, end, at, .. } = notice else { panic!("its group can't go before its main process") };
         assert_eq!(exited, token);
         assert_eq!(self.notice().await, Notice::GroupGone { token });
         (end, at)

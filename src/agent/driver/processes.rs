@@ -132,7 +132,10 @@ impl Driver {
                 };
                 self.parts.runs.exceeded(token, why);
             }
-            Some(Notice::Exited { token, end, at }) => {
+            Some(Notice::Exited { token, end, at, is_last }) => {
+                if !is_last {
+                    self.parts.runs.left_processes(token);
+                }
                 let exit = match end {
                     guardian::End::Code(code) => Exit::Code(code),
                     guardian::End::Signal(signal) => Exit::Signal(signal),

@@ -91,9 +91,9 @@ pub enum Notice {
     Hangs { token: u64, hang: Hang },
     /// The run has reached a limit of its job. `Exited` follows.
     Exceeded { token: u64, limit: Limit },
-    /// The main process (the shell) has ended. Other processes of its group may still run and hold its pipes. The guardian is stopping
-    /// them.
-    Exited { token: u64, end: End, at: Moment },
+    /// The main process (the shell) has ended. Unless `is_last`, other processes of its group still run, and may hold its pipes. The
+    /// guardian is stopping them.
+    Exited { token: u64, end: End, at: Moment, is_last: bool },
     /// All processes of the run's group have ended. If the start was given up, this is the only notice.
     GroupGone { token: u64 },
     /// The guardian has died. Its runs may continue without supervision, so the agent must stop.

@@ -137,7 +137,7 @@ impl Connection {
                 Report::LeaseSet => self.shared.answer_lease(),
                 Report::Revoked { token, prevented } => self.shared.answer_revoke(token, prevented),
                 Report::Exceeded { token, limit } => self.notify(Notice::Exceeded { token, limit }),
-                Report::Exited { token, end, at } => self.notify(Notice::Exited { token, end, at }),
+                Report::Exited { token, end, at, is_last } => self.notify(Notice::Exited { token, end, at, is_last }),
                 Report::GroupGone { token } => self.notify(Notice::GroupGone { token }),
             }
         }

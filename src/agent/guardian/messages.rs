@@ -74,6 +74,7 @@ pub(super) enum Report {
         token: u64,
         end: End,
         at: Moment,
+        is_last: bool,
     },
     GroupGone {
         token: u64,

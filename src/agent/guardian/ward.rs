@@ -248,8 +248,9 @@ impl Ward {
             if let Some(limit) = self.groups.get(&token).and_then(Group::exceeded) {
                 self.report(&Report::Exceeded { token, limit })?;
             }
-            self.report(&Report::Exited { token, end, at })?;
-            if self.runs.is_gone_with_main(token, at.boot_ms) {
+            let is_last = self.runs.is_gone_with_main(token, at.boot_ms);
+            self.report(&Report::Exited { token, end, at, is_last })?;
+            if is_last {
                 self.group_gone(token)?;
             }
         }

@@ -157,6 +157,7 @@ struct Live {
     exit: Option<(Exit, UnixMs)>,
     /// The limit that the run has reached, as an error message.
     exceeded: Option<&'static str>,
+    has_left_processes: bool,
     group_gone: bool,
     captured: Option<Captured>,
 }

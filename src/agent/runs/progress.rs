@@ -163,6 +163,13 @@ impl Runs {
         }
     }
 
+    /// The main process has ended before others of its group.
+    pub fn left_processes(&mut self, token: Token) {
+        if let Some((_, _, live)) = self.live(token) {
+            live.has_left_processes = true;
+        }
+    }
+
     /// The main process has ended.
     pub fn exited(&mut self, now: Now, token: Token, exit: Exit, at: UnixMs) {
         let is_lease_over = now.boot_us >= self.lease_end_us;
@@ -230,7 +237,7 @@ impl Runs {
             Exit::Signal(signal) => (None, Some(signal)),
         };
         let exceeded = live.exceeded.map(str::to_owned);
-        let ending = live.ending;
+        let (ending, has_left_processes) = (live.ending, live.has_left_processes);
         let (state, reason) = match ending {
             Some(ending) => ending.state_and_reason(),
             None if exit_code.is_some_and(|code| launch.spec.success_exit_codes.iter().any(|good| i32::from(*good) == code)) => {
@@ -239,7 +246,9 @@ impl Runs {
             None => (RunState::Failed, None),
         };
         let exceeded = exceeded.filter(|_| ending.is_none() && state == RunState::Failed);
-        let error = ending.and_then(Ending::error).or(exceeded).or(captured.error);
+        let left = (has_left_processes && state == RunState::Succeeded)
+            .then(|| "its background processes were stopped when it ended. To let them finish, end the command with `wait`".to_owned());
+        let error = ending.and_then(Ending::error).or(exceeded).or(captured.error).or(left);
         self.tokens.remove(&token);
         self.enter_ended(Arc::new(Ended {
             run,
@@ -337,6 +346,7 @@ impl Live {
             ending: None,
             exit: None,
             exceeded: None,
+            has_left_processes: false,
             group_gone: false,
             captured: None,
         }
