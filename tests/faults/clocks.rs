@@ -225,7 +225,9 @@ fn after_all_clocks_were_ahead_new_jobs_fire_and_old_jobs_say_why_they_wait() {
         eventually("the job fires by the wrong time", || witness.starts_of(&old).into_iter().find(|line| line.at_ms > in_an_hour_ms));
     clocks.iter().for_each(|clock| clock.set(0));
 
-    eventually("/readyz warns", || api.get("/readyz").text.contains("the clock was ahead").then_some(()));
+    eventually("/readyz warns", || api.get("/readyz").text.contains("The clock was ahead").then_some(()));
+    let warns = |line: &String| line.contains("the clock was ahead");
+    eventually("a log warns", || cluster.controllers.values().any(|node| node.log().iter().any(warns)).then_some(()));
     let path = format!("/jobs/{}", old["id"]);
     eventually("the next fire is after those that ran", || {
         (instant_ms(&api.get(&path).expect(200)["next_fire_at"]) > ahead.at_ms).then_some(())

@@ -119,6 +119,10 @@ impl Turns {
 
     /// Handles new entries, or a new status of the node.
     pub fn changed(&mut self, update: Update, now: Reading) {
+        let waited_until = self.ledger.waits_until(now.wall);
+        if let Some(until) = update.ledger.waits_until(now.wall).filter(|until| Some(*until) > waited_until) {
+            log::warn!("the clock was ahead and is now set back. Existing jobs start no runs until {until}. New jobs run as usual");
+        }
         self.ledger = update.ledger;
         self.status = update.status;
         if update.must_rebuild {
