@@ -34,6 +34,8 @@ pub struct Yield {
     pub requests: Vec<(Token, Result<(), RequestError>)>,
     pub works: Vec<Work>,
     pub statuses: Vec<Status>,
+    /// Transfers to this node itself. They change nothing, so they need no new status.
+    to_itself: Vec<Token>,
 }
 
 impl Effects<usize> for Yield {
@@ -48,7 +50,7 @@ impl Effects<usize> for Yield {
         self.reads.push((token, result));
     }
     fn requested(&mut self, token: Token, result: Result<(), RequestError>) {
-        assert!(result.is_err() || !self.statuses.is_empty(), "answered before readers could see it");
+        assert!(result.is_err() || self.to_itself.contains(&token) || !self.statuses.is_empty(), "answered before readers could see it");
         self.requests.push((token, result));
     }
     fn work(&mut self, work: Work) {
@@ -368,7 +370,11 @@ impl Sim {
         if peer.inputs.is_empty() && core.next_turn_ms() > now_ms {
             return;
         }
-        let mut yielded = Yield::default();
+        let to_itself = peer.inputs.iter().filter_map(|input| match input {
+            Input::Transfer { token, to } if *to == Some(id) => Some(*token),
+            _ => None,
+        });
+        let mut yielded = Yield { to_itself: to_itself.collect(), ..Yield::default() };
         let result = core.turn(now_ms, peer.inputs.drain(..), &mut yielded);
         match result {
             Ok(()) => {
