@@ -6,6 +6,7 @@ use std::process::{Child, Command, Stdio};
 use serde_json::{Value, json};
 
 use crate::api::Api;
+use crate::port::reserve_port;
 use crate::wait::eventually;
 
 /// The key for elements in WebDriver.
@@ -29,15 +30,19 @@ impl Browser {
     /// None if there is no browser. Then prints that the test is skipped.
     pub fn open(address: &str) -> Option<Browser> {
         let profile = tempfile::tempdir().expect("a temporary directory");
+        // With port 0, the driver chooses a port that is free for IPv6, and exits if it is taken for IPv4.
+        let reserved = reserve_port("127.0.0.1");
+        let port = reserved.local_addr().expect("it is bound").port();
         let mut command = Command::new("chromedriver");
-        command.arg("--port=0").env("HOME", profile.path()).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+        command.arg(format!("--port={port}")).env("HOME", profile.path()).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
         let Ok(mut driver) = command.spawn() else {
             eprintln!("SKIPPED: there is no browser: install the packages `chromium` and `chromium-driver`");
             return None;
         };
         let mut lines = BufReader::new(driver.stdout.take().expect("it is piped")).lines().map_while(Result::ok);
-        let port = lines.find_map(|line| Some(line.split_once("successfully on port ")?.1.trim_end_matches('.').to_owned()));
-        let api = Api::new(&format!("127.0.0.1:{}", port.expect("the driver starts")));
+        let has_started = lines.by_ref().inspect(|line| eprintln!("{line}")).any(|line| line.contains("successfully on port"));
+        assert!(has_started, "the driver did not start");
+        let api = Api::new(&format!("127.0.0.1:{port}"));
         // Otherwise, the browser could block when its output is not read.
         std::thread::spawn(move || lines.for_each(drop));
         let arguments = [

@@ -10,6 +10,8 @@ mod browser;
 mod everybody;
 mod journeys;
 mod output;
+#[path = "../support/port.rs"]
+mod port;
 #[allow(dead_code)]
 #[path = "../support/provider.rs"]
 mod provider;

@@ -5,7 +5,6 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
@@ -21,6 +20,10 @@ use tokio::net::TcpSocket;
 
 #[path = "netns.rs"]
 pub mod netns;
+#[path = "port.rs"]
+mod port;
+
+pub use port::reserve_port;
 
 /// The superuser for the tests.
 pub const USER: &str = "chrono";
@@ -261,14 +264,6 @@ impl Drop for Postgres {
             self.stop_immediate();
         }
     }
-}
-
-/// Binds a free port, so that Linux assigns it to no other socket. This socket never listens, so the server can bind the port, too.
-pub fn reserve_port(host: &str) -> TcpSocket {
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.set_reuseaddr(true).unwrap();
-    socket.bind(SocketAddr::new(host.parse().unwrap(), 0)).unwrap();
-    socket
 }
 
 fn new_folder() -> TempDir {
