@@ -171,7 +171,7 @@ fn show(screen: &Screen, answer: &ApiResponse) -> Outcome {
     }
     let cluster = answer.json()?;
     // Controllers of the previous version don't have this field.
-    if let Some(troubles) = cluster["troubles"].as_array() {
+    if let Some(troubles) = cluster["troubles"].as_array().filter(|_| screen.format != Format::Name) {
         verdict(screen, troubles)?;
     }
     let leader = if cluster["leader"].is_null() { "unknown".to_owned() } else { text(&cluster["leader"]) };
@@ -197,7 +197,7 @@ fn show(screen: &Screen, answer: &ApiResponse) -> Outcome {
     Ok(0)
 }
 
-/// Prints the troubles with their time, effect and advice. Fails if there are any.
+/// Prints the troubles with their time, effect and advice.
 fn verdict(screen: &Screen, troubles: &[Value]) -> Result<(), Failure> {
     match troubles.len() {
         0 => screen.line("All is well.")?,

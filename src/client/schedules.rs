@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::cli::client::ScheduleCommand;
+use crate::cli::client::{Format, ScheduleCommand};
 use crate::model::{UnixMs, limits};
 use crate::schedule::{self, Part, Schedule};
 
@@ -51,6 +51,9 @@ pub fn show_fires(screen: &Screen, document: &str, zone: Option<&str>) -> Outcom
         row
     };
     let rows: Vec<Vec<String>> = document["next"].as_array().into_iter().flatten().map(row).collect();
+    if screen.format == Format::Name {
+        return screen.table(&heading, rows).map(|()| 0);
+    }
     if rows.is_empty() {
         screen.line("no more runs are due")?;
     } else {

@@ -110,6 +110,9 @@ fn runs_are_found_by_their_job_and_filtered() {
     assert!(wide.lines().any(|line| line.contains("  manual  ") && line.ends_with("  exit code 3  run 3")), "{wide}");
     assert!(!shell.ok(&["run", "list"]).contains("run 3"));
     assert_eq!(shell.ok(&["job", "list", "-o", "name"]), "a/count\nother\n");
+    assert_eq!(shell.ok(&["cluster", "status", "-o", "name"]), "1\n");
+    let next = ["schedule", "next", "30 2 * * *", "--time-zone", "Europe/Berlin", "-n", "2", "-o", "name"];
+    assert_eq!(shell.ok(&next).lines().count(), 2, "only the instants, without the clock changes");
     assert_eq!(shell.ok(&["run", "list", "-o", "name", "--job", "other"]), id);
 
     let tokyo = Shell::new(&server).env("TZ", "Asia/Tokyo").ok(&["run", "list"]);
