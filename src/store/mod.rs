@@ -101,11 +101,9 @@ pub struct JobFilter {
 impl JobFilter {
     /// Whether a job matches, apart from its labels.
     pub fn accepts(&self, name: &str, is_enabled: bool) -> bool {
-        let has =
-            |text: &String| text.is_empty() || name.as_bytes().windows(text.len()).any(|part| part.eq_ignore_ascii_case(text.as_bytes()));
         self.within.as_ref().is_none_or(|folders| folders.iter().any(|folder| lies_in(name, folder)))
             && self.folder.as_ref().is_none_or(|folder| lies_in(name, folder))
-            && self.name.as_ref().is_none_or(has)
+            && self.name.as_ref().is_none_or(|text| contains_in_any_case(name.as_bytes(), text.as_bytes()))
             && self.is_enabled.is_none_or(|wanted| wanted == is_enabled)
     }
 
@@ -114,6 +112,12 @@ impl JobFilter {
             .iter()
             .all(|(name, value)| spec.labels.get(name).is_some_and(|given| value.as_ref().is_none_or(|wanted| given == wanted)))
     }
+}
+
+/// A search calls this for every job. Comparing the first byte alone rules out most positions quickly.
+fn contains_in_any_case(name: &[u8], text: &[u8]) -> bool {
+    let Some(first) = text.first() else { return true };
+    name.windows(text.len()).any(|part| part[0].eq_ignore_ascii_case(first) && part.eq_ignore_ascii_case(text))
 }
 
 /// Jobs in the order of their ids.
