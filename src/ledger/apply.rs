@@ -93,6 +93,13 @@ impl Ledger {
                 Reply::Done
             }
             Command::Tell(tell) => self.apply_tell(tell),
+            Command::ForgetOutput { run } => {
+                // A row that is about to be written again still needs its output.
+                if !self.unrecorded_runs.contains_key(&run) {
+                    self.outputs.remove(&run);
+                }
+                Reply::Done
+            }
         }
     }
 

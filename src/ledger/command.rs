@@ -155,6 +155,10 @@ pub enum Command {
     },
     /// Level 3. Reports from the leader about notifications.
     Tell(Tell),
+    /// Level 3. Stops waiting for the output of a run that the database no longer has.
+    ForgetOutput {
+        run: RunId,
+    },
 }
 
 /// The id of a client's request, by which repetitions are recognized (PROTOCOL A3).

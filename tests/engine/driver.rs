@@ -24,7 +24,7 @@ use chrono_flow::rpc::wire::{
 };
 use chrono_flow::shutdown::Shutdown;
 use chrono_flow::store::sqlite::SqliteStore;
-use chrono_flow::store::{RunFilter, Store};
+use chrono_flow::store::{Retention, RunFilter, Store};
 use futures::{FutureExt, StreamExt};
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
@@ -33,6 +33,9 @@ use super::world::{CLUSTER, DAY};
 
 /// More than the recorder writes in one transaction.
 const RUNS: u128 = 2_500;
+
+/// The worker does not have the output of a run whose id ends with this number.
+const LOST_OUTPUT: u128 = 0xdead_beef;
 
 struct Nobody;
 
@@ -66,7 +69,10 @@ impl Worker for Taker {
     async fn list(self, _: Context, _: Order<()>) -> Result<Vec<HeldRun>, Refusal> {
         Ok(Vec::new())
     }
-    async fn read_output(self, _: Context, _: ReadOutput) -> Result<OutputPage, Refusal> {
+    async fn read_output(self, _: Context, read: ReadOutput) -> Result<OutputPage, Refusal> {
+        if read.run.0.as_u128() & 0xffff_ffff == LOST_OUTPUT {
+            return Err(Refusal::UnknownRun(read.run));
+        }
         Ok(OutputPage { parts: output(), next: 1, is_complete: true })
     }
     async fn health(self, _: Context) -> WorkerHealth {
@@ -329,8 +335,8 @@ async fn manual_runs_are_refused_while_too_many_wait_for_a_worker() {
     controller.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_row_says_why_its_output_is_missing_and_gets_it_when_the_worker_is_back() {
+/// Records a run while its worker can't be reached. Returns the worker's session, too.
+async fn record_without_output(run: RunId) -> (Controller, Option<SessionId>) {
     let workers = Takers::default();
     workers.is_away.store(true, Ordering::SeqCst);
     let controller = Controller::start_with(workers.clone()).await;
@@ -338,7 +344,6 @@ async fn a_row_says_why_its_output_is_missing_and_gets_it_when_the_worker_is_bac
     let first = first_session(&controller, 0).await;
     let away = OpenSession { address: "away:1".into(), ..request(Some(first), 0) };
     let session = Some(controller.engine.open_session(away).await.unwrap().session);
-    let run = RunId::at(at, 1);
     let trigger = Command::Trigger { at, request: Request { id: run.0, is_named: false }, job, run, session };
     controller.node.propose(encode_entry(&[trigger])).await.unwrap();
     until("the run is not opened", || controller.shared.ledger().open_run(run).is_some()).await;
@@ -347,6 +352,13 @@ async fn a_row_says_why_its_output_is_missing_and_gets_it_when_the_worker_is_bac
     controller.node.propose(encode_entry(&[Command::Close { at, runs: vec![Closing { run, epoch, outcome }] }])).await.unwrap();
 
     until("the run is not recorded", || controller.shared.ledger().missing_outputs().count() == 1).await;
+    (controller, session)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_says_why_its_output_is_missing_and_gets_it_when_the_worker_is_back() {
+    let run = RunId::at(Moment::now().wall, 1);
+    let (controller, session) = record_without_output(run).await;
     let why = controller.store.run(run).await.unwrap().unwrap().output_missing.expect("the row has a reason");
     assert!(why.contains("worker w"), "{why}");
 
@@ -354,6 +366,28 @@ async fn a_row_says_why_its_output_is_missing_and_gets_it_when_the_worker_is_bac
     until("the output is not fetched", || controller.shared.ledger().missing_outputs().count() == 0).await;
     assert_eq!(controller.store.run(run).await.unwrap().unwrap().output_missing, None);
     assert_eq!(controller.store.output(run, 0, 1_024).await.unwrap().parts, output());
+    controller.stop().await;
+}
+
+/// As long as the ledger waits for an output, its worker can't delete any later one.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_ledger_stops_waiting_for_output_that_the_worker_has_lost() {
+    let run = RunId::at(Moment::now().wall, LOST_OUTPUT);
+    let (controller, session) = record_without_output(run).await;
+    controller.engine.open_session(request(session, 0)).await.unwrap();
+    until("the ledger still waits", || controller.shared.ledger().missing_outputs().count() == 0).await;
+    assert_eq!(controller.store.run(run).await.unwrap().unwrap().output_missing.as_deref(), Some("its worker no longer has it"));
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_ledger_stops_waiting_for_the_output_of_a_deleted_run() {
+    let now = Moment::now().wall;
+    let (controller, session) = record_without_output(RunId::at(now, 1)).await;
+    let everything = Retention { older_than: Some(now + 3_600_000), runs_max: None, batch_max: 10 };
+    assert_eq!(controller.store.prune_runs(everything).await.unwrap(), 1);
+    controller.engine.open_session(request(session, 0)).await.unwrap();
+    until("the ledger still waits", || controller.shared.ledger().missing_outputs().count() == 0).await;
     controller.stop().await;
 }
 

@@ -119,6 +119,15 @@ fn a_join_keeps_its_bytes() {
 }
 
 #[test]
+fn forgetting_an_output_keeps_its_bytes() {
+    let commands = vec![Command::ForgetOutput { run: RunId(Uuid::from_u128(15)) }];
+    assert_eq!(commands[0].level(), 3);
+    let bytes = encode_entry(&commands);
+    assert_frozen(&bytes, "entry-3-output");
+    assert_eq!(decode_entry(&bytes).unwrap(), commands);
+}
+
+#[test]
 fn the_audits_commands_keep_their_bytes() {
     let request = Request { id: Uuid::from_u128(3), is_named: false };
     let (actor, address, action, object) = ("deploy".into(), "10.0.0.1".into(), "run_job".into(), "job 1 n".into());

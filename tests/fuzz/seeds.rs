@@ -239,6 +239,7 @@ fn life() -> Vec<Command> {
             object: "a".into(),
         })),
         Command::ForgetAudit { up_to: 1 },
+        Command::ForgetOutput { run: RUN },
         Command::Put {
             request: Request { id: Uuid::from_u128(8), is_named: false },
             kind: "invitation".into(),

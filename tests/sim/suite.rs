@@ -81,6 +81,7 @@ impl Sim {
         assert_eq!(ledger.job_count(), 0, "the ledger still has jobs");
         assert_eq!(ledger.open_runs().count(), 0, "a run never ends: {:#?}", ledger.open_runs().next());
         assert_eq!(ledger.waiting().count(), 0, "a fire waits for ever");
+        assert_eq!(self.outputs_to_fetch(), 0, "an output is neither fetched nor given up");
         assert_eq!(ledger.unrecorded_len(), 0, "something is never recorded");
         let members = self.members();
         for controller in self.controllers.values().filter(|it| members.contains(&it.id)) {
@@ -124,7 +125,14 @@ impl Sim {
         let is_even = |it: &crate::controller::Controller| it.ledger().is_some_and(|replica| replica.applied() == ledger.applied());
         let is_idle = ledger.job_count() == 0 && ledger.open_runs().next().is_none() && ledger.waiting().next().is_none();
         let members = self.members();
-        is_idle && ledger.unrecorded_len() == 0 && self.controllers.values().filter(|it| members.contains(&it.id)).all(is_even)
+        let is_recorded = ledger.unrecorded_len() == 0 && self.outputs_to_fetch() == 0;
+        is_idle && is_recorded && self.controllers.values().filter(|it| members.contains(&it.id)).all(is_even)
+    }
+
+    /// The missing outputs whose workers are connected.
+    fn outputs_to_fetch(&self) -> usize {
+        let ledger = &self.witness.ledger;
+        ledger.missing_outputs().filter(|(_, output)| ledger.sessions().any(|session| session.worker == output.worker)).count()
     }
 
     /// Describes the state, in case nothing fires.

@@ -79,10 +79,11 @@ impl Written {
                 fetching.push_back(whole(inner, self.number, index, row));
             }
             let Some((index, run, pages)) = fetching.next().await else { break };
+            self.without_output.extend(pages.is_none().then_some(run.id));
+            let pages = pages.unwrap_or_default();
             output_bytes += pages.iter().flat_map(|page| &page.parts).map(|part| part.bytes.len()).sum::<usize>();
             batch.output.extend(pages);
             self.runs.push(run.id);
-            self.without_output.extend(run.output_missing.is_some().then_some(run.id));
             let fires = stood_for(inner, &run).await;
             batch.runs.push(RunRecord { ledger_index: index, run, fires });
             last = index;
@@ -108,19 +109,18 @@ impl Written {
     }
 }
 
-/// Returns a row with its output, if that can be fetched.
-async fn whole(inner: &Inner, ledger: u64, index: u64, row: &Arc<Run>) -> (u64, Run, Vec<OutputRecord>) {
+/// Returns a row with its output. None if the output must be fetched later.
+async fn whole(inner: &Inner, ledger: u64, index: u64, row: &Arc<Run>) -> (u64, Run, Option<Vec<OutputRecord>>) {
     let mut run = inner.soft.timeline.complete(Run::clone(row));
-    // Nobody has the output of a run that was declared lost for good.
+    // If the ledger says that the output is missing, it is lost for good.
     if run.output_bytes == 0 || run.output_missing.is_some() {
-        return (index, run, Vec::new());
+        return (index, run, Some(Vec::new()));
     }
-    let pages = fetch_output(inner, ledger, run.id).await.unwrap_or_else(|why| {
+    let pages = fetch_output(inner, ledger, run.id).await.map_err(|why| {
         log::warn!("run {}: its output is not in the database yet: {why}", run.id);
         run.output_missing = Some(why);
-        Vec::new()
     });
-    (index, run, pages)
+    (index, run, pages.ok())
 }
 
 /// Fetches all output of a run. Writes large output to the database page by page, so that only one page is in memory.
@@ -162,7 +162,8 @@ async fn fetch_output(inner: &Inner, ledger: u64, run: RunId) -> Result<Vec<Outp
     }
 }
 
-/// Fetches missing output from workers that are back, and records those runs again.
+/// Fetches missing output from workers that are back, and records those runs again. Every wait must end, because until then the worker
+/// can't delete the output of any later run (PROTOCOL E4).
 pub async fn bring_late_outputs(inner: Arc<Inner>, shutdown: Shutdown) {
     while !shutdown.is_requested() {
         if inner.is_licensed()
@@ -184,9 +185,14 @@ async fn late_outputs(inner: &Inner) -> anyhow::Result<()> {
             Err(EngineError::NoSuchRun) => Some("its worker no longer has it".to_owned()),
             Err(_) => continue,
         };
-        let Some(row) = inner.soft.database.note(inner.store.run(run).await)? else { continue };
-        let row = Run { output_missing, ..row };
-        inner.proposer.propose(vec![Command::Correct { at: inner.clock.wall(), run: Box::new(row) }]).await?;
+        let command = match inner.soft.database.note(inner.store.run(run).await)? {
+            Some(row) => Command::Correct { at: inner.clock.wall(), run: Box::new(Run { output_missing, ..row }) },
+            // The row was deleted as old history, or a backup was restored.
+            None => Command::ForgetOutput { run },
+        };
+        if command.level() <= ledger.level() {
+            inner.proposer.propose(vec![command]).await?;
+        }
     }
     Ok(())
 }
