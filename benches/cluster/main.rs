@@ -15,6 +15,8 @@ mod jobs;
 mod kills;
 mod lateness;
 mod pages;
+#[path = "../../tests/support/port.rs"]
+mod port;
 #[allow(dead_code)] // Not every target uses everything in the shared code.
 #[path = "../../tests/support/postgres.rs"]
 mod postgres;

@@ -24,6 +24,8 @@ mod inbox;
 #[allow(dead_code)] // Not every target uses everything in the shared code.
 mod node;
 mod pages;
+#[path = "../support/port.rs"]
+mod port;
 #[allow(dead_code)]
 #[path = "../support/postgres.rs"]
 mod postgres;

@@ -16,6 +16,8 @@ mod cluster;
 #[allow(dead_code)]
 #[path = "../cluster/node.rs"]
 mod node;
+#[path = "../support/port.rs"]
+mod port;
 #[allow(dead_code)]
 #[path = "../support/postgres.rs"]
 mod postgres;

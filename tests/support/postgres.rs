@@ -18,12 +18,10 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
+use crate::port::reserve_port;
+
 #[path = "netns.rs"]
 pub mod netns;
-#[path = "port.rs"]
-mod port;
-
-pub use port::reserve_port;
 
 /// The superuser for the tests.
 pub const USER: &str = "chrono";

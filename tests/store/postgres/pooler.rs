@@ -14,7 +14,8 @@ use chrono_flow::store::postgres::{PostgresConfig, PostgresStore};
 use chrono_flow::store::{Retention, Store};
 use tempfile::TempDir;
 
-use crate::postgres_server::{PASSWORD, Postgres, USER, as_unprivileged, reserve_port};
+use crate::port::reserve_port;
+use crate::postgres_server::{PASSWORD, Postgres, USER, as_unprivileged};
 use crate::suite::{LEDGER, NOON, all_jobs, change, job, record, run, spec};
 
 /// Fewer connections to the server than to the pooler.
