@@ -8,5 +8,3 @@ FROM unnest(
     $1::integer[], $2::uuid[], $3::integer[], $4::bigint[], $5::text[], $6::bigint[], $7::text[], $8::uuid[], $9::bigint[],
     $10::bigint[], $11::text[], $12::text[], $13::text[], $14::bigint[], $15::bigint[], $16::integer[], $17::integer[], $18::text[],
     $19::bigint[], $20::boolean[], $21::text[], $22::bigint[], $23::bigint[], $24::bigint[], $25::bigint[], $26::bigint[]) AS new
-ON CONFLICT (id, day) DO NOTHING
-RETURNING id

@@ -11,7 +11,7 @@ use super::counts;
 use super::days::{self, Table, UNDATED};
 use super::error::{Fault, Outcome};
 use super::output::{self, Page};
-use super::sift::sift;
+use super::sift::{Sifted, sift, undo_if_refused};
 use super::standing::Lane;
 use super::statement::{Value, Values, execute, query};
 use super::text::{escape, unescape};
@@ -117,7 +117,13 @@ async fn attempt(session: &mut Session, step: Step, work: Work<'_>) -> Outcome<R
     Table::Runs.lock(session, &work.run_days()).await?;
     Table::Output.lock(session, &work.output_days()).await?;
     let ledger = signed(step.ledger)?;
-    let runs = sift(session, &work.runs, |runs| write_runs(session, ledger, runs)).await?;
+    // Nearly always, all rows are new and valid. Then a plain insert saves a third of the time.
+    let columns = Columns::of(&work.runs);
+    let runs = match undo_if_refused(session, execute(session, sql!("run_insert"), &columns.values(&ledger))).await {
+        Ok(_) => Sifted { written: vec![work.runs.iter().map(|row| (row, None)).collect()], aside: Vec::new() },
+        Err(Fault::Row(_)) => sift(session, &work.runs, |runs| write_runs(session, ledger, runs)).await?,
+        Err(other) => return Err(other),
+    };
     let pages = sift(session, &work.pages, |pages| output::write(session, pages)).await?;
     let (mut added, mut counted): (BTreeMap<i32, i64>, Counts) = Default::default();
     for (row, before) in runs.written.iter().flatten() {
@@ -149,7 +155,8 @@ async fn write_runs<'r, 'a>(client: &Client, ledger: i64, rows: &'r [RunRow<'a>]
     let columns = Columns::of(rows);
     let by_id: HashMap<Uuid, &RunRow<'a>> = rows.iter().map(|row| (row.run.id.0, row)).collect();
     let mut written = Vec::with_capacity(rows.len());
-    for row in query(client, sql!("run_insert"), &columns.values(&ledger)).await? {
+    let insert_new = concat!(sql!("run_insert"), "ON CONFLICT (id, day) DO NOTHING RETURNING id");
+    for row in query(client, insert_new, &columns.values(&ledger)).await? {
         written.extend(by_id.get(&row.try_get::<_, Uuid>(0)?).map(|row| (*row, None)));
     }
     if written.len() < rows.len() {

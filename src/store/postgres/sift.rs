@@ -23,23 +23,28 @@ where
         if part.is_empty() {
             continue;
         }
-        // Sends both together. The commit releases the savepoints.
-        let (saved, written) = futures::join!(client.batch_execute("SAVEPOINT part"), write(part));
-        saved?;
-        match written {
+        match undo_if_refused(client, write(part)).await {
             Ok(written) => sifted.written.push(written),
-            Err(Fault::Row(error)) => {
-                client.batch_execute("ROLLBACK TO SAVEPOINT part; RELEASE SAVEPOINT part").await?;
-                match part {
-                    [row] => sifted.aside.push((row, error)),
-                    _ => {
-                        let (front, back) = part.split_at(part.len() / 2);
-                        parts.extend([back, front]);
-                    }
+            Err(Fault::Row(error)) => match part {
+                [row] => sifted.aside.push((row, error)),
+                _ => {
+                    let (front, back) = part.split_at(part.len() / 2);
+                    parts.extend([back, front]);
                 }
-            }
+            },
             Err(other) => return Err(other),
         }
     }
     Ok(sifted)
+}
+
+/// Runs a write so that the transaction can go on after `Fault::Row`.
+pub(super) async fn undo_if_refused<T>(client: &Client, write: impl Future<Output = Outcome<T>>) -> Outcome<T> {
+    // Sends both together. The commit releases the savepoints.
+    let (saved, written) = futures::join!(client.batch_execute("SAVEPOINT part"), write);
+    saved?;
+    if let Err(Fault::Row(_)) = written {
+        client.batch_execute("ROLLBACK TO SAVEPOINT part; RELEASE SAVEPOINT part").await?;
+    }
+    written
 }
