@@ -225,6 +225,12 @@ fn whatever_happens_every_fire_has_one_fate_and_nothing_starts_twice() {
     assert!(all.len() < 10 || fires > 50 * all.len() as u64, "the histories are too quiet to show anything");
 }
 
+/// A soak found this history. The backup has a run as lost, whose true outcome came later and still waits for its output.
+#[test]
+fn the_older_row_of_a_restored_backup_does_not_return_to_the_ledger() {
+    live(574_052_396);
+}
+
 #[test]
 fn one_seed_gives_one_history() {
     let first = live(1_001);

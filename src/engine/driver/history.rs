@@ -185,9 +185,9 @@ async fn late_outputs(inner: &Inner) -> anyhow::Result<()> {
             Err(EngineError::NoSuchRun) => Some("its worker no longer has it".to_owned()),
             Err(_) => continue,
         };
-        let command = match inner.soft.database.note(inner.store.run(run).await)? {
+        let command = match inner.soft.database.note(inner.store.run(run).await)?.filter(|row| row.output_missing.is_some()) {
             Some(row) => Command::Correct { at: inner.clock.wall(), run: Box::new(Run { output_missing, ..row }) },
-            // The row was deleted as old history, or a backup was restored.
+            // The row was deleted as old history, or a restored backup has none or an older one.
             None => Command::ForgetOutput { run },
         };
         if command.level() <= ledger.level() {
