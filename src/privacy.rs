@@ -139,11 +139,10 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn a_directory_of_another_user_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        if std::os::unix::fs::chown(dir.path(), Some(65_534), None).is_err() {
-            return eprintln!("SKIPPED: it takes root to give a directory away");
-        }
+        std::os::unix::fs::chown(dir.path(), Some(65_534), None).expect("only root can give a directory to another user");
         let error = take_dir(dir.path()).unwrap_err().to_string();
         assert!(error.contains("belongs to user 65534") && error.contains("chown -R 0"), "{error}");
         let file = dir.path().join("file");
@@ -153,13 +152,12 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn a_link_that_another_user_has_planted_is_refused_at_every_start() {
         let dir = tempfile::tempdir().unwrap();
         set_mode(dir.path(), 0o777);
         symlink("/", dir.path().join("raft")).unwrap();
-        if std::os::unix::fs::lchown(dir.path().join("raft"), Some(65_534), None).is_err() {
-            return eprintln!("SKIPPED: it takes root to give a link away");
-        }
+        std::os::unix::fs::lchown(dir.path().join("raft"), Some(65_534), None).expect("only root can give a link to another user");
         for _ in 0..2 {
             let error = take_dir(dir.path()).unwrap_err().to_string();
             assert!(error.contains("raft belongs to user 65534"), "{error}");

@@ -33,8 +33,9 @@ fn stage_in(disk: &DeadDisk, timeout_s: Option<u32>) -> Stage {
 }
 
 #[tokio::test]
+#[ignore = "needs root and FUSE"]
 async fn a_hanging_directory_blocks_one_slot_and_is_reported() {
-    let Some(disk) = DeadDisk::mount() else { return };
+    let disk = DeadDisk::mount();
     let world = World::with(|config| config.slots = 4).await;
     let runs = world.stage((0..10).map(|_| stage_in(&disk, None)).collect()).await;
     let mut status = world.agent.watch_status();
@@ -53,8 +54,9 @@ async fn a_hanging_directory_blocks_one_slot_and_is_reported() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and FUSE"]
 async fn a_start_that_hangs_ends_by_its_time_out_or_a_cancellation_even_if_the_kernel_keeps_its_process() {
-    let Some(disk) = DeadDisk::mount() else { return };
+    let disk = DeadDisk::mount();
     let world = World::new().await;
     disk.hold();
     let runs = world.stage(vec![stage_in(&disk, Some(1))]).await;

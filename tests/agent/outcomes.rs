@@ -164,8 +164,9 @@ async fn a_command_that_closes_its_own_outputs_runs_to_its_own_end() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn a_command_that_fills_its_disk_fails_with_its_own_error() {
-    let Some(disk) = SmallDisk::mount("64k") else { return };
+    let disk = SmallDisk::mount("64k");
     let world = World::new().await;
     let dir = disk.path().to_str().unwrap();
     let stage = with_spec(stage("head -c 1000000 /dev/zero > full && echo unlikely"), |spec| spec.working_dir = Some(dir.into()));
@@ -177,8 +178,9 @@ async fn a_command_that_fills_its_disk_fails_with_its_own_error() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn a_full_disk_under_the_spool_loses_output_and_says_so_but_not_the_run() {
-    let Some(disk) = SmallDisk::mount("8m") else { return };
+    let disk = SmallDisk::mount("8m");
     let data_dir = disk.path().join("data");
     let world = World::with(|config| config.data_dir = data_dir).await;
     let stage = with_spec(stage("head -c 6000000 /dev/zero; echo end >&2; exit 5"), |spec| spec.max_output_bytes = 32 << 20);

@@ -27,21 +27,14 @@ impl Dial for Socket {
     }
 }
 
-/// Not a test: the process that the tests below start and kill.
-#[test]
-fn the_agent_of_these_tests() {
-    let Some(dir) = std::env::var_os(DIR).map(PathBuf::from) else { return };
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
-        let agent =
-            Agent::start(config(&dir.join("data")), vec!["the test's controller".into()], Arc::new(Socket(dir.join("leader.sock"))))
-                .await
-                .unwrap();
-        let listener = UnixListener::bind(dir.join("worker.sock")).unwrap();
-        loop {
-            agent.serve(listener.accept().await.unwrap().0);
-        }
-    });
+/// The body of the process that the tests start and kill.
+async fn run_agent(dir: &Path) {
+    let leader = Arc::new(Socket(dir.join("leader.sock")));
+    let agent = Agent::start(config(&dir.join("data")), vec!["the test's controller".into()], leader).await.unwrap();
+    let listener = UnixListener::bind(dir.join("worker.sock")).unwrap();
+    loop {
+        agent.serve(listener.accept().await.unwrap().0);
+    }
 }
 
 struct Machine {
@@ -100,7 +93,7 @@ async fn start(dir: &Path, leader: &Leader, sessions: usize) -> (Child, WorkerCl
     let socket = dir.join("worker.sock");
     let _ = std::fs::remove_file(&socket);
     let agent = Command::new(std::env::current_exe().unwrap())
-        .args(["restart::the_agent_of_these_tests", "--exact", "--nocapture"])
+        .args(["restart::runs_die_with_a_killed_agent_and_the_next_agent_reports_them_correctly", "--exact", "--nocapture"])
         .env(DIR, dir)
         .stdout(Stdio::null())
         .spawn()
@@ -119,6 +112,10 @@ async fn start(dir: &Path, leader: &Leader, sessions: usize) -> (Child, WorkerCl
 
 #[tokio::test(flavor = "multi_thread")]
 async fn runs_die_with_a_killed_agent_and_the_next_agent_reports_them_correctly() {
+    // `start` runs this test in a child process.
+    if let Some(dir) = std::env::var_os(DIR).map(PathBuf::from) {
+        return run_agent(&dir).await;
+    }
     let mut machine = Machine::new().await;
     let (started, witness) = (machine.path("started"), machine.path("witness"));
     let runs_on = stage(&format!("echo $$ >> {0}; echo partial; sleep 300; echo late >> {0}", started.display()));

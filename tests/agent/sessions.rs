@@ -6,6 +6,7 @@ use std::time::Duration;
 use chrono_flow::agent::Agent;
 use chrono_flow::model::{Reason, RunState};
 use chrono_flow::rpc::wire::{RunRef, StageResult};
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::{World, config, is_alive, lines, stage, stage_in, until, with_spec};
 
@@ -206,7 +207,7 @@ async fn an_agent_whose_guardian_died_says_why_it_can_not_go_on() {
     world.stage(vec![staged]).await;
     let pid: u32 = world.read_until(run, |text| text.ends_with('\n')).await.trim().parse().unwrap();
     world.leader.until("the start to be told", |state| state.started.contains(&run).then_some(())).await;
-    std::process::Command::new("kill").args(["-9", guardian.trim()]).status().unwrap();
+    kill_process(Pid::from_raw(guardian.trim().parse().unwrap()).unwrap(), Signal::KILL).unwrap();
     let mut fatal = world.agent.fatal();
     let why = fatal.wait_for(Option::is_some).await.unwrap().clone().unwrap();
     assert!(why.contains("guardian"), "{why}");

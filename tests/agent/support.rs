@@ -240,19 +240,16 @@ pub fn is_alive(pid: u32) -> bool {
     stat.rsplit_once(')').is_some_and(|(_, rest)| !rest.trim_start().starts_with(['Z', 'X']))
 }
 
-/// A small file system in memory. If it can't be mounted, prints that the test is skipped.
+/// A small file system in memory.
 pub struct SmallDisk(pub tempfile::TempDir);
 
 impl SmallDisk {
-    pub fn mount(size: &str) -> Option<SmallDisk> {
+    pub fn mount(size: &str) -> SmallDisk {
         let dir = tempfile::tempdir().unwrap();
         let options = format!("size={size}");
         let mounted = std::process::Command::new("mount").args(["-t", "tmpfs", "-o", &options, "tmpfs"]).arg(dir.path()).output();
-        if mounted.is_ok_and(|output| output.status.success()) {
-            return Some(SmallDisk(dir));
-        }
-        eprintln!("SKIPPED: a tmpfs can't be mounted here (it takes root)");
-        None
+        assert!(mounted.as_ref().is_ok_and(|output| output.status.success()), "only root can mount a tmpfs: {mounted:?}");
+        SmallDisk(dir)
     }
 
     pub fn path(&self) -> &Path {

@@ -29,18 +29,14 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// None if there is no browser. Then prints that the test is skipped.
-    pub fn open(address: &str) -> Option<Browser> {
+    pub fn open(address: &str) -> Browser {
         let profile = tempfile::tempdir().expect("a temporary directory");
         // With port 0, the driver chooses a port that is free for IPv6, and exits if it is taken for IPv4.
         let reserved = reserve_port("127.0.0.1");
         let port = reserved.local_addr().expect("it is bound").port();
         let mut command = Command::new("chromedriver");
         command.arg(format!("--port={port}")).env("HOME", profile.path()).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let Ok(mut driver) = command.spawn() else {
-            eprintln!("SKIPPED: there is no browser: install the packages `chromium` and `chromium-driver`");
-            return None;
-        };
+        let mut driver = command.spawn().expect("chromedriver is missing: install the packages `chromium` and `chromium-driver`");
         let mut lines = BufReader::new(driver.stdout.take().expect("it is piped")).lines().map_while(Result::ok);
         let has_started = lines.by_ref().inspect(|line| eprintln!("{line}")).any(|line| line.contains("successfully on port"));
         assert!(has_started, "the driver did not start");
@@ -61,7 +57,7 @@ impl Browser {
         let body = json!({"capabilities": {"alwaysMatch": wanted}}).to_string();
         let answer = api.call("POST", "/session", &[], Some(&body)).expect(200);
         let session = answer["value"]["sessionId"].as_str().expect("a session").to_owned();
-        Some(Browser { driver, api, session, base: format!("http://{address}"), expected: Vec::new(), _profile: profile })
+        Browser { driver, api, session, base: format!("http://{address}"), expected: Vec::new(), _profile: profile }
     }
 
     fn try_command(&self, path: &str, body: &Value) -> Result<Value, Value> {

@@ -64,15 +64,13 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
 }
 
 #[test]
+#[ignore = "needs Chromium and the Python tools"]
 fn every_page_passes_axe_in_both_themes_and_fits_a_phone() {
     let place = Place::new();
     let server = place.start();
-    let Some(mut browser) = Browser::open(server.address()) else { return };
+    let mut browser = Browser::open(server.address());
     browser.expect("404");
-    let axe = fs::read_to_string(AXE);
-    if axe.is_err() {
-        eprintln!("SKIPPED: axe-core is missing: `scripts/test` installs it");
-    }
+    let axe = fs::read_to_string(AXE).expect("axe-core is missing: run scripts/install-test-tools");
     browser.resize(WIDE, 1000);
     let shots = std::env::var("CHRONO_FLOW_SHOTS").ok();
     let mut wrong = Vec::new();
@@ -81,17 +79,15 @@ fn every_page_passes_axe_in_both_themes_and_fits_a_phone() {
         browser.go(&path);
         // A refresh would reset the theme and replace elements in the middle of a check.
         browser.eval("void (window.fetch = () => new Promise(() => {}))");
-        if let Ok(axe) = &axe {
-            browser.eval(&format!("(() => {{ {axe} }}).call(window)"));
-            for theme in ["light", "dark"] {
-                let found = browser.eval_later(&format!(
-                    "document.documentElement.dataset.theme = '{theme}';
-                     const told = await axe.run();
-                     return told.violations.map(rule => `${{rule.id}}: ${{rule.nodes.map(node => node.html + ' ' + node.failureSummary).join('; ')}}`)"
-                ));
-                if found != json!([]) {
-                    wrong.push(format!("{name} {theme}: {found:#}"));
-                }
+        browser.eval(&format!("(() => {{ {axe} }}).call(window)"));
+        for theme in ["light", "dark"] {
+            let found = browser.eval_later(&format!(
+                "document.documentElement.dataset.theme = '{theme}';
+                 const told = await axe.run();
+                 return told.violations.map(rule => `${{rule.id}}: ${{rule.nodes.map(node => node.html + ' ' + node.failureSummary).join('; ')}}`)"
+            ));
+            if found != json!([]) {
+                wrong.push(format!("{name} {theme}: {found:#}"));
             }
         }
         browser.resize(NARROWEST, 800);
@@ -136,6 +132,7 @@ fn decode(text: &str) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_malicious_name_is_shown_as_text_everywhere() {
     let place = Place::new();
     let server = place.start();
@@ -150,7 +147,7 @@ fn a_malicious_name_is_shown_as_text_everywhere() {
     let runs: Vec<String> = (1..=3)
         .map(|job| eventually("it fails", || api.runs_of(&json!({"id": job})).into_iter().find(|run| run.state == "failed")).id)
         .collect();
-    let Some(browser) = Browser::open(server.address()) else { return };
+    let browser = Browser::open(server.address());
     let of_job = |job: usize| ["", "/definition", "/changes", "/edit", "/delete"].map(|tab| format!("/ui/jobs/{job}{tab}"));
     let mut paths = vec!["/ui/".to_owned(), "/ui/jobs".into(), "/ui/runs".into(), "/ui/plan".into(), "/ui/audit".into()];
     paths.extend((1..=3).flat_map(of_job));

@@ -31,16 +31,19 @@ const FORMS: &[(&str, usize)] = &[
 const YES: &str = "main .empty button.primary";
 
 #[test]
+#[ignore = "needs Chromium, PostgreSQL and the Python tools"]
 fn every_form_makes_one_change_or_none_by_mouse() {
     use_every_form(Way::Mouse);
 }
 
 #[test]
+#[ignore = "needs Chromium, PostgreSQL and the Python tools"]
 fn every_form_makes_one_change_or_none_by_keyboard() {
     use_every_form(Way::Keyboard);
 }
 
 #[test]
+#[ignore = "needs Chromium, PostgreSQL and the Python tools"]
 fn every_form_makes_one_change_or_none_without_scripts() {
     use_every_form(Way::WithoutScripts);
 }
@@ -60,16 +63,14 @@ fn every_form_of_the_source_is_known_here() {
 
 fn use_every_form(way: Way) {
     let (provider, inbox) = (Provider::start(), Inbox::new(Manner::Answers(200)));
-    let mut cluster = start_cluster(provider.as_ref());
+    let mut cluster = start_cluster(&provider);
     let api = cluster.api_of(1);
     let (token, runs) = fill(&api, &inbox);
     // It can be forgotten when its lease has ended, so that form comes last.
     cluster.worker("worker-2").kill();
-    let Some(mut user) = User::new(&cluster.http_address(1), way) else { return };
+    let mut user = User::new(&cluster.http_address(1), way);
     user.move_away();
-    if let Some(provider) = &provider {
-        sign_in_at(provider, &mut user);
-    }
+    sign_in_at(&provider, &mut user);
     let sign_in = Form::at("/ui/jobs", "[action='/ui/sign-in'] button").with("token", token);
     user.uses(sign_in.refusing("token", "cflow_wrong", "not a valid token"), &has("header.top [formaction]"));
     look_at_every_page(&mut user, &runs[0]);
@@ -78,7 +79,7 @@ fn use_every_form(way: Way) {
     one_job(&mut user, &api, &runs);
     several_jobs(&mut user);
     targets(&mut user, &inbox);
-    access_and_tokens(&mut user, &api, provider.is_some());
+    access_and_tokens(&mut user, &api);
     nodes(&mut user, &mut cluster);
     user.uses(Form::at("/ui/", "[formaction='/ui/sign-out']"), &has("[name=token]"));
 
@@ -86,20 +87,18 @@ fn use_every_form(way: Way) {
     assert!(unused.is_empty(), "no test presses these buttons: {unused:#?}");
     for (_, path, _) in chrono_flow::http::routes().filter(|(method, path, _)| *method == "POST" && path.starts_with("/ui/")) {
         let is_used = user.pressed.iter().any(|button| button.starts_with(&format!("{path} ")));
-        assert!(is_used || provider.is_none() && path.ends_with("provider"), "no test sends a form to {path}");
+        assert!(is_used, "no test sends a form to {path}");
     }
 }
 
 /// One controller and two workers.
-fn start_cluster(provider: Option<&Provider>) -> Cluster {
+fn start_cluster(provider: &Provider) -> Cluster {
     let mut cluster = Cluster::prepare(Options { controllers: 1, controller_flags: &["--private-targets"], ..Options::default() });
     let controller = cluster.controller(1);
     controller.take_flag("--election-timeout-ms");
-    if let Some(provider) = provider {
-        controller.add_flag("--oidc-issuer", &provider.issuer);
-        controller.add_flag("--oidc-client-id", "cflow");
-        controller.add_flag("--oidc-client-secret-file", provider.secret_file.to_str().unwrap());
-    }
+    controller.add_flag("--oidc-issuer", &provider.issuer);
+    controller.add_flag("--oidc-client-id", "cflow");
+    controller.add_flag("--oidc-client-secret-file", provider.secret_file.to_str().unwrap());
     cluster.worker("worker-1").add_flag("--label", "stays=yes");
     cluster.start_all();
     cluster.wait_ready();
@@ -238,7 +237,7 @@ fn targets(user: &mut User, inbox: &Inbox) {
     user.uses(all.refusing("all_to", "nobody", "nobody"), "document.querySelector('[name=heartbeat_url]').value === '***'");
 }
 
-fn access_and_tokens(user: &mut User, api: &Api, has_provider: bool) {
+fn access_and_tokens(user: &mut User, api: &Api) {
     let grant = Form::at("/ui/access", "main .primary").with("who", "bob@kranich.example").with("kind", "person").with("role", "admin");
     let grant = grant.with("role", "editor").with("folder", "web");
     user.uses(grant.refusing("folder", "a//b", "the path of a folder"), &says("editor on web"));
@@ -256,9 +255,7 @@ fn access_and_tokens(user: &mut User, api: &Api, has_provider: bool) {
     revoke("old", |form| form);
     revoke("maker-1", |form| form.confirmed_by("[name=cascade][value=no]"));
     revoke("maker-2", |form| form.confirmed_by("[name=cascade][value=yes]").changing(2));
-    if has_provider {
-        user.uses(Form::at("/ui/tokens", "[name=person]"), &format!("!{}", has("[name=person]")));
-    }
+    user.uses(Form::at("/ui/tokens", "[name=person]"), &format!("!{}", has("[name=person]")));
 }
 
 fn nodes(user: &mut User, cluster: &mut Cluster) {

@@ -9,10 +9,11 @@ use crate::server::{Place, eventually};
 const REFUSED: &str = "422";
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_first_job_is_created_on_the_empty_page_and_errors_are_shown_at_their_field() {
     let place = Place::new();
     let server = place.start();
-    let Some(mut browser) = Browser::open(server.address()) else { return };
+    let mut browser = Browser::open(server.address());
     browser.expect(REFUSED);
     browser.go("/");
     browser.press("New job");
@@ -40,6 +41,7 @@ fn the_first_job_is_created_on_the_empty_page_and_errors_are_shown_at_their_fiel
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_failing_job_is_found_understood_fixed_and_seen_to_recover() {
     let place = Place::new();
     let server = place.start();
@@ -47,7 +49,7 @@ fn a_failing_job_is_found_understood_fixed_and_seen_to_recover() {
     let job = api.create(json!({"name": "shop/backup", "schedule": "* * * * * *", "command": "echo no space left >&2; exit 7"}));
     api.create(json!({"name": "shop/fine", "schedule": "* * * * * *", "command": "true"}));
     eventually("it fails", || api.runs_of(&job).into_iter().find(|run| run.state == "failed"));
-    let Some(browser) = Browser::open(server.address()) else { return };
+    let browser = Browser::open(server.address());
     browser.go("/ui/");
     browser.sees("Needs attention 1");
     browser.sees("exit code 7");
@@ -66,11 +68,12 @@ fn a_failing_job_is_found_understood_fixed_and_seen_to_recover() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn while_the_server_is_away_the_page_says_so_and_nothing_typed_is_lost() {
     let place = Place::new();
     let mut server = place.start();
     server.api().create_manual("old", "true");
-    let Some(mut browser) = Browser::open(server.address()) else { return };
+    let mut browser = Browser::open(server.address());
     for message in ["ERR_CONNECTION_REFUSED", "ERR_CONNECTION_RESET", "ERR_EMPTY_RESPONSE", "503"] {
         browser.expect(message);
     }
@@ -92,12 +95,13 @@ fn while_the_server_is_away_the_page_says_so_and_nothing_typed_is_lost() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn everything_can_be_done_by_keyboard() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
     (1..=3).for_each(|number| drop(api.create_manual(&format!("job-{number}"), "true")));
-    let Some(browser) = Browser::open(server.address()) else { return };
+    let browser = Browser::open(server.address());
     browser.go("/ui/jobs");
     browser.keys("?");
     browser.until("document.querySelector('dialog[open]')");
@@ -125,10 +129,11 @@ fn everything_can_be_done_by_keyboard() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn everything_works_without_scripts() {
     let place = Place::new();
     let server = place.start();
-    let Some(browser) = Browser::open(server.address()) else { return };
+    let browser = Browser::open(server.address());
     browser.devtools("Emulation.setScriptExecutionDisabled", &json!({"value": true}));
     browser.go("/ui/");
     browser.press("New job");
@@ -162,12 +167,13 @@ fn everything_works_without_scripts() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn several_jobs_are_changed_after_a_confirmation_and_a_folder_is_paused_with_a_reason() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
     (1..=3).for_each(|number| drop(api.create_manual(&format!("web/{number}"), "true")));
-    let Some(browser) = Browser::open(server.address()) else { return };
+    let browser = Browser::open(server.address());
     browser.go("/ui/jobs?folder=web");
     browser.click("thead [type=checkbox]");
     browser.sees("3 jobs selected");
@@ -185,12 +191,13 @@ fn several_jobs_are_changed_after_a_confirmation_and_a_folder_is_paused_with_a_r
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn input_and_selection_survive_every_refresh() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
     (1..=3).for_each(|number| drop(api.create(json!({"name": format!("job-{number}"), "schedule": "* * * * * *", "command": "true"}))));
-    let Some(browser) = Browser::open(server.address()) else { return };
+    let browser = Browser::open(server.address());
     browser.go("/ui/jobs");
     browser.click("[name=job][value='2']");
     browser.fill(".filters [name=name]", "half a wo");
@@ -208,10 +215,11 @@ fn input_and_selection_survive_every_refresh() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn the_menu_switches_to_the_time_zone_of_the_browser() {
     let place = Place::new();
     let server = place.start();
-    let Some(browser) = Browser::open(server.address()) else { return };
+    let browser = Browser::open(server.address());
     browser.devtools("Emulation.setTimezoneOverride", &json!({"timezoneId": "Asia/Tokyo"}));
     browser.go("/ui/");
     browser.click(".zone summary");

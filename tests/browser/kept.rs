@@ -6,6 +6,7 @@ use crate::server::Place;
 use crate::user::{Form, User, Way, has, says};
 
 #[test]
+#[ignore = "needs Chromium"]
 fn after_the_end_of_a_session_the_input_stays_and_can_be_sent_after_a_new_sign_in() {
     for way in [Way::Mouse, Way::WithoutScripts] {
         let place = Place::new();
@@ -13,7 +14,7 @@ fn after_the_end_of_a_session_the_input_stays_and_can_be_sent_after_a_new_sign_i
         let api = server.api();
         let made = api.call("POST", "/tokens", &[], Some(r#"{"name": "a", "grants": [{"role": "editor"}]}"#)).expect(201);
         let token = made["token"].as_str().unwrap();
-        let Some(mut user) = User::new(server.address(), way) else { return };
+        let mut user = User::new(server.address(), way);
         user.move_away();
         user.uses(Form::at("/ui/new", ".login button").with("token", token), &has(".edit"));
         let job = Form::at("", "main .primary").with("name", "kept").with("command", "echo a\necho b").with("overlap", "skip");
@@ -37,10 +38,11 @@ fn after_the_end_of_a_session_the_input_stays_and_can_be_sent_after_a_new_sign_i
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_one_time_key_and_the_input_of_other_forms_stay_through_refreshes_buttons_and_an_outage() {
     let place = Place::new();
     let mut server = place.start();
-    let Some(mut user) = User::new(server.address(), Way::Mouse) else { return };
+    let mut user = User::new(server.address(), Way::Mouse);
     user.browser.expect("net::ERR_");
     user.browser.expect("503");
     let target = Form::at("/ui/targets", "[name=set]").with("name", "hook").with("kind", "webhook").with("url", "https://hook.example/");
@@ -67,12 +69,13 @@ fn a_one_time_key_and_the_input_of_other_forms_stay_through_refreshes_buttons_an
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_half_filled_form_stays_while_its_page_refreshes() {
     let place = Place::new();
     let server = place.start();
     let api = server.api();
     api.create_manual("web/first", "true");
-    let Some(mut user) = User::new(server.address(), Way::Keyboard) else { return };
+    let mut user = User::new(server.address(), Way::Keyboard);
     let pause = Form::at("/ui/jobs?folder=web", ".menu [value=pause]").with("until", "2099").with("reason", "half a wo");
     user.prepare(&pause);
     let typed = user.typed(&pause);

@@ -6,6 +6,7 @@ use crate::browser::Browser;
 use crate::server::{Place, eventually};
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_run_is_started_and_watched_until_its_end() {
     let place = Place::new();
     let server = place.start();
@@ -15,7 +16,7 @@ fn a_run_is_started_and_watched_until_its_end() {
         gate.display()
     );
     server.api().create_manual("watched", &command);
-    let Some(browser) = Browser::open(server.address()) else { return };
+    let browser = Browser::open(server.address());
     browser.go("/ui/jobs/1");
     browser.press("Run now");
     browser.until("document.querySelector('#L1 .a1.a32')?.textContent === 'started'");
@@ -31,6 +32,7 @@ fn a_run_is_started_and_watched_until_its_end() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_long_output_is_read_in_pieces_and_every_line_of_it_is_reached() {
     let place = Place::new();
     let server = place.start();
@@ -44,7 +46,7 @@ fn a_long_output_is_read_in_pieces_and_every_line_of_it_is_reached() {
     let id = run["id"].as_str().unwrap();
     api.wait_ended(id);
     eventually("it is recorded", || api.output(id).ends_with(&format!("line {lines:010}\n")).then_some(()));
-    let Some(browser) = Browser::open(server.address()) else { return };
+    let browser = Browser::open(server.address());
     browser.go(&format!("/ui/runs/{id}"));
     // Scrolling loads more lines, and the page stays small.
     browser.until("(scrollTo(0, document.body.scrollHeight), document.querySelector('#L5000'))");
@@ -61,10 +63,11 @@ fn a_long_output_is_read_in_pieces_and_every_line_of_it_is_reached() {
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_hidden_tab_closes_the_stream_and_catches_up_when_it_is_shown() {
     let place = Place::new();
     let server = place.start();
-    let Some(browser) = Browser::open(server.address()) else { return };
+    let browser = Browser::open(server.address());
     let (api, gate) = (server.api(), place.path("gate"));
     let job = api.create_manual("watched", &format!("echo one; until [ -e {} ]; do sleep 0.1; done; echo two", gate.display()));
     let run = api.run_now(&job, None);

@@ -6,6 +6,7 @@ use crate::browser::Browser;
 use crate::server::{Place, eventually};
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_run_shows_its_parameters_and_runs_again_with_them_while_the_job_declares_them() {
     let place = Place::new();
     let server = place.start();
@@ -14,7 +15,7 @@ fn a_run_shows_its_parameters_and_runs_again_with_them_while_the_job_declares_th
     let run = api.call("POST", "/jobs/1/run", &[], Some(r#"{"parameters": {"DAY": "2026-12-14"}}"#)).expect(202);
     let first = run["id"].as_str().unwrap();
     api.wait_ended(first);
-    let Some(mut browser) = Browser::open(server.address()) else { return };
+    let mut browser = Browser::open(server.address());
     browser.expect("422");
     for page in ["/ui/runs".to_owned(), "/ui/jobs/1".to_owned(), format!("/ui/runs/{first}")] {
         browser.go(&page);
@@ -32,6 +33,7 @@ fn a_run_shows_its_parameters_and_runs_again_with_them_while_the_job_declares_th
 }
 
 #[test]
+#[ignore = "needs Chromium"]
 fn a_manual_run_that_is_skipped_or_waits_says_so() {
     let place = Place::new();
     let server = place.start();
@@ -41,7 +43,7 @@ fn a_manual_run_that_is_skipped_or_waits_says_so() {
         api.run_now(&job, None);
         eventually("it runs", || api.runs_of(&job).into_iter().find(|run| run.state == "running"));
     }
-    let Some(browser) = Browser::open(server.address()) else { return };
+    let browser = Browser::open(server.address());
     for (job, text) in [(1, "This run was skipped: the previous run was still running"), (2, "This run waits until the run of")] {
         browser.go(&format!("/ui/jobs/{job}"));
         browser.press("Run now");

@@ -7,8 +7,9 @@ use crate::provider::Provider;
 use crate::server::Place;
 
 #[test]
+#[ignore = "needs Chromium and the Python tools"]
 fn somebody_signs_in_at_the_provider_comes_back_to_the_page_and_signs_out() {
-    let Some(provider) = Provider::start() else { return };
+    let provider = Provider::start();
     let place = Place::new();
     let secret_file = provider.secret_file.to_str().unwrap();
     let flags = ["--oidc-issuer", &provider.issuer, "--oidc-client-id", "cflow", "--oidc-client-secret-file", secret_file];
@@ -20,7 +21,7 @@ fn somebody_signs_in_at_the_provider_comes_back_to_the_page_and_signs_out() {
     api.call("PUT", "/access/shop", &[], Some(&rule.to_string())).expect(200);
     provider.user("alice", &json!({"email": "alice@kranich.example", "groups": ["shop"]}));
 
-    let Some(mut browser) = Browser::open(server.address()) else { return };
+    let mut browser = Browser::open(server.address());
     // The page to sign in has this status.
     browser.expect("401");
     browser.expect("favicon.ico");

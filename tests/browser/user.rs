@@ -96,14 +96,14 @@ pub struct User {
 }
 
 impl User {
-    /// From now on, nobody else may change anything. None if there is no browser.
-    pub fn new(address: &str, way: Way) -> Option<User> {
-        let mut browser = Browser::open(address)?;
+    /// From now on, nobody else may change anything.
+    pub fn new(address: &str, way: Way) -> User {
+        let mut browser = Browser::open(address);
         // Refused forms also appear in the console.
         browser.expect("the server responded with a status of 4");
         browser.devtools("Emulation.setScriptExecutionDisabled", &json!({"value": way == Way::WithoutScripts}));
         let api = Api::new(address);
-        Some(User { browser, way, changes: recorded(&api), api, mouse: Value::Null, seen: BTreeSet::new(), pressed: BTreeSet::new() })
+        User { browser, way, changes: recorded(&api), api, mouse: Value::Null, seen: BTreeSet::new(), pressed: BTreeSet::new() }
     }
 
     /// Needs a token from now on, as if it were on another machine.

@@ -1,7 +1,6 @@
 //! Runs the examples of the README and of the pages in docs/. A new shell example runs here, unless `EXCEPTIONS` names it.
 
 use std::fs;
-use std::process::Command;
 
 use crate::examples::{bash, blocks, example};
 use crate::server::Place;
@@ -66,6 +65,7 @@ fn contains_any(block: &str, parts: &[&str]) -> bool {
 }
 
 #[test]
+#[ignore = "needs curl and Python"]
 fn the_shell_examples_of_each_page_work_in_their_order() {
     let mut count = 0;
     for page in pages() {
@@ -142,10 +142,8 @@ fn a_copy_of_the_data_directory_restores_the_jobs() {
 }
 
 #[test]
+#[ignore = "needs sqlite3"]
 fn a_copy_of_the_database_restores_the_jobs() {
-    if Command::new("sqlite3").arg("--version").output().is_err() {
-        return eprintln!("SKIPPED: sqlite3 is not installed");
-    }
     check_restore("sqlite3 ", "cp chrono-flow-backup.sqlite");
 }
 

@@ -68,15 +68,11 @@ fn library() -> Option<PathBuf> {
     folders.map(|folder| folder.join("faketime/libfaketime.so.1")).find(|path| path.exists())
 }
 
-/// The missing requirement of this test.
-fn missing() -> Option<&'static str> {
-    let may_mount = || Command::new("unshare").args(["-m", "true"]).stderr(Stdio::null()).status().is_ok_and(|status| status.success());
-    match () {
-        () if !Path::new(CRON).exists() => Some("Debian's cron is missing: install the package `cron`"),
-        () if library().is_none() => Some("libfaketime is missing: install the package `faketime`"),
-        () if !may_mount() => Some("this needs root, and the right to mount"),
-        () => None,
-    }
+fn check_requirements() {
+    assert!(Path::new(CRON).exists(), "Debian's cron is missing: install the package `cron`");
+    assert!(library().is_some(), "libfaketime is missing: install the package `faketime`");
+    let unshared = Command::new("unshare").args(["-m", "true"]).status();
+    assert!(unshared.is_ok_and(|status| status.success()), "this test needs root, and the right to mount");
 }
 
 /// The crontab for cron. Each command is the number of its line. The last one runs every minute.
@@ -173,10 +169,9 @@ fn has_children(parent: u32) -> bool {
 }
 
 #[test]
+#[ignore = "needs root, cron and libfaketime"]
 fn imported_jobs_are_due_when_cron_runs_them() {
-    if let Some(missing) = missing() {
-        return eprintln!("SKIPPED: {missing}");
-    }
+    check_requirements();
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("crontab");
     fs::write(&file, crontab(dir.path())).unwrap();

@@ -17,6 +17,7 @@ fn examples(language: &str) -> Vec<&'static str> {
 }
 
 #[test]
+#[ignore = "needs curl and Python"]
 fn the_examples_of_the_document_work() {
     let place = Place::new();
     let server = place.start_with(&["--private-targets"], &[]);
@@ -51,10 +52,9 @@ fn the_examples_of_the_document_work() {
     let check = "\nimport sys, json\nkey, headers, body = sys.argv[1:]\nheaders = json.loads(headers)\n\
                  assert is_genuine(key, headers, body) and not is_genuine(key, headers, body + ' ')\n";
     let script = examples("python").concat() + check;
-    match Command::new("python3").args(["-c", &script, key.trim(), &headers.to_string(), &letter.text]).output() {
-        Ok(output) => assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr)),
-        Err(error) => eprintln!("SKIPPED: python3: {error}"),
-    }
+    let output = Command::new("python3").args(["-c", &script, key.trim(), &headers.to_string(), &letter.text]).output();
+    let output = output.expect("python3 is missing");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]

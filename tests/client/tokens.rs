@@ -12,12 +12,11 @@ use crate::shell::{Left, Shell, left};
 const CLOSED: [(&str, &str); 1] = [("CHRONO_FLOW_HTTP_OPEN", "false")];
 
 #[test]
+#[ignore = "needs root"]
 fn the_servers_user_makes_tokens_and_others_need_one() {
     let place = Place::of_ordinary_user();
     let user = std::fs::metadata(&place).unwrap().uid();
-    if user == rustix::process::geteuid().as_raw() {
-        return eprintln!("SKIPPED: it takes root to be several users");
-    }
+    assert_ne!(user, rustix::process::geteuid().as_raw(), "only root can act as several users");
     let server = place.start_with(&[], &CLOSED);
     let shell = Shell::new(&server);
     let as_server = |args: &[&str]| -> Left {

@@ -18,6 +18,7 @@ crash() { pkill -9 -P $$ -f -- "--node-id $1 "; }
 "#;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn the_commands_of_the_documents_start_and_operate_a_cluster() {
     let postgres = Postgres::start();
     let dir = tempfile::tempdir().expect("a temporary directory");

@@ -66,6 +66,7 @@ fn check_record(cluster: &Cluster, work: &Work) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn while_the_database_is_away_for_half_a_minute_everything_goes_on_and_nothing_is_missing_afterwards() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);
@@ -87,6 +88,7 @@ fn while_the_database_is_away_for_half_a_minute_everything_goes_on_and_nothing_i
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn all_controllers_may_restart_while_the_database_is_away() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);
@@ -117,6 +119,7 @@ fn all_controllers_may_restart_while_the_database_is_away() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_hanging_or_crashed_database_is_treated_as_unavailable() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);
@@ -148,6 +151,7 @@ fn execute(cluster: &Cluster, statement: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_job_that_is_forged_in_the_database_runs_its_old_command_under_a_new_leader() {
     let mut cluster = Cluster::start();
     let job = cluster.api().put(json!({"name": "victim", "schedule": "* * * * * *", "command": cluster.witness.command("w genuine")}));

@@ -10,6 +10,7 @@ use crate::work::{Job, Work, says_revision};
 const CHANGES: u64 = 60;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn changes_at_random_moments_neither_lose_nor_duplicate_a_fire() {
     let seed = seeds(1).next().expect("a seed");
     let _named = OnPanic(seed);
@@ -55,6 +56,7 @@ fn edits_ms() -> i64 {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn each_fire_uses_the_current_version_of_a_job_during_edits_and_leader_kills() {
     let mut cluster = Cluster::start();
     let mut work = Work::default();
@@ -86,6 +88,7 @@ fn each_fire_uses_the_current_version_of_a_job_during_edits_and_leader_kills() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_pause_reports_the_runs_that_an_unreachable_worker_may_still_start() {
     let mut cluster = Cluster::start();
     let mut work = Work::default();

@@ -30,6 +30,7 @@ fn check_places(verdict: &Verdict) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn nodes_start_in_any_order_share_the_work_and_all_serve_the_api() {
     let mut cluster = Cluster::prepare(Options::default());
     cluster.postgres.stop();
@@ -99,6 +100,7 @@ fn nodes_start_in_any_order_share_the_work_and_all_serve_the_api() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn on_loopback_a_cluster_needs_no_secret() {
     let mut cluster = Cluster::start_with(Options { has_secret: false, workers: 1, ..Options::default() });
     let mut work = Work::default();

@@ -56,6 +56,7 @@ fn prepare<'a>(cluster: &'a mut Cluster, number: u32, invitation: &str) -> &'a m
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn an_invited_worker_runs_the_jobs_of_its_folders_and_needs_neither_secret_nor_database() {
     let mut cluster = with_one_worker();
     cluster.postgres.stop();
@@ -101,6 +102,7 @@ fn an_invited_worker_runs_the_jobs_of_its_folders_and_needs_neither_secret_nor_d
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn wrong_used_expired_revoked_and_foreign_invitations_are_refused() {
     let mut cluster = with_one_worker();
     let soon = crate::api::instant(crate::wait::now_ms() + 4_000);
@@ -135,6 +137,7 @@ fn wrong_used_expired_revoked_and_foreign_invitations_are_refused() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_revoked_worker_is_out_within_a_second_and_its_runs_are_lost_as_if_it_had_died() {
     let mut cluster = with_one_worker();
     let invitation = invite(&cluster, "worker-2", json!({"uses": 3}));
@@ -182,6 +185,7 @@ fn a_revoked_worker_is_out_within_a_second_and_its_runs_are_lost_as_if_it_had_di
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_certificate_is_renewed_before_it_expires() {
     let mut cluster = Cluster::prepare(Options { workers: 1, ..Options::default() });
     cluster.controllers.values_mut().for_each(|node| node.env.push(("CHRONO_FLOW_CERTIFICATE_LIFE_MS", LIFE_MS.into())));
@@ -237,6 +241,7 @@ fn dial(credentials: &Arc<Credentials>) -> TcpDial {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_hostile_worker_cannot_impersonate_others_or_exceed_its_invitation() {
     let cluster = with_one_worker();
     let text = invite(&cluster, "guest", json!({"folders": ["billing"], "labels": {"zone": "eu"}}));

@@ -18,6 +18,7 @@ fn rest(ms: i64) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn killing_the_leader_loses_no_fire_and_delays_no_run_that_could_be_staged() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);
@@ -45,6 +46,7 @@ fn killing_the_leader_loses_no_fire_and_delays_no_run_that_could_be_staged() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_frozen_leader_can_do_nothing_when_it_resumes() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);
@@ -66,6 +68,7 @@ fn a_frozen_leader_can_do_nothing_when_it_resumes() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_leader_that_is_asked_to_stop_hands_over_before_it_goes() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);
@@ -90,6 +93,7 @@ fn a_leader_that_is_asked_to_stop_hands_over_before_it_goes() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn when_all_controllers_are_killed_at_once_and_come_back_every_fire_runs_once() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);
@@ -119,6 +123,7 @@ fn when_all_controllers_are_killed_at_once_and_come_back_every_fire_runs_once() 
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_run_has_its_decision_and_staging_times_and_a_new_leader_invents_none() {
     let mut cluster = Cluster::start();
     let api = cluster.api();

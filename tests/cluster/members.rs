@@ -45,6 +45,7 @@ pub fn client(cluster: &Cluster, args: &[&str]) -> Child {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn controllers_are_added_and_removed_and_leadership_is_handed_over_while_jobs_run() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);
@@ -92,6 +93,7 @@ fn controllers_are_added_and_removed_and_leadership_is_handed_over_while_jobs_ru
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_controller_that_lost_its_disk_cannot_rejoin_and_is_replaced() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);
@@ -131,6 +133,7 @@ fn a_controller_that_lost_its_disk_cannot_rejoin_and_is_replaced() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn callers_without_the_secret_are_refused() {
     let mut cluster = Cluster::start_with(Options { workers: 1, ..Options::default() });
     let wrong = cluster.path("wrong-secret");
@@ -159,6 +162,7 @@ fn callers_without_the_secret_are_refused() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_node_or_a_database_of_another_cluster_is_refused_by_name() {
     let one = || Cluster::start_with(Options { controllers: 1, workers: 1, ..Options::default() });
     let (mine, mut other) = (one(), one());

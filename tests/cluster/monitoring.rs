@@ -16,13 +16,9 @@ fn shipped(name: &str) -> String {
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-fn is_installed() -> bool {
+fn check_installed() {
     let is_there = |program| Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok();
-    let is_installed = is_there("prometheus") && is_there("promtool");
-    if !is_installed {
-        eprintln!("SKIPPED: no prometheus and promtool (Debian: prometheus)");
-    }
-    is_installed
+    assert!(is_there("prometheus") && is_there("promtool"), "Prometheus is missing: install the package `prometheus`");
 }
 
 struct Prometheus {
@@ -105,10 +101,9 @@ fn metrics_in(text: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and Prometheus"]
 fn a_job_that_fails_one_that_does_not_run_and_a_leader_that_dies_are_alerts() {
-    if !is_installed() {
-        return;
-    }
+    check_installed();
     let mut cluster = Cluster::start();
     let prometheus = Prometheus::watch(&cluster);
     let api = cluster.api();
@@ -141,10 +136,9 @@ fn a_job_that_fails_one_that_does_not_run_and_a_leader_that_dies_are_alerts() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and Prometheus"]
 fn metrics_of_the_leader_are_valid_and_include_all_names_in_alerts_dashboard_and_documents() {
-    if !is_installed() {
-        return;
-    }
+    check_installed();
     let cluster = Cluster::start();
     let api = cluster.api_of(cluster.wait_leader());
     let job = api.create_manual("a \"quoted\" \\name", "sleep 0.2");

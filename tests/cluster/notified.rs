@@ -21,6 +21,7 @@ fn ids(letters: &[Letter]) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_thousand_failures_are_all_notified_despite_a_database_outage_and_a_dead_leader() {
     let mut cluster = Cluster::start_with(Options { controller_flags: &["--private-targets"], ..Options::default() });
     let (api, inbox) = (cluster.api(), Inbox::new(Manner::Answers(200)));
@@ -49,6 +50,7 @@ fn a_thousand_failures_are_all_notified_despite_a_database_outage_and_a_dead_lea
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 #[cfg(debug_assertions)] // A release build waits a minute before each message.
 fn a_target_is_told_that_the_database_is_away_and_that_it_is_back() {
     let mut cluster = Cluster::prepare(Options { workers: 1, controller_flags: &["--private-targets"], ..Options::default() });

@@ -7,6 +7,7 @@ use crate::cluster::Cluster;
 use crate::wait::eventually;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn every_controller_has_the_pages_and_one_without_a_leader_still_shows_what_it_knows() {
     let mut cluster = Cluster::start();
     cluster.api().create(json!({"name": "shop/stock", "schedule": "@daily", "command": "true"}));
@@ -33,10 +34,11 @@ fn every_controller_has_the_pages_and_one_without_a_leader_still_shows_what_it_k
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and Chromium"]
 fn an_open_page_reports_the_death_of_the_leader_recovers_and_keeps_what_was_typed() {
     let mut cluster = Cluster::start();
     let leader = cluster.wait_leader();
-    let Some(mut browser) = Browser::open(&cluster.http_address(leader)) else { return };
+    let mut browser = Browser::open(&cluster.http_address(leader));
     browser.expect("net::ERR_");
     browser.expect("503");
     browser.go("/ui/new");

@@ -19,6 +19,7 @@ fn wait_unready(cluster: &Cluster, id: u64, part: &str) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_controller_is_ready_when_it_can_work_and_otherwise_gives_the_reason() {
     let mut cluster = Cluster::prepare(Default::default());
     assert!(cluster.controllers[&1].healthcheck(&[]).unwrap_err().starts_with("error: no response from 127."));

@@ -16,6 +16,7 @@ const QUIET_MS: i64 = 4_000;
 const BACK_MS_MAX: i64 = 20_000;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_lost_ledger_is_rebuilt_from_the_database_while_workers_keep_running() {
     let mut cluster = Cluster::start();
     // The workers must know a higher term than the first one of the new ledger.
@@ -78,6 +79,7 @@ fn make_old(node: &mut Node, is_old: bool) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn members_are_upgraded_one_by_one_and_may_go_back_until_all_are() {
     let mut cluster = Cluster::prepare(Default::default());
     for node in cluster.controllers.values_mut().chain(cluster.workers.values_mut()) {

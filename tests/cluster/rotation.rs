@@ -33,6 +33,7 @@ fn write(cluster: &Cluster, names: &[String], text: &str) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn the_cluster_secret_is_replaced_node_by_node_while_jobs_run() {
     let mut cluster = Cluster::prepare(Options::default());
     let names: Vec<String> = cluster.controllers.values().chain(cluster.workers.values()).map(|node| node.name.clone()).collect();

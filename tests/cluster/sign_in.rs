@@ -18,8 +18,9 @@ fn cookie(answer: &Response, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and the Python tools"]
 fn a_sign_in_can_end_at_another_controller_and_works_only_once() {
-    let Some(provider) = Provider::start() else { return };
+    let provider = Provider::start();
     let controller_flags = &["--oidc-client-id", "cflow", "--oidc-issuer", "http://localhost", "--oidc-client-secret-file", "none"];
     let mut cluster = Cluster::prepare(Options { workers: 0, controller_flags, ..Options::default() });
     for id in 1..=3 {

@@ -148,6 +148,7 @@ impl Storm {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn under_any_faults_every_fire_has_one_fate_and_history_matches_the_witness() {
     let seed = seeds(1).next().expect("a seed");
     let _named = OnPanic(seed);

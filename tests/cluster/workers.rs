@@ -51,6 +51,7 @@ fn cancel(cluster: &Cluster, runs: &[(String, String)]) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_killed_worker_that_is_restarted_starts_nothing_twice_and_only_what_ran_is_lost() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);
@@ -79,6 +80,7 @@ fn a_killed_worker_that_is_restarted_starts_nothing_twice_and_only_what_ran_is_l
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn runs_of_an_absent_worker_are_lost_only_after_they_are_surely_dead() {
     let mut cluster = Cluster::start();
     let api = cluster.api();
@@ -228,16 +230,19 @@ fn past_its_lease(is_all: bool) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_worker_frozen_past_its_lease_starts_nothing_late_and_adopts_running_commands() {
     past_its_lease(false);
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_machine_frozen_past_its_lease_starts_nothing_late_and_adopts_running_commands() {
     past_its_lease(true);
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_worker_that_is_asked_to_stop_drains() {
     let mut cluster = Cluster::start_with(Options { worker_flags: &["--drain-s", "6"], ..Options::default() });
     let mut work = Work::default();
@@ -283,6 +288,7 @@ fn a_worker_that_is_asked_to_stop_drains() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn no_fire_is_lost_when_a_worker_leaves_for_good() {
     let mut cluster = Cluster::start();
     let mut work = Work::default();
@@ -305,6 +311,7 @@ fn no_fire_is_lost_when_a_worker_leaves_for_good() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_second_worker_of_the_same_name_waits_until_the_first_is_surely_gone() {
     let mut cluster = Cluster::start_with(Options { workers: 1, ..Options::default() });
     let mut work = Work::default();
@@ -334,6 +341,7 @@ fn a_second_worker_of_the_same_name_waits_until_the_first_is_surely_gone() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn the_warning_about_a_lost_worker_names_only_the_jobs_that_wait_for_its_runs() {
     let mut cluster = Cluster::start_with(Options { workers: 1, ..Options::default() });
     let api = cluster.api();

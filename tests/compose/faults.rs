@@ -42,6 +42,7 @@ fn address(container: &str) -> String {
 
 /// The leader is stopped, killed and disconnected. No fire of a job with `overlap: allow` is staged late.
 #[test]
+#[ignore = "needs Docker"]
 fn the_leader_goes_in_every_way() {
     let cluster = Cluster::start(2);
     let mut work = jobs(&cluster);
@@ -76,6 +77,7 @@ fn the_leader_goes_in_every_way() {
 
 /// Two of three controllers, a worker, the database, and a controller with a new address.
 #[test]
+#[ignore = "needs Docker"]
 fn containers_go_and_come_back_while_jobs_fire() {
     let cluster = Cluster::start(2);
     let mut work = jobs(&cluster);
@@ -135,6 +137,7 @@ fn containers_go_and_come_back_while_jobs_fire() {
 }
 
 #[test]
+#[ignore = "needs Docker"]
 fn a_rolling_restart_of_everything_loses_and_doubles_nothing() {
     let cluster = Cluster::start(3);
     let mut work = jobs(&cluster);

@@ -8,7 +8,7 @@
 //! - `image` builds the image. By default, it has the program of the other tests, and does not compile it again.
 //!
 //! If no registry of images can be reached, `base-images` creates replacements for the three base images. These tests need the names and
-//! ports of compose.yaml, so only one can run at a time. Without a Docker Engine, they are skipped, with a message.
+//! ports of compose.yaml, so only one can run at a time.
 
 #[allow(dead_code)] // Not every target uses everything in the shared code.
 #[path = "../support/api.rs"]

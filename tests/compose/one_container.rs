@@ -4,6 +4,7 @@ use crate::examples::example;
 use crate::shell::{docker, run};
 
 #[test]
+#[ignore = "needs Docker"]
 fn one_container_serves_calls_from_outside() {
     // The reader's own container and volume stay as they are.
     let names =
@@ -22,6 +23,7 @@ fn one_container_serves_calls_from_outside() {
 
 /// The page says that these flags also apply to a server without `--role`.
 #[test]
+#[ignore = "needs Docker"]
 fn commands_run_as_the_user_of_their_folder_and_get_its_secret() {
     let operations = |part| example("docs/operations.md", part).replace("chrono-flow --role worker …", "server");
     let (run_as, secrets) = (operations("--run-as billing"), operations("--secrets-dir"));

@@ -28,6 +28,7 @@ fn fires(cluster: &Cluster) -> Vec<i64> {
 }
 
 #[test]
+#[ignore = "needs Docker"]
 fn the_walk_of_the_readme_works_to_the_letter() {
     let mut cluster = Cluster::prepare();
     let blocks = blocks("### With Docker Compose");
@@ -74,6 +75,7 @@ fn the_walk_of_the_readme_works_to_the_letter() {
 
 /// `docker history` shows everything above the base image.
 #[test]
+#[ignore = "needs Docker"]
 fn the_image_is_small_and_runs_without_privileges() {
     let layers = docker(&["history", "--format", "{{.Size}}\t{{.CreatedBy}}", "--human=false", "chrono-flow"]);
     let base = docker(&["history", "--format", "{{.Size}}", "--human=false", "debian:bookworm-slim"]);

@@ -55,6 +55,7 @@ fn replace(cluster: &mut Cluster, id: u64) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_flipped_bit_in_a_snapshot_or_log_is_reported_and_the_node_is_rebuilt_from_its_peers() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);

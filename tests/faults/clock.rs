@@ -13,13 +13,10 @@ pub struct Clock {
 }
 
 impl Clock {
-    /// Gives a clock to a node, from its next start on. If libfaketime is missing, prints that the test is skipped.
-    pub fn give(node: &mut Node) -> Option<Clock> {
+    /// Gives a clock to a node, from its next start on.
+    pub fn give(node: &mut Node) -> Clock {
         let clock = Clock { path: node.dir().join("clock") };
-        let Some(library) = library() else {
-            eprintln!("SKIPPED: libfaketime is missing: install the package `faketime`");
-            return None;
-        };
+        let library = library().expect("libfaketime is missing: install the package `faketime`");
         clock.set(0);
         sweep();
         let yes = || PathBuf::from("1");
@@ -31,7 +28,7 @@ impl Clock {
             ("FAKETIME_DONT_FAKE_MONOTONIC", yes()),
             ("NO_FAKE_STAT", yes()),
         ];
-        Some(clock)
+        clock
     }
 
     /// Sets how far the clock is ahead of the others.

@@ -32,12 +32,12 @@ fn wait_clock(cluster: &Cluster, id: u64, is_good: bool) {
 }
 
 /// Starts a cluster in which the clocks of all three controllers can be set.
-fn start() -> Option<(Vec<Clock>, Cluster)> {
+fn start() -> (Vec<Clock>, Cluster) {
     let mut cluster = Cluster::prepare(Options::default());
-    let clocks = cluster.controllers.values_mut().map(Clock::give).collect::<Option<Vec<_>>>()?;
+    let clocks = cluster.controllers.values_mut().map(Clock::give).collect();
     cluster.start_all();
     cluster.wait_ready();
-    Some((clocks, cluster))
+    (clocks, cluster)
 }
 
 /// A controller with a bad clock must refuse a new job, or forward it to one with a good clock, which sets the time. Returns whether it
@@ -77,8 +77,9 @@ fn set_right(cluster: &Cluster, clocks: &[Clock], bad: u64) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and libfaketime"]
 fn a_leader_whose_clock_jumps_hands_over_and_its_time_is_never_used() {
-    let Some((clocks, mut cluster)) = start() else { return };
+    let (clocks, mut cluster) = start();
     let mut work = Work::start(&cluster);
     rest(QUIET_MS);
     for ahead_s in [HOUR_S, -HOUR_S] {
@@ -100,8 +101,9 @@ fn a_leader_whose_clock_jumps_hands_over_and_its_time_is_never_used() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and libfaketime"]
 fn a_controller_that_starts_with_a_wrong_clock_sets_no_timestamps_and_decides_nothing() {
-    let Some((clocks, mut cluster)) = start() else { return };
+    let (clocks, mut cluster) = start();
     let mut work = Work::start(&cluster);
     rest(QUIET_MS);
     for ahead_s in [HOUR_S, -HOUR_S] {
@@ -129,9 +131,10 @@ fn a_controller_that_starts_with_a_wrong_clock_sets_no_timestamps_and_decides_no
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and libfaketime"]
 fn a_worker_whose_clock_jumps_gets_no_work_and_starts_staged_runs_on_time() {
     let mut cluster = Cluster::prepare(Options::default());
-    let Some(clock) = Clock::give(cluster.worker("worker-1")) else { return };
+    let clock = Clock::give(cluster.worker("worker-1"));
     cluster.start_all();
     cluster.wait_ready();
     let mut work = Work::start(&cluster);
@@ -175,8 +178,9 @@ fn a_worker_whose_clock_jumps_gets_no_work_and_starts_staged_runs_on_time() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and libfaketime"]
 fn a_silent_worker_is_not_judged_by_a_clock_that_jumped() {
-    let Some((clocks, mut cluster)) = start() else { return };
+    let (clocks, mut cluster) = start();
     let api = cluster.api();
     let mut work = Work::default();
     for number in 1..=3 {
@@ -208,10 +212,11 @@ fn a_silent_worker_is_not_judged_by_a_clock_that_jumped() {
 
 /// PROTOCOL H4 and H5. All clocks agree, so no majority can stop the wrong time.
 #[test]
+#[ignore = "needs PostgreSQL and libfaketime"]
 fn after_all_clocks_were_ahead_old_jobs_say_why_they_wait_until_an_admin_lifts_the_wait() {
     let mut cluster = Cluster::prepare(Options { workers: 1, ..Options::default() });
     let nodes = cluster.controllers.values_mut().chain(cluster.workers.values_mut());
-    let Some(clocks) = nodes.map(Clock::give).collect::<Option<Vec<_>>>() else { return };
+    let clocks: Vec<Clock> = nodes.map(Clock::give).collect();
     cluster.start_all();
     cluster.wait_ready();
     let (api, witness) = (cluster.api(), &cluster.witness);

@@ -57,6 +57,7 @@ fn wait_death(node: &mut Node, place: &str) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_crash_at_any_step_of_a_launch_neither_loses_nor_duplicates_a_fire() {
     let mut cluster = Cluster::prepare(Options::default());
     for node in cluster.controllers.values_mut().chain(cluster.workers.values_mut()) {

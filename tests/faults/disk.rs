@@ -15,22 +15,14 @@ pub struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// Mounts it in a directory, which is created if necessary. If that is not permitted, prints that the test is skipped. Only processes
-    /// that this thread starts afterwards see it, and it disappears with them.
-    pub fn mount(path: &Path, size: &str) -> Option<SmallDisk> {
+    /// Mounts it in a directory, which is created if necessary. Only processes that this thread starts afterwards see it, and it disappears
+    /// with them.
+    pub fn mount(path: &Path, size: &str) -> SmallDisk {
         std::fs::create_dir_all(path).expect("a directory");
-        if let Err(error) = see_mounts_alone() {
-            eprintln!("SKIPPED: a tmpfs can't be mounted here (it takes root): {error}");
-            return None;
-        }
+        see_mounts_alone().expect("only root can mount a tmpfs");
         let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={size},mode=0700"), "tmpfs"]).arg(path).output();
-        match mounted {
-            Ok(output) if output.status.success() => Some(SmallDisk { path: path.to_owned() }),
-            _ => {
-                eprintln!("SKIPPED: a tmpfs can't be mounted here: {mounted:?}");
-                None
-            }
-        }
+        assert!(mounted.as_ref().is_ok_and(|output| output.status.success()), "can't mount a tmpfs: {mounted:?}");
+        SmallDisk { path: path.to_owned() }
     }
 
     fn filler(&self) -> PathBuf {

@@ -23,13 +23,10 @@ fn grow(cluster: &Cluster, number: usize) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and root"]
 fn a_controller_whose_disk_is_full_stops_and_says_so_and_comes_back_when_there_is_room() {
     let mut cluster = Cluster::prepare(Options::default());
-    let mut disks = Vec::new();
-    for node in cluster.controllers.values() {
-        let Some(disk) = SmallDisk::mount(&node.data_dir(), "24m") else { return };
-        disks.push(disk);
-    }
+    let disks: Vec<SmallDisk> = cluster.controllers.values().map(|node| SmallDisk::mount(&node.data_dir(), "24m")).collect();
     cluster.start_all();
     cluster.wait_ready();
     let mut work = Work::start(&cluster);
@@ -61,10 +58,11 @@ fn a_controller_whose_disk_is_full_stops_and_says_so_and_comes_back_when_there_i
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and root"]
 fn a_worker_whose_disk_is_full_loses_output_then_stops_loudly_and_the_other_one_takes_over() {
     let mut cluster = Cluster::prepare(Options { worker_flags: &["--label", "disk=large"], ..Options::default() });
     cluster.worker("worker-1").set_flag("--label", "disk=small");
-    let Some(disk) = SmallDisk::mount(&cluster.workers["worker-1"].data_dir(), "16m") else { return };
+    let disk = SmallDisk::mount(&cluster.workers["worker-1"].data_dir(), "16m");
     cluster.start_all();
     cluster.wait_ready();
     let api = cluster.api();
@@ -105,6 +103,7 @@ fn a_worker_whose_disk_is_full_loses_output_then_stops_loudly_and_the_other_one_
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and root"]
 fn while_the_databases_disk_is_full_schedules_go_on_and_history_is_whole_when_there_is_room() {
     let mut cluster = Cluster::prepare(Options::default());
     // Only the tables. If PostgreSQL can't write its own log, it stops, which is another test.
@@ -112,7 +111,7 @@ fn while_the_databases_disk_is_full_schedules_go_on_and_history_is_whole_when_th
     let base = cluster.postgres.data().join("base");
     let aside = cluster.postgres.data().join("aside");
     std::fs::rename(&base, &aside).expect("it is stopped");
-    let Some(disk) = SmallDisk::mount(&base, "64m") else { return };
+    let disk = SmallDisk::mount(&base, "64m");
     move_into(&aside, &base);
     cluster.postgres.start_again();
     cluster.start_all();

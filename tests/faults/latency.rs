@@ -54,6 +54,7 @@ fn delay(from: &TcpStream, to: &TcpStream) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn jobs_keep_firing_with_round_trips_of_200_ms_between_controllers() {
     let mut cluster = Cluster::prepare(Options { workers: 1, ..Options::default() });
     let mut direct = Vec::new();

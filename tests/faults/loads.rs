@@ -47,6 +47,7 @@ fn manual(cluster: &Cluster, name: &str, command: &str, selector: &Value) -> Val
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn ten_gigabytes_of_output_cost_a_worker_no_memory_and_nobody_else_anything() {
     let (cluster, mut work, selector) = start_apart();
     let api = cluster.api();
@@ -75,13 +76,13 @@ fn ten_gigabytes_of_output_cost_a_worker_no_memory_and_nobody_else_anything() {
 struct Pids(PathBuf);
 
 impl Pids {
-    fn new(max: u32) -> Option<Pids> {
-        let pids = Pids(format!("/sys/fs/cgroup/pids/chrono-flow-test-{}", std::process::id()).into());
-        if fs::create_dir(&pids.0).and_then(|()| fs::write(pids.0.join("pids.max"), max.to_string())).is_err() {
-            eprintln!("SKIPPED: no limit of processes can be set here (it takes root, and the pids cgroup)");
-            return None;
-        }
-        Some(pids)
+    fn new(max: u32) -> Pids {
+        // Version 1 of control groups has a tree for each controller, and version 2 has one for all.
+        let root = ["/sys/fs/cgroup/pids", "/sys/fs/cgroup"].map(PathBuf::from).into_iter().find(|root| root.join("cgroup.procs").exists());
+        let pids = Pids(root.expect("this test needs control groups").join(format!("chrono-flow-test-{}", std::process::id())));
+        let made = fs::create_dir(&pids.0).and_then(|()| fs::write(pids.0.join("pids.max"), max.to_string()));
+        made.expect("a limit of processes needs root, and the controller `pids`");
+        pids
     }
 
     fn put(&self, pid: rustix::process::Pid) {
@@ -95,17 +96,18 @@ impl Pids {
 
 impl Drop for Pids {
     fn drop(&mut self) {
-        // Moves the remaining processes back to their old group.
+        // Moves the remaining processes to the root group.
         for pid in fs::read_to_string(self.0.join("cgroup.procs")).unwrap_or_default().lines() {
-            let _ = fs::write("/sys/fs/cgroup/pids/cgroup.procs", pid);
+            let _ = fs::write(self.0.with_file_name("cgroup.procs"), pid);
         }
         let _ = fs::remove_dir(&self.0);
     }
 }
 
 #[test]
+#[ignore = "needs PostgreSQL and root"]
 fn a_fork_bomb_is_ended_to_the_last_process_when_it_is_cancelled() {
-    let Some(pids) = Pids::new(PROCESSES_MAX) else { return };
+    let pids = Pids::new(PROCESSES_MAX);
     let (cluster, mut work, selector) = start_apart();
     let api = cluster.api();
     // The processes of its commands count, too. So do threads.
@@ -134,6 +136,7 @@ fn a_fork_bomb_is_ended_to_the_last_process_when_it_is_cancelled() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn ten_thousand_runs_at_once_all_run_and_each_once() {
     let mut cluster = Cluster::start();
     // They wait for a worker.

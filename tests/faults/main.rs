@@ -2,7 +2,7 @@
 //! commands without limits. The tests share their code with `tests/cluster`: after each fault, every fire must have a fate.
 //!
 //! - `network` gives each node a network namespace, `clock` gives a node its own wall clock, and `disk` creates a small disk.
-//! - The tests need root, `ip`, `iptables` and libfaketime. If something is missing, a test prints SKIPPED and the reason.
+//! - All tests need PostgreSQL. Some also need root, `ip`, `iptables` or libfaketime.
 
 #[allow(dead_code)] // Not every target uses everything in the shared code.
 #[path = "../support/api.rs"]

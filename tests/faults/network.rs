@@ -31,23 +31,17 @@ pub struct Network {
 }
 
 impl Network {
-    /// Creates a network for these nodes. If that is not possible, prints that the test is skipped.
-    pub fn new(names: &[&str]) -> Option<Network> {
+    /// Creates a network for these nodes.
+    pub fn new(names: &[&str]) -> Network {
         let is_there = |program: &str| Command::new(program).arg("-V").output().is_ok_and(|output| output.status.success());
-        if !rustix::process::geteuid().is_root() || !is_there("ip") || !is_there("iptables") {
-            eprintln!("SKIPPED: network namespaces take root, and the packages iproute2 and iptables");
-            return None;
-        }
-        if let Err(error) = enter_new() {
-            eprintln!("SKIPPED: no network namespace can be made here: {error}");
-            return None;
-        }
+        assert!(is_there("ip") && is_there("iptables"), "install the packages `iproute2` and `iptables`");
+        enter_new().expect("only root can create a network namespace");
         run(None, "ip link set lo up");
         run(None, "ip link add hub type bridge");
         run(None, &format!("ip addr add {PREFIX}.1/24 dev hub"));
         run(None, "ip link set hub up");
         let places = names.iter().enumerate().map(|(number, name)| (name.to_string(), join(number)));
-        Some(Network { places: Rc::new(places.collect()) })
+        Network { places: Rc::new(places.collect()) }
     }
 
     pub fn places(&self) -> Places {

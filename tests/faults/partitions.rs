@@ -20,10 +20,10 @@ fn rest(ms: i64) {
     wait_until_ms(now_ms() + ms);
 }
 
-fn start() -> Option<(Network, Cluster)> {
-    let network = Network::new(NODES)?;
+fn start() -> (Network, Cluster) {
+    let network = Network::new(NODES);
     let cluster = Cluster::start_with(Options { places: Some(network.places()), ..Options::default() });
-    Some((network, cluster))
+    (network, cluster)
 }
 
 fn name(id: u64) -> String {
@@ -52,8 +52,9 @@ fn heal(network: &Network, cluster: &Cluster, work: &Work) {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, root and iptables"]
 fn a_leader_cut_off_from_the_other_controllers_is_replaced_and_costs_no_fire() {
-    let Some((network, cluster)) = start() else { return };
+    let (network, cluster) = start();
     let mut work = Work::start(&cluster);
     rest(QUIET_MS);
     let mut cuts = Vec::new();
@@ -77,8 +78,9 @@ fn a_leader_cut_off_from_the_other_controllers_is_replaced_and_costs_no_fire() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, root and iptables"]
 fn a_leader_cut_off_from_workers_may_start_runs_late_but_never_twice() {
-    let Some((network, cluster)) = start() else { return };
+    let (network, cluster) = start();
     let mut work = Work::start(&cluster);
     rest(QUIET_MS);
     for (workers, ways) in [(&WORKERS[..1], Ways::Both), (&WORKERS, Ways::Out), (&WORKERS, Ways::In)] {
@@ -92,8 +94,9 @@ fn a_leader_cut_off_from_workers_may_start_runs_late_but_never_twice() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, root and iptables"]
 fn a_worker_isolated_past_its_lease_starts_nothing_late_and_reports_its_runs() {
-    let Some((network, cluster)) = start() else { return };
+    let (network, cluster) = start();
     let api = cluster.api();
     let mut work = Work::default();
     for number in 1..=3 {
@@ -131,8 +134,9 @@ fn a_worker_isolated_past_its_lease_starts_nothing_late_and_reports_its_runs() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL, root and iptables"]
 fn a_leader_cut_off_from_the_database_goes_on_and_history_is_whole_afterwards() {
-    let Some((network, cluster)) = start() else { return };
+    let (network, cluster) = start();
     let mut work = Work::start(&cluster);
     rest(QUIET_MS);
     for (number, ways) in [Ways::Both, Ways::Out].into_iter().enumerate() {

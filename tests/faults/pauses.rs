@@ -11,6 +11,7 @@ const QUIET_MS: i64 = 3_000;
 const LAPSE_MS: i64 = 17_000;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn freezing_a_leader_and_a_guardian_past_a_lease_loses_and_duplicates_nothing() {
     let mut cluster = Cluster::start();
     let mut work = Work::start(&cluster);

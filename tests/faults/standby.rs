@@ -9,6 +9,7 @@ use crate::work::Work;
 const QUIET_MS: i64 = 3_000;
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn when_the_database_dies_and_its_standby_is_promoted_nothing_is_missing_from_history() {
     let mut cluster = Cluster::prepare(Options::default());
     let standby = cluster.postgres.standby();

@@ -38,6 +38,7 @@ async fn escaped(fixture: &mut Fixture, command: &str) -> Running {
 }
 
 #[tokio::test]
+#[ignore = "needs Perl"]
 async fn a_run_that_is_stopped_is_over_only_when_all_its_descendants_are_gone() {
     let mut fixture = Fixture::new();
     let bystander = fixture.start("setsid sleep 1000 & wait").await;
@@ -56,6 +57,7 @@ async fn a_run_that_is_stopped_is_over_only_when_all_its_descendants_are_gone() 
 }
 
 #[tokio::test]
+#[ignore = "needs Perl"]
 async fn all_descendants_die_with_the_agent_or_the_guardian_before_the_next_guardian_is_ready() {
     for is_guardian_killed in [false, true] {
         let mut fixture = Fixture::new();
@@ -77,6 +79,7 @@ async fn all_descendants_die_with_the_agent_or_the_guardian_before_the_next_guar
 }
 
 #[tokio::test]
+#[ignore = "needs Perl"]
 async fn a_keeper_that_is_killed_takes_only_its_own_run_along_and_one_that_is_stopped_goes_on() {
     let mut fixture = Fixture::new();
     let bystander = fixture.start("exec sleep 1000").await;
@@ -91,6 +94,7 @@ async fn a_keeper_that_is_killed_takes_only_its_own_run_along_and_one_that_is_st
 }
 
 #[tokio::test]
+#[ignore = "needs Perl"]
 async fn a_process_in_another_group_or_session_gets_sigterm_once_and_time_to_end() {
     let mut fixture = Fixture::new();
     let polite = "$| = 1; $SIG{TERM} = sub { $n++ }; print qq(up\\n); sleep 1 until $n; select undef, undef, undef, 0.2; print $n";
@@ -144,6 +148,7 @@ async fn a_helper_that_does_not_finish_and_the_daemon_of_a_failed_run_are_stoppe
 }
 
 #[tokio::test]
+#[ignore = "needs Perl"]
 async fn a_helper_that_keeps_changing_its_id_is_not_overlooked_beside_a_daemon() {
     let mut fixture = Fixture::new();
     let daemon = "setsid sh -c 'echo $$ > daemon; exec sleep 1000' > /dev/null & until [ -s daemon ]; do sleep 0.01; done";
@@ -165,8 +170,9 @@ async fn a_lapsed_lease_ends_the_time_of_helpers_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and FUSE"]
 async fn a_process_that_hangs_in_the_kernel_is_named_and_blocks_neither_other_runs_nor_the_next_guardian() {
-    let Some(disk) = DeadDisk::mount() else { return };
+    let disk = DeadDisk::mount();
     let mut fixture = Fixture::new();
     disk.hold();
     let command = format!("timeout 1000 sh -c 'echo $$ > stuck; exec stat {}/file'; :", disk.path().display());

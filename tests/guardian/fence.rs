@@ -18,13 +18,10 @@ const RUNS: [(&str, &str); 3] = [
     ("daemon", "setsid sh -c 'trap \"\" TERM HUP; echo $$ > daemon; exec sleep 1000' & wait"),
 ];
 
-/// Not a test, but the process that the tests kill: this program, started again with [`STAND_IN_DIR`]. It starts the [`RUNS`], and ignores
-/// SIGINT.
-#[tokio::test]
-async fn stand_in_for_an_agent() {
-    let Some(dir) = std::env::var_os(STAND_IN_DIR).map(PathBuf::from) else { return };
+/// The body of the process that the tests kill. It starts the [`RUNS`], and ignores SIGINT.
+async fn stand_in_for_an_agent(dir: &Path) {
     let mut interrupts = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::interrupt()).unwrap();
-    let launched = Guardian::launch(&launch_on(&dir)).unwrap();
+    let launched = Guardian::launch(&launch_on(dir)).unwrap();
     std::fs::write(dir.join("guardian"), format!("{}\n", launched.pid())).unwrap();
     let (guardian, _notices) = launched.attach().unwrap();
     guardian.set_lease(u64::MAX, u64::MAX);
@@ -58,7 +55,7 @@ impl StandIn {
     async fn start(dir: &Path) -> StandIn {
         use std::os::unix::process::CommandExt;
         let process = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "fence::stand_in_for_an_agent", "--nocapture"])
+            .args(["--exact", "fence::when_the_agent_is_killed_everything_beneath_the_guardian_dies_and_the_lock_is_free", "--nocapture"])
             .env(STAND_IN_DIR, dir)
             .process_group(0)
             .stdout(Stdio::null())
@@ -87,6 +84,10 @@ impl Drop for StandIn {
 
 #[tokio::test]
 async fn when_the_agent_is_killed_everything_beneath_the_guardian_dies_and_the_lock_is_free() {
+    // `StandIn::start` runs this test in a child process.
+    if let Some(dir) = std::env::var_os(STAND_IN_DIR).map(PathBuf::from) {
+        return stand_in_for_an_agent(&dir).await;
+    }
     let dir = tempfile::tempdir().unwrap();
     let mut agent = StandIn::start(dir.path()).await;
     assert!(agent.runs.iter().all(|pid| is_alive(*pid)));

@@ -27,8 +27,9 @@ async fn hangs(fixture: &mut Fixture, token: u64) {
 }
 
 #[tokio::test]
+#[ignore = "needs root and FUSE"]
 async fn hanging_starts_are_reported_and_block_nothing_else() {
-    let Some(disk) = DeadDisk::mount() else { return };
+    let disk = DeadDisk::mount();
     let mut fixture = Fixture::new();
     let starts: Vec<_> = (0..MANY).map(|_| start_in(&mut fixture, &disk, u64::MAX)).collect();
     for _ in 0..MANY {
@@ -47,8 +48,9 @@ async fn hanging_starts_are_reported_and_block_nothing_else() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and FUSE"]
 async fn a_start_goes_on_when_its_directory_answers_unless_it_is_too_late() {
-    let Some(disk) = DeadDisk::mount() else { return };
+    let disk = DeadDisk::mount();
     let mut fixture = Fixture::new();
     let (token, start) = start_in(&mut fixture, &disk, u64::MAX);
     hangs(&mut fixture, token).await;
@@ -63,8 +65,9 @@ async fn a_start_goes_on_when_its_directory_answers_unless_it_is_too_late() {
 }
 
 #[tokio::test]
+#[ignore = "needs root and FUSE"]
 async fn a_start_that_hangs_in_the_kernel_never_runs_and_does_not_keep_the_guardian() {
-    let Some(disk) = DeadDisk::mount() else { return };
+    let disk = DeadDisk::mount();
     let mut fixture = Fixture::new();
     disk.hold();
     let (token, start) = start_in(&mut fixture, &disk, u64::MAX);
@@ -84,8 +87,9 @@ async fn a_start_that_hangs_in_the_kernel_never_runs_and_does_not_keep_the_guard
 }
 
 #[tokio::test]
+#[ignore = "needs root and FUSE"]
 async fn a_guardian_that_dies_is_noticed_in_spite_of_a_start_that_hangs() {
-    let Some(disk) = DeadDisk::mount() else { return };
+    let disk = DeadDisk::mount();
     let mut fixture = Fixture::new();
     let (token, start) = start_in(&mut fixture, &disk, u64::MAX);
     hangs(&mut fixture, token).await;

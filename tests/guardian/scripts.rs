@@ -16,10 +16,8 @@ fn with_shell(shell: &'static str) -> impl FnOnce(&mut Spawn) {
 async fn a_script_is_a_real_file_that_its_interpreter_can_open_again() {
     let mut fixture = Fixture::new();
     let own_path = "cat \"$(readlink -f \"$0\")\"";
-    let again =
-        "import subprocess, sys\nif sys.argv[1:]: print('again')\nelse: subprocess.run([sys.executable, __file__, 'x'], check=True)";
     let executed = "#!/bin/sh\n[ \"$1\" ] || exec \"$0\" x\necho executed";
-    for (shell, script, expected) in [("bash", own_path, own_path), ("python3", again, "again\n"), ("sh", executed, "executed\n")] {
+    for (shell, script, expected) in [("bash", own_path, own_path), ("sh", executed, "executed\n")] {
         let running = fixture.start_with(script, with_shell(shell)).await;
         let outcome = fixture.finish(running).await;
         assert_eq!((outcome.end, outcome.stdout.as_str()), (End::Code(0), expected), "{}", outcome.stderr);
@@ -27,11 +25,21 @@ async fn a_script_is_a_real_file_that_its_interpreter_can_open_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs Python"]
+async fn a_python_script_can_start_itself_again() {
+    let mut fixture = Fixture::new();
+    let script =
+        "import subprocess, sys\nif sys.argv[1:]: print('again')\nelse: subprocess.run([sys.executable, __file__, 'x'], check=True)";
+    let running = fixture.start_with(script, with_shell("python3")).await;
+    let outcome = fixture.finish(running).await;
+    assert_eq!((outcome.end, outcome.stdout.as_str()), (End::Code(0), "again\n"), "{}", outcome.stderr);
+}
+
+#[tokio::test]
+#[ignore = "needs Node.js"]
 async fn node_runs_a_script() {
     let path = std::env::var("PATH").unwrap();
-    if !path.split(':').any(|dir| Path::new(dir).join("node").exists()) {
-        return eprintln!("SKIPPED: node is not installed");
-    }
+    assert!(path.split(':').any(|dir| Path::new(dir).join("node").exists()), "node is missing: install the package `nodejs`");
     let mut fixture = Fixture::new();
     let running = fixture
         .start_with("console.log('hi')", |spawn| {

@@ -113,7 +113,12 @@ async fn a_custom_shell_gets_the_command_unchanged() {
     assert_eq!(outcome.end, End::Code(1));
     let lines: Vec<&str> = outcome.stdout.lines().collect();
     assert_eq!((lines.len(), lines[0], lines[4_000]), (4_001, "a 'b' \"c\" \\ 100 %", "$x \"'% \\"));
+}
 
+#[tokio::test]
+#[ignore = "needs Python"]
+async fn python_gets_the_command_unchanged_and_reads_its_input() {
+    let mut fixture = Fixture::new();
     let python = "import sys\nif True:\n    print(sys.stdin.read() + 'é \"%s\"' % 1)\n";
     let outcome = run_job(&mut fixture, |spec| {
         (spec.command, spec.shell, spec.stdin) = (Some(python.into()), Some("python3".into()), Some("in ".into()));

@@ -16,15 +16,12 @@ fn rules() -> [(String, String); 3] {
 }
 
 /// A guardian that runs jobs of `billing` as `nobody` or `daemon`, and those of `ops` as root.
-fn fixture() -> Option<Fixture> {
-    if !rustix::process::geteuid().is_root() {
-        eprintln!("SKIPPED: it takes root to run commands as other users");
-        return None;
-    }
+fn fixture() -> Fixture {
+    assert!(rustix::process::geteuid().is_root(), "only root can run commands as other users");
     let fixture = Fixture::of(|dir| Guardian::start(Path::new(EXE), &rules()).unwrap().begin(dir).unwrap());
     fixture.guardian.set_lease(u64::MAX, u64::MAX);
     std::fs::set_permissions(fixture.dir.path(), std::fs::Permissions::from_mode(0o755)).unwrap();
-    Some(fixture)
+    fixture
 }
 
 async fn run_as(fixture: &mut Fixture, job: &str, change: impl FnOnce(&mut JobSpec), command: &str) -> String {
@@ -41,8 +38,9 @@ async fn run_as(fixture: &mut Fixture, job: &str, change: impl FnOnce(&mut JobSp
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn a_command_runs_fully_as_its_user_without_extra_privileges() {
-    let Some(mut fixture) = fixture() else { return };
+    let mut fixture = fixture();
     let script = "id -u; id -G; grep -hE '^(Uid|Gid|Groups|Cap...|NoNewPrivs):' /proc/self/status; pwd; echo $HOME $USER $LOGNAME $SHELL";
     let told = run_as(&mut fixture, "billing/a", |_| {}, script).await;
     let lines: Vec<&str> = told.lines().collect();
@@ -74,8 +72,9 @@ async fn a_command_runs_fully_as_its_user_without_extra_privileges() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn a_script_belongs_to_the_user_of_its_run_alone_and_is_gone_afterwards() {
-    let Some(mut fixture) = fixture() else { return };
+    let mut fixture = fixture();
     let script = "stat -c '%u %a' \"${0%/*}\" \"$0\"; touch \"$0.cache\"; dirname \"$(readlink -f \"$0\")\"";
     let told = run_as(&mut fixture, "billing/a", |spec| spec.shell = Some("bash".into()), script).await;
     let dir = told.strip_prefix("65534 700\n65534 700\n").expect(&told).trim();
@@ -83,10 +82,10 @@ async fn a_script_belongs_to_the_user_of_its_run_alone_and_is_gone_afterwards() 
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn setuid_programs_work_unless_they_are_turned_off_or_jobs_run_as_other_users() {
-    if !rustix::process::geteuid().is_root() || rustix::thread::no_new_privs().unwrap() {
-        return eprintln!("SKIPPED: it takes root with the right to gain privileges");
-    }
+    let may_gain_privileges = rustix::process::geteuid().is_root() && !rustix::thread::no_new_privs().unwrap();
+    assert!(may_gain_privileges, "this test needs root with the right to gain privileges");
     let (rules, exe) = (rules(), Path::new(EXE));
     let guardians = [
         (Guardian::start(exe, &[]), 0),
@@ -103,8 +102,9 @@ async fn setuid_programs_work_unless_they_are_turned_off_or_jobs_run_as_other_us
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn jobs_outside_the_rules_are_refused() {
-    let Some(mut fixture) = fixture() else { return };
+    let mut fixture = fixture();
     for (job, user, why) in [
         ("billing/a", Some("root"), "allows only `nobody`, `daemon` in the folder `billing`"),
         ("billing", None, "no jobs of this folder"),
@@ -120,8 +120,9 @@ async fn jobs_outside_the_rules_are_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn a_directory_that_is_closed_to_the_user_is_closed_to_its_commands() {
-    let Some(mut fixture) = fixture() else { return };
+    let mut fixture = fixture();
     let closed = fixture.path("closed");
     std::fs::create_dir(&closed).unwrap();
     std::fs::set_permissions(&closed, std::fs::Permissions::from_mode(0o700)).unwrap();
@@ -138,8 +139,9 @@ async fn a_directory_that_is_closed_to_the_user_is_closed_to_its_commands() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn the_guardian_ends_processes_of_other_users() {
-    let Some(mut fixture) = fixture() else { return };
+    let mut fixture = fixture();
     let script = "trap '' TERM; sleep 1000 & setsid sh -c 'echo up; exec sleep 1000' & wait";
     let mut running = fixture
         .start_with(script, |spawn| {
@@ -157,8 +159,9 @@ async fn the_guardian_ends_processes_of_other_users() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn the_next_guardian_with_the_same_rules_kills_the_leftovers_of_a_killed_one() {
-    let Some(mut fixture) = fixture() else { return };
+    let mut fixture = fixture();
     let mut running = fixture
         .start_with("sleep 1000 & echo up; wait", |spawn| {
             let spec = std::sync::Arc::make_mut(&mut spawn.spec);

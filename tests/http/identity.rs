@@ -16,12 +16,12 @@ use crate::wait::eventually;
 const PASSED_ON: &str = "x-forwarded-for: 192.0.2.7";
 const FORM: &str = "content-type: application/x-www-form-urlencoded";
 
-fn start() -> Option<(Provider, TestServer)> {
-    let provider = Provider::start()?;
+fn start() -> (Provider, TestServer) {
+    let provider = Provider::start();
     let server = TestServer::with(settings(&provider));
     server.create("billing/x", json!({}));
     server.create("web/x", json!({}));
-    Some((provider, server))
+    (provider, server)
 }
 
 fn settings(provider: &Provider) -> Settings {
@@ -74,8 +74,9 @@ fn sign_in(provider: &Provider, server: &TestServer, who: &str) -> Response {
 }
 
 #[test]
+#[ignore = "needs the Python tools"]
 fn a_person_has_the_rights_of_their_groups_until_they_are_signed_out() {
-    let Some((provider, server)) = start() else { return };
+    let (provider, server) = start();
     assert!(server.send("GET", "/ui/", &[PASSED_ON], "").text().contains("Sign in with Kranich SSO"));
     provider.user("alice", &json!({"email": "alice@kranich.example", "groups": ["billing-team", "all"]}));
 
@@ -109,8 +110,9 @@ fn a_person_has_the_rights_of_their_groups_until_they_are_signed_out() {
 }
 
 #[test]
+#[ignore = "needs the Python tools"]
 fn a_sign_in_is_for_one_browser_once() {
-    let Some((provider, server)) = start() else { return };
+    let (provider, server) = start();
     rule(&server, "a", json!({"person": "alice", "grants": [{"role": "viewer"}]}));
     let (address, cookie) = leave(&server, "http://x/ui/");
     let back = provider.let_in(&address, "alice");
@@ -142,8 +144,9 @@ fn a_sign_in_is_for_one_browser_once() {
 }
 
 #[test]
+#[ignore = "needs the Python tools"]
 fn id_tokens_for_other_servers_are_refused() {
-    let Some((provider, server)) = start() else { return };
+    let (provider, server) = start();
     rule(&server, "a", json!({"person": "alice", "grants": [{"role": "viewer"}]}));
     let now = jiff::Timestamp::now().as_second();
     for (claims, says) in [
@@ -171,8 +174,9 @@ fn id_tokens_for_other_servers_are_refused() {
 }
 
 #[test]
+#[ignore = "needs the Python tools"]
 fn sign_in_never_redirects_to_another_site() {
-    let Some((provider, server)) = start() else { return };
+    let (provider, server) = start();
     rule(&server, "a", json!({"person": "alice", "grants": [{"role": "viewer"}]}));
     for referer in ["http://evil.example/", "http://x//evil.example/ui/", "http://x/ui/sign-in", "javascript:alert(1)", ""] {
         let (address, cookie) = leave(&server, referer);
@@ -182,8 +186,9 @@ fn sign_in_never_redirects_to_another_site() {
 }
 
 #[test]
+#[ignore = "needs the Python tools"]
 fn an_identity_whose_name_is_cut_off_does_not_pass_for_the_user_of_the_server() {
-    let Some((provider, server)) = start() else { return };
+    let (provider, server) = start();
     rule(&server, "all", json!({"claims": {"aud": "chrono-flow"}, "grants": [{"role": "admin"}]}));
     let bearer = format!("authorization: Bearer {}", provider.sign("rs256", json!({"sub": format!("{:100}", "local")})));
     let made = server.send("POST", "/tokens", &[&bearer, JSON], r#"{"name": "n", "grants": [{"role": "admin"}]}"#).json();
@@ -192,8 +197,9 @@ fn an_identity_whose_name_is_cut_off_does_not_pass_for_the_user_of_the_server() 
 }
 
 #[test]
+#[ignore = "needs the Python tools"]
 fn a_program_may_do_what_its_id_token_and_the_rules_say() {
-    let Some((provider, server)) = start() else { return };
+    let (provider, server) = start();
     let began = Instant::now();
     let bearer = |by: &str, claims: Value| format!("authorization: Bearer {}", provider.sign(by, claims));
     let main = json!({"repository": "kranich/billing", "ref": "refs/heads/main"});
@@ -243,8 +249,9 @@ fn a_program_may_do_what_its_id_token_and_the_rules_say() {
 }
 
 #[test]
+#[ignore = "needs the Python tools"]
 fn new_provider_keys_are_fetched_and_a_provider_outage_blocks_nobody_else() {
-    let Some((mut provider, server)) = start() else { return };
+    let (mut provider, server) = start();
     rule(&server, "a", json!({"person": "alice", "grants": [{"role": "viewer"}]}));
     let session = session(&sign_in(&provider, &server, "alice")).unwrap();
     let token = format!("authorization: Bearer {}", provider.sign("rs256", json!({"sub": "alice"})));

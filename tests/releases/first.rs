@@ -111,6 +111,7 @@ fn the_id_of_a_job_that_is_gone_from_the_database_is_not_used_again() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_cluster_gets_the_runs_that_only_its_newest_log_has() {
     let (stored, mut cluster) = (Stored::of(BUSY), cluster());
     let said = stored.said("cluster");
@@ -155,6 +156,7 @@ fn a_cluster_gets_the_runs_that_only_its_newest_log_has() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_log_that_lags_does_not_say_alone_where_the_schedules_go_on() {
     let (stored, mut cluster) = (Stored::of(BUSY), cluster());
     stored.give(&cluster.controllers[&1]);
@@ -195,6 +197,7 @@ fn one_machine_survives_a_crash_at_every_step() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_cluster_survives_crashes_at_every_step() {
     let (stored, mut cluster) = (Stored::of(QUIET), cluster());
     let said = stored.said("cluster");
@@ -238,6 +241,7 @@ fn a_converted_sqlite_database_has_the_schema_of_a_new_one() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn migrate_gives_postgres_the_schema_of_a_new_database() {
     const SCHEMA: &str = "
         WITH tables AS (

@@ -44,6 +44,7 @@ fn one_machine_opens_the_data_of_every_release() {
 }
 
 #[test]
+#[ignore = "needs PostgreSQL"]
 fn a_cluster_opens_the_data_of_every_release() {
     for release in releases() {
         eprintln!("release {release}");

@@ -60,7 +60,7 @@ fn keep(node: &mut Node, folder: &Path) {
 }
 
 #[test]
-#[ignore = "scripts/add-release runs it"]
+#[ignore = "needs the program of a release: scripts/add-release runs it"]
 fn the_data_and_the_list_of_a_release() {
     let name = std::env::var("CHRONO_FLOW_RELEASE").expect("CHRONO_FLOW_RELEASE is the path of the files, without their endings");
     let (program, folder) = (old_program(), tempfile::tempdir().unwrap());

@@ -93,7 +93,7 @@ fn upgrade(order: impl FnOnce(&Cluster) -> Vec<(Restart, bool)>) {
 const WORKERS: [(Restart, bool); 2] = [(Restart::Worker("worker-1"), false), (Restart::Worker("worker-2"), false)];
 
 #[test]
-#[ignore = "scripts/test-upgrade runs it"]
+#[ignore = "needs the program of a release: scripts/test-upgrade runs it"]
 fn workers_first_and_the_leader_last() {
     upgrade(|cluster| {
         let (leader, mut controllers) = (cluster.wait_leader(), cluster.up());
@@ -103,7 +103,7 @@ fn workers_first_and_the_leader_last() {
 }
 
 #[test]
-#[ignore = "scripts/test-upgrade runs it"]
+#[ignore = "needs the program of a release: scripts/test-upgrade runs it"]
 fn the_leader_first_and_a_worker_goes_back_once() {
     upgrade(|cluster| {
         let (leader, mut controllers) = (cluster.wait_leader(), cluster.up());

@@ -1,26 +1,17 @@
 //! Tests that `/openapi.json` is right: schemathesis sends thousands of requests, and compares the responses with it.
 
-use std::path::PathBuf;
-use std::process::Command;
-
+use crate::python::python_tool;
 use crate::server::Place;
 
-/// `scripts/test` installs it there.
-const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/python/bin/schemathesis");
-
 #[test]
+#[ignore = "needs the Python tools"]
 fn every_response_matches_the_api_description() {
-    let program = std::env::var_os("CHRONO_FLOW_SCHEMATHESIS").map_or_else(|| PathBuf::from(PROGRAM), PathBuf::from);
-    if !program.exists() {
-        eprintln!("SKIPPED: schemathesis is missing: `scripts/test` installs it");
-        return;
-    }
     let place = Place::new();
     let server = place.start();
     // The jobs are random, so they must not run.
     server.api().call("POST", "/workers/standalone/drain", &[], None);
     let checks = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance";
-    let output = Command::new(program)
+    let output = python_tool("schemathesis")
         .current_dir(&place)
         .args(["run", &format!("http://{}/openapi.json", server.address()), "--checks", checks])
         .args(["--phases", "examples,coverage,fuzzing", "--max-examples", "20", "--seed", "1", "--no-color"])

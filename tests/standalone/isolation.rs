@@ -13,11 +13,8 @@ const SERVER_USER: u32 = 1;
 const PASSWORD: &str = "correct-horse-battery";
 
 /// A server whose jobs run as `nobody`, except those in the folder `bank`, which run as `bin`.
-fn start() -> Option<(Place, Server)> {
-    let Some(place) = Place::owned_by(SERVER_USER) else {
-        eprintln!("SKIPPED: it takes root to run commands as other users");
-        return None;
-    };
+fn start() -> (Place, Server) {
+    let place = Place::owned_by(SERVER_USER);
     for (path, text) in [("secrets/bank/db", PASSWORD), ("secrets/token", "public-enough\n")] {
         let path = place.path(path);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -30,7 +27,7 @@ fn start() -> Option<(Place, Server)> {
     let flags = ["--run-as", "/=nobody", "--run-as", "bank/=bin", "--secrets-dir", secrets.to_str().unwrap()];
     // This test has another user than the server, so it would need a token.
     let server = place.start_with(&flags, &[("PASSWORD", PASSWORD), ("CHRONO_FLOW_HTTP_OPEN", "true")]);
-    Some((place, server))
+    (place, server)
 }
 
 /// Restricts a file to the server's user.
@@ -48,8 +45,9 @@ fn run(api: &Api, job: Value) -> (Row, String) {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_job_of_another_user_reaches_neither_the_server_nor_the_jobs_of_others() {
-    let Some((place, server)) = start() else { return };
+    let (place, server) = start();
     let api = server.api();
     let secret = json!({"DB_PASSWORD": {"secret": "db"}});
     let bank = json!({"name": "bank/transfer", "env": secret, "command": "umask 077; echo $DB_PASSWORD > /tmp/$CHRONO_FLOW_RUN_ID; \
@@ -82,8 +80,9 @@ fn a_job_of_another_user_reaches_neither_the_server_nor_the_jobs_of_others() {
 }
 
 #[test]
+#[ignore = "needs root and curl"]
 fn a_job_of_another_user_cannot_use_the_api() {
-    let Some((place, mut server)) = start() else { return };
+    let (place, mut server) = start();
     let address = server.address().to_owned();
     let command = format!("curl -s -o /dev/null -w 'answer %{{http_code}}' -X POST http://{address}/jobs/1/run");
     server.api().create(json!({"name": "climber", "schedule": "* * * * * *", "command": command}));
@@ -103,8 +102,9 @@ fn bytes_beneath(path: &Path) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_secret_reaches_its_command_and_nothing_else() {
-    let Some((place, mut server)) = start() else { return };
+    let (place, mut server) = start();
     let api = server.api();
     let command = "echo ${#DB_PASSWORD} $TOKEN; printf %s \"$DB_PASSWORD\" | head -c 9; sleep 0.2; printf %s \"$DB_PASSWORD\" | tail -c +10; sleep 0.2; \
         echo \" $DB_PASSWORD\" > /dev/stderr";
@@ -134,14 +134,18 @@ fn a_secret_reaches_its_command_and_nothing_else() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_server_that_can_not_become_other_users_or_would_stay_root_does_not_start() {
+    assert!(rustix::process::geteuid().is_root(), "this test needs root");
     let place = Place::of_ordinary_user();
     let mut refused = place.launch(&["--run-as", "/=daemon"], &[]);
-    if rustix::process::geteuid().is_root() {
-        refused.wait_log("contains the user `daemon`, but this server can't start commands as another user. Start it as root");
-        assert_eq!(refused.wait_exit().code(), Some(1));
-        Place::new().launch(&["--run-as", "/=daemon"], &[]).wait_log("the server itself does not run as root");
-    }
+    refused.wait_log("contains the user `daemon`, but this server can't start commands as another user. Start it as root");
+    assert_eq!(refused.wait_exit().code(), Some(1));
+    Place::new().launch(&["--run-as", "/=daemon"], &[]).wait_log("the server itself does not run as root");
+}
+
+#[test]
+fn a_server_does_not_start_with_an_unknown_user() {
     Place::new().launch(&["--run-as", "/=no-such-user"], &[]).wait_log("there is no user `no-such-user`");
 }
 

@@ -37,6 +37,7 @@ mod planned;
 mod policies;
 mod privacy;
 mod processes;
+mod python;
 mod requests;
 mod restart;
 mod second;

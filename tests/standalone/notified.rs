@@ -1,7 +1,6 @@
 //! Tests of notifications: real jobs fail, recover, are late or don't run, and real servers accept the messages or not.
 
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Child;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::api::Api;
 use crate::inbox::{Inbox, Letter, Manner};
+use crate::python::python_tool;
 use crate::server::{Place, Server, eventually};
 
 const FLAGS: &[&str] = &["--private-targets"];
@@ -232,9 +232,6 @@ fn an_external_monitor_gets_heartbeats_while_jobs_are_scheduled() {
 
 // ---- mail
 
-/// `scripts/test` installs it there, with schemathesis.
-const PYTHON: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/python/bin/python");
-
 /// A mail server with TLS, from the beginning or by STARTTLS, and with a password. Writes each mail to a file.
 const MAIL_SERVER: &str = r#"
 import asyncio, ssl, sys
@@ -273,29 +270,14 @@ impl Drop for MailServer {
     }
 }
 
-/// The Python of `scripts/test`, if this package is installed there.
-pub fn python(package: &str) -> Option<std::path::PathBuf> {
-    let python =
-        std::env::var_os("CHRONO_FLOW_SCHEMATHESIS").map_or_else(|| PYTHON.into(), |program| Path::new(&program).with_file_name("python"));
-    let has_it = Command::new(&python)
-        .args(["-c", &format!("import {package}")])
-        .stderr(Stdio::null())
-        .status()
-        .is_ok_and(|status| status.success());
-    has_it.then_some(python)
-}
-
 #[test]
+#[ignore = "needs the Python tools"]
 fn a_mail_server_that_speaks_tls_gets_a_mail_that_reads_well() {
-    let Some(python) = python("aiosmtpd") else {
-        eprintln!("SKIPPED: aiosmtpd is missing: `scripts/test` installs it");
-        return;
-    };
     let place = Place::new();
     let made = rcgen::generate_simple_self_signed(vec!["localhost".to_owned()]).unwrap();
     std::fs::write(place.path("cert.pem"), made.cert.pem()).unwrap();
     std::fs::write(place.path("key.pem"), made.signing_key.serialize_pem()).unwrap();
-    let _mail = MailServer(Command::new(python).current_dir(&place).args(["-c", MAIL_SERVER]).spawn().expect("a mail server"));
+    let _mail = MailServer(python_tool("python").current_dir(&place).args(["-c", MAIL_SERVER]).spawn().expect("a mail server"));
     let ports = eventually("the mail server listens", || std::fs::read_to_string(place.path("ports")).ok());
     let (start, whole) = ports.split_once(' ').unwrap();
     let trusted = place.path("cert.pem").to_string_lossy().into_owned();

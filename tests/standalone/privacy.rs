@@ -41,7 +41,7 @@ fn look_at(path: &Path, seen: &mut u32) {
 }
 
 #[test]
-fn nobody_else_can_read_what_the_server_writes_and_a_directory_of_others_is_refused() {
+fn nobody_else_can_read_what_the_server_writes() {
     let place = Place::of_ordinary_user();
     let mut server = place.start();
     output_of(&server.api(), "head -c 100000 /dev/zero");
@@ -54,10 +54,14 @@ fn nobody_else_can_read_what_the_server_writes_and_a_directory_of_others_is_refu
     std::fs::set_permissions(place.path("data"), std::fs::Permissions::from_mode(0o755)).unwrap();
     place.start().stop();
     look_at(&place.path("data"), &mut seen);
+}
 
-    if std::os::unix::fs::chown(place.path("data"), Some(12_345), None).is_err() {
-        return eprintln!("SKIPPED: it takes root to give a directory away");
-    }
+#[test]
+#[ignore = "needs root"]
+fn a_data_directory_of_another_user_is_refused() {
+    let place = Place::of_ordinary_user();
+    place.start().stop();
+    std::os::unix::fs::chown(place.path("data"), Some(12_345), None).expect("only root can give a directory to another user");
     let mut refused = place.launch(&[], &[]);
     assert_eq!(refused.wait_exit().code(), Some(1));
     refused.wait_log("belongs to user 12345");

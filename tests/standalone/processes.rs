@@ -48,20 +48,17 @@ fn a_failed_run_keeps_the_output_of_its_helpers_and_names_those_that_were_stoppe
     assert!(error.contains(&format!("(process {})", api.output(&run).trim())), "{error}");
 }
 
-/// Copies a program into the place, as a setuid program of root. None if that is not possible here.
-fn setuid_copy(place: &Place, program: &str) -> Option<String> {
+/// Copies a program into the place, as a setuid program of root.
+fn setuid_copy(place: &Place, program: &str) -> String {
     let flags = rustix::fs::statvfs(place.as_ref()).unwrap().f_flag;
     let is_forbidden = flags.contains(rustix::fs::StatVfsMountFlags::NOSUID) || rustix::thread::no_new_privs().unwrap();
-    if !rustix::process::geteuid().is_root() || is_forbidden {
-        eprintln!("SKIPPED: it takes root, and a temporary directory that allows setuid programs");
-        return None;
-    }
+    assert!(rustix::process::geteuid().is_root() && !is_forbidden, "this test needs root, and a temporary directory that allows setuid");
     // Only the group of the user `nobody` can start it.
     let copy = place.path(program);
     std::fs::copy(format!("/usr/bin/{program}"), &copy).unwrap();
     std::os::unix::fs::chown(&copy, Some(0), Some(65_534)).unwrap();
     std::fs::set_permissions(&copy, std::fs::Permissions::from_mode(0o4750)).unwrap();
-    Some(copy.display().to_string())
+    copy.display().to_string()
 }
 
 /// Kills a process of root that a test has started.
@@ -84,9 +81,10 @@ fn cancel_root(api: &Api, setpriv: &str, name: &str, lost_after_s: u32) -> (Stri
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_process_of_root_is_named_and_holds_only_its_run_and_no_restart() {
     let place = Place::of_ordinary_user();
-    let Some(setpriv) = setuid_copy(&place, "setpriv") else { return };
+    let setpriv = setuid_copy(&place, "setpriv");
     let mut server = place.start_with(&["--slots", "1"], &[]);
     let api = server.api();
     let trouble = |api: &Api| {
@@ -119,22 +117,22 @@ fn a_process_of_root_is_named_and_holds_only_its_run_and_no_restart() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn flags_and_variables_decide_whether_setuid_programs_work() {
     let user_of = |place: &Place, flags: &[&str], variable: &str| {
-        let id = setuid_copy(place, "id")?;
+        let id = setuid_copy(place, "id");
         let server = place.start_with(flags, &[("CHRONO_FLOW_HTTP_OPEN", "true"), (variable, "true")]);
         let api = server.api();
         let run = start(&api, &api.create_manual("id", &format!("{id} -un")));
         api.wait_ended(&run);
-        Some(api.output(&run))
+        api.output(&run)
     };
-    let Some(by_default) = user_of(&Place::of_ordinary_user(), &[], "OTHER") else { return };
-    assert_eq!(by_default, "root\n");
-    assert_eq!(user_of(&Place::of_ordinary_user(), &["--no-new-privileges"], "OTHER").unwrap(), "nobody\n");
+    assert_eq!(user_of(&Place::of_ordinary_user(), &[], "OTHER"), "root\n");
+    assert_eq!(user_of(&Place::of_ordinary_user(), &["--no-new-privileges"], "OTHER"), "nobody\n");
     for (variable, expected) in [("OTHER", "nobody\n"), ("CHRONO_FLOW_ALLOW_SETUID", "root\n")] {
-        let place = Place::owned_by(1).unwrap();
+        let place = Place::owned_by(1);
         std::fs::set_permissions(&place, std::fs::Permissions::from_mode(0o755)).unwrap();
-        assert_eq!(user_of(&place, &["--run-as", "/=nobody"], variable).unwrap(), expected);
+        assert_eq!(user_of(&place, &["--run-as", "/=nobody"], variable), expected);
     }
 }
 

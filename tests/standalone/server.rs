@@ -31,12 +31,14 @@ impl Place {
         Place(dir, user)
     }
 
-    /// For a server that is started as root and changes to this user. None if this test does not run as root.
-    pub fn owned_by(user: u32) -> Option<Place> {
+    /// For a server that is started as root and changes to this user.
+    pub fn owned_by(user: u32) -> Place {
         let place = Place::new();
         std::fs::create_dir(place.path("data")).unwrap();
-        let paths = [place.0.path().to_path_buf(), place.path("data")];
-        paths.iter().all(|path| std::os::unix::fs::chown(path, Some(user), Some(user)).is_ok()).then_some(place)
+        for path in [place.0.path(), &place.path("data")] {
+            std::os::unix::fs::chown(path, Some(user), Some(user)).expect("only root can give a directory to another user");
+        }
+        place
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -85,7 +87,8 @@ impl Server {
         if let Some(user) = user {
             // The user may have no access to the folder of the build.
             let program = dir.join("chrono-flow");
-            std::fs::copy(env!("CARGO_BIN_EXE_chrono-flow"), &program).expect("a copy of the program");
+            // If this process wrote the copy, a child of another test could inherit the open file, and Linux would refuse to start it.
+            assert!(Command::new("cp").arg(env!("CARGO_BIN_EXE_chrono-flow")).arg(&program).status().expect("cp starts").success());
             command = Command::new(program);
             command.uid(user).gid(user);
         }

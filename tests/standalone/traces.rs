@@ -1,12 +1,12 @@
 //! Tests of traces: each run is a valid trace for OpenTelemetry collectors, and the command can continue it.
 
 use std::io::Write;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use serde_json::{Value, json};
 
 use crate::inbox::{Inbox, Letter, Manner};
-use crate::notified::python;
+use crate::python::python_tool;
 use crate::server::{Place, eventually};
 
 /// Parses a request by the definition of OTLP, which allows no other fields.
@@ -22,8 +22,8 @@ fn spans(letters: &[Letter]) -> Vec<Value> {
     letters.iter().flat_map(spans).collect()
 }
 
-#[test]
-fn a_run_is_a_trace_to_which_its_command_can_add_also_after_the_collector_was_away() {
+/// Checks the spans of both attempts, and returns the first request that the collector accepted.
+fn trace_a_run_with_a_retry() -> Letter {
     let (place, inbox) = (Place::new(), Inbox::new(Manner::Answers(503)));
     let url = format!("http://{}/", inbox.address);
     let server = place.start_with(&["--traces-url", &url], &[]);
@@ -46,13 +46,20 @@ fn a_run_is_a_trace_to_which_its_command_can_add_also_after_the_collector_was_aw
     assert_eq!(printed.trim(), format!("00-{}-{}-01", root["traceId"].as_str().unwrap(), command["spanId"].as_str().unwrap()));
     let second = spans.iter().find(|span| !span["links"][0].is_null()).expect("the second attempt leads to the first");
     assert_eq!((&second["links"][0]["traceId"], &second["links"][0]["spanId"]), (&root["traceId"], &root["spanId"]));
+    taken.into_iter().next().expect("a request")
+}
 
-    let Some(python) = python("opentelemetry.proto") else {
-        eprintln!("SKIPPED in part: opentelemetry-proto is missing: `scripts/test` installs it");
-        return;
-    };
-    let mut reader = Command::new(python).args(["-c", READ]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    reader.stdin.take().unwrap().write_all(taken[0].text.as_bytes()).unwrap();
+#[test]
+fn a_run_is_a_trace_to_which_its_command_can_add_also_after_the_collector_was_away() {
+    trace_a_run_with_a_retry();
+}
+
+#[test]
+#[ignore = "needs the Python tools"]
+fn a_trace_fits_the_definition_of_otlp() {
+    let letter = trace_a_run_with_a_retry();
+    let mut reader = python_tool("python").args(["-c", READ]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    reader.stdin.take().unwrap().write_all(letter.text.as_bytes()).unwrap();
     let read = reader.wait_with_output().unwrap();
     assert!(read.status.success() && String::from_utf8_lossy(&read.stdout).trim() != "0", "{read:?}");
 }

@@ -271,12 +271,9 @@ async fn a_rolled_back_transaction_fails_all_writes_that_shared_it() {
 
 const FULL_DISK_VARIABLE: &str = "CHRONO_FLOW_TEST_FULL_DISK";
 
-/// Not a test: the body of a child process that can't write files larger than a MiB.
-#[tokio::test]
-#[ignore]
-async fn child_on_a_full_disk() {
-    let Ok(location) = std::env::var(FULL_DISK_VARIABLE) else { return };
-    let store = Sqlite::at(&location).open().await;
+/// The body of a child process that can't write files larger than a MiB.
+async fn write_until_the_disk_is_full(location: &str) {
+    let store = Sqlite::at(location).open().await;
     store.claim(LEDGER).await.unwrap();
     for id in 1..10_000 {
         let job = job(id, 1, &JobSpec::new(&format!("job {id}"), "* * * * *", &"x".repeat(20_000)));
@@ -295,11 +292,15 @@ async fn child_on_a_full_disk() {
 
 #[tokio::test]
 async fn a_full_disk_is_unavailable_and_loses_nothing() {
+    // The child process runs this test too.
+    if let Ok(location) = std::env::var(FULL_DISK_VARIABLE) {
+        return write_until_the_disk_is_full(&location).await;
+    }
     let harness = Sqlite::fresh();
     let child = std::process::Command::new("sh")
         .args(["-c", "trap '' XFSZ; ulimit -f 2048; exec \"$@\"", "sh"])
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "sqlite::child_on_a_full_disk", "--ignored", "--nocapture"])
+        .args(["--exact", "sqlite::a_full_disk_is_unavailable_and_loses_nothing", "--nocapture"])
         .env(FULL_DISK_VARIABLE, harness.location())
         .output()
         .unwrap();

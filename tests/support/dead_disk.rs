@@ -34,27 +34,22 @@ pub struct DeadDisk {
 }
 
 impl DeadDisk {
-    /// If it can't be mounted, prints that the test is skipped. Waiting processes can be killed.
-    pub fn mount() -> Option<DeadDisk> {
+    /// Waiting processes can be killed.
+    pub fn mount() -> DeadDisk {
         let dir = tempfile::tempdir().unwrap();
-        let device = File::options().read(true).write(true).open("/dev/fuse");
-        let is_mounted = device.as_ref().is_ok_and(|device| {
-            let options = CString::new(format!("fd={},rootmode=40000,user_id=0,group_id=0,allow_other", device.as_raw_fd())).unwrap();
-            let target = CString::new(dir.path().to_str().unwrap()).unwrap();
-            // SAFETY: all pointers are C strings that exist until the call returns.
-            unsafe { libc::mount(c"dead".as_ptr(), target.as_ptr(), c"fuse".as_ptr(), 0, options.as_ptr().cast()) == 0 }
-        });
-        let Some(device) = device.ok().filter(|_| is_mounted) else {
-            eprintln!("SKIPPED: no file system that hangs can be mounted here (it takes root and /dev/fuse)");
-            return None;
-        };
+        let device = File::options().read(true).write(true).open("/dev/fuse").expect("a file system that hangs needs /dev/fuse");
+        let options = CString::new(format!("fd={},rootmode=40000,user_id=0,group_id=0,allow_other", device.as_raw_fd())).unwrap();
+        let target = CString::new(dir.path().to_str().unwrap()).unwrap();
+        // SAFETY: all pointers are C strings that exist until the call returns.
+        let is_mounted = unsafe { libc::mount(c"dead".as_ptr(), target.as_ptr(), c"fuse".as_ptr(), 0, options.as_ptr().cast()) == 0 };
+        assert!(is_mounted, "only root can mount a file system: {}", std::io::Error::last_os_error());
         let state = Arc::new(AtomicU8::new(IS_DEAF));
         let has_request = Arc::new(AtomicBool::new(false));
         let serves = std::thread::spawn({
             let (state, has_request) = (state.clone(), has_request.clone());
             move || serve(device, &state, &has_request)
         });
-        Some(DeadDisk { dir, state, has_request, serves: Some(serves) })
+        DeadDisk { dir, state, has_request, serves: Some(serves) }
     }
 
     pub fn path(&self) -> &Path {

@@ -1,4 +1,4 @@
-//! A real identity provider in a separate process: `provider.py`, in the Python environment of `scripts/test`.
+//! A real identity provider in a separate process: `provider.py`, in the Python environment of the tests.
 
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
@@ -19,25 +19,19 @@ pub struct Provider {
 }
 
 impl Provider {
-    /// If it is not installed, prints that the test is skipped.
-    pub fn start() -> Option<Provider> {
-        let python = std::env::var("CHRONO_FLOW_PYTHON").unwrap_or_else(|_| PYTHON.to_owned());
-        let mut command = Command::new(python);
+    pub fn start() -> Provider {
+        let mut command = Command::new(PYTHON);
         command.args(["-W", "ignore", SCRIPT]).env("AUTHLIB_INSECURE_TRANSPORT", "1");
         let process = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn();
+        let mut process = process.expect("the Python tools are missing: run scripts/install-test-tools");
         let mut port = String::new();
-        let mut process = process.ok()?;
-        BufReader::new(process.stdout.take()?).read_line(&mut port).ok()?;
-        if port.is_empty() {
-            let _ = process.wait();
-            eprintln!("SKIPPED: oidc-provider-mock is missing: `scripts/test` installs it");
-            return None;
-        }
+        BufReader::new(process.stdout.take().expect("it is piped")).read_line(&mut port).expect("a line");
+        assert!(!port.is_empty(), "the provider did not start. To see why, run: {PYTHON} {SCRIPT}");
         let agent = ureq::Agent::config_builder().max_redirects(0).max_redirects_will_error(false).proxy(None).build().into();
         let place = tempfile::tempdir().expect("a temporary directory");
         let secret_file = place.path().join("secret");
         std::fs::write(&secret_file, "a secret: with + and %\n").expect("a secret");
-        Some(Provider { process, agent, issuer: format!("http://localhost:{}", port.trim()), secret_file, _place: place })
+        Provider { process, agent, issuer: format!("http://localhost:{}", port.trim()), secret_file, _place: place }
     }
 
     /// Sets the claims of a user.

@@ -23,6 +23,7 @@ async fn assert_unavailable_in_time(store: &PostgresStore) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_store_may_be_opened_before_its_database_is_there() {
     let mut server = Postgres::prepare(&[]);
     let store = PostgresStore::open(&PostgresConfig::new(&server.url())).unwrap();
@@ -35,6 +36,7 @@ async fn a_store_may_be_opened_before_its_database_is_there() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_server_that_stops_is_unavailable_and_loses_nothing() {
     let (mut harness, store) = open_fresh::<OnPostgres>().await;
     change(&*store, 1, &[job(1, 1, &spec("before"))]).await;
@@ -50,6 +52,7 @@ async fn a_server_that_stops_is_unavailable_and_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_server_that_hangs_is_unavailable_in_time() {
     let (mut harness, store) = open_fresh::<OnPostgres>().await;
     change(&*store, 1, &[job(1, 1, &spec("before"))]).await;
@@ -67,6 +70,7 @@ async fn a_server_that_hangs_is_unavailable_in_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_database_that_only_reads_is_unavailable_for_writes() {
     let (harness, store) = open_fresh::<OnPostgres>().await;
     change(&*store, 1, &[job(1, 1, &spec("job"))]).await;
@@ -81,6 +85,7 @@ async fn a_database_that_only_reads_is_unavailable_for_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_server_without_room_for_connections_is_unavailable() {
     let server = Postgres::start_with(&["superuser_reserved_connections=0"]);
     let url = server.fresh_database().await;
@@ -98,6 +103,7 @@ async fn a_server_without_room_for_connections_is_unavailable() {
 
 /// As after the loss of a disk: the cluster continues, and its record begins again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn an_empty_database_in_the_place_of_the_old_one_is_filled_again() {
     let (harness, store) = open_fresh::<OnPostgres>().await;
     let cluster = ClusterId(Uuid::from_u128(7));

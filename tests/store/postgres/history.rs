@@ -20,6 +20,7 @@ fn dated(number: u64, at: UnixMs) -> Run {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn each_day_has_a_partition_that_is_dropped_as_a_whole() {
     let (harness, store) = open_fresh::<OnPostgres>().await;
     let runs: Vec<Run> = (0..9).map(|number| dated(number, NOON + (number as i64 / 3) * DAY_MS)).collect();
@@ -53,6 +54,7 @@ async fn each_day_has_a_partition_that_is_dropped_as_a_whole() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn output_stays_with_a_run_whose_id_has_another_day() {
     let (harness, store) = open_fresh::<OnPostgres>().await;
     let early = dated(1, NOON);
@@ -71,6 +73,7 @@ async fn output_stays_with_a_run_whose_id_has_another_day() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn nul_is_kept_wherever_it_comes() {
     let (harness, store) = open_fresh::<OnPostgres>().await;
     let spec = JobSpec { env: [("A".into(), "\0".into())].into(), ..JobSpec::new("a\0b", "* * * * *", "printf '\0\u{1A}'") };
@@ -90,6 +93,7 @@ async fn nul_is_kept_wherever_it_comes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn rows_that_the_database_refuses_are_set_aside_with_their_content() {
     let (harness, store) = open_fresh::<OnPostgres>().await;
     store.check().await.unwrap();
@@ -123,6 +127,7 @@ async fn rows_that_the_database_refuses_are_set_aside_with_their_content() {
 
 /// PostgreSQL must read lists of runs from the indexes, one day after the other.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn run_lists_need_no_table_scan_and_no_sort() {
     let (harness, store) = open_fresh::<OnPostgres>().await;
     let runs: Vec<Run> = (0..3_000)

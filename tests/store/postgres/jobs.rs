@@ -8,6 +8,7 @@ use crate::suite::{Harness, all_jobs, change, job, open_fresh, spec};
 
 /// For any change of the table, and even if the server itself fails at a row because of damaged files.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_corrupt_row_is_left_out_of_an_import() {
     let (harness, store) = open_fresh::<OnPostgres>().await;
     let jobs: Vec<JobRecord> = (1..=9).map(|id| job(id, 1, &spec("job"))).collect();

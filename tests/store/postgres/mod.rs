@@ -79,5 +79,8 @@ async fn until<F: Future<Output = bool>>(what: &str, mut is_so: impl FnMut() -> 
 
 mod promises {
     use super::OnPostgres;
-    crate::suite::promises!(OnPostgres);
+    crate::suite::promises!(
+        #[ignore = "needs PostgreSQL"]
+        OnPostgres
+    );
 }

@@ -38,15 +38,12 @@ impl Drop for Pooled {
     }
 }
 
-/// The path of PgBouncer. If it is missing, prints that the test is skipped.
-fn program() -> Option<PathBuf> {
+/// The path of PgBouncer.
+fn program() -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
     let found = folders.map(|folder| folder.join("pgbouncer")).find(|program| program.exists());
-    if found.is_none() {
-        eprintln!("SKIPPED: PgBouncer is missing: install the package `pgbouncer`");
-    }
-    found
+    found.expect("PgBouncer is missing: install the package `pgbouncer`")
 }
 
 impl Pooled {
@@ -89,9 +86,9 @@ impl Pooled {
 
 /// Two controllers do everything at the same time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL and PgBouncer"]
 async fn everything_works_behind_a_pooler_that_shares_connections() {
-    let Some(program) = program() else { return };
-    let pooled = Pooled::start(program);
+    let pooled = Pooled::start(program());
     let stores = [pooled.open(), pooled.open()]; // There is no schema yet.
     let claims = stores.iter().map(|store| store.claim(LEDGER));
     futures::future::join_all(claims).await.into_iter().for_each(|claim| assert!(claim.is_ok(), "{claim:?}"));

@@ -21,6 +21,7 @@ fn why(answer: Result<(), StoreError>) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_password_comes_from_the_url_a_file_or_the_environment() {
     let server = Postgres::start();
     let folder = tempfile::tempdir().unwrap();
@@ -66,6 +67,7 @@ fn with_tls(names: &[&str]) -> (Postgres, TempDir) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn with_an_authority_the_connection_is_encrypted_and_verified() {
     let (server, folder) = with_tls(&["127.0.0.1"]);
     let trusting = |name: &str| PostgresConfig { ca_file: Some(folder.path().join(name)), ..PostgresConfig::new(&server.url()) };
@@ -91,6 +93,7 @@ async fn with_an_authority_the_connection_is_encrypted_and_verified() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_certificate_of_another_host_is_refused() {
     let (server, folder) = with_tls(&["db.example"]);
     let config = PostgresConfig { ca_file: Some(folder.path().join("ca.pem")), ..PostgresConfig::new(&server.url()) };
@@ -101,6 +104,7 @@ async fn a_certificate_of_another_host_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_server_without_tls_is_refused_if_tls_is_required() {
     let server = Postgres::start();
     let (_other, folder) = with_tls(&["127.0.0.1"]);
@@ -109,6 +113,7 @@ async fn a_server_without_tls_is_refused_if_tls_is_required() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn the_host_that_accepts_writes_is_used() {
     let reads = Postgres::start_with(&["default_transaction_read_only=on"]);
     let writes = Postgres::start();
@@ -124,6 +129,7 @@ async fn the_host_that_accepts_writes_is_used() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_database_of_another_encoding_is_refused() {
     let server = Postgres::start();
     let create = "CREATE DATABASE ascii ENCODING 'SQL_ASCII' LOCALE 'C' TEMPLATE template0";

@@ -24,6 +24,7 @@ async fn three() -> (OnPostgres, Vec<Arc<PostgresStore>>) {
 
 /// Only one controller can write to a lane at a time. A claim waits for it, so that a lower ledger can't write later.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn a_claim_waits_for_writes_and_lanes_do_not_wait_for_each_other() {
     let (harness, stores) = three().await;
     stores[0].claim(LEDGER).await.unwrap();
@@ -56,6 +57,7 @@ async fn a_claim_waits_for_writes_and_lanes_do_not_wait_for_each_other() {
 
 /// Several controllers think that they are the leader. The highest ledger wins, and the others can't write after its claim.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn the_ledger_with_the_highest_number_wins() {
     let (_harness, stores) = three().await; // There is no schema yet. All create it at the same time.
     let writers = stores.iter().zip(1..).map(|(store, number)| {
@@ -88,6 +90,7 @@ async fn the_ledger_with_the_highest_number_wins() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn several_founders_get_the_same_cluster_id() {
     let (_harness, stores) = three().await;
     let founders = stores.iter().zip(1..).map(|(store, number)| {
@@ -104,6 +107,7 @@ async fn several_founders_get_the_same_cluster_id() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn several_migrate_at_once() {
     let harness = OnPostgres::fresh();
     let migrations = (0..5).map(|_| {
@@ -121,6 +125,7 @@ async fn several_migrate_at_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn another_schema_is_refused() {
     let harness = OnPostgres::fresh();
     migrate(&harness.config()).await.unwrap();
@@ -139,6 +144,7 @@ async fn another_schema_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs PostgreSQL"]
 async fn days_are_made_and_dropped_by_several_at_once() {
     let (_harness, stores) = three().await;
     stores[0].claim(LEDGER).await.unwrap();

@@ -18,18 +18,13 @@ const CHILD_WRITES_MAX: u64 = 5_000;
 const ACKNOWLEDGED_MIN: usize = 200;
 
 /// The child: one task writes changes, one writes runs, and six others write in parallel. Each prints a line for every acknowledgement.
-pub fn child<H: Harness>() {
-    let Ok(wanted) = std::env::var(LOCATION_VARIABLE) else { return };
-    let Some(location) = wanted.strip_prefix(type_name::<H>()) else { return };
-    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    runtime.block_on(async {
-        let store = H::at(location.trim_start()).open().await;
-        store.claim(LEDGER).await.unwrap();
-        let tasks: Vec<_> = (0..8).map(|task| tokio::spawn(write_and_tell(store.clone(), task))).collect();
-        for task in tasks {
-            task.await.unwrap();
-        }
-    });
+async fn write_until_killed<H: Harness>(location: &str) {
+    let store = H::at(location).open().await;
+    store.claim(LEDGER).await.unwrap();
+    let tasks: Vec<_> = (0..8).map(|task| tokio::spawn(write_and_tell(store.clone(), task))).collect();
+    for task in tasks {
+        task.await.unwrap();
+    }
 }
 
 async fn write_and_tell(store: std::sync::Arc<impl Store>, task: u64) {
@@ -61,9 +56,16 @@ async fn write_and_tell(store: std::sync::Arc<impl Store>, task: u64) {
 }
 
 pub async fn what_was_acknowledged_survives_kill_9<H: Harness>() {
+    // The child process runs this test too, once for each harness. Only that of its parent writes.
+    if let Ok(wanted) = std::env::var(LOCATION_VARIABLE) {
+        if let Some(location) = wanted.strip_prefix(type_name::<H>()) {
+            write_until_killed::<H>(location.trim_start()).await;
+        }
+        return;
+    }
     let harness = H::fresh();
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["child_that_writes_until_it_is_killed", "--ignored", "--nocapture"])
+        .args(["what_was_acknowledged_survives_kill_9", "--include-ignored", "--nocapture"])
         .env(LOCATION_VARIABLE, format!("{} {}", type_name::<H>(), harness.location()))
         .stdout(Stdio::piped())
         .stderr(Stdio::inherit())

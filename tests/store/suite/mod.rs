@@ -36,10 +36,21 @@ pub trait Harness: Sized + Send + Sync + 'static {
     fn tamper(&self, sql: &str) -> impl Future<Output = ()> + Send;
 }
 
-/// Turns the promises into tests of one database. If a promise is missing here, the compiler reports dead code.
+/// Turns the promises into tests of one database, each with the optional attribute. If a promise is missing here, the compiler
+/// reports dead code.
 macro_rules! promises {
-    ($harness:ty) => {
-        $crate::suite::promises! { $harness:
+    (@areas $attributes:tt $harness:ty: $($area:ident: [$($promise:ident),* $(,)?])*) => {
+        $($($crate::suite::promises! { @test $attributes $harness: $area $promise })*)*
+    };
+    (@test [$(#[$attribute:meta])?] $harness:ty: $area:ident $promise:ident) => {
+        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        $(#[$attribute])?
+        async fn $promise() {
+            $crate::suite::$area::$promise::<$harness>().await;
+        }
+    };
+    ($(#[$attribute:meta])? $harness:ty) => {
+        $crate::suite::promises! { @areas [$(#[$attribute])?] $harness:
             audit: [the_audit_reads_back_newest_first_and_shows_tampering, the_audit_of_a_folder_has_the_nearest_records]
             changes: [
                 a_change_written_again_changes_nothing, of_several_changes_of_a_job_the_last_is_current,
@@ -81,20 +92,6 @@ macro_rules! promises {
                 replaced_revisions_are_pruned_with_the_history_of_their_time,
             ]
         }
-        /// Not a test: the body of a child process that `what_was_acknowledged_survives_kill_9` starts and kills.
-        #[test]
-        #[ignore]
-        fn child_that_writes_until_it_is_killed() {
-            $crate::suite::durability::child::<$harness>();
-        }
-    };
-    ($harness:ty: $($area:ident: [$($promise:ident),* $(,)?])*) => {
-        $($(
-            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-            async fn $promise() {
-                $crate::suite::$area::$promise::<$harness>().await;
-            }
-        )*)*
     };
 }
 pub(crate) use promises;
