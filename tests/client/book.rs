@@ -12,7 +12,7 @@ const EXCEPTIONS: &[(&str, &[&str])] = &[
     ("README.md", &["cargo run", "scripts/test"]),
     ("docs/install.md", &["cargo install"]),
     // tests/compose/walk.rs runs these.
-    ("README.md", &["docker ", "curl -f "]),
+    ("docs/compose.md", &[""]),
     // notified.rs runs these.
     ("docs/notifications.md", &[""]),
     // The tests of backups below run these.

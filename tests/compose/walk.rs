@@ -1,16 +1,9 @@
-//! Runs the commands in the section "With Docker Compose" of the README, one block after the other.
+//! Runs the commands of docs/compose.md, one block after the other.
 
 use crate::cluster::{Cluster, Container};
+use crate::examples::blocks;
 use crate::shell::docker;
 use crate::wait::{eventually, now_ms, wait_until_ms};
-
-/// The commands of the README in the section with this heading.
-fn blocks(heading: &str) -> Vec<String> {
-    let readme = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/README.md")).expect("the README");
-    let section = readme.split_once(&format!("\n{heading}\n")).unwrap_or_else(|| panic!("the README lacks {heading}")).1;
-    let section = section.split("\n## ").next().and_then(|rest| rest.split("\n### ").next()).expect("a section");
-    section.split("```sh\n").skip(1).map(|rest| rest.split("```").next().expect("a block").to_owned()).collect()
-}
 
 /// Whether all lines of a block only read something. Such a block can be repeated until its result is right.
 fn is_look(block: &str) -> bool {
@@ -29,9 +22,9 @@ fn fires(cluster: &Cluster) -> Vec<i64> {
 
 #[test]
 #[ignore = "needs Docker"]
-fn the_walk_of_the_readme_works_to_the_letter() {
+fn the_tour_of_the_documents_works_to_the_letter() {
     let mut cluster = Cluster::prepare();
-    let blocks = blocks("### With Docker Compose");
+    let blocks = blocks("docs/compose.md", "sh");
     assert!(blocks.len() >= 6, "{blocks:#?}");
     let missing = cluster.shell.run("docker compose up -d").expect_err("there are no secrets yet");
     assert!(missing.contains("run scripts/make-env first"), "{missing}");
