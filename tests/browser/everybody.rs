@@ -11,7 +11,7 @@ use crate::api::Api;
 use crate::browser::Browser;
 use crate::server::{Place, eventually};
 
-/// `scripts/test` installs it there.
+/// `scripts/install-test-tools` installs it there.
 const AXE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/python/axe.min.js");
 const WIDE: u32 = 1440;
 const NARROW: u32 = 390;

@@ -1,7 +1,7 @@
 //! Tests of the containers as users start them: the real Dockerfile and compose.yaml on a real Docker Engine, with a witness that shows
 //! what ran.
 //!
-//! - `walk` runs the commands of the README.
+//! - `walk` runs the commands of docs/compose.md.
 //! - `one_container` runs the examples that need Docker or root.
 //! - `faults` stops, kills, disconnects and recreates containers under load.
 //! - `cluster` is a fresh copy of the repository with its containers. `override.yaml` adds the folder of the witness.
