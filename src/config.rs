@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 pub use crate::agent::guardian::Setuid;
+
 use crate::agent::{AgentConfig, SPOOL_BYTES_MAX_DEFAULT};
 use crate::engine::driver::EngineConfig;
 use crate::http;
 use crate::model::form::is_private_url;
 use crate::model::{NodeId, UnixMs, WorkerId, limits};
 use crate::oidc;
-use crate::rpc::credentials::CredentialFiles;
+use crate::rpc::auth::credentials::CredentialFiles;
 use crate::schedule::Schedule;
 use crate::store::postgres::PostgresConfig;
 

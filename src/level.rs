@@ -2,7 +2,7 @@
 //! level only when all members support it. So members can be upgraded one by one, and each can go back until the level rises
 //! (`ledger::Command::Raise`).
 
-/// Level 2 added `Command::Put` and settings. Level 3 added the job fields under 3 in `model/original_defaults.json`. Level 4 added
+/// Level 2 added `Command::Put` and settings. Level 3 added the job fields under 3 in `model/jobs/original_defaults.json`. Level 4 added
 /// `Command::ForgiveClock`, the parameters of ended runs, and the folders of targets.
 const LEVEL_MAX: u32 = 4;
 /// The first level whose programs speak TLS with each other.

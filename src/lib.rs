@@ -15,39 +15,31 @@
 //! Only `engine::driver` connects store, consensus and rpc. `peers` transports the messages of consensus over rpc.
 
 #[macro_use]
-pub mod failpoint;
+mod released;
+#[macro_use]
+mod testing;
 
 pub mod agent;
-pub mod authority;
 pub mod cli;
 pub mod client;
-pub mod clock;
 pub mod config;
 pub mod consensus;
-pub mod controller;
 pub mod engine;
-pub mod health;
 pub mod http;
 pub mod ledger;
 pub mod level;
-pub mod membership;
-pub mod metrics;
 pub mod model;
-pub mod mutation;
+mod node;
 pub mod notify;
 pub mod oidc;
+mod os;
 pub mod peers;
-pub mod premises;
-pub mod privacy;
-pub mod role;
 pub mod rpc;
 pub mod schedule;
-pub mod secrets;
-pub mod shutdown;
-pub mod standalone;
 pub mod store;
 pub mod telemetry;
 pub mod tls;
 pub mod ui;
 mod upgrade;
-pub mod worker;
+
+released_paths!(crate);

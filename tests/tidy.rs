@@ -143,22 +143,22 @@ const PURE: &[&str] = &[
     "src/schedule/",
     "src/ledger/",
     "src/engine/core.rs",
-    "src/engine/desk.rs",
-    "src/engine/driver/namers.rs",
-    "src/engine/due.rs",
+    "src/engine/notify_queue.rs",
+    "src/engine/query/namers.rs",
+    "src/engine/query/due.rs",
     "src/engine/steady.rs",
-    "src/engine/plan.rs",
+    "src/engine/query/plan.rs",
     "src/engine/timers.rs",
-    "src/engine/verdict.rs",
+    "src/engine/query/troubles.rs",
     "src/engine/policy.rs",
     "src/engine/leases.rs",
     "src/engine/placement.rs",
-    "src/engine/search.rs",
+    "src/engine/query/search.rs",
     "src/engine/staging.rs",
     "src/engine/clock.rs",
-    "src/engine/driver/live.rs",
-    "src/agent/calls.rs",
-    "src/agent/ends.rs",
+    "src/engine/query/live_runs.rs",
+    "src/agent/cluster/calls.rs",
+    "src/agent/cluster/ends.rs",
     "src/agent/runs/",
     "src/ui/",
     "src/upgrade/ledger.rs",
@@ -460,7 +460,7 @@ fn documents_for_maintainers_name_what_is_there() {
         let paths = quoted(&text).into_iter().filter(is_path).filter(|path| !is_there(path));
         missing.extend(paths.map(|path| format!("{name} names `{path}`, which is not there")));
     }
-    let (architecture, mutations) = (document("ARCHITECTURE.md"), document("src/mutation.rs"));
+    let (architecture, mutations) = (document("ARCHITECTURE.md"), document("src/testing/mutation.rs"));
     let variants = mutations.lines().filter_map(|line| line.strip_prefix("    ")?.strip_suffix(','));
     for variant in variants.filter(|variant| variant.chars().all(char::is_alphanumeric)) {
         if !quoted(&architecture).contains(&variant) {

@@ -2,11 +2,13 @@
 
 use std::path::Path;
 
+use crate::model::{OutputPart, RunId};
+
+use super::journal;
+use super::output::buffer;
+use super::output::spool::SpoolFile;
 use super::recover::Past;
 use super::runs::Record;
-use super::spool::SpoolFile;
-use super::{journal, output};
-use crate::model::{OutputPart, RunId};
 
 /// Reads the frames after the header of a journal file, and combines their records. Returns the number of records.
 pub fn read_journal(bytes: &[u8]) -> usize {
@@ -19,7 +21,7 @@ pub fn read_journal(bytes: &[u8]) -> usize {
 
 /// Reads a page from a spool file, as for a leader's request. None if it is not a spool file.
 pub fn read_spool(path: &Path, run: RunId, from: u64, bytes_max: u64) -> Option<Vec<OutputPart>> {
-    output::read_spooled(path, run, from, bytes_max).ok().map(|page| page.parts)
+    buffer::read_spooled(path, run, from, bytes_max).ok().map(|page| page.parts)
 }
 
 /// Opens a spool file as after a crash, which cuts off an incomplete end. Returns the size of the file.

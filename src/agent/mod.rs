@@ -20,36 +20,24 @@
 //! If the guardian dies or the journal can't be written, the agent can't keep these guarantees. It then stops, gives the reason
 //! (`Agent::fatal`), and kills all its commands.
 
-pub use crate::clock;
+pub use crate::os::clock;
 
-pub mod calls;
 #[doc(hidden)]
 pub mod fuzz;
 pub mod guardian;
-pub mod links;
 pub mod recover;
-pub mod request;
 pub mod runs;
-pub mod tasks;
 
-mod capture;
+pub(crate) mod cluster;
 mod datadir;
 mod driver;
-mod ends;
-mod environment;
-mod joblog;
+pub(crate) mod http_request;
 mod journal;
-mod mask;
 mod output;
 mod privileges;
-mod readiness;
-mod reports;
-mod rpc_link;
-mod service;
-mod session;
-mod spool;
-mod timer;
 mod users;
+
+released_paths!(agent);
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -63,30 +51,31 @@ use tokio_util::sync::CancellationToken;
 
 use crate::model::WorkerId;
 use crate::model::limits::WORKER_SLOTS_MAX;
+use crate::rpc::link::{Dial, Io};
+use crate::rpc::services::wire::INLINE_OUTPUT_BYTES_MAX;
+
 #[cfg(test)]
 use crate::model::{JobId, Origin, Outcome, OutputPart, RunId, RunState, Stream, Trigger, UnixMs};
-use crate::rpc::link::{Dial, Io};
-use crate::rpc::wire::INLINE_OUTPUT_BYTES_MAX;
 
-use calls::Caller;
+use cluster::calls::Caller;
+use cluster::links::Links;
+use cluster::rpc_link::RpcLink;
+use cluster::service::{Connections, WorkerService};
 use datadir::DataDir;
 use driver::{Driver, Parts};
 use guardian::{Guardian, Waiting};
-use joblog::JobLog;
 use journal::{Journal, Owner};
-use links::Links;
+use output::joblog::JobLog;
+use output::spool::Spool;
 use recover::{OnThisMachine, Past};
-use rpc_link::RpcLink;
 use runs::{Limits, Runs};
-use service::{Connections, WorkerService};
-use spool::Spool;
 
+pub use cluster::reports::ReportQueue;
+pub use cluster::session::{AgentContext, GrantWish};
 pub use driver::{AgentRequest, AgentStatus, PendingReply, SessionRequest};
-pub use joblog::OUTPUT_TARGET;
-pub use output::read_spooled;
+pub use output::buffer::read_spooled;
+pub use output::joblog::OUTPUT_TARGET;
 pub use privileges::{begin, begin_with};
-pub use reports::ReportQueue;
-pub use session::{AgentContext, GrantWish};
 
 /// The default limit of output that waits for the database.
 pub const SPOOL_BYTES_MAX_DEFAULT: u64 = 1024 * 1024 * 1024;
@@ -184,9 +173,18 @@ impl Agent {
         let links = Links::new(controllers, move |address| RpcLink::start(address, dial.clone(), for_links.clone()));
         let caller =
             Caller { worker: config.worker, data_dir: data_dir_id, address: config.address, labels: config.labels, slots: config.slots };
-        let shared =
-            Arc::new(AgentContext { caller, requests, status, links, clock: Box::new(timer::now), grant_wish, has_left: false.into() });
-        tasks::start(shared.clone(), report_queue, move |task| drop(tokio::spawn(for_tasks.clone().run_until_cancelled_owned(task))));
+        let shared = Arc::new(AgentContext {
+            caller,
+            requests,
+            status,
+            links,
+            clock: Box::new(driver::timer::now),
+            grant_wish,
+            has_left: false.into(),
+        });
+        cluster::tasks::start(shared.clone(), report_queue, move |task| {
+            drop(tokio::spawn(for_tasks.clone().run_until_cancelled_owned(task)))
+        });
         let thread = Some(thread);
         Ok(Agent { shared, drain_ms: config.drain_ms, connections: Connections::default(), shutdown, fatal, thread })
     }
@@ -201,7 +199,7 @@ impl Agent {
             connection: self.connections.next(),
             status: self.shared.status.clone(),
         };
-        tokio::spawn(service::serve(io, service, self.shutdown.clone()))
+        tokio::spawn(cluster::service::serve(io, service, self.shutdown.clone()))
     }
 
     /// The current state of the agent.
@@ -221,7 +219,7 @@ impl Agent {
 
     /// Lets the runs finish, and closes the session. See [`tasks::drain`].
     pub async fn drain(&self) {
-        tasks::drain(&self.shared, self.drain_ms).await;
+        cluster::tasks::drain(&self.shared, self.drain_ms).await;
     }
 
     /// Stops the agent within a time limit. Kills running commands. They are reported as lost after the next start.
@@ -301,7 +299,7 @@ impl Life {
             let limits = Limits { slots: config.slots, held_max: HELD_RUNS_MAX };
             let mut runs = Runs::new(limits, past.cluster, past.ledger, past.session);
             let mut remains = OnThisMachine { kill: |pid, since| launched.kill_leftover(pid, since), spool: &mut spool };
-            recover::recover(past, replay.is_of_other_boot, &mut runs, &mut remains, timer::now())?;
+            recover::recover(past, replay.is_of_other_boot, &mut runs, &mut remains, driver::timer::now())?;
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("can't start a runtime")?;
             let driver = {
                 let _entered = runtime.enter();
@@ -331,7 +329,7 @@ impl Life {
 }
 
 /// The outputs in a report may fill half of a frame.
-const _: () = assert!(INLINE_OUTPUT_BYTES_MAX * 64 <= crate::rpc::wire::FRAME_BYTES_MAX);
+const _: () = assert!(INLINE_OUTPUT_BYTES_MAX * 64 <= crate::rpc::services::wire::FRAME_BYTES_MAX);
 
 /// The origin of runs in unit tests.
 #[cfg(test)]

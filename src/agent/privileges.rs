@@ -10,9 +10,10 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use rustix::process::geteuid;
 use rustix::thread::{CapabilitySet, CapabilitySets, capabilities, set_capabilities};
 
+use crate::os::privacy;
+
 use super::guardian::{Guardian, Setuid, Waiting};
 use super::users::{RunAs, User, Users};
-use crate::privacy;
 
 /// The capabilities to change user and groups, and to kill processes of other users.
 const NEEDED: CapabilitySet = CapabilitySet::SETUID.union(CapabilitySet::SETGID).union(CapabilitySet::KILL);

@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
-use super::guardian::Leftover;
-use super::output;
-use super::runs::{Captured, Ended, Now, Record, Runs};
-use super::spool::Spool;
 use crate::model::{ClusterId, Epoch, Origin, Outcome, Reason, RunId, RunState, SessionId, UnixMs};
-use crate::mutation::{self, Mutation};
+use crate::testing::mutation::{self, Mutation};
+
+use super::guardian::Leftover;
+use super::output::buffer;
+use super::output::spool::Spool;
+use super::runs::{Captured, Ended, Now, Record, Runs};
 
 /// The combined records of a journal.
 #[derive(Default)]
@@ -147,7 +148,7 @@ impl<K: FnMut(u32, u64) -> Leftover> Remains for OnThisMachine<'_, K> {
     }
 
     fn output(&mut self, run: RunId) -> Captured {
-        output::recover(self.spool, run)
+        buffer::recover(self.spool, run)
     }
 
     fn hold(&mut self, ended: &Ended) {
@@ -271,7 +272,7 @@ mod tests {
         let now = Now { boot_us: 1, wall_us: 1 };
         recover(past, is_of_other_boot, &mut runs, &mut OnThisMachine { kill: kill_leftover, spool: &mut spool }, now).unwrap();
         let claims = runs.claims();
-        let numbers = |refs: Vec<crate::rpc::wire::RunRef>| refs.iter().map(|of| of.run.0.as_u128()).collect();
+        let numbers = |refs: Vec<crate::rpc::services::wire::RunRef>| refs.iter().map(|of| of.run.0.as_u128()).collect();
         (numbers(claims.not_started), numbers(claims.to_report))
     }
 

@@ -7,9 +7,10 @@ use std::ffi::{CStr, CString, c_char};
 use std::mem::MaybeUninit;
 use std::rc::Rc;
 
-use super::privileges::can_become_others;
 use crate::model::JobSpec;
-use crate::model::folder::lies_in;
+use crate::model::jobs::folder::lies_in;
+
+use super::privileges::can_become_others;
 
 /// A folder and a user for its jobs. The empty folder applies to all jobs.
 pub type RunAs = (String, String);

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use super::{DatabaseFlags, Flags, LogFormat};
 use crate::config::{
     CLUSTER_SECRET_VARIABLE, Config, ControllerConfig, Execution, HttpConfig, HttpTls, INVITATION_VARIABLE, RpcConfig, SecretConfig,
     Secrets, Setuid, StandaloneConfig, WorkerConfig,
@@ -14,8 +13,10 @@ use crate::http;
 use crate::model::{NodeId, limits};
 use crate::notify;
 use crate::oidc;
-use crate::rpc::credentials::CredentialFiles;
+use crate::rpc::auth::credentials::CredentialFiles;
 use crate::store::postgres::PostgresConfig;
+
+use super::{DatabaseFlags, Flags, LogFormat};
 
 const ELECTION_TIMEOUT_MS_DEFAULT: u64 = 500;
 const DRAIN_S_DEFAULT: u64 = 10;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::cli::client::TOKEN_VARIABLE;
 use crate::model::form::is_private_url;
-use crate::model::token;
+use crate::model::rights::token;
 
 use super::failure::Failure;
 

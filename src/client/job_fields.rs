@@ -6,7 +6,8 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
-use crate::model::{JobSpec, job};
+use crate::model::JobSpec;
+use crate::model::jobs::spec;
 
 use super::failure::Failure;
 
@@ -91,7 +92,7 @@ pub fn shorten(fields: &mut Map<String, Value>, schema: &Value) {
 /// The document for the editor: the fields that users can set, including those of a newer server, without defaults.
 pub fn document(job: &Value) -> Result<String, Failure> {
     let mut document = job.as_object().cloned().unwrap_or_default();
-    document.retain(|name, _| !job::GIVEN.contains(&name.as_str()));
+    document.retain(|name, _| !spec::GIVEN.contains(&name.as_str()));
     shorten(&mut document, JobSpec::schema());
     let hint = "# Missing fields have their defaults. `chrono-flow job create --help` lists all fields.\n";
     let text = serde_saphyr::to_string(&document).map(|text| format!("{hint}{text}"));

@@ -4,7 +4,8 @@ use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use crate::cli::client::{Format, JobCommand, JobList};
-use crate::model::{folder, form};
+use crate::model::form;
+use crate::model::jobs::folder;
 
 use super::api::{Api, ApiResponse, Ask, encode};
 use super::editor::Draft;

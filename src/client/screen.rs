@@ -10,9 +10,9 @@ use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use crate::cli::client::Format;
-use crate::clock;
 use crate::model::UnixMs;
 use crate::model::text::visible;
+use crate::os::clock;
 
 use super::failure::Failure;
 use super::times;

@@ -8,9 +8,10 @@ use async_trait::async_trait;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-pub use crate::engine::plan::{Peak, Plan};
-use crate::engine::verdict::Queue;
-use crate::model::namer::Namers;
+pub use crate::engine::query::plan::{Peak, Plan};
+
+use crate::engine::query::troubles::Queue;
+use crate::model::jobs::namer::Namers;
 use crate::model::{
     AccessRule, Announcements, AuditRecord, ClusterId, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, JobSpec, NodeId, OutputPart,
     PausedBy, Revision, Run, RunId, Standing, Target, Token, Trouble, UnixMs, WorkerId, WorkerInfo,

@@ -14,7 +14,7 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use crate::model::{NodeId, SessionId, UnixMs};
-use crate::mutation::{self, Mutation};
+use crate::testing::mutation::{self, Mutation};
 
 /// Only the newest samples of each source count.
 const SAMPLES_MAX: usize = 8;

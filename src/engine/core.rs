@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ledger::{Assign, Command, Decide, Effect, Ledger, OpenRun, WaitingKind};
 use crate::model::{Epoch, Job, JobId, RunId, SessionId, Trigger, UnixMs};
-use crate::mutation::{self, Mutation};
+use crate::testing::mutation::{self, Mutation};
 
 use super::placement::Fleet;
 use super::policy::{self, Span};

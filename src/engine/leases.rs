@@ -16,7 +16,7 @@ use std::sync::Arc;
 use crate::ledger::{Closing, Command, Ledger, OpenRun, Session};
 use crate::model::limits::{LOOKAHEAD_MS_DEFAULT, SESSION_LEASE_MS, START_PERMIT_MS};
 use crate::model::{Outcome, Reason, RunState, SessionId, UnixMs};
-use crate::mutation::{self, Mutation};
+use crate::testing::mutation::{self, Mutation};
 
 use super::clock::Reading;
 use super::staging::Staging;

@@ -8,16 +8,14 @@
 pub mod api;
 pub mod clock;
 pub mod core;
-pub mod desk;
 pub mod driver;
-pub mod due;
 pub mod leases;
+pub(crate) mod notify_queue;
 pub mod placement;
-pub mod plan;
 pub mod policy;
-pub mod search;
+pub(crate) mod query;
 pub mod staging;
 pub mod steady;
 pub mod timers;
-pub mod upcoming;
-pub mod verdict;
+
+released_paths!(engine);

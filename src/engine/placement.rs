@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::ledger::Session;
-use crate::model::folder::folders_of;
-use crate::model::{JobSpec, Reason, SessionId, WorkerLimits, has_labels, invitation};
+use crate::model::jobs::folder::folders_of;
+use crate::model::rights::invitation;
+use crate::model::{JobSpec, Reason, SessionId, WorkerLimits, has_labels};
 
 /// The state of the open sessions, in addition to the ledger.
 #[derive(Default, Clone, Debug)]

@@ -12,15 +12,15 @@ use hyper::header::{AUTHORIZATION, COOKIE, HeaderMap, HeaderValue, WWW_AUTHENTIC
 use serde_json::Value;
 
 use crate::engine::api::Asker;
-use crate::model::identity::{granted, host};
-use crate::model::{AccessRule, Identity, Rights, Role, Token, UnixMs, actor, token};
+use crate::model::rights::identity::{granted, host};
+use crate::model::rights::{actor, token};
+use crate::model::{AccessRule, Identity, Rights, Role, Token, UnixMs};
 use crate::oidc::Trouble;
 
-use super::Context;
-use super::origin;
 use super::peer::Peer;
 use super::problem::Problem;
 use super::tokens::SESSION_MS;
+use super::{Context, origin};
 
 /// The cookies of a session. The first one is for TLS: browsers don't accept it from other sites or over plain text.
 pub const SESSION_COOKIES: [&str; 2] = ["__Host-cflow", "cflow"];

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::{Map, Value};
 
-use crate::model::folder::{self, lies_in};
+use crate::model::jobs::folder::{self, lies_in};
 use crate::model::{Folder, FolderInfo, Misfit, Notify, limits};
 
 use super::problem::Problem;

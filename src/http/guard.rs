@@ -19,9 +19,9 @@ use crate::engine::api::{
     Asker, AuditEnd, Changed, ClockWait, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, Notifications,
     NotificationsChange, Plan, Triggered,
 };
-use crate::model::folder::{folders_of, lies_in};
-use crate::model::namer::Namer;
-use crate::model::target::HIDDEN;
+use crate::model::jobs::folder::{folders_of, lies_in};
+use crate::model::jobs::namer::Namer;
+use crate::model::notifications::target::HIDDEN;
 use crate::model::{
     AccessRule, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, JobSpec, NodeId, PausedBy, Revision, Role, Run, RunId, SpecText,
     Token, UnixMs, WorkerId, WorkerInfo,

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use futures::future::try_join_all;
 
 use crate::engine::api::Engine;
-use crate::model::folder::lies_in;
+use crate::model::jobs::folder::lies_in;
 use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 use crate::store::{
     ChangeRecord, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Standing, Step, Store,

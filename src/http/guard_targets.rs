@@ -1,7 +1,7 @@
 //! Restricts notification targets to the rights of the caller. This is the third part of `guard`.
 
 use crate::engine::api::{EngineError, Notifications};
-use crate::model::namer::{self, Namer};
+use crate::model::jobs::namer::{self, Namer};
 use crate::model::{Notify, Role, Standing, Target, TargetKind};
 
 use super::guard::Guard;

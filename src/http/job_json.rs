@@ -6,7 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::model::{Job, JobId, JobSpec, PausedBy, Revision, Run, RunId, RunState, UnixMs, form, job_rules};
+use crate::model::jobs::rules;
+use crate::model::{Job, JobId, JobSpec, PausedBy, Revision, Run, RunId, RunState, UnixMs, form};
 use crate::schedule::{self, JobFires, Schedule};
 
 use super::problem::Problem;
@@ -34,7 +35,7 @@ pub fn parse(object: &Map<String, Value>, current: Option<&Job>, reading: Readin
     form::check(JobSpec::schema(), &written, "")?;
     let unreadable = |error: serde_json::Error| Problem::unprocessable("invalid_value", format!("the job is not valid: {error}"));
     let mut spec = JobSpec::deserialize(&written).map_err(unreadable)?;
-    job_rules::check(&mut spec, object, current.map(|job| &job.spec), reading.now)?;
+    rules::check(&mut spec, object, current.map(|job| &job.spec), reading.now)?;
     if let Some(kind) = kind.filter(|kind| kind != spec.kind() && current.is_none_or(|job| kind != job.spec.kind())) {
         return Err(
             form::Misfit::value("kind", form::shown(&kind), format!("`{}`, which the server derives from the job", spec.kind())).into()
@@ -58,7 +59,7 @@ pub fn parse_patch(patch: Map<String, Value>, current: &Job, reading: Reading) -
     let Value::Object(mut object) = serde_json::to_value(&current.spec).map_err(Problem::internal)? else {
         return Err(Problem::internal("a job is not a JSON object"));
     };
-    job_rules::make_way(&current.spec, &mut object, &patch);
+    rules::make_way(&current.spec, &mut object, &patch);
     // If the new expression has its own time zone, that replaces the old one, unless the patch has a time zone.
     if patch.get("schedule").and_then(Value::as_str).is_some_and(schedule::names_zone) {
         object.shift_remove("time_zone");
@@ -194,7 +195,8 @@ pub fn next_fires(job: &Job, now: UnixMs, count: usize) -> Vec<UnixMs> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{CatchUp, Overlap, Retry, job, limits};
+    use crate::model::jobs::spec;
+    use crate::model::{CatchUp, Overlap, Retry, limits};
 
     const NOW: UnixMs = UnixMs::from_secs(1_790_000_000);
 
@@ -256,7 +258,7 @@ mod tests {
         let of = |schema: &'static Value| form::properties(schema).map(|(name, _)| name).collect::<Vec<_>>();
         let written = of(JobSpec::schema());
         let given: Vec<&str> = of(JobView::schema()).into_iter().filter(|name| !written.contains(name)).collect();
-        assert_eq!(given, job::GIVEN);
+        assert_eq!(given, spec::GIVEN);
     }
 
     #[test]

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::engine::api::JobList;
-use crate::model::{JobId, Run, RunState, ending};
+use crate::model::runs::ending;
+use crate::model::{JobId, Run, RunState};
 use crate::store::{JobFilter, RunFilter, StoreError};
 use crate::ui::{self, Question};
 

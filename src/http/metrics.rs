@@ -6,8 +6,8 @@ use hyper::StatusCode;
 use prometheus::{Encoder, Gauge, GaugeVec, Opts, Registry, TextEncoder};
 
 use crate::engine::api::{ClusterInfo, JobMeasures, Measures};
-use crate::metrics;
 use crate::model::{UnixMs, WorkerInfo, WorkerState};
+use crate::telemetry::metrics;
 
 use super::problem::Problem;
 use super::request::Request;

@@ -13,7 +13,8 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::model::{OutputPart, Run, RunId, RunState, Stream, output};
+use crate::model::runs::output;
+use crate::model::{OutputPart, Run, RunId, RunState, Stream};
 
 use super::problem::Problem;
 use super::query::not_allowed;

@@ -22,8 +22,8 @@ use warp::host::Authority;
 use warp::reply::Response;
 use warp::{Filter, Rejection, Reply};
 
-use crate::metrics;
 use crate::model::limits;
+use crate::telemetry::metrics;
 
 use super::budget::Share;
 use super::caller::Caller;
@@ -33,8 +33,8 @@ use super::problem::Problem;
 use super::query::{self, Query};
 use super::request::{BodyStream, Request};
 use super::revocation::until_revoked;
-use super::routes::Route;
-use super::{Context, forms, health, origin, output, reply, routes};
+use super::routes::{self, Route};
+use super::{Context, forms, health, origin, output, reply};
 
 /// The maximum memory for creating a list: its rows and its text.
 const LIST_BYTES: u32 = 2 * limits::PAGE_BYTES_MAX as u32;

@@ -8,7 +8,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::engine::api::{EngineError, NotificationsChange};
-use crate::model::{Announcements, EnvValue, Misfit, Standing, Target, TargetKind, limits, target};
+use crate::model::notifications::target;
+use crate::model::{Announcements, EnvValue, Misfit, Standing, Target, TargetKind, limits};
 
 use super::problem::Problem;
 use super::request::Request;

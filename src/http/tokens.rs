@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::engine::api::{Asker, EngineError};
-use crate::model::{Grant, Misfit, Role, Token, UnixMs, actor, limits, token};
+use crate::model::rights::{actor, token};
+use crate::model::{Grant, Misfit, Role, Token, UnixMs, limits};
 
 use super::caller::{Caller, forbidden};
 use super::problem::Problem;

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::model::{Grant, Misfit, token};
+use crate::model::rights::token;
+use crate::model::{Grant, Misfit};
 use crate::ui::{self, TokensPage};
 
 use super::pages::{Visit, form, redirect};

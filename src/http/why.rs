@@ -6,10 +6,11 @@ use hyper::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::model::folder::folders_of;
+use crate::model::jobs::folder::folders_of;
+use crate::model::runs::ending;
 use crate::model::{
     AuditRecord, CatchUp, Job, JobId, JobRecord, JobSpec, PausedBy, Reason, Run, RunState, Trigger, UnixMs, WorkerInfo, WorkerState,
-    ending, has_labels,
+    has_labels,
 };
 use crate::schedule::{self, JobFires};
 use crate::store::{RunFilter, StoreError};

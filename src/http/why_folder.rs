@@ -1,6 +1,6 @@
 //! The part of "Why?" that describes pauses of folders, from their audit records. Pure.
 
-use crate::model::folder_change::FolderState;
+use crate::model::rights::folder_change::FolderState;
 use crate::model::{AuditRecord, Pause, UnixMs};
 use crate::store::AUDIT_OF_FOLDER_MAX;
 

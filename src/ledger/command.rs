@@ -7,10 +7,10 @@ use uuid::Uuid;
 
 use crate::model::{ClusterId, Epoch, JobId, Origin, Outcome, Reason, Revision, Run, RunId, SessionId, Trigger, UnixMs, WorkerId};
 
-use super::audit::Audit;
-use super::forgive::Forgive;
+use super::apply::audit::Audit;
+use super::apply::forgive::Forgive;
+use super::apply::notifications::Tell;
 use super::packed::Definition;
-use super::told::Tell;
 
 /// A change of the ledger. The order of variants and fields is a format (see `entry`): never change existing ones, and add new variants at
 /// the end, with a new level.

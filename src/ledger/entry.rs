@@ -4,12 +4,12 @@
 //! (`Command::Raise`). So members can be upgraded one by one, and each can go back until the level rises.
 
 use crate::level::level_max;
-use crate::model::folder::is_path;
+use crate::model::jobs::folder::is_path;
 
+use super::apply::invitations::{INVITATION, INVITED_WORKER};
+use super::apply::notifications::{ANNOUNCEMENTS, TARGET};
 use super::command::{Change, Command, Fate, WaitingFate};
-use super::invitations::{INVITATION, INVITED_WORKER};
 use super::state::{ACCESS, FOLDER, TOKEN};
-use super::told::{ANNOUNCEMENTS, TARGET};
 
 /// The first byte of every entry. A controller does not start if it can't read the version of an entry in its log.
 const ENTRY_VERSION: u8 = 5;

@@ -16,31 +16,21 @@
 //! `engine` decides what to do with this state. The workers know the state of running processes.
 
 mod apply;
-mod audit;
-mod changes;
 mod command;
-mod decide;
-mod ends;
 mod entry;
-mod forgive;
-mod import;
-mod invitations;
 mod packed;
-mod parameters;
-mod sessions;
 mod snapshot;
 mod state;
-mod told;
 
-pub use audit::Audit;
+pub use apply::audit::Audit;
+pub use apply::forgive::{Forgive, Forgiven};
+pub use apply::invitations::{INVITATION, INVITED_WORKER};
+pub use apply::notifications::{ANNOUNCEMENTS, About, Message, TARGET, Tell};
 pub use command::{
     Assign, Begin, Change, Closing, Command, Decide, Effect, Fate, Fire, Import, Imported, Lane, Reply, Request, Skip, Stranger,
     WaitingFate, Write, Written,
 };
 pub use entry::{EntryError, decode_entry, encode_entry};
-pub use forgive::{Forgive, Forgiven};
-pub use invitations::{INVITATION, INVITED_WORKER};
 pub use packed::{Definition, Head, PackedJob};
 pub use snapshot::SnapshotError;
 pub use state::{ACCESS, Assignment, DRAINED, FOLDER, Floor, Half, Jobs, Ledger, OpenRun, Output, Session, TOKEN, Waiting, WaitingKind};
-pub use told::{ANNOUNCEMENTS, About, Message, TARGET, Tell};

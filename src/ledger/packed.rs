@@ -96,7 +96,7 @@ impl PackedJob {
     pub fn unpack(&self) -> Job {
         let (head, text) = self.parts();
         let unreadable = || JobSpec { name: head.name.into(), is_enabled: false, ..JobSpec::default() };
-        let spec = crate::model::spec_text::read(text).unwrap_or_else(|_| unreadable());
+        let spec = crate::model::jobs::spec_text::read(text).unwrap_or_else(|_| unreadable());
         let Head { id, revision, created_at, updated_at, effective_from, .. } = head;
         Job { id, revision, created_at, updated_at, effective_from, spec }
     }

@@ -11,13 +11,13 @@ use uuid::Uuid;
 
 use crate::level::level_max;
 use crate::model::{ClusterId, Epoch, JobId, JobRecord, Reason, Run, RunId, SessionId, Trigger, UnixMs};
-use crate::mutation::{self, Mutation};
+use crate::testing::mutation::{self, Mutation};
 
 use super::apply::change_bytes;
-use super::forgive::Forgiven;
+use super::apply::forgive::Forgiven;
+use super::apply::notifications::Told;
 use super::packed::PackedJob;
 use super::state::{Assignment, Floor, Half, Ledger, Made, OpenRun, Output, Positions, Session, Waiting, name_hash};
-use super::told::Told;
 
 /// The first byte of a snapshot of level 1. Each further level adds one.
 const VERSION_OF_LEVEL_1: u8 = 4;

@@ -9,17 +9,17 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::model::folder::folders_of;
+use crate::model::jobs::folder::folders_of;
 use crate::model::{
     AccessRule, ClusterId, Epoch, Folder, Job, JobId, JobRecord, PausedBy, Reason, Revision, Run, RunId, RunState, SessionId, Token,
     Trigger, UnixMs, WorkerId,
 };
-use crate::mutation::{self, Mutation};
+use crate::testing::mutation::{self, Mutation};
 
+use super::apply::forgive::Forgiven;
+use super::apply::notifications::Told;
 use super::command::{Lane, Written};
-use super::forgive::Forgiven;
 use super::packed::{Head, PackedJob};
-use super::told::Told;
 
 /// The kind of settings for drained workers.
 pub const DRAINED: &str = "drained_worker";

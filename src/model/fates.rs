@@ -5,7 +5,7 @@ use std::ops::AddAssign;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::folder::folders_of;
+use super::jobs::folder::folders_of;
 use super::{JobId, RunState, UnixMs};
 
 /// The length of a step: five minutes.

@@ -6,7 +6,7 @@ use hmac::{Hmac, Mac};
 use serde_json::{Value, json};
 use sha2::Sha256;
 
-use crate::model::target::read_key;
+use crate::model::notifications::target::read_key;
 use crate::model::{TargetKind, UnixMs};
 
 use super::letter::Letter;

@@ -5,7 +5,8 @@ use url::form_urlencoded::byte_serialize;
 use uuid::Uuid;
 
 use crate::ledger::{About, Message};
-use crate::model::{ClusterTrouble, Event, JobId, Run, RunState, UnixMs, ending};
+use crate::model::runs::ending;
+use crate::model::{ClusterTrouble, Event, JobId, Run, RunState, UnixMs};
 
 /// A notification in readable form. Webhooks get it as JSON.
 #[derive(Clone, PartialEq, Debug, Serialize)]

@@ -1,4 +1,4 @@
-//! Sends notifications to their targets, and traces to their collector. `ledger/told.rs` and `engine/desk.rs` decide which messages are
+//! Sends notifications to their targets, and traces to their collector. `ledger/apply/notifications.rs` and `engine/notify_queue.rs` decide which messages are
 //! sent, and when.
 //!
 //! - `letter` has the texts, `forms` formats them for each kind of target, and `trace` formats traces. These are pure.
@@ -25,7 +25,7 @@ use tokio_rustls::rustls::ClientConfig;
 
 use crate::model::text::visible;
 use crate::model::{EnvValue, Target, TargetKind, UnixMs};
-use crate::secrets;
+use crate::os::secrets;
 use crate::tls;
 
 pub use forms::environment;

@@ -5,7 +5,8 @@
 
 use serde_json::{Value, json};
 
-use crate::model::{Run, RunId, RunState, UnixMs, ending};
+use crate::model::runs::ending;
+use crate::model::{Run, RunId, RunState, UnixMs};
 
 /// SPAN_KIND_INTERNAL, STATUS_CODE_OK and STATUS_CODE_ERROR.
 const INTERNAL: u8 = 1;

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use serde_json::{Map, Value};
 
 use crate::model::Identity;
-use crate::model::identity::{host, is_same_issuer};
+use crate::model::rights::identity::{host, is_same_issuer};
 
 pub use attempt::{ATTEMPT_S_MAX, Attempt};
 use id_token::IdToken;

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use ureq::tls::TlsConfig;
 
 use crate::model::form::is_private_url;
-use crate::model::identity::is_same_issuer;
+use crate::model::rights::identity::is_same_issuer;
 use crate::tls::trusted_by_clients;
 
 use super::id_token::{IdToken, Key};

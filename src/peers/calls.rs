@@ -10,13 +10,14 @@ use tarpc::client::RpcError;
 use tarpc::context::Context;
 use tokio::sync::watch;
 
-use super::{Addresses, client, peers_of};
 use crate::model::NodeId;
 use crate::rpc::PeerClient;
 use crate::rpc::client::{Connected, Reconnecting};
 use crate::rpc::link::Dial;
-use crate::rpc::peer::{MembersWish, Proposed, Pulse};
-use crate::rpc::wire::Refusal;
+use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
+use crate::rpc::services::wire::Refusal;
+
+use super::{Addresses, client, peers_of};
 
 /// The reason why a call failed.
 #[derive(Debug, thiserror::Error)]

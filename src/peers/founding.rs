@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use uuid::Uuid;
 
-use super::{Addresses, client};
 use crate::model::{ClusterId, NodeId};
 use crate::rpc::link::Dial;
-use crate::rpc::peer::{AskerStanding, Standing};
+use crate::rpc::services::peer::{AskerStanding, Standing};
 use crate::rpc::within;
+
+use super::{Addresses, client};
 
 /// The timeout for the answer of one peer.
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);

@@ -11,15 +11,16 @@ use futures::stream::FuturesUnordered;
 use serde_bytes::ByteBuf;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::node::Node;
-use super::{Addresses, client, peers_of, snapshots};
 use crate::consensus::PeerQueues;
 use crate::model::NodeId;
-use crate::rpc::dial::TcpDial;
-use crate::rpc::handshake::Service;
+use crate::rpc::auth::handshake::Service;
 use crate::rpc::link::{Backoff, Connection, Dial};
-use crate::rpc::peer::FRAMES_BYTES_MAX;
+use crate::rpc::services::peer::FRAMES_BYTES_MAX;
+use crate::rpc::tcp::dial::TcpDial;
 use crate::rpc::{PeerClient, within};
+
+use super::node::Node;
+use super::{Addresses, client, peers_of, snapshots};
 
 /// Maximum number of calls in flight to one peer. The queue of tarpc has room for 100.
 const CALLS_MAX: usize = 64;

@@ -34,7 +34,7 @@ use crate::model::NodeId;
 use crate::rpc::PeerClient;
 use crate::rpc::codec::transport_of;
 use crate::rpc::link::Connection;
-use crate::rpc::peer::PEER_CALL_BYTES_MAX;
+use crate::rpc::services::peer::PEER_CALL_BYTES_MAX;
 
 /// Controllers with their addresses.
 pub type Addresses = BTreeMap<NodeId, String>;

@@ -11,15 +11,16 @@ use tarpc::server::{BaseChannel, Channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
 
-use super::node::Node;
-use super::snapshots::Assembly;
 use crate::consensus::{MemberRole, Status};
 use crate::model::NodeId;
 use crate::rpc::Peer;
 use crate::rpc::codec::serving;
 use crate::rpc::link::Io;
-use crate::rpc::peer::{AskerStanding, MembersWish, PEER_CALL_BYTES_MAX, Proposed, Pulse, SnapshotChunk, Standing};
-use crate::rpc::wire::Refusal;
+use crate::rpc::services::peer::{AskerStanding, MembersWish, PEER_CALL_BYTES_MAX, Proposed, Pulse, SnapshotChunk, Standing};
+use crate::rpc::services::wire::Refusal;
+
+use super::node::Node;
+use super::snapshots::Assembly;
 
 /// Maximum number of concurrent calls on one connection.
 const CALLS_MAX: usize = 256;
@@ -157,7 +158,7 @@ impl Peer for PeerService {
     }
 
     async fn pulse(self, _: Context) -> Pulse {
-        let nothing_yet = || Pulse { now: crate::clock::wall_now(), applied: 0, level: crate::level::level_max() };
+        let nothing_yet = || Pulse { now: crate::os::clock::wall_now(), applied: 0, level: crate::level::level_max() };
         self.server.open.get().map_or_else(nothing_yet, |open| open.requests.pulse())
     }
 }

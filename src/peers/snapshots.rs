@@ -7,11 +7,12 @@ use serde_bytes::ByteBuf;
 use tarpc::client::RpcError;
 use uuid::Uuid;
 
-use super::client;
 use crate::rpc::link::Dial;
-use crate::rpc::peer::{SNAPSHOT_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX, SnapshotChunk};
-use crate::rpc::wire::Refusal;
+use crate::rpc::services::peer::{SNAPSHOT_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX, SnapshotChunk};
+use crate::rpc::services::wire::Refusal;
 use crate::rpc::within;
+
+use super::client;
 
 /// The timeout for one chunk.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);

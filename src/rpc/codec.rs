@@ -11,7 +11,7 @@ use tarpc::serde_transport::{self, Transport};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
-use super::wire::FRAME_BYTES_MAX;
+use super::services::wire::FRAME_BYTES_MAX;
 
 /// The longest deadline that a caller may set. tarpc calculates with this value, and panics if it is very large.
 pub const CALL_DEADLINE_MAX: Duration = Duration::from_secs(3600);

@@ -1,31 +1,22 @@
 //! RPC between controllers and workers: services, messages, format of frames, and TCP connections. Messages and handshake are formats that
 //! different versions of the program must understand.
 
-pub mod admission;
-pub mod callers;
-mod certificates;
+pub(crate) mod auth;
 pub mod client;
 pub mod codec;
-mod complaints;
-pub mod credentials;
-pub mod dial;
-mod ended;
-pub mod handshake;
 pub mod link;
-pub mod listen;
-pub mod peer;
-pub mod secret;
-mod socket;
-mod strangers;
-pub mod wire;
+pub(crate) mod services;
+pub(crate) mod tcp;
+
+released_paths!(rpc);
 
 use std::time::{Duration, Instant};
 
 use tarpc::client::RpcError;
 use tarpc::context::{self, Context};
 
-pub use peer::{Peer, PeerClient};
-pub use wire::{Controller, ControllerClient, Worker, WorkerClient};
+pub use services::peer::{Peer, PeerClient};
+pub use services::wire::{Controller, ControllerClient, Worker, WorkerClient};
 
 /// The context of a call that fails if there is no answer within `timeout`.
 pub fn within(timeout: Duration) -> Context {

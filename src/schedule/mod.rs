@@ -18,6 +18,7 @@
 
 mod canonical;
 mod changes;
+mod describe;
 mod error;
 mod every;
 mod field;
@@ -27,17 +28,16 @@ mod item;
 mod parse;
 mod resolve;
 mod step;
-mod words;
 mod zone;
 
 use crate::model::UnixMs;
 
 pub use changes::ClockChange;
+pub use describe::in_words;
 pub use error::{Part, ScheduleError};
 pub use field::Field;
 pub use fires::{JobFires, ScheduleCache};
 pub use hash::seed;
-pub use words::in_words;
 
 use every::Every;
 use parse::Meaning;

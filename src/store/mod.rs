@@ -15,7 +15,7 @@
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
-use crate::model::folder::lies_in;
+use crate::model::jobs::folder::lies_in;
 use crate::model::{
     AuditRecord, ClusterId, Fates, JobId, JobRecord, JobSpec, OutputPart, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs,
 };

@@ -17,9 +17,10 @@ use tokio_rustls::rustls::{ServerConfig, SignatureScheme};
 
 use x509_cert::der::Decode as _;
 
-use super::provider;
-use crate::authority::{Authority, Certified};
 use crate::model::UnixMs;
+use crate::tls::authority::{Authority, Certified};
+
+use super::provider;
 
 /// How often to check the files. Certificate and key can't change at the same moment. If they don't match, they count only if they are the
 /// same at the next check.

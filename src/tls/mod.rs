@@ -1,6 +1,7 @@
 //! TLS with rustls and ring, and the authorities that clients trust: those in a file, or those of the system. [`certificate`] has the
 //! certificate of this process.
 
+pub(crate) mod authority;
 pub mod certificate;
 
 use std::path::{Path, PathBuf};

@@ -2,8 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::identity::host;
-use crate::model::{AccessRule, Grant, Rights, Role, Token, UnixMs, token};
+use crate::model::rights::identity::host;
+use crate::model::rights::token;
+use crate::model::{AccessRule, Grant, Rights, Role, Token, UnixMs};
 
 use super::{Clock, icon, plural, prose};
 

@@ -45,7 +45,7 @@ pub fn job(page: &JobPage, clock: &Clock) -> Markup {
 
 fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
     let (job, spec) = (page.job, &page.job.spec);
-    let (folder, own) = crate::model::folder::split(&spec.name);
+    let (folder, own) = crate::model::jobs::folder::split(&spec.name);
     let is_running = page.runs.iter().find(|run| run.state == RunState::Running);
     html! {
         nav.crumbs aria-label="Folder" {

@@ -35,6 +35,7 @@ use self::handover::{Handover, LogResult};
 pub use self::journal::set_journal_aside;
 pub use self::postgres::Postgres;
 pub use self::sqlite::Sqlite;
+
 use crate::consensus::StoredLog;
 use crate::ledger::Begin;
 use crate::model::{ClusterId, NodeId, RunId, UnixMs};
@@ -117,7 +118,7 @@ pub fn owes_report(data_dir: &Path) -> bool {
 /// these `members`. Does nothing if the database is not from release 1.
 pub async fn carry_over(data_dir: &Path, members: &BTreeSet<NodeId>, database: &dyn Database, store: &dyn Store) -> Result<()> {
     let Some(handover) = Handover::read(database).await? else { return Ok(()) };
-    let now = crate::clock::wall_now();
+    let now = crate::os::clock::wall_now();
     let rows = handover.rows(now)?;
     if handover.is_open() {
         write(store, &rows).await?;

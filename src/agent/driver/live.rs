@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::agent::joblog::{JobLog, Lines};
-use crate::agent::mask::Mask;
-use crate::agent::output::Output;
+use crate::agent::output::buffer::Output;
+use crate::agent::output::joblog::{JobLog, Lines};
+use crate::agent::output::mask::Mask;
+use crate::agent::output::spool::Spool;
 use crate::agent::runs::{Captured, Ended, Launch};
-use crate::agent::spool::Spool;
 use crate::model::{RunState, Stream};
 
 /// The driver's data about a run that is starting or running.

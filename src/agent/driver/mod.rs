@@ -6,9 +6,10 @@
 //! The thread has its own runtime, so nothing else in the process delays a start. It blocks only for file writes to the page cache.
 //! `service`, `session` and `reports` do the network IO on the surrounding runtime.
 
+pub(crate) mod environment;
 mod live;
 mod processes;
-mod requests;
+pub(crate) mod timer;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -18,24 +19,25 @@ use anyhow::{Context, Result};
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::{mpsc, watch};
 
-use crate::agent::capture::{Capture, Event};
-use crate::agent::environment;
+use crate::agent::cluster::reports::ReportQueue;
+use crate::agent::cluster::requests;
+use crate::agent::cluster::session::GrantWish;
 use crate::agent::guardian::{self, Guardian, Notice};
-use crate::agent::joblog::JobLog;
 use crate::agent::journal::{Journal, Replay};
-use crate::agent::output;
-use crate::agent::reports::ReportQueue;
+use crate::agent::output::buffer;
+use crate::agent::output::capture::{Capture, Event};
+use crate::agent::output::joblog::JobLog;
+use crate::agent::output::spool::Spool;
+use crate::agent::runs::{Action, Ending, Launch, OutputPlace, Runs, Token};
+use crate::model::{OutputPart, RunState};
+use crate::rpc::services::wire::{ReadOutput, Refusal};
+
 #[cfg(debug_assertions)]
 use crate::agent::runs::Record;
-use crate::agent::runs::{Action, Ending, Launch, OutputPlace, Runs, Token};
-use crate::agent::session::GrantWish;
-use crate::agent::spool::Spool;
-use crate::agent::timer::{self, Alarm};
-use crate::model::{OutputPart, RunState};
-use crate::rpc::wire::{ReadOutput, Refusal};
 
+pub use super::cluster::requests::{AgentRequest, AgentStatus, OutputSource, PendingReply, Reply, SessionRequest};
 use live::LiveRun;
-pub use requests::{AgentRequest, AgentStatus, OutputSource, PendingReply, Reply, SessionRequest};
+use timer::Alarm;
 
 /// Maximum number of requests that wait for the driver.
 pub const REQUESTS_QUEUED_MAX: usize = 1024;
@@ -217,7 +219,7 @@ impl Driver {
     fn closed_output(&self, request: &ReadOutput, inline: Option<&[OutputPart]>, has_ended: bool) -> OutputSource {
         match inline {
             Some(parts) => {
-                let mut page = output::read_inline(parts, request.from, u64::from(request.bytes_max));
+                let mut page = buffer::read_inline(parts, request.from, u64::from(request.bytes_max));
                 page.is_complete &= has_ended;
                 OutputSource::Page(page)
             }

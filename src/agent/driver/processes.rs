@@ -4,16 +4,17 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 
+use crate::agent::driver::timer;
+use crate::agent::guardian::{self, Notice};
+use crate::agent::output::buffer::Output;
+use crate::agent::output::joblog::Lines;
+use crate::agent::output::mask::{self, Mask};
+use crate::agent::runs::{Exit, Hang, Launch, Now, SpawnFailure, Token};
+use crate::model::JobSpec;
+use crate::os::secrets;
+
 use super::live::LiveRun;
 use super::{Driver, boot_ms};
-use crate::agent::guardian::{self, Notice};
-use crate::agent::joblog::Lines;
-use crate::agent::mask::{self, Mask};
-use crate::agent::output::Output;
-use crate::agent::runs::{Exit, Hang, Launch, Now, SpawnFailure, Token};
-use crate::agent::timer;
-use crate::model::JobSpec;
-use crate::secrets;
 
 impl Driver {
     /// Asks the guardian to start a process with two new pipes as its output.

@@ -4,9 +4,10 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
-use super::leftover::Leftover;
 use crate::agent::clock::Moment;
 use crate::model::JobSpec;
+
+use super::descendants::leftover::Leftover;
 
 /// From the agent to the guardian. The guardian follows them in the order in which they arrive.
 #[derive(Serialize, Deserialize, Debug)]

@@ -32,31 +32,22 @@
 //! leftover                      kills the processes of a guardian that was killed
 //! ```
 
-mod cgroup;
 mod client;
-mod command;
-mod connection;
-mod credentials;
-mod fence;
+mod descendants;
 mod frames;
-mod keeper;
-mod launch;
-mod leftover;
 mod messages;
-mod proc_table;
 mod process;
 mod runs;
-mod scripts;
 mod signals;
-mod spawn;
-mod ward;
+mod spawning;
+mod supervisor;
 
-pub use client::{Guardian, Notice, Spawn, SpawnError, Spawned};
-pub use launch::{GuardianError, Launch, Launched, Waiting};
-pub(super) use leftover::Leftovers;
-pub use leftover::{Leftover, kill_leftover};
+pub use client::handle::{Guardian, Notice, Spawn, SpawnError, Spawned};
+pub use client::launch::{GuardianError, Launch, Launched, Waiting};
+pub(super) use descendants::leftover::Leftovers;
+pub use descendants::leftover::{Leftover, kill_leftover};
+pub use descendants::proc_table::Named;
 pub use messages::{End, Enforced, Hang, Limit};
-pub use proc_table::Named;
 pub use process::run_process;
 
 use super::users::RunAs;

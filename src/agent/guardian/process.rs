@@ -13,18 +13,20 @@ use rustix::fs::{FlockOperation, Mode, flock};
 use rustix::io::Errno;
 use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime};
 
-use super::cgroup::Cgroups;
-use super::frames::{Inbox, Received, breach};
-use super::keeper::Keepers;
-use super::leftover::Leftovers;
-use super::messages::{Order, Report};
-use super::proc_table::{self, names};
-use super::scripts::{self, Scripts};
-use super::signals::ChildEnds;
-use super::ward::{Next, Ward};
-use super::{KEEPER_NAME, PROCESS_NAME, SAME_UMASK, SWEEP, Setuid, fence};
 use crate::agent::users::{RunAs, Users};
-use crate::privacy;
+use crate::os::privacy;
+
+use super::descendants::fence;
+use super::descendants::leftover::Leftovers;
+use super::descendants::proc_table::{self, names};
+use super::frames::{Inbox, Received, breach};
+use super::messages::{Order, Report};
+use super::signals::ChildEnds;
+use super::spawning::cgroup::Cgroups;
+use super::spawning::keeper::Keepers;
+use super::spawning::scripts::{self, Scripts};
+use super::supervisor::{Next, Ward};
+use super::{KEEPER_NAME, PROCESS_NAME, SAME_UMASK, SWEEP, Setuid};
 
 /// The pause between attempts to get the lock of an older guardian.
 const LOCK_RETRY_MS: i64 = 20;

@@ -13,10 +13,10 @@ use std::collections::{BTreeSet, HashMap};
 
 use rustix::process::{Pid, getpid};
 
-use super::fence::{self, ROUND_PAUSE_MS, UNKILLABLE_AFTER};
-use super::keeper::{Keepers, News};
+use super::descendants::fence::{self, ROUND_PAUSE_MS, UNKILLABLE_AFTER};
+use super::descendants::proc_table::{self, Descendants, Process, names};
 use super::messages::{End, SpawnOrder};
-use super::proc_table::{self, Descendants, Process, names};
+use super::spawning::keeper::{Keepers, News};
 
 /// The longest pause between two looks at processes that have time to end, or that can't be killed.
 const LOOK_PAUSE_MS_MAX: u64 = 500;

@@ -15,6 +15,7 @@
 //! The driver carries out `take_actions` after every call, and writes all journal records first. Processes are in `guardian`, output in
 //! `output`, messages in `service` and `session`, files in `journal` and `spool`.
 
+mod events;
 mod orders;
 mod progress;
 mod queue;
@@ -23,19 +24,18 @@ mod sessions;
 #[cfg(test)]
 mod tests;
 mod tombstones;
-mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::model::{ClusterId, Epoch, OutputPart, RunId, SessionId, UnixMs};
-use crate::rpc::wire::{HeldPhase, HeldRun};
+use crate::rpc::services::wire::{HeldPhase, HeldRun};
 
+pub use events::{Action, Captured, Ended, Ending, Exit, Granted, Hang, Launch, Now, Record, SpawnFailure, Token};
 use queue::Queue;
 use remains::Remains;
 pub use sessions::Claims;
 use tombstones::{Grave, Tombstones};
-pub use words::{Action, Captured, Ended, Ending, Exit, Granted, Hang, Launch, Now, Record, SpawnFailure, Token};
 
 /// How long to wait for the end of the output after the run's processes are gone. A daemon may still hold the pipes.
 pub const LINGER_US: i64 = 500_000;

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use super::{Action, Drain, Ended, Ending, Grave, Held, Launch, Now, Phase, Record, Runs, Waiting, accepted};
 use crate::model::limits::{MAX_OUTPUT_BYTES_MAX, NAME_CHARS_MAX};
 use crate::model::{Epoch, JobSpec, Outcome, Reason, RunId, RunState};
-use crate::mutation::{self, Mutation};
-use crate::rpc::wire::{Cancel, Order, Refusal, RevokeAck, RunRef, Stage, StageAck, StageResult};
+use crate::rpc::services::wire::{Cancel, Order, Refusal, RevokeAck, RunRef, Stage, StageAck, StageResult};
+use crate::testing::mutation::{self, Mutation};
+
+use super::{Action, Drain, Ended, Ending, Grave, Held, Launch, Now, Phase, Record, Runs, Waiting, accepted};
 
 /// Maximum length of a job name: four bytes for each character.
 const JOB_NAME_BYTES_MAX: usize = 4 * NAME_CHARS_MAX;

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use crate::model::{Outcome, RunId, RunState, UnixMs};
+use crate::testing::mutation::{self, Mutation};
+
 use super::{
     Action, Captured, Drain, Ended, Ending, Exit, Grave, Hang, Held, LINGER_US, Live, Now, Phase, Process, Record, Remains, Runs,
     SpawnFailure, Timer, Token,
 };
-use crate::model::{Outcome, RunId, RunState, UnixMs};
-use crate::mutation::{self, Mutation};
 
 impl Runs {
     /// Handles all deadlines: leases, drains, waits and timeouts. Then starts the runs that may start.

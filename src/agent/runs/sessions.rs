@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use super::{Action, Ended, Ending, Granted, Held, Now, Phase, Record, Runs};
 use crate::model::limits::SESSION_LEASE_MS;
 use crate::model::{ClusterId, Epoch, Origin, RunId, SessionId};
-use crate::mutation::{self, Mutation};
-use crate::rpc::wire::{Refusal, RunRef};
+use crate::rpc::services::wire::{Refusal, RunRef};
+use crate::testing::mutation::{self, Mutation};
+
+use super::{Action, Ended, Ending, Granted, Held, Now, Phase, Record, Runs};
 
 /// The data about earlier and running runs for an `OpenSession`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

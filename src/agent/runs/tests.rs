@@ -5,10 +5,11 @@ mod remains;
 
 use uuid::Uuid;
 
-use super::*;
 use crate::agent::origin_in_tests;
 use crate::model::{JobSpec, Reason, SpecText};
-use crate::rpc::wire::{Cancel, Order, Refusal, RunRef, Stage, StageResult};
+use crate::rpc::services::wire::{Cancel, Order, Refusal, RunRef, Stage, StageResult};
+
+use super::*;
 
 const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(7));
 const SESSION: SessionId = SessionId(40);

@@ -8,8 +8,9 @@ use serde_json::{Map, Value};
 
 use crate::client::api::encode;
 use crate::client::{job_fields, schedules};
-use crate::model::target::HIDDEN;
-use crate::model::{AccessRule, Announcements, Folder, Job, JobId, JobSpec, Misfit, Target, UnixMs, form, job, job_rules};
+use crate::model::jobs::{rules, spec};
+use crate::model::notifications::target::HIDDEN;
+use crate::model::{AccessRule, Announcements, Folder, Job, JobId, JobSpec, Misfit, Target, UnixMs, form};
 use crate::schedule::{self, JobFires, Schedule};
 
 /// The name of an object that exists only once: `notifications: all`.
@@ -145,7 +146,7 @@ pub static KINDS: &[Kind] = &[
         listed_as: "name",
         list: "/jobs",
         item: "/jobs/by-name/",
-        given: job::GIVEN,
+        given: spec::GIVEN,
         schema: JobSpec::schema,
         settle: settle_job,
         runs: runs_of_job,
@@ -269,7 +270,7 @@ fn settle_job(name: &str, mut fields: Map<String, Value>, there: &Value, world: 
     let given = fields.clone();
     let mut spec: JobSpec = read(fields, JobSpec::schema())?;
     let old: Option<JobSpec> = serde_json::from_value(there.clone()).ok();
-    job_rules::check(&mut spec, &given, old.as_ref(), world.now)?;
+    rules::check(&mut spec, &given, old.as_ref(), world.now)?;
     let expression = spec.schedule.as_deref().unwrap_or("@daily");
     let zone = schedule::zone_of(expression, given.contains_key("time_zone").then_some(&*spec.time_zone), &world.time_zone);
     let schedule = Schedule::parse(expression, zone, schedule::seed(&spec.name), world.now)

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::cli::client::{Apply, Format};
-use crate::model::folder::lies_in;
+use crate::model::jobs::folder::lies_in;
 
 use super::api::{Api, Ask};
 use super::failure::Failure;

@@ -6,9 +6,9 @@ use serde_json::{Map, Value};
 
 use crate::client::job_fields;
 use crate::model::UnixMs;
-use crate::model::folder::lies_in;
-use crate::model::job::url_without_secrets;
-use crate::model::target::HIDDEN;
+use crate::model::jobs::folder::lies_in;
+use crate::model::jobs::spec::url_without_secrets;
+use crate::model::notifications::target::HIDDEN;
 
 use super::documents::{Document, Place};
 use super::kinds::{Kind, World};

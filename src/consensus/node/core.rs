@@ -6,19 +6,20 @@ use raft::eraftpb::{Message, MessageType};
 use raft::{Config, RawNode, ReadOnlyOption, StateRole};
 use uuid::Uuid;
 
-use super::election::Election;
-use super::frame::{self, Body};
-use super::proposals::{Applied, Proposals, ProposeError};
-use super::reads::{ReadError, Reads};
-use super::snapshots::Snapshots;
-use super::{Effects, Failure, Input, RequestError, StateMachine, Token};
 use crate::consensus::config::{ELECTION_TICKS, HEARTBEAT_TICKS, Limits, NodeConfig};
 use crate::consensus::members::Membership;
 use crate::consensus::raft_log;
 use crate::consensus::status::Status;
 use crate::consensus::storage::{self, Disk, Identity, Image, Mark, Recovered, Store};
 use crate::model::NodeId;
-use crate::mutation::{self, Mutation};
+use crate::testing::mutation::{self, Mutation};
+
+use super::election::Election;
+use super::frame::{self, Body};
+use super::proposals::{Applied, Proposals, ProposeError};
+use super::reads::{ReadError, Reads};
+use super::snapshots::Snapshots;
+use super::{Effects, Failure, Input, RequestError, StateMachine, Token};
 
 /// The context of an entry with a command. When raft wins an election, it writes an empty entry without context.
 pub(crate) const TAG_COMMAND: &[u8] = b"c";

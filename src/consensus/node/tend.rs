@@ -2,17 +2,18 @@
 
 use raft::{ProgressState, SnapshotStatus, StateRole};
 
+use crate::consensus::members::MemberRecord;
+use crate::consensus::status::{Member, Role, Status};
+use crate::consensus::storage::Disk;
+use crate::model::NodeId;
+use crate::testing::mutation::{self, Mutation};
+
 use super::core::{Core, Settled, TAG_BIND};
 use super::proposals::ProposeError;
 use super::reads::ReadError;
 use super::requests::normal_entry;
 use super::snapshots::{Work, WorkDone};
 use super::{Effects, Failure, RequestError, StateMachine};
-use crate::consensus::members::MemberRecord;
-use crate::consensus::status::{Member, Role, Status};
-use crate::consensus::storage::Disk;
-use crate::model::NodeId;
-use crate::mutation::{self, Mutation};
 
 impl<S: StateMachine, D: Disk> Core<S, D> {
     pub(super) fn tend(&mut self, fx: &mut dyn Effects<S::Outcome>) -> Result<(), Failure> {

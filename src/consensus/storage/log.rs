@@ -14,13 +14,14 @@ use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, Sto
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::consensus::members::Membership;
+use crate::model::{ClusterId, NodeId};
+use crate::telemetry::metrics;
+
 use super::disk::{Disk, LOG_FILE};
 use super::error::StorageError;
 use super::identity::{FORMAT_VERSION, Identity};
 use super::snapshot::Mark;
-use crate::consensus::members::Membership;
-use crate::metrics;
-use crate::model::{ClusterId, NodeId};
 
 const ENTRIES: TableDefinition<u64, &[u8]> = TableDefinition::new("entries");
 const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");

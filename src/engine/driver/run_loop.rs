@@ -8,30 +8,31 @@ use futures::future::BoxFuture;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::clock::Clock;
 use crate::consensus::{Applied, Handle, ProposeError};
 use crate::ledger::{Lane, Reply};
 use crate::model::SessionId;
 use crate::notify::Mailer;
+use crate::os::clock::Clock;
+use crate::os::shutdown::Shutdown;
 use crate::rpc::link::Dial;
-use crate::shutdown::Shutdown;
 use crate::store::Store;
 
-use super::clocks::reading;
-use super::delivery::LinkEvent;
-use super::link::{LinkConfig, WorkerLink};
-use super::machine::SharedLedger;
-use super::members::Members;
-use super::meter::Meter;
-use super::outputs::{Connections, Outputs, Spools};
-use super::peers::{Peers, Pulses};
-use super::queue::{PROPOSALS_WAITING_MAX, Proposer, Request};
-use super::soft::Soft;
-use super::state::{EngineConfig, EngineHandle, Inner, Outlook};
-use super::tokens::STRANGERS_MAX;
-use super::traces::Traces;
+use super::monitor::{late_runs, notifications, pulse, trouble_alerts, troubles};
+use super::orders::delivery::LinkEvent;
+use super::orders::link::{LinkConfig, WorkerLink};
+use super::recorder::{balance, begin, history, tasks};
+use super::requests::tokens::STRANGERS_MAX;
+use super::state::job_health::Meter;
+use super::state::machine::SharedLedger;
+use super::state::members::Members;
+use super::state::outputs::{Connections, Outputs, Spools};
+use super::state::peers::{Peers, Pulses};
+use super::state::queue::{PROPOSALS_WAITING_MAX, Proposer, Request};
+use super::state::shared::{EngineConfig, EngineHandle, Inner, Outlook};
+use super::state::traces::{self, Traces};
 use super::turns::{Todo, Turns};
-use super::{announce, balance, begin, history, notify, pulse, recorder, standing, traces, watch};
+use super::volatile::Soft;
+use super::volatile::clocks::reading;
 
 /// How many results of worker links may wait for the loop. Further links wait until there is room.
 const LINK_EVENTS_MAX: usize = 256;
@@ -90,10 +91,10 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
     let background: Vec<BoxFuture<'static, ()>> = vec![
         Box::pin(begin::run(handle.clone(), shutdown.clone())),
         Box::pin(pulse::run(inner.clone(), shutdown.clone())),
-        Box::pin(recorder::run(inner.clone(), Lane::Changes, shutdown.clone())),
-        Box::pin(recorder::run(inner.clone(), Lane::Runs, shutdown.clone())),
+        Box::pin(tasks::run(inner.clone(), Lane::Changes, shutdown.clone())),
+        Box::pin(tasks::run(inner.clone(), Lane::Runs, shutdown.clone())),
         Box::pin(history::bring_late_outputs(inner.clone(), shutdown.clone())),
-        Box::pin(recorder::cut_history(inner, config, shutdown)),
+        Box::pin(tasks::cut_history(inner, config, shutdown)),
     ];
     Parts { handle, turns, inbox, background }
 }
@@ -133,12 +134,12 @@ pub fn start(
     };
     let mut tasks = vec![tokio::spawn(engine_loop.run(inbox, from_links, shutdown.clone()))];
     tasks.extend(background.into_iter().map(tokio::spawn));
-    tasks.push(tokio::spawn(standing::watch(handle.inner.clone(), shutdown.clone())));
+    tasks.push(tokio::spawn(troubles::watch(handle.inner.clone(), shutdown.clone())));
     tasks.push(tokio::spawn(balance::run(handle.inner.clone(), shutdown.clone())));
-    tasks.push(tokio::spawn(notify::run(handle.inner.clone(), shutdown.clone())));
-    tasks.push(tokio::spawn(announce::run(handle.inner.clone(), shutdown.clone())));
+    tasks.push(tokio::spawn(notifications::run(handle.inner.clone(), shutdown.clone())));
+    tasks.push(tokio::spawn(trouble_alerts::run(handle.inner.clone(), shutdown.clone())));
     tasks.push(tokio::spawn(traces::run(handle.inner.meter.traces.clone(), handle.inner.mailer.settings.clone(), shutdown.clone())));
-    tasks.push(tokio::spawn(watch::run(handle.inner.clone(), shutdown)));
+    tasks.push(tokio::spawn(late_runs::run(handle.inner.clone(), shutdown)));
     (handle, tasks)
 }
 

@@ -12,13 +12,13 @@ use crate::engine::placement::Fleet;
 use crate::engine::timers;
 use crate::ledger::{Change, Command, Effect, Ledger, OpenRun, Reply, Session, Skip, encode_entry};
 use crate::model::{ClusterId, NodeId, Overlap, Reason, SessionId, UnixMs};
-use crate::mutation::{self, Mutation};
-use crate::rpc::wire::{RevokeAck, StageAck, StageResult};
+use crate::rpc::services::wire::{RevokeAck, StageAck, StageResult};
+use crate::testing::mutation::{self, Mutation};
 
-use super::delivery::{LinkEvent, OrderBatch};
-use super::machine::Update;
-use super::queue::{Callers, NextEntry, PROPOSALS_WAITING_MAX, Queue, Request};
-use super::soft::Soft;
+use super::orders::delivery::{LinkEvent, OrderBatch};
+use super::state::machine::Update;
+use super::state::queue::{Callers, NextEntry, PROPOSALS_WAITING_MAX, Queue, Request};
+use super::volatile::Soft;
 
 /// The longest pause between two turns.
 const HOUSEKEEPING_MS: i64 = 500;

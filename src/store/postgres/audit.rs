@@ -4,13 +4,14 @@ use std::borrow::Cow;
 
 use uuid::Uuid;
 
-use super::connect::Session;
-use super::error::Outcome;
-use super::sql;
-use super::text::{escape, unescape};
 use crate::model::{AuditRecord, RunId, UnixMs};
 use crate::store::position::{signed, unsigned};
 use crate::store::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, codec};
+
+use super::connection::connect::Session;
+use super::connection::error::Outcome;
+use super::connection::text::{escape, unescape};
+use super::sql;
 
 pub(super) async fn record(session: &Session, records: &[AuditRecord]) -> Outcome<()> {
     let texts = records.iter().map(codec::encode_audit).collect::<Result<Vec<String>, _>>()?;

@@ -2,18 +2,19 @@
 
 use tokio_postgres::Client;
 
-use super::connect::Session;
-use super::error::Outcome;
-use super::jobs::read;
-use super::sql;
-use super::statement::{execute, query};
-use super::text::{escape, unescape};
 use crate::model::fates::{start_of, step_of};
 use crate::model::{Fates, JobId, Revision, RunState, Scope, Unexplained, UnixMs};
 use crate::store::codec::note_unreadable;
 use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
 use crate::store::{PastPage, PastRevision};
+
+use super::connection::connect::Session;
+use super::connection::error::Outcome;
+use super::connection::statement::{execute, query};
+use super::connection::text::{escape, unescape};
+use super::jobs::read;
+use super::sql;
 
 /// Maximum number of rows in one statement.
 const ROWS_MAX: usize = 10_000;
@@ -49,7 +50,7 @@ async fn add_fates(client: &Client, rows: &[(&str, i32, Fates)]) -> Outcome<()> 
         let (failed, timed_out) = (column(|fates| fates.failed), column(|fates| fates.timed_out));
         let (cancelled, skipped) = (column(|fates| fates.cancelled), column(|fates| fates.skipped));
         let (lost, recovered) = (column(|fates| fates.lost), column(|fates| fates.recovered));
-        let values: super::statement::Values<'_> =
+        let values: super::connection::statement::Values<'_> =
             &[&scopes, &steps, &due, &succeeded, &failed, &timed_out, &cancelled, &skipped, &lost, &recovered];
         execute(client, sql!("fates_add"), values).await?;
     }

@@ -8,12 +8,13 @@ use jiff::SignedDuration;
 use jiff::civil::Date;
 use tokio_postgres::Client;
 
-use super::connect::Session;
-use super::error::{Fault, Outcome};
-use super::sql;
-use super::statement::{execute, query};
 use crate::model::{RunId, UnixMs};
 use crate::store::StoreError;
+
+use super::connection::connect::Session;
+use super::connection::error::{Fault, Outcome};
+use super::connection::statement::{execute, query};
+use super::sql;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 /// The day for output if the run's id contains no time.

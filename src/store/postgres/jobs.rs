@@ -6,18 +6,19 @@ use std::collections::BTreeMap;
 use serde_json::{Value as Json, json};
 use tokio_postgres::{Client, Row};
 
-use super::connect::Session;
-use super::error::{Fault, Outcome};
-use super::sift::sift;
-use super::standing::Lane;
-use super::statement::{Values, execute};
-use super::text::{escape, unescape};
-use super::{set_aside, sql};
 use crate::model::{JobId, JobRecord, Revision, SpecText, UnixMs};
 use crate::store::aside::Aside;
 use crate::store::codec::{legible, listed, note_unreadable, reason};
 use crate::store::position::{LOST, Position, signed, unsigned};
 use crate::store::{ChangeRecord, JobFilter, JobPage, Recorded, Step, StoreError};
+
+use super::claim::Lane;
+use super::connection::connect::Session;
+use super::connection::error::{Fault, Outcome};
+use super::connection::statement::{Values, execute};
+use super::connection::text::{escape, unescape};
+use super::sift::sift;
+use super::{set_aside, sql};
 
 type Legible = std::result::Result<JobRecord, (JobId, String)>;
 

@@ -9,20 +9,16 @@
 //! - The SQL is in `sql/postgres`: numbered migrations, and one file for each query.
 
 mod audit;
-mod config;
-mod connect;
+mod claim;
+mod connection;
 mod counts;
 mod days;
-mod error;
 mod jobs;
 mod output;
 mod retention;
 mod runs;
 mod schema;
 mod sift;
-mod standing;
-mod statement;
-mod text;
 
 use std::future::Future;
 use std::sync::OnceLock;
@@ -35,18 +31,20 @@ use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 use tokio_postgres::Client;
 
-use self::config::Target;
-pub use self::config::{POOL_MAX_DEFAULT, PostgresConfig};
-use self::connect::{Connector, Session};
-use self::error::{Fault, Outcome};
-use self::statement::execute;
-use self::text::escape;
+use self::connection::config::Target;
+pub use self::connection::config::{POOL_MAX_DEFAULT, PostgresConfig};
+use self::connection::connect::{Connector, Session};
+use self::connection::error::{Fault, Outcome};
+use self::connection::statement::execute;
+use self::connection::text::escape;
+
+use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+
 use super::aside::{self, Aside};
 use super::{
     ChangeRecord, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Standing, Step, Store,
     StoreError, StoredOutput,
 };
-use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 
 /// The timeout of a call, including the wait for a connection.
 const CALL_MS_MAX: u64 = 7_000;
@@ -142,7 +140,7 @@ impl PostgresStore {
     async fn bind(&self) -> Outcome<()> {
         let Some(expected) = self.expected.get() else { return Ok(()) };
         let session = Session::of(&self.pool).await?;
-        let bound = standing::found_cluster(&session, *expected).await;
+        let bound = claim::found_cluster(&session, *expected).await;
         match session.finish(bound).await? {
             bound if bound == *expected => Ok(()),
             bound => Err(self.other_cluster(bound, *expected).into()),
@@ -220,15 +218,15 @@ impl Store for PostgresStore {
     }
 
     async fn cluster(&self) -> Result<Option<ClusterId>> {
-        with_session!(self, CALL_MS_MAX, |session| standing::cluster_of(&session))
+        with_session!(self, CALL_MS_MAX, |session| claim::cluster_of(&session))
     }
 
     async fn found_cluster(&self, candidate: ClusterId) -> Result<ClusterId> {
-        with_session!(self, CALL_MS_MAX, |session| standing::found_cluster(&session, candidate))
+        with_session!(self, CALL_MS_MAX, |session| claim::found_cluster(&session, candidate))
     }
 
     async fn claim(&self, ledger: u64) -> Result<Standing> {
-        with_session!(self, CALL_MS_MAX, |session| standing::claim(&mut session, ledger))
+        with_session!(self, CALL_MS_MAX, |session| claim::claim(&mut session, ledger))
     }
 
     async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>> {

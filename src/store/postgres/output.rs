@@ -2,15 +2,15 @@
 
 use tokio_postgres::Client;
 
-use super::connect::Session;
-use super::days;
-use super::error::Outcome;
-use super::sql;
-use super::statement::execute;
 use crate::model::RunId;
 use crate::store::StoredOutput;
 use crate::store::codec::OutputReader;
 use crate::store::position::signed;
+
+use super::connection::connect::Session;
+use super::connection::error::Outcome;
+use super::connection::statement::execute;
+use super::{days, sql};
 
 /// How many pages (of about 1 MiB) one query reads.
 const PAGES_AT_ONCE: i64 = 4;

@@ -2,15 +2,15 @@
 
 use uuid::Uuid;
 
-use super::connect::Session;
-use super::counts;
-use super::days::{self, Table};
-use super::error::Outcome;
-use super::sql;
-use super::statement::{execute, query};
 use crate::model::{RunId, RunState, UnixMs};
 use crate::store::Retention;
 use crate::store::position::unsigned;
+
+use super::connection::connect::Session;
+use super::connection::error::Outcome;
+use super::connection::statement::{execute, query};
+use super::days::{self, Table};
+use super::{counts, sql};
 
 /// How many pages of output without a run one call removes.
 const ORPHANS_BATCH_MAX: i64 = 1_000;

@@ -6,22 +6,22 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use tokio_postgres::{Client, Row};
 use uuid::Uuid;
 
-use super::connect::Session;
-use super::counts;
-use super::days::{self, Table, UNDATED};
-use super::error::{Fault, Outcome};
-use super::output::{self, Page};
-use super::sift::{Sifted, sift, undo_if_refused};
-use super::standing::Lane;
-use super::statement::{Value, Values, execute, query};
-use super::text::{escape, unescape};
-use super::{set_aside, sql};
 use crate::model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 use crate::store::aside::Aside;
 use crate::store::codec::{decode_parameters, encode_page, encode_parameters};
 use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
 use crate::store::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, RunRecord, Step, StoreError};
+
+use super::claim::Lane;
+use super::connection::connect::Session;
+use super::connection::error::{Fault, Outcome};
+use super::connection::statement::{Value, Values, execute, query};
+use super::connection::text::{escape, unescape};
+use super::days::{self, Table, UNDATED};
+use super::output::{self, Page};
+use super::sift::{Sifted, sift, undo_if_refused};
+use super::{counts, set_aside, sql};
 
 /// How often to retry a batch because the partition of a day was missing or dropped.
 const DAYS_TRIES_MAX: u32 = 4;

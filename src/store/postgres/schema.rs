@@ -6,10 +6,11 @@ use std::ops::Deref;
 use refinery::Migration;
 use tokio_postgres::Client;
 
-use super::connect::{BEGIN, Connector};
-use super::error::{Fault, Outcome};
-use super::statement::{execute, one, query};
 use crate::store::{Result, StoreError};
+
+use super::connection::connect::{BEGIN, Connector};
+use super::connection::error::{Fault, Outcome};
+use super::connection::statement::{execute, one, query};
 
 /// In the order of their versions. Never change a migration that was released.
 const MIGRATIONS: [(&str, &str); 7] = [

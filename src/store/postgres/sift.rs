@@ -4,7 +4,7 @@ use std::future::Future;
 
 use tokio_postgres::Client;
 
-use super::error::{Fault, Outcome};
+use super::connection::error::{Fault, Outcome};
 
 /// The written rows in groups, and the rows that can't be written with the reasons.
 pub(super) struct Sifted<'r, R, T> {

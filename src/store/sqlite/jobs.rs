@@ -3,16 +3,17 @@
 use rusqlite::{CachedStatement, Connection, Row, params};
 use serde_json::Value;
 
-use super::error::RowError;
-use super::{ensure_transaction, set_aside, sql, standing};
 use crate::model::{JobId, JobRecord, Revision, SpecText, UnixMs};
 use crate::store::aside::Aside;
 use crate::store::codec::{legible, listed, note_unreadable, reason};
 use crate::store::position::{signed, unsigned};
 use crate::store::{ChangeRecord, JobFilter, JobPage, Recorded, Result, Step, StoreError};
 
+use super::error::RowError;
+use super::{claim, ensure_transaction, set_aside, sql};
+
 pub(super) fn record(connection: &Connection, step: Step, changes: &[ChangeRecord]) -> Result<Recorded> {
-    let lane = standing::lanes_for(connection, step.ledger)?.changes;
+    let lane = claim::lanes_for(connection, step.ledger)?.changes;
     let lost_after = lane.lost_after(step)?;
     if lost_after.is_some() {
         return Ok(Recorded { aside: Vec::new(), lost_after });
@@ -26,7 +27,7 @@ pub(super) fn record(connection: &Connection, step: Step, changes: &[ChangeRecor
 }
 
 pub(super) fn rewrite(connection: &Connection, ledger: u64, at: u64, after: JobId, jobs: Vec<JobRecord>, is_last: bool) -> Result<()> {
-    let lane = standing::lanes_for(connection, ledger)?.changes;
+    let lane = claim::lanes_for(connection, ledger)?.changes;
     lane.admit(ledger)?;
     if lane.up_to > signed(at)? {
         return Ok(()); // The database has all of this, and more.
@@ -132,7 +133,7 @@ pub(super) fn list(connection: &Connection, filter: &JobFilter, after: Option<Jo
     let query = connection.prepare_cached(sql!("job_list"))?;
     let after = after.map_or(0, |after| after.0);
     let (jobs, has_more) = read_some(query, params![name, filter.is_enabled, labels, after, folder], limit, legible)?;
-    let (ledger, up_to) = standing::lanes(connection)?.changes.covered()?;
+    let (ledger, up_to) = claim::lanes(connection)?.changes.covered()?;
     Ok(JobPage { jobs, total: unsigned(total)?, has_more, ledger, up_to })
 }
 

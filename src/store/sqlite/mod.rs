@@ -7,6 +7,7 @@
 //! - The caller must lock the data directory, because the file itself has no lock against a second instance.
 
 mod audit;
+mod claim;
 mod counts;
 mod error;
 mod jobs;
@@ -14,7 +15,6 @@ mod open;
 mod output;
 mod queue;
 mod runs;
-mod standing;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -24,12 +24,14 @@ use rusqlite::{Connection, params};
 use tokio::time::timeout;
 
 use self::queue::Queue;
+
+use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+
 use super::aside::{self, Aside};
 use super::{
     ChangeRecord, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Standing, Step, Store,
     StoreError, StoredOutput,
 };
-use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 
 /// How many threads read, each with its own connection.
 const READERS: usize = 2;
@@ -97,19 +99,19 @@ impl SqliteStore {
 impl Store for SqliteStore {
     async fn bind_cluster(&self, cluster: ClusterId) -> Result<()> {
         let path = self.path.clone();
-        self.write(1, move |connection| standing::bind_cluster(connection, cluster, &path)).await
+        self.write(1, move |connection| claim::bind_cluster(connection, cluster, &path)).await
     }
 
     async fn cluster(&self) -> Result<Option<ClusterId>> {
-        self.read(standing::cluster_of).await
+        self.read(claim::cluster_of).await
     }
 
     async fn found_cluster(&self, candidate: ClusterId) -> Result<ClusterId> {
-        self.write(1, move |connection| standing::found_cluster(connection, candidate)).await
+        self.write(1, move |connection| claim::found_cluster(connection, candidate)).await
     }
 
     async fn claim(&self, ledger: u64) -> Result<Standing> {
-        self.write(1, move |connection| standing::claim(connection, ledger)).await
+        self.write(1, move |connection| claim::claim(connection, ledger)).await
     }
 
     async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>> {

@@ -7,14 +7,15 @@
 use rusqlite::{CachedStatement, Connection, Row, params};
 use uuid::Uuid;
 
-use super::error::RowError;
-use super::{counts, output, set_aside, sql, standing};
 use crate::model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 use crate::store::aside::Aside;
 use crate::store::codec::{decode_parameters, encode_parameters};
 use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
 use crate::store::{RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, RunRecord, Step, StoreError};
+
+use super::error::RowError;
+use super::{claim, counts, output, set_aside, sql};
 
 /// How many pages of output without a run one call of `prune` removes.
 const ORPHANS_BATCH_MAX: u32 = 1_000;
@@ -24,7 +25,7 @@ const OLDEST_FIRST: &str = "scheduled_at, attempt, id";
 
 /// Writes the rows of a batch. In SQLite, a failed statement undoes only itself, so an invalid row does not affect the others.
 pub(super) fn record(connection: &Connection, step: Step, batch: &RecordBatch) -> Result<Recorded> {
-    let lost_after = standing::lanes_for(connection, step.ledger)?.runs.lost_after(step)?;
+    let lost_after = claim::lanes_for(connection, step.ledger)?.runs.lost_after(step)?;
     let mut aside = Vec::new();
     let (mut runs_added, mut counted) = (0i64, Counts::default());
     let mut insert = connection.prepare_cached(sql!("run_insert"))?;

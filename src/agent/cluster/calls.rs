@@ -1,0 +1,94 @@
+//! The calls of a worker to the controllers: their content and their timeouts, and the grants that the worker gets (PROTOCOL C1, C3).
+//! `session` and `reports` make them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use uuid::Uuid;
+
+use crate::agent::AgentStatus;
+use crate::agent::runs::{Claims, Granted};
+use crate::model::{SessionId, UnixMs, WorkerId};
+use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Report, RunReport};
+
+/// The timeout of a heartbeat. Two can fail before the permit ends.
+pub const HEARTBEAT_DEADLINE: Duration = Duration::from_secs(2);
+/// The timeout of a request for a session, in case the connection is dead. The request can be repeated safely (PROTOCOL C1). A leader that
+/// takes longer could not keep a session alive anyway.
+pub const OPEN_DEADLINE: Duration = HEARTBEAT_DEADLINE;
+/// The timeout of a request to close a session.
+pub const CLOSE_DEADLINE: Duration = HEARTBEAT_DEADLINE;
+/// How long a stopping worker tries to close its session.
+pub const LEAVE_PATIENCE: Duration = Duration::from_secs(3);
+/// The timeout of a report.
+pub const REPORT_DEADLINE: Duration = Duration::from_secs(10);
+
+/// The worker, as the controllers know it.
+pub struct Caller {
+    pub worker: WorkerId,
+    /// The UUID of its data directory.
+    pub data_dir: Uuid,
+    /// Its address for the leader.
+    pub address: String,
+    pub labels: BTreeMap<String, String>,
+    pub slots: u32,
+}
+
+/// `now` is the time on the wall clock. Only `open_session` has a result for a worker that does not belong to a cluster yet.
+impl Caller {
+    pub fn open_session(&self, claims: Claims, now: UnixMs) -> OpenSession {
+        OpenSession {
+            cluster: claims.cluster,
+            ledger: claims.ledger,
+            protocol_version: PROTOCOL_VERSION,
+            worker: self.worker.clone(),
+            data_dir: self.data_dir,
+            address: self.address.clone(),
+            labels: self.labels.clone(),
+            slots: self.slots,
+            now,
+            previous: claims.previous,
+            not_started: claims.not_started,
+            adopted: claims.adopted,
+            to_report: claims.to_report,
+            journal_is_whole: claims.journal_is_whole,
+            strangers: claims.strangers,
+        }
+    }
+
+    pub fn heartbeat(&self, status: &AgentStatus, session: SessionId, now: UnixMs) -> Option<Heartbeat> {
+        Some(Heartbeat {
+            cluster: status.cluster?,
+            ledger: status.ledger,
+            worker: self.worker.clone(),
+            session,
+            now,
+            slots: self.slots,
+            running: status.counts.running,
+            waiting: status.counts.waiting,
+            is_draining: status.is_draining,
+            trouble: status.trouble.as_deref().map(str::to_owned),
+        })
+    }
+
+    pub fn report(&self, status: &AgentStatus, session: SessionId, runs: Vec<RunReport>) -> Option<Report> {
+        Some(Report { cluster: status.cluster?, ledger: status.ledger, worker: self.worker.clone(), session, runs })
+    }
+
+    pub fn close_session(&self, status: &AgentStatus, session: SessionId) -> Option<CloseSession> {
+        Some(CloseSession { cluster: status.cluster?, ledger: status.ledger, worker: self.worker.clone(), session })
+    }
+}
+
+/// Converts a grant to BOOTTIME. It counts from when its request was sent.
+pub fn granted(sent_us: i64, session: SessionId, grant: &Grant) -> Granted {
+    let end = |ms: u64| sent_us.saturating_add(i64::try_from(ms).unwrap_or(i64::MAX / 1000).saturating_mul(1000));
+    Granted {
+        ledger: grant.ledger,
+        session,
+        term: grant.term,
+        permit_end_us: end(grant.permit_ms),
+        lease_end_us: end(grant.lease_ms),
+        recorded_up_to: grant.recorded_up_to,
+    }
+}

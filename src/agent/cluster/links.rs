@@ -1,0 +1,132 @@
+//! The controllers that a worker knows, and which of them it takes for the leader.
+
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+
+use async_trait::async_trait;
+use tarpc::client::RpcError;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, Refusal, Report, ReportAck, SessionOpened};
+
+/// Maximum number of controllers to connect to.
+const LINKS_MAX: usize = 32;
+/// If no leader has granted anything for this long, the worker follows a hint about the leader's address. Longer than a heartbeat, and much
+/// shorter than the permit.
+const REFER_AFTER_MS: u64 = 1_500;
+
+/// The reason why a call failed.
+#[derive(Debug, thiserror::Error)]
+pub enum Missed {
+    #[error("there is no connection")]
+    NotConnected,
+    #[error("the connection was lost: {0}")]
+    Broken(RpcError),
+    #[error("{0}")]
+    Refused(Refusal),
+}
+
+/// The way to one controller: a connection, or the network of the simulation. `calls` has the timeouts of the calls.
+#[async_trait]
+pub trait Link: Send + Sync {
+    /// The address of the controller. It is also its name in the log.
+    fn address(&self) -> &str;
+    /// Waits for a connection.
+    async fn is_connected(&self);
+    /// Waits until the connection is lost.
+    async fn is_lost(&self);
+    async fn open_session(&self, request: OpenSession) -> Result<SessionOpened, Missed>;
+    async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<Grant, Missed>;
+    async fn report(&self, report: Report) -> Result<ReportAck, Missed>;
+    async fn close_session(&self, request: CloseSession) -> Result<(), Missed>;
+}
+
+/// The links to the controllers: first those in the worker's configuration, and then leaders that it learned about later.
+pub struct Links {
+    all: RwLock<Vec<Arc<dyn Link>>>,
+    /// The index of the presumed leader.
+    leader: AtomicUsize,
+    /// When a leader last granted something, in milliseconds.
+    granted_ms: AtomicU64,
+    started: Instant,
+    /// The number of links, for the tasks that work on each of them.
+    count: watch::Sender<usize>,
+    connect: Box<dyn Fn(String) -> Arc<dyn Link> + Send + Sync>,
+}
+
+impl Links {
+    /// `connect` makes the link to an address. There must be at least one address.
+    pub fn new(controllers: Vec<String>, connect: impl Fn(String) -> Arc<dyn Link> + Send + Sync + 'static) -> Links {
+        let links = Links {
+            all: RwLock::default(),
+            leader: AtomicUsize::new(0),
+            granted_ms: AtomicU64::new(0),
+            started: Instant::now(),
+            count: watch::Sender::new(0),
+            connect: Box::new(connect),
+        };
+        controllers.into_iter().for_each(|address| links.add(address));
+        links
+    }
+
+    fn add(&self, address: String) {
+        let mut all = self.all.write().unwrap_or_else(PoisonError::into_inner);
+        if all.len() >= LINKS_MAX || all.iter().any(|link| link.address() == address) {
+            return;
+        }
+        all.push((self.connect)(address));
+        self.count.send_replace(all.len());
+    }
+
+    /// Handles a hint that the leader is at `address`. The worker follows it if no leader has granted anything for a while. Then the leader
+    /// is probably a member that was added later.
+    pub fn refer(&self, address: &str) {
+        let silent_ms = self.now_ms().saturating_sub(self.granted_ms.load(Ordering::Relaxed));
+        let is_known = self.read().iter().any(|link| link.address() == address);
+        if silent_ms >= REFER_AFTER_MS && !is_known {
+            log::info!("the leader is at {address}, which is not in --controllers");
+            self.add(address.to_owned());
+        }
+    }
+
+    /// The number of links. It only grows.
+    pub fn count(&self) -> watch::Receiver<usize> {
+        self.count.subscribe()
+    }
+
+    pub fn get(&self, index: usize) -> Arc<dyn Link> {
+        self.read()[index].clone()
+    }
+
+    /// The presumed leader.
+    pub fn leader(&self) -> Arc<dyn Link> {
+        self.get(self.leader.load(Ordering::Relaxed))
+    }
+
+    /// This controller has granted something, so it leads.
+    pub fn set_leader(&self, index: usize) {
+        self.leader.store(index, Ordering::Relaxed);
+        self.granted_ms.store(self.now_ms(), Ordering::Relaxed);
+    }
+
+    /// The leader may be a controller that this worker does not know. The next hint about it counts immediately.
+    pub fn doubt_leader(&self) {
+        self.granted_ms.store(0, Ordering::Relaxed);
+    }
+
+    /// The presumed leader does not lead: tries the next one.
+    pub fn try_another_leader(&self) {
+        let next = (self.leader.load(Ordering::Relaxed) + 1) % self.read().len();
+        self.leader.store(next, Ordering::Relaxed);
+    }
+
+    fn read(&self) -> RwLockReadGuard<'_, Vec<Arc<dyn Link>>> {
+        // No code panics while it holds the write lock.
+        self.all.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+}

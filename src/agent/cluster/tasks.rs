@@ -1,0 +1,76 @@
+//! Starts the tasks that call the controllers, and drains a worker. This code, `session` and `reports` reach the network and the clock only
+//! through `AgentContext`, so the simulation runs them too.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+
+use crate::agent::driver::SessionRequest;
+
+use super::reports::{self, ReportQueue};
+use super::session::{self, AgentContext};
+
+/// The longest grace for a run that a drain stops.
+const DRAIN_GRACE_MS_MAX: u64 = 10_000;
+/// The additional time that a drain waits, first for processes to end, and then for reports to be acknowledged.
+const DRAIN_MARGIN_MS: u64 = 3_000;
+const DRAIN_REPORTS_MS: u64 = 5_000;
+/// How long it then waits until the database has all output, and the pause between checks.
+const DRAIN_OUTPUT_MS: u64 = 10_000;
+const DRAIN_OUTPUT_POLL: Duration = Duration::from_millis(100);
+
+/// Starts all tasks with `spawn`. Each controller gets heartbeats and reports of starts, including those that are added later.
+pub fn start(shared: Arc<AgentContext>, report_queue: Arc<ReportQueue>, spawn: impl Fn(BoxFuture<'static, ()>) + Clone + Send + 'static) {
+    spawn(Box::pin(session::run(shared.clone())));
+    spawn(Box::pin(reports::run(shared.clone(), report_queue.clone())));
+    let spawn_later = spawn.clone();
+    spawn(Box::pin(async move {
+        let (mut count, mut index) = (shared.links.count(), 0);
+        while count.wait_for(|count| *count > index).await.is_ok() {
+            spawn_later(Box::pin(session::heartbeats(shared.clone(), index)));
+            spawn_later(Box::pin(reports::tell_starts(shared.clone(), report_queue.clone(), index)));
+            index += 1;
+        }
+    }));
+}
+
+/// Prepares a stop, with a time limit for each step:
+/// - Starts no more runs, and lets running commands finish. After `drain_ms`, stops them.
+/// - Waits until all ends are acknowledged and the database has all output.
+/// - Closes the session, so that other workers get the runs that were not started. If there is no leader, the journal keeps the proof
+///   for the next start.
+pub async fn drain(shared: &AgentContext, drain_ms: u64) {
+    let in_us = i64::try_from(drain_ms).unwrap_or(i64::MAX).saturating_mul(1000);
+    if !shared.request(SessionRequest::Drain { in_us, grace_max_ms: DRAIN_GRACE_MS_MAX }).await {
+        return;
+    }
+    let mut status = shared.status.clone();
+    let runs_ms = drain_ms.saturating_add(DRAIN_GRACE_MS_MAX + DRAIN_MARGIN_MS);
+    let runs_end = status.wait_for(|status| status.is_draining && status.counts.live == 0);
+    if tokio::time::timeout(Duration::from_millis(runs_ms), runs_end).await.is_err() {
+        log::warn!("killing {} runs that do not end", shared.status.borrow().counts.live);
+        return;
+    }
+    let reports = status.wait_for(|status| status.counts.unreported == 0);
+    if tokio::time::timeout(Duration::from_millis(DRAIN_REPORTS_MS), reports).await.is_err() {
+        log::warn!(
+            "no leader has confirmed the ends of {} runs. This worker reports them again after its next start",
+            shared.status.borrow().counts.unreported
+        );
+        return;
+    }
+    let outputs = async {
+        while shared.status.borrow().counts.unrecorded > 0 {
+            shared.grant_wish.wish(); // The grant says what the database has.
+            tokio::time::sleep(DRAIN_OUTPUT_POLL).await;
+        }
+    };
+    if tokio::time::timeout(Duration::from_millis(DRAIN_OUTPUT_MS), outputs).await.is_err() {
+        log::warn!(
+            "the output of {} runs is not in the database yet. This worker keeps it, and sends it after its next start",
+            shared.status.borrow().counts.unrecorded
+        );
+    }
+    session::leave(shared).await;
+}

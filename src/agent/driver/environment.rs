@@ -1,0 +1,99 @@
+//! The environment of a command: a clean base that is the same for all commands, variables that identify the run, and the variables of the
+//! job, which override the others. Nothing comes from the worker's own environment.
+
+use std::collections::BTreeMap;
+
+use crate::agent::runs::Launch;
+use crate::agent::users::User;
+use crate::model::{EnvValue, JobSpec, RunId};
+
+const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// The variables that are the same for all commands of a worker.
+pub struct Base {
+    settings: Vec<(String, String)>,
+}
+
+impl Base {
+    /// The base for commands that run as the user of this process.
+    pub fn of_this_user() -> Base {
+        let user = User::with_id(rustix::process::getuid().as_raw());
+        let (name, home) = user.map_or_else(|| ("nobody".to_owned(), "/".to_owned()), |user| (user.name, user.home));
+        let settings = [
+            ("PATH", PATH.to_string()),
+            ("HOME", home),
+            ("USER", name.clone()),
+            ("LOGNAME", name),
+            ("SHELL", "/bin/sh".to_string()),
+            ("LANG", "C.UTF-8".to_string()),
+        ];
+        Base { settings: settings.map(|(name, value)| (name.to_string(), value)).to_vec() }
+    }
+
+    /// The complete environment for a run.
+    pub fn of_run(&self, launch: &Launch) -> Vec<(String, EnvValue)> {
+        let run = [
+            ("CHRONO_FLOW_JOB_ID", launch.origin.job.to_string()),
+            ("CHRONO_FLOW_JOB_NAME", launch.origin.job_name.clone()),
+            ("CHRONO_FLOW_RUN_ID", launch.run.to_string()),
+            ("CHRONO_FLOW_SCHEDULED_AT", launch.origin.scheduled_at.to_string()),
+            ("CHRONO_FLOW_ATTEMPT", launch.origin.attempt.to_string()),
+            ("TRACEPARENT", trace_parent(launch.run)),
+        ];
+        let JobSpec { env, parameters, .. } = &*launch.spec;
+        // Parameters of the run override variables of the job, which override the base. Nobody who starts a run can replace a secret.
+        let parameters = parameters.iter().filter(|(name, _)| !env.get(*name).is_some_and(EnvValue::is_secret));
+        let parameters = parameters.filter_map(|(name, value)| Some((name, EnvValue::from(value.clone()?))));
+        let own: BTreeMap<&String, EnvValue> = env.iter().map(|(name, value)| (name, value.clone())).chain(parameters).collect();
+        let base = self.settings.iter().cloned().chain(run.map(|(name, value)| (name.to_string(), value)));
+        let base = base.filter(|(name, _)| !own.contains_key(name)).map(|(name, value)| (name, value.into()));
+        let mut all: Vec<(String, EnvValue)> = base.collect();
+        all.extend(own.into_iter().map(|(name, value)| (name.clone(), value)));
+        all
+    }
+}
+
+/// The parent of the command's own spans (W3C Trace Context). The trace id is the run id.
+fn trace_parent(run: RunId) -> String {
+    format!("00-{}-{:016x}-01", run.0.simple(), run.command_span())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::agent::origin_in_tests;
+
+    #[test]
+    fn a_parameter_never_replaces_a_secret() {
+        let mut spec = JobSpec::new("a", "@daily", "env");
+        spec.env = [("PW".into(), EnvValue::Secret("db".into()))].into();
+        spec.parameters = [("PW".into(), Some("chosen".into()))].into();
+        let origin = Arc::new(origin_in_tests("a"));
+        let launch = Launch { run: RunId(uuid::Uuid::from_u128(1)), origin, spec: Arc::new(spec), ends_with_lease: false };
+        let all = Base::of_this_user().of_run(&launch);
+        assert_eq!(all.iter().filter(|(name, _)| name == "PW").map(|(_, value)| value.is_secret()).collect::<Vec<_>>(), [true]);
+    }
+
+    #[test]
+    fn a_command_gets_base_and_run_variables_and_the_job_settings_override_them() {
+        let mut spec = JobSpec::new("Date Printer", "@daily", "env");
+        spec.env = [("LANG", "de_DE.UTF-8"), ("TOKEN", "secret"), ("DAY", "today")].map(|(name, value)| (name.into(), value.into())).into();
+        spec.parameters = [("DAY".into(), Some("2026-01-31".into())), ("UNSET".into(), None)].into();
+        let origin = Arc::new(origin_in_tests("Date Printer"));
+        let launch = Launch { run: RunId(uuid::Uuid::from_u128(1)), origin, spec: Arc::new(spec), ends_with_lease: false };
+        let all = Base::of_this_user().of_run(&launch);
+        let text = |value: &EnvValue| if let EnvValue::Text(text) = value { text.clone() } else { panic!("a secret") };
+        let get = |name: &str| all.iter().filter(|(each, _)| each == name).map(|(_, value)| text(value)).collect::<Vec<_>>();
+        assert_eq!(get("LANG"), ["de_DE.UTF-8"]);
+        assert_eq!(get("TOKEN"), ["secret"]);
+        assert_eq!(get("PATH"), [PATH]);
+        assert_eq!(get("CHRONO_FLOW_SCHEDULED_AT"), ["2026-09-21T14:13:20.25Z"]);
+        assert_eq!(get("CHRONO_FLOW_JOB_NAME"), ["Date Printer"]);
+        assert_eq!((get("CHRONO_FLOW_ATTEMPT"), get("CHRONO_FLOW_JOB_ID")), (vec!["2".to_owned()], vec!["7".to_owned()]));
+        assert_eq!(get("DAY"), ["2026-01-31"]);
+        assert_eq!(get("TRACEPARENT"), ["00-00000000000000000000000000000001-0000000000000001-01"]);
+        assert_eq!(all.len(), 6 + 6 + 2);
+    }
+}

@@ -1,0 +1,11 @@
+//! Creates the processes of runs.
+//!
+//! - `command` and `scripts` prepare a job for execve(2). `keeper` is the parent of one run, and `spawn` creates its process.
+//! - `credentials` changes its user, and `cgroup` enforces its limits.
+
+pub mod cgroup;
+pub mod command;
+pub mod credentials;
+pub mod keeper;
+pub mod scripts;
+pub mod spawn;

@@ -1,0 +1,326 @@
+//! The decisions of the guardian: whether a command may start, which runs end now, and what to report. It reads the clock and sends
+//! signals. `process` reads and writes the connection.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::io;
+use std::os::fd::OwnedFd;
+
+use crate::agent::clock::{Moment, boottime_ms};
+use crate::agent::users::Users;
+
+use super::descendants::leftover::{Leftover, Leftovers};
+use super::frames::{self, Outbox, breach};
+use super::messages::{Enforced, Order, Refusal, Report, SpawnOrder};
+use super::runs::{Event, Runs};
+use super::spawning::cgroup::{Cgroups, Group};
+use super::spawning::command::{Failure, PreparedCommand};
+use super::spawning::keeper::Keepers;
+use super::spawning::scripts::Scripts;
+use super::spawning::spawn::{Done, Limits, Started, Starts, failure};
+
+/// How many revoked and ended tokens to remember. They matter only for a revoke and a spawn that are in transit at the same time, and the
+/// client limits the spawns in transit.
+const TOKENS_REMEMBERED_MAX: usize = 32_768;
+
+/// The next step of the loop after an order.
+#[derive(PartialEq, Eq, Debug)]
+pub(super) enum Next {
+    Continue,
+    /// A process was started. This takes long compared to other orders, so the loop checks the other descriptors from time to time.
+    Spawned,
+    Shutdown,
+}
+
+pub(super) struct Ward {
+    users: Users,
+    cgroups: Option<Cgroups>,
+    /// The control groups of runs with limits.
+    groups: HashMap<u64, Group>,
+    pub starts: Starts,
+    pub runs: Runs,
+    pub keepers: Keepers,
+    pub scripts: Scripts,
+    leftovers: Leftovers,
+    pub out: Outbox,
+    permit_end_boot_ms: u64,
+    lease_end_boot_ms: u64,
+    is_lease_end_handled: bool,
+    revoked: Remembered,
+    ended: Remembered,
+}
+
+impl Ward {
+    /// Nothing starts before the first lease.
+    pub fn new(users: Users, cgroups: Option<Cgroups>, keepers: Keepers, scripts: Scripts, leftovers: Leftovers) -> Ward {
+        Ward {
+            users,
+            cgroups,
+            groups: HashMap::new(),
+            starts: Starts::default(),
+            runs: Runs::default(),
+            keepers,
+            scripts,
+            leftovers,
+            out: Outbox::default(),
+            permit_end_boot_ms: 0,
+            lease_end_boot_ms: 0,
+            is_lease_end_handled: true,
+            revoked: Remembered::default(),
+            ended: Remembered::default(),
+        }
+    }
+
+    /// The limits that apply to whole runs.
+    pub fn enforced(&self) -> Enforced {
+        self.cgroups.as_ref().map(Cgroups::enforced).unwrap_or_default()
+    }
+
+    pub fn report(&mut self, report: &Report) -> io::Result<()> {
+        frames::append(&mut self.out.bytes, report)
+    }
+
+    /// Follows one order. Fails on a protocol error.
+    pub fn obey(&mut self, frame: &[u8], fds: &mut VecDeque<OwnedFd>) -> io::Result<Next> {
+        let order = postcard::from_bytes(frame).map_err(|_| breach("an order that can't be read"))?;
+        let now = boottime_ms();
+        match order {
+            Order::Begin => return Err(breach("a second `Begin` order")),
+            Order::Spawn(order) => {
+                let (Some(stdout), Some(stderr)) = (fds.pop_front(), fds.pop_front()) else {
+                    return Err(breach("a spawn order without its descriptors"));
+                };
+                self.spawn(&order, [stdout, stderr])?;
+                return Ok(Next::Spawned);
+            }
+            // A start that hangs needs no grace.
+            Order::Stop { token, .. } | Order::Kill { token } if self.starts.give_up(token) => self.given_up(token)?,
+            Order::Stop { token, grace_ms } => self.runs.stop(token, grace_ms, &self.keepers, now),
+            Order::Kill { token } => self.runs.kill(token, now),
+            Order::Revoke { token } => self.revoke(token)?,
+            Order::SetLease { permit_end_boot_ms, lease_end_boot_ms } => {
+                self.permit_end_boot_ms = permit_end_boot_ms;
+                self.lease_end_boot_ms = lease_end_boot_ms;
+                self.is_lease_end_handled = false;
+                self.report(&Report::LeaseSet)?;
+            }
+            Order::KillLeftover { pid, start_time_ticks } => {
+                // An attacker who controls the agent must not be able to kill anything but runs.
+                let leftover = match self.lease_end_boot_ms {
+                    0 => self.leftovers.kill(pid, start_time_ticks, |user| self.users.includes(user)),
+                    _ => Leftover::Remains,
+                };
+                self.report(&Report::Leftover(leftover))?;
+            }
+            Order::Shutdown => return Ok(Next::Shutdown),
+        }
+        Ok(Next::Continue)
+    }
+
+    /// Checks and starts in one step (PROTOCOL E3).
+    fn spawn(&mut self, order: &SpawnOrder<'_>, output: [OwnedFd; 2]) -> io::Result<()> {
+        let token = order.token;
+        if let Some(refusal) = self.refusal(order) {
+            return self.report(&Report::Refused { token, refusal });
+        }
+        self.start(order, output).or_else(|failure| self.failed(token, failure))
+    }
+
+    fn start(&mut self, order: &SpawnOrder<'_>, output: [OwnedFd; 2]) -> Result<(), Failure> {
+        let (token, job) = (order.token, &order.spec);
+        let deadline_boot_ms = order.not_after_boot_ms.min(self.permit_end_boot_ms).min(self.lease_end_boot_ms);
+        let command = PreparedCommand::new(order, &self.users, |program, text| self.scripts.plan(token, program, text))?;
+        let group = self.cgroups.as_mut().map_or(Ok(None), |cgroups| cgroups.group(token, job));
+        let group = group.map_err(|error| failure(error, "the limits of the run"))?;
+        // Without a control group, limits at least the memory of each process.
+        let data_max_bytes = job.memory_max_bytes.filter(|_| !self.enforced().memory);
+        let limits = Limits { entrance: group.as_ref().map(|group| &group.entrance), data_max_bytes };
+        let keeper = self.starts.start(token, command, output, &limits, deadline_boot_ms, |plan| self.keepers.order(plan));
+        self.groups.extend(group.map(|group| (token, group)));
+        let keeper = keeper?;
+        self.scripts.keep(token, keeper);
+        self.runs.insert(order, keeper);
+        Ok(())
+    }
+
+    fn failed(&mut self, token: u64, failure: Failure) -> io::Result<()> {
+        self.scripts.remove(token);
+        self.release(token);
+        self.report(&Report::Refused { token, refusal: failure.into() })
+    }
+
+    /// Removes a run that is over, with its control group.
+    fn release(&mut self, token: u64) {
+        self.runs.remove(token);
+        if let (Some(group), Some(cgroups)) = (self.groups.remove(&token), &mut self.cgroups) {
+            cgroups.remove(group);
+        }
+    }
+
+    /// Reports everything that has happened: first to starts, then to runs.
+    pub fn settle(&mut self) -> io::Result<()> {
+        let mut events = self.runs.take_events();
+        for Done { token, is_given_up, outcome } in self.starts.take_done() {
+            if outcome.is_err() {
+                events.retain(|(of, _)| *of != token); // It never became its command.
+            }
+            match outcome {
+                Ok(started) => self.started(token, started)?,
+                Err(Failure::GivenUp) => {
+                    if !is_given_up {
+                        self.given_up(token)?;
+                    }
+                    self.gone(token)?;
+                }
+                Err(failure) => self.failed(token, failure)?,
+            }
+        }
+        if self.starts.newest().is_some() {
+            for (token, hang) in self.starts.take_hanging(boottime_ms()) {
+                self.report(&Report::Hangs { token, hang })?;
+            }
+        }
+        events.into_iter().try_for_each(|(token, event)| self.report_event(token, event))
+    }
+
+    fn started(&mut self, token: u64, Started { pid, start_time_ticks, at }: Started) -> io::Result<()> {
+        self.runs.started(token, pid);
+        self.report(&Report::Spawned { token, pid: pid.as_raw_nonzero().get().unsigned_abs(), start_time_ticks, at })
+    }
+
+    fn report_event(&mut self, token: u64, event: Event) -> io::Result<()> {
+        match event {
+            Event::Exited { end, is_last } => {
+                if let Some(limit) = self.groups.get(&token).and_then(Group::exceeded) {
+                    self.report(&Report::Exceeded { token, limit })?;
+                }
+                self.report(&Report::Exited { token, end, at: Moment::now(), is_last })
+            }
+            Event::Stopped(processes) => self.report(&Report::Stopped { token, processes }),
+            Event::Unkillable(_) if !self.starts.may_become_command(token) => Ok(()),
+            Event::Unkillable(processes) => {
+                if let Some(started) = self.starts.count_as_started(token) {
+                    self.started(token, started)?;
+                }
+                self.report(&Report::Unkillable { token, processes })
+            }
+            Event::Gone => self.gone(token),
+        }
+    }
+
+    fn refusal(&self, order: &SpawnOrder<'_>) -> Option<Refusal> {
+        if self.revoked.contains(order.token) {
+            return Some(Refusal::Revoked);
+        }
+        if self.runs.contains(order.token) || self.ended.contains(order.token) {
+            return Some(Refusal::TokenInUse);
+        }
+        let now = boottime_ms();
+        if now > order.not_after_boot_ms {
+            return Some(Refusal::TooLate);
+        }
+        (now > self.permit_end_boot_ms || now > self.lease_end_boot_ms).then_some(Refusal::PermitOver)
+    }
+
+    fn revoke(&mut self, token: u64) -> io::Result<()> {
+        let is_given_up = self.starts.give_up(token);
+        if is_given_up {
+            self.given_up(token)?;
+        }
+        let prevented = is_given_up || !self.runs.contains(token) && !self.ended.contains(token);
+        if prevented {
+            self.revoked.insert(token);
+        }
+        self.report(&Report::Revoked { token, prevented })
+    }
+
+    /// Reports a start that was given up. It never becomes its command, even if the kernel keeps its process.
+    fn given_up(&mut self, token: u64) -> io::Result<()> {
+        self.runs.kill(token, boottime_ms());
+        self.report(&Report::Refused { token, refusal: Refusal::GivenUp })
+    }
+
+    /// Handles the news of the keepers.
+    pub fn hear(&mut self) -> io::Result<()> {
+        let now = boottime_ms();
+        for news in self.keepers.take_news() {
+            self.runs.hear(&news, now);
+            if news.is_empty {
+                self.scripts.remove_of(news.keeper);
+            }
+        }
+        self.settle()
+    }
+
+    /// Reaps the children that have ended: keepers, and processes that have outlived their keepers.
+    pub fn reap(&mut self) -> io::Result<()> {
+        while let Some(pid) = self.keepers.next_ended() {
+            self.hear()?;
+            self.keepers.reap(pid);
+            self.scripts.remove_of(pid);
+            if let Some(token) = self.runs.of_keeper(pid) {
+                self.starts.lose_keeper(token);
+                self.runs.lose_keeper(token, boottime_ms());
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles all deadlines that have passed.
+    pub fn handle_due(&mut self) -> io::Result<()> {
+        let now = boottime_ms();
+        if !self.is_lease_end_handled && now > self.lease_end_boot_ms {
+            self.is_lease_end_handled = true;
+            self.runs.stop_marked(&self.keepers, now);
+        }
+        self.runs.look(&self.keepers, now);
+        self.settle()
+    }
+
+    /// The next deadline for [`Ward::handle_due`], in milliseconds of CLOCK_BOOTTIME.
+    pub fn next_due_boot_ms(&self) -> Option<u64> {
+        // The lease includes its last millisecond.
+        let lease = (!self.is_lease_end_handled).then(|| self.lease_end_boot_ms.saturating_add(1));
+        lease.into_iter().chain(self.runs.next_due_boot_ms()).min()
+    }
+
+    fn gone(&mut self, token: u64) -> io::Result<()> {
+        self.ended.insert(token);
+        self.release(token);
+        self.report(&Report::GroupGone { token })
+    }
+}
+
+impl From<Failure> for Refusal {
+    fn from(failure: Failure) -> Refusal {
+        match failure {
+            Failure::TooLate => Refusal::TooLate,
+            Failure::GivenUp => Refusal::GivenUp,
+            Failure::Error { errno, text } => Refusal::Failed { errno, text },
+        }
+    }
+}
+
+/// The last [`TOKENS_REMEMBERED_MAX`] tokens.
+#[derive(Default)]
+struct Remembered {
+    tokens: HashSet<u64>,
+    order: VecDeque<u64>,
+}
+
+impl Remembered {
+    fn contains(&self, token: u64) -> bool {
+        self.tokens.contains(&token)
+    }
+
+    fn insert(&mut self, token: u64) {
+        if !self.tokens.insert(token) {
+            return;
+        }
+        self.order.push_back(token);
+        if self.order.len() > TOKENS_REMEMBERED_MAX
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.tokens.remove(&oldest);
+        }
+    }
+}

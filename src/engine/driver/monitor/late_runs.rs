@@ -1,0 +1,96 @@
+//! Detects problems that no event reports: runs that are late or take too long. The leader checks all open runs periodically. It also calls
+//! an external monitor, which raises an alarm if the calls stop.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::engine::driver::state::shared::Inner;
+use crate::ledger::{Command, Ledger, Tell};
+use crate::model::{Event, JobId, Rule, Run, RunId, UnixMs};
+use crate::os::shutdown::Shutdown;
+
+/// The pause between checks of the open runs. If a check takes long, the pause is this many times longer, up to a limit.
+const LOOK: Duration = Duration::from_secs(1);
+const REST: u32 = 50;
+const REST_MAX: Duration = Duration::from_secs(10);
+/// How long after its instant a run is first checked. No rule has a shorter time.
+const YOUNG_MS: i64 = 1_000;
+/// Maximum number of runs to report at once. The others follow after the next check.
+const TOLD_MAX: usize = 500;
+/// How often to call the external monitor.
+const HEARTBEAT: Duration = Duration::from_secs(60);
+
+pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
+    tokio::select! {
+        () = watch_runs(&inner) => {}
+        () = call_monitor(&inner) => {}
+        () = shutdown.requested() => {}
+    }
+}
+
+async fn watch_runs(inner: &Arc<Inner>) {
+    loop {
+        let began = Instant::now();
+        if inner.is_licensed()
+            && let Err(error) = look(inner).await
+        {
+            log::debug!("can't send notifications about late runs: {error}");
+        }
+        tokio::time::sleep((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
+    }
+}
+
+async fn call_monitor(inner: &Inner) {
+    loop {
+        let pause = if inner.is_licensed() && heartbeat(inner).await { HEARTBEAT } else { LOOK };
+        tokio::time::sleep(pause).await;
+    }
+}
+
+async fn look(inner: &Arc<Inner>) -> anyhow::Result<()> {
+    let ledger = inner.shared.ledger();
+    if !ledger.has_targets() {
+        return Ok(());
+    }
+    let now = inner.clock.wall();
+    let overlaid = inner.clone();
+    let look = move |ledger: &Ledger| out_of_time(ledger, now, |run| overlaid.soft.runs.overlay(run, false));
+    let runs = inner.look_aside(ledger, look).await;
+    if !runs.is_empty() {
+        inner.proposer.propose(vec![Command::Tell(Tell::Runs { at: now, runs })]).await?;
+    }
+    Ok(())
+}
+
+/// Open runs with a problem that is not reported yet. `seen` adds the state that the worker has reported.
+fn out_of_time(ledger: &Ledger, now: UnixMs, seen: impl Fn(Run) -> Run) -> Vec<(RunId, Event, Option<UnixMs>)> {
+    let mut rules: HashMap<JobId, Option<Rule>> = HashMap::new();
+    let mut found = Vec::new();
+    let open = ledger.open_runs().map(|run| (run.id, run.job, run.scheduled_at));
+    let waiting = ledger.waiting().map(|fire| (fire.id, fire.job, fire.scheduled_at));
+    for (id, job, _) in open.chain(waiting).filter(|(.., at)| now.since(*at) > YOUNG_MS) {
+        let rule = rules.entry(job).or_insert_with(|| ledger.packed_job(job).and_then(|job| ledger.rule_of(job)));
+        let (Some(rule), Some(run)) = (rule, ledger.run(id).map(&seen)) else { continue };
+        let new = rule.out_of_time(&run, now).filter(|event| !ledger.was_told(job, *event));
+        found.extend(new.map(|event| (id, event, run.started_at)));
+        if found.len() >= TOLD_MAX {
+            break;
+        }
+    }
+    found
+}
+
+/// Returns whether the monitor was called.
+async fn heartbeat(inner: &Inner) -> bool {
+    let ledger = inner.shared.ledger();
+    // If deciding has stopped, the monitor should raise its alarm.
+    let decides = !inner.standing().troubles.iter().any(|trouble| matches!(trouble.blocks, Some("deciding" | "clock")));
+    let Some(url) = ledger.announcements().heartbeat_url.filter(|_| decides) else { return false };
+    if let Err(failure) = inner.mailer.call(&url).await {
+        log::warn!("can't call `heartbeat_url`: {failure}");
+    }
+    true
+}

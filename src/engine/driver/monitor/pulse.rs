@@ -1,0 +1,89 @@
+//! Asks the other controllers for their pulse: whether they answer, what time they have, and what they support.
+
+use std::collections::HashSet;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+
+use crate::consensus::Member;
+use crate::engine::clock::Source;
+use crate::engine::driver::state::peers::Heard;
+use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::volatile::clocks::reading;
+use crate::ledger::Command;
+use crate::level::level_max;
+use crate::model::NodeId;
+use crate::os::shutdown::Shutdown;
+use crate::testing::mutation::{self, Mutation};
+
+/// How often to ask each peer.
+const PULSE_EVERY: Duration = Duration::from_secs(1);
+/// The same while this node's clock is unproved.
+const PULSE_SOON: Duration = Duration::from_millis(50);
+/// A slower answer is ignored.
+const PULSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Asks all other members for their pulse, repeatedly. A silent member does not delay the others.
+pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
+    let (mut asked, mut busy) = (FuturesUnordered::new(), HashSet::new());
+    while !shutdown.is_requested() {
+        let status = inner.shared.status();
+        let others: Vec<NodeId> = status.members.iter().map(|member| member.id).filter(|id| *id != status.node_id).collect();
+        inner.pulses.lock().retain(|id, _| others.contains(id));
+        for id in others.into_iter().filter(|id| busy.insert(*id)).collect::<Vec<_>>() {
+            asked.push(ask(&inner, id));
+        }
+        raise_level(&inner, &status.members).await;
+        // Until a majority has answered, this node can't decide. A single node can raise its level as soon as it leads.
+        let can_raise = status.members.len() == 1 && inner.shared.ledger().level() < level_max();
+        let pause = if inner.soft.clocks.is_unproved() || can_raise { PULSE_SOON } else { PULSE_EVERY };
+        let mut pause = pin!(tokio::time::sleep(pause));
+        loop {
+            tokio::select! {
+                biased;
+                () = shutdown.requested() => return,
+                Some(id) = asked.next() => drop(busy.remove(&id)),
+                () = inner.soft.clocks.samples_wanted() => break,
+                () = &mut pause => break,
+            }
+        }
+    }
+}
+
+/// Raises the level of the cluster as soon as all members can read the new one. Until then, the cluster uses the old formats.
+async fn raise_level(inner: &Inner, members: &[Member]) {
+    let (level, node_id, now_boot_ms) = (inner.shared.ledger().level(), inner.shared.status().node_id, inner.clock.boot_ms());
+    if !inner.is_licensed() || level >= level_max() {
+        return;
+    }
+    let level_of = |member: &Member| match member.id == node_id {
+        true => Some(level_max()),
+        false => inner.pulses.of(member.id, now_boot_ms).map(|heard| heard.level),
+    };
+    // A silent member can have any version.
+    let Some(common) = members.iter().map(level_of).collect::<Option<Vec<u32>>>().and_then(|levels| levels.into_iter().min()) else {
+        return;
+    };
+    if common > level && inner.proposer.propose(vec![Command::Raise { level: common }]).await.is_ok() && members.len() > 1 {
+        log::info!("all controllers support level {common}, so the cluster uses it from now on");
+    }
+}
+
+/// Asks a peer for its pulse. Its time counts for the middle of the round trip (PROTOCOL H2), calculated back from the answer: if the wall
+/// clock jumped during the call, the reading before the call would hide the jump (H3).
+async fn ask(inner: &Inner, of: NodeId) -> NodeId {
+    let sent = reading(&inner.clock);
+    let Ok(Ok(pulse)) = tokio::time::timeout(PULSE_TIMEOUT, inner.peers.pulse(of)).await else { return of };
+    let now = reading(&inner.clock);
+    inner.pulses.lock().insert(of, Heard { at_boot_ms: now.boot_ms, applied: pulse.applied, level: pulse.level });
+    let rtt_ms = now.boot_ms - sent.boot_ms;
+    let wall = if mutation::is(Mutation::ComparesAsAsked) { sent.wall + rtt_ms } else { now.wall };
+    inner.soft.clocks.sample(Source::Controller(of), pulse.now.since(wall).saturating_add(rtt_ms / 2), rtt_ms, now.boot_ms);
+    if inner.soft.clocks.is_unproved() {
+        inner.shared.wake(); // The clock may be good now.
+    }
+    of
+}

@@ -1,0 +1,122 @@
+//! The state of the cluster: collects the facts about members and troubles. `engine::verdict` judges them.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use crate::consensus::{Member, MemberRole, Status};
+use crate::engine::api::{ClusterInfo, MemberInfo};
+use crate::engine::driver::state::shared::{EngineHandle, Inner};
+use crate::engine::driver::turns::CHANGES_BYTES_MAX;
+use crate::engine::query::troubles::{Facts, Premises, Queue, troubles};
+use crate::ledger::Ledger;
+use crate::level::level_max;
+use crate::model::Trouble;
+use crate::os::shutdown::Shutdown;
+
+/// How often to check for troubles, so that each gets the time when it began.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often to query the database for runs without a record.
+const UNEXPLAINED_EVERY: Duration = Duration::from_secs(30);
+const UNEXPLAINED_MAX: u32 = 10_000;
+const DAY_MS: i64 = 86_400_000;
+
+impl EngineHandle {
+    /// Sets the facts from other parts of the process.
+    pub fn set_premises(&self, premises: Premises) {
+        *self.inner.outlook.premises.lock().unwrap_or_else(PoisonError::into_inner) = premises;
+    }
+}
+
+impl Inner {
+    pub fn standing(&self) -> ClusterInfo {
+        let (status, ledger) = (self.shared.status(), self.shared.ledger());
+        let members: Vec<MemberInfo> = status.members.iter().map(|member| self.member(member, &status)).collect();
+        ClusterInfo {
+            cluster_id: self.cluster,
+            leader: status.leader,
+            term: status.term,
+            commit: status.commit,
+            applied: status.applied,
+            level: ledger.level(),
+            troubles: self.troubles(&status, &ledger, &members),
+            members,
+        }
+    }
+
+    fn member(&self, member: &Member, status: &Status) -> MemberInfo {
+        let is_this = member.id == status.node_id;
+        let heard = self.pulses.of(member.id, self.clock.boot_ms());
+        MemberInfo {
+            id: member.id,
+            address: member.address.clone(),
+            role: match member.role {
+                MemberRole::Learner => "learner",
+                MemberRole::Voter if status.leader == Some(member.id) => "leader",
+                MemberRole::Voter => "follower",
+            },
+            reachable: is_this || heard.is_some(),
+            applied: if is_this { Some(status.applied) } else { heard.map(|heard| heard.applied) },
+            level: if is_this { Some(level_max()) } else { heard.map(|heard| heard.level) },
+        }
+    }
+
+    fn troubles(&self, status: &Status, ledger: &Ledger, members: &[MemberInfo]) -> Vec<Trouble> {
+        let (now, known) = (self.clock.wall(), self.soft.database.state());
+        let voters = members.iter().filter(|member| member.role != "learner");
+        let with_worker = |(run, why)| {
+            let worker = ledger.session(ledger.open_run(run)?.assigned.as_ref()?.session)?.worker.clone();
+            Some((worker, run, why))
+        };
+        let mut found = troubles(&Facts {
+            now,
+            starting: None,
+            leader: status.leader,
+            voters: voters.map(|member| (member.id, member.reachable)).collect(),
+            workers: self.soft.workers.list(ledger, self.is_led(), self.clock.boot_ms()),
+            stopped: self.soft.workers.stopped(ledger),
+            stuck: self.soft.runs.stuck().into_iter().filter_map(with_worker).collect(),
+            clock: self.soft.clocks.trouble(),
+            shut_out: known.shut_out_by.map(|newer| (ledger.number(), newer)),
+            is_importing: !ledger.has_begun(),
+            runs: Queue { is: ledger.unrecorded_len(), max: self.settings.unrecorded_max },
+            changes: Queue { is: ledger.changes_bytes(), max: CHANGES_BYTES_MAX },
+            store: known.trouble,
+            waits_until: ledger.waits_until(now),
+            left_out: known.left_out,
+            unexplained: self.outlook.unexplained.load(Ordering::Relaxed),
+            unreached: self.outlook.unreached.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            premises: self.outlook.premises.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+        });
+        self.outlook.since.lock().unwrap_or_else(PoisonError::into_inner).date(&mut found);
+        found
+    }
+}
+
+/// Checks for troubles until shutdown.
+pub async fn watch(inner: Arc<Inner>, shutdown: Shutdown) {
+    let looking = async {
+        loop {
+            inner.standing();
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    };
+    let asking = async {
+        // Until the first answer, the verdict would miss these runs.
+        let mut pause = LOOK_EVERY;
+        loop {
+            let now = inner.clock.wall();
+            // While the database is down, the last answer counts.
+            if let Ok(runs) = inner.store.unexplained(now - DAY_MS, now, UNEXPLAINED_MAX).await {
+                inner.outlook.unexplained.store(runs.len() as u64, Ordering::Relaxed);
+                pause = UNEXPLAINED_EVERY;
+            }
+            tokio::time::sleep(pause).await;
+        }
+    };
+    tokio::select! {
+        () = looking => {}
+        () = asking => {}
+        () = shutdown.requested() => {}
+    }
+}

@@ -1,0 +1,6 @@
+//! Sends the leader's orders to workers: stage, revoke and cancel.
+//!
+//! - `link`: the task and the connection for one session. `delivery`: the calls for one batch of orders.
+
+pub mod delivery;
+pub mod link;

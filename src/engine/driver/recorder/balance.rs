@@ -1,0 +1,172 @@
+//! Compares the number of scheduled runs that were due with the number of recorded ones. If a run has no record, logs an error that names
+//! it. The cause is a bug, or lost data of the ledger or the database.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::engine::driver::state::shared::Inner;
+use crate::engine::query::{due, live_runs};
+use crate::ledger::{Lane, Ledger};
+use crate::model::fates::{start_of, step_of};
+use crate::model::{JobId, Run, RunState, Unexplained, UnixMs};
+use crate::os::shutdown::Shutdown;
+use crate::schedule::JobFires;
+use crate::store::{PastRevision, RunFilter};
+
+/// How long after its instant a run is counted.
+const LAG_MS: i64 = 3_000;
+/// The longest time span of one count.
+const SPAN_MS_MAX: i64 = 3_600_000;
+/// The pause between counts. If a count takes long, the pause is this many times longer, up to a limit.
+const EVERY: Duration = Duration::from_secs(3);
+const REST: u32 = 50;
+const REST_MAX: Duration = Duration::from_secs(30);
+/// How long to wait until the database has the changes of jobs that a count needs.
+const CHANGES_WAIT: Duration = Duration::from_secs(2);
+/// How long after its end a five-minute step is compared. By then, most of its runs have ended.
+const COMPARED_AFTER_MS: i64 = 60_000;
+/// How many steps back a new leader compares.
+const COMPARED_STEPS: i32 = 12;
+/// Maximum number of jobs to inspect for each step, and of runs for each job.
+const JOBS_MAX: u32 = 100;
+const RUNS_MAX: u32 = 5_000;
+const PAST_MAX: u32 = 1_000;
+/// How many instants the log names.
+const NAMED_MAX: usize = 5;
+
+/// How many scheduled runs a row represents, by five-minute step.
+pub async fn stood_for(inner: &Inner, run: &Run) -> Vec<(i32, u64)> {
+    let ledger = inner.shared.ledger();
+    if !ledger.is_of_schedule(run) {
+        return Vec::new();
+    }
+    let is_one = run.skipped_from.is_none_or(|from| step_of(from) == step_of(run.scheduled_at));
+    let job = if is_one { None } else { version(inner, &ledger, run).await };
+    due::stood_for(run, job.and_then(|job| JobFires::of(&job).ok()).as_ref())
+}
+
+/// The revision of the job that the run used.
+async fn version(inner: &Inner, ledger: &Ledger, run: &Run) -> Option<crate::model::Job> {
+    let current = ledger.packed_job(run.job_id).filter(|job| job.head().revision == run.job_revision);
+    if let Some(current) = current {
+        return Some(current.unpack());
+    }
+    let old = inner.store.revisions(run.job_id, Some(run.job_revision.saturating_add(1)), 1).await.ok()?;
+    old.first().filter(|old| old.revision == run.job_revision).and_then(due::read)
+}
+
+pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
+    let mut compared_to = None;
+    while !shutdown.is_requested() {
+        let began = Instant::now();
+        let is_behind = if inner.may_write() {
+            count(&inner, &mut compared_to).await.unwrap_or_else(|error| {
+                log::debug!("due runs are not counted: {error}");
+                false
+            })
+        } else {
+            compared_to = None;
+            false
+        };
+        let wait = if is_behind { began.elapsed() } else { (began.elapsed() * REST).clamp(EVERY, REST_MAX) };
+        shutdown.pause(wait).await;
+    }
+}
+
+/// Continues the count where the last leader or the last call stopped. Returns true if there is more to count.
+async fn count(inner: &Inner, compared_to: &mut Option<i32>) -> anyhow::Result<bool> {
+    let ledger = inner.shared.ledger();
+    let end = inner.clock.wall() - LAG_MS;
+    if !ledger.has_begun() || !has_changes_of(inner, &ledger).await {
+        return Ok(false);
+    }
+    let counted = inner.soft.database.note(inner.store.due_up_to().await)?;
+    let from = match counted {
+        Some(from) => from,
+        None => beginning(inner, &ledger, end).await?,
+    };
+    let to = end.min(from + SPAN_MS_MAX);
+    if to > from {
+        let past = past(inner, from, to).await?;
+        let due = inner.look_aside(ledger.clone(), move |ledger| due::count(ledger, &past, from, to)).await;
+        inner.soft.database.note(inner.store.add_due(counted, to, due).await)?;
+    }
+    compare(inner, &ledger, to, compared_to).await?;
+    Ok(to < end)
+}
+
+/// Waits until the database has all revisions that this ledger has.
+async fn has_changes_of(inner: &Inner, ledger: &Ledger) -> bool {
+    let recorded = async {
+        while inner.shared.ledger().recorded_up_to(Lane::Changes) < ledger.newest_change() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(CHANGES_WAIT, recorded).await.is_ok()
+}
+
+/// The time of the first job. No run was due before it.
+async fn beginning(inner: &Inner, ledger: &Ledger, end: UnixMs) -> anyhow::Result<UnixMs> {
+    let past = past(inner, UnixMs::MIN, end).await?;
+    let first = ledger.jobs_after(JobId(i64::MIN)).map(|job| job.head().effective_from);
+    Ok(first.chain(past.iter().map(|past| past.job.effective_from)).min().unwrap_or(end).min(end))
+}
+
+async fn past(inner: &Inner, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<PastRevision>> {
+    let (mut past, mut after) = (Vec::new(), (JobId(i64::MIN), 0));
+    loop {
+        let page = inner.soft.database.note(inner.store.past_revisions(from, to, after, PAST_MAX).await)?;
+        past.extend(page.revisions);
+        match page.next {
+            Some(next) => after = next,
+            None => return Ok(past),
+        }
+    }
+}
+
+/// Compares the steps that are counted but not yet compared.
+async fn compare(inner: &Inner, ledger: &Ledger, counted_to: UnixMs, compared_to: &mut Option<i32>) -> anyhow::Result<()> {
+    let end = step_of(counted_to - COMPARED_AFTER_MS);
+    let first = compared_to.unwrap_or(end - COMPARED_STEPS).max(end - COMPARED_STEPS);
+    for step in first..end {
+        let (from, to) = (start_of(step) - 1, start_of(step + 1) - 1);
+        for job in inner.soft.database.note(inner.store.unbalanced(step, JOBS_MAX).await)? {
+            let past = past(inner, from, to).await?;
+            let due = due::instants(ledger, &past, job, from, to);
+            let missing = due::without_row(&due, &rows(inner, job, from, to).await?);
+            if !missing.is_empty() {
+                report(inner, ledger, &past, job, &missing).await?;
+            }
+        }
+        *compared_to = Some(step + 1);
+    }
+    *compared_to = Some(end);
+    Ok(())
+}
+
+/// All runs of a job that may represent fires in this time span.
+async fn rows(inner: &Inner, job: JobId, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<Run>> {
+    let exact = RunFilter { job: Some(job), since: Some(from), until: Some(to + 1), states: Vec::new() };
+    // One row can represent many skipped runs, and has the instant of the last one.
+    let skipped = RunFilter { states: vec![RunState::Skipped], until: None, ..exact.clone() };
+    // Reads the ledger first. A run that is recorded in between is then in the database.
+    let mut rows = live_runs::runs(&inner.shared.ledger(), &RunFilter { until: None, ..exact.clone() }, None, RUNS_MAX as usize);
+    for filter in [exact, skipped] {
+        rows.extend(inner.soft.database.note(inner.store.runs(&filter, None, RUNS_MAX).await)?);
+    }
+    Ok(rows)
+}
+
+async fn report(inner: &Inner, ledger: &Ledger, past: &[PastRevision], job: JobId, missing: &[UnixMs]) -> anyhow::Result<()> {
+    let old = || past.iter().rev().find(|past| past.job.id == job).and_then(|past| due::read(&past.job));
+    let job_name = ledger.packed_job(job).map(|job| job.head().name.to_owned()).or_else(|| Some(old()?.spec.name.into()));
+    let job_name = job_name.unwrap_or_default();
+    let named: Vec<String> = missing.iter().take(NAMED_MAX).map(UnixMs::to_string).collect();
+    let more = if missing.len() > NAMED_MAX { ", …" } else { "" };
+    log::error!("job {job_name:?}: {} runs were due, but are missing in the history: {}{more}", missing.len(), named.join(", "));
+    let runs = missing.iter().map(|at| Unexplained { job_id: job, job_name: job_name.clone(), at: *at }).collect();
+    inner.soft.database.note(inner.store.add_unexplained(runs).await)?;
+    Ok(())
+}

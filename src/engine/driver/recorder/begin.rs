@@ -1,0 +1,163 @@
+//! Connects the ledger with its database. A new leader claims the database for its ledger, and a new ledger imports the jobs in the
+//! database (PROTOCOL A5, F1).
+
+use std::time::Duration;
+
+use crate::engine::api::Engine;
+use crate::engine::driver::state::queue::{ENTRY_BYTES_MAX, definition_bytes};
+use crate::engine::driver::state::shared::{EngineHandle, Inner};
+use crate::ledger::{Begin, Command, Definition, Import, Imported, Reply};
+use crate::model::{JobId, JobRecord};
+use crate::os::shutdown::Shutdown;
+use crate::store::{Standing, StoreError};
+use crate::testing::mutation::{self, Mutation};
+
+/// Maximum number of jobs in one read.
+const JOBS_MAX: u32 = 1_000;
+/// The pause after a failure, and between checks when idle.
+const AGAIN: Duration = Duration::from_millis(500);
+const LOOK: Duration = Duration::from_millis(50);
+/// How often to check the database while nothing else uses it.
+const WATCH_EVERY: Duration = Duration::from_secs(5);
+/// The gap before the first id of a new job. The old ledger may have used ids that were never recorded.
+const ID_GAP: i64 = 1_000_000;
+
+pub async fn run(engine: EngineHandle, shutdown: Shutdown) {
+    let inner = engine.inner.clone();
+    let mut watched_at = tokio::time::Instant::now() - WATCH_EVERY;
+    while !shutdown.is_requested() {
+        let (status, has_begun) = (inner.shared.status(), inner.shared.ledger().has_begun());
+        let wait = if status.first_own_applied && !(inner.soft.database.has_claimed(status.term) && has_begun) {
+            match take_over(&engine, status.term).await {
+                Ok(()) => Duration::ZERO,
+                Err(error) => {
+                    log::debug!("can't claim the database for this ledger yet: {error}");
+                    AGAIN
+                }
+            }
+        } else {
+            if watched_at.elapsed() >= WATCH_EVERY {
+                watched_at = tokio::time::Instant::now();
+                // If writing failed, a successful read does not prove that the database works.
+                let is_there = if inner.soft.database.works() { inner.store.cluster().await.map(drop) } else { inner.store.check().await };
+                let _ = inner.soft.database.note(is_there);
+            }
+            LOOK
+        };
+        shutdown.pause(wait).await;
+    }
+}
+
+async fn take_over(engine: &EngineHandle, term: u64) -> anyhow::Result<()> {
+    let inner = &engine.inner;
+    let ledger = inner.shared.ledger();
+    anyhow::ensure!(ledger.cluster().is_some(), "the ledger has no name yet");
+    let standing = match inner.soft.database.note(inner.store.claim(ledger.number()).await) {
+        Ok(standing) => standing,
+        Err(StoreError::ClaimedBy(newer)) if !ledger.has_begun() => {
+            propose(inner, Command::Renumber { number: newer + 1 }).await?;
+            return Ok(());
+        }
+        Err(StoreError::ClaimedBy(newer)) => {
+            if inner.soft.database.set_shut_out(Some(newer)) {
+                log::error!(
+                    "a newer cluster (ledger {newer}) uses the database. This controller (ledger {}) starts no more runs. Stop it",
+                    ledger.number()
+                );
+            }
+            anyhow::bail!("a newer cluster (ledger {newer}) uses the database");
+        }
+        Err(error) => return Err(error.into()),
+    };
+    inner.soft.database.set_shut_out(None);
+    if !ledger.has_begun() {
+        import(engine, standing).await?;
+    }
+    inner.soft.database.set_claimed(Some(term));
+    Ok(())
+}
+
+/// Imports the jobs of the database from where the import stopped, and then lets the ledger decide.
+async fn import(engine: &EngineHandle, standing: Standing) -> anyhow::Result<()> {
+    let inner = &engine.inner;
+    let mut left_out = Vec::new();
+    let mut last_said = tokio::time::Instant::now();
+    let mut chunk = read_chunk(inner, inner.shared.ledger().imported(), &mut left_out).await?;
+    while chunk.up_to != chunk.after {
+        // Reads the next chunk while this one is committed.
+        let reading = read_chunk(inner, chunk.up_to, &mut left_out);
+        ((), chunk) = futures::future::try_join(propose(inner, Command::Import(chunk)), reading).await?;
+        if last_said.elapsed() >= Duration::from_secs(2) {
+            last_said = tokio::time::Instant::now();
+            log::info!("reading the jobs from the database: {} so far", inner.shared.ledger().job_count());
+        }
+    }
+    chunk.begin = Some(begin(engine, standing).await?);
+    propose(inner, Command::Import(chunk)).await?;
+    finish(inner, standing, &left_out);
+    Ok(())
+}
+
+async fn read_chunk(inner: &Inner, after: JobId, left_out: &mut Vec<String>) -> anyhow::Result<Import> {
+    let page = inner.soft.database.note(inner.store.jobs_to_import(after, JOBS_MAX).await)?;
+    let (jobs, up_to) = readable(page, after, left_out);
+    Ok(Import { after, up_to, jobs, begin: None })
+}
+
+/// The readable jobs that fit into one entry, and the last id that was read.
+fn readable(page: Vec<Result<JobRecord, (JobId, String)>>, after: JobId, left_out: &mut Vec<String>) -> (Vec<Imported>, JobId) {
+    let (mut jobs, mut up_to, mut bytes) = (Vec::new(), after, 0);
+    for row in page {
+        let read = row.and_then(|JobRecord { id, revision, created_at, updated_at, effective_from, spec, .. }| {
+            let text = spec.ok_or((id, "its fields are missing".to_owned()))?;
+            let definition = Definition::read(text).map_err(|error| (id, error.to_string()))?;
+            Ok(Imported { id, revision, created_at, updated_at, effective_from, definition })
+        });
+        let id = *read.as_ref().map_or_else(|(id, _)| id, |job| &job.id);
+        match read {
+            Ok(job) => {
+                bytes += definition_bytes(&job.definition);
+                if bytes > ENTRY_BYTES_MAX && !jobs.is_empty() {
+                    return (jobs, up_to);
+                }
+                jobs.push(job);
+            }
+            Err((id, why)) => {
+                log::error!("can't read job {id} from the database, so it is skipped: {why}");
+                left_out.push(id.to_string());
+            }
+        }
+        up_to = id;
+    }
+    (jobs, up_to)
+}
+
+/// The first watermark of the new ledger. It is after every fire that a lost ledger can have staged.
+async fn begin(engine: &EngineHandle, standing: Standing) -> anyhow::Result<Begin> {
+    let now = engine.checked_now().await?;
+    let settings = engine.inner.settings;
+    let is_new = standing.newest_job == 0 || mutation::is(Mutation::BeginsNow);
+    let margin_ms = if is_new { 0 } else { settings.lookahead_ms + 2 * settings.skew_ms_max };
+    let next_job = if standing.newest_job == 0 { 1 } else { standing.newest_job + ID_GAP };
+    let (usual, shared) = (Begin { next_job, watermark: now + margin_ms }, &engine.inner.shared);
+    match &shared.succession {
+        Some(succession) => succession(shared.ledger().number(), usual).await,
+        None => Ok(usual),
+    }
+}
+
+fn finish(inner: &Inner, standing: Standing, left_out: &[String]) {
+    let ledger = inner.shared.ledger();
+    if standing.newest_job > 0 {
+        log::info!("the new ledger has {} jobs from the database (ledger {})", ledger.job_count(), ledger.number());
+    }
+    if !left_out.is_empty() {
+        inner.soft.database.set_left_out(left_out.join(", "));
+    }
+}
+
+async fn propose(inner: &Inner, command: Command) -> anyhow::Result<()> {
+    let applied = inner.proposer.propose(vec![command]).await?;
+    anyhow::ensure!(applied.replies.first() != Some(&Reply::Refused), "another leader has continued it");
+    Ok(())
+}

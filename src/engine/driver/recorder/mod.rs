@@ -1,0 +1,11 @@
+//! The recorder: copies the ledger into the database.
+//!
+//! - `begin`: claims the database, and imports its jobs into a new ledger.
+//! - `tasks`: the loops that write. `revisions` is the lane of changes, and `history` the lane of runs.
+//! - `balance`: compares the runs that were due with the recorded ones.
+
+pub(crate) mod balance;
+pub(crate) mod begin;
+pub(crate) mod history;
+pub(crate) mod revisions;
+pub(crate) mod tasks;

@@ -1,0 +1,117 @@
+//! The recorder: writes changes and ended runs from the ledger into the database, each lane in the order of the log. When the database has
+//! them, the ledger forgets them (PROTOCOL F). Also deletes old history.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::engine::driver::requests::audit;
+use crate::engine::driver::state::shared::{EngineConfig, Inner};
+use crate::ledger::Lane;
+use crate::model::UnixMs;
+use crate::os::shutdown::Shutdown;
+use crate::store::Retention;
+
+use super::history;
+use super::revisions::{self, BATCH_ROWS_MAX};
+
+/// How long to wait for a full batch, so that runs that end together are written together.
+const GATHER: Duration = Duration::from_millis(20);
+/// While many runs are open, the recorder waits this many times more. Each batch costs a dozen statements, and an entry in every log.
+const BUSY_GATHERS: u32 = 4;
+const BUSY_RUNS: usize = 100;
+/// How often to check the ledger when idle.
+const POLL: Duration = Duration::from_millis(50);
+/// The pause after a failure. It doubles from the first limit to the second.
+const AGAIN_MIN: Duration = Duration::from_millis(100);
+const AGAIN_MAX: Duration = Duration::from_secs(5);
+/// How often to delete old history, and how many runs to delete in one step.
+const RETENTION_EVERY: Duration = Duration::from_secs(60);
+const RETENTION_RUNS_MAX: u32 = 1_000;
+
+/// Writes one lane until shutdown.
+pub async fn run(inner: Arc<Inner>, lane: Lane, shutdown: Shutdown) {
+    let mut again = AGAIN_MIN;
+    while !shutdown.is_requested() {
+        let ledger = inner.shared.ledger();
+        if lane == Lane::Changes
+            && inner.may_write()
+            && let Err(error) = audit::record(&inner, &ledger).await
+        {
+            log::debug!("the audit waits: {error}");
+        }
+        let is_empty = match lane {
+            Lane::Changes => ledger.changes().next().is_none(),
+            Lane::Runs => !history::has_work(&ledger),
+        };
+        let wait = if is_empty || !inner.may_write() {
+            POLL
+        } else {
+            let written = match lane {
+                Lane::Changes => revisions::record(&inner, &ledger).await,
+                Lane::Runs => history::record(&inner, &ledger).await,
+            };
+            match written {
+                Ok(rows) => {
+                    again = AGAIN_MIN;
+                    if rows < BATCH_ROWS_MAX { GATHER } else { Duration::ZERO }
+                }
+                Err(error) => {
+                    log::debug!("the recorder waits: {error}");
+                    again = (again * 2).min(AGAIN_MAX);
+                    again
+                }
+            }
+        };
+        shutdown.pause(wait).await;
+        if lane == Lane::Runs {
+            gather_while_busy(&inner, &shutdown).await;
+        }
+    }
+}
+
+async fn gather_while_busy(inner: &Inner, shutdown: &Shutdown) {
+    for _ in 0..BUSY_GATHERS {
+        let ledger = inner.shared.ledger();
+        let rows_max = (BATCH_ROWS_MAX as u64).min(inner.settings.unrecorded_max / 2);
+        if ledger.unrecorded_len() >= rows_max || ledger.open_runs().nth(BUSY_RUNS).is_none() {
+            return;
+        }
+        shutdown.pause(GATHER).await;
+    }
+}
+
+/// Deletes old history periodically.
+pub async fn cut_history(inner: Arc<Inner>, config: EngineConfig, shutdown: Shutdown) {
+    let mut next = Instant::now() + RETENTION_EVERY;
+    while !shutdown.is_requested() {
+        // Every controller follows its clock, so that a new leader knows about a jump.
+        let now = inner.soft.clocks.steady(&inner.clock);
+        if inner.may_write() && Instant::now() >= next {
+            next = Instant::now() + RETENTION_EVERY;
+            if let Err(error) = cut(&inner, &config, now).await {
+                log::warn!("can't delete old history: {error}");
+            }
+        }
+        shutdown.pause(POLL * 10).await;
+    }
+}
+
+async fn cut(inner: &Inner, config: &EngineConfig, now: UnixMs) -> anyhow::Result<()> {
+    let older_than = now - i64::from(config.history_days) * 86_400_000;
+    let retention = Retention { older_than: Some(older_than), runs_max: Some(config.history_runs), batch_max: RETENTION_RUNS_MAX };
+    let mut removed = 0;
+    loop {
+        let step = inner.soft.database.note(inner.store.prune_runs(retention).await)?;
+        removed += step;
+        if step < u64::from(RETENTION_RUNS_MAX) {
+            break;
+        }
+        tokio::task::yield_now().await;
+    }
+    if removed > 0 {
+        log::info!("history: deleted {removed} runs above the limits of {} days and {} runs", config.history_days, config.history_runs);
+    }
+    Ok(())
+}

@@ -1,0 +1,43 @@
+//! Writes audit records: first into the ledger, in the same entry as the change, and from there into the database.
+
+use crate::engine::api::Asker;
+use crate::engine::driver::state::shared::Inner;
+use crate::ledger::{Audit, Command, Ledger};
+use crate::model::AuditRecord;
+
+/// Maximum number of records in one transaction.
+const RECORDS_MAX: usize = 500;
+
+impl Inner {
+    /// The audit command that follows a user's command in the same entry. None if no user made the request.
+    pub fn audited(&self, asker: &Asker, action: &str, object: String) -> Option<Command> {
+        (!asker.address.is_empty()).then(|| {
+            Command::Audit(Box::new(Audit {
+                request: self.request(&Asker::default()),
+                at: self.clock.wall(),
+                actor: asker.author.as_str().into(),
+                address: asker.address.as_str().into(),
+                action: action.into(),
+                object: object.into(),
+            }))
+        })
+    }
+
+    /// Records an action that did not go through the ledger. A failure to record does not undo the action.
+    pub async fn note_done(&self, asker: &Asker, action: &str, object: String) {
+        if let Some(audit) = self.audited(asker, action, object.clone())
+            && let Err(error) = self.propose(audit).await
+        {
+            log::warn!(target: "audit", "can't write to the audit log: {action} {object} by {} ({}): {error}", asker.author, asker.address);
+        }
+    }
+}
+
+/// Writes the oldest records into the database, and then removes them from the ledger.
+pub async fn record(inner: &Inner, ledger: &Ledger) -> anyhow::Result<()> {
+    let records: Vec<AuditRecord> = ledger.audit().take(RECORDS_MAX).collect();
+    let Some(newest) = records.last().map(|record| record.number) else { return Ok(()) };
+    inner.soft.database.note(inner.store.record_audit(records).await)?;
+    inner.proposer.propose(vec![Command::ForgetAudit { up_to: newest }]).await?;
+    Ok(())
+}

@@ -1,0 +1,143 @@
+//! Invitations for workers: creates them, admits workers that show one, and revokes workers. All of this is in the ledger, so every
+//! controller knows it without the database.
+
+use rustix::rand::{GetRandomFlags, getrandom};
+
+use crate::engine::api::{Asker, Engine, EngineError};
+use crate::engine::driver::state::shared::{EngineHandle, Inner};
+use crate::ledger::{Command, INVITATION, INVITED_WORKER, Reply};
+use crate::model::rights::invitation;
+use crate::model::{Invitation, InvitedWorker, NotInvited, UnixMs, WorkerId};
+use crate::rpc::services::wire::{OpenSession, Refusal};
+
+use super::tokens::STRANGERS_MAX;
+
+/// Maximum number of invitations.
+const INVITATIONS_MAX: usize = 1_000;
+/// Maximum number of expired invitations to delete at once.
+const FORGOTTEN_MAX: usize = 50;
+/// How long an expired invitation is kept, so that a worker that shows it learns why it is refused.
+const KEPT_MS: i64 = 7 * 86_400_000;
+
+impl Inner {
+    fn set(&self, kind: &str, key: &str, value: Option<String>) -> Command {
+        let request = self.request(&Asker::default());
+        Command::Put { request, kind: kind.into(), key: key.into(), value: value.map(Into::into) }
+    }
+
+    /// Returns the text of the invitation. It is not stored.
+    pub async fn invite_worker(&self, invitation: Invitation, now: UnixMs, asker: Asker) -> Result<String, EngineError> {
+        let authority = self.peers.authority().ok_or_else(|| {
+            let why = "invitations need a cluster with a cluster secret, and don't work with --rpc-cert-file";
+            EngineError::Conflict(why.into())
+        })?;
+        let mut random = [0; invitation::SECRET_BYTES];
+        let unwritable = |error: &dyn std::fmt::Display| EngineError::Conflict(format!("can't create the invitation: {error}"));
+        // Up to 256 bytes are never a partial read (getrandom(2)).
+        getrandom(&mut random, GetRandomFlags::empty()).map_err(|error| unwritable(&error))?;
+        let text = invitation::write(random, &authority);
+        let hash = invitation::read(&text).ok_or_else(|| unwritable(&"it can't be read"))?.hash();
+        let value = serde_json::to_string(&invitation).map_err(|error| unwritable(&error))?;
+        let mut commands = vec![self.set(INVITATION, &hash, Some(value))];
+        commands.extend(self.audited(&asker, "invite_worker", invitation.worker.into()));
+        let ledger = self.shared.ledger();
+        let now = now.min(self.soft.clocks.steady(&self.clock));
+        let (over, valid): (Vec<_>, Vec<_>) = ledger.invitations().partition(|(_, invitation)| now.since(invitation.expires_at) > KEPT_MS);
+        if valid.len() >= INVITATIONS_MAX {
+            return Err(EngineError::Conflict(format!("there are already {INVITATIONS_MAX} invitations, which is the limit. Revoke some")));
+        }
+        commands.extend(over.iter().take(FORGOTTEN_MAX).map(|(hash, _)| self.set(INVITATION, hash, None)));
+        self.keep(commands).await.map(|()| text)
+    }
+
+    /// Revokes a worker and its invitation, and deletes the other invitations for its name.
+    pub async fn revoke_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError> {
+        let ledger = self.shared.ledger();
+        let invited = ledger.invited_worker(&worker);
+        let is_void = |(hash, invitation): &(&str, Invitation)| {
+            *invitation.worker == *worker.0 || invited.as_ref().is_some_and(|invited| *invited.invitation == **hash)
+        };
+        let mut commands: Vec<Command> =
+            ledger.invitations().filter(is_void).take(FORGOTTEN_MAX).map(|(hash, _)| self.set(INVITATION, hash, None)).collect();
+        if let Some(invited) = &invited {
+            let revoked = serde_json::to_string(&InvitedWorker { key: None, ..invited.clone() });
+            let revoked = revoked.map_err(|error| EngineError::Conflict(format!("can't save it: {error}")))?;
+            commands.insert(0, self.set(INVITED_WORKER, &worker.0, Some(revoked)));
+        }
+        if commands.is_empty() {
+            let is_there = ledger.sessions().any(|session| session.worker == worker);
+            let why = format!("worker {worker} has no invitation, because it uses the cluster secret. To remove it, replace the secret");
+            return Err(if is_there { EngineError::Conflict(why) } else { EngineError::NoSuchWorker });
+        }
+        if let Some(audit) = self.audited(&asker, "revoke_worker", worker.0) {
+            commands.insert(1, audit);
+        }
+        self.propose_all(commands).await.map(drop)
+    }
+}
+
+impl EngineHandle {
+    /// Admits a worker that shows an invitation. Idempotent, in case the worker misses the answer.
+    pub async fn join(&self, worker: &WorkerId, key: &str, invitation: &str) -> Result<(), Refusal> {
+        let Some(parts) = invitation::read(invitation) else {
+            return Err(Refusal::Conflict("this is not a valid invitation. Check that you have copied all of it".into()));
+        };
+        let hash = parts.hash();
+        if self.inner.shared.ledger().invitation(&hash).is_none() {
+            // Another controller may just have created it. Limited, because anybody can send an invitation id.
+            let Ok(_place) = self.inner.strangers.try_acquire() else {
+                return Err(Refusal::Busy { what: format!("{STRANGERS_MAX} unknown invitations are already being checked") });
+            };
+            if !self.inner.catch_up().await && self.inner.shared.ledger().invitation(&hash).is_none() {
+                return Err(Refusal::Busy { what: "the controller can't check invitations now".into() });
+            }
+        }
+        let at = self.checked_now().await.map_err(|error| self.refusal(error))?;
+        let may_join = || match self.inner.shared.ledger().may_join(at, &hash, worker, key) {
+            Ok(_) => Ok(()),
+            Err(why @ NotInvited::NameInUse) => Err(Refusal::Busy { what: why.to_string() }),
+            Err(why) => Err(Refusal::Conflict(why.to_string())),
+        };
+        may_join()?;
+        let mut commands = vec![Command::Join { at, invitation: hash.as_str().into(), worker: worker.clone(), key: key.into() }];
+        let asker = Asker { author: format!("worker {worker}"), address: "RPC".into(), key: None };
+        commands.extend(self.inner.audited(&asker, "join", worker.0.clone()));
+        match self.inner.propose_all(commands).await.map_err(|error| self.refusal(error))? {
+            Reply::Done => {
+                log::info!("worker {worker} has a valid invitation, and gets a certificate");
+                Ok(())
+            }
+            _ => may_join().and(Err(Refusal::Busy { what: "another worker uses the same invitation".into() })),
+        }
+    }
+
+    /// Checks whether a worker may connect. `key` identifies an invited worker.
+    pub fn check_worker(&self, worker: &WorkerId, key: Option<&str>) -> Result<(), Refusal> {
+        let is_welcome = match self.inner.shared.ledger().invited_worker(worker) {
+            None => key.is_none(),
+            Some(invited) => invited.key.is_some() && key.is_none_or(|key| invited.key.as_deref() == Some(key)),
+        };
+        let why = || Refusal::Failed(format!("worker {worker} has no valid invitation. To invite it: chrono-flow worker invite {worker}"));
+        if is_welcome { Ok(()) } else { Err(why()) }
+    }
+
+    /// An invited worker may have only the labels in its invitation, and only its own runs.
+    pub(crate) fn check_limits(&self, request: &OpenSession) -> Result<(), Refusal> {
+        let (ledger, worker) = (self.inner.shared.ledger(), &request.worker);
+        let Some(limits) = ledger.invited_worker(worker).map(|invited| invited.limits) else { return Ok(()) };
+        let refuse = |why: String| Err(Refusal::Failed(format!("worker {worker} {why}")));
+        if let Some((name, value)) = request.labels.iter().find(|(name, value)| limits.labels.get(*name) != Some(*value)) {
+            return refuse(format!("may not have the label {name}={value}, because its invitation does not contain it"));
+        }
+        let is_foreign = |job: &str| !limits.allow(job);
+        let of_job = |job| ledger.packed_job(job).is_some_and(|job| is_foreign(job.head().name));
+        if request.strangers.iter().any(|(_, origin)| is_foreign(&origin.job_name) || of_job(origin.job)) {
+            return refuse("has runs of jobs that it may not run".into());
+        }
+        let mut sessions = ledger.sessions().chain(ledger.ended_sessions()).filter(|session| session.data_dir == request.data_dir);
+        match sessions.find(|session| session.worker != *worker) {
+            Some(session) => refuse(format!("uses the data directory of worker {}. Give it another --data-dir", session.worker)),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Stores and tests notification targets, and checks the names of targets in jobs, folders and rules.
+
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use crate::engine::api::{Asker, EngineError, Notifications, NotificationsChange};
+use crate::engine::driver::state::shared::Inner;
+use crate::engine::query::namers::NamerIndex;
+use crate::ledger::{ANNOUNCEMENTS, Ledger, TARGET};
+use crate::model::jobs::namer::{self, Namer};
+use crate::model::notifications::target;
+use crate::model::{Target, limits};
+use crate::notify;
+
+/// The pause between checks for names that reach no target. If a check takes long, the pause is this many times longer, up to a limit.
+const LOOK: Duration = Duration::from_secs(1);
+const REST: u32 = 50;
+const REST_MAX: Duration = Duration::from_secs(30);
+/// A new cluster raises its level within this time.
+const LEVEL_WAIT: Duration = Duration::from_secs(3);
+const LEVEL_LOOK: Duration = Duration::from_millis(20);
+
+/// Keeps the list of names that reach no target up to date, for the troubles of the cluster.
+pub async fn watch(inner: &Inner) {
+    let mut index = NamerIndex::default();
+    loop {
+        let began = Instant::now();
+        let look = move |ledger: &Ledger| (index.unreached(ledger), index);
+        let (unreached, updated) = inner.look_aside(inner.shared.ledger(), look).await;
+        index = updated;
+        *inner.outlook.unreached.lock().unwrap_or_else(PoisonError::into_inner) = unreached;
+        tokio::time::sleep((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
+    }
+}
+
+impl Inner {
+    pub fn notifications(&self) -> Notifications {
+        let ledger = self.shared.ledger();
+        let targets = ledger.targets().map(|(name, target)| (name.to_owned(), target, ledger.standing(name))).collect();
+        Notifications { targets, announcements: ledger.announcements() }
+    }
+
+    pub async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Result<(), EngineError> {
+        let name = match change {
+            NotificationsChange::Target { name, target: Some(target) } => return self.set_target(&name, &target, asker).await,
+            NotificationsChange::Announcements(all) => {
+                let of_jobs = |ledger: &Ledger| ledger.announcements().notify.to;
+                self.check_targets(Namer::AllJobs, all.notify.to.as_deref(), of_jobs).await?;
+                self.check_targets(Namer::Cluster, Some(&all.cluster_to), |ledger| Some(ledger.announcements().cluster_to)).await?;
+                return self.change_setting(ANNOUNCEMENTS, "", Some(&all), "set_notifications", asker).await;
+            }
+            NotificationsChange::Target { name, target: None } => name,
+            NotificationsChange::DeleteUnnamed { name } => {
+                let wanted = name.clone();
+                let by = self.look_aside(self.shared.ledger(), move |ledger| NamerIndex::default().namers(ledger, &wanted)).await;
+                if by.count > 0 {
+                    return Err(EngineError::TargetNamed { name, by });
+                }
+                name
+            }
+        };
+        self.change_setting(TARGET, &name, None::<&Target>, "delete_target", asker).await
+    }
+
+    async fn set_target(&self, name: &str, target: &Target, asker: Asker) -> Result<(), EngineError> {
+        let ledger = self.shared.ledger();
+        if ledger.target(name).is_none() && ledger.targets().count() >= limits::TARGETS_MAX {
+            let why = format!("there are already {} targets, which is the limit. Delete some", limits::TARGETS_MAX);
+            return Err(EngineError::Conflict(why));
+        }
+        // An older controller would ignore the limit.
+        let (needs, until) = (target::LIMITS_LEVEL, Instant::now() + LEVEL_WAIT);
+        while !target.folders.is_empty() && self.shared.ledger().level() < needs {
+            if Instant::now() >= until {
+                return Err(EngineError::Conflict(format!(
+                    "`folders` needs a newer version on all controllers (level {needs}, the cluster has {}). Upgrade and start all of them",
+                    self.shared.ledger().level()
+                )));
+            }
+            tokio::time::sleep(LEVEL_LOOK).await;
+        }
+        self.change_setting(TARGET, name, Some(target), "set_target", asker).await
+    }
+
+    /// Sends a test message from this controller.
+    pub async fn test_target(&self, name: &str, asker: Asker) -> Result<(), EngineError> {
+        let ledger = self.shared.ledger();
+        let target = ledger.target(name).ok_or_else(|| EngineError::Conflict(format!("there is no target `{name}`")))?;
+        let letter = notify::test(Uuid::new_v4(), self.clock.wall(), name, self.mailer.settings.public_url.as_deref());
+        let sent = self.hand_over(&ledger, &target, &letter, &asker, "a test").await;
+        self.note_done(&asker, "test_target", name.to_owned()).await;
+        sent.map_err(|failure| EngineError::Conflict(format!("the target `{name}` has not accepted the message: {failure}")))
+    }
+
+    /// Refuses names that a change adds, if their targets don't exist or don't serve the namer. `old` reads the names before the change.
+    pub async fn check_targets(
+        &self,
+        namer: Namer,
+        new: Option<&[Box<str>]>,
+        old: impl Fn(&Ledger) -> Option<Vec<Box<str>>>,
+    ) -> Result<(), EngineError> {
+        let check = || {
+            let added = namer::added(new, old(&self.shared.ledger()).as_deref());
+            let targets = if added.is_empty() { Vec::new() } else { self.notifications().targets };
+            added.into_iter().try_for_each(|name| namer.choose(name, &targets).map(drop))
+        };
+        if new.is_none() || check().is_ok() {
+            return Ok(());
+        }
+        // Another controller may have just created the target.
+        self.catch_up().await;
+        check().map_err(EngineError::Conflict)
+    }
+}

@@ -1,0 +1,356 @@
+//! The service for workers: heartbeats, sessions and reports.
+
+use futures::{FutureExt, StreamExt};
+use tarpc::context::Context;
+use tarpc::server::{BaseChannel, Channel};
+use uuid::Uuid;
+
+use crate::engine::api::{Engine, EngineError};
+use crate::engine::driver::state::shared::EngineHandle;
+use crate::engine::leases::{LEASE_OVER_MS, unstarted_after};
+use crate::ledger::{Closing, Command, Ledger, Reply, Stranger};
+use crate::model::{ClusterId, Epoch, Origin, RunId, RunState, SessionId, UnixMs, WorkerId, limits};
+use crate::rpc::codec::serving;
+use crate::rpc::link::Io;
+use crate::rpc::services::wire::{
+    CloseSession, Controller, FRAME_BYTES_MAX, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Refusal, Report, ReportAck, RunEvent,
+    RunRef, RunReport, SessionOpened,
+};
+use crate::testing::mutation::{self, Mutation};
+
+/// Maximum number of concurrent calls from one worker.
+const CALLS_MAX: usize = 32;
+
+impl EngineHandle {
+    /// Serves a worker's connection until it closes. `key` identifies an invited worker.
+    pub async fn serve_worker(&self, worker: WorkerId, key: Option<Box<str>>, io: impl Io) {
+        let channel = BaseChannel::with_defaults(serving(io, FRAME_BYTES_MAX)).max_concurrent_requests(CALLS_MAX);
+        channel
+            .execute(ControllerService { engine: self.clone(), worker, key }.serve())
+            .for_each(|call| async move { drop(tokio::spawn(call)) })
+            .await;
+    }
+}
+
+#[derive(Clone)]
+struct ControllerService {
+    engine: EngineHandle,
+    /// The worker at the other end, as its certificate says.
+    worker: WorkerId,
+    key: Option<Box<str>>,
+}
+
+impl ControllerService {
+    /// Refuses calls of a worker about the sessions or runs of other workers. The numbers of another ledger mean nothing here. Such calls
+    /// are refused later (PROTOCOL C7).
+    fn check(&self, worker: &WorkerId, of_ledger: u64, session: Option<SessionId>, runs: &[RunReport]) -> Result<(), Refusal> {
+        self.engine.check_worker(&self.worker, self.key.as_deref())?;
+        let ledger = self.engine.inner.shared.ledger();
+        let is_other = of_ledger != 0 && of_ledger != ledger.number();
+        let is_own = |session: SessionId| ledger.any_session(session).is_none_or(|session| session.worker == self.worker);
+        let holder = |run: &RunReport| {
+            let assigned = ledger.open_run(run.run)?.assigned.as_ref();
+            assigned.filter(|assigned| assigned.epoch == run.epoch).map(|assigned| assigned.session)
+        };
+        if *worker == self.worker && (is_other || session.is_none_or(is_own) && runs.iter().filter_map(holder).all(is_own)) {
+            return Ok(());
+        }
+        log::warn!("refused a request from worker {} in the name of another worker", self.worker);
+        Err(Refusal::Failed(format!("worker {} may not use the name of another worker", self.worker)))
+    }
+}
+
+impl Controller for ControllerService {
+    async fn open_session(self, _: Context, request: OpenSession) -> Result<SessionOpened, Refusal> {
+        self.check(&request.worker, request.ledger, None, &[])?;
+        self.engine.check_limits(&request)?;
+        self.engine.open_session(request).await
+    }
+    async fn heartbeat(self, _: Context, heartbeat: Heartbeat) -> Result<Grant, Refusal> {
+        if let Err(refusal) = self.check(&heartbeat.worker, heartbeat.ledger, Some(heartbeat.session), &[]) {
+            let is_over = self.engine.inner.is_licensed() && self.engine.inner.shared.ledger().is_revoked(&self.worker);
+            // The worker then ends its session now instead of waiting for the lease to lapse.
+            return Err(if is_over { Refusal::OtherSession { ours: None, given: heartbeat.session } } else { refusal });
+        }
+        self.engine.heartbeat(heartbeat).await
+    }
+    async fn report(self, _: Context, report: Report) -> Result<ReportAck, Refusal> {
+        self.check(&report.worker, report.ledger, Some(report.session), &report.runs)?;
+        self.engine.report(report).await
+    }
+    async fn close_session(self, _: Context, request: CloseSession) -> Result<(), Refusal> {
+        self.check(&request.worker, request.ledger, Some(request.session), &[])?;
+        self.engine.close_session(request).await
+    }
+}
+
+impl EngineHandle {
+    /// Checks that the worker means this ledger (PROTOCOL C2, C7). A worker without a ledger joins this one.
+    fn check_ledger(&self, cluster: Option<ClusterId>, ledger: u64) -> Result<(), Refusal> {
+        let ours = self.inner.cluster;
+        if let Some(theirs) = cluster.filter(|theirs| *theirs != ours) {
+            return Err(Refusal::OtherCluster { ours, theirs });
+        }
+        let ours = self.inner.shared.ledger().number();
+        if ours == 0 {
+            return Err(Refusal::Busy { what: "this controller is still starting".into() });
+        }
+        if ledger == 0 || ledger == ours { Ok(()) } else { Err(Refusal::OtherLedger { ours, theirs: ledger }) }
+    }
+
+    pub(crate) fn not_leader(&self) -> Refusal {
+        let status = self.inner.shared.status();
+        // This node may still list itself as leader although it has lost its licence. Don't send workers back to it.
+        let leader = status.leader.filter(|leader| *leader != status.node_id);
+        let member = status.members.into_iter().find(|member| Some(member.id) == leader);
+        Refusal::NotLeader { leader, address: member.map(|member| member.address) }
+    }
+
+    pub async fn open_session(&self, request: OpenSession) -> Result<SessionOpened, Refusal> {
+        let came_boot_ms = self.inner.clock.boot_ms();
+        if request.protocol_version != PROTOCOL_VERSION {
+            let theirs = request.protocol_version;
+            return Err(Refusal::Failed(format!("this controller needs version {PROTOCOL_VERSION} of the protocol, not {theirs}")));
+        }
+        self.check_ledger(request.cluster, request.ledger)?;
+        if !self.inner.is_licensed() {
+            return Err(self.not_leader());
+        }
+        self.check_rival(&request)?;
+        self.check_newer(request.data_dir, request.previous)?;
+        // The clock decides which runs may have started.
+        let at = self.checked_now().await.map_err(|why| Refusal::Busy { what: why.to_string() })?;
+        let pair = |runs: &[crate::rpc::services::wire::RunRef]| runs.iter().map(|run| (run.run, run.epoch)).collect::<Vec<_>>();
+        let mut held = pair(&request.adopted);
+        held.extend(pair(&request.to_report));
+        let has_ended = |of: &RunRef| request.to_report.contains(of);
+        let stranger = |(of, origin): (RunRef, Origin)| Stranger { run: of.run, epoch: of.epoch, has_ended: has_ended(&of), origin };
+        let strangers = request.strangers.into_iter().map(stranger).collect();
+        let command = Command::OpenSession {
+            at,
+            worker: request.worker.clone(),
+            data_dir: request.data_dir,
+            address: request.address,
+            labels: request.labels,
+            slots: request.slots.clamp(1, limits::WORKER_SLOTS_MAX),
+            not_started: pair(&request.not_started),
+            held,
+            unstarted_after: if request.journal_is_whole { UnixMs::MIN } else { unstarted_after(at, self.inner.settings.skew_ms_max) },
+            previous: request.previous,
+            strangers,
+        };
+        let applied = self.inner.proposer.propose(vec![command]).await.map_err(|error| self.refusal(error))?;
+        let Some(Reply::Session(session)) = applied.replies.first() else {
+            self.check_newer(request.data_dir, request.previous)?;
+            return Err(Refusal::Busy { what: "another worker is connecting".into() });
+        };
+        let heartbeat = Heartbeat {
+            cluster: self.inner.cluster,
+            ledger: self.inner.shared.ledger().number(),
+            worker: request.worker.clone(),
+            session: *session,
+            now: request.now + (self.inner.clock.boot_ms() - came_boot_ms),
+            slots: request.slots,
+            running: 0,
+            waiting: 0,
+            is_draining: false,
+            trouble: None,
+        };
+        let grant = self.grant(*session, heartbeat).await?;
+        log::info!("worker {} has joined with {} slots (session {session})", request.worker, request.slots);
+        Ok(SessionOpened { cluster: self.inner.cluster, session: *session, grant })
+    }
+
+    /// Refuses a request that does not name the worker's newest session (PROTOCOL C1).
+    fn check_newer(&self, data_dir: Uuid, previous: Option<SessionId>) -> Result<(), Refusal> {
+        let newest = self.inner.shared.ledger().newest_session(data_dir);
+        match newest.filter(|newest| Some(*newest) > previous) {
+            Some(newest) if !mutation::is(Mutation::StaleSessionOpens) => Err(Refusal::NewerSession { newest }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses a second worker with the same name but another data directory, until the lease of the first has surely lapsed (PROTOCOL C1).
+    fn check_rival(&self, request: &OpenSession) -> Result<(), Refusal> {
+        let ledger = self.inner.shared.ledger();
+        let rivals = ledger.sessions().filter(|session| session.worker == request.worker && session.data_dir != request.data_dir);
+        // The loop ends sessions with a lapsed lease. Until that is committed, the lease may still be valid.
+        let Some(rival) = rivals.min_by_key(|session| session.id) else { return Ok(()) };
+        let silence_ms = self.inner.soft.workers.silence_ms(rival.id, self.inner.clock.boot_ms()).unwrap_or(0);
+        let what = format!(
+            "another worker named {} (data directory {}) may still be running. It has been silent for {} s of {} s",
+            request.worker,
+            rival.data_dir,
+            silence_ms / 1000,
+            LEASE_OVER_MS / 1000
+        );
+        Err(Refusal::Busy { what })
+    }
+
+    pub async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<Grant, Refusal> {
+        self.check_ledger(Some(heartbeat.cluster), heartbeat.ledger)?;
+        if self.inner.shared.ledger().session(heartbeat.session).is_none() {
+            if !self.inner.is_licensed() {
+                return Err(self.not_leader());
+            }
+            return Err(Refusal::OtherSession { ours: None, given: heartbeat.session });
+        }
+        let session = heartbeat.session;
+        self.grant(session, heartbeat).await
+    }
+
+    /// Returns a grant when a quorum has confirmed that this node still leads (PROTOCOL C3). The heartbeat is noted even if this node is
+    /// not the leader.
+    async fn grant(&self, session: SessionId, heartbeat: Heartbeat) -> Result<Grant, Refusal> {
+        let is_over = || Refusal::OtherSession { ours: None, given: session };
+        let (is_draining, worker) = (heartbeat.is_draining, heartbeat.worker.clone());
+        if !self.inner.soft.workers.seen(session, self.inner.clock.wall(), self.inner.clock.boot_ms(), heartbeat) {
+            // Only a leader ends sessions, and it ends this one.
+            return Err(if self.inner.is_licensed() { is_over() } else { self.not_leader() });
+        }
+        if is_draining {
+            self.inner.shared.wake(); // Other workers should get its runs soon.
+        }
+        if mutation::is(Mutation::GrantsWithoutQuorum) && self.inner.is_licensed() {
+            return Ok(self.grant_of(&worker, self.inner.shared.status().term));
+        }
+        let confirmed = self.inner.consensus.confirm_leader().await.map_err(|_| self.not_leader())?;
+        let Some(term) = confirmed.leader_term.filter(|_| self.inner.is_licensed()) else { return Err(self.not_leader()) };
+        if self.inner.shared.ledger().session(session).is_none() {
+            return Err(is_over()); // The session ended in the meantime.
+        }
+        Ok(self.grant_of(&worker, term))
+    }
+
+    fn grant_of(&self, worker: &WorkerId, term: u64) -> Grant {
+        Grant {
+            ledger: self.inner.shared.ledger().number(),
+            term,
+            now: self.inner.clock.wall(),
+            permit_ms: limits::START_PERMIT_MS as u64,
+            lease_ms: limits::SESSION_LEASE_MS as u64,
+            recorded_up_to: self.recorded_up_to(worker),
+        }
+    }
+
+    /// The database has all runs of this worker that were closed up to this index, with their output (PROTOCOL E4).
+    fn recorded_up_to(&self, worker: &WorkerId) -> u64 {
+        let ledger = self.inner.shared.ledger();
+        let lane = ledger.unrecorded().next().map_or(ledger.applied(), |(index, _)| index - 1);
+        let outputs = ledger.missing_outputs().filter(|(_, output)| output.worker == *worker).map(|(_, output)| output.closed_at - 1);
+        outputs.min().map_or(lane, |output| output.min(lane))
+    }
+
+    /// Closes a session at the worker's request. The worker runs nothing, has reported all ends, and starts nothing more. So runs that are
+    /// still assigned to it have not started (PROTOCOL D1).
+    pub async fn close_session(&self, request: CloseSession) -> Result<(), Refusal> {
+        self.check_ledger(Some(request.cluster), request.ledger)?;
+        if !self.inner.is_licensed() {
+            return Err(self.not_leader());
+        }
+        let ledger = self.inner.shared.ledger();
+        let Some(session) = ledger.session(request.session).filter(|session| session.worker == request.worker) else { return Ok(()) };
+        let command = Command::EndSession { at: self.inner.clock.wall(), session: session.id, unstarted_after: UnixMs::MIN };
+        self.inner.proposer.propose(vec![command]).await.map_err(|error| self.refusal(error))?;
+        log::info!("worker {} has left (session {})", request.worker, request.session);
+        Ok(())
+    }
+
+    pub async fn report(&self, report: Report) -> Result<ReportAck, Refusal> {
+        self.check_ledger(Some(report.cluster), report.ledger)?;
+        let is_licensed = self.inner.is_licensed();
+        if !is_licensed && report.runs.iter().any(|run| matches!(run.event, RunEvent::Ended { .. })) {
+            return Err(self.not_leader());
+        }
+        if self.inner.shared.ledger().session(report.session).is_none() {
+            // A follower may not know the session yet.
+            let what = format!("session {} is not known here yet", report.session);
+            return Err(if is_licensed { Refusal::OtherSession { ours: None, given: report.session } } else { Refusal::Busy { what } });
+        }
+        let ledger = self.inner.shared.ledger();
+        let mut closing = Vec::new();
+        // For each end: whether the run belongs to another worker by now. Such an end is outdated, and is only acknowledged.
+        let mut are_foreign = Vec::new();
+        for RunReport { run, epoch, event } in report.runs {
+            let is_foreign = is_foreign(&ledger, &report.worker, run, epoch);
+            match event {
+                RunEvent::Ended { .. } if is_foreign => are_foreign.push(true),
+                _ if is_foreign => {}
+                RunEvent::Started { at } => self.inner.soft.runs.started(run, at),
+                RunEvent::Hangs { why } => self.inner.soft.runs.hangs(run, why),
+                RunEvent::Ended { mut outcome, output } => {
+                    if let Ok(now) = self.now() {
+                        // A worker's clock may be ahead. That would delay a retry, which is due some time after the end.
+                        outcome.finished_at = outcome.finished_at.min(now);
+                        outcome.started_at = outcome.started_at.map(|at| at.min(now));
+                    }
+                    if let Some(output) = output.filter(|parts| !parts.is_empty()) {
+                        self.inner.soft.runs.keep_output(run, output);
+                    }
+                    closing.push(Closing { run, epoch, outcome });
+                    are_foreign.push(false);
+                }
+            }
+        }
+        if closing.is_empty() {
+            return Ok(ReportAck { term: self.inner.shared.status().term, closed_at: vec![Some(0); are_foreign.len()] });
+        }
+        let ends = closing.clone();
+        let command = Command::Close { at: self.inner.clock.wall(), runs: closing };
+        failpoint!("before-close");
+        if mutation::is(Mutation::AcknowledgesProposals) {
+            drop(self.inner.proposer.propose(vec![command]).now_or_never());
+            return Ok(ReportAck { term: self.inner.shared.status().term, closed_at: vec![Some(0); are_foreign.len()] });
+        }
+        let applied = self.inner.proposer.propose(vec![command]).await.map_err(|error| self.refusal(error))?;
+        failpoint!("after-close");
+        let Some(Reply::Closed(closed_at)) = applied.replies.into_iter().next() else {
+            return Err(Refusal::Failed("the ends were not applied".into()));
+        };
+        let mut acknowledged: Vec<Option<u64>> = closed_at.into_iter().map(Some).collect();
+        for (end, index) in ends.iter().zip(&mut acknowledged).filter(|(_, index)| **index == Some(0)) {
+            *index = self.correct(&report.worker, end).await?;
+        }
+        let mut acknowledged = acknowledged.into_iter();
+        let closed_at =
+            are_foreign.into_iter().map(|is_foreign| if is_foreign { Some(0) } else { acknowledged.next().flatten() }).collect();
+        Ok(ReportAck { term: applied.term, closed_at })
+    }
+
+    /// Handles the end of a run that the ledger has forgotten. If the run was recorded as lost, records its true outcome (PROTOCOL F3).
+    /// Returns the index for `ReportAck`.
+    async fn correct(&self, worker: &WorkerId, end: &Closing) -> Result<Option<u64>, Refusal> {
+        if end.outcome.state == RunState::Lost {
+            self.inner.soft.runs.forget([end.run]);
+            return Ok(Some(0));
+        }
+        // The database can't be asked now. The other ends in the report don't wait for it.
+        let Ok(stored) = self.inner.store.run(end.run).await else { return Ok(None) };
+        let Some(mut run) = stored.filter(|run| run.state == RunState::Lost && run.worker_id.as_ref().is_none_or(|its| its == worker))
+        else {
+            self.inner.soft.runs.forget([end.run]);
+            return Ok(Some(0));
+        };
+        run.close(&end.outcome);
+        let command = Command::Correct { at: self.inner.clock.wall(), run: Box::new(run) };
+        let applied = self.inner.proposer.propose(vec![command]).await.map_err(|error| self.refusal(error))?;
+        Ok(Some(applied.index))
+    }
+
+    pub(crate) fn refusal(&self, error: EngineError) -> Refusal {
+        match error {
+            EngineError::NoLeader(_) => self.not_leader(),
+            EngineError::Busy(what) => Refusal::Busy { what },
+            EngineError::Conflict(why) => Refusal::Conflict(why),
+            other => Refusal::Failed(other.to_string()),
+        }
+    }
+}
+
+/// Whether the run belongs to another worker or another epoch.
+fn is_foreign(ledger: &Ledger, worker: &WorkerId, run: RunId, epoch: Epoch) -> bool {
+    if let Some(assigned) = ledger.open_run(run).and_then(|run| run.assigned.as_ref()) {
+        return assigned.epoch != epoch;
+    }
+    ledger.run(run).and_then(|run| run.worker_id).is_some_and(|its| its != *worker)
+}

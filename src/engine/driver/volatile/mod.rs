@@ -1,0 +1,36 @@
+//! The knowledge of this controller that is not in the ledger. It is lost with the process.
+
+pub mod clocks;
+pub mod database;
+pub mod runs;
+pub mod timeline;
+pub mod workers;
+
+use std::sync::Arc;
+
+use clocks::Clocks;
+use database::Database;
+use runs::Runs;
+use timeline::Timeline;
+use workers::Workers;
+
+pub struct Soft {
+    pub clocks: Arc<Clocks>,
+    pub workers: Workers,
+    pub runs: Runs,
+    pub timeline: Timeline,
+    pub database: Database,
+}
+
+impl Soft {
+    pub fn new(skew_ms_max: i64) -> Soft {
+        let clocks = Arc::new(Clocks::new(skew_ms_max));
+        Soft {
+            workers: Workers::new(clocks.clone()),
+            clocks,
+            runs: Runs::default(),
+            timeline: Timeline::default(),
+            database: Database::default(),
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! The sessions of the workers as this controller hears them: their heartbeats, leases and permits.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::engine::clock::{Reading, Source};
+use crate::engine::leases::Leases;
+use crate::engine::placement::{Fleet, Health};
+use crate::engine::staging::Staging;
+use crate::ledger::{Command, Ledger, Session};
+use crate::model::{SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState, limits};
+use crate::rpc::services::wire::Heartbeat;
+
+use super::clocks::Clocks;
+
+pub struct Workers {
+    state: Mutex<State>,
+    /// Used while `state` is locked, so that no worker gets runs before its clock is compared.
+    clocks: Arc<Clocks>,
+}
+
+#[derive(Default)]
+struct State {
+    leases: Leases,
+    sessions: HashMap<SessionId, Seen>,
+    /// Sessions that ended although their workers had not announced a stop.
+    vanished: BTreeSet<SessionId>,
+}
+
+struct Seen {
+    at: UnixMs,
+    heartbeat: Option<Heartbeat>,
+}
+
+impl Workers {
+    pub fn new(clocks: Arc<Clocks>) -> Workers {
+        Workers { state: Mutex::default(), clocks }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // No code that can panic runs under this lock.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    // ---- sessions
+
+    /// This node begins to lead. The leases of its predecessor still count (PROTOCOL C4).
+    pub fn lead(&self, now_boot_ms: i64) {
+        self.lock().leases.lead(now_boot_ms);
+    }
+
+    /// Forgets closed sessions. For a session that was never heard, the silence begins now.
+    pub fn follow(&self, ledger: &Ledger, now: UnixMs, now_boot_ms: i64) {
+        let mut state = self.lock();
+        state.leases.follow(ledger, now_boot_ms);
+        self.clocks.retain_workers(|id| ledger.session(id).is_some());
+        let State { sessions, vanished, .. } = &mut *state;
+        sessions.retain(|id, seen| {
+            let is_over = ledger.session(*id).is_none();
+            if is_over && seen.heartbeat.as_ref().is_some_and(|heartbeat| !heartbeat.is_draining) {
+                vanished.insert(*id);
+            }
+            !is_over
+        });
+        vanished.retain(|id| ledger.any_session(*id).is_some());
+        for session in ledger.sessions() {
+            state.sessions.entry(session.id).or_insert(Seen { at: now, heartbeat: None });
+        }
+    }
+
+    /// A worker refused an order. It gets no more work until its next heartbeat. Returns whether this has changed.
+    pub fn declined(&self, session: SessionId, why: &str) -> bool {
+        let mut state = self.lock();
+        let heartbeat = state.sessions.get_mut(&session).and_then(|seen| seen.heartbeat.as_mut());
+        heartbeat.is_some_and(|heartbeat| heartbeat.trouble.replace(why.to_owned()).is_none())
+    }
+
+    /// Notes a heartbeat. Returns false if the session is closed or about to be closed. Such a session gets no grant.
+    pub fn seen(&self, session: SessionId, at: UnixMs, at_boot_ms: i64, heartbeat: Heartbeat) -> bool {
+        let mut state = self.lock();
+        if heartbeat.is_draining {
+            state.vanished.remove(&session);
+        }
+        if !state.leases.heard(session, at_boot_ms) {
+            return false;
+        }
+        self.clocks.sample(Source::Worker(session), heartbeat.now.since(at), 0, at_boot_ms);
+        state.sessions.insert(session, Seen { at, heartbeat: Some(heartbeat) });
+        true
+    }
+
+    /// Whether a session may still start runs.
+    pub fn has_permit(&self, session: SessionId, now_boot_ms: i64) -> bool {
+        self.lock().leases.has_permit(session, now_boot_ms)
+    }
+
+    /// How long a session has been silent, as the leader must count it (PROTOCOL C4).
+    pub fn silence_ms(&self, session: SessionId, now_boot_ms: i64) -> Option<i64> {
+        self.lock().leases.silence_ms(session, now_boot_ms)
+    }
+
+    /// Whether a session has been silent for longer than its lease.
+    pub fn is_silent(&self, session: SessionId, now_boot_ms: i64) -> bool {
+        self.lock().leases.is_silent(session, now_boot_ms)
+    }
+
+    /// The commands for workers that are silent.
+    pub fn plan_lost(&self, ledger: &Ledger, staging: &Staging, now: Reading, skew_ms_max: i64) -> Vec<Command> {
+        self.lock().leases.plan(ledger, staging, now, skew_ms_max)
+    }
+
+    // ---- lists
+
+    /// The workers that can get runs. `answers` tells whether a worker acknowledges its orders.
+    pub fn fleet(
+        &self,
+        ledger: &Ledger,
+        staging: &Staging,
+        full: &BTreeSet<SessionId>,
+        answers: impl Fn(SessionId) -> bool,
+        now_boot_ms: i64,
+    ) -> Fleet {
+        let state = self.lock();
+        let health = |session: &Arc<Session>| {
+            let id = session.id;
+            let heartbeat = state.sessions.get(&id)?.heartbeat.as_ref()?;
+            let invited = ledger.invited_worker(&session.worker);
+            let is_welcome = invited.as_ref().is_none_or(|invited| invited.key.is_some());
+            let is_willing = !heartbeat.is_draining && heartbeat.trouble.is_none() && !ledger.is_drained(&session.worker) && is_welcome;
+            let takes_work = is_willing && state.leases.is_fresh(id, now_boot_ms) && !self.clocks.is_worker_off(id);
+            Some((
+                id,
+                Health {
+                    session: session.clone(),
+                    limits: invited.map(|invited| invited.limits),
+                    takes_work,
+                    answers: answers(id),
+                    is_full: full.contains(&id),
+                    outstanding: staging.outstanding(id),
+                },
+            ))
+        };
+        Fleet { sessions: ledger.sessions().filter_map(health).collect() }
+    }
+
+    /// Sessions of workers that are stopping or draining.
+    pub fn draining(&self, ledger: &Ledger) -> Vec<SessionId> {
+        let state = self.lock();
+        let is_stopping =
+            |id| state.sessions.get(&id).and_then(|seen| seen.heartbeat.as_ref()).is_some_and(|heartbeat| heartbeat.is_draining);
+        let is_draining = |session: &&Arc<Session>| is_stopping(session.id) || ledger.is_drained(&session.worker);
+        ledger.sessions().filter(is_draining).map(|session| session.id).collect()
+    }
+
+    /// Lists each worker by its newest session. A worker without an open session is unreachable. `is_led`: another controller leads. Not
+    /// every worker reports to this controller, so for a worker that was never heard here, the ledger counts: the leader would have ended
+    /// the session of a silent worker.
+    pub fn list(&self, ledger: &Ledger, is_led: bool, now_boot_ms: i64) -> Vec<WorkerInfo> {
+        let state = self.lock();
+        let mut newest: BTreeMap<&WorkerId, &Arc<Session>> = BTreeMap::new();
+        for session in ledger.ended_sessions().chain(ledger.sessions()) {
+            let place = newest.entry(&session.worker).or_insert(session);
+            if (place.ended_at.is_some(), session.id) > (session.ended_at.is_some(), place.id) {
+                *place = session;
+            }
+        }
+        let is_off = |session: &Session| self.clocks.is_worker_off(session.id);
+        newest.into_values().map(|session| state.worker(session, ledger, is_led, is_off(session), now_boot_ms)).collect()
+    }
+
+    /// Workers that stopped in order, as far as this controller knows.
+    pub fn stopped(&self, ledger: &Ledger) -> BTreeSet<WorkerId> {
+        let mut ended: BTreeMap<SessionId, &WorkerId> = {
+            let state = self.lock();
+            let in_order = ledger.ended_sessions().filter(|session| !state.vanished.contains(&session.id));
+            in_order.map(|session| (session.id, &session.worker)).collect()
+        };
+        if !ended.is_empty() {
+            for assigned in ledger.open_runs().filter_map(|run| run.assigned.as_ref()) {
+                ended.remove(&assigned.session);
+            }
+        }
+        ended.into_values().cloned().collect()
+    }
+}
+
+impl State {
+    fn worker(&self, session: &Session, ledger: &Ledger, is_led: bool, is_clock_off: bool, now_boot_ms: i64) -> WorkerInfo {
+        let (is_drained, invited) = (ledger.is_drained(&session.worker), ledger.invited_worker(&session.worker));
+        let revoked = invited.as_ref().filter(|invited| invited.key.is_none()).map(|_| "somebody has revoked it".to_owned());
+        let seen = self.sessions.get(&session.id);
+        let heartbeat = seen.and_then(|seen| seen.heartbeat.as_ref());
+        let is_heard = heartbeat.is_some() || !is_led;
+        let is_silent = is_heard && self.leases.is_silent(session.id, now_boot_ms);
+        let state = match heartbeat {
+            _ if seen.is_none() || session.ended_at.is_some() || is_silent => WorkerState::Unreachable,
+            _ if revoked.is_some() => WorkerState::Blocked,
+            _ if is_drained || heartbeat.is_some_and(|heartbeat| heartbeat.is_draining) => WorkerState::Draining,
+            _ if is_clock_off => WorkerState::BadClock,
+            Some(heartbeat) if heartbeat.trouble.is_some() => WorkerState::Blocked,
+            _ => WorkerState::Ready,
+        };
+        WorkerInfo {
+            id: session.worker.clone(),
+            address: session.address.clone(),
+            labels: session.labels.clone(),
+            folders: invited.map(|invited| invited.limits.folders).unwrap_or_default(),
+            slots: session.slots,
+            running: heartbeat.map_or(0, |heartbeat| heartbeat.running),
+            staged: heartbeat.map_or(0, |heartbeat| heartbeat.waiting),
+            state,
+            trouble: revoked.or_else(|| heartbeat.and_then(|heartbeat| heartbeat.trouble.clone())),
+            lease_expires_at: seen.filter(|_| is_heard).map(|seen| seen.at + limits::SESSION_LEASE_MS),
+        }
+    }
+}

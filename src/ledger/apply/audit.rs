@@ -1,0 +1,127 @@
+//! The audit in the ledger: one record for each command that changed something at a user's request. The records stay until the database has
+//! them.
+//!
+//! Records, and the hash of the newest one, are settings, so they are part of snapshots.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::ledger::command::{Change, Command, Reply, Request};
+use crate::ledger::packed::PackedJob;
+use crate::ledger::state::{Ledger, Made};
+use crate::model::rights::audit;
+use crate::model::{AuditRecord, UnixMs};
+
+use super::changes::setting_bytes;
+
+/// The kinds of settings.
+const RECORD: &str = "audit";
+const NEWEST: &str = "audit_newest";
+/// Maximum number of records that wait for the database. Beyond that, the oldest are dropped, and a check of the audit reports the gap.
+const WAITING_MAX: u64 = 100_000;
+
+/// Names the user who requested the previous command in the same entry. If it is the only command, it describes an action outside the
+/// ledger.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Audit {
+    pub request: Request,
+    pub at: UnixMs,
+    pub actor: Box<str>,
+    pub address: Box<str>,
+    pub action: Box<str>,
+    /// Empty for jobs, because the ledger knows the job.
+    pub object: Box<str>,
+}
+
+/// The state before a command.
+#[derive(Default)]
+pub(in crate::ledger) struct Before {
+    job: Option<PackedJob>,
+    is_repeated: bool,
+}
+
+impl Ledger {
+    /// Records that are not in the database yet, oldest first.
+    pub fn audit(&self) -> impl Iterator<Item = AuditRecord> {
+        self.settings_of(RECORD).filter_map(|(_, text)| serde_json::from_str(text).ok())
+    }
+
+    /// Number and hash of the newest record. The chain in the database must lead to it.
+    pub fn audit_newest(&self) -> (u64, &str) {
+        let newest = self.setting(NEWEST, "").and_then(|text| text.split_once(' '));
+        newest.and_then(|(number, hash)| Some((number.parse().ok()?, hash))).unwrap_or((0, ""))
+    }
+
+    pub(in crate::ledger) fn before(&self, command: &Command) -> Before {
+        match command {
+            Command::Write(write) => {
+                let job = match &write.change {
+                    Change::Create(_) => None,
+                    Change::Replace { job, .. } | Change::Delete { job, .. } => self.jobs.get(job),
+                    Change::PutByName { definition, .. } => self.job_named(&definition.name),
+                };
+                Before { job: job.cloned(), is_repeated: self.has_made(&write.request) }
+            }
+            Command::Put { request, .. } => Before { job: None, is_repeated: self.has_made(request) },
+            _ => Before::default(),
+        }
+    }
+
+    pub(in crate::ledger) fn record_audit(&mut self, before: &Before, reply: &Reply, asked: Audit) -> Reply {
+        let has_done = match reply {
+            Reply::Done => true,
+            Reply::Triggered { is_new, .. } => *is_new,
+            Reply::Written(written) => written.is_changed,
+            _ => false,
+        };
+        if !has_done || before.is_repeated || self.made(&asked.request).is_some() {
+            return Reply::Done;
+        }
+        self.remember(&asked.request, Made::Done);
+        let Audit { at, actor, address, action, object, .. } = asked;
+        let mut record = AuditRecord { ledger: self.number, at, actor, address, action, object, ..AuditRecord::default() };
+        if let Reply::Written(written) = reply {
+            let after = self.jobs.get(&written.job);
+            let name = before.job.as_ref().or(after).map_or("", |job| job.head().name);
+            record.object = format!("job {} {name}", written.job).into();
+            record.revision_before = before.job.as_ref().map(|job| job.head().revision);
+            record.revision = Some(written.revision);
+            record.changed = audit::changed(before.job.as_ref().map(PackedJob::text).as_ref(), after.map(PackedJob::text).as_ref());
+        }
+        let (number, hash) = self.audit_newest();
+        record.number = number + 1;
+        let record = record.behind(hash);
+        let newest = format!("{} {}", record.number, record.hash);
+        self.keep(RECORD, &key(record.number), serde_json::to_string(&record).ok());
+        self.keep(NEWEST, "", Some(newest));
+        if let Some(old) = record.number.checked_sub(WAITING_MAX) {
+            self.keep(RECORD, &key(old), None);
+        }
+        Reply::Done
+    }
+
+    /// Removes the records up to this one, because the database has them.
+    pub(in crate::ledger) fn forget_audit(&mut self, up_to: u64) -> Reply {
+        let numbers: Vec<u64> = self.audit().map(|record| record.number).take_while(|number| *number <= up_to).collect();
+        numbers.into_iter().for_each(|number| self.keep(RECORD, &key(number), None));
+        Reply::Done
+    }
+
+    /// Sets or deletes a setting.
+    pub(in crate::ledger) fn keep(&mut self, kind: &str, key: &str, value: Option<String>) {
+        let old = self.setting(kind, key).map_or(0, |old| setting_bytes(kind, key, old));
+        let new = value.as_deref().map_or(0, |new| setting_bytes(kind, key, new));
+        self.configured_bytes = self.configured_bytes + new - old;
+        let place = (kind.into(), key.into());
+        match value {
+            Some(value) => drop(self.settings.insert(place, Arc::from(value))),
+            None => drop(self.settings.remove(&place)),
+        }
+    }
+}
+
+/// Keeps the numeric order.
+fn key(number: u64) -> String {
+    format!("{number:020}")
+}

@@ -1,0 +1,304 @@
+//! Changes of jobs and settings: checks them, lets them take effect at the watermark, and records them (PROTOCOL A1 to A3, B3, B5).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::ledger::command::{Change, Effect, Reply, Request, Write, Written};
+use crate::ledger::packed::{Definition, Head, PackedJob};
+use crate::ledger::state::{FOLDER, Ledger, Made, OpenRun, Waiting, name_hash};
+use crate::model::jobs::folder::lies_in;
+use crate::model::{Folder, JobId, JobRecord, Outcome, Reason, RunId, RunState, Trigger, UnixMs, limits};
+use crate::testing::mutation::{self, Mutation};
+
+use super::{Turn, change_bytes};
+
+/// Maximum size of all jobs and settings. They are part of each snapshot.
+const CONFIGURED_BYTES_MAX: u64 = 512 * 1024 * 1024;
+/// Maximum number of remembered requests. Those that expire first are dropped first.
+const REQUESTS_MAX: usize = 1_000_000;
+
+impl Ledger {
+    pub(in crate::ledger) fn write(&mut self, turn: &mut Turn, write: Write) -> Reply {
+        if !self.has_begun {
+            return Reply::NotYet;
+        }
+        if let Some(made) = self.made(&write.request) {
+            return made.reply();
+        }
+        let reply = match &write.change {
+            Change::Create(definition) => self.create(turn, &write, definition),
+            Change::Replace { job, expected, definition } => self.replace(turn, &write, *job, *expected, definition),
+            Change::PutByName { expected, definition } => match (self.job_named(&definition.name).map(|job| job.head().id), expected) {
+                (Some(job), _) => self.replace(turn, &write, job, *expected, definition),
+                (None, Some(_)) => Reply::NoSuchJob,
+                (None, None) => self.create(turn, &write, definition),
+            },
+            Change::Delete { job, expected } => self.delete(turn, &write, *job, *expected),
+        };
+        // Remembers refusals, too. After a refusal, the client may have done something else, so a repetition must not succeed.
+        let made = match reply {
+            Reply::Written(written) => Made::Job(written),
+            Reply::Stale { current } => Made::Stale(current),
+            Reply::NameTaken { by } => Made::NameTaken(by),
+            Reply::NoSuchJob => Made::NoSuchJob,
+            _ => return reply,
+        };
+        self.remember(&write.request, made);
+        reply
+    }
+
+    // ---- requests
+
+    /// The result of this request, if it was applied before (PROTOCOL A3). The watermark tells the age of requests, because only good
+    /// clocks move it.
+    pub(in crate::ledger) fn made(&mut self, request: &Request) -> Option<Made> {
+        let now = self.watermark;
+        while let Some((until, id)) = self.requests_by_age.get_min().filter(|(until, _)| *until < now).copied() {
+            self.requests_by_age.remove(&(until, id));
+            self.requests.remove(&id);
+        }
+        self.requests.get(&request.id).map(|(_, made)| *made).filter(|_| !mutation::is(Mutation::ForgetsRequests))
+    }
+
+    /// Like `made`, but does not delete expired requests.
+    pub fn has_made(&self, request: &Request) -> bool {
+        self.requests.get(&request.id).is_some_and(|(until, _)| *until >= self.watermark)
+    }
+
+    pub(in crate::ledger) fn remember(&mut self, request: &Request, made: Made) {
+        let is_kept = request.is_named && matches!(made, Made::Run(_) | Made::Job(_) | Made::Stale(_));
+        let kept_ms = if is_kept { limits::IDEMPOTENCY_KEY_KEPT_MS } else { limits::REQUEST_KEPT_MS };
+        if self.requests.len() >= REQUESTS_MAX
+            && let Some((until, id)) = self.requests_by_age.get_min().copied()
+        {
+            self.requests_by_age.remove(&(until, id));
+            self.requests.remove(&id);
+        }
+        let until = self.watermark + kept_ms;
+        self.requests.insert(request.id, (until, made));
+        self.requests_by_age.insert((until, request.id));
+    }
+
+    // ---- jobs
+
+    fn create(&mut self, turn: &mut Turn, write: &Write, definition: &Definition) -> Reply {
+        let id = JobId(self.next_job);
+        if let Some(refused) = self.refuses(write, id, definition) {
+            return refused;
+        }
+        self.next_job += 1;
+        let head = Head { created_at: write.at, ..self.head(write, id, definition) };
+        self.enter(turn, &head, definition, &write.author);
+        Reply::Written(Written { job: id, revision: 1, effective_from: head.effective_from, is_new: true, is_changed: true })
+    }
+
+    fn replace(&mut self, turn: &mut Turn, write: &Write, id: JobId, expected: Option<u64>, definition: &Definition) -> Reply {
+        let Some(old) = self.jobs.get(&id).cloned() else { return Reply::NoSuchJob };
+        let old_head = old.head();
+        if expected.is_some_and(|expected| expected != old_head.revision) {
+            return Reply::Stale { current: old_head.revision };
+        }
+        let written =
+            Written { job: id, revision: old_head.revision, effective_from: old_head.effective_from, is_new: false, is_changed: false };
+        if old.text() == definition.text {
+            return Reply::Written(written);
+        }
+        if let Some(refused) = self.refuses(write, id, definition) {
+            return refused;
+        }
+        let missed_up_to = if old_head.is_enabled && !definition.is_enabled { self.miss(turn, write, id) } else { None };
+        let head = self.head(write, id, definition);
+        let head = Head {
+            revision: old_head.revision + 1,
+            created_at: old_head.created_at,
+            updated_at: write.at.max(old_head.updated_at),
+            effective_from: missed_up_to.map_or(head.effective_from, |up_to| head.effective_from.max(up_to)),
+            ..head
+        };
+        self.enter(turn, &head, definition, &write.author);
+        if !definition.is_enabled {
+            self.take_back(turn, write.at, id, Reason::Paused);
+        }
+        Reply::Written(Written { revision: head.revision, effective_from: head.effective_from, is_changed: true, ..written })
+    }
+
+    fn head<'a>(&self, write: &Write, id: JobId, definition: &'a Definition) -> Head<'a> {
+        let effective_from = match () {
+            () if mutation::is(Mutation::ChangesAtOnce) => write.at,
+            () if mutation::is(Mutation::OneWatermarkForAll) => self.watermark,
+            () => self.decided_up_to(id),
+        };
+        Head {
+            id,
+            revision: 1,
+            created_at: write.at,
+            updated_at: write.at,
+            effective_from,
+            is_enabled: definition.is_enabled,
+            overlap: definition.overlap,
+            on_worker_lost: definition.on_worker_lost,
+            name: &definition.name,
+        }
+    }
+
+    /// The reason why the job can't get this definition now.
+    fn refuses(&self, write: &Write, id: JobId, definition: &Definition) -> Option<Reply> {
+        if let Some(by) = self.job_named(&definition.name).map(|job| job.head().id).filter(|by| *by != id) {
+            return Some(Reply::NameTaken { by });
+        }
+        if self.configured_bytes + definition.text.as_str().len() as u64 > CONFIGURED_BYTES_MAX {
+            return Some(Reply::Full);
+        }
+        let is_early = self.decided_up_to(id) < write.beyond && !mutation::is(Mutation::ChangeNotRefused);
+        (definition.is_enabled && is_early).then_some(Reply::NotYet)
+    }
+
+    /// Stores a new revision, and creates its record.
+    fn enter(&mut self, turn: &mut Turn, head: &Head, definition: &Definition, author: &str) {
+        let job = PackedJob::new(head, &definition.text);
+        self.leave_change(turn, job.record(author));
+        self.hold(turn, job);
+        self.last_change = turn.index;
+    }
+
+    pub(in crate::ledger) fn hold(&mut self, turn: &mut Turn, job: PackedJob) {
+        let (id, hash) = (job.head().id, name_hash(job.head().name));
+        self.let_go(id);
+        self.configured_bytes += job.bytes() as u64;
+        self.names.insert((hash, id));
+        self.jobs.insert(id, job);
+        turn.touch(Effect::Job(id));
+        turn.touch(Effect::Waiting(id)); // Waiting fires follow the new revision.
+    }
+
+    fn let_go(&mut self, id: JobId) {
+        if let Some(old) = self.jobs.remove(&id) {
+            self.configured_bytes -= old.bytes() as u64;
+            self.names.remove(&(name_hash(old.head().name), id));
+        }
+    }
+
+    fn delete(&mut self, turn: &mut Turn, write: &Write, id: JobId, expected: Option<u64>) -> Reply {
+        let Some(old) = self.jobs.get(&id).cloned() else { return Reply::NoSuchJob };
+        let head = old.head();
+        if expected.is_some_and(|expected| expected != head.revision) {
+            return Reply::Stale { current: head.revision };
+        }
+        let missed_up_to = if head.is_enabled { self.miss(turn, write, id) } else { None };
+        let effective_from = missed_up_to.map_or(self.decided_up_to(id), |up_to| self.decided_up_to(id).max(up_to));
+        self.take_back(turn, write.at, id, Reason::Deleted);
+        self.let_go(id);
+        self.forget_trouble(id);
+        turn.touch(Effect::Job(id));
+        let revision = head.revision + 1;
+        let updated_at = write.at.max(head.updated_at);
+        self.leave_change(turn, JobRecord { revision, updated_at, effective_from, spec: None, ..old.record(&write.author) });
+        self.last_change = turn.index;
+        Reply::Written(Written { job: id, revision, effective_from, is_new: false, is_changed: true })
+    }
+
+    /// Skips the due fires of a job that is being paused or deleted, if deciding has stopped. Returns the instant up to which they are
+    /// skipped.
+    fn miss(&mut self, turn: &mut Turn, write: &Write, id: JobId) -> Option<UnixMs> {
+        let skip = write.missed.filter(|skip| skip.job == id && skip.from > self.decided_up_to(id))?;
+        self.decide_skip(turn, &skip, write.at);
+        Some(skip.to)
+    }
+
+    /// Takes back runs that have not started (PROTOCOL B5): immediately if no worker has them, otherwise when the worker confirms it. Only
+    /// a deletion takes back manual runs.
+    fn take_back(&mut self, turn: &mut Turn, at: UnixMs, id: JobId, reason: Reason) {
+        let is_deleted = reason == Reason::Deleted;
+        let waiting: Vec<Waiting> = self.waiting_of(id).filter(|fire| is_deleted || fire.trigger != Trigger::Manual).copied().collect();
+        for fire in waiting.iter().filter(|_| !mutation::is(Mutation::LeavesWaiting)) {
+            self.end_waiting(turn, fire, RunState::Skipped, reason, at);
+        }
+        let runs: Vec<Arc<OpenRun>> = self.open_runs_of(id).filter(|run| is_deleted || !run.is_by_hand).cloned().collect();
+        for run in runs {
+            if run.assigned.is_none() || mutation::is(Mutation::SkipsWithoutProof) {
+                self.end(turn, &run, &Outcome::unstarted(RunState::Skipped, Some(reason), at));
+            } else {
+                self.change_run(turn, run.id, |run| run.recalled = Some(reason));
+            }
+        }
+    }
+
+    pub(in crate::ledger) fn change_run(&mut self, turn: &mut Turn, id: RunId, change: impl FnOnce(&mut OpenRun)) {
+        if let Some(run) = self.open.get_mut(&id) {
+            change(Arc::make_mut(run));
+            turn.touch(Effect::Run(id));
+        }
+    }
+
+    pub(in crate::ledger) fn leave_change(&mut self, turn: &mut Turn, change: JobRecord) {
+        self.changes_bytes += change_bytes(&change);
+        self.changes.insert(turn.place(), Arc::new(change));
+    }
+
+    // ---- settings
+
+    pub(in crate::ledger) fn put(
+        &mut self,
+        turn: &mut Turn,
+        request: &Request,
+        kind: Box<str>,
+        key: Box<str>,
+        value: Option<Box<str>>,
+    ) -> Reply {
+        if let Some(made) = self.made(request) {
+            return made.reply();
+        }
+        let bytes = |value: &str| setting_bytes(&kind, &key, value);
+        let added = value.as_deref().map_or(0, bytes);
+        if self.configured_bytes + added > CONFIGURED_BYTES_MAX {
+            return Reply::Full;
+        }
+        if *kind == *FOLDER {
+            self.put_folder(turn, &key, value.as_deref());
+        }
+        let removed = self.setting(&kind, &key).map_or(0, |old| bytes(old));
+        self.configured_bytes = self.configured_bytes + added - removed;
+        match value {
+            Some(value) => drop(self.settings.insert((kind, key), value.into())),
+            None => drop(self.settings.remove(&(kind, key))),
+        }
+        turn.touch(Effect::Unrecorded);
+        self.remember(request, Made::Done);
+        Reply::Done
+    }
+}
+
+impl Ledger {
+    /// A pause takes back runs that have not started, like the pause of a job (PROTOCOL B5). It invalidates decisions that were made before
+    /// it.
+    fn put_folder(&mut self, turn: &mut Turn, path: &str, value: Option<&str>) {
+        self.last_change = turn.index;
+        let pause = value.and_then(|value| serde_json::from_str::<Folder>(value).ok()?.pause);
+        let Some(until) = pause.map(|pause| pause.until.unwrap_or(UnixMs::MAX)) else { return };
+        let now = self.watermark;
+        let jobs: BTreeSet<JobId> = self.open_of_job.iter().map(|(job, _)| *job).chain(self.waiting.keys().map(|(job, ..)| *job)).collect();
+        let lies_there = |job: &JobId| self.jobs.get(job).is_some_and(|job| lies_in(job.head().name, path));
+        for job in jobs.into_iter().filter(lies_there).filter(|_| until > now).collect::<Vec<_>>() {
+            self.take_back(turn, now, job, Reason::Paused);
+        }
+    }
+}
+
+/// The size of a setting.
+pub(in crate::ledger) fn setting_bytes(kind: &str, key: &str, value: &str) -> u64 {
+    (kind.len() + key.len() + value.len()) as u64
+}
+
+impl Made {
+    /// The reply to a repeated request.
+    pub(in crate::ledger) fn reply(self) -> Reply {
+        match self {
+            Made::Run(run) => Reply::Triggered { run, is_new: false },
+            Made::Job(written) => Reply::Written(written),
+            Made::Stale(current) => Reply::Stale { current },
+            Made::NameTaken(by) => Reply::NameTaken { by },
+            Made::NoSuchJob => Reply::NoSuchJob,
+            Made::Done => Reply::Done,
+        }
+    }
+}

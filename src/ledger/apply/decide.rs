@@ -1,0 +1,137 @@
+//! Applies decisions: the fates of fires (PROTOCOL B2, B4, B7, B9), and of waiting fires.
+
+use crate::ledger::command::{Decide, Effect, Fate, Fire, Reply, Skip, WaitingFate};
+use crate::ledger::state::{Floor, Half, Ledger, OpenRun, Waiting, WaitingKind};
+use crate::model::{JobId, Reason, RunId, RunState, Trigger, UnixMs};
+use crate::testing::mutation::{self, Mutation};
+
+use super::Turn;
+
+impl Ledger {
+    pub(in crate::ledger) fn decide(&mut self, turn: &mut Turn, decide: &Decide) -> Reply {
+        let follows = decide.after == self.last_change || mutation::is(Mutation::NoCompareAndSet);
+        let goes_on = self.half.is_none_or(|half| half.to == decide.to && decide.part.is_none_or(|part| part > half.up_to));
+        if !self.has_begun || !follows || !goes_on || decide.to < self.watermark {
+            return Reply::Refused;
+        }
+        for skip in &decide.skips {
+            self.decide_skip(turn, skip, decide.at);
+        }
+        for fire in &decide.fires {
+            self.decide_fire(turn, fire, decide.at);
+        }
+        self.last_change = turn.index;
+        self.half = decide.part.map(|up_to| Half { to: decide.to, up_to });
+        if self.half.is_none() {
+            self.watermark = decide.to + if mutation::is(Mutation::WatermarkTooFar) && decide.to > self.watermark { 1_000 } else { 0 };
+            let watermark = self.watermark;
+            self.floors.retain(|floor| floor.until > watermark);
+        }
+        Reply::Done
+    }
+
+    fn decide_fire(&mut self, turn: &mut Turn, fire: &Fire, at: UnixMs) {
+        let Some(overlap) = self.jobs.get(&fire.job).map(|job| job.head().overlap) else { return };
+        let id = self.launch_id(fire.job, fire.scheduled_at);
+        turn.touch(Effect::Decided(id, at));
+        match fire.fate {
+            Fate::Launch { session } if !self.is_blocked(fire.job, overlap) || mutation::is(Mutation::OverlapNotChecked) => {
+                self.open(turn, Ledger::first_attempt(id, fire.job, fire.trigger, fire.scheduled_at), session);
+            }
+            Fate::Delay { start_at } if !self.is_blocked(fire.job, overlap) => {
+                let run = Ledger::first_attempt(id, fire.job, fire.trigger, fire.scheduled_at);
+                self.open(turn, OpenRun { start_at, ..run }, None);
+            }
+            _ => self.wait(turn, Ledger::deferred(id, fire.job, fire.trigger, fire.scheduled_at)),
+        }
+    }
+
+    pub(in crate::ledger) fn decide_skip(&mut self, turn: &mut Turn, skip: &Skip, at: UnixMs) {
+        if skip.count == 0 || !self.jobs.contains_key(&skip.job) {
+            return;
+        }
+        let mut row = self.skipped_row(skip.job, skip.to, skip.reason, at);
+        if skip.count > 1 {
+            row.skipped_from = Some(skip.from);
+            row.skipped_count = Some(skip.count);
+        }
+        let id = row.id;
+        turn.touch(Effect::Decided(id, at));
+        self.leave_row(turn, row);
+        self.tell_end(id);
+    }
+
+    /// Sets the watermark back. The existing jobs may have fired up to the old watermark, so they wait until that time (PROTOCOL H4).
+    pub(in crate::ledger) fn rewind(&mut self, turn: &mut Turn, after: u64, to: UnixMs) -> Reply {
+        let decided_up_to = self.half.map_or(self.watermark, |half| half.to.max(self.watermark));
+        if after != self.last_change || to >= decided_up_to {
+            return Reply::Refused;
+        }
+        self.add_floor(Floor { until: self.watermark, up_to: JobId(self.next_job - 1) });
+        if let Some(half) = self.half.take() {
+            self.add_floor(Floor { until: half.to, up_to: half.up_to });
+        }
+        self.watermark = self.watermark.min(to);
+        let watermark = self.watermark;
+        self.floors.retain(|floor| floor.until > watermark);
+        self.last_change = turn.index;
+        Reply::Done
+    }
+
+    /// Drops floors that another one covers.
+    fn add_floor(&mut self, floor: Floor) {
+        let covers = |one: &Floor, other: &Floor| one.until >= other.until && one.up_to >= other.up_to;
+        if !self.floors.iter().any(|known| covers(known, &floor)) {
+            self.floors.retain(|known| !covers(&floor, known));
+            self.floors.push(floor);
+        }
+    }
+
+    pub(in crate::ledger) fn resolve(&mut self, turn: &mut Turn, at: UnixMs, fires: &[(JobId, UnixMs, RunId, WaitingFate)]) -> Reply {
+        for (job, scheduled_at, id, fate) in fires {
+            let Some(waiting) = self.waiting.get(&(*job, *scheduled_at, *id)).copied() else { continue };
+            self.resolve_one(turn, at, &waiting, *fate);
+        }
+        Reply::Done
+    }
+
+    fn resolve_one(&mut self, turn: &mut Turn, at: UnixMs, waiting: &Waiting, fate: WaitingFate) {
+        match fate {
+            WaitingFate::Launch { .. } | WaitingFate::CatchUp { .. } | WaitingFate::Delay { .. } => {
+                let overlap = self.jobs.get(&waiting.job).map(|job| job.head().overlap);
+                let has_open = self.open_runs_of(waiting.job).next().is_some();
+                if has_open && overlap != Some(crate::model::Overlap::Allow) {
+                    return;
+                }
+                let is_late = matches!(fate, WaitingFate::CatchUp { .. }) && waiting.trigger == Trigger::Schedule;
+                let trigger = if is_late { Trigger::CatchUp } else { waiting.trigger };
+                self.stop_waiting(turn, waiting);
+                let run = Ledger::first_attempt(waiting.id, waiting.job, trigger, waiting.scheduled_at);
+                match fate {
+                    WaitingFate::Launch { session } | WaitingFate::CatchUp { session } => self.open(turn, run, session),
+                    WaitingFate::Delay { start_at } => self.open(turn, OpenRun { start_at, ..run }, None),
+                    _ => {}
+                }
+            }
+            WaitingFate::Skip { reason } => self.end_waiting(turn, waiting, RunState::Skipped, reason, at),
+            WaitingFate::Queue => self.set_kind(turn, waiting, WaitingKind::Queued),
+            WaitingFate::Replace => {
+                self.set_kind(turn, waiting, WaitingKind::Replacing);
+                let open: Vec<RunId> = self.open_runs_of(waiting.job).map(|run| run.id).collect();
+                for run in open {
+                    self.cancel(turn, at, run, Reason::Replaced);
+                }
+                if mutation::is(Mutation::ReplacesAtOnce) {
+                    self.stop_waiting(turn, waiting);
+                    let run = Ledger::first_attempt(waiting.id, waiting.job, waiting.trigger, waiting.scheduled_at);
+                    self.open(turn, run, None);
+                }
+            }
+        }
+    }
+
+    fn set_kind(&mut self, turn: &mut Turn, waiting: &Waiting, kind: WaitingKind) {
+        self.waiting.insert((waiting.job, waiting.scheduled_at, waiting.id), Waiting { kind, ..*waiting });
+        turn.touch(Effect::Waiting(waiting.job));
+    }
+}

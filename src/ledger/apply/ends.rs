@@ -1,0 +1,223 @@
+//! Manual runs, and the ends of runs: cancelled, closed by the worker, given up, or corrected.
+
+use std::sync::Arc;
+
+use crate::ledger::command::{Closing, Effect, Reply, Request};
+use crate::ledger::packed::PackedJob;
+use crate::ledger::state::{Ledger, Made, OpenRun};
+use crate::model::{Epoch, JobId, JobSpec, Outcome, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
+use crate::testing::mutation::{self, Mutation};
+
+use super::{Turn, retry_id};
+
+impl Ledger {
+    pub(in crate::ledger) fn trigger(
+        &mut self,
+        turn: &mut Turn,
+        at: UnixMs,
+        request: Request,
+        job: JobId,
+        run: RunId,
+        session: Option<SessionId>,
+    ) -> Reply {
+        if !self.has_begun {
+            return Reply::NotYet;
+        }
+        if let Some(made) = self.made(&request) {
+            return made.reply();
+        }
+        let Some(overlap) = self.jobs.get(&job).map(|job| job.head().overlap) else {
+            self.remember(&request, Made::NoSuchJob);
+            return Reply::NoSuchJob;
+        };
+        self.remember(&request, Made::Run(run));
+        turn.touch(Effect::Decided(run, at));
+        if self.is_blocked(job, overlap) && !mutation::is(Mutation::OverlapNotChecked) {
+            self.wait(turn, Ledger::deferred(run, job, Trigger::Manual, at));
+        } else {
+            self.open(turn, Ledger::first_attempt(run, job, Trigger::Manual, at), session);
+        }
+        Reply::Triggered { run, is_new: true }
+    }
+
+    pub(in crate::ledger) fn cancel(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, reason: Reason) -> Reply {
+        if let Some(run) = self.open.get(&id).cloned() {
+            if run.assigned.is_none() {
+                self.end(turn, &run, &Outcome::unstarted(RunState::Cancelled, Some(reason), at));
+            } else if run.cancel.is_none() {
+                self.change_run(turn, id, |run| run.cancel = Some(reason));
+            }
+            return Reply::Done;
+        }
+        if let Some(waiting) = self.waiting_run(id).copied() {
+            self.end_waiting(turn, &waiting, RunState::Cancelled, reason, at);
+            return Reply::Done;
+        }
+        if self.unrecorded_runs.contains_key(&id) { Reply::Done } else { Reply::NoSuchRun }
+    }
+
+    /// Ends runs that no worker has.
+    pub(in crate::ledger) fn give_up(&mut self, turn: &mut Turn, at: UnixMs, runs: Vec<(RunId, Reason, String)>) -> Reply {
+        for (id, reason, cause) in runs {
+            let Some(run) = self.open.get(&id).filter(|run| run.assigned.is_none()).cloned() else { continue };
+            let outcome = Outcome { error: Some(cause), ..Outcome::unstarted(RunState::Skipped, Some(reason), at) };
+            self.end(turn, &run, &outcome);
+            self.tell_end(id);
+        }
+        Reply::Done
+    }
+
+    // ---- reports of workers
+
+    pub(in crate::ledger) fn unstarted(&mut self, turn: &mut Turn, at: UnixMs, runs: &[(RunId, Epoch)]) -> Reply {
+        for (id, epoch) in runs {
+            if let Some(run) = self.open.get(id).filter(|run| run.epoch == *epoch && run.assigned.is_some()).cloned() {
+                self.take_in(turn, at, &run);
+            }
+        }
+        Reply::Done
+    }
+
+    /// Handles a run that has surely not started. The current state of its job decides what happens to it, not an earlier plan (PROTOCOL
+    /// B5).
+    pub(in crate::ledger) fn take_in(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) {
+        let recalled = run.recalled.filter(|_| !mutation::is(Mutation::RelaunchesRecalled));
+        // The job of a run from another ledger may not exist here.
+        let recalled = recalled.or_else(|| (!self.jobs.contains_key(&run.job)).then_some(Reason::Deleted));
+        match (run.cancel, recalled) {
+            (Some(reason), _) => self.end(turn, run, &Outcome::unstarted(RunState::Cancelled, Some(reason), at)),
+            (None, Some(reason)) => self.end(turn, run, &Outcome::unstarted(RunState::Skipped, Some(reason), at)),
+            (None, None) => self.change_run(turn, run.id, |run| run.assigned = None),
+        }
+    }
+
+    pub(in crate::ledger) fn close(&mut self, turn: &mut Turn, at: UnixMs, runs: Vec<Closing>) -> Reply {
+        Reply::Closed(runs.into_iter().map(|closing| self.close_one(turn, at, closing)).collect())
+    }
+
+    fn close_one(&mut self, turn: &mut Turn, at: UnixMs, closing: Closing) -> u64 {
+        let Some(run) = self.open.get(&closing.run).cloned() else { return self.close_again(turn, at, &closing) };
+        if run.assigned.as_ref().is_none_or(|assigned| assigned.epoch != closing.epoch) {
+            // This assignment had not started, and the run continues under another one.
+            return 0;
+        }
+        self.finish(turn, &run, closing.outcome);
+        turn.index
+    }
+
+    /// Closes a run, and opens the next attempt if there is one.
+    pub(in crate::ledger) fn finish(&mut self, turn: &mut Turn, run: &OpenRun, mut outcome: Outcome) {
+        let next = self.next_attempt(run, &outcome);
+        let parameters = self.parameters.get(&run.id).cloned();
+        if matches!(next, Next::Quarantine) {
+            outcome.reason = Some(Reason::Quarantined);
+        }
+        self.end(turn, run, &outcome);
+        if let Next::Attempt(next) = next {
+            parameters.map(|parameters| self.parameters.insert(next.id, parameters));
+            turn.touch(Effect::Decided(next.id, outcome.finished_at));
+            self.open(turn, *next, None);
+        } else {
+            self.tell_end(run.id);
+        }
+    }
+
+    /// Handles the end of a run that is already closed: a repeated report, or the true outcome of a lost run (PROTOCOL F3).
+    fn close_again(&mut self, turn: &mut Turn, at: UnixMs, closing: &Closing) -> u64 {
+        let Some(place) = self.unrecorded_runs.get(&closing.run).copied() else { return 0 };
+        let Some(row) = self.unrecorded.get(&place).cloned() else { return 0 };
+        if row.state == RunState::Lost && closing.outcome.state != RunState::Lost {
+            let mut row = Run::clone(&row);
+            row.close(&closing.outcome);
+            self.correct(turn, at, row);
+            return turn.index;
+        }
+        place.0
+    }
+
+    pub(in crate::ledger) fn correct(&mut self, turn: &mut Turn, at: UnixMs, row: Run) -> Reply {
+        if self.open.contains_key(&row.id) {
+            return Reply::Refused;
+        }
+        if row.state == RunState::Succeeded {
+            let is_next = |run: &&Arc<OpenRun>| run.retry_of == Some(row.id) && run.assigned.is_none();
+            let retry = self.open_runs_of(row.job_id).find(is_next).cloned();
+            if let Some(retry) = retry {
+                self.end(turn, &retry, &Outcome::unstarted(RunState::Skipped, Some(Reason::Superseded), at));
+            }
+        }
+        self.leave_row(turn, row.clone());
+        self.tell_correction(&row);
+        Reply::Done
+    }
+
+    // ---- retries
+
+    /// Decides whether another attempt follows, by the current revision of the job (PROTOCOL B6, D2). A paused job gets retries only for
+    /// manual runs.
+    fn next_attempt(&self, run: &OpenRun, outcome: &Outcome) -> Next {
+        let is_repeated = matches!(outcome.state, RunState::Failed | RunState::TimedOut | RunState::Lost);
+        let job = self.jobs.get(&run.job).filter(|_| is_repeated && run.cancel.is_none());
+        let is_paused =
+            |job: &PackedJob| !job.head().is_enabled || self.paused_until(job.head().name).is_some_and(|until| outcome.finished_at < until);
+        let is_on = |job: &&PackedJob| run.is_by_hand || !is_paused(job) || mutation::is(Mutation::RetriesPaused);
+        let Some(spec) = job.filter(is_on).map(|job| job.unpack().spec) else { return Next::Nothing };
+        let Some((losses, wait_ms)) = waits(run, outcome, &spec) else {
+            // A command that crashes its workers must not move to another one.
+            let is_loss = outcome.state == RunState::Lost && run.dies_with_lease() && run.losses > 0;
+            return if is_loss { Next::Quarantine } else { Next::Nothing };
+        };
+        // A snapshot can contain any number.
+        let attempt = run.attempt.saturating_add(1);
+        let id = if run.is_by_hand || run.retry_of.is_some() { retry_id(run.scheduled_at, run.id, attempt) } else { self.second_id(run) };
+        // After a forgiven clock, the instant of a run can be far ahead (PROTOCOL H5).
+        let due = if self.forgiven.is_some() { run.scheduled_at.min(self.decided_up_to(run.job)) } else { run.scheduled_at };
+        Next::Attempt(Box::new(OpenRun {
+            id,
+            trigger: Trigger::Retry,
+            retry_of: Some(run.id),
+            // A run can be lost with its worker before its instant.
+            start_at: (outcome.finished_at + wait_ms).max(due),
+            attempt,
+            losses,
+            epoch: 0,
+            recalled: None,
+            ..run.clone()
+        }))
+    }
+}
+
+enum Next {
+    Nothing,
+    Attempt(Box<OpenRun>),
+    /// The run was lost with its worker too often.
+    Quarantine,
+}
+
+/// How many losses the next attempt has behind it, and how long it waits. None if there is no further attempt.
+///
+/// - A failed attempt counts for `max_attempts`.
+/// - An attempt that ended because its worker was stopped does not count.
+/// - With `on_worker_lost: retry`, the first two attempts that are lost with a worker don't count.
+/// - With `on_worker_lost: wait`, a lost attempt counts as failed if it has surely ended. Otherwise it is not repeated.
+fn waits(run: &OpenRun, outcome: &Outcome, spec: &JobSpec) -> Option<(u32, i64)> {
+    if outcome.state == RunState::Lost {
+        let free = if outcome.reason == Some(Reason::Drained) { limits::WORKER_STOPS_MAX } else { limits::WORKER_LOSSES_FREE };
+        let has_surely_ended = matches!(outcome.reason, Some(Reason::Drained | Reason::WorkerRestarted));
+        if run.dies_with_lease() && run.losses < free {
+            let wait_ms = if run.losses == 0 { 0 } else { spec.retry.backoff_ms(run.losses + 1) };
+            return Some((run.losses + 1, wait_ms));
+        }
+        if !run.dies_with_lease() && !has_surely_ended || run.recalled.is_some() {
+            return None;
+        }
+    }
+    let failures = run.attempt.saturating_sub(run.losses);
+    (failures < spec.retry.max_attempts).then(|| (run.losses, spec.retry.backoff_ms(failures.saturating_add(1))))
+}
+
+impl OpenRun {
+    fn dies_with_lease(&self) -> bool {
+        self.assigned.as_ref().is_some_and(|assigned| assigned.dies_with_lease)
+    }
+}

@@ -1,0 +1,104 @@
+//! Invitations and invited workers. Both are settings.
+
+use std::collections::BTreeMap;
+
+use crate::ledger::command::Reply;
+use crate::ledger::state::Ledger;
+use crate::model::{Invitation, InvitedWorker, NotInvited, UnixMs, WorkerId};
+
+/// The kind of settings for invitations: `model::Invitation`, by the hash of the secret.
+pub const INVITATION: &str = "invitation";
+/// The kind of settings for invited workers: `model::InvitedWorker`, by name.
+pub const INVITED_WORKER: &str = "invited_worker";
+
+impl Ledger {
+    pub fn invitation(&self, hash: &str) -> Option<Invitation> {
+        serde_json::from_str(self.setting(INVITATION, hash)?).ok()
+    }
+
+    /// All invitations, by hash.
+    pub fn invitations(&self) -> impl Iterator<Item = (&str, Invitation)> {
+        self.settings_of(INVITATION).filter_map(|(hash, value)| Some((hash, serde_json::from_str(value).ok()?)))
+    }
+
+    /// All invitations, with the workers that have joined by them and were not revoked.
+    pub fn invitations_with_workers(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
+        let mut joined: BTreeMap<Box<str>, Vec<WorkerId>> = BTreeMap::new();
+        for (name, value) in self.settings_of(INVITED_WORKER) {
+            if let Ok(InvitedWorker { key: Some(_), invitation, .. }) = serde_json::from_str(value) {
+                joined.entry(invitation).or_default().push(WorkerId(name.to_owned()));
+            }
+        }
+        self.invitations().map(|(hash, invitation)| (invitation, joined.remove(hash).unwrap_or_default())).collect()
+    }
+
+    /// An invited worker. None if the worker uses the cluster secret, or is unknown.
+    pub fn invited_worker(&self, worker: &WorkerId) -> Option<InvitedWorker> {
+        if self.settings.is_empty() {
+            return None;
+        }
+        serde_json::from_str(self.setting(INVITED_WORKER, &worker.0)?).ok()
+    }
+
+    /// Whether this worker was revoked.
+    pub fn is_revoked(&self, worker: &WorkerId) -> bool {
+        self.invited_worker(worker).is_some_and(|invited| invited.key.is_none())
+    }
+
+    /// Returns the invitation if a worker with this name and key may join by it. Also if it has joined before, because it may have missed
+    /// the answer.
+    pub fn may_join(&self, at: UnixMs, hash: &str, worker: &WorkerId, key: &str) -> Result<Invitation, NotInvited> {
+        let invitation = self.invitation(hash).ok_or(NotInvited::Unknown)?;
+        if !invitation.is_for(worker) {
+            return Err(NotInvited::OtherName);
+        }
+        if self.has_joined(hash, worker, key) {
+            return Ok(invitation);
+        }
+        if at >= invitation.expires_at {
+            Err(NotInvited::Expired)
+        } else if invitation.uses_left == 0 {
+            Err(NotInvited::UsedUp)
+        } else if self.sessions().any(|session| session.worker == *worker) && !self.is_revoked(worker) {
+            Err(NotInvited::NameInUse)
+        } else {
+            Ok(invitation)
+        }
+    }
+
+    fn has_joined(&self, hash: &str, worker: &WorkerId, key: &str) -> bool {
+        self.invited_worker(worker).is_some_and(|invited| invited.key.as_deref() == Some(key) && *invited.invitation == *hash)
+    }
+
+    pub(in crate::ledger) fn join(&mut self, at: UnixMs, hash: Box<str>, worker: &WorkerId, key: Box<str>) -> Reply {
+        let Ok(mut invitation) = self.may_join(at, &hash, worker, &key) else { return Reply::Refused };
+        if self.has_joined(&hash, worker, &key) {
+            return Reply::Done;
+        }
+        invitation.uses_left = invitation.uses_left.saturating_sub(1);
+        self.keep(INVITATION, &hash, serde_json::to_string(&invitation).ok());
+        let invited = InvitedWorker { key: Some(key), limits: invitation.limits, invitation: hash, joined_at: at };
+        self.keep(INVITED_WORKER, &worker.0, serde_json::to_string(&invited).ok());
+        Reply::Done
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::WorkerLimits;
+
+    #[test]
+    fn an_invitation_lists_the_workers_that_joined_by_it_and_were_not_revoked() {
+        let mut ledger = Ledger::default();
+        let invitation = Invitation { worker: "w-*".into(), limits: WorkerLimits::default(), uses_left: 3, expires_at: UnixMs(9) };
+        ledger.keep(INVITATION, "hash", serde_json::to_string(&invitation).ok());
+        let (one, other) = (WorkerId("w-1".into()), WorkerId("w-2".into()));
+        for worker in [&one, &other] {
+            assert_eq!(ledger.join(UnixMs(1), "hash".into(), worker, "key".into()), Reply::Done);
+        }
+        let revoked = InvitedWorker { key: None, ..ledger.invited_worker(&one).unwrap() };
+        ledger.keep(INVITED_WORKER, &one.0, serde_json::to_string(&revoked).ok());
+        assert_eq!(ledger.invitations_with_workers(), [(Invitation { uses_left: 1, ..invitation }, vec![other])]);
+    }
+}

@@ -1,0 +1,282 @@
+//! `apply` changes the ledger by one command. Also the small steps that several commands share.
+
+pub(crate) mod audit;
+pub(crate) mod changes;
+pub(crate) mod decide;
+pub(crate) mod ends;
+pub(crate) mod forgive;
+pub(crate) mod import;
+pub(crate) mod invitations;
+pub(crate) mod notifications;
+pub(crate) mod parameters;
+pub(crate) mod sessions;
+
+use std::sync::Arc;
+
+use crate::model::{ClusterId, JobId, Outcome, Overlap, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
+
+use super::command::{Command, Effect, Lane, Reply};
+use super::packed::PackedJob;
+use super::state::{Assignment, Ledger, OpenRun, Output, Waiting, WaitingKind, blank};
+
+use audit::Before;
+
+/// Maximum number of attempts of one launch: those that failed, and those that were lost with their workers.
+const ATTEMPTS_MAX: u32 = limits::RETRY_MAX_ATTEMPTS_MAX + limits::WORKER_STOPS_MAX;
+/// Maximum number of recorded runs with missing output. The oldest are forgotten first.
+const OUTPUTS_MAX: usize = 100_000;
+
+/// The position of a command in the log, and the effects so far.
+pub(super) struct Turn<'a> {
+    pub index: u64,
+    /// Counts the rows that this entry creates for the database.
+    row: u32,
+    pub effects: &'a mut Vec<Effect>,
+}
+
+impl Turn<'_> {
+    pub fn touch(&mut self, effect: Effect) {
+        self.effects.push(effect);
+    }
+
+    /// The position of the next row in its lane.
+    pub fn place(&mut self) -> (u64, u32) {
+        self.row += 1;
+        self.touch(Effect::Unrecorded);
+        (self.index, self.row - 1)
+    }
+}
+
+impl Ledger {
+    /// Applies the commands of one entry in order. Appends to `effects` what they changed.
+    pub fn apply(&mut self, index: u64, commands: Vec<Command>, effects: &mut Vec<Effect>) -> Vec<Reply> {
+        let mut turn = Turn { index, row: 0, effects };
+        let mut replies = Vec::with_capacity(commands.len());
+        let mut commands = commands.into_iter().peekable();
+        while let Some(command) = commands.next() {
+            let before = matches!(commands.peek(), Some(Command::Audit(_))).then(|| self.before(&command));
+            let reply = self.apply_one(&mut turn, command);
+            replies.push(reply);
+            if let Some(before) = before
+                && let Some(Command::Audit(asked)) = commands.next()
+                && let Some(reply) = replies.last()
+            {
+                let noted = self.record_audit(&before, reply, *asked);
+                replies.push(noted);
+            }
+        }
+        self.applied = index;
+        replies
+    }
+
+    fn apply_one(&mut self, turn: &mut Turn, command: Command) -> Reply {
+        match command {
+            Command::Found { cluster, number } => self.found(cluster, number),
+            Command::Renumber { number } => self.renumber(number),
+            Command::Import(import) => self.import(turn, import),
+            Command::Write(write) => self.write(turn, write),
+            Command::Decide(decide) => self.decide(turn, &decide),
+            Command::Rewind { after, to } => self.rewind(turn, after, to),
+            Command::Resolve { at, fires } => self.resolve(turn, at, &fires),
+            Command::OpenSession { .. } => self.open_session(turn, command),
+            Command::EndSession { at, session, unstarted_after } => self.end_session(turn, at, session, unstarted_after),
+            Command::Assign { runs } => self.assign(turn, &runs),
+            Command::Unstarted { at, runs } => self.unstarted(turn, at, &runs),
+            Command::GiveUp { at, runs } => self.give_up(turn, at, runs),
+            Command::Trigger { at, request, job, run, session } => self.trigger(turn, at, request, job, run, session),
+            Command::Cancel { at, run, reason } => self.cancel(turn, at, run, reason),
+            Command::Close { at, runs } => self.close(turn, at, runs),
+            Command::Correct { at, run } => self.correct(turn, at, *run),
+            Command::Recorded { lane, up_to, without_output } => self.recorded(turn, lane, up_to, &without_output),
+            Command::ForgetSessions { sessions } => self.forget_sessions(turn, &sessions),
+            Command::ForgetWorker { at, worker, author } => self.forget_worker(turn, at, &worker, &author),
+            Command::Raise { level } => {
+                self.level = self.level.max(level);
+                Reply::Done
+            }
+            Command::Put { request, kind, key, value } => self.put(turn, &request, kind, key, value),
+            Command::Audit(asked) => self.record_audit(&Before::default(), &Reply::Done, *asked),
+            Command::ForgetAudit { up_to } => self.forget_audit(up_to),
+            Command::Join { at, invitation, worker, key } => self.join(at, invitation, &worker, key),
+            Command::SetParameters { run, parameters } => self.set_parameters(run, parameters),
+            Command::ForgiveClock(forgive) => self.forgive(turn, &forgive),
+            Command::Tell(tell) => self.apply_tell(tell),
+            Command::ForgetOutput { run } => {
+                // A row that is about to be written again still needs its output.
+                if !self.unrecorded_runs.contains_key(&run) {
+                    self.outputs.remove(&run);
+                }
+                Reply::Done
+            }
+        }
+    }
+
+    fn found(&mut self, cluster: ClusterId, number: u64) -> Reply {
+        if self.cluster.is_none() {
+            (self.cluster, self.number) = (Some(cluster), number);
+        }
+        Reply::Done
+    }
+
+    /// Whether a further run of this job must wait (PROTOCOL B7): a run is open, or another fire is waiting.
+    pub fn is_blocked(&self, job: JobId, overlap: Overlap) -> bool {
+        overlap != Overlap::Allow && (self.open_runs_of(job).next().is_some() || self.waiting_of(job).next().is_some())
+    }
+
+    /// Opens a run, and assigns it to `session` if that is still open.
+    pub(super) fn open(&mut self, turn: &mut Turn, mut run: OpenRun, session: Option<SessionId>) {
+        run.assigned = None;
+        self.assign_to(&mut run, session);
+        turn.touch(Effect::Run(run.id));
+        self.open_of_job.insert((run.job, run.id));
+        self.open.insert(run.id, Arc::new(run));
+    }
+
+    /// Assigns the current revision of the job (PROTOCOL B6), with a new epoch.
+    fn assign_to(&self, run: &mut OpenRun, session: Option<SessionId>) {
+        let Some(session) = session.filter(|session| self.session(*session).is_some()) else { return };
+        let Some(job) = self.jobs.get(&run.job).cloned() else { return };
+        run.epoch = run.epoch.saturating_add(1);
+        let dies_with_lease = job.head().on_worker_lost == crate::model::OnWorkerLost::Retry;
+        run.assigned = Some(Assignment { session, epoch: run.epoch, job, dies_with_lease });
+    }
+
+    /// Closes an open run, and creates its row for the database. Fires that wait for it can go on.
+    pub(super) fn end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
+        let mut row = run.to_run(self);
+        if outcome.started_at.is_none() && matches!(outcome.state, RunState::Skipped | RunState::Cancelled) {
+            row.worker_id = None;
+        }
+        row.close(outcome);
+        self.keep_parameters(run.id);
+        self.forget_early(run.id);
+        self.open.remove(&run.id);
+        self.open_of_job.remove(&(run.job, run.id));
+        turn.touch(Effect::Run(run.id));
+        turn.touch(Effect::Waiting(run.job));
+        self.leave_row(turn, row);
+    }
+
+    pub(super) fn wait(&mut self, turn: &mut Turn, waiting: Waiting) {
+        turn.touch(Effect::Waiting(waiting.job));
+        self.waiting_runs.insert(waiting.id, (waiting.job, waiting.scheduled_at));
+        self.waiting.insert((waiting.job, waiting.scheduled_at, waiting.id), waiting);
+    }
+
+    pub(super) fn stop_waiting(&mut self, turn: &mut Turn, waiting: &Waiting) {
+        self.waiting.remove(&(waiting.job, waiting.scheduled_at, waiting.id));
+        self.waiting_runs.remove(&waiting.id);
+        turn.touch(Effect::Waiting(waiting.job));
+    }
+
+    /// Ends a waiting fire without a launch.
+    pub(super) fn end_waiting(&mut self, turn: &mut Turn, waiting: &Waiting, state: RunState, reason: Reason, at: UnixMs) {
+        let mut row = waiting.to_run(self);
+        self.keep_parameters(waiting.id);
+        self.stop_waiting(turn, waiting);
+        row.close(&Outcome::unstarted(state, Some(reason), at));
+        self.leave_row(turn, row);
+        self.tell_end(waiting.id);
+    }
+
+    /// Creates a row for the database. It replaces an earlier row of the same run.
+    pub(super) fn leave_row(&mut self, turn: &mut Turn, row: Run) {
+        let place = turn.place();
+        if let Some(older) = self.unrecorded_runs.insert(row.id, place) {
+            self.unrecorded.remove(&older);
+        }
+        self.unrecorded.insert(place, Arc::new(row));
+    }
+
+    fn recorded(&mut self, turn: &mut Turn, lane: Lane, up_to: u64, without_output: &[RunId]) -> Reply {
+        turn.touch(Effect::Unrecorded);
+        match lane {
+            Lane::Changes => {
+                while let Some((place, change)) = self.changes.get_min().filter(|(place, _)| place.0 <= up_to) {
+                    let (place, bytes) = (*place, change_bytes(change));
+                    self.changes.remove(&place);
+                    self.changes_bytes = self.changes_bytes.saturating_sub(bytes);
+                }
+                self.recorded.changes = self.recorded.changes.max(up_to);
+            }
+            Lane::Runs => {
+                while let Some((place, run)) = self.unrecorded.get_min().filter(|(place, _)| place.0 <= up_to) {
+                    let (place, run) = (*place, run.clone());
+                    self.unrecorded.remove(&place);
+                    self.unrecorded_runs.remove(&run.id);
+                    self.parameters.remove(&run.id);
+                    self.keep_output(&run, place.0, without_output.contains(&run.id));
+                }
+                self.recorded.runs = self.recorded.runs.max(up_to);
+            }
+        }
+        Reply::Done
+    }
+
+    /// Notes a run whose worker must keep the output until the database has it.
+    fn keep_output(&mut self, run: &Run, closed_at: u64, is_missing: bool) {
+        match run.worker_id.clone().filter(|_| is_missing) {
+            Some(worker) => {
+                // If the row was written again, the index of the run's end stays.
+                let closed_at = self.outputs.get(&run.id).map_or(closed_at, |known| known.closed_at);
+                self.outputs.insert(run.id, Output { worker, closed_at });
+                if let Some(oldest) = self.outputs.get_min().map(|(run, _)| *run).filter(|_| self.outputs.len() > OUTPUTS_MAX) {
+                    self.outputs.remove(&oldest);
+                }
+            }
+            None => drop(self.outputs.remove(&run.id)),
+        }
+    }
+
+    /// Creates the first attempt of a run.
+    pub(super) fn first_attempt(id: RunId, job: JobId, trigger: Trigger, scheduled_at: UnixMs) -> OpenRun {
+        OpenRun {
+            id,
+            job,
+            trigger,
+            is_by_hand: trigger == Trigger::Manual,
+            retry_of: None,
+            scheduled_at,
+            start_at: scheduled_at,
+            attempt: 1,
+            losses: 0,
+            assigned: None,
+            epoch: 0,
+            cancel: None,
+            recalled: None,
+        }
+    }
+
+    pub(super) fn deferred(id: RunId, job: JobId, trigger: Trigger, scheduled_at: UnixMs) -> Waiting {
+        Waiting { id, job, trigger, scheduled_at, kind: WaitingKind::Deferred }
+    }
+
+    pub(super) fn skipped_row(&self, job: JobId, scheduled_at: UnixMs, reason: Reason, at: UnixMs) -> Run {
+        let head = self.jobs.get(&job).map(PackedJob::head);
+        let mut row = blank(self.launch_id(job, scheduled_at), job, head, Trigger::Schedule, scheduled_at, RunState::Skipped);
+        row.close(&Outcome::unstarted(RunState::Skipped, Some(reason), at));
+        row
+    }
+
+    /// Whether a run or the first of its attempts was scheduled, not manual. Its id shows that.
+    pub fn is_of_schedule(&self, run: &Run) -> bool {
+        match run.trigger {
+            Trigger::Schedule | Trigger::CatchUp => true,
+            Trigger::Manual => false,
+            Trigger::Retry => self.rounds().any(|round| {
+                let second = self.id_in_round(round, run.job_id, run.scheduled_at, 2);
+                (3..=run.attempt.min(ATTEMPTS_MAX)).fold(second, |id, attempt| retry_id(run.scheduled_at, id, attempt)) == run.id
+            }),
+        }
+    }
+}
+
+/// The id of the next attempt. The second attempt of a scheduled run has another kind of id.
+pub(super) fn retry_id(scheduled_at: UnixMs, previous: RunId, attempt: u32) -> RunId {
+    RunId::at(scheduled_at, uuid::Uuid::new_v5(&previous.0, &attempt.to_be_bytes()).as_u128())
+}
+
+/// The size of an unrecorded change.
+pub(super) fn change_bytes(change: &crate::model::JobRecord) -> u64 {
+    100 + change.author.len() as u64 + change.spec.as_ref().map_or(0, |spec| spec.as_str().len() as u64)
+}

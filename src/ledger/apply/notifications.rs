@@ -1,0 +1,376 @@
+//! Notifications about jobs and the cluster. The ledger creates the messages when a run ends, so they survive the death of a controller.
+//!
+//! Invariants:
+//! - A message stays until it is delivered or given up.
+//! - A message about a folder can collect more runs while it is open. The leader closes it before sending it, so a repeated message has the
+//!   same id and the same text.
+//! - Messages are bounded. Beyond `WAITING_MAX` for one target, further ones are only counted, in a message about all jobs.
+//! - Jobs without a notification rule use no memory here.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use serde::{Deserialize, Deserializer, Serialize};
+use uuid::Uuid;
+
+use crate::ledger::command::Reply;
+use crate::ledger::packed::PackedJob;
+use crate::ledger::state::{FOLDER, Ledger};
+use crate::model::jobs::folder::folders_of;
+use crate::model::notifications::target::LIMITS_LEVEL;
+use crate::model::{Announcements, ClusterTrouble, Event, JobId, JobTrouble, Notify, Rule, Run, RunId, RunState, Standing, Target, UnixMs};
+
+/// The kind of settings for targets: `model::Target`, by name.
+pub const TARGET: &str = "target";
+/// The kind of setting for the notifications about all jobs and about the cluster: `model::Announcements`.
+pub const ANNOUNCEMENTS: &str = "announcements";
+/// Maximum number of waiting messages for one target, not counting those that count the others.
+const WAITING_MAX: u32 = 2_000;
+/// How many runs a message names. Further ones are counted.
+const RUNS_MAX: usize = 20;
+/// Stands for all jobs, in place of a folder.
+const ALL: &str = "";
+
+/// The state of all notifications.
+#[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Told {
+    /// Jobs with a problem, if a rule asks for notifications about them.
+    #[serde(deserialize_with = "read_map")]
+    troubles: OrdMap<JobId, JobTrouble>,
+    /// Messages that are not delivered yet, by number.
+    #[serde(deserialize_with = "read_map")]
+    messages: OrdMap<u64, Arc<Message>>,
+    last: u64,
+    /// Messages that can collect more runs, by target, event and folder.
+    #[serde(deserialize_with = "read_map")]
+    open: OrdMap<(Box<str>, Event, Box<str>), u64>,
+    #[serde(deserialize_with = "read_map")]
+    targets: OrdMap<Box<str>, Standing>,
+    /// Reported troubles of the cluster, by code.
+    #[serde(deserialize_with = "read_map")]
+    cluster: OrdMap<Box<str>, ClusterTrouble>,
+}
+
+/// Reads a map without trusting its length: imbl would allocate memory for as many entries as damaged bytes claim.
+fn read_map<'de, D, K, V>(deserializer: D) -> Result<OrdMap<K, V>, D::Error>
+where
+    D: Deserializer<'de>,
+    K: Deserialize<'de> + Ord + Clone,
+    V: Deserialize<'de> + Clone,
+{
+    BTreeMap::deserialize(deserializer).map(|map| map.into_iter().collect())
+}
+
+/// A message to one target.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Message {
+    /// Stays the same when the message is repeated.
+    pub id: Uuid,
+    pub target: Box<str>,
+    pub at: UnixMs,
+    pub about: About,
+    /// The message can collect more runs.
+    pub is_open: bool,
+}
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub enum About {
+    Jobs {
+        event: Event,
+        /// The folder that the message is about. `""` stands for all jobs, None for a single job.
+        folder: Option<Box<str>>,
+        /// The first runs, each with the number of consecutive failures up to it.
+        runs: Vec<(Arc<Run>, u32)>,
+        count: u64,
+    },
+    Cluster {
+        trouble: ClusterTrouble,
+        is_over: bool,
+    },
+}
+
+/// Reports from the leader about notifications.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub enum Tell {
+    /// Open runs are late or take too long. Each with its start time.
+    Runs {
+        at: UnixMs,
+        runs: Vec<(RunId, Event, Option<UnixMs>)>,
+    },
+    /// The complete list of troubles of the cluster.
+    Cluster {
+        at: UnixMs,
+        troubles: Vec<ClusterTrouble>,
+    },
+    /// Closes these messages before they are sent. They collect no more runs.
+    Seal {
+        messages: Vec<u64>,
+    },
+    Arrived {
+        messages: Vec<u64>,
+    },
+    GivenUp {
+        messages: Vec<u64>,
+    },
+    /// A target fails.
+    Failing {
+        target: Box<str>,
+        at: UnixMs,
+        why: Box<str>,
+    },
+}
+
+impl Ledger {
+    pub fn target(&self, name: &str) -> Option<Target> {
+        serde_json::from_str(self.setting(TARGET, name)?).ok()
+    }
+
+    /// All targets, by name.
+    pub fn targets(&self) -> impl Iterator<Item = (&str, Target)> {
+        // Leaves out targets of a later version that this one can't read.
+        self.settings_of(TARGET).filter_map(|(name, text)| Some((name, serde_json::from_str(text).ok()?)))
+    }
+
+    pub fn has_targets(&self) -> bool {
+        self.settings_of(TARGET).next().is_some()
+    }
+
+    pub fn announcements(&self) -> Announcements {
+        self.setting(ANNOUNCEMENTS, "").and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+    }
+
+    /// The delivery state of a target.
+    pub fn standing(&self, target: &str) -> Standing {
+        self.told.targets.get(target).cloned().unwrap_or_default()
+    }
+
+    /// Messages that are not delivered yet, oldest first.
+    pub fn messages(&self) -> impl Iterator<Item = (u64, &Arc<Message>)> {
+        self.told.messages.iter().map(|(number, message)| (*number, message))
+    }
+
+    pub fn message(&self, number: u64) -> Option<&Arc<Message>> {
+        self.told.messages.get(&number)
+    }
+
+    /// The reported troubles of the cluster.
+    pub fn cluster_troubles(&self) -> impl Iterator<Item = &ClusterTrouble> {
+        self.told.cluster.values()
+    }
+
+    /// Whether this event was reported for a job and is not over.
+    pub fn was_told(&self, job: JobId, event: Event) -> bool {
+        self.told.troubles.get(&job).is_some_and(|trouble| trouble.told.contains(&event))
+    }
+
+    /// Whether a problem was reported for a job, or for a job in a folder, and is not over.
+    pub fn is_in_trouble(&self, job: JobId, folder: Option<&str>) -> bool {
+        let is_told = |trouble: &JobTrouble| !trouble.told.is_empty();
+        match folder {
+            None => self.told.troubles.get(&job).is_some_and(is_told),
+            Some(folder) => self.told.troubles.values().any(|trouble| is_told(trouble) && trouble.folder.as_deref() == Some(folder)),
+        }
+    }
+
+    /// The notification rule for a job. None if nobody wants notifications.
+    pub fn rule_of(&self, job: &PackedJob) -> Option<Rule> {
+        if !self.has_targets() {
+            return None;
+        }
+        let name = job.head().name;
+        let spec = job.unpack().spec;
+        let mut layers = vec![(None, spec.notify)];
+        for folder in folders_of(name) {
+            layers.extend(self.setting(FOLDER, folder).map(|text| (Some(folder), notify_of(text))));
+        }
+        layers.push((Some(ALL), self.announcements().notify));
+        // Below this level, other members would get a different ledger.
+        if self.level() >= LIMITS_LEVEL {
+            layers.iter_mut().for_each(|(_, layer)| self.keep_reached(layer, name));
+        }
+        let mut rule = Rule::of(&layers)?;
+        // A run that waits because of jitter is not late.
+        let jitter_ms = i64::from(spec.jitter_s) * 1_000;
+        rule.late_after_ms += jitter_ms;
+        rule.overdue_after_ms += jitter_ms;
+        Some(rule)
+    }
+
+    /// Removes the names that reach no target for this job. If that leaves none, the next rule applies, so that the job is not silenced.
+    fn keep_reached(&self, notify: &mut Notify, job: &str) {
+        if let Some(to) = notify.to.as_mut().filter(|to| !to.is_empty()) {
+            to.retain(|name| self.target(name).is_some_and(|target| target.serves_job(job)));
+            notify.to.take_if(|to| to.is_empty());
+        }
+    }
+
+    /// Handles the end of a run that is not retried.
+    pub(in crate::ledger) fn tell_end(&mut self, id: RunId) {
+        let Some(run) = self.unrecorded_runs.get(&id).and_then(|place| self.unrecorded.get(place)).cloned() else { return };
+        let known = self.told.troubles.get(&run.job_id);
+        // Below this level, other members would get a different ledger.
+        if self.level() < 3 || !JobTrouble::may_concern(&run, known.is_some()) {
+            return;
+        }
+        let mut trouble = known.cloned().unwrap_or_default();
+        let Some(rule) = self.jobs.get(&run.job_id).and_then(|job| self.rule_of(job)) else {
+            self.told.troubles.remove(&run.job_id);
+            return;
+        };
+        let failures_before = trouble.failures;
+        let events = trouble.ended(&run, &rule);
+        let failures = failures_before.max(trouble.failures);
+        self.keep_trouble(run.job_id, trouble);
+        let at = run.finished_at.unwrap_or(run.scheduled_at);
+        events.into_iter().for_each(|event| self.tell_jobs(at, event, &rule, &run, failures));
+    }
+
+    /// A run that was reported as lost has succeeded.
+    pub(in crate::ledger) fn tell_correction(&mut self, run: &Run) {
+        let is_it = |trouble: &JobTrouble| trouble.run == Some(run.id);
+        if run.state == RunState::Succeeded && self.told.troubles.get(&run.job_id).is_some_and(is_it) {
+            self.tell_end(run.id);
+        }
+    }
+
+    pub(in crate::ledger) fn forget_trouble(&mut self, job: JobId) {
+        self.told.troubles.remove(&job);
+    }
+
+    fn keep_trouble(&mut self, job: JobId, trouble: JobTrouble) {
+        match trouble.is_over() {
+            true => drop(self.told.troubles.remove(&job)),
+            false => drop(self.told.troubles.insert(job, trouble)),
+        }
+    }
+
+    pub(in crate::ledger) fn apply_tell(&mut self, tell: Tell) -> Reply {
+        match tell {
+            Tell::Runs { at, runs } => {
+                runs.into_iter().for_each(|(run, event, started_at)| self.tell_open(at, run, event, started_at));
+            }
+            Tell::Cluster { at, troubles } => self.tell_cluster(at, troubles),
+            Tell::Seal { messages } => messages.into_iter().for_each(|number| self.told.seal(number)),
+            Tell::Arrived { messages } => {
+                for message in self.told.take(&messages) {
+                    if let Some(standing) = self.told.targets.get_mut(&message.target) {
+                        (standing.failing_since, standing.trouble) = (None, None);
+                    }
+                    self.told.forget_idle(&message.target);
+                }
+            }
+            Tell::GivenUp { messages } => {
+                for message in self.told.take(&messages) {
+                    let standing = self.told.targets.entry(message.target.clone()).or_default();
+                    standing.given_up = standing.given_up.saturating_add(1);
+                }
+            }
+            Tell::Failing { target, at, why } => {
+                let standing = self.told.targets.entry(target).or_default();
+                standing.failing_since = standing.failing_since.or(Some(at));
+                standing.trouble = Some(why);
+            }
+        }
+        Reply::Done
+    }
+
+    fn tell_open(&mut self, at: UnixMs, id: RunId, event: Event, started_at: Option<UnixMs>) {
+        let Some(mut run) = self.run(id).filter(|run| !run.state.is_final()) else { return };
+        if started_at.is_some() {
+            (run.started_at, run.state) = (started_at, RunState::Running);
+        }
+        let Some(rule) = self.jobs.get(&run.job_id).and_then(|job| self.rule_of(job)) else { return };
+        let mut trouble = self.told.troubles.get(&run.job_id).cloned().unwrap_or_default();
+        let (events, failures) = (trouble.begin(event, &rule), trouble.failures);
+        self.keep_trouble(run.job_id, trouble);
+        let run = Arc::new(run);
+        events.into_iter().for_each(|event| self.tell_jobs(at, event, &rule, &run, failures));
+    }
+
+    fn tell_cluster(&mut self, at: UnixMs, troubles: Vec<ClusterTrouble>) {
+        let is_known = |trouble: &ClusterTrouble| self.told.cluster.contains_key(&trouble.code);
+        let new: Vec<ClusterTrouble> = troubles.iter().filter(|trouble| !is_known(trouble)).cloned().collect();
+        let goes_on = |told: &ClusterTrouble| troubles.iter().any(|trouble| trouble.code == told.code);
+        let over: Vec<ClusterTrouble> = self.told.cluster.values().filter(|told| !goes_on(told)).cloned().collect();
+        for (trouble, is_over) in new.into_iter().map(|new| (new, false)).chain(over.into_iter().map(|over| (over, true))) {
+            match is_over {
+                true => drop(self.told.cluster.remove(&trouble.code)),
+                false => drop(self.told.cluster.insert(trouble.code.clone(), trouble.clone())),
+            }
+            for target in self.announcements().cluster_to {
+                self.add(target, at, About::Cluster { trouble: trouble.clone(), is_over }, false);
+            }
+        }
+    }
+
+    fn tell_jobs(&mut self, at: UnixMs, event: Event, rule: &Rule, run: &Arc<Run>, failures: u32) {
+        for target in &rule.to {
+            let is_full = self.told.targets.get(target).is_some_and(|standing| standing.waiting >= WAITING_MAX);
+            let folder = if is_full { Some(ALL.into()) } else { rule.folder.clone() };
+            let Some(folder) = folder else {
+                let about = About::Jobs { event, folder: None, runs: vec![(run.clone(), failures)], count: 1 };
+                self.add(target.clone(), at, about, false);
+                continue;
+            };
+            let key = (target.clone(), event, folder.clone());
+            let open = self.told.open.get(&key).and_then(|number| self.told.messages.get_mut(number)).map(Arc::make_mut);
+            if let Some(Message { about: About::Jobs { runs, count, .. }, .. }) = open {
+                *count = count.saturating_add(1);
+                if runs.len() < RUNS_MAX {
+                    runs.push((run.clone(), failures));
+                }
+                continue;
+            }
+            let about = About::Jobs { event, folder: Some(folder), runs: vec![(run.clone(), failures)], count: 1 };
+            let number = self.add(target.clone(), at, about, true);
+            self.told.open.insert(key, number);
+        }
+    }
+
+    fn add(&mut self, target: Box<str>, at: UnixMs, about: About, is_open: bool) -> u64 {
+        let number = self.told.last.saturating_add(1);
+        self.told.last = number;
+        let cluster = self.cluster.map_or(Uuid::nil(), |cluster| cluster.0);
+        let id = Uuid::new_v5(&cluster, format!("message {} {number}", self.number).as_bytes());
+        let standing = self.told.targets.entry(target.clone()).or_default();
+        standing.waiting = standing.waiting.saturating_add(1);
+        self.told.messages.insert(number, Arc::new(Message { id, target, at, about, is_open }));
+        number
+    }
+}
+
+fn notify_of(folder: &str) -> Notify {
+    serde_json::from_str::<crate::model::Folder>(folder).unwrap_or_default().notify
+}
+
+impl Told {
+    fn seal(&mut self, number: u64) {
+        let Some(message) = self.messages.get_mut(&number).map(Arc::make_mut) else { return };
+        message.is_open = false;
+        if let About::Jobs { event, folder: Some(folder), .. } = &message.about {
+            self.open.remove(&(message.target.clone(), *event, folder.clone()));
+        }
+    }
+
+    /// Removes messages and returns them.
+    fn take(&mut self, numbers: &[u64]) -> Vec<Arc<Message>> {
+        let mut taken = Vec::new();
+        for number in numbers {
+            self.seal(*number);
+            let Some(message) = self.messages.remove(number) else { continue };
+            if let Some(standing) = self.targets.get_mut(&message.target) {
+                standing.waiting = standing.waiting.saturating_sub(1);
+            }
+            taken.push(message);
+        }
+        taken
+    }
+
+    /// Forgets the state of a target without failures.
+    fn forget_idle(&mut self, target: &str) {
+        if self.targets.get(target).is_some_and(|standing| *standing == Standing::default()) {
+            self.targets.remove(target);
+        }
+    }
+}

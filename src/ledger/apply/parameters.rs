@@ -1,0 +1,55 @@
+//! The parameters of runs, from the request until the database has the run.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::ledger::command::Reply;
+use crate::ledger::state::Ledger;
+use crate::model::{Run, RunId};
+
+type Parameters = BTreeMap<String, String>;
+
+/// The variables with which a target of kind `job` describes an event. They are about another job, so the run does not show them.
+const OF_EVENT: &str = "CHRONO_FLOW_EVENT";
+
+impl Ledger {
+    /// The parameters that a manual run was given.
+    pub fn parameters(&self, run: RunId) -> Option<&Arc<Parameters>> {
+        self.parameters.get(&run)
+    }
+
+    /// Adds the parameters to a run of this ledger. Its row has none, because the format of rows is frozen.
+    pub fn with_parameters(&self, run: Run) -> Run {
+        let parameters =
+            if run.state.is_final() { self.parameters(run.id).map(|kept| Parameters::clone(kept)) } else { self.used_by(run.id) };
+        Run { parameters: parameters.unwrap_or_default(), ..run }
+    }
+
+    pub(in crate::ledger) fn set_parameters(&mut self, run: RunId, parameters: Parameters) -> Reply {
+        if self.open.contains_key(&run) || self.waiting_runs.contains_key(&run) {
+            self.parameters.insert(run, Arc::new(parameters));
+        }
+        Reply::Done
+    }
+
+    /// Keeps the values of a run that is about to end, for its row. Below level 4, other members would get a different ledger.
+    pub(in crate::ledger) fn keep_parameters(&mut self, run: RunId) {
+        match self.used_by(run).filter(|used| !used.is_empty() && self.level() >= 4) {
+            Some(used) => drop(self.parameters.insert(run, Arc::new(used))),
+            None => drop(self.parameters.remove(&run)),
+        }
+    }
+
+    /// The values that the command of an open or waiting run gets: the given ones, and the defaults of the others.
+    fn used_by(&self, run: RunId) -> Option<Parameters> {
+        let job = match self.open.get(&run) {
+            Some(open) => open.job(self)?,
+            None => self.jobs.get(&self.waiting_run(run)?.job)?,
+        };
+        // Every run that ends comes here, and few jobs have parameters.
+        let declared = if job.mentions("\"parameters\"") { job.unpack().spec.parameters } else { BTreeMap::new() };
+        let given = self.parameters(run).into_iter().flat_map(|given| Parameters::clone(given));
+        let given: Parameters = given.filter(|(name, _)| !name.starts_with(OF_EVENT)).collect();
+        Some(declared.into_iter().filter_map(|(name, default)| Some((name, default?))).chain(given).collect())
+    }
+}

@@ -1,0 +1,97 @@
+//! Folders. The name of a job is a path, and a folder exists as soon as it has a job. The settings of a folder apply to everything in it.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::model::{Notify, UnixMs, limits};
+
+/// The settings of a folder.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(example = json!({"pause": {"reason": "the bank is closed", "until": "2027-01-04T08:00:00Z"}}))]
+pub struct Folder {
+    /// The pause of the folder. Its jobs don't start. null: not paused.
+    pub pause: Option<Pause>,
+    /// The notifications for the jobs in the folder.
+    pub notify: Notify,
+}
+
+/// A pause of a folder.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Pause {
+    /// The reason for the pause, for people.
+    #[schemars(extend("x-max-bytes" = limits::DESCRIPTION_BYTES_MAX))]
+    pub reason: Option<Box<str>>,
+    /// When the pause ends. null: when somebody resumes the folder.
+    pub until: Option<UnixMs>,
+}
+
+/// A folder as the server returns it.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+pub struct FolderInfo {
+    /// The path of the folder, without a slash at the end.
+    pub path: String,
+    /// The number of jobs in the folder and its subfolders.
+    pub jobs: u64,
+    /// The pause of the folder. null: not paused.
+    pub pause: Option<Pause>,
+    /// The notification rules for the jobs in the folder.
+    pub notify: Notify,
+}
+
+/// The pause that applies to a job.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+pub struct PausedBy {
+    /// The paused folder.
+    pub folder: String,
+    /// The reason for the pause, for people.
+    pub reason: Option<Box<str>>,
+    /// When the pause ends. null: when somebody resumes the folder.
+    pub until: Option<UnixMs>,
+}
+
+/// Whether a name is a path: none of its parts is blank. Other names, such as `/usr/bin/backup` or `https://x/ping`, lie in no folder.
+pub fn is_path(name: &str) -> bool {
+    name.split('/').all(|part| !part.trim().is_empty())
+}
+
+/// The folder of a job, and the rest of its name. The folder is empty if the job lies in none.
+pub fn split(name: &str) -> (&str, &str) {
+    name.rsplit_once('/').filter(|_| is_path(name)).unwrap_or(("", name))
+}
+
+/// The folders that contain a job, the innermost first.
+pub fn folders_of(name: &str) -> impl Iterator<Item = &str> {
+    let innermost = Some(split(name).0).filter(|folder| !folder.is_empty());
+    std::iter::successors(innermost, |folder| Some(folder.rsplit_once('/')?.0))
+}
+
+/// Whether a job is in a folder or its subfolders.
+pub fn lies_in(name: &str, folder: &str) -> bool {
+    name.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/')) && is_path(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_lies_in_every_folder_of_its_path() {
+        assert_eq!(folders_of("a/b/c").collect::<Vec<_>>(), ["a/b", "a"]);
+        assert_eq!(folders_of("a").count(), 0);
+        for folder in folders_of("a/b/c") {
+            assert!(lies_in("a/b/c", folder));
+        }
+        assert!(!lies_in("ab/c", "a") && !lies_in("a", "a") && !lies_in("a/b", "a/b"));
+    }
+
+    #[test]
+    fn a_name_with_a_blank_part_lies_in_no_folder() {
+        for name in ["/usr/bin/backup", "https://x/ping", "a/", "a//b", "a/b//c", "a/ /b", "/"] {
+            assert_eq!((split(name), folders_of(name).count()), (("", name), 0));
+            assert!(["", "a", "a/b", "/usr", "https:"].iter().all(|folder| !lies_in(name, folder)), "{name}");
+        }
+    }
+}

@@ -1,0 +1,11 @@
+//! Jobs and their folders.
+//!
+//! - `spec`: the fields of a job. `rules`: checks across fields. `spec_text`: the stored form. `cores`: a limit of processor time.
+//! - `folder`: folders and their settings. `namer`: the jobs, folders and rules that name a notification target.
+
+pub mod cores;
+pub mod folder;
+pub mod namer;
+pub mod rules;
+pub mod spec;
+pub mod spec_text;

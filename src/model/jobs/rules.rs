@@ -1,0 +1,112 @@
+//! Rules for fields of a job that depend on each other. [`JobSpec`] has the rules for single fields.
+
+use serde_json::{Map, Value};
+
+use crate::model::{Action, JobSpec, Method, Misfit, Retry, UnixMs};
+
+/// In each of these groups, a job can have only one field. If a patch sets one of them, the others are removed.
+const ALTERNATIVES: &[&[&str]] = &[&["command", "exec", "http"], &["schedule", "at"]];
+/// How early a job with `at` must be created, so that it reaches its worker in time.
+const AT_AHEAD_MS: i64 = 5_000;
+
+/// Checks a job whose single fields are valid. `given` is the text of its author, and `old` is the job that it replaces.
+pub fn check(spec: &mut JobSpec, given: &Map<String, Value>, old: Option<&JobSpec>, now: UnixMs) -> Result<(), Misfit> {
+    check_action(spec)?;
+    check_parameters(spec, old)?;
+    check_times(spec, old, now)?;
+    spec.retry = settled(spec.retry, given.get("retry"))?;
+    Ok(())
+}
+
+fn check_action(spec: &JobSpec) -> Result<(), Misfit> {
+    let given = [("command", spec.command.is_some()), ("exec", spec.exec.is_some()), ("http", spec.http.is_some())];
+    let given: Vec<&str> = given.iter().filter(|(_, is_given)| *is_given).map(|(name, _)| *name).collect();
+    match given.as_slice() {
+        [] => return Err(Misfit::Missing { path: "command".into(), instead: " (or `exec`, or `http`)" }),
+        [_] => {}
+        [first, second, ..] => {
+            return Err(Misfit::value(*second, format!("`{first}` too"), "one of `command`, `exec` and `http`"));
+        }
+    }
+    if spec.shell.is_some() && spec.command.is_none() {
+        return Err(Misfit::value("shell", format!("a job with `{}`", given[0]), "a `shell` for a `command`"));
+    }
+    if let Some(Action::Http(request)) = spec.action() {
+        if spec.stdin.is_some() {
+            return Err(Misfit::value("stdin", "a job with `http`", "`http.body`"));
+        }
+        if request.body.is_some() && matches!(request.method, Method::Get | Method::Head) {
+            return Err(Misfit::value("http.method", "a request with a body", "`POST`, `PUT`, `PATCH`, `DELETE`"));
+        }
+    }
+    Ok(())
+}
+
+/// A variable is either in `env` or a parameter. An existing job may keep a name that it has in both.
+fn check_parameters(spec: &JobSpec, old: Option<&JobSpec>) -> Result<(), Misfit> {
+    let has_twice = |spec: &JobSpec, name: &str| spec.env.contains_key(name) && spec.parameters.contains_key(name);
+    match spec.parameters.keys().find(|name| has_twice(spec, name) && !old.is_some_and(|old| has_twice(old, name))) {
+        Some(name) => {
+            let allowed = "each name in only one of `env` and `parameters`. A parameter can have a default";
+            Err(Misfit::value("parameters", format!("`{name}`, which is in `env` too"), allowed))
+        }
+        None => Ok(()),
+    }
+}
+
+fn check_times(spec: &JobSpec, old: Option<&JobSpec>, now: UnixMs) -> Result<(), Misfit> {
+    if let (Some(start), Some(end)) = (spec.starts_at, spec.ends_at)
+        && start >= end
+    {
+        return Err(Misfit::value("ends_at", format!("`{end}`"), format!("a time after `starts_at`, which is `{start}`")));
+    }
+    let Some(at) = spec.at else { return Ok(()) };
+    if spec.schedule.is_some() {
+        return Err(Misfit::value("at", "`schedule` too", "one of `schedule` and `at`"));
+    }
+    if old.and_then(|old| old.at) != Some(at) && at < now + AT_AHEAD_MS {
+        let allowed = "a time at least 5 seconds ahead. To run a job now, use `job run`";
+        return Err(Misfit::value("at", format!("`{at}`; it is `{now}`"), allowed));
+    }
+    Ok(())
+}
+
+/// Adjusts the two delays of a retry: if only one is given, the default of the other is adapted to it.
+fn settled(retry: Retry, given: Option<&Value>) -> Result<Retry, Misfit> {
+    let is_given = |name: &str| given.is_some_and(|given| given.get(name).is_some());
+    let Retry { backoff_s, max_backoff_s, .. } = retry;
+    match (is_given("backoff_s"), is_given("max_backoff_s")) {
+        (_, false) => Ok(Retry { max_backoff_s: max_backoff_s.max(backoff_s), ..retry }),
+        (false, true) => Ok(Retry { backoff_s: backoff_s.min(max_backoff_s), ..retry }),
+        (true, true) if max_backoff_s < backoff_s => {
+            let allowed = format!("at least `backoff_s`, which is {backoff_s}");
+            Err(Misfit::value("retry.max_backoff_s", format!("the number `{max_backoff_s}`"), allowed))
+        }
+        (true, true) => Ok(retry),
+    }
+}
+
+/// Removes fields of a stored job that contradict a merge patch. So a patch is refused only for its own content.
+pub fn make_way(stored: &JobSpec, object: &mut Map<String, Value>, patch: &Map<String, Value>) {
+    let is_given = |name: &&str| patch.get(*name).is_some_and(|value| !value.is_null());
+    let mut in_the_way = Vec::new();
+    for alternatives in ALTERNATIVES.iter().filter(|names| names.iter().any(&is_given)) {
+        in_the_way.extend_from_slice(alternatives);
+    }
+    if is_given(&"exec") || is_given(&"http") {
+        in_the_way.push("shell");
+    }
+    if is_given(&"http") {
+        in_the_way.push("stdin");
+    }
+    object.retain(|name, _| !in_the_way.contains(&name.as_str()));
+    // Adapts the delay that is not in the patch to the one that is.
+    let wait = |name: &str| u32::try_from(patch.get("retry")?.get(name)?.as_u64()?).ok();
+    let Some(Value::Object(retry)) = object.get_mut("retry") else { return };
+    if let Some(max_backoff_s) = wait("max_backoff_s") {
+        retry.insert("backoff_s".into(), stored.retry.backoff_s.min(max_backoff_s).into());
+    }
+    if let Some(backoff_s) = wait("backoff_s") {
+        retry.insert("max_backoff_s".into(), stored.retry.max_backoff_s.max(backoff_s).into());
+    }
+}

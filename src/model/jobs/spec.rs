@@ -1,0 +1,502 @@
+//! The definition of a job. [`JobSpec`] has all its fields, with their defaults, limits and descriptions.
+//!
+//! The API, the flags of the client, docs/api.md and `/openapi.json` are generated from its JSON schema ([`form`](super::form)). To add a
+//! field, add it here. `job_rules` has the rules for fields that depend on each other.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::model::{Cores, EnvValue, JobId, Notify, Revision, SpecText, UnixMs, form, limits};
+
+/// The placeholder for a secret.
+const HIDDEN: &str = "***";
+
+/// What happens if a previous run of the job is still running.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Overlap {
+    /// Both run.
+    #[default]
+    Allow,
+    /// The new run is skipped.
+    Skip,
+    /// One run waits for the previous one. Others are skipped.
+    QueueOne,
+    /// The previous run is stopped. Then the new one starts.
+    Replace,
+    /// Up to `queue_max` runs wait, and start one after another.
+    QueueAll,
+}
+
+/// Which missed runs start late.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum CatchUp {
+    /// None of them.
+    None,
+    /// Only the last one.
+    #[default]
+    Last,
+    /// All of them, within `catch_up_window_s` and up to `catch_up_max`.
+    All,
+}
+
+/// What happens to a run if its worker does not respond.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum OnWorkerLost {
+    /// It waits for its worker, up to `lost_after_s`. Then it is `lost`.
+    #[default]
+    Wait,
+    /// It starts again on another worker, after it has certainly ended on the first one.
+    Retry,
+}
+
+/// Whether and when a failed run starts again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Retry {
+    /// The maximum number of attempts, including the first one. 1: no retries.
+    #[schemars(range(min = 1, max = limits::RETRY_MAX_ATTEMPTS_MAX))]
+    pub max_attempts: u32,
+    /// How many seconds to wait before the second attempt. The wait doubles with each attempt.
+    #[schemars(range(min = 0, max = limits::RETRY_BACKOFF_S_MAX))]
+    pub backoff_s: u32,
+    /// The longest wait between two attempts, in seconds.
+    #[schemars(range(min = 0, max = limits::RETRY_BACKOFF_S_MAX))]
+    pub max_backoff_s: u32,
+}
+
+impl Default for Retry {
+    fn default() -> Retry {
+        Retry {
+            max_attempts: limits::RETRY_MAX_ATTEMPTS_DEFAULT,
+            backoff_s: limits::RETRY_BACKOFF_S_DEFAULT,
+            max_backoff_s: limits::RETRY_MAX_BACKOFF_S_DEFAULT,
+        }
+    }
+}
+
+impl Retry {
+    /// The delay before attempt number `attempt` (2 or more), in milliseconds.
+    pub fn backoff_ms(&self, attempt: u32) -> i64 {
+        let doublings = attempt.saturating_sub(2).min(31);
+        let wait_s = (u64::from(self.backoff_s) << doublings).min(u64::from(self.max_backoff_s));
+        wait_s as i64 * 1000
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Method {
+    #[default]
+    Get,
+    Head,
+    Post,
+    Put,
+    Patch,
+    Delete,
+}
+
+/// An HTTP request. The run succeeds if the response has an expected status.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(extend("required" = ["url"]))]
+pub struct HttpRequest {
+    /// The URL of the request.
+    #[schemars(extend("format" = "http-url", "x-max-bytes" = limits::URL_BYTES_MAX))]
+    pub url: Box<str>,
+    /// The method of the request.
+    pub method: Method,
+    /// The headers of the request. `Idempotency-Key` is the id of the run, unless you set it.
+    #[schemars(schema_with = "headers")]
+    pub headers: BTreeMap<String, String>,
+    /// The body of the request. Without a `Content-Type`, it is sent as JSON if it is valid JSON, otherwise as plain text.
+    #[schemars(extend("x-max-bytes" = limits::STDIN_BYTES_MAX, "x-secret" = true))]
+    pub body: Option<Box<str>>,
+    /// The statuses that mean success. Empty: 200 to 299.
+    #[schemars(length(max = 100), inner(range(min = 100, max = 599)))]
+    pub expect_status: Vec<u16>,
+    /// Whether to follow up to 10 redirects.
+    pub follow_redirects: bool,
+}
+
+/// Everything about a job that its users decide.
+///
+/// A stored job leaves out what is as in `default()` (`SpecText`), so these values never change.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+#[schemars(extend("required" = ["name"]), example = example())]
+pub struct JobSpec {
+    /// The unique name of the job. It is a path: `billing/invoices` is in the folder `billing`. A name with an empty part,
+    /// such as `/usr/bin/backup`, is in no folder.
+    #[schemars(length(max = limits::NAME_CHARS_MAX), extend("format" = "name"))]
+    pub name: Box<str>,
+    /// When the job runs: five or six cron fields, `@daily`, `@every 1h30m` and so on. Without a schedule, the job runs only when somebody
+    /// starts it.
+    #[schemars(length(min = 1), extend("x-max-bytes" = limits::SCHEDULE_BYTES_MAX))]
+    pub schedule: Option<Box<str>>,
+    /// Run the job only once, at this time, instead of by a schedule.
+    pub at: Option<UnixMs>,
+    /// The time zone of the schedule, such as `Europe/Berlin`. Default: `CRON_TZ=` in the schedule, otherwise `--default-time-zone` of the
+    /// server.
+    #[schemars(length(min = 1, max = limits::NAME_CHARS_MAX))]
+    pub time_zone: Box<str>,
+    /// The command to run, as text for a shell.
+    #[schemars(extend("format" = "not-blank", "x-max-bytes" = limits::COMMAND_BYTES_MAX))]
+    pub command: Option<Box<str>>,
+    /// The program that runs `command`, such as `/bin/bash -eu -o pipefail` or `python3`. Default: `/bin/sh`.
+    #[schemars(extend("format" = "not-blank", "x-max-bytes" = limits::SHELL_BYTES_MAX))]
+    pub shell: Option<Box<str>>,
+    /// The program to run and its arguments, without a shell.
+    #[schemars(schema_with = "arguments")]
+    pub exec: Option<Vec<Box<str>>>,
+    /// An HTTP request to send instead of a command.
+    pub http: Option<Box<HttpRequest>>,
+    /// The standard input of the command.
+    #[schemars(extend("x-max-bytes" = limits::STDIN_BYTES_MAX, "x-secret" = true))]
+    pub stdin: Option<Box<str>>,
+    /// Environment variables that a manual run may set, with their defaults. null: not set.
+    #[schemars(schema_with = "parameters")]
+    pub parameters: BTreeMap<String, Option<String>>,
+    /// Whether the schedule starts runs. false: the job is paused.
+    pub is_enabled: bool,
+    /// A description for people.
+    #[schemars(extend("x-max-bytes" = limits::DESCRIPTION_BYTES_MAX))]
+    pub description: Option<Box<str>>,
+    /// Labels with which you can find the job: names and values.
+    #[schemars(schema_with = "labels")]
+    pub labels: BTreeMap<String, String>,
+    /// Environment variables of the command. The value `{"secret": "db"}` reads the file `db` in the `--secrets-dir` of the worker.
+    #[schemars(schema_with = "env_of_job")]
+    pub env: BTreeMap<String, EnvValue>,
+    /// The user that runs the command. The worker must allow it for the folder of the job (`--run-as`). null: the first allowed user.
+    #[schemars(extend("format" = "name"), length(max = limits::NAME_CHARS_MAX))]
+    pub user: Option<Box<str>>,
+    /// The directory in which the command starts. null: with `--run-as`, the home directory of the user, otherwise the directory in which
+    /// the worker was started.
+    #[schemars(extend("format" = "absolute-path", "x-max-bytes" = limits::WORKING_DIR_BYTES_MAX))]
+    pub working_dir: Option<Box<str>>,
+    /// How many bytes of memory all processes of a run may use together. If they use more, the run is killed. null: no limit.
+    #[schemars(range(min = limits::MEMORY_MAX_BYTES_MIN, max = limits::MEMORY_MAX_BYTES_MAX))]
+    pub memory_max_bytes: Option<u64>,
+    /// How many processor cores a run may use, such as 0.5. null: no limit.
+    pub cpu_max: Option<Cores>,
+    /// How many processes and threads a run may have at once. null: no limit.
+    #[schemars(range(min = 1, max = limits::PROCESSES_MAX_MAX))]
+    pub processes_max: Option<u32>,
+    /// How many seconds a run may take before it is stopped. null: no limit.
+    #[schemars(range(min = 1, max = limits::TIMEOUT_S_MAX))]
+    pub timeout_s: Option<u32>,
+    /// When a run is stopped: how many seconds it has between SIGTERM and SIGKILL. Processes that outlive the main process have this time
+    /// to finish.
+    #[schemars(range(min = 0, max = limits::KILL_GRACE_S_MAX))]
+    pub kill_grace_s: u32,
+    /// The exit codes that mean success.
+    #[schemars(length(min = 1, max = 256), inner(range(min = 0, max = 255)))]
+    pub success_exit_codes: Vec<u8>,
+    /// Whether and when a failed run starts again.
+    pub retry: Retry,
+    /// What happens if a previous run of the job is still running.
+    pub overlap: Overlap,
+    /// With `"overlap": "queue_all"`: how many runs may wait.
+    #[schemars(range(min = 1, max = limits::QUEUE_MAX_MAX))]
+    pub queue_max: u32,
+    /// Which missed runs start late.
+    pub catch_up: CatchUp,
+    /// How old a missed run may be to start late, in seconds.
+    #[schemars(range(min = 0, max = limits::CATCH_UP_WINDOW_S_MAX))]
+    pub catch_up_window_s: u32,
+    /// With `"catch_up": "all"`: the maximum number of missed runs that start late.
+    #[schemars(range(min = 1, max = limits::CATCH_UP_MAX_MAX))]
+    pub catch_up_max: u32,
+    /// How many seconds late a run may start before it counts as missed.
+    #[schemars(range(min = 1, max = limits::START_DEADLINE_S_MAX))]
+    pub start_deadline_s: u32,
+    /// Run the job only on workers with these labels.
+    #[schemars(schema_with = "labels")]
+    pub worker_selector: BTreeMap<String, String>,
+    /// What happens to a run if its worker does not respond.
+    pub on_worker_lost: OnWorkerLost,
+    /// How many seconds a worker may be silent before its runs count as lost. A process that can't be killed keeps its run open this long.
+    #[schemars(range(min = 1, max = limits::LOST_AFTER_S_MAX))]
+    pub lost_after_s: u32,
+    /// The job doesn't run before this time.
+    pub starts_at: Option<UnixMs>,
+    /// The job doesn't run at or after this time.
+    pub ends_at: Option<UnixMs>,
+    /// Delay each start by a random time up to this number of seconds, to spread the load.
+    #[schemars(range(min = 0, max = limits::JITTER_S_MAX))]
+    pub jitter_s: u32,
+    /// Notifications if the job fails, does not run, or takes too long.
+    pub notify: Notify,
+    /// How many probes there are. Only in test builds: a new field needs no other edit.
+    #[cfg(test)]
+    #[schemars(range(min = 0, max = 9))]
+    pub probe_count: u32,
+    /// How many bytes of output are kept of a run. Of longer output, half comes from the beginning and half from the end.
+    #[schemars(range(min = 0, max = limits::MAX_OUTPUT_BYTES_MAX))]
+    pub max_output_bytes: u32,
+}
+
+impl Default for JobSpec {
+    fn default() -> JobSpec {
+        JobSpec {
+            name: "".into(),
+            schedule: None,
+            at: None,
+            time_zone: "UTC".into(),
+            command: None,
+            shell: None,
+            exec: None,
+            http: None,
+            stdin: None,
+            parameters: BTreeMap::new(),
+            is_enabled: true,
+            description: None,
+            labels: BTreeMap::new(),
+            env: BTreeMap::new(),
+            user: None,
+            working_dir: None,
+            memory_max_bytes: None,
+            cpu_max: None,
+            processes_max: None,
+            timeout_s: None,
+            kill_grace_s: limits::KILL_GRACE_S_DEFAULT,
+            success_exit_codes: vec![0],
+            retry: Retry::default(),
+            overlap: Overlap::default(),
+            queue_max: limits::QUEUE_MAX_DEFAULT,
+            catch_up: CatchUp::default(),
+            catch_up_window_s: limits::CATCH_UP_WINDOW_S_DEFAULT,
+            catch_up_max: limits::CATCH_UP_MAX_DEFAULT,
+            start_deadline_s: limits::START_DEADLINE_S_DEFAULT,
+            worker_selector: BTreeMap::new(),
+            on_worker_lost: OnWorkerLost::default(),
+            lost_after_s: limits::LOST_AFTER_S_DEFAULT,
+            starts_at: None,
+            ends_at: None,
+            jitter_s: 0,
+            notify: Notify::default(),
+            #[cfg(test)]
+            probe_count: 0,
+            max_output_bytes: limits::MAX_OUTPUT_BYTES_DEFAULT,
+        }
+    }
+}
+
+impl JobSpec {
+    /// The job for readers who may not see its secrets: keeps the names of variables, but hides their values. Doesn't hide parameters,
+    /// because everybody who runs the job needs them.
+    pub fn without_secrets(mut self) -> JobSpec {
+        // The name of a secret is not secret.
+        self.env.values_mut().filter(|value| !value.is_secret()).for_each(|value| *value = HIDDEN.into());
+        self.stdin = self.stdin.map(|_| HIDDEN.into());
+        if let Some(request) = &mut self.http {
+            request.url = url_without_secrets(&request.url).into();
+            request.headers.values_mut().for_each(|value| HIDDEN.clone_into(value));
+            request.body = request.body.take().map(|_| HIDDEN.into());
+        }
+        self
+    }
+
+    /// An earlier version of a job, for readers without a role on the folder that it was in. It tells when the job was due, but not what it
+    /// did.
+    pub fn without_content(self) -> JobSpec {
+        let JobSpec { shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, .. } = JobSpec::default();
+        let command = Some(HIDDEN.into());
+        JobSpec { command, shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, ..self }
+    }
+}
+
+/// Hides the parts of a URL that can hold credentials: user and password, the values in the query, and the fragment.
+pub fn url_without_secrets(url: &str) -> String {
+    let (url, fragment) = url.split_once('#').map_or((url, String::new()), |(url, _)| (url, format!("#{HIDDEN}")));
+    let pair = |pair: &str| match pair.split_once('=') {
+        // Before the padding of base64, there is a key and not a name.
+        Some((name, value)) if !value.trim_matches('=').is_empty() => format!("{name}={HIDDEN}"),
+        _ => HIDDEN.to_owned(),
+    };
+    let (url, query) = match url.split_once('?') {
+        Some((url, query)) => (url, format!("?{}", query.split('&').map(pair).collect::<Vec<_>>().join("&"))),
+        None => (url, String::new()),
+    };
+    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + "://".len()));
+    match rest.split('/').next().and_then(|authority| authority.rfind('@')) {
+        Some(at) => format!("{scheme}{HIDDEN}{}{query}{fragment}", &rest[at..]),
+        None => format!("{url}{query}{fragment}"),
+    }
+}
+
+fn example() -> Value {
+    json!({"name": "Date Printer", "schedule": "*/10 * * * * *", "command": "echo \"The current date is $(date)\""})
+}
+
+fn arguments(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": ["array", "null"],
+        "minItems": 1,
+        "maxItems": limits::ARGUMENTS_MAX,
+        "items": {"type": "string", "x-max-bytes": limits::ARGUMENT_BYTES_MAX},
+    })
+}
+
+/// Names and values of labels.
+pub fn labels(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": limits::LABELS_MAX,
+        "propertyNames": {"type": "string", "format": "label-name", "minLength": 1, "maxLength": limits::LABEL_NAME_CHARS_MAX},
+        "additionalProperties": {"type": "string", "format": "label-value", "maxLength": limits::LABEL_VALUE_CHARS_MAX},
+    })
+}
+
+/// Names and values of environment variables.
+pub fn env(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "x-max-bytes": limits::ENV_BYTES_MAX,
+        "x-secret": true,
+        "propertyNames": {"type": "string", "format": "env-name", "minLength": 1},
+        "additionalProperties": {"type": "string"},
+    })
+}
+
+fn env_of_job(generator: &mut SchemaGenerator) -> Schema {
+    let mut schema = env(generator);
+    schema.insert("additionalProperties".into(), EnvValue::schema().into());
+    schema
+}
+
+fn parameters(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": limits::PARAMETERS_MAX,
+        "x-max-bytes": limits::ENV_BYTES_MAX,
+        "x-secret": true,
+        "propertyNames": {"type": "string", "format": "env-name", "minLength": 1},
+        "additionalProperties": {"type": ["string", "null"]},
+    })
+}
+
+fn headers(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "x-max-bytes": limits::ENV_BYTES_MAX,
+        "x-secret": true,
+        "propertyNames": {"type": "string", "format": "header-name", "minLength": 1},
+        "additionalProperties": {"type": "string", "format": "header-value"},
+    })
+}
+
+/// Fields that the server sets, in addition to those of [`JobSpec`].
+pub const GIVEN: &[&str] = &[
+    "id",
+    "in_words",
+    "kind",
+    "created_at",
+    "updated_at",
+    "revision",
+    "effective_from",
+    "next_fire_at",
+    "paused_by",
+    "is_done",
+    "last_run",
+    "pending_revocations",
+];
+
+/// The action of a job: exactly one of these.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Action<'a> {
+    Command(&'a str),
+    Exec(&'a [Box<str>]),
+    Http(&'a HttpRequest),
+}
+
+impl JobSpec {
+    /// A new job with the defaults for new jobs.
+    pub fn new(name: &str, schedule: &str, command: &str) -> JobSpec {
+        JobSpec { name: name.into(), schedule: Some(schedule.into()), command: Some(command.into()), ..JobSpec::default() }
+    }
+
+    /// The JSON schema of a job, as users write it.
+    pub fn schema() -> &'static Value {
+        static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<JobSpec>);
+        &SCHEMA
+    }
+
+    /// None if the job is invalid and was never checked.
+    pub fn action(&self) -> Option<Action<'_>> {
+        match self {
+            JobSpec { http: Some(http), .. } => Some(Action::Http(http)),
+            JobSpec { exec: Some(exec), .. } => Some(Action::Exec(exec)),
+            JobSpec { command: Some(command), .. } => Some(Action::Command(command)),
+            _ => None,
+        }
+    }
+
+    /// The name of the action in the API.
+    pub fn kind(&self) -> &'static str {
+        match self.action() {
+            Some(Action::Exec(_)) => "exec",
+            Some(Action::Http(_)) => "http",
+            Some(Action::Command(_)) | None => "shell",
+        }
+    }
+
+    pub fn kill_grace_ms(&self) -> u64 {
+        u64::from(self.kill_grace_s) * 1000
+    }
+}
+
+/// A job at one of its revisions.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Job {
+    pub id: JobId,
+    pub revision: Revision,
+    pub created_at: UnixMs,
+    pub updated_at: UnixMs,
+    /// This revision applies only to fires after this instant (PROTOCOL B3).
+    pub effective_from: UnixMs,
+    pub spec: JobSpec,
+}
+
+impl Job {
+    /// The instant from which an `@every` schedule counts.
+    pub fn anchor(&self) -> UnixMs {
+        self.spec.starts_at.unwrap_or(self.created_at)
+    }
+}
+
+/// A revision of a job in the database.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct JobRecord {
+    pub id: JobId,
+    pub revision: Revision,
+    pub created_at: UnixMs,
+    /// When this revision was written.
+    pub updated_at: UnixMs,
+    pub effective_from: UnixMs,
+    /// The author of this revision.
+    pub author: Box<str>,
+    /// None if the job was deleted.
+    pub spec: Option<SpecText>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backoff_doubles_up_to_its_limit() {
+        let retry = Retry { max_attempts: 100, backoff_s: 5, max_backoff_s: 60 };
+        let waits: Vec<i64> = (2..8).map(|attempt| retry.backoff_ms(attempt)).collect();
+        assert_eq!(waits, [5_000, 10_000, 20_000, 40_000, 60_000, 60_000]);
+        assert_eq!(retry.backoff_ms(100), 60_000);
+        assert_eq!(Retry { max_attempts: 3, backoff_s: 0, max_backoff_s: 60 }.backoff_ms(3), 0);
+    }
+}

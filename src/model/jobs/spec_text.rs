@@ -1,0 +1,219 @@
+//! The stored form of a job's specification: JSON with the names of its fields. The database, the ledger and the workers use it. So a node
+//! keeps fields of a newer version, although it does not know them.
+//!
+//! The text leaves out fields that have their original default. This default never changes. Different defaults for new jobs are set in
+//! `JobSpec::new`, and are then part of the text. So an existing job keeps its defaults.
+//!
+//! Each field belongs to a level (`crate::level`). A node of a lower level must not run a job without this field. So the text of a job that
+//! needs a level above 2 has a mark that those nodes refuse: `"kind":"level 3"`. They know only the kind `shell`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Arc, LazyLock};
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Map, Value};
+
+use crate::model::{EnvValue, JobSpec, Overlap};
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SpecText(Arc<str>);
+
+/// The first level with a mark.
+const MARKED_FROM: u32 = 3;
+const MARK: &str = "kind";
+const MARK_OF_LEVEL: &str = "level ";
+
+/// All fields that this version knows, with their original defaults.
+static ORIGINAL: LazyLock<Map<String, Value>> = LazyLock::new(|| object(&JobSpec::default()).unwrap_or_default());
+
+/// The original defaults by level. They must never change.
+static FROZEN: LazyLock<BTreeMap<u32, Map<String, Value>>> =
+    LazyLock::new(|| serde_json::from_str(include_str!("original_defaults.json")).unwrap_or_default());
+
+fn object(spec: &JobSpec) -> Result<Map<String, Value>, serde_json::Error> {
+    match serde_json::to_value(spec)? {
+        Value::Object(object) => Ok(object),
+        other => Err(serde::ser::Error::custom(format!("a specification became {other}"))),
+    }
+}
+
+/// The level that a node needs to run a job with these fields.
+fn level(spec: &JobSpec, fields: &Map<String, Value>) -> u32 {
+    let newest = FROZEN.keys().last().copied().unwrap_or(MARKED_FROM);
+    let of_field = |name: &String| FROZEN.iter().find(|(_, fields)| fields.contains_key(name)).map_or(newest, |(level, _)| *level);
+    let of_overlap = if spec.overlap == Overlap::QueueAll { 3 } else { 1 };
+    let of_env = if spec.env.values().any(EnvValue::is_secret) { 3 } else { 1 };
+    fields.keys().map(of_field).max().unwrap_or(1).max(of_overlap).max(of_env)
+}
+
+/// The level in the mark of a text. 1 if there is no mark. Fails if this program does not know the mark.
+fn marked(text: &str) -> Result<u32, serde_json::Error> {
+    #[derive(Deserialize)]
+    struct Marked {
+        kind: Option<String>,
+    }
+    // A fast check, because every due job is read, and almost none has a mark.
+    if !text.contains("\"kind\"") {
+        return Ok(1);
+    }
+    let Some(mark) = serde_json::from_str::<Marked>(text)?.kind.filter(|mark| mark != "shell") else { return Ok(1) };
+    let newest = FROZEN.keys().last().copied().unwrap_or(MARKED_FROM);
+    let level = mark.strip_prefix(MARK_OF_LEVEL).and_then(|level| level.parse().ok()).filter(|level| *level <= newest);
+    level.ok_or_else(|| serde::de::Error::custom(format!("it needs a newer version of the program (`{mark}`)")))
+}
+
+/// Parses a specification.
+pub fn read(text: &str) -> Result<JobSpec, serde_json::Error> {
+    marked(text)?;
+    serde_json::from_str(text)
+}
+
+impl SpecText {
+    /// Fails if the result could not be read again, as with an instant outside the calendar.
+    pub fn of(spec: &JobSpec) -> Result<SpecText, serde_json::Error> {
+        SpecText::with_fields(spec, Map::new())
+    }
+
+    /// The new text of an edited job. Keeps fields of the old text that this version does not know.
+    pub fn replacing(&self, spec: &JobSpec) -> Result<SpecText, serde_json::Error> {
+        let mut unknown: Map<String, Value> = serde_json::from_str(&self.0)?;
+        unknown.retain(|name, _| !ORIGINAL.contains_key(name) && name != MARK);
+        SpecText::with_fields(spec, unknown)
+    }
+
+    fn with_fields(spec: &JobSpec, unknown: Map<String, Value>) -> Result<SpecText, serde_json::Error> {
+        let mut fields = object(spec)?;
+        fields.retain(|name, value| ORIGINAL.get(name) != Some(value));
+        let level = level(spec, &fields);
+        fields.extend(unknown);
+        if level >= MARKED_FROM {
+            fields.insert(MARK.into(), format!("{MARK_OF_LEVEL}{level}").into());
+        }
+        let mut fields = Value::Object(fields);
+        fields.sort_all_objects();
+        let text = SpecText(serde_json::to_string(&fields)?.into());
+        if text.read()? == *spec { Ok(text) } else { Err(serde::ser::Error::custom("the specification would not read back as it is")) }
+    }
+
+    /// The level that a node needs to run this job.
+    pub fn level(&self) -> u32 {
+        marked(&self.0).unwrap_or(u32::MAX)
+    }
+
+    /// The job with these values for its parameters. If the text can't be read, it does not change, and the worker reports the error.
+    pub fn with_parameters(&self, parameters: &BTreeMap<String, String>) -> SpecText {
+        let Ok(mut spec) = self.read() else { return self.clone() };
+        spec.parameters.extend(parameters.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
+        self.replacing(&spec).unwrap_or_else(|_| self.clone())
+    }
+
+    /// Accepts any text from a database or another node. `read` checks whether it is a specification.
+    pub fn from_text(text: &str) -> SpecText {
+        SpecText(text.into())
+    }
+
+    pub fn read(&self) -> Result<JobSpec, serde_json::Error> {
+        read(&self.0)
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+/// Omits the content, because it may contain secrets, and this is for logs.
+impl fmt::Debug for SpecText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SpecText({} bytes)", self.0.len())
+    }
+}
+
+impl Serialize for SpecText {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for SpecText {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<SpecText, D::Error> {
+        String::deserialize(deserializer).map(|text| SpecText(text.into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::UnixMs;
+
+    #[test]
+    fn the_text_omits_fields_with_their_original_default() {
+        let mut spec = JobSpec::new("n", "* * * * *", "true");
+        let text = SpecText::of(&spec).unwrap();
+        assert_eq!(text.as_str(), r#"{"command":"true","name":"n","schedule":"* * * * *"}"#);
+        assert_eq!(text.read().unwrap(), spec);
+        spec.overlap = Overlap::Skip;
+        spec.timeout_s = Some(5);
+        assert_eq!(SpecText::of(&spec).unwrap().read().unwrap(), spec);
+        spec.ends_at = Some(UnixMs(i64::MAX));
+        assert!(SpecText::of(&spec).is_err(), "no calendar has this instant");
+    }
+
+    #[test]
+    fn the_original_defaults_are_frozen() {
+        let mut frozen = FROZEN.clone();
+        for (name, value) in ORIGINAL.iter().filter(|(name, _)| *name != "probe_count") {
+            match frozen.values().find_map(|fields| fields.get(name)) {
+                Some(known) => assert_eq!(known, value, "the default of `{name}` has changed: so would jobs that exist"),
+                None => drop(frozen.last_entry().unwrap().get_mut().insert(name.clone(), value.clone())),
+            }
+        }
+        frozen.values_mut().for_each(Map::sort_keys);
+        let text = serde_json::to_string_pretty(&frozen).unwrap() + "\n";
+        if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
+            std::fs::write(concat!(env!("CARGO_MANIFEST_DIR"), "/src/model/jobs/original_defaults.json"), &text).unwrap();
+        } else {
+            assert_eq!(text, include_str!("original_defaults.json"), "new fields are frozen by UPDATE_GOLDENFILES=1");
+        }
+    }
+
+    #[test]
+    fn a_node_that_does_not_know_a_field_refuses_the_job() {
+        /// The kinds that nodes of level 2 know.
+        #[derive(Deserialize, Debug)]
+        #[serde(rename_all = "snake_case")]
+        enum Kind {
+            Shell,
+        }
+        #[derive(Deserialize, Debug)]
+        struct OldSpec {
+            #[allow(dead_code)]
+            kind: Option<Kind>,
+        }
+        let plain = SpecText::of(&JobSpec::new("n", "@daily", "true")).unwrap();
+        assert!(serde_json::from_str::<OldSpec>(plain.as_str()).is_ok() && plain.level() == 1);
+        let mut spec = JobSpec::new("n", "@daily", "true");
+        spec.success_exit_codes = vec![0, 3];
+        let queues = JobSpec { overlap: Overlap::QueueAll, ..JobSpec::new("n", "@daily", "true") };
+        let mut has_secret = JobSpec::new("n", "@daily", "true");
+        has_secret.env.insert("A".into(), EnvValue::Secret("db".into()));
+        let as_user = JobSpec { user: Some("deploy".into()), ..JobSpec::new("n", "@daily", "true") };
+        for newer in [spec, queues, has_secret, as_user] {
+            let text = SpecText::of(&newer).unwrap();
+            let refused = serde_json::from_str::<OldSpec>(text.as_str()).unwrap_err().to_string();
+            assert!(refused.contains("unknown variant `level 3`"), "{refused}");
+            assert_eq!((text.level(), text.read().unwrap()), (3, newer));
+            let later = SpecText::from_text(&text.as_str().replace("level 3", "level 4"));
+            assert!(later.read().unwrap_err().to_string().contains("newer version"), "and so does this one");
+            assert_eq!(text.replacing(&plain.read().unwrap()).unwrap(), plain, "the mark goes with the field");
+        }
+    }
+
+    #[test]
+    fn an_edit_keeps_the_fields_of_a_newer_version() {
+        let newer = SpecText::from_text(r#"{"command":"a","colour":{"red":1},"name":"n","schedule":"@daily"}"#);
+        let mut spec = newer.read().unwrap();
+        spec.command = Some("b".into());
+        assert_eq!(newer.replacing(&spec).unwrap().as_str(), r#"{"colour":{"red":1},"command":"b","name":"n","schedule":"@daily"}"#);
+    }
+}

@@ -1,0 +1,130 @@
+//! The audit: a record of every change, with its author. Each record has the hash of the previous one, so a changed or missing record is
+//! noticed. Pure.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use sha2::{Digest, Sha256};
+
+use crate::model::{Revision, RunId, SpecText, UnixMs};
+
+/// How many changed fields one record names.
+const CHANGED_MAX: usize = 100;
+
+/// A change in the audit log.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct AuditRecord {
+    /// The number of the ledger. A new cluster with the same database has a higher one.
+    pub ledger: u64,
+    /// The number of the record in this ledger, from 1.
+    pub number: u64,
+    /// When the change was made.
+    pub at: UnixMs,
+    /// The author: the name of a token or a person, or `local`.
+    pub actor: Box<str>,
+    /// The IP address of the author.
+    pub address: Box<str>,
+    /// The action.
+    pub action: Box<str>,
+    /// The object that was changed.
+    pub object: Box<str>,
+    /// The previous version of the job. null: there was none.
+    pub revision_before: Option<Revision>,
+    /// The new version of the job.
+    pub revision: Option<Revision>,
+    /// The fields that have changed. For `env`, only the names of variables.
+    pub changed: Vec<Box<str>>,
+    /// The hash of the previous record. Empty: this is the first record.
+    pub previous: Box<str>,
+    /// The SHA-256 of this record in the form in which the server returns it, with this field empty.
+    pub hash: Box<str>,
+}
+
+impl AuditRecord {
+    /// Links this record to the previous one, which has this hash.
+    pub fn behind(self, previous: &str) -> AuditRecord {
+        let record = AuditRecord { previous: previous.into(), hash: "".into(), ..self };
+        AuditRecord { hash: record.digest().into(), ..record }
+    }
+
+    /// The run that was started or cancelled. For `cancel_run`, it is the object. For `run_job`, it comes after the job.
+    pub fn run(&self) -> Option<RunId> {
+        let is_of_run = matches!(&*self.action, "run_job" | "cancel_run");
+        self.object.rsplit(' ').next().filter(|_| is_of_run)?.parse().ok().map(RunId)
+    }
+
+    /// Whether the record matches its hash.
+    pub fn is_whole(&self) -> bool {
+        AuditRecord { hash: "".into(), ..self.clone() }.digest() == *self.hash
+    }
+
+    fn digest(&self) -> String {
+        // Serializing can't fail, because a record has only numbers, texts and lists of them.
+        let text = serde_json::to_vec(self).unwrap_or_default();
+        Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+}
+
+/// The names of the fields that differ between two revisions. Compares the texts, so that every version of the program has the same result.
+pub fn changed(old: Option<&SpecText>, new: Option<&SpecText>) -> Vec<Box<str>> {
+    let fields = |text: Option<&SpecText>| -> Map<String, Value> {
+        text.and_then(|text| serde_json::from_str(text.as_str()).ok()).unwrap_or_default()
+    };
+    let (old, new) = (fields(old), fields(new));
+    let mut names = Vec::new();
+    for name in differing(&old, &new) {
+        match (name.as_str(), old.get(&name), new.get(&name)) {
+            // This is the mark for older workers, not a field.
+            ("kind", ..) => {}
+            ("env", old, new) => {
+                let pairs = |env: Option<&Value>| env.and_then(Value::as_object).cloned().unwrap_or_default();
+                names.extend(differing(&pairs(old), &pairs(new)).into_iter().map(|inner| format!("env.{inner}").into()));
+            }
+            _ => names.push(name.into()),
+        }
+    }
+    names.truncate(CHANGED_MAX);
+    names
+}
+
+fn differing(old: &Map<String, Value>, new: &Map<String, Value>) -> Vec<String> {
+    let mut names: Vec<String> = old.keys().chain(new.keys()).filter(|name| old.get(*name) != new.get(*name)).cloned().collect();
+    names.sort_unstable();
+    names.dedup();
+    names
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::JobSpec;
+
+    #[test]
+    fn a_modified_record_fails_its_hash_check() {
+        let first = AuditRecord { number: 1, actor: "a".into(), ..AuditRecord::default() }.behind("");
+        let second = AuditRecord { number: 2, actor: "b".into(), ..AuditRecord::default() }.behind(&first.hash);
+        assert!(first.is_whole() && second.is_whole() && second.previous == first.hash && first.hash.len() == 64);
+        for touched in [
+            AuditRecord { actor: "c".into(), ..second.clone() },
+            AuditRecord { number: 3, ..second.clone() },
+            AuditRecord { previous: "".into(), ..second.clone() },
+            AuditRecord { hash: first.hash.clone(), ..second },
+        ] {
+            assert!(!touched.is_whole(), "{touched:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_names_of_environment_variables_are_shown() {
+        let text = |env: &[(&str, &str)], command: &str| {
+            let mut spec = JobSpec::new("n", "@daily", command);
+            spec.env = env.iter().map(|(name, value)| ((*name).to_owned(), (*value).into())).collect();
+            SpecText::of(&spec).unwrap()
+        };
+        let (old, new) = (text(&[("A", "secret"), ("B", "2")], "a"), text(&[("A", "other"), ("B", "2"), ("C", "3")], "b"));
+        let names = |names: Vec<Box<str>>| names.join(" ");
+        assert_eq!(names(changed(Some(&old), Some(&new))), "command env.A env.C");
+        assert_eq!(names(changed(None, Some(&new))), "command env.A env.B env.C name schedule");
+        assert_eq!(changed(Some(&old), Some(&old)), Vec::<Box<str>>::new());
+    }
+}

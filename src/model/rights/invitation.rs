@@ -1,0 +1,178 @@
+//! Invitations, by which workers join a cluster without the cluster secret. Pure: the caller provides the random bytes.
+//!
+//! The text of an invitation is `cflow_join_`, followed by 22 characters for the secret, 43 for the key of the controllers' authority, and
+//! 6 for a checksum against typing errors. The worker accepts only controllers with a certificate of this authority. The ledger has a hash
+//! of the secret.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::jobs::folder::lies_in;
+use crate::model::{UnixMs, WorkerId};
+
+use super::token::{self, DIGITS, check, digits};
+
+const PREFIX: &str = "cflow_join_";
+/// The size of an invitation's secret, and of a public key (Ed25519).
+pub const SECRET_BYTES: usize = 16;
+pub const KEY_BYTES: usize = 32;
+const SECRET_CHARS: usize = 22;
+const KEY_CHARS: usize = 43;
+/// At the end of a name, this stands for all names that begin like that.
+const ANY_END: char = '*';
+
+/// The limits of an invited worker.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct WorkerLimits {
+    /// The folders whose jobs it gets. Empty for all jobs.
+    pub folders: Vec<Box<str>>,
+    /// The labels that it may have.
+    pub labels: BTreeMap<String, String>,
+}
+
+impl WorkerLimits {
+    /// Whether the worker may run a job with this name.
+    pub fn allow(&self, job: &str) -> bool {
+        allow(&self.folders, job)
+    }
+}
+
+/// Whether a worker that was invited for these folders may run a job with this name.
+pub fn allow(folders: &[Box<str>], job: &str) -> bool {
+    folders.is_empty() || folders.iter().any(|folder| lies_in(job, folder))
+}
+
+/// An invitation in the ledger.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Invitation {
+    /// The name of the worker. `*` at the end stands for all names that begin like that.
+    pub worker: Box<str>,
+    pub limits: WorkerLimits,
+    pub uses_left: u32,
+    pub expires_at: UnixMs,
+}
+
+impl Invitation {
+    pub fn is_for(&self, worker: &WorkerId) -> bool {
+        match self.worker.strip_suffix(ANY_END) {
+            Some(begin) => worker.0.starts_with(begin),
+            None => *self.worker == *worker.0,
+        }
+    }
+}
+
+/// An invited worker in the ledger.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct InvitedWorker {
+    /// Its public key, in hexadecimal. None if the worker was revoked.
+    pub key: Option<Box<str>>,
+    pub limits: WorkerLimits,
+    /// The hash of its invitation.
+    pub invitation: Box<str>,
+    pub joined_at: UnixMs,
+}
+
+/// The reason why an invitation is refused.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum NotInvited {
+    #[error("this invitation was revoked, or belongs to another cluster")]
+    Unknown,
+    #[error("this invitation has expired")]
+    Expired,
+    #[error("this invitation is already used. Create a new one")]
+    UsedUp,
+    #[error("this invitation is for a worker with another name. Correct --node-id")]
+    OtherName,
+    /// The worker may retry later.
+    #[error("another worker with this name may still be running. Stop it, or wait until its session ends")]
+    NameInUse,
+}
+
+/// The parts of an invitation's text.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Parts<'a> {
+    secret: &'a str,
+    /// The key of the authority that signs for controllers.
+    pub authority: [u8; KEY_BYTES],
+}
+
+impl Parts<'_> {
+    /// The hash by which the ledger finds the invitation.
+    pub fn hash(&self) -> String {
+        token::hash(self.secret)
+    }
+}
+
+/// The text of a new invitation, from random bytes.
+pub fn write(random: [u8; SECRET_BYTES], authority: &[u8; KEY_BYTES]) -> String {
+    let named = format!("{}{}", digits(&random, SECRET_CHARS), digits(authority, KEY_CHARS));
+    format!("{PREFIX}{named}{}", check(&named))
+}
+
+/// None if this is not an invitation, or if it was not copied completely.
+pub fn read(text: &str) -> Option<Parts<'_>> {
+    let rest = text.strip_prefix(PREFIX).filter(|rest| rest.bytes().all(|byte| byte.is_ascii_alphanumeric()))?;
+    let (named, given) = rest.split_at_checked(SECRET_CHARS + KEY_CHARS)?;
+    let (secret, authority) = named.split_at(SECRET_CHARS);
+    (given == check(named)).then_some(Parts { secret, authority: number(authority)? })
+}
+
+/// Reverses `digits`. None if the number is too large.
+fn number<const N: usize>(digits: &str) -> Option<[u8; N]> {
+    let mut number = [0; N];
+    for digit in digits.bytes() {
+        let mut carry = DIGITS.iter().position(|known| *known == digit)?;
+        for byte in number.iter_mut().rev() {
+            carry += usize::from(*byte) * DIGITS.len();
+            *byte = (carry % 256) as u8;
+            carry /= 256;
+        }
+        if carry > 0 {
+            return None;
+        }
+    }
+    Some(number)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invitation_reads_back_and_any_typo_is_refused() {
+        for authority in [[0; KEY_BYTES], [255; KEY_BYTES], std::array::from_fn(|index| (index as u8).wrapping_mul(37))] {
+            let text = write([7; SECRET_BYTES], &authority);
+            assert_eq!(text.len(), 82);
+            assert_eq!(read(&text).unwrap().authority, authority);
+            for at in PREFIX.len()..text.len() {
+                let mut wrong = text.clone().into_bytes();
+                wrong[at] = if wrong[at] == b'x' { b'y' } else { b'x' };
+                assert_eq!(read(std::str::from_utf8(&wrong).unwrap()), None, "{at}");
+            }
+        }
+        let too_great = format!("{}{}", "0".repeat(SECRET_CHARS), "z".repeat(KEY_CHARS));
+        for bad in ["", PREFIX, "cflow_", "cflow_join_é", &format!("{PREFIX}{too_great}{}", check(&too_great))] {
+            assert_eq!(read(bad), None, "{bad:?}");
+        }
+        assert_eq!(token::read(&write([7; SECRET_BYTES], &[1; KEY_BYTES])), None);
+    }
+
+    #[test]
+    fn a_star_matches_only_a_suffix_of_a_name() {
+        let is_for = |invited: &str, name: &str| {
+            let (worker, limits) = (invited.into(), WorkerLimits::default());
+            Invitation { worker, limits, uses_left: 1, expires_at: UnixMs(0) }.is_for(&WorkerId(name.into()))
+        };
+        assert!(is_for("worker-7", "worker-7") && is_for("worker-*", "worker-7") && is_for("*", "x"));
+        assert!(!is_for("worker-7", "worker-70") && !is_for("worker-*", "worker") && !is_for("worker-70", "worker-7"));
+    }
+
+    #[test]
+    fn a_worker_gets_the_jobs_of_its_folders_and_of_no_other() {
+        let limits =
+            |folders: &[&str]| WorkerLimits { folders: folders.iter().map(|it| (*it).into()).collect(), ..WorkerLimits::default() };
+        assert!(limits(&[]).allow("x") && limits(&["a", "b/c"]).allow("b/c/d/x"));
+        assert!(!limits(&["a", "b/c"]).allow("b/x") && !limits(&["a"]).allow("ab/x") && !limits(&["a"]).allow("a"));
+    }
+}

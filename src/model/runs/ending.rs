@@ -1,0 +1,56 @@
+//! Describes in a sentence how a run ended, for explanations and notifications. Pure.
+
+use crate::model::{Reason, Run, RunState};
+
+pub fn sentence(run: &Run) -> String {
+    let took = match (run.started_at, run.finished_at) {
+        (Some(started), Some(finished)) => format!(" after {}", span(finished.since(started))),
+        _ => String::new(),
+    };
+    let worker = run.worker_id.as_ref().map_or("a worker".to_owned(), |worker| worker.to_string());
+    let cause = run.error.as_deref().map(|error| format!(": {error}")).unwrap_or_default();
+    match run.state {
+        RunState::Succeeded => format!("It ran on {worker}, and succeeded{took}."),
+        RunState::Failed => match (run.exit_code, run.signal) {
+            (Some(code), _) => format!("It ran on {worker}, and failed{took} with exit code {code}{cause}."),
+            (_, Some(signal)) => format!("It ran on {worker}, and was ended by signal {signal}{took}{cause}."),
+            _ => format!("It could not start{cause}."),
+        },
+        RunState::TimedOut => format!("It ran on {worker}, and was stopped{took}, because it had reached `timeout_s`."),
+        RunState::Cancelled if run.reason == Some(Reason::Replaced) => "A newer run of the job stopped it (`overlap: replace`).".to_owned(),
+        RunState::Cancelled => "Somebody cancelled it.".to_owned(),
+        RunState::Running => format!("It is running on {worker}."),
+        RunState::Staged => format!("{worker} will start it when it is due{cause}."),
+        RunState::Queued => "It waits for a previous run, for a retry, or for a worker.".to_owned(),
+        RunState::Unreachable => format!("{worker} does not respond. The command may still be running."),
+        RunState::Lost => format!("It was lost with {worker}{cause}."),
+        RunState::Skipped => skipped(run),
+    }
+}
+
+/// Whether a run was missed because it was decided too late. If no worker was free in time, the reason of the run says so.
+pub fn is_of_outage(run: &Run) -> bool {
+    run.reason == Some(Reason::Missed) && run.error.is_none()
+}
+
+fn skipped(run: &Run) -> String {
+    match run.reason {
+        Some(Reason::Overlap | Reason::QueueFull) => "It was skipped, because a previous run was still running.".to_owned(),
+        Some(Reason::Missed) => match &run.error {
+            Some(cause) => format!("It was missed: {cause}."),
+            None => "It was missed, because the scheduler was down or had no leader when it was due.".to_owned(),
+        },
+        Some(Reason::NoWorker) => {
+            let cause = run.error.as_deref().unwrap_or("no worker had the labels in `worker_selector`");
+            format!("It was skipped, because no worker could take it: {cause}.")
+        }
+        Some(Reason::Paused) => "It was skipped, because the job or its folder was paused.".to_owned(),
+        Some(Reason::Deleted) => "It was skipped, because the job was deleted.".to_owned(),
+        Some(Reason::Superseded) => "It was skipped, because a newer run took its place.".to_owned(),
+        reason => format!("It was skipped: {}.", reason.map_or("unknown reason", Reason::name)),
+    }
+}
+
+pub fn span(ms: i64) -> String {
+    if ms < 1_000 { format!("{ms} ms") } else { format!("{:.1} s", ms as f64 / 1_000.0) }
+}

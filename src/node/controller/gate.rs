@@ -1,0 +1,96 @@
+//! Passes incoming connections on: those of workers to the engine, those of peers to the consensus node and the engine.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+
+use crate::engine::driver::{EngineHandle, Peers};
+use crate::model::NodeId;
+use crate::peers::{CallError, PeerCalls, PeerRequests, PeerServer};
+use crate::rpc::auth::credentials::{Caller, Credentials};
+use crate::rpc::auth::handshake::{Name, Service};
+use crate::rpc::link::Connection;
+use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
+use crate::rpc::services::wire::Refusal;
+
+use super::admission::Desk;
+use super::starting::LateEngine;
+
+/// Longer than any timeout that the engine sets for its calls.
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+const PULSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Accepts connections from the start of the process. Until the engine exists, workers are refused, and retry.
+pub struct Gate {
+    pub peers: PeerServer,
+    late: Arc<LateEngine>,
+    credentials: Arc<Credentials>,
+}
+
+impl Gate {
+    pub fn new(late: Arc<LateEngine>, credentials: Arc<Credentials>) -> Gate {
+        Gate { peers: PeerServer::default(), late, credentials }
+    }
+
+    /// Serves one connection until it closes.
+    pub async fn serve(self: Arc<Gate>, caller: Caller, stream: Connection) {
+        let Caller { hello, key } = caller;
+        match (hello.service, hello.from, self.late.engine()) {
+            (Service::Controller, Name::Worker(worker), Some(engine)) => engine.serve_worker(worker, key, stream).await,
+            (Service::Join, Name::Worker(worker), Some(engine)) => {
+                let (engine, credentials) = (engine.clone(), self.credentials.clone());
+                Desk { engine, credentials, worker, key }.serve_connection(stream).await;
+            }
+            (Service::Peer | Service::PeerSnapshots, ..) => self.peers.serve(stream).await,
+            _ => {}
+        }
+    }
+}
+
+/// Requests from peers to this engine.
+pub struct ForPeers(pub EngineHandle);
+
+#[async_trait]
+impl PeerRequests for ForPeers {
+    async fn propose(&self, commands: Vec<u8>) -> Result<Proposed, Refusal> {
+        self.0.propose_for_peer(&commands).await
+    }
+    async fn change_members(&self, change: MembersWish) -> Result<(), Refusal> {
+        self.0.change_members_for_peer(change).await
+    }
+    fn pulse(&self) -> Pulse {
+        self.0.pulse()
+    }
+}
+
+/// Requests from this engine to its peers.
+pub struct ToPeers {
+    pub calls: PeerCalls,
+    pub credentials: Arc<Credentials>,
+}
+
+fn answer<T>(result: Result<T, CallError>) -> io::Result<Result<T, Refusal>> {
+    match result {
+        Ok(answer) => Ok(Ok(answer)),
+        Err(CallError::Refused { refusal, .. }) => Ok(Err(refusal)),
+        Err(error) => Err(io::Error::other(error)),
+    }
+}
+
+#[async_trait]
+impl Peers for ToPeers {
+    async fn propose(&self, to: NodeId, commands: Vec<u8>) -> io::Result<Result<Proposed, Refusal>> {
+        answer(self.calls.propose(to, CALL_TIMEOUT, commands).await)
+    }
+    async fn change_members(&self, to: NodeId, wish: MembersWish) -> io::Result<Result<(), Refusal>> {
+        answer(self.calls.change_members(to, CALL_TIMEOUT, wish).await)
+    }
+    async fn pulse(&self, of: NodeId) -> io::Result<Pulse> {
+        self.calls.pulse(of, PULSE_TIMEOUT).await.map_err(io::Error::other)
+    }
+    fn authority(&self) -> Option<[u8; 32]> {
+        self.credentials.authority()
+    }
+}

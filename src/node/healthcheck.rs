@@ -1,0 +1,105 @@
+//! `chrono-flow healthcheck`: checks the health of the local server with the same settings. For HEALTHCHECK in images, and for probes.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use tokio::sync::watch;
+use ureq::tls::TlsConfig;
+
+use crate::config::{Config, HttpConfig, SecretConfig, WorkerConfig};
+use crate::model::WorkerId;
+use crate::node::setup::{ApiTls, api_tls, block_on, cluster_secret, credentials};
+use crate::node::worker_identity::Membership;
+use crate::rpc::WorkerClient;
+use crate::rpc::auth::handshake::{Name, Service};
+use crate::rpc::codec::transport;
+use crate::rpc::tcp::dial::TcpDial;
+
+/// The timeout of the request.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// How much of the response is read.
+const ANSWER_BYTES_MAX: u64 = 64 * 1024;
+
+/// Returns the health as a sentence. The error describes the problem. `is_ready` asks whether the server can do its work, not only whether
+/// it is alive.
+pub fn check(config: &Config, is_ready: bool) -> Result<String> {
+    match config {
+        Config::Standalone(config) => ask_api(&config.http, false, is_ready),
+        Config::Controller(config) => ask_api(&config.http, config.cluster_secret != SecretConfig::None, is_ready),
+        Config::Worker(config) => ask_worker(config, is_ready),
+    }
+}
+
+fn ask_api(config: &HttpConfig, has_secret: bool, is_ready: bool) -> Result<String> {
+    let scheme = if api_tls(config, has_secret)? == ApiTls::Plain { "http" } else { "https" };
+    let place = here(&config.listen);
+    let path = if is_ready { "/readyz" } else { "/healthz" };
+    let agent: ureq::Agent = ureq::Agent::config_builder()
+        .timeout_global(Some(PATIENCE))
+        .http_status_as_error(false)
+        .proxy(None)
+        // The request contains no secret, and the certificate is for the names that other machines use.
+        .tls_config(TlsConfig::builder().disable_verification(true).build())
+        .build()
+        .into();
+    let mut answer = agent.get(format!("{scheme}://{place}{path}")).call().with_context(|| format!("no response from {place}{path}"))?;
+    let text = answer.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_string().unwrap_or_default();
+    if !answer.status().is_success() {
+        bail!("{place}{path} says {}: {}", answer.status(), text.trim());
+    }
+    Ok(text.trim().to_owned())
+}
+
+fn ask_worker(config: &WorkerConfig, is_ready: bool) -> Result<String> {
+    let credentials = match Membership::open(config)? {
+        Some(membership) => membership.credentials(),
+        None => {
+            let secret = cluster_secret(&config.cluster_secret)?;
+            credentials(&config.rpc, &config.cluster_secret, secret, Name::Worker(WorkerId(config.name.clone())))?.0
+        }
+    };
+    let place = here(&config.rpc_listen);
+    block_on(async {
+        let dial = TcpDial::new(credentials, watch::Sender::new(None).subscribe());
+        let ask = async {
+            let stream = dial.connect(&place, Service::Worker).await?;
+            let client = WorkerClient::new(tarpc::client::Config::default(), transport(stream)).spawn();
+            anyhow::Ok(client.health(tarpc::context::current()).await?)
+        };
+        let asked = tokio::time::timeout(PATIENCE, ask).await.unwrap_or_else(|_| bail!("no response for {} s", PATIENCE.as_secs()));
+        let health = asked.with_context(|| format!("no response from {place}"))?;
+        let trouble = match health {
+            health if health.is_draining => "it is draining".to_owned(),
+            health if health.session.is_none() => "it is not connected to a leader".to_owned(),
+            health => health.trouble.unwrap_or_default(),
+        };
+        match trouble.as_str() {
+            "" => Ok("ready".into()),
+            trouble if is_ready => bail!("not ready: {trouble}"),
+            trouble => Ok(format!("alive, not ready: {trouble}")),
+        }
+    })
+}
+
+/// The local address of a server that listens on `listen` (`host:port`).
+fn here(listen: &str) -> String {
+    match listen.parse::<SocketAddr>() {
+        Ok(address) if address.ip() == IpAddr::V4(Ipv4Addr::UNSPECIFIED) => format!("127.0.0.1:{}", address.port()),
+        Ok(address) if address.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED) => format!("[::1]:{}", address.port()),
+        _ => listen.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::here;
+
+    #[test]
+    fn a_wildcard_address_is_checked_on_loopback() {
+        assert_eq!(here("0.0.0.0:8080"), "127.0.0.1:8080");
+        assert_eq!(here("[::]:8080"), "[::1]:8080");
+        assert_eq!(here("192.0.2.7:8080"), "192.0.2.7:8080");
+        assert_eq!(here("controller-1:8080"), "controller-1:8080");
+    }
+}

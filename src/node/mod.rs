@@ -1,0 +1,14 @@
+//! The roles of a process. Each connects the other parts, runs until a signal comes, and stops them in order.
+//!
+//! - `standalone`, `controller`, `worker`: the three roles.
+//! - `setup`: the steps that they share. `self_check`: troubles of the process itself, such as its certificates and its disk.
+//! - `worker_identity`: the key and the certificate of an invited worker.
+//! - `healthcheck`: the command that asks a running node for its health.
+
+pub mod controller;
+pub mod healthcheck;
+pub mod self_check;
+pub mod setup;
+pub mod standalone;
+pub mod worker;
+pub mod worker_identity;

@@ -1,0 +1,50 @@
+//! Facts for the list of troubles that are not in the ledger: access to the API, certificates, and the disk with the data directory.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::engine::driver::EngineHandle;
+use crate::engine::query::troubles;
+use crate::rpc::auth::callers::Lag;
+use crate::rpc::auth::credentials::Credentials;
+use crate::tls::certificate::Shown;
+
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+pub struct Premises {
+    pub data_dir: PathBuf,
+    pub is_open: bool,
+    /// The certificate of the API.
+    pub api: Option<Arc<Shown>>,
+    /// The credentials for other nodes. None if there are no other nodes.
+    pub credentials: Option<Arc<Credentials>>,
+}
+
+impl Premises {
+    /// Updates the engine regularly.
+    pub async fn watch(self: Arc<Premises>, engine: EngineHandle) {
+        loop {
+            // Runs separately, so that a disk that hangs delays nothing else.
+            let looking = self.clone();
+            if let Ok(found) = tokio::task::spawn_blocking(move || looking.look()).await {
+                engine.set_premises(found);
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    fn look(&self) -> troubles::Premises {
+        let api = self.api.as_ref().and_then(|shown| shown.ends_at()).map(|at| ("the API".to_owned(), at));
+        let node = self.credentials.as_ref().and_then(|own| own.end_at()).map(|at| ("this controller".to_owned(), at));
+        let outdated = |lag| self.credentials.as_ref().map(|own| own.callers.names(lag)).unwrap_or_default();
+        let disk = rustix::fs::statvfs(&self.data_dir).ok();
+        troubles::Premises {
+            is_open: self.is_open,
+            plain_peers: outdated(Lag::Plain),
+            old_secret: outdated(Lag::OldSecret),
+            certificates: api.into_iter().chain(node).collect(),
+            disk: disk.map(|disk| (disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize)),
+        }
+    }
+}

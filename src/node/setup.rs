@@ -1,0 +1,218 @@
+//! Functions that all roles share: the lock on the data directory, signals, TLS of the API, and timeouts for starting and stopping.
+
+use std::fs::File;
+use std::net::ToSocketAddrs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use futures::FutureExt;
+use futures::future::{BoxFuture, pending};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use crate::config::{CLUSTER_SECRET_VARIABLE, HttpConfig, RpcConfig, SecretConfig};
+use crate::level;
+use crate::os::privacy;
+use crate::rpc::auth::credentials::Credentials;
+use crate::rpc::auth::handshake::Name;
+use crate::rpc::auth::secret::ClusterSecret;
+use crate::tls::authority::Authority;
+use crate::tls::certificate::{ShownCertificate, Source};
+
+/// How long the parts of a process may take to stop.
+pub const STOP_WAIT: Duration = Duration::from_secs(10);
+/// How often to check the file with the cluster secret.
+const SECRET_LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The length of a safe secret: 128 random bits in hexadecimal.
+const SECRET_BYTES_GOOD: usize = 32;
+
+/// Runs a role until it ends.
+pub fn block_on<T>(role: impl Future<Output = Result<T>>) -> Result<T> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("can't start the runtime")?;
+    let result = runtime.block_on(role);
+    runtime.shutdown_timeout(STOP_WAIT);
+    result
+}
+
+/// Creates the directory if it is missing, and locks it. It must belong to the user of this process.
+pub fn take_data_dir(data_dir: &Path) -> Result<File> {
+    privacy::take_dir(data_dir)?;
+    let path = data_dir.join("LOCK");
+    let file = privacy::open_file(&path).with_context(|| format!("can't open {} for writing", path.display()))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(std::fs::TryLockError::WouldBlock) => {
+            bail!(
+                "another chrono-flow process uses the data directory {}. Stop it, or give this one another --data-dir",
+                data_dir.display()
+            )
+        }
+        Err(std::fs::TryLockError::Error(error)) => Err(error).with_context(|| format!("can't lock {}", path.display())),
+    }
+}
+
+/// The cluster secret, if there is one.
+pub fn cluster_secret(config: &SecretConfig) -> Result<Option<Arc<ClusterSecret>>> {
+    let secret = match config {
+        SecretConfig::None => return Ok(None),
+        SecretConfig::File(path) => ClusterSecret::read(path)?,
+        SecretConfig::Text(text) => ClusterSecret::from_text(text, CLUSTER_SECRET_VARIABLE)?,
+    };
+    let bytes = secret.bytes().len();
+    if bytes < SECRET_BYTES_GOOD {
+        log::warn!("the cluster secret has only {bytes} bytes, so that an attacker could guess it. Use 32 random bytes");
+    }
+    Ok(Some(Arc::new(secret)))
+}
+
+/// The credentials of this node for others. The returned future keeps them up to date, and must run as long as the node.
+pub fn credentials(
+    config: &RpcConfig,
+    place: &SecretConfig,
+    secret: Option<Arc<ClusterSecret>>,
+    name: Name,
+) -> Result<(Arc<Credentials>, BoxFuture<'static, ()>)> {
+    let refuse_plain = |credentials: Arc<Credentials>| if config.takes_plain { credentials } else { credentials.refusing_plain() };
+    Ok(match (&config.files, place, secret) {
+        (.., secret) if level::is_earlier_version() => (refuse_plain(Credentials::before_tls(secret, name)), pending().boxed()),
+        (Some(files), _, secret) => {
+            let (credentials, certificate) = Credentials::of_files(files, secret, name)?;
+            (refuse_plain(credentials), certificate.keep_current().boxed())
+        }
+        (None, SecretConfig::File(path), Some(secret)) => {
+            let credentials = refuse_plain(Credentials::new(Some(secret.clone()), name)?);
+            (credentials.clone(), follow_secret(path.clone(), secret, credentials).boxed())
+        }
+        (None, _, secret) => (refuse_plain(Credentials::new(secret, name)?), pending().boxed()),
+    })
+}
+
+/// Reads the cluster secret again when its file changes. The new content counts only if it is the same at the next check, because the file
+/// may be incomplete.
+async fn follow_secret(path: PathBuf, mut known: Arc<ClusterSecret>, credentials: Arc<Credentials>) {
+    let (mut seen, mut is_refused) = (known.clone(), false);
+    loop {
+        sleep(SECRET_LOOK_EVERY).await;
+        let reading = path.clone();
+        let Ok(Ok(read)) = spawn_blocking(move || ClusterSecret::read(&reading)).await else { continue };
+        let is_steady = *seen == read;
+        seen = Arc::new(read);
+        if !is_steady || seen == known {
+            continue;
+        }
+        let place = path.display();
+        if !seen.follows(&known) {
+            if !std::mem::replace(&mut is_refused, true) {
+                log::warn!("{place} contains a new cluster secret, but not the old one. This node uses it after a restart");
+            }
+            continue;
+        }
+        match Credentials::new(Some(seen.clone()), credentials.name.clone()) {
+            Ok(new) => {
+                credentials.renew(&new);
+                log::info!("this node has reloaded the cluster secret from {place}");
+                known = seen.clone();
+            }
+            Err(error) => log::warn!("this node can't use the cluster secret in {place}: {error:#}"),
+        }
+    }
+}
+
+/// The source of the API's certificate.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ApiTls {
+    /// The API uses plain text: on loopback, or behind a proxy with TLS.
+    Plain,
+    Files,
+    /// The cluster's own authority signs a certificate.
+    Authority,
+}
+
+/// Decides how the API is protected. Fails if it may not listen on this address with these settings, and says what is missing.
+pub fn api_tls(config: &HttpConfig, has_secret: bool) -> Result<ApiTls> {
+    let is_loopback = || config.listen.to_socket_addrs().is_ok_and(|mut addresses| addresses.all(|address| address.ip().is_loopback()));
+    if config.tls.cert_file.is_some() {
+        Ok(ApiTls::Files)
+    } else if config.tls.is_insecure || is_loopback() {
+        Ok(ApiTls::Plain)
+    } else if has_secret {
+        Ok(ApiTls::Authority)
+    } else {
+        bail!(
+            "--http-listen is {}, which needs TLS, because it is not loopback. Set --http-cert-file and --http-key-file, or \
+             --http-insecure if a proxy does TLS",
+            config.listen
+        )
+    }
+}
+
+/// The certificate of the API. None for plain text. `host` is the name of this machine for others.
+pub fn api_certificate(config: &HttpConfig, secret: Option<&ClusterSecret>, host: &str) -> Result<Option<ShownCertificate>> {
+    let source = match (api_tls(config, secret.is_some())?, &config.tls.cert_file, &config.tls.key_file, secret) {
+        (ApiTls::Files, Some(certificate), Some(key), _) => Source::Files { certificate: certificate.clone(), key: key.clone() },
+        (ApiTls::Authority, _, _, Some(secret)) => Source::Authority {
+            authority: Box::new(Authority::of_api(secret.old().unwrap_or(secret.bytes()))),
+            names: api_names(config, host),
+        },
+        _ => return Ok(None),
+    };
+    Ok(Some(ShownCertificate::new("the API", source).context("the API has no certificate")?))
+}
+
+/// `chrono-flow ca`.
+pub fn print_authority(file: Option<PathBuf>, text: Option<String>) -> Result<String> {
+    let config = file.map(SecretConfig::File).or_else(|| text.map(SecretConfig::Text)).unwrap_or(SecretConfig::None);
+    let Some(secret) = cluster_secret(&config)? else {
+        bail!(
+            "the cluster secret is missing, and the CA certificate is made from it. Set --cluster-secret-file or {CLUSTER_SECRET_VARIABLE}"
+        )
+    };
+    // While the secret is being replaced, clients need both authorities, because the API still uses the old one.
+    let both = [secret.bytes()].into_iter().chain(secret.old());
+    Ok(both.map(|secret| Authority::of_api(secret).pem().trim_end().to_owned()).collect::<Vec<_>>().join("\n"))
+}
+
+/// All known names and addresses of the API, for its certificate.
+fn api_names(config: &HttpConfig, host: &str) -> Vec<String> {
+    let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let listen = config.listen.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
+    let addresses = (machine.as_str(), 0).to_socket_addrs().map(|found| found.map(|address| address.ip().to_string()).collect::<Vec<_>>());
+    let mut names: Vec<String> = ["localhost", "127.0.0.1", "::1", listen, host, &machine].map(str::to_owned).to_vec();
+    names.extend(config.settings.allowed_hosts.iter().cloned().chain(addresses.unwrap_or_default()));
+    names.retain(|name| !["", "0.0.0.0", "::"].contains(&name.as_str()));
+    names.sort();
+    names.dedup();
+    names
+}
+
+/// Receives SIGTERM and SIGINT (ctrl-C).
+pub struct Signals {
+    terminate: Signal,
+    interrupt: Signal,
+}
+
+impl Signals {
+    pub fn listen() -> Result<Signals> {
+        let listen = |kind| signal(kind).context("can't listen for signals");
+        Ok(Signals { terminate: listen(SignalKind::terminate())?, interrupt: listen(SignalKind::interrupt())? })
+    }
+
+    pub async fn next(&mut self) {
+        tokio::select! {
+            _ = self.terminate.recv() => {}
+            _ = self.interrupt.recv() => {}
+        }
+    }
+}
+
+/// Returns free memory to the system. After reading the log at the start, the C library keeps up to a quarter of the memory for itself.
+pub fn give_back_memory() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: malloc_trim takes a number, changes only free memory of the allocator, and can be called at any time.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}

@@ -1,0 +1,229 @@
+//! All roles in one process: API, controller, worker, and an embedded database. Only the API listens on a port.
+//!
+//! It starts in this order:
+//! 1. Start the guardian, while the process is small and still has all its rights.
+//! 2. Lock the data directory, and bind the port of the API. If the data is from release 1, upgrade it.
+//! 3. Start the worker, open the database, start consensus and the engine.
+//! 4. Serve the API.
+//!
+//! It stops in the reverse order. While the worker drains, the engine still accepts its reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use async_trait::async_trait;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
+use uuid::Uuid;
+
+use crate::agent::guardian::Waiting;
+use crate::agent::{self, Agent};
+use crate::config::{Execution, StandaloneConfig};
+use crate::consensus::{self, NoPeers, NodeConfig};
+use crate::engine::api::Engine;
+use crate::engine::driver::{self, EngineHandle, IN_PROCESS, Machine, NobodyElse};
+use crate::http;
+use crate::model::{ClusterId, NodeId, WorkerId};
+use crate::node::self_check::Premises;
+use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, give_back_memory, take_data_dir};
+use crate::os::shutdown::Shutdown;
+use crate::rpc::link::{Connection, Dial};
+use crate::store::Store;
+use crate::store::sqlite::SqliteStore;
+use crate::tls::certificate::ShownCertificate;
+use crate::upgrade;
+
+const NODE: NodeId = 1;
+const WORKER: &str = "standalone";
+/// The name of the controller in the log of the worker.
+const CONTROLLER: &str = "the controller of this process";
+/// The size of the buffer for a connection in this process.
+const PIPE_BYTES: usize = 256 * 1024;
+/// At the end, how long to wait until ended runs are in the database. The rest stays in the ledger, and is recorded after the next start.
+const RECORD_WAIT: Duration = Duration::from_secs(5);
+
+/// Runs until a signal asks it to stop, or until a part fails.
+pub fn run(config: StandaloneConfig) -> Result<()> {
+    let Execution { run_as, user, setuid, .. } = &config.execution;
+    let guardian = agent::begin_with(run_as, user.as_deref(), *setuid, &config.data_dir)?;
+    block_on(serve(config, guardian))
+}
+
+async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
+    let started = std::time::Instant::now();
+    let data_dir = config.data_dir.clone();
+    let _lock = take_data_dir(&data_dir)?;
+    let certificate = api_certificate(&config.http, None, "")?;
+    let premises = Arc::new(Premises {
+        data_dir: data_dir.clone(),
+        is_open: config.http.settings.is_open,
+        api: certificate.as_ref().map(ShownCertificate::shown),
+        credentials: None,
+    });
+    let server = http::Server::bind(&config.http.listen, config.http.settings.clone()).await?.with_certificate(certificate);
+    let (address, url) = (server.local_addr(), server.url());
+
+    let file = data_dir.join("chrono-flow.sqlite");
+    let earlier = Arc::new(upgrade::Sqlite::new(&file));
+    if let Some(log) = upgrade::read_log(&data_dir)? {
+        upgrade::set_log_aside(&data_dir, &log, &*earlier).await?;
+    }
+    upgrade::set_journal_aside(&data_dir)?;
+    upgrade::convert(&*earlier).await?;
+
+    let to_engine = Arc::new(ToEngine(watch::Sender::new(None)));
+    let agent_config = config.execution.for_worker(WorkerId(WORKER.into()), IN_PROCESS, &data_dir);
+    let agent = Agent::start_with(guardian, agent_config, vec![CONTROLLER.into()], to_engine.clone());
+    let agent = Arc::new(agent.await.context("the worker can't start")?);
+    let store = Arc::new(SqliteStore::open(&file).context("can't open the database")?);
+    let cluster = match consensus::describe(&data_dir.join("raft"))? {
+        Some(identity) => identity.cluster_id,
+        None => {
+            upgrade::carry_over(&data_dir, &BTreeSet::from([NODE]), &*earlier, &*store).await?;
+            store.cluster().await?.unwrap_or_else(|| ClusterId(Uuid::new_v4()))
+        }
+    };
+    store.bind_cluster(cluster).await?;
+
+    let (machine, shared) = Machine::succeeding(move |number, usual| upgrade::first_ledger(earlier.clone(), number, usual));
+    let members = BTreeMap::from([(NODE, IN_PROCESS.to_owned())]);
+    let node = consensus::start(NodeConfig::new(NODE, data_dir.join("raft"), cluster, members), machine, NoPeers)
+        .context("can't open the ledger")?;
+    let shutdown = Shutdown::default();
+    let mut engine_config = config.engine.clone();
+    if engine_config.notify.public_url.is_none() && !address.ip().is_unspecified() {
+        // Messages have links to the pages, and the reader is probably on this machine.
+        engine_config.notify.public_url = Some(url.clone());
+    }
+    let to_worker = Arc::new(ToWorker(Arc::downgrade(&agent)));
+    let (engine, tasks) =
+        driver::start(engine_config, store.clone(), node.clone(), shared, to_worker, Arc::new(NobodyElse), shutdown.clone());
+    to_engine.0.send_replace(Some(engine.clone()));
+    let _watching = AbortOnDropHandle::new(tokio::spawn(premises.watch(engine.clone())));
+
+    // Listens before the API says that it is ready, and to the end, so that a second signal right after the first is noticed.
+    let mut signals = Signals::listen()?;
+    let stop_http = Shutdown::default();
+    let services = http::Services { store: store.clone(), engine: Arc::new(engine.clone()) };
+    let api = {
+        let stop_http = stop_http.clone();
+        tokio::spawn(async move { server.run(services, async move { stop_http.requested().await }).await })
+    };
+    let has_failed = || node.status().borrow().failed.is_some();
+    wait_until_ready(&engine, has_failed).await;
+    give_back_memory();
+    if !has_failed() {
+        greet(&config, address, &url, &data_dir, started.elapsed());
+    }
+
+    let ended = until_stop(&mut signals, &agent, &node, tasks).await;
+    if ended.is_ok() {
+        log::info!("stopping: waiting up to {} s for running commands (press Ctrl-C again to stop them at once)", config.execution.drain_s);
+        tokio::select! {
+            () = agent.drain() => {}
+            () = signals.next() => log::warn!("stopping running commands now"),
+        }
+        recorded(&engine).await;
+    }
+    stop_http.request();
+    shutdown.request();
+    let _ = tokio::time::timeout(STOP_WAIT, api).await;
+    node.stop().await;
+    drop(to_engine);
+    match Arc::try_unwrap(agent) {
+        Ok(agent) => agent.stop().await,
+        // A call from the engine is still in progress.
+        Err(agent) => drop(agent),
+    }
+    if let Err(error) = store.close().await {
+        log::warn!("the database was not closed cleanly: {error}");
+    }
+    if ended.is_ok() {
+        log::info!("stopped");
+    }
+    ended
+}
+
+/// Waits for the leader and the worker, up to a limit. After that, `/readyz` shows what is missing.
+async fn wait_until_ready(engine: &EngineHandle, has_failed: impl Fn() -> bool) {
+    let patience = tokio::time::Instant::now() + STOP_WAIT;
+    while !engine.cluster().is_ready() && !has_failed() && tokio::time::Instant::now() < patience {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+fn greet(config: &StandaloneConfig, address: SocketAddr, url: &str, data_dir: &Path, took: Duration) {
+    let data_dir = std::fs::canonicalize(data_dir).unwrap_or_else(|_| data_dir.to_owned());
+    log::info!("chrono-flow {} is ready after {} ms", env!("CARGO_PKG_VERSION"), took.as_millis());
+    log::info!("  data  {}", data_dir.display());
+    log::info!("  API   {url}");
+    log::info!(
+        "  try   curl -X POST {url}/jobs -H 'Content-Type: application/json' \
+         -d '{{\"name\": \"hello\", \"schedule\": \"*/10 * * * * *\", \"command\": \"echo hello from $(hostname)\"}}'"
+    );
+    if config.http.settings.is_open {
+        log::warn!("the API is open: everybody who reaches {address} can run commands as this user (--http-open)");
+    }
+}
+
+/// Returns when a signal asks to stop. Fails if a part has failed.
+async fn until_stop<O: Send + 'static>(
+    signals: &mut Signals,
+    agent: &Agent,
+    node: &consensus::Handle<O>,
+    tasks: Vec<JoinHandle<()>>,
+) -> Result<()> {
+    let (fatal, status) = (agent.fatal(), node.status());
+    let (mut worker_fails, mut node_ends) = (fatal.clone(), status.clone());
+    tokio::select! {
+        () = signals.next() => Ok(()),
+        _ = worker_fails.wait_for(Option::is_some) => bail!("the worker has failed: {}", fatal.borrow().clone().unwrap_or_default()),
+        _ = async { while node_ends.changed().await.is_ok() {} } => {
+            bail!("the ledger has failed: {}", status.borrow().failed.clone().unwrap_or_default())
+        }
+        (ended, _, _) = futures::future::select_all(tasks) => bail!("the engine has failed: {ended:?}"),
+    }
+}
+
+/// Gives the recorder time to write ended runs.
+async fn recorded(engine: &EngineHandle) {
+    let patience = tokio::time::Instant::now() + RECORD_WAIT;
+    while engine.unrecorded() > 0 && tokio::time::Instant::now() < patience {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+/// The worker's connection to the controller.
+struct ToEngine(watch::Sender<Option<EngineHandle>>);
+
+#[async_trait]
+impl Dial for ToEngine {
+    async fn dial(&self, _address: &str) -> io::Result<Connection> {
+        // The worker starts before the engine.
+        let mut started = self.0.subscribe();
+        let engine = started.wait_for(Option::is_some).await.ok().and_then(|engine| engine.clone());
+        let engine = engine.ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "the engine has stopped"))?;
+        let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
+        tokio::spawn(async move { engine.serve_worker(WorkerId(WORKER.into()), None, theirs).await });
+        Ok(Box::new(ours))
+    }
+}
+
+/// The leader's connection to the worker.
+struct ToWorker(Weak<Agent>);
+
+#[async_trait]
+impl Dial for ToWorker {
+    async fn dial(&self, _address: &str) -> io::Result<Connection> {
+        let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
+        let agent = self.0.upgrade().ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "the worker has stopped"))?;
+        agent.serve(theirs);
+        Ok(Box::new(ours))
+    }
+}

@@ -1,0 +1,261 @@
+//! The membership of an invited worker: its key, its certificate, and the authorities that it trusts. They are in its data directory. The
+//! worker gets the certificate with its invitation, and renews it regularly.
+//!
+//! Invariants:
+//! - The key is on disk before it is sent. If the worker dies before it gets the answer, it can retry with the same key.
+//! - The data from an earlier invitation stays until a new invitation is accepted.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use rustls_pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use crate::config::{INVITATION_VARIABLE, SecretConfig, WorkerConfig};
+use crate::model::WorkerId;
+use crate::model::rights::invitation;
+use crate::os::privacy;
+use crate::rpc::auth::credentials::Credentials;
+use crate::rpc::auth::handshake::Service;
+use crate::rpc::codec::transport_of;
+use crate::rpc::services::admission::{ADMISSION_BYTES_MAX, AdmissionClient, Admitted, Certify};
+use crate::rpc::services::wire::Refusal;
+use crate::rpc::tcp::dial::TcpDial;
+use crate::tls::authority::{Certified, NodeKey, new_node_key};
+
+const FILE: &str = "membership";
+/// A request without an answer so far.
+const NEW_FILE: &str = "membership.new";
+const MAGIC: &[u8] = b"chrono-flow membership 1\n";
+/// How much of an invitation's file is read.
+const INVITATION_BYTES_MAX: usize = 4 * 1024;
+/// How often the certificate is renewed. Often, so that the worker soon learns of a new cluster secret.
+const RENEW_EVERY: Duration = Duration::from_secs(3_600);
+/// The timeout for one controller.
+const ASK_TIMEOUT: Duration = Duration::from_secs(12);
+/// The longest pause between attempts to join, and between attempts to renew.
+const JOIN_PAUSE: Duration = Duration::from_millis(500);
+const RENEW_PAUSE: Duration = Duration::from_secs(60);
+/// The same problem is logged again after this time.
+const SAID_EVERY: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Serialize, Deserialize)]
+struct Kept {
+    worker: WorkerId,
+    /// The hash of the invitation.
+    invitation: String,
+    key: NodeKey,
+    /// PKCS #8.
+    private_key: ByteBuf,
+    /// The certificate with its chain. Empty if the worker has none yet.
+    chain: Vec<ByteBuf>,
+    /// The keys by which it recognizes controllers.
+    authorities: Vec<NodeKey>,
+}
+
+pub struct Membership {
+    dir: PathBuf,
+    controllers: Vec<String>,
+    kept: Kept,
+    /// The text of an invitation that is not accepted yet.
+    invitation: Option<String>,
+    credentials: Arc<Credentials>,
+}
+
+enum Missed {
+    /// The cluster has refused this worker.
+    Refused(String),
+    /// The worker can retry.
+    Later(String),
+}
+
+impl Membership {
+    /// None if this worker was not invited. Then it uses the cluster secret, certificates of a company, or plain text on loopback.
+    pub fn open(config: &WorkerConfig) -> Result<Option<Membership>> {
+        if config.cluster_secret != SecretConfig::None || config.rpc.files.is_some() {
+            return Ok(None);
+        }
+        let (dir, worker) = (&config.data_dir, WorkerId(config.name.clone()));
+        let kept = read(&dir.join(FILE))?;
+        let (kept, invitation) = match (invitation_text(&config.invitation), kept) {
+            (Ok(Some(text)), kept) => {
+                let parts = invitation::read(&text).context("this is not a valid invitation. Check that you have copied all of it")?;
+                let is_its = |kept: &Kept| kept.invitation == parts.hash() && kept.worker == worker;
+                match kept.filter(is_its) {
+                    Some(kept) => (kept, None),
+                    None => match read(&dir.join(NEW_FILE))?.filter(is_its) {
+                        Some(asked) => (asked, Some(text)),
+                        None => (Kept::new(worker, &parts)?, Some(text)),
+                    },
+                }
+            }
+            // The file of a used invitation may be deleted.
+            (_, Some(kept)) if kept.worker == worker => (kept, None),
+            (Ok(None), Some(kept)) => bail!(
+                "the data directory {} belongs to worker {}, not to {worker}. Correct --node-id, or use another --data-dir",
+                dir.display(),
+                kept.worker
+            ),
+            (Err(error), _) => return Err(error),
+            (Ok(None), None) => return Ok(None),
+        };
+        let credentials = kept.credentials()?;
+        Ok(Some(Membership { dir: dir.clone(), controllers: config.controllers.clone(), kept, invitation, credentials }))
+    }
+
+    pub fn credentials(&self) -> Arc<Credentials> {
+        self.credentials.clone()
+    }
+
+    /// Shows the invitation until a controller accepts it. Does nothing if the worker has joined already.
+    ///
+    /// # Errors
+    ///
+    /// The invitation is not valid, or the data directory can't be written.
+    pub async fn join(&mut self) -> Result<()> {
+        let Some(invitation) = self.invitation.take() else { return Ok(()) };
+        self.kept.write(&self.dir.join(NEW_FILE)).context("can't write to the data directory")?;
+        let mut said: Option<(String, Instant)> = None;
+        loop {
+            match self.ask(Some(&invitation)).await {
+                Ok(admitted) => {
+                    self.take(admitted)?;
+                    log::info!("worker {} has joined the cluster. You can delete the invitation", self.kept.worker);
+                    return Ok(());
+                }
+                Err(Missed::Refused(why)) => bail!("worker {} can't join: {why}", self.kept.worker),
+                Err(Missed::Later(why)) => {
+                    if said.as_ref().is_none_or(|(text, at)| *text != why || at.elapsed() >= SAID_EVERY) {
+                        log::warn!("waiting to join: {why}");
+                        said = Some((why, Instant::now()));
+                    }
+                    sleep(JOIN_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// Renews the certificate, forever.
+    pub async fn keep_current(mut self) {
+        let mut life = RENEW_EVERY * 3;
+        let mut said = String::new();
+        loop {
+            let renewed = match self.ask(None).await {
+                Ok(admitted) => {
+                    life = Duration::from_millis(admitted.life_ms);
+                    self.take(admitted).map_err(|error| format!("{error:#}"))
+                }
+                Err(Missed::Refused(why) | Missed::Later(why)) => Err(why),
+            };
+            match renewed {
+                Ok(()) => {
+                    said.clear();
+                    sleep((life / 3).min(RENEW_EVERY)).await;
+                }
+                Err(why) => {
+                    if why != said {
+                        log::warn!("can't renew the certificate of this worker: {why}");
+                        said = why;
+                    }
+                    sleep((life / 30).min(RENEW_PAUSE)).await;
+                }
+            }
+        }
+    }
+
+    /// Asks one controller after the other.
+    async fn ask(&self, invitation: Option<&str>) -> Result<Admitted, Missed> {
+        let dial = TcpDial::new(self.credentials.clone(), watch::Sender::new(None).subscribe());
+        let mut later = String::new();
+        for address in &self.controllers {
+            let request = Certify { key: self.kept.key, invitation: invitation.map(str::to_owned) };
+            let asking = async {
+                let stream = dial.connect(address, Service::Join).await.map_err(|error| error.to_string())?;
+                let client = AdmissionClient::new(tarpc::client::Config::default(), transport_of(stream, ADMISSION_BYTES_MAX)).spawn();
+                client.certify(tarpc::context::current(), request).await.map_err(|error| error.to_string())
+            };
+            match timeout(ASK_TIMEOUT, asking).await {
+                Ok(Ok(Ok(admitted))) => return Ok(admitted),
+                Ok(Ok(Err(Refusal::Conflict(why)))) => return Err(Missed::Refused(why)),
+                Ok(Ok(Err(refusal))) => later = format!("{address}: {refusal}"),
+                Ok(Err(why)) => later = format!("{address}: {why}"),
+                Err(_) => later = format!("{address} does not respond"),
+            }
+        }
+        Err(Missed::Later(later))
+    }
+
+    fn take(&mut self, admitted: Admitted) -> Result<()> {
+        let kept = Kept { chain: admitted.chain, authorities: admitted.authorities, ..self.kept.clone() };
+        let credentials = kept.credentials().context("the controller has sent an invalid certificate")?;
+        let new = self.dir.join(NEW_FILE);
+        let replace = || -> io::Result<()> {
+            kept.write(&new)?;
+            fs::rename(&new, self.dir.join(FILE))?;
+            File::open(&self.dir)?.sync_all()
+        };
+        replace().context("can't write to the data directory")?;
+        self.kept = kept;
+        self.credentials.renew(&credentials);
+        Ok(())
+    }
+}
+
+impl Kept {
+    fn new(worker: WorkerId, invitation: &invitation::Parts<'_>) -> Result<Kept> {
+        let (private_key, key) = new_node_key()?;
+        let (invitation, authorities) = (invitation.hash(), vec![invitation.authority]);
+        Ok(Kept { worker, invitation, key, private_key: private_key.into(), chain: Vec::new(), authorities })
+    }
+
+    fn credentials(&self) -> Result<Arc<Credentials>> {
+        let chain: Vec<_> = self.chain.iter().map(|certificate| CertificateDer::from(certificate.to_vec())).collect();
+        let key = PrivatePkcs8KeyDer::from(self.private_key.to_vec()).into();
+        let certified = (!chain.is_empty()).then_some(Certified { chain, key });
+        Credentials::invited(self.worker.clone(), self.authorities.clone(), certified)
+    }
+
+    fn write(&self, path: &Path) -> io::Result<()> {
+        let bytes = postcard::to_extend(self, MAGIC.to_vec()).map_err(io::Error::other)?;
+        let mut file = privacy::open_file(path)?;
+        file.set_len(0)?;
+        file.write_all(&bytes)?;
+        file.sync_all()
+    }
+}
+
+/// None if the file does not exist or is incomplete.
+fn read(path: &Path) -> Result<Option<Kept>> {
+    let bytes = match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => read.with_context(|| format!("can't read {}", path.display()))?,
+    };
+    let kept = bytes.strip_prefix(MAGIC).and_then(|bytes| postcard::from_bytes(bytes).ok());
+    ensure!(
+        kept.is_some() || path.ends_with(NEW_FILE),
+        "can't read {}. Remove this file, and give this worker a new invitation",
+        path.display()
+    );
+    Ok(kept)
+}
+
+/// An empty file means that there is no invitation, because some systems require that the file exists.
+fn invitation_text(config: &SecretConfig) -> Result<Option<String>> {
+    let (text, place) = match config {
+        SecretConfig::None => return Ok(None),
+        SecretConfig::Text(text) => (text.clone(), INVITATION_VARIABLE.to_owned()),
+        SecretConfig::File(path) => {
+            let text = fs::read_to_string(path).with_context(|| format!("can't read the invitation {}", path.display()))?;
+            (text, path.display().to_string())
+        }
+    };
+    ensure!(text.len() <= INVITATION_BYTES_MAX, "{place} is too long for an invitation");
+    Ok(Some(text.trim().to_owned()).filter(|text| !text.is_empty()))
+}

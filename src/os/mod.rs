@@ -1,0 +1,11 @@
+//! Services of the operating system that several parts use.
+//!
+//! - `clock`: the wall clock and BOOTTIME. `shutdown`: the request to stop.
+//! - `privacy`: keeps files and memory from other users. `secrets`: reads the files of `--secrets-dir`.
+//! - `readiness`: lets the runtime watch raw file descriptors.
+
+pub mod clock;
+pub mod privacy;
+pub mod readiness;
+pub mod secrets;
+pub mod shutdown;

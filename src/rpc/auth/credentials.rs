@@ -1,0 +1,253 @@
+//! The credentials of this node, and the check of other nodes.
+//!
+//! - **Mutual TLS.** The certificate names the node. Each service checks the caller: a worker can't use the services of controllers, and
+//!   speaks only for itself. Nodes that share a secret sign their own certificates, by the authority of that secret. Invited workers don't
+//!   know the secret. A controller signs for them, and the ledger knows whether they are revoked.
+//! - **Nodes of the previous version** don't support TLS. They prove that they know the secret (`handshake`), and then send plain text. The
+//!   first byte of a connection distinguishes both kinds. An attacker can't make two nodes with TLS use plain text: in this handshake, each
+//!   says that it supports TLS, protected by the secret.
+//! - **Credentials can change** while the node is running, for example when the secret is replaced.
+//!
+//! Nodes without a secret are only for tests on one machine. They use plain text.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::SystemTime;
+
+use anyhow::{Context, Result};
+use rustls_pki_types::ServerName;
+use serde_bytes::ByteBuf;
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+
+use crate::model::{ClusterId, UnixMs, WorkerId};
+use crate::rpc::link::Connection;
+use crate::rpc::services::admission::{Admitted, life};
+use crate::tls::authorities;
+use crate::tls::authority::{Certified, NodeKey};
+use crate::tls::certificate::{ShownCertificate, Source};
+
+use super::callers::{Callers, Lag};
+use super::certificates::{Authorities, Origin, Tls, key_in, key_uri, uri, uris, uris_of};
+use super::ended::Ended;
+use super::handshake::{self, HandshakeError, Hello, Name, Service, Side, in_time};
+use super::secret::ClusterSecret;
+
+pub use super::certificates::key_text;
+
+/// The first byte of a TLS connection (RFC 8446, 5.1). The handshake without TLS begins with a letter.
+const TLS_FIRST_BYTE: u8 = 22;
+
+pub struct Credentials {
+    pub name: Name,
+    proof: RwLock<Arc<Proof>>,
+    /// Whether nodes of the previous version are accepted.
+    takes_plain: bool,
+    /// Nodes that connect in an outdated way.
+    pub callers: Arc<Callers>,
+    /// Changes when this node trusts other authorities than before. All connections then start again.
+    trust: watch::Sender<()>,
+}
+
+/// The current credentials of a node.
+struct Proof {
+    secret: Option<Arc<ClusterSecret>>,
+    tls: Option<Tls>,
+}
+
+/// The node at the other end of an incoming connection.
+pub struct Caller {
+    pub hello: Hello,
+    /// The key of an invited worker. None if the node knows the cluster secret, or has no certificate.
+    pub key: Option<Box<str>>,
+}
+
+pub(crate) struct Accepted {
+    pub caller: Caller,
+    pub connection: Connection,
+    pub lag: Option<Lag>,
+}
+
+/// The files from a company's own authority (PEM).
+#[derive(Clone, Debug, PartialEq)]
+pub struct CredentialFiles {
+    pub authorities: PathBuf,
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+}
+
+impl Credentials {
+    /// For a node with the cluster secret. Without a secret, it uses plain text, which is allowed only on loopback.
+    pub fn new(secret: Option<Arc<ClusterSecret>>, name: Name) -> Result<Arc<Credentials>> {
+        let tls = secret.as_deref().map(|secret| Tls::by_secret(secret, &name)).transpose()?;
+        Ok(Credentials::with(secret, name, tls))
+    }
+
+    /// For a node with a certificate of a company's authority. The returned future keeps it up to date, and must run as long as the node.
+    pub fn of_files(
+        files: &CredentialFiles,
+        secret: Option<Arc<ClusterSecret>>,
+        name: Name,
+    ) -> Result<(Arc<Credentials>, ShownCertificate)> {
+        let source = Source::Files { certificate: files.certificate.clone(), key: files.key.clone() };
+        let certificate = ShownCertificate::new("this node", source)?;
+        let shown = certificate.shown();
+        let expected = uri(&name);
+        anyhow::ensure!(
+            uris(&shown.chain()).contains(&expected),
+            "the certificate in {} is not for this node. Its subject alternative names must contain the URI {expected}",
+            files.certificate.display()
+        );
+        let tls = Tls::new(authorities(&files.authorities)?, &shown, Origin::Files, false)?;
+        Ok((Credentials::with(secret, name, Some(tls)), certificate))
+    }
+
+    /// For an invited worker that trusts these authorities. Without a certificate, it can only show its invitation.
+    pub fn invited(worker: WorkerId, authorities: Vec<NodeKey>, certified: Option<Certified>) -> Result<Arc<Credentials>> {
+        Ok(Credentials::with(None, Name::Worker(worker), Some(Tls::by_invitation(authorities, certified)?)))
+    }
+
+    /// For a node without TLS, like the previous version.
+    pub fn before_tls(secret: Option<Arc<ClusterSecret>>, name: Name) -> Arc<Credentials> {
+        Credentials::with(secret, name, None)
+    }
+
+    fn with(secret: Option<Arc<ClusterSecret>>, name: Name, tls: Option<Tls>) -> Arc<Credentials> {
+        // Without a secret, a node in plain text proves nothing.
+        let takes_plain = tls.is_none() || secret.is_some();
+        let proof = RwLock::new(Arc::new(Proof { secret, tls }));
+        Arc::new(Credentials { name, proof, takes_plain, callers: Arc::default(), trust: watch::Sender::new(()) })
+    }
+
+    /// Refuses nodes without TLS.
+    pub fn refusing_plain(self: Arc<Credentials>) -> Arc<Credentials> {
+        let credentials = Arc::into_inner(self).expect("it is told so before it is used");
+        Arc::new(Credentials { takes_plain: false, ..credentials })
+    }
+
+    fn proof(&self) -> Arc<Proof> {
+        // No code that can panic runs under this lock.
+        self.proof.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Uses the credentials of `other` from now on, and trusts the same authorities.
+    pub fn renew(&self, other: &Credentials) {
+        let (old, new) = (self.proof(), other.proof());
+        *self.proof.write().unwrap_or_else(PoisonError::into_inner) = new.clone();
+        let believes = |proof: &Proof| proof.tls.as_ref().map(|tls| tls.authorities.clone());
+        if believes(&old) != believes(&new) {
+            self.trust.send_replace(());
+        }
+    }
+
+    /// Whether this node can check others at all.
+    pub fn are_any(&self) -> bool {
+        let proof = self.proof();
+        proof.secret.is_some() || proof.tls.is_some()
+    }
+
+    /// The end of the node's own certificate.
+    pub fn end_at(&self) -> Option<UnixMs> {
+        self.proof().tls.as_ref()?.shown.ends_at()
+    }
+
+    /// The key by which workers recognize controllers. None if this node can't sign for workers.
+    pub fn authority(&self) -> Option<NodeKey> {
+        let proof = self.proof();
+        let tls = proof.tls.as_ref().filter(|tls| tls.origin == Origin::Secret)?;
+        tls.authorities.first().copied()
+    }
+
+    /// Signs a certificate for an invited worker.
+    pub fn admit(&self, worker: &WorkerId, key: &NodeKey) -> Result<Admitted> {
+        let proof = self.proof();
+        let secret = proof.secret.as_deref().filter(|_| self.authority().is_some()).context("this controller can't sign certificates")?;
+        let (authorities, life) = (Authorities::new(secret)?, life());
+        let names = [uri(&Name::Worker(worker.clone())), key_uri(key)];
+        let certificate = authorities.own.node_with_key(&names.each_ref().map(String::as_str), key, SystemTime::now() + life)?;
+        let chain = [certificate].into_iter().chain(authorities.vouched).map(|certificate| ByteBuf::from(certificate.to_vec())).collect();
+        Ok(Admitted { chain, life_ms: u64::try_from(life.as_millis())?, authorities: authorities.keys })
+    }
+
+    /// The handshake of the caller. `reach` opens a connection. It may be called twice, because a node of the previous version closes
+    /// connections that it does not understand. `whom` is the only accepted node.
+    pub(crate) async fn dial<F>(&self, reach: impl Fn() -> F, hello: &Hello, whom: Option<&Name>) -> Result<Connection, HandshakeError>
+    where
+        F: Future<Output = io::Result<TcpStream>>,
+    {
+        let (trust, proof) = (self.trust.subscribe(), self.proof());
+        let mut stream = reach().await?;
+        if let Some(tls) = &proof.tls {
+            let nobody = ServerName::IpAddress(std::net::Ipv4Addr::UNSPECIFIED.into());
+            let connecting = async { Ok(tls.connector.connect(nobody, stream).await?) };
+            match in_time(connecting).await {
+                Ok(stream) => return tls.greet(stream, hello, whom, trust).await.map_err(|error| tls.judge(error)),
+                Err(HandshakeError::Io(error)) if self.takes_plain && is_cut_off(&error) => stream = reach().await?,
+                Err(error) => return Err(tls.judge(error)),
+            }
+        }
+        handshake::dial_as(&mut stream, proof.side(), hello).await?;
+        Ok(Box::new(stream))
+    }
+
+    /// The handshake of the called side.
+    pub(crate) async fn accept(
+        &self,
+        mut stream: TcpStream,
+        cluster: Option<ClusterId>,
+        services: &[Service],
+    ) -> Result<Accepted, HandshakeError> {
+        let (trust, proof) = (self.trust.subscribe(), self.proof());
+        in_time(async {
+            let mut first = [0];
+            stream.peek(&mut first).await?;
+            match &proof.tls {
+                Some(tls) if first == [TLS_FIRST_BYTE] => {
+                    let accepting = async {
+                        let mut stream = tls.acceptor.accept(stream).await?;
+                        let proved = uris_of(stream.get_ref().1);
+                        let lag = tls.is_by_old_secret(stream.get_ref().1).then_some(Lag::OldSecret);
+                        let is_named =
+                            |hello: &Hello| proved.contains(&uri(&hello.from)) || proved.is_empty() && hello.service == Service::Join;
+                        let may_ask = |hello: &Hello| self.may_ask(hello) && is_named(hello);
+                        let hello = handshake::accept_as(&mut stream, Side::PROVED, cluster, services, may_ask).await?;
+                        let caller = Caller { hello, key: key_in(&proved) };
+                        Ok(Accepted { caller, connection: Box::new(Ended::new(stream, trust)), lag })
+                    };
+                    accepting.await.map_err(|error| tls.judge(error))
+                }
+                Some(_) if !self.takes_plain => Err(HandshakeError::Plain),
+                tls => {
+                    let may_ask = |hello: &Hello| self.may_ask(hello) && hello.service != Service::Join;
+                    let hello = handshake::accept_as(&mut stream, proof.side(), cluster, services, may_ask).await?;
+                    let (caller, lag) = (Caller { hello, key: None }, tls.as_ref().map(|_| Lag::Plain));
+                    Ok(Accepted { caller, connection: Box::new(stream), lag })
+                }
+            }
+        })
+        .await
+    }
+
+    /// Whether the caller may use the service. A worker may call itself, for its health check.
+    fn may_ask(&self, Hello { from, service, .. }: &Hello) -> bool {
+        match service {
+            Service::Controller | Service::Join => matches!(from, Name::Worker(_)),
+            Service::Peer | Service::PeerSnapshots => matches!(from, Name::Controller(_)),
+            Service::Worker => matches!(from, Name::Controller(_)) || *from == self.name,
+        }
+    }
+}
+
+impl Proof {
+    /// The proof if there is no certificate.
+    fn side(&self) -> Side<'_> {
+        Side { secret: self.secret.as_deref(), speaks_tls: self.tls.is_some() }
+    }
+}
+
+/// The other side has closed the connection without an answer.
+fn is_cut_off(error: &io::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof)
+}

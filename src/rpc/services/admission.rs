@@ -1,0 +1,52 @@
+//! The service by which invited workers get their certificates from a controller.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+
+use crate::tls::authority::NodeKey;
+
+use super::wire::Refusal;
+
+/// Maximum size of a frame. Small, because the caller may be unknown.
+pub const ADMISSION_BYTES_MAX: usize = 16 * 1024;
+/// How long the certificate of an invited worker is valid.
+const LIFE: Duration = Duration::from_secs(30 * 86_400);
+
+/// The service of a controller for workers that show an invitation or need their next certificate.
+#[tarpc::service]
+pub trait Admission {
+    async fn certify(request: Certify) -> Result<Admitted, Refusal>;
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Certify {
+    /// The public key of the worker. It does not change while the worker is a member.
+    pub key: NodeKey,
+    /// The text of an invitation. None if the connection uses a certificate for this key.
+    pub invitation: Option<String>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Admitted {
+    /// The worker's certificate with its chain.
+    pub chain: Vec<ByteBuf>,
+    /// How long the certificate is valid.
+    pub life_ms: u64,
+    /// The keys of the authorities that sign for controllers. There are several while the cluster secret is being replaced.
+    pub authorities: Vec<NodeKey>,
+}
+
+/// A debug build can use a shorter time, so that tests can check the renewal.
+pub(crate) fn life() -> Duration {
+    #[cfg(debug_assertions)]
+    {
+        static TOLD: std::sync::LazyLock<Option<Duration>> =
+            std::sync::LazyLock::new(|| Some(Duration::from_millis(std::env::var("CHRONO_FLOW_CERTIFICATE_LIFE_MS").ok()?.parse().ok()?)));
+        if let Some(told) = *TOLD {
+            return told;
+        }
+    }
+    LIFE
+}

@@ -1,0 +1,5 @@
+//! Hooks for tests.
+
+#[macro_use]
+pub mod failpoint;
+pub mod mutation;
