@@ -13,10 +13,12 @@ pub use crate::engine::query::plan::{Peak, Plan};
 use crate::engine::query::troubles::Queue;
 use crate::model::jobs::namer::Namers;
 use crate::model::{
-    AccessRule, Announcements, AuditRecord, ClusterId, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, JobSpec, NodeId, OutputPart,
-    PausedBy, Revision, Run, RunId, Standing, Target, Token, Trouble, UnixMs, WorkerId, WorkerInfo,
+    AccessRule, Announcements, AuditRecord, ClusterId, DeliveryState, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, JobSpec,
+    NodeId, OutputPart, PausedBy, Revision, Run, RunId, Target, Token, Trouble, UnixMs, WorkerId, WorkerInfo,
 };
 use crate::store::{JobFilter, RunCursor, RunFilter};
+
+released_paths!(engine::api);
 
 /// Why the engine refuses a request.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -73,7 +75,7 @@ pub enum JobChange {
 
 /// The sender of a request, for the audit and for idempotency.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Asker {
+pub struct Requester {
     pub author: String,
     /// The address of the client. Empty for requests that the program makes itself: the audit ignores them.
     pub address: String,
@@ -135,7 +137,7 @@ pub struct Coming {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Notifications {
     /// Targets by name, with their delivery state.
-    pub targets: Vec<(String, Target, Standing)>,
+    pub targets: Vec<(String, Target, DeliveryState)>,
     pub announcements: Announcements,
 }
 
@@ -250,9 +252,9 @@ pub trait Engine: Send + Sync + 'static {
     async fn catch_up(&self) -> bool;
 
     /// Changes a job. Returns when the change is applied. After a pause or a deletion, also waits up to a second until no run is pending.
-    async fn change(&self, change: JobChange, asker: Asker) -> Result<Changed, EngineError>;
+    async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError>;
     /// Whether the ledger remembers the result of this request. `change` then returns that result and ignores the content.
-    fn is_repeated(&self, asker: &Asker) -> bool;
+    fn is_repeated(&self, requester: &Requester) -> bool;
     fn job(&self, id: JobId) -> Option<Job>;
     fn job_named(&self, name: &str) -> Option<Job>;
     /// Whether a job with this id exists or has existed.
@@ -272,14 +274,14 @@ pub trait Engine: Send + Sync + 'static {
     /// All folders that have jobs or settings, by path.
     async fn folders(&self) -> Result<Vec<FolderInfo>, EngineError>;
     /// Replaces the settings of a folder.
-    async fn set_folder(&self, path: String, folder: Folder, asker: Asker) -> Result<(), EngineError>;
+    async fn set_folder(&self, path: String, folder: Folder, requester: Requester) -> Result<(), EngineError>;
     /// The pause that applies to a job with this name.
     fn paused_by(&self, name: &str) -> Option<PausedBy>;
 
     /// Requests a run. Returns when the run is open, waiting or skipped, as the job's `overlap` says. If it waits, `error` says why.
-    async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, asker: Asker) -> Result<Triggered, EngineError>;
+    async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, requester: Requester) -> Result<Triggered, EngineError>;
     /// Asks a run to end. Returns the run when the request is applied. A run that has ended does not change.
-    async fn cancel(&self, run: RunId, asker: Asker) -> Result<Run, EngineError>;
+    async fn cancel(&self, run: RunId, requester: Requester) -> Result<Run, EngineError>;
 
     /// Returns a run that is open or not in the database yet.
     fn live_run(&self, id: RunId) -> Option<Run>;
@@ -294,34 +296,34 @@ pub trait Engine: Send + Sync + 'static {
 
     fn workers(&self) -> Vec<WorkerInfo>;
     /// Starts or ends draining a worker: it gets no new runs, and returns those that it has not started.
-    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, asker: Asker) -> Result<(), EngineError>;
+    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Result<(), EngineError>;
     /// Declares a worker as lost for good. Its open runs end as `lost`. Refused while the worker may be alive.
-    async fn forget_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError>;
+    async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError>;
 
     /// Creates an invitation for a worker, and returns its text.
-    async fn invite_worker(&self, invitation: Invitation, asker: Asker) -> Result<String, EngineError>;
+    async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Result<String, EngineError>;
     /// All invitations, with the workers that have joined by them. They don't contain the secrets.
     fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)>;
     /// Revokes an invited worker. It can be invited again.
-    async fn revoke_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError>;
+    async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError>;
 
     /// A token or session, even if it has expired. Fails without a leader, because the token may have been revoked.
     async fn token(&self, id: &str) -> Result<Option<Token>, EngineError>;
     /// All tokens and sessions, by id.
     fn tokens(&self) -> Vec<(String, Token)>;
     /// Stores a token. None revokes it.
-    async fn put_token(&self, id: &str, token: Option<Token>, asker: Asker) -> Result<(), EngineError>;
+    async fn put_token(&self, id: &str, token: Option<Token>, requester: Requester) -> Result<(), EngineError>;
 
     /// All targets and rules of notifications.
     fn notifications(&self) -> Notifications;
-    async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Result<(), EngineError>;
+    async fn change_notifications(&self, change: NotificationsChange, requester: Requester) -> Result<(), EngineError>;
     /// Sends a test message to a target. The error says why the target did not accept it.
-    async fn test_target(&self, name: &str, asker: Asker) -> Result<(), EngineError>;
+    async fn test_target(&self, name: &str, requester: Requester) -> Result<(), EngineError>;
 
     /// The rights of people and programs that an identity provider has identified. Fails without a leader, like `token`.
     async fn access_rules(&self) -> Result<Vec<AccessRule>, EngineError>;
     /// Stores a rule. None deletes it.
-    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, asker: Asker) -> Result<(), EngineError>;
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, requester: Requester) -> Result<(), EngineError>;
 
     /// The newest audit records, which may not be in the database yet.
     fn audit(&self) -> AuditEnd;
@@ -337,16 +339,16 @@ pub trait Engine: Send + Sync + 'static {
         None
     }
     /// Lifts the wait that ends at `until`. Instants up to then may run a second time (PROTOCOL H5).
-    async fn forgive_clock(&self, until: UnixMs, _: Asker) -> Result<(), EngineError> {
+    async fn forgive_clock(&self, until: UnixMs, _: Requester) -> Result<(), EngineError> {
         Err(EngineError::Conflict(format!("no job waits until {until}")))
     }
     /// The values for `/metrics`, for at most `jobs_max` jobs.
     async fn measure(&self, jobs_max: usize) -> Measures;
     /// Adds a controller as a learner, and makes it a voter when it has caught up. Returns when it is a learner or voter. Does nothing if a
     /// member has this address already.
-    async fn add_member(&self, id: NodeId, address: String, asker: Asker) -> Result<(), EngineError>;
+    async fn add_member(&self, id: NodeId, address: String, requester: Requester) -> Result<(), EngineError>;
     /// Removes a controller. Returns when the members have agreed.
-    async fn remove_member(&self, id: NodeId, asker: Asker) -> Result<(), EngineError>;
+    async fn remove_member(&self, id: NodeId, requester: Requester) -> Result<(), EngineError>;
     /// Transfers the leadership to `to`, or to the most up-to-date voter. Returns when the new leader is elected.
-    async fn transfer_leadership(&self, to: Option<NodeId>, asker: Asker) -> Result<(), EngineError>;
+    async fn transfer_leadership(&self, to: Option<NodeId>, requester: Requester) -> Result<(), EngineError>;
 }

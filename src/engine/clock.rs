@@ -65,12 +65,12 @@ pub struct ClockJudge {
     samples: HashMap<Source, VecDeque<Sample>>,
     last: Option<Reading>,
     jump: Option<Jump>,
-    standing: Standing,
+    standing: ClockState,
 }
 
 /// The judgement about this clock.
 #[derive(Clone, Copy, PartialEq, Debug)]
-enum Standing {
+enum ClockState {
     /// Not compared with a majority since the node started or the clock jumped. The field says since when the votes have been tied or
     /// against it.
     Unproved {
@@ -83,8 +83,8 @@ enum Standing {
     },
 }
 
-impl Standing {
-    const NEW: Standing = Standing::Unproved { tied_since_boot_ms: None };
+impl ClockState {
+    const NEW: ClockState = ClockState::Unproved { tied_since_boot_ms: None };
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -122,7 +122,7 @@ impl Votes {
 
 impl ClockJudge {
     pub fn new(skew_ms_max: i64) -> ClockJudge {
-        ClockJudge { skew_ms_max, others: None, samples: HashMap::new(), last: None, jump: None, standing: Standing::NEW }
+        ClockJudge { skew_ms_max, others: None, samples: HashMap::new(), last: None, jump: None, standing: ClockState::NEW }
     }
 
     /// Sets the other voters. Together with this node, they form the majority.
@@ -185,7 +185,7 @@ impl ClockJudge {
             self.jump = Some(Jump { ms: jump_ms, at_boot_ms: reading.boot_ms, is_steady: false });
             self.samples.clear(); // Taken before the jump.
             if !self.is_outvoted() {
-                self.standing = Standing::NEW;
+                self.standing = ClockState::NEW;
             }
             return Some(jump_ms);
         }
@@ -201,28 +201,30 @@ impl ClockJudge {
     /// PROTOCOL H2: a majority makes a clock good. It turns bad above the limit, and good again after a while below half the limit.
     fn judge(&mut self, boot_ms: i64) {
         if mutation::is(Mutation::ClockNotCompared) {
-            self.standing = Standing::Good;
+            self.standing = ClockState::Good;
             return;
         }
         self.standing = match self.standing {
-            Standing::Unproved { tied_since_boot_ms } => {
+            ClockState::Unproved { tied_since_boot_ms } => {
                 let tied_since = tied_since_boot_ms.unwrap_or(boot_ms);
                 match self.verdict(self.skew_ms_max, |sample| sample.offset_ms.abs()) {
-                    Verdict::With => Standing::Good,
-                    Verdict::Open if mutation::is(Mutation::UnprovedIsGood) => Standing::Good,
-                    Verdict::Open => Standing::NEW,
-                    Verdict::Tied if boot_ms - tied_since < TIE_PATIENCE_MS => Standing::Unproved { tied_since_boot_ms: Some(tied_since) },
-                    Verdict::Tied | Verdict::Against => Standing::Outvoted { well_since_boot_ms: None },
+                    Verdict::With => ClockState::Good,
+                    Verdict::Open if mutation::is(Mutation::UnprovedIsGood) => ClockState::Good,
+                    Verdict::Open => ClockState::NEW,
+                    Verdict::Tied if boot_ms - tied_since < TIE_PATIENCE_MS => {
+                        ClockState::Unproved { tied_since_boot_ms: Some(tied_since) }
+                    }
+                    Verdict::Tied | Verdict::Against => ClockState::Outvoted { well_since_boot_ms: None },
                 }
             }
-            Standing::Good => match self.verdict(self.skew_ms_max, |sample| sample.offset_ms.abs() - sample.rtt_ms / 2) {
-                Verdict::With | Verdict::Open => Standing::Good,
-                Verdict::Tied | Verdict::Against => Standing::Outvoted { well_since_boot_ms: None },
+            ClockState::Good => match self.verdict(self.skew_ms_max, |sample| sample.offset_ms.abs() - sample.rtt_ms / 2) {
+                Verdict::With | Verdict::Open => ClockState::Good,
+                Verdict::Tied | Verdict::Against => ClockState::Outvoted { well_since_boot_ms: None },
             },
-            Standing::Outvoted { well_since_boot_ms } => match self.verdict(self.skew_ms_max / 2, |sample| sample.offset_ms.abs()) {
-                Verdict::With if well_since_boot_ms.is_some_and(|since| boot_ms - since >= REGAIN_MS) => Standing::Good,
-                Verdict::With => Standing::Outvoted { well_since_boot_ms: well_since_boot_ms.or(Some(boot_ms)) },
-                _ => Standing::Outvoted { well_since_boot_ms: None },
+            ClockState::Outvoted { well_since_boot_ms } => match self.verdict(self.skew_ms_max / 2, |sample| sample.offset_ms.abs()) {
+                Verdict::With if well_since_boot_ms.is_some_and(|since| boot_ms - since >= REGAIN_MS) => ClockState::Good,
+                Verdict::With => ClockState::Outvoted { well_since_boot_ms: well_since_boot_ms.or(Some(boot_ms)) },
+                _ => ClockState::Outvoted { well_since_boot_ms: None },
             },
         };
     }
@@ -278,17 +280,17 @@ impl ClockJudge {
     }
 
     pub fn is_good(&self) -> bool {
-        self.jump.is_none() && self.standing == Standing::Good
+        self.jump.is_none() && self.standing == ClockState::Good
     }
 
     /// The majority has another time, so another controller should lead (PROTOCOL H1).
     pub fn is_outvoted(&self) -> bool {
-        matches!(self.standing, Standing::Outvoted { .. })
+        matches!(self.standing, ClockState::Outvoted { .. })
     }
 
     /// Not compared with a majority since the node started or the clock jumped.
     pub fn is_unproved(&self) -> bool {
-        matches!(self.standing, Standing::Unproved { .. })
+        matches!(self.standing, ClockState::Unproved { .. })
     }
 
     /// Why the clock is not good, as a message for people.

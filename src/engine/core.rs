@@ -15,6 +15,8 @@ use super::policy::{self, Span};
 use super::staging::Staging;
 use super::timers::{self, Timers};
 
+released_paths!(engine::core);
+
 /// Approximate limit of fates in one entry.
 pub const FATES_PER_ENTRY_MAX: usize = 10_000;
 /// How many jobs a message names if their runs use all slots.
@@ -44,7 +46,7 @@ pub struct Settings {
 
 /// The commands of the next entry. The driver inserts the callers' commands between `first` and the rest.
 #[derive(Default, Debug)]
-pub struct Plan {
+pub struct TurnCommands {
     /// A decision or a `Rewind`. It is valid only for the current state, so it comes first.
     pub first: Option<Command>,
     /// After `first`, the watermark is far enough ahead for changes that could fire (PROTOCOL B3).
@@ -159,10 +161,10 @@ impl Core {
     }
 
     /// Returns the commands to propose now. `has_changes`: changes are waiting that need a decision first (PROTOCOL B3).
-    pub fn plan(&mut self, ledger: &Ledger, now: UnixMs, fleet: &mut Fleet, has_changes: bool) -> Plan {
+    pub fn plan(&mut self, ledger: &Ledger, now: UnixMs, fleet: &mut Fleet, has_changes: bool) -> TurnCommands {
         self.leads_since.get_or_insert(now);
         if let Some(rewind) = self.rewind(ledger, now) {
-            return Plan { first: Some(rewind), takes_changes: false, others: Vec::new() };
+            return TurnCommands { first: Some(rewind), takes_changes: false, others: Vec::new() };
         }
         let beyond = self.beyond(now);
         let first = self.decide(ledger, now, has_changes.then_some(beyond), fleet);
@@ -174,7 +176,7 @@ impl Core {
         self.plan_not_started(ledger, now, &mut others);
         self.plan_rulings(ledger, now, fleet, &mut others);
         self.plan_unassigned(ledger, now, fleet, &mut others);
-        Plan { first, takes_changes, others }
+        TurnCommands { first, takes_changes, others }
     }
 
     /// When to plan again if nothing happens before.

@@ -25,7 +25,7 @@ const GIVE_UP_MS: i64 = 86_400_000;
 const TRIED_MS_MIN: i64 = 3_600_000;
 
 #[derive(Default)]
-pub struct Desk {
+pub struct NotifyQueue {
     /// The messages that this leader has seen, and their state.
     known: BTreeMap<u64, Known>,
     targets: BTreeMap<Box<str>, Rest>,
@@ -95,7 +95,7 @@ fn subject(message: &Message) -> Subject<'_> {
     }
 }
 
-impl Desk {
+impl NotifyQueue {
     pub fn next(&mut self, ledger: &Ledger, now: Reading) -> Next {
         self.known.retain(|number, _| ledger.message(*number).is_some());
         self.told.retain(|_, at_boot_ms| now.boot_ms - *at_boot_ms < GATHER_AGAIN_MS);

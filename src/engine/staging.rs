@@ -13,12 +13,12 @@ pub const STAGES_PER_BATCH_MAX: usize = 1_000;
 
 #[derive(Default)]
 pub struct Staging {
-    sessions: BTreeMap<SessionId, Told>,
+    sessions: BTreeMap<SessionId, SessionOrders>,
     runs: HashMap<RunId, (SessionId, Epoch, UnixMs)>,
 }
 
 #[derive(Default)]
-struct Told {
+struct SessionOrders {
     /// All its open runs, by start time.
     outstanding: BTreeSet<(UnixMs, RunId)>,
     /// The worker starts nothing more, so all runs that it has not started are asked back.
@@ -88,14 +88,15 @@ impl Staging {
 
     /// Open runs of this session that are due.
     pub fn due(&self, session: SessionId, now: UnixMs) -> u32 {
-        let due = |told: &Told| told.outstanding.iter().take_while(|(start_at, _)| *start_at <= now).count() as u32;
+        let due = |told: &SessionOrders| told.outstanding.iter().take_while(|(start_at, _)| *start_at <= now).count() as u32;
         self.sessions.get(&session).map_or(0, due)
     }
 
     /// Assigned runs that were due at `since`, the earliest first for each session.
     pub fn waiting_since(&self, since: UnixMs) -> Vec<(SessionId, RunId)> {
-        let due =
-            |told: &Told| told.outstanding.iter().take_while(|(start_at, _)| *start_at <= since).map(|(_, run)| *run).collect::<Vec<_>>();
+        let due = |told: &SessionOrders| {
+            told.outstanding.iter().take_while(|(start_at, _)| *start_at <= since).map(|(_, run)| *run).collect::<Vec<_>>()
+        };
         self.sessions.iter().flat_map(|(session, told)| due(told).into_iter().map(|run| (*session, run))).collect()
     }
 
@@ -110,7 +111,7 @@ impl Staging {
 
     /// Whether there are orders to send or repeat to this session.
     pub fn has_orders(&self, session: SessionId) -> bool {
-        let has = |told: &Told| !told.to_stage.is_empty() || !told.to_revoke.is_empty() || !told.to_cancel.is_empty();
+        let has = |told: &SessionOrders| !told.to_stage.is_empty() || !told.to_revoke.is_empty() || !told.to_cancel.is_empty();
         self.sessions.get(&session).is_some_and(has)
     }
 
@@ -167,7 +168,7 @@ impl Staging {
     /// Repeats orders that were not acknowledged, as far as they are still needed.
     pub fn failed(&mut self, orders: &Orders) {
         let (runs, sessions) = (&self.runs, &mut self.sessions);
-        let mut told_of = |id: &RunId, repeat: &mut dyn FnMut(&mut Told, UnixMs)| {
+        let mut told_of = |id: &RunId, repeat: &mut dyn FnMut(&mut SessionOrders, UnixMs)| {
             if let Some((session, _, start_at)) = runs.get(id)
                 && let Some(told) = sessions.get_mut(session)
             {

@@ -45,7 +45,7 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
     context.engine.catch_up().await;
     let rule = find(&context, request.path_value()).await?;
-    context.engine.set_access_rule(&rule.name, None, context.caller.asker(None)).await?;
+    context.engine.set_access_rule(&rule.name, None, context.caller.requester(None)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
@@ -66,7 +66,7 @@ async fn keep(context: &Context, rule: AccessRule) -> Result<AccessRule, Problem
         let why = format!("there are already {RULES_MAX} access rules, which is the limit. Use rules for groups instead");
         return Err(Problem::new(StatusCode::CONFLICT, "conflict", why));
     }
-    context.engine.set_access_rule(&rule.name, Some(rule.clone()), context.caller.asker(None)).await?;
+    context.engine.set_access_rule(&rule.name, Some(rule.clone()), context.caller.requester(None)).await?;
     Ok(rule)
 }
 
@@ -91,7 +91,7 @@ pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
     let given = |wanted: &str| pairs.iter().find(|(name, _)| name == wanted).map_or("", |(_, value)| value.trim());
     let outcome = match given("delete") {
         "" => grant(&context, given("kind"), given("who"), given("role"), given("folder")).await,
-        name => context.engine.set_access_rule(name, None, context.caller.asker(None)).await.map_err(Problem::from),
+        name => context.engine.set_access_rule(name, None, context.caller.requester(None)).await.map_err(Problem::from),
     };
     match outcome {
         Ok(()) => Ok(redirect(&super::pages::back(&request))),

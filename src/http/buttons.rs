@@ -30,7 +30,7 @@ pub async fn act(context: Arc<Context>, mut request: Request) -> Answer {
     match (one("do").unwrap_or_default(), folder) {
         ("pause", Some(path)) => pause_folder(&context, path, pause(&context, one("reason"), one("until"), one("zone"))?).await?,
         ("resume", Some(path)) => pause_folder(&context, path, None).await?,
-        ("cancel", None) => drop(context.engine.cancel(run()?, context.caller.asker(None)).await?),
+        ("cancel", None) => drop(context.engine.cancel(run()?, context.caller.requester(None)).await?),
         ("again", None) => return Ok(redirect(&format!("/ui/runs/{}", run_again(&context, run()?).await?))),
         (action, _) => {
             let jobs: Vec<JobId> = all("job").filter_map(|id| id.parse().ok().map(JobId)).collect();
@@ -57,7 +57,7 @@ fn pause(context: &Context, reason: Option<&str>, until: Option<&str>, zone: Opt
 async fn pause_folder(context: &Context, path: &str, pause: Option<Pause>) -> Result<(), Problem> {
     let path = folders::path(path, "folder")?;
     let folder = Folder { pause, ..folders::set_on(context, &path).await? };
-    Ok(context.engine.set_folder(path, folder, context.caller.asker(None)).await?)
+    Ok(context.engine.set_folder(path, folder, context.caller.requester(None)).await?)
 }
 
 /// Runs the job of a run with the parameters of that run. Returns the new run.
@@ -70,7 +70,7 @@ async fn run_again(context: &Context, id: RunId) -> Result<RunId, Problem> {
         );
         return Err(Problem::unprocessable("unknown_field", why));
     }
-    Ok(context.engine.trigger(job.id, run.parameters, context.caller.asker(None)).await?.run.id)
+    Ok(context.engine.trigger(job.id, run.parameters, context.caller.requester(None)).await?.run.id)
 }
 
 async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], action: &str, version: Revision, back: &str) -> Answer {
@@ -100,9 +100,9 @@ async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], action
 
 /// Returns the started run, if there is one.
 async fn act_on(context: &Context, id: JobId, action: &str, version: Revision) -> Result<Option<Run>, Problem> {
-    let (engine, asker) = (&context.engine, context.caller.asker(None));
+    let (engine, requester) = (&context.engine, context.caller.requester(None));
     let change = match action {
-        "run" => return Ok(Some(engine.trigger(id, BTreeMap::new(), asker).await?.run)),
+        "run" => return Ok(Some(engine.trigger(id, BTreeMap::new(), requester).await?.run)),
         "delete" => JobChange::Delete { id, expected: None },
         "pause" | "resume" => {
             let (job, _) = jobs::load(context, id).await?;
@@ -111,7 +111,7 @@ async fn act_on(context: &Context, id: JobId, action: &str, version: Revision) -
         "restore" => restoration(context, id, version).await?,
         _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
     };
-    engine.change(change, asker).await?;
+    engine.change(change, requester).await?;
     Ok(None)
 }
 

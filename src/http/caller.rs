@@ -11,7 +11,7 @@ use hyper::StatusCode;
 use hyper::header::{AUTHORIZATION, COOKIE, HeaderMap, HeaderValue, WWW_AUTHENTICATE};
 use serde_json::Value;
 
-use crate::engine::api::Asker;
+use crate::engine::api::Requester;
 use crate::model::rights::identity::{granted, host};
 use crate::model::rights::{actor, token};
 use crate::model::{AccessRule, Identity, Rights, Role, Token, UnixMs};
@@ -164,13 +164,13 @@ impl Caller {
     }
 
     /// `request` is method, path and `Idempotency-Key`. The same key of another caller means another request.
-    pub fn asker(&self, request: Option<String>) -> Asker {
+    pub fn requester(&self, request: Option<String>) -> Requester {
         let own = self.token.as_deref().map(str::to_owned).or_else(|| self.identity.as_ref().map(|identity| identity.subject()));
         let key = match own {
             Some(own) => request.map(|request| format!("{own} {request}")),
             None => request,
         };
-        Asker { author: self.name.to_string(), address: self.address.to_string(), key }
+        Requester { author: self.name.to_string(), address: self.address.to_string(), key }
     }
 }
 

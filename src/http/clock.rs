@@ -64,6 +64,6 @@ pub async fn read(context: Arc<Context>, _: Request) -> Answer {
 /// `POST /cluster/forgive-clock`
 pub async fn forgive(context: Arc<Context>, mut request: Request) -> Answer {
     let ForgiveClock { until } = json::read(request.object().await?)?;
-    context.engine.forgive_clock(until, request.asker()?).await?;
+    context.engine.forgive_clock(until, request.requester()?).await?;
     reply::json(StatusCode::OK, &context.engine.cluster())
 }

@@ -57,14 +57,14 @@ pub async fn undrain_worker(context: Arc<Context>, request: Request) -> Answer {
 
 async fn set_drained(context: Arc<Context>, mut request: Request, is_drained: bool) -> Answer {
     request.no_body().await?;
-    context.engine.drain_worker(WorkerId(request.path_value().to_owned()), is_drained, request.asker()?).await?;
+    context.engine.drain_worker(WorkerId(request.path_value().to_owned()), is_drained, request.requester()?).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
 /// `DELETE /workers/{name}`: declares the worker as lost for good. Refused while it may be alive.
 pub async fn forget_worker(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
-    context.engine.forget_worker(WorkerId(request.path_value().to_owned()), request.asker()?).await?;
+    context.engine.forget_worker(WorkerId(request.path_value().to_owned()), request.requester()?).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
@@ -76,7 +76,7 @@ pub async fn cluster(context: Arc<Context>, _: Request) -> Answer {
 /// `POST /cluster/members`: returns when the new member is a voter. Returns 503 if it has not caught up in time, and the client may retry.
 pub async fn add_member(context: Arc<Context>, mut request: Request) -> Answer {
     let NewMember { id, address } = json::read(request.object().await?)?;
-    context.engine.add_member(id, address, request.asker()?).await?;
+    context.engine.add_member(id, address, request.requester()?).await?;
     let mut response = reply::json(StatusCode::CREATED, &context.engine.cluster())?;
     reply::set(&mut response, LOCATION, "/cluster");
     Ok(response)
@@ -88,13 +88,13 @@ pub async fn remove_member(context: Arc<Context>, mut request: Request) -> Answe
     let id =
         id.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_member", "the id of a controller must be a whole number from 1"))?;
     request.no_body().await?;
-    context.engine.remove_member(id, request.asker()?).await?;
+    context.engine.remove_member(id, request.requester()?).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
 /// `POST /cluster/transfer`: transfers the leadership to the member `to`, or to the most up-to-date voter.
 pub async fn transfer(context: Arc<Context>, mut request: Request) -> Answer {
     let Transfer { to } = json::read(request.object_or_none().await?)?;
-    context.engine.transfer_leadership(to, request.asker()?).await?;
+    context.engine.transfer_leadership(to, request.requester()?).await?;
     reply::json(StatusCode::OK, &context.engine.cluster())
 }

@@ -93,23 +93,23 @@ pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
             .filter(|id| *id > 0)
             .ok_or_else(|| Problem::malformed("the id of a controller must be a whole number from 1"))
     };
-    let (engine, asker) = (&context.engine, context.caller.asker(None));
+    let (engine, requester) = (&context.engine, context.caller.requester(None));
     match given("do") {
-        "drain" => engine.drain_worker(worker(), true, asker).await?,
-        "undrain" => engine.drain_worker(worker(), false, asker).await?,
-        "forget" => engine.forget_worker(worker(), asker).await?,
+        "drain" => engine.drain_worker(worker(), true, requester).await?,
+        "undrain" => engine.drain_worker(worker(), false, requester).await?,
+        "forget" => engine.forget_worker(worker(), requester).await?,
         "add" => {
             let wish = json!({"id": member()?, "address": given("address")});
             let NewMember { id, address } = json::read(wish.as_object().cloned().unwrap_or_default())?;
-            engine.add_member(id, address, asker).await?;
+            engine.add_member(id, address, requester).await?;
         }
-        "remove" => engine.remove_member(member()?, asker).await?,
-        "lead" => engine.transfer_leadership(Some(member()?), asker).await?,
+        "remove" => engine.remove_member(member()?, requester).await?,
+        "lead" => engine.transfer_leadership(Some(member()?), requester).await?,
         "forgive_clock" => {
             let until = given("until").parse().map_err(|_| Problem::malformed("the end of the wait is missing. Reload the page"))?;
-            engine.forgive_clock(until, asker).await?;
+            engine.forgive_clock(until, requester).await?;
         }
-        "hand_over" => engine.transfer_leadership(None, asker).await?,
+        "hand_over" => engine.transfer_leadership(None, requester).await?,
         _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
     }
     Ok(redirect(PAGE))

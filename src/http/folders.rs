@@ -37,7 +37,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let path = path(request.path_value(), "path")?;
     let folder = checked(&context, request.object().await?)?;
-    context.engine.set_folder(path.clone(), folder, request.asker()?).await?;
+    context.engine.set_folder(path.clone(), folder, request.requester()?).await?;
     reply::json(StatusCode::OK, &find(&context, path).await?)
 }
 
@@ -50,7 +50,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
     let mut fields = set.as_object().cloned().unwrap_or_default();
     json::merge(&mut fields, patch);
     let folder = checked(&context, fields)?;
-    context.engine.set_folder(path.clone(), folder, request.asker()?).await?;
+    context.engine.set_folder(path.clone(), folder, request.requester()?).await?;
     reply::json(StatusCode::OK, &find(&context, path).await?)
 }
 
@@ -73,7 +73,7 @@ pub async fn set_on(context: &Context, path: &str) -> Result<Folder, Problem> {
 pub async fn clear(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
     let path = path(request.path_value(), "path")?;
-    context.engine.set_folder(path, Folder::default(), request.asker()?).await?;
+    context.engine.set_folder(path, Folder::default(), request.requester()?).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 

@@ -16,8 +16,8 @@ use async_trait::async_trait;
 use hyper::StatusCode;
 
 use crate::engine::api::{
-    Asker, AuditEnd, Changed, ClockWait, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, Notifications,
-    NotificationsChange, Plan, Triggered,
+    AuditEnd, Changed, ClockWait, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, Notifications,
+    NotificationsChange, Plan, Requester, Triggered,
 };
 use crate::model::jobs::folder::{folders_of, lies_in};
 use crate::model::jobs::namer::Namer;
@@ -191,7 +191,7 @@ impl Engine for Guard {
         self.engine.catch_up().await
     }
 
-    async fn change(&self, change: JobChange, asker: Asker) -> Outcome<Changed> {
+    async fn change(&self, change: JobChange, requester: Requester) -> Outcome<Changed> {
         let change = match change {
             JobChange::Create(spec) => self.need_write(&spec, None).await.map(|()| JobChange::Create(spec))?,
             JobChange::PutByName { expected, spec } => {
@@ -207,12 +207,12 @@ impl Engine for Guard {
                 JobChange::Delete { id, expected: pinned(&job, expected)? }
             }
         };
-        let changed = self.engine.change(change, asker).await?;
+        let changed = self.engine.change(change, requester).await?;
         Ok(Changed { job: changed.job.and_then(|job| self.show(job)), ..changed })
     }
 
-    fn is_repeated(&self, asker: &Asker) -> bool {
-        self.engine.is_repeated(asker)
+    fn is_repeated(&self, requester: &Requester) -> bool {
+        self.engine.is_repeated(requester)
     }
     fn job(&self, id: JobId) -> Option<Job> {
         self.engine.job(id).and_then(|job| self.show(job))
@@ -265,26 +265,26 @@ impl Engine for Guard {
         folders.retain(|folder| self.caller.rights.on_folder(&folder.path).is_some());
         Ok(folders)
     }
-    async fn set_folder(&self, path: String, folder: Folder, asker: Asker) -> Outcome<()> {
+    async fn set_folder(&self, path: String, folder: Folder, requester: Requester) -> Outcome<()> {
         let known = self.engine.folders().await?.into_iter().find(|known| known.path == path);
         let old = known.map(|known| known.notify).unwrap_or_default();
         let needed = if old == folder.notify { Role::Operator } else { Role::Editor };
         self.need(self.caller.rights.on_folder(&path), needed, &format!("the folder `{path}`"))?;
         self.need_targets(Namer::Folder(path.as_str().into()), &folder.notify, Some(&old)).await?;
-        self.engine.set_folder(path, folder, asker).await
+        self.engine.set_folder(path, folder, requester).await
     }
     fn paused_by(&self, name: &str) -> Option<PausedBy> {
         self.engine.paused_by(name)
     }
 
-    async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, asker: Asker) -> Outcome<Triggered> {
+    async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, requester: Requester) -> Outcome<Triggered> {
         self.need_on_job(job, Role::Operator)?;
-        self.engine.trigger(job, parameters, asker).await
+        self.engine.trigger(job, parameters, requester).await
     }
-    async fn cancel(&self, run: RunId, asker: Asker) -> Outcome<Run> {
+    async fn cancel(&self, run: RunId, requester: Requester) -> Outcome<Run> {
         let job = self.run_seen(run).await?.job_id;
         self.need(self.on_job(job), Role::Operator, "the job of this run")?;
-        self.engine.cancel(run, asker).await
+        self.engine.cancel(run, requester).await
     }
 
     fn live_run(&self, id: RunId) -> Option<Run> {
@@ -317,25 +317,25 @@ impl Engine for Guard {
     fn workers(&self) -> Vec<WorkerInfo> {
         self.engine.workers()
     }
-    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, asker: Asker) -> Outcome<()> {
+    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Outcome<()> {
         self.need_all()?;
-        self.engine.drain_worker(worker, is_drained, asker).await
+        self.engine.drain_worker(worker, is_drained, requester).await
     }
-    async fn forget_worker(&self, worker: WorkerId, asker: Asker) -> Outcome<()> {
+    async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Outcome<()> {
         self.need_all()?;
-        self.engine.forget_worker(worker, asker).await
+        self.engine.forget_worker(worker, requester).await
     }
 
-    async fn invite_worker(&self, invitation: Invitation, asker: Asker) -> Outcome<String> {
+    async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Outcome<String> {
         self.need_all()?;
-        self.engine.invite_worker(invitation, asker).await
+        self.engine.invite_worker(invitation, requester).await
     }
     fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
         if self.need_all().is_ok() { self.engine.invitations() } else { Vec::new() }
     }
-    async fn revoke_worker(&self, worker: WorkerId, asker: Asker) -> Outcome<()> {
+    async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Outcome<()> {
         self.need_all()?;
-        self.engine.revoke_worker(worker, asker).await
+        self.engine.revoke_worker(worker, requester).await
     }
 
     async fn token(&self, id: &str) -> Outcome<Option<Token>> {
@@ -345,7 +345,7 @@ impl Engine for Guard {
         if self.need_all().is_ok() { self.engine.tokens() } else { Vec::new() }
     }
     /// Callers without the right to do everything can only begin and end their own sessions.
-    async fn put_token(&self, id: &str, token: Option<Token>, asker: Asker) -> Outcome<()> {
+    async fn put_token(&self, id: &str, token: Option<Token>, requester: Requester) -> Outcome<()> {
         let is_own = match &token {
             Some(Token { subject: Some(subject), .. }) => self.caller.identity.as_ref().is_some_and(|who| *who.subject() == **subject),
             Some(token) => token.session_of.is_some() && token.session_of == self.caller.token,
@@ -354,7 +354,7 @@ impl Engine for Guard {
         if !is_own {
             self.need_all()?;
         }
-        self.engine.put_token(id, token, asker).await
+        self.engine.put_token(id, token, requester).await
     }
 
     /// Authors of jobs must know the targets.
@@ -364,22 +364,22 @@ impl Engine for Guard {
         }
         self.show_notifications(self.engine.notifications())
     }
-    async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Outcome<()> {
+    async fn change_notifications(&self, change: NotificationsChange, requester: Requester) -> Outcome<()> {
         self.need_all()?;
-        self.engine.change_notifications(change, asker).await
+        self.engine.change_notifications(change, requester).await
     }
-    async fn test_target(&self, name: &str, asker: Asker) -> Outcome<()> {
+    async fn test_target(&self, name: &str, requester: Requester) -> Outcome<()> {
         self.need_all()?;
-        self.engine.test_target(name, asker).await
+        self.engine.test_target(name, requester).await
     }
 
     async fn access_rules(&self) -> Outcome<Vec<AccessRule>> {
         self.need_all()?;
         self.engine.access_rules().await
     }
-    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, asker: Asker) -> Outcome<()> {
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, requester: Requester) -> Outcome<()> {
         self.need_all()?;
-        self.engine.set_access_rule(name, rule, asker).await
+        self.engine.set_access_rule(name, rule, requester).await
     }
 
     fn audit(&self) -> AuditEnd {
@@ -397,9 +397,9 @@ impl Engine for Guard {
     fn forgiven_after(&self) -> Option<UnixMs> {
         self.engine.forgiven_after()
     }
-    async fn forgive_clock(&self, until: UnixMs, asker: Asker) -> Outcome<()> {
+    async fn forgive_clock(&self, until: UnixMs, requester: Requester) -> Outcome<()> {
         self.need_all()?;
-        self.engine.forgive_clock(until, asker).await
+        self.engine.forgive_clock(until, requester).await
     }
     async fn measure(&self, jobs_max: usize) -> Measures {
         let mut measures = self.engine.measure(jobs_max).await;
@@ -411,16 +411,16 @@ impl Engine for Guard {
         let jobs = own.map_or(measures.of_jobs.len() as u64, |own| own.total);
         Measures { is_leader: measures.is_leader, jobs, of_jobs: measures.of_jobs, ..Measures::default() }
     }
-    async fn add_member(&self, id: NodeId, address: String, asker: Asker) -> Outcome<()> {
+    async fn add_member(&self, id: NodeId, address: String, requester: Requester) -> Outcome<()> {
         self.need_all()?;
-        self.engine.add_member(id, address, asker).await
+        self.engine.add_member(id, address, requester).await
     }
-    async fn remove_member(&self, id: NodeId, asker: Asker) -> Outcome<()> {
+    async fn remove_member(&self, id: NodeId, requester: Requester) -> Outcome<()> {
         self.need_all()?;
-        self.engine.remove_member(id, asker).await
+        self.engine.remove_member(id, requester).await
     }
-    async fn transfer_leadership(&self, to: Option<NodeId>, asker: Asker) -> Outcome<()> {
+    async fn transfer_leadership(&self, to: Option<NodeId>, requester: Requester) -> Outcome<()> {
         self.need_all()?;
-        self.engine.transfer_leadership(to, asker).await
+        self.engine.transfer_leadership(to, requester).await
     }
 }

@@ -9,7 +9,7 @@ use crate::engine::api::Engine;
 use crate::model::jobs::folder::lies_in;
 use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 use crate::store::{
-    ChangeRecord, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Standing, Step, Store,
+    ChangeRecord, Claim, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Step, Store,
     StoreError, StoredOutput,
 };
 
@@ -189,7 +189,7 @@ impl Store for Guard {
     async fn found_cluster(&self, _: ClusterId) -> Result<ClusterId> {
         refused()
     }
-    async fn claim(&self, _: u64) -> Result<Standing> {
+    async fn claim(&self, _: u64) -> Result<Claim> {
         refused()
     }
     async fn jobs_to_import(&self, _: JobId, _: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>> {

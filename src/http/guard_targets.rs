@@ -2,7 +2,7 @@
 
 use crate::engine::api::{EngineError, Notifications};
 use crate::model::jobs::namer::{self, Namer};
-use crate::model::{Notify, Role, Standing, Target, TargetKind};
+use crate::model::{DeliveryState, Notify, Role, Target, TargetKind};
 
 use super::guard::Guard;
 
@@ -11,8 +11,8 @@ impl Guard {
     pub fn show_notifications(&self, all: Notifications) -> Notifications {
         let targets = all.targets.into_iter().filter_map(|(name, target, standing)| {
             // The counts are those of all folders, and an error can repeat a message about any of them.
-            let counts = if self.sees_all() { standing.clone() } else { Standing::default() };
-            Some((name, self.show_target(target)?, Standing { failing_since: standing.failing_since, trouble: None, ..counts }))
+            let counts = if self.sees_all() { standing.clone() } else { DeliveryState::default() };
+            Some((name, self.show_target(target)?, DeliveryState { failing_since: standing.failing_since, trouble: None, ..counts }))
         });
         Notifications { targets: targets.collect(), announcements: all.announcements.without_secrets() }
     }

@@ -123,7 +123,7 @@ pub async fn invite(context: Arc<Context>, mut request: Request) -> Answer {
     let folders = folders.iter().map(|folder| Ok(folders::path(folder, "folders")?.into())).collect::<Result<_, Problem>>()?;
     let (uses_left, limits) = (uses.unwrap_or(1), WorkerLimits { folders, labels });
     let invitation = Invitation { worker: worker.as_str().into(), limits, uses_left, expires_at };
-    let invitation = context.engine.invite_worker(invitation, context.caller.asker(None)).await?;
+    let invitation = context.engine.invite_worker(invitation, context.caller.requester(None)).await?;
     let controllers = context.engine.cluster().members.into_iter().map(|member| member.address).collect();
     reply::json(StatusCode::CREATED, &InvitationView { worker, invitation, expires_at, controllers })
 }
@@ -131,6 +131,6 @@ pub async fn invite(context: Arc<Context>, mut request: Request) -> Answer {
 /// `DELETE /workers/{worker}/invitation`
 pub async fn revoke(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
-    context.engine.revoke_worker(WorkerId(request.path_value().to_owned()), context.caller.asker(None)).await?;
+    context.engine.revoke_worker(WorkerId(request.path_value().to_owned()), context.caller.requester(None)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }

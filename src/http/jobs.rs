@@ -8,7 +8,7 @@ use hyper::header::{ETAG, HeaderName, LINK, LOCATION};
 use serde_json::{Map, Value, json};
 use warp::reply::Response;
 
-use crate::engine::api::{Asker, Changed, EngineError, JobChange};
+use crate::engine::api::{Changed, EngineError, JobChange, Requester};
 use crate::model::{Job, JobId, Misfit, Revision, Run, UnixMs};
 use crate::store::{JobFilter, RunCursor, StoreError};
 
@@ -48,7 +48,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
 pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let object = request.object().await?;
     let spec = job_json::parse(&object, None, context.reading())?;
-    change(&context, request.asker()?, JobChange::Create(spec)).await
+    change(&context, request.requester()?, JobChange::Create(spec)).await
 }
 
 /// `GET /jobs/{id}`
@@ -78,11 +78,11 @@ async fn answer_read(context: &Context, job: Job, is_current: bool) -> Answer {
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let (id, tags) = (request.job_id()?, request.if_match()?);
     let object = request.object().await?;
-    let (asker, (current, is_current)) = (request.asker()?, load(&context, id).await?);
-    check(&context, &asker, tags.as_ref(), Some(&current), is_current)?;
+    let (requester, (current, is_current)) = (request.requester()?, load(&context, id).await?);
+    check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
     let spec = job_json::parse(&object, Some(&current), context.reading())?;
     let expected = expected(tags.as_ref(), &object, &current);
-    change(&context, asker, JobChange::Replace { id, expected, spec }).await
+    change(&context, requester, JobChange::Replace { id, expected, spec }).await
 }
 
 /// `PATCH /jobs/{id}`
@@ -90,14 +90,14 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
     let (id, tags) = (request.job_id()?, request.if_match()?);
     let patch = request.patch().await?;
     for attempt in 1..=PATCH_ATTEMPTS_MAX {
-        let mut asker = request.asker()?;
+        let mut requester = request.requester()?;
         // Each attempt is a separate request. If the client repeats the whole request, the attempts have the same names.
-        asker.key = asker.key.map(|key| format!("{key} {attempt}"));
+        requester.key = requester.key.map(|key| format!("{key} {attempt}"));
         let (current, is_current) = load(&context, id).await?;
-        check(&context, &asker, tags.as_ref(), Some(&current), is_current)?;
+        check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
         let spec = job_json::parse_patch(patch.clone(), &current, context.reading())?;
         let change = JobChange::Replace { id, expected: Some(current.revision), spec };
-        match context.engine.change(change, asker).await {
+        match context.engine.change(change, requester).await {
             // A patch applies to the current job, so it is retried. If it names a revision, the next attempt notices that it is outdated.
             Err(EngineError::Stale { .. }) => {}
             outcome => return answer_changed(&context, outcome?).await,
@@ -116,31 +116,31 @@ pub async fn put_by_name(context: Arc<Context>, mut request: Request) -> Answer 
         return Err(Misfit::value("name", "another name than in the path", "the name in the path, or no `name`").into());
     }
     let is_current = context.engine.catch_up().await;
-    let (asker, current) = (request.asker()?, context.engine.job_named(&name));
-    check(&context, &asker, tags.as_ref(), current.as_ref(), is_current)?;
+    let (requester, current) = (request.requester()?, context.engine.job_named(&name));
+    check(&context, &requester, tags.as_ref(), current.as_ref(), is_current)?;
     let spec = job_json::parse(&object, current.as_ref(), context.reading())?;
     if is_create_only {
-        let created = context.engine.change(JobChange::Create(spec), asker).await;
+        let created = context.engine.change(JobChange::Create(spec), requester).await;
         return match created {
             Err(EngineError::NameTaken { .. }) => Err(Problem::stale("a job with this name already exists")),
             outcome => answer_changed(&context, outcome?).await,
         };
     }
     let expected = current.as_ref().and_then(|job| expected(tags.as_ref(), &object, job));
-    change(&context, asker, JobChange::PutByName { expected, spec }).await
+    change(&context, requester, JobChange::PutByName { expected, spec }).await
 }
 
 /// `DELETE /jobs/{id}`
 pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
     let (id, tags) = (request.job_id()?, request.if_match()?);
     request.no_body().await?;
-    let (asker, mut revision) = (request.asker()?, None);
-    if tags.is_some() && !context.engine.is_repeated(&asker) {
+    let (requester, mut revision) = (request.requester()?, None);
+    if tags.is_some() && !context.engine.is_repeated(&requester) {
         let (current, is_current) = load(&context, id).await?;
-        check(&context, &asker, tags.as_ref(), Some(&current), is_current)?;
+        check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
         revision = expected(tags.as_ref(), &Map::new(), &current);
     }
-    let changed = context.engine.change(JobChange::Delete { id, expected: revision }, asker).await?;
+    let changed = context.engine.change(JobChange::Delete { id, expected: revision }, requester).await?;
     match changed.pending {
         0 => Ok(reply::empty(StatusCode::NO_CONTENT)),
         pending => reply::json(StatusCode::ACCEPTED, &json!({ "pending_revocations": pending })),
@@ -163,9 +163,9 @@ pub fn absent(is_current: bool) -> Problem {
 }
 
 /// Checks the conditions of the client against the current job. A repeated request has already passed this check.
-fn check(context: &Context, asker: &Asker, tags: Option<&Tags>, current: Option<&Job>, is_current: bool) -> Result<(), Problem> {
+fn check(context: &Context, requester: &Requester, tags: Option<&Tags>, current: Option<&Job>, is_current: bool) -> Result<(), Problem> {
     match check_match(tags, current.map(|job| job.revision)) {
-        Err(_) if context.engine.is_repeated(asker) => Ok(()),
+        Err(_) if context.engine.is_repeated(requester) => Ok(()),
         // The client may know a newer revision than this controller.
         Err(_) if !is_current => Err(EngineError::NoLeader("this controller can't tell which revision the job has".into()).into()),
         checked => checked,
@@ -178,8 +178,8 @@ fn expected(tags: Option<&Tags>, object: &Map<String, Value>, current: &Job) -> 
     is_named.then_some(current.revision)
 }
 
-async fn change(context: &Context, asker: Asker, change: JobChange) -> Answer {
-    answer_changed(context, context.engine.change(change, asker).await?).await
+async fn change(context: &Context, requester: Requester, change: JobChange) -> Answer {
+    answer_changed(context, context.engine.change(change, requester).await?).await
 }
 
 async fn answer_changed(context: &Context, changed: Changed) -> Answer {

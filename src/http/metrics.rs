@@ -42,16 +42,16 @@ pub async fn read(context: Arc<Context>, _: Request) -> Answer {
 #[derive(Default)]
 struct Gauges(Registry);
 
-type Told = prometheus::Result<()>;
+type Registered = prometheus::Result<()>;
 
 impl Gauges {
-    fn one(&self, name: &str, help: &str, value: f64) -> Told {
+    fn one(&self, name: &str, help: &str, value: f64) -> Registered {
         let gauge = Gauge::new(name, help)?;
         gauge.set(value);
         self.0.register(Box::new(gauge))
     }
 
-    fn by<'a>(&self, name: &str, help: &str, label: &str, values: impl IntoIterator<Item = (&'a str, f64)>) -> Told {
+    fn by<'a>(&self, name: &str, help: &str, label: &str, values: impl IntoIterator<Item = (&'a str, f64)>) -> Registered {
         let gauges = GaugeVec::new(Opts::new(name, help), &[label])?;
         for (value, number) in values {
             gauges.with_label_values(&[value]).set(number);
@@ -59,11 +59,11 @@ impl Gauges {
         self.0.register(Box::new(gauges))
     }
 
-    fn process(&self) -> Told {
+    fn process(&self) -> Registered {
         self.by("chrono_flow_build_info", "The version of this controller.", "version", [(env!("CARGO_PKG_VERSION"), 1.0)])
     }
 
-    fn cluster(&self, cluster: &ClusterInfo, measures: &Measures) -> Told {
+    fn cluster(&self, cluster: &ClusterInfo, measures: &Measures) -> Registered {
         let others = cluster.members.iter().map(|member| (member.id.to_string(), f64::from(member.reachable))).collect::<Vec<_>>();
         let mut troubles: Vec<(&str, f64)> = Vec::new();
         for trouble in &cluster.troubles {
@@ -83,7 +83,7 @@ impl Gauges {
         self.by("chrono_flow_controller_reachable", "Whether this controller reaches each controller.", "controller", others)
     }
 
-    fn workers(&self, workers: &[WorkerInfo]) -> Told {
+    fn workers(&self, workers: &[WorkerInfo]) -> Registered {
         let count = |wanted| workers.iter().filter(|worker| worker.state == wanted).count() as f64;
         let states = [
             ("ready", WorkerState::Ready),
@@ -104,7 +104,7 @@ impl Gauges {
         self.one("chrono_flow_worker_slots_used", "The commands that run on ready workers.", sum(|worker| worker.running))
     }
 
-    fn queues(&self, measures: &Measures) -> Told {
+    fn queues(&self, measures: &Measures) -> Registered {
         let (runs, changes) = (measures.unrecorded_runs, measures.unrecorded_change_bytes);
         self.one("chrono_flow_open_runs", "Runs that have not ended, including runs that wait.", measures.open_runs as f64)?;
         self.one("chrono_flow_unrecorded_runs", "Ended runs that wait for the database.", runs.is as f64)?;
@@ -118,7 +118,7 @@ impl Gauges {
         self.one("chrono_flow_unrecorded_changes_limit_bytes", help, changes.max as f64)
     }
 
-    fn jobs(&self, measures: &Measures) -> Told {
+    fn jobs(&self, measures: &Measures) -> Registered {
         let by_job = |name: &str, help: &str, value: &dyn Fn(&JobMeasures) -> Option<f64>| {
             let values = measures.of_jobs.iter().filter_map(|job| Some((job.name.as_str(), value(job)?)));
             self.by(name, help, "job_name", values)

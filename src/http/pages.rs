@@ -413,7 +413,7 @@ async fn ask_main(visit: &mut Visit<'_>, query: &Query) -> Result<Markup, Proble
         Ok(at) => why::of(visit.context, job.id, at).await?,
         Err(error) => return Ok(ui::why(typed, at, None, Some(error.as_str()), &visit.clock)),
     };
-    let told = told.as_ref().map(|told| ui::Told {
+    let told = told.as_ref().map(|told| ui::Explained {
         answer: &told.answer,
         evidence: &told.evidence,
         advice: &told.advice,
@@ -541,6 +541,6 @@ async fn save_job(
         Some(job) => JobChange::Replace { id: job.id, expected: revision.or(Some(job.revision)), spec },
         None => JobChange::Create(spec),
     };
-    let changed = context.engine.change(change, context.caller.asker(None)).await?;
+    let changed = context.engine.change(change, context.caller.requester(None)).await?;
     changed.job.map(|job| job.id).ok_or_else(Problem::no_such_job)
 }

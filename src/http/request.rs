@@ -11,7 +11,7 @@ use hyper::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, Head
 use serde_json::{Map, Value};
 use tokio::time::{Instant, timeout_at};
 
-use crate::engine::api::Asker;
+use crate::engine::api::Requester;
 use crate::model::{JobId, Revision, RunId, form, limits};
 
 use super::budget::Share;
@@ -110,8 +110,8 @@ impl Request {
     }
 
     /// The sender for the engine. The same key with another method or path means another request.
-    pub fn asker(&self) -> Result<Asker, Problem> {
-        Ok(self.caller.asker(self.idempotency_key()?.map(|key| format!("{} {key}", self.name))))
+    pub fn requester(&self) -> Result<Requester, Problem> {
+        Ok(self.caller.requester(self.idempotency_key()?.map(|key| format!("{} {key}", self.name))))
     }
 
     pub fn if_match(&self) -> Result<Option<Tags>, Problem> {

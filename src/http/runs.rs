@@ -42,13 +42,13 @@ fn check_declared(given: &BTreeMap<String, String>, job: &Job) -> Result<(), Pro
 
 /// `POST /jobs/{id}/run`
 pub async fn run_now(context: Arc<Context>, mut request: Request) -> Answer {
-    let (id, asker) = (request.job_id()?, request.asker()?);
+    let (id, requester) = (request.job_id()?, request.requester()?);
     let RunNow { parameters } = json::read(request.object_or_none().await?)?;
     if !parameters.is_empty() {
         let (job, _) = jobs::load(&context, id).await?;
         check_declared(&parameters, &job)?;
     }
-    let triggered = context.engine.trigger(id, parameters, asker).await?;
+    let triggered = context.engine.trigger(id, parameters, requester).await?;
     let mut response = reply::json(StatusCode::ACCEPTED, &triggered.run)?;
     reply::set(&mut response, LOCATION, &format!("/runs/{}", triggered.run.id));
     if !triggered.is_new {
@@ -78,7 +78,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 pub async fn cancel(context: Arc<Context>, mut request: Request) -> Answer {
     let id = request.run_id()?;
     request.no_body().await?;
-    reply::json(StatusCode::ACCEPTED, &context.engine.cancel(id, request.asker()?).await?)
+    reply::json(StatusCode::ACCEPTED, &context.engine.cancel(id, request.requester()?).await?)
 }
 
 async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path: &str) -> Answer {

@@ -11,7 +11,7 @@ use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderValue, ORIGIN, REFRESH, SET_COOKIE};
 use warp::reply::Response;
 
-use crate::engine::api::Asker;
+use crate::engine::api::Requester;
 use crate::oidc::{ATTEMPT_S_MAX, Attempt, Trouble};
 use crate::ui::{self, SignIn};
 
@@ -42,8 +42,8 @@ pub async fn begin(context: Arc<Context>, mut request: Request) -> Answer {
     let text = pairs.iter().find(|(name, _)| name == "token").map_or("", |(_, text)| text.trim());
     let session = match Caller::by_token(&context, text, context.caller.address).await {
         Ok(caller) if !caller.is_session => {
-            let asker = caller.asker(None);
-            tokens::begin_session(&context.of(caller), asker).await
+            let requester = caller.requester(None);
+            tokens::begin_session(&context.of(caller), requester).await
         }
         Ok(_) => Err(Problem::malformed("this session belongs to another browser. Use the token itself")),
         Err(problem) => Err(problem),
@@ -103,13 +103,13 @@ async fn come_in(context: &Context, attempt: &Attempt, code: &str, error: &str) 
     }
     let key = Some(format!("sign-in {}", attempt.state()));
     let engine = &context.unguarded.engine;
-    if engine.is_repeated(&Asker { key: key.clone(), ..Asker::default() }) {
+    if engine.is_repeated(&Requester { key: key.clone(), ..Requester::default() }) {
         return Err(forbidden("this sign-in has already been used. Try again"));
     }
     let identity = context.providers.finish(attempt, code).await.map_err(problem)?;
     let caller = Caller::of_identity(&engine.access_rules().await?, identity, context.caller.address)?;
-    let asker = Asker { key, ..caller.asker(None) };
-    tokens::begin_session(&context.of(caller), asker).await
+    let requester = Requester { key, ..caller.requester(None) };
+    tokens::begin_session(&context.of(caller), requester).await
 }
 
 fn problem(trouble: Trouble) -> Problem {
@@ -140,7 +140,7 @@ fn origin(request: &Request) -> &str {
 pub async fn end(context: Arc<Context>, mut request: Request) -> Answer {
     form(&mut request).await?;
     if let Some(id) = context.caller.token.as_deref().filter(|_| context.caller.is_session) {
-        context.engine.put_token(id, None, context.caller.asker(None)).await?;
+        context.engine.put_token(id, None, context.caller.requester(None)).await?;
     }
     let mut response = redirect("/ui/");
     for origin in ["https://", "http://"] {

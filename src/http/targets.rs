@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use crate::engine::api::{EngineError, NotificationsChange};
 use crate::model::notifications::target;
-use crate::model::{Announcements, EnvValue, Misfit, Standing, Target, TargetKind, limits};
+use crate::model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind, limits};
 
 use super::problem::Problem;
 use super::request::Request;
@@ -24,7 +24,7 @@ pub struct TargetView {
     #[serde(flatten)]
     pub target: Target,
     #[serde(flatten)]
-    pub standing: Standing,
+    pub standing: DeliveryState,
     /// The new key that signs the messages of a webhook. Only the response that creates the key contains it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signing_key: Option<String>,
@@ -32,7 +32,7 @@ pub struct TargetView {
 
 /// All targets, by name.
 pub fn views(context: &Context) -> Vec<TargetView> {
-    let view = |(name, target, standing): (String, Target, Standing)| TargetView {
+    let view = |(name, target, standing): (String, Target, DeliveryState)| TargetView {
         name,
         target: target.without_secrets(),
         standing,
@@ -99,7 +99,7 @@ pub async fn set(context: &Context, name: &str, target: Target) -> Result<(bool,
         *folder = folders::path(folder, "folders").map_err(|_| refusal)?.into();
     }
     let change = NotificationsChange::Target { name: name.to_owned(), target: Some(target) };
-    context.engine.change_notifications(change, context.caller.asker(None)).await?;
+    context.engine.change_notifications(change, context.caller.requester(None)).await?;
     Ok((old.is_none(), made))
 }
 
@@ -115,7 +115,7 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
 /// Deletes a target. Unless that is forced, it is refused while something names the target.
 pub async fn remove(context: &Context, name: String, is_forced: bool) -> Result<(), EngineError> {
     let change = if is_forced { NotificationsChange::Target { name, target: None } } else { NotificationsChange::DeleteUnnamed { name } };
-    context.engine.change_notifications(change, context.caller.asker(None)).await
+    context.engine.change_notifications(change, context.caller.requester(None)).await
 }
 
 /// `POST /targets/{target}/test`
@@ -123,7 +123,7 @@ pub async fn test(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
     context.engine.catch_up().await;
     let name = find(&context, request.path_value())?.name;
-    context.engine.test_target(&name, context.caller.asker(None)).await?;
+    context.engine.test_target(&name, context.caller.requester(None)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
@@ -139,6 +139,6 @@ pub async fn announce(context: Arc<Context>, mut request: Request) -> Answer {
     context.engine.catch_up().await;
     let all = all.with_secrets_of(&context.engine.notifications().announcements);
     all.check()?;
-    context.engine.change_notifications(NotificationsChange::Announcements(all.clone()), context.caller.asker(None)).await?;
+    context.engine.change_notifications(NotificationsChange::Announcements(all.clone()), context.caller.requester(None)).await?;
     reply::json(StatusCode::OK, &all.without_secrets())
 }

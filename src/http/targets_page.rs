@@ -66,7 +66,7 @@ pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
         ("", "") => save(&context, &given).await,
         ("", _) => announce(&context, &given).await.map(|()| None),
         (name, _) => {
-            let news = match context.engine.test_target(name, context.caller.asker(None)).await {
+            let news = match context.engine.test_target(name, context.caller.requester(None)).await {
                 Ok(()) => (true, format!("The target `{name}` has accepted the message.")),
                 Err(error) => (false, error.to_string()),
             };
@@ -147,7 +147,7 @@ async fn announce<'a>(context: &Context, given: &impl Fn(&str) -> &'a str) -> Re
     let new: Announcements = json::read(fields)?;
     let new = Announcements { notify: Notify { to, ..old.notify.clone() }, ..new }.with_secrets_of(&old);
     new.check()?;
-    context.engine.change_notifications(NotificationsChange::Announcements(new), context.caller.asker(None)).await?;
+    context.engine.change_notifications(NotificationsChange::Announcements(new), context.caller.requester(None)).await?;
     Ok(())
 }
 

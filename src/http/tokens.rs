@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::engine::api::{Asker, EngineError};
+use crate::engine::api::{EngineError, Requester};
 use crate::model::rights::{actor, token};
 use crate::model::{Grant, Misfit, Role, Token, UnixMs, limits};
 
@@ -140,8 +140,8 @@ pub async fn make_named(
     // Otherwise an admin's token could renew itself for ever.
     let is_admin = grants.iter().any(|grant| grant.role == Role::Admin);
     let expires_at = if is_admin { expires_at.min(maker_expires_at) } else { expires_at };
-    let asker = context.caller.asker(None);
-    make(context, Token { name: name.into(), grants, expires_at, makers: Some(makers), ..blank(now) }, asker).await
+    let requester = context.caller.requester(None);
+    make(context, Token { name: name.into(), grants, expires_at, makers: Some(makers), ..blank(now) }, requester).await
 }
 
 /// The makers of a token that the caller creates, and when the caller's own token expires. The rights of identities have no end.
@@ -195,12 +195,12 @@ pub fn checked(mut grants: Vec<Grant>) -> Result<Vec<Grant>, Problem> {
 }
 
 /// Generates the secret of a token, and stores its hash. Returns the text and the id of the token.
-async fn make(context: &Context, token: Token, asker: Asker) -> Result<(String, String, Token), Problem> {
+async fn make(context: &Context, token: Token, requester: Requester) -> Result<(String, String, Token), Problem> {
     let text = token::write(random()?);
     let parts = token::read(&text).ok_or_else(|| Problem::internal("a new token can't be read"))?;
     let token = Token { hash: token::hash(parts.secret).into(), made_by: context.caller.name.clone(), ..token };
     let id = parts.id.to_owned();
-    context.engine.put_token(&id, Some(token.clone()), asker).await?;
+    context.engine.put_token(&id, Some(token.clone()), requester).await?;
     Ok((text, id, token))
 }
 
@@ -252,7 +252,7 @@ pub async fn end(context: &Context, holder: Holder, key: &str, cascades: bool) -
         // The makers go last, so that another attempt still finds what they have created.
         let ids: Vec<&String> = made.iter().rev().chain(tokens.iter().filter(is_meant)).map(|(id, _)| id).collect();
         for id in &ids {
-            context.engine.put_token(id, None, context.caller.asker(None)).await?;
+            context.engine.put_token(id, None, context.caller.requester(None)).await?;
         }
         count += ids.len();
         if ids.is_empty() && !is_current {
@@ -267,12 +267,12 @@ pub async fn end(context: &Context, holder: Holder, key: &str, cascades: bool) -
 }
 
 /// Begins a browser session for the caller, who has shown a token or comes from the identity provider. In the second case, the session
-/// keeps the current rights. If `asker` is a repeated request, no session begins. Returns the text for the cookie.
-pub async fn begin_session(context: &Context, asker: Asker) -> Result<String, Problem> {
+/// keeps the current rights. If `requester` is a repeated request, no session begins. Returns the text for the cookie.
+pub async fn begin_session(context: &Context, requester: Requester) -> Result<String, Problem> {
     let Caller { name, token, identity, expires_at, rights, .. } = Caller::clone(&context.caller);
     let now = context.engine.checked_now().await?;
     let expires_at = expires_at.unwrap_or(UnixMs::MAX).min(now + SESSION_MS);
     let subject = identity.map(|identity| identity.subject().into());
     let grants = if subject.is_some() { rights.into_grants() } else { Vec::new() };
-    Ok(make(context, Token { name, grants, expires_at, session_of: token, subject, ..blank(now) }, asker).await?.0)
+    Ok(make(context, Token { name, grants, expires_at, session_of: token, subject, ..blank(now) }, requester).await?.0)
 }

@@ -9,7 +9,7 @@ use crate::model::{ClusterId, Epoch, JobId, Origin, Outcome, Reason, Revision, R
 
 use super::apply::audit::Audit;
 use super::apply::forgive::Forgive;
-use super::apply::notifications::Tell;
+use super::apply::notifications::NotificationUpdate;
 use super::packed::Definition;
 
 /// A change of the ledger. The order of variants and fields is a format (see `entry`): never change existing ones, and add new variants at
@@ -58,7 +58,7 @@ pub enum Command {
         /// C1).
         previous: Option<SessionId>,
         /// Runs of another ledger on this worker (PROTOCOL C7).
-        strangers: Vec<Stranger>,
+        strangers: Vec<ForeignRun>,
     },
     /// Ends a session after its lease has surely lapsed. Its runs that start after this instant have not started (PROTOCOL D1). The others
     /// become unreachable.
@@ -155,7 +155,7 @@ pub enum Command {
         key: Box<str>,
     },
     /// Level 3. Reports from the leader about notifications.
-    Tell(Tell),
+    Tell(NotificationUpdate),
     /// Level 3. Stops waiting for the output of a run that the database no longer has.
     ForgetOutput {
         run: RunId,
@@ -326,7 +326,7 @@ pub struct Closing {
 
 /// A run of another ledger, as its worker describes it.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Stranger {
+pub struct ForeignRun {
     pub run: RunId,
     pub epoch: Epoch,
     /// The other ledger may have started the next attempt.

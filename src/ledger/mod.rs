@@ -25,12 +25,16 @@ mod state;
 pub use apply::audit::Audit;
 pub use apply::forgive::{Forgive, Forgiven};
 pub use apply::invitations::{INVITATION, INVITED_WORKER};
-pub use apply::notifications::{ANNOUNCEMENTS, About, Message, TARGET, Tell};
+pub use apply::notifications::{ANNOUNCEMENTS, About, Message, NotificationUpdate, TARGET};
 pub use command::{
-    Assign, Begin, Change, Closing, Command, Decide, Effect, Fate, Fire, Import, Imported, Lane, Reply, Request, Skip, Stranger,
+    Assign, Begin, Change, Closing, Command, Decide, Effect, Fate, Fire, ForeignRun, Import, Imported, Lane, Reply, Request, Skip,
     WaitingFate, Write, Written,
 };
 pub use entry::{EntryError, decode_entry, encode_entry};
 pub use packed::{Definition, Head, PackedJob};
 pub use snapshot::SnapshotError;
-pub use state::{ACCESS, Assignment, DRAINED, FOLDER, Floor, Half, Jobs, Ledger, OpenRun, Output, Session, TOKEN, Waiting, WaitingKind};
+pub use state::{
+    ACCESS, Assignment, DRAINED, FOLDER, Floor, Jobs, Ledger, OpenRun, Output, PartialDecision, Session, TOKEN, Waiting, WaitingKind,
+};
+
+released_paths!(ledger);

@@ -15,9 +15,9 @@ use crate::testing::mutation::{self, Mutation};
 
 use super::apply::change_bytes;
 use super::apply::forgive::Forgiven;
-use super::apply::notifications::Told;
+use super::apply::notifications::NotificationState;
 use super::packed::PackedJob;
-use super::state::{Assignment, Floor, Half, Ledger, Made, OpenRun, Output, Positions, Session, Waiting, name_hash};
+use super::state::{Assignment, Floor, Ledger, OpenRun, Output, PartialDecision, Positions, RequestResult, Session, Waiting, name_hash};
 
 /// The first byte of a snapshot of level 1. Each further level adds one.
 const VERSION_OF_LEVEL_1: u8 = 4;
@@ -44,9 +44,9 @@ struct Image {
     has_begun: bool,
     next_job: i64,
     jobs: Vec<PackedJob>,
-    requests: Vec<(Uuid, UnixMs, Made)>,
+    requests: Vec<(Uuid, UnixMs, RequestResult)>,
     watermark: UnixMs,
-    half: Option<Half>,
+    half: Option<PartialDecision>,
     last_change: u64,
     floors: Vec<Floor>,
     open: Vec<OpenImage>,
@@ -94,7 +94,7 @@ struct ImageOfLevel2 {
 #[derive(Serialize, Deserialize)]
 struct ImageOfLevel3 {
     parameters: Vec<(RunId, Arc<BTreeMap<String, String>>)>,
-    told: Told,
+    told: NotificationState,
 }
 
 /// The part of level 4.

@@ -17,7 +17,7 @@ use crate::model::{
 use crate::testing::mutation::{self, Mutation};
 
 use super::apply::forgive::Forgiven;
-use super::apply::notifications::Told;
+use super::apply::notifications::NotificationState;
 use super::command::{Lane, Written};
 use super::packed::{Head, PackedJob};
 
@@ -54,13 +54,13 @@ pub struct Ledger {
     /// Configuration other than jobs, by kind and key.
     pub(super) settings: OrdMap<(Box<str>, Box<str>), Arc<str>>,
     /// The results of recent requests (PROTOCOL A3), with the time when each is forgotten.
-    pub(super) requests: OrdMap<Uuid, (UnixMs, Made)>,
+    pub(super) requests: OrdMap<Uuid, (UnixMs, RequestResult)>,
     pub(super) requests_by_age: OrdSet<(UnixMs, Uuid)>,
 
     /// All fires of all jobs up to this instant are decided.
     pub(super) watermark: UnixMs,
     /// Set while parts of a decision are missing.
-    pub(super) half: Option<Half>,
+    pub(super) half: Option<PartialDecision>,
     /// The index of the last entry that decided anything or changed a job (PROTOCOL B2).
     pub(super) last_change: u64,
     /// The fires that were already decided when the watermark was set back (PROTOCOL H4).
@@ -86,12 +86,12 @@ pub struct Ledger {
     /// Recorded runs whose output is not in the database yet.
     pub(super) outputs: OrdMap<RunId, Output>,
 
-    pub(super) told: Told,
+    pub(super) told: NotificationState,
 }
 
 /// A decision with missing parts: all jobs up to `up_to` are decided up to `to`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Half {
+pub struct PartialDecision {
     pub to: UnixMs,
     pub up_to: JobId,
 }
@@ -105,7 +105,7 @@ pub struct Floor {
 
 /// The result of a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Made {
+pub enum RequestResult {
     Run(RunId),
     Job(Written),
     /// The request was refused, because the job had this revision.
@@ -305,7 +305,7 @@ impl Ledger {
     pub fn watermark(&self) -> UnixMs {
         self.watermark
     }
-    pub fn half(&self) -> Option<Half> {
+    pub fn half(&self) -> Option<PartialDecision> {
         self.half
     }
     /// The index of the last entry that decided anything or changed a job. 0 if there was none.

@@ -25,7 +25,7 @@ pub use jobs::folder::{Folder, FolderInfo, Pause, PausedBy};
 pub use jobs::spec::{Action, CatchUp, HttpRequest, Job, JobRecord, JobSpec, Method, OnWorkerLost, Overlap, Retry};
 pub use jobs::spec_text::SpecText;
 pub use notifications::rules::{ClusterTrouble, Event, JobTrouble, Notify, Rule};
-pub use notifications::target::{Announcements, Standing, Target, TargetKind};
+pub use notifications::target::{Announcements, DeliveryState, Target, TargetKind};
 pub use rights::access::{Grant, Rights, Role};
 pub use rights::audit::AuditRecord;
 pub use rights::identity::{AccessRule, Identity};

@@ -12,7 +12,7 @@ use crate::tls::certificate::Shown;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
-pub struct Premises {
+pub struct SelfCheck {
     pub data_dir: PathBuf,
     pub is_open: bool,
     /// The certificate of the API.
@@ -21,9 +21,9 @@ pub struct Premises {
     pub credentials: Option<Arc<Credentials>>,
 }
 
-impl Premises {
+impl SelfCheck {
     /// Updates the engine regularly.
-    pub async fn watch(self: Arc<Premises>, engine: EngineHandle) {
+    pub async fn watch(self: Arc<SelfCheck>, engine: EngineHandle) {
         loop {
             // Runs separately, so that a disk that hangs delays nothing else.
             let looking = self.clone();
@@ -34,12 +34,12 @@ impl Premises {
         }
     }
 
-    fn look(&self) -> troubles::Premises {
+    fn look(&self) -> troubles::HostFacts {
         let api = self.api.as_ref().and_then(|shown| shown.ends_at()).map(|at| ("the API".to_owned(), at));
         let node = self.credentials.as_ref().and_then(|own| own.end_at()).map(|at| ("this controller".to_owned(), at));
         let outdated = |lag| self.credentials.as_ref().map(|own| own.callers.names(lag)).unwrap_or_default();
         let disk = rustix::fs::statvfs(&self.data_dir).ok();
-        troubles::Premises {
+        troubles::HostFacts {
             is_open: self.is_open,
             plain_peers: outdated(Lag::Plain),
             old_secret: outdated(Lag::OldSecret),

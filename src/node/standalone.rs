@@ -30,7 +30,7 @@ use crate::engine::api::Engine;
 use crate::engine::driver::{self, EngineHandle, IN_PROCESS, Machine, NobodyElse};
 use crate::http;
 use crate::model::{ClusterId, NodeId, WorkerId};
-use crate::node::self_check::Premises;
+use crate::node::self_check::SelfCheck;
 use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, give_back_memory, take_data_dir};
 use crate::os::shutdown::Shutdown;
 use crate::rpc::link::{Connection, Dial};
@@ -60,7 +60,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     let data_dir = config.data_dir.clone();
     let _lock = take_data_dir(&data_dir)?;
     let certificate = api_certificate(&config.http, None, "")?;
-    let premises = Arc::new(Premises {
+    let premises = Arc::new(SelfCheck {
         data_dir: data_dir.clone(),
         is_open: config.http.settings.is_open,
         api: certificate.as_ref().map(ShownCertificate::shown),

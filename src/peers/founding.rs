@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::model::{ClusterId, NodeId};
 use crate::rpc::link::Dial;
-use crate::rpc::services::peer::{AskerStanding, Standing};
+use crate::rpc::services::peer::{CallerState, PeerState};
 use crate::rpc::within;
 
 use super::{Addresses, client};
@@ -56,7 +56,7 @@ pub async fn decide(own: NodeId, configured: &Addresses, dial: Arc<dyn Dial>) ->
             let dial = dial.clone();
             async move { (*id, ask(own, &*dial, address).await) }
         });
-        let answers: BTreeMap<NodeId, Result<Standing, String>> = join_all(asking).await.into_iter().collect();
+        let answers: BTreeMap<NodeId, Result<PeerState, String>> = join_all(asking).await.into_iter().collect();
         let standings = answers.iter().map(|(id, answer)| (*id, answer.as_ref().ok())).collect();
         if let Some(founding) = judge(own, &standings)? {
             log::info!("controller {own} has an empty data directory: {}", describe(&founding));
@@ -73,10 +73,10 @@ pub async fn decide(own: NodeId, configured: &Addresses, dial: Arc<dyn Dial>) ->
 }
 
 /// The reason why controller `own` waits for the peer with this answer, if it does.
-fn why_awaited(own: NodeId, answer: &Result<Standing, String>) -> Option<String> {
+fn why_awaited(own: NodeId, answer: &Result<PeerState, String>) -> Option<String> {
     match answer {
         Err(error) => Some(error.clone()),
-        Ok(Standing::Founded { asker: AskerStanding::Known { .. }, .. }) => {
+        Ok(PeerState::Founded { asker: CallerState::Known { .. }, .. }) => {
             Some(format!("it still knows the old directory, and has not seen `chrono-flow cluster replace {own}`"))
         }
         Ok(_) => None,
@@ -91,7 +91,7 @@ fn describe(founding: &Founding) -> String {
     }
 }
 
-async fn ask(own: NodeId, dial: &dyn Dial, address: &str) -> Result<Standing, String> {
+async fn ask(own: NodeId, dial: &dyn Dial, address: &str) -> Result<PeerState, String> {
     let asking = async {
         let (client, ended) = client(dial.dial(address).await.map_err(|error| error.to_string())?);
         tokio::select! {
@@ -109,21 +109,21 @@ async fn ask(own: NodeId, dial: &dyn Dial, address: &str) -> Result<Standing, St
 /// join. Founding needs the answers of all, because a single member may not know that the cluster has heard from this controller before.
 ///
 /// If one peer knows another directory and one knows a new member, one of them lags. The answers don't say which, so the controller waits.
-pub fn judge(own: NodeId, answers: &BTreeMap<NodeId, Option<&Standing>>) -> Result<Option<Founding>, FoundingError> {
+pub fn judge(own: NodeId, answers: &BTreeMap<NodeId, Option<&PeerState>>) -> Result<Option<Founding>, FoundingError> {
     let founded = answers.iter().filter_map(|(id, answer)| match answer {
-        Some(Standing::Founded { cluster, asker }) => Some((*id, *cluster, *asker)),
+        Some(PeerState::Founded { cluster, asker }) => Some((*id, *cluster, *asker)),
         _ => None,
     });
-    let founded: Vec<(NodeId, ClusterId, AskerStanding)> = founded.collect();
+    let founded: Vec<(NodeId, ClusterId, CallerState)> = founded.collect();
     let Some(&(first, cluster, _)) = founded.first() else {
         return Ok(answers.values().all(Option::is_some).then_some(Founding::Found { cluster: None }));
     };
     if let Some((other, theirs, _)) = founded.iter().find(|(_, theirs, _)| *theirs != cluster) {
         return Err(FoundingError::Mixed { one: (first, cluster), other: (*other, *theirs) });
     }
-    let is_newcomer = founded.iter().any(|(_, _, asker)| *asker == AskerStanding::Newcomer);
+    let is_newcomer = founded.iter().any(|(_, _, asker)| *asker == CallerState::Newcomer);
     for (by, _, asker) in &founded {
-        if let AskerStanding::Known { store } = asker {
+        if let CallerState::Known { store } = asker {
             return if is_newcomer { Ok(None) } else { Err(FoundingError::Wiped { own, by: *by, store: *store }) };
         }
     }
@@ -141,41 +141,41 @@ mod tests {
     const OTHER: ClusterId = ClusterId(Uuid::from_u128(2));
     const STORE: Uuid = Uuid::from_u128(3);
 
-    fn founded(cluster: ClusterId, asker: AskerStanding) -> Option<Standing> {
-        Some(Standing::Founded { cluster, asker })
+    fn founded(cluster: ClusterId, asker: CallerState) -> Option<PeerState> {
+        Some(PeerState::Founded { cluster, asker })
     }
 
-    fn judged(answers: &[Option<Standing>]) -> Result<Option<Founding>, FoundingError> {
+    fn judged(answers: &[Option<PeerState>]) -> Result<Option<Founding>, FoundingError> {
         judge(1, &answers.iter().enumerate().map(|(number, answer)| (number as NodeId + 2, answer.as_ref())).collect())
     }
 
     #[test]
     fn controllers_found_a_cluster_if_all_are_empty_and_reachable() {
         assert_eq!(judged(&[]), Ok(Some(Founding::Found { cluster: None })));
-        assert_eq!(judged(&[Some(Standing::Empty), Some(Standing::Empty)]), Ok(Some(Founding::Found { cluster: None })));
-        assert_eq!(judged(&[Some(Standing::Empty), None]), Ok(None));
+        assert_eq!(judged(&[Some(PeerState::Empty), Some(PeerState::Empty)]), Ok(Some(Founding::Found { cluster: None })));
+        assert_eq!(judged(&[Some(PeerState::Empty), None]), Ok(None));
         assert_eq!(judged(&[None, None]), Ok(None));
     }
 
     #[test]
     fn a_founder_that_comes_after_the_others_founds_the_same_cluster() {
-        let founder = founded(C, AskerStanding::Founder);
-        assert_eq!(judged(&[founder.clone(), Some(Standing::Empty)]), Ok(Some(Founding::Found { cluster: Some(C) })));
+        let founder = founded(C, CallerState::Founder);
+        assert_eq!(judged(&[founder.clone(), Some(PeerState::Empty)]), Ok(Some(Founding::Found { cluster: Some(C) })));
         assert_eq!(judged(&[founder.clone(), founder.clone()]), Ok(Some(Founding::Found { cluster: Some(C) })));
         assert_eq!(judged(&[founder, None]), Ok(None), "the silent one may know better");
     }
 
     #[test]
     fn a_new_member_joins_with_an_empty_directory() {
-        let newcomer = founded(C, AskerStanding::Newcomer);
+        let newcomer = founded(C, CallerState::Newcomer);
         assert_eq!(judged(&[newcomer.clone(), None]), Ok(Some(Founding::Join { cluster: C })));
-        assert_eq!(judged(&[founded(C, AskerStanding::Founder), newcomer]), Ok(Some(Founding::Join { cluster: C })));
+        assert_eq!(judged(&[founded(C, CallerState::Founder), newcomer]), Ok(Some(Founding::Join { cluster: C })));
     }
 
     #[test]
     fn a_wiped_disk_is_reported_with_advice() {
-        let known = founded(C, AskerStanding::Known { store: STORE });
-        for other in [None, Some(Standing::Empty), founded(C, AskerStanding::Founder)] {
+        let known = founded(C, CallerState::Known { store: STORE });
+        for other in [None, Some(PeerState::Empty), founded(C, CallerState::Founder)] {
             let error = judged(&[other, known.clone()]).unwrap_err();
             assert_eq!(error, FoundingError::Wiped { own: 1, by: 3, store: STORE });
             assert!(error.to_string().contains("chrono-flow cluster replace 1"), "{error}");
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn a_replaced_controller_waits_for_a_peer_that_still_knows_its_old_directory() {
-        let (known, newcomer) = (founded(C, AskerStanding::Known { store: STORE }), founded(C, AskerStanding::Newcomer));
+        let (known, newcomer) = (founded(C, CallerState::Known { store: STORE }), founded(C, CallerState::Newcomer));
         assert_eq!(judged(&[known.clone(), newcomer.clone()]), Ok(None));
         assert_eq!(judged(&[newcomer, known.clone()]), Ok(None));
         assert!(why_awaited(1, &Ok(known.unwrap())).unwrap().contains("cluster replace 1"));
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn peers_of_two_clusters_are_an_error() {
-        let (one, other) = (founded(C, AskerStanding::Founder), founded(OTHER, AskerStanding::Newcomer));
+        let (one, other) = (founded(C, CallerState::Founder), founded(OTHER, CallerState::Newcomer));
         assert_eq!(judged(&[one, other]), Err(FoundingError::Mixed { one: (2, C), other: (3, OTHER) }));
     }
 }

@@ -16,7 +16,7 @@ use crate::model::NodeId;
 use crate::rpc::Peer;
 use crate::rpc::codec::serving;
 use crate::rpc::link::Io;
-use crate::rpc::services::peer::{AskerStanding, MembersWish, PEER_CALL_BYTES_MAX, Proposed, Pulse, SnapshotChunk, Standing};
+use crate::rpc::services::peer::{CallerState, MembersWish, PEER_CALL_BYTES_MAX, PeerState, Proposed, Pulse, SnapshotChunk};
 use crate::rpc::services::wire::Refusal;
 
 use super::node::Node;
@@ -137,13 +137,13 @@ impl Peer for PeerService {
         self.take_chunk(chunk)
     }
 
-    async fn standing(self, _: Context, asker: NodeId) -> Standing {
-        let Some(open) = self.server.open.get() else { return Standing::Empty };
+    async fn standing(self, _: Context, asker: NodeId) -> PeerState {
+        let Some(open) = self.server.open.get() else { return PeerState::Empty };
         // A node that does not know its members can't answer yet. The caller gets no answer and retries.
         let mut status = open.node.status();
-        let known = status.wait_for(|status| !status.members.is_empty()).await.ok().map(|status| asker_standing(&status, asker));
+        let known = status.wait_for(|status| !status.members.is_empty()).await.ok().map(|status| caller_state(&status, asker));
         match known {
-            Some(asker) => Standing::Founded { cluster: open.node.cluster(), asker },
+            Some(asker) => PeerState::Founded { cluster: open.node.cluster(), asker },
             // The node has stopped.
             None => std::future::pending().await,
         }
@@ -165,13 +165,13 @@ impl Peer for PeerService {
 
 /// The caller as this member knows it (PROTOCOL G1). A voter that was never heard must be a founder, because every other member was a
 /// learner first.
-fn asker_standing(status: &Status, asker: NodeId) -> AskerStanding {
+fn caller_state(status: &Status, asker: NodeId) -> CallerState {
     match status.members.iter().find(|member| member.id == asker) {
         Some(member) => match (member.store, member.role) {
-            (Some(store), _) => AskerStanding::Known { store },
-            (None, MemberRole::Voter) => AskerStanding::Founder,
-            (None, MemberRole::Learner) => AskerStanding::Newcomer,
+            (Some(store), _) => CallerState::Known { store },
+            (None, MemberRole::Voter) => CallerState::Founder,
+            (None, MemberRole::Learner) => CallerState::Newcomer,
         },
-        None => AskerStanding::Newcomer,
+        None => CallerState::Newcomer,
     }
 }

@@ -5,12 +5,20 @@
 
 /// A hidden module with the public items of the module at the new path, and with the old names of some of them.
 macro_rules! moved {
-    ($old:ident = $($new:ident)::+ $(, $old_name:ident = $item:path)*) => {
+    ($old:ident = $($new:ident)::+ $(, $old_name:ident = $item:ident)*) => {
         #[doc(hidden)]
         pub mod $old {
             pub use $($new)::+::*;
-            $(pub use $item as $old_name;)*
+            $(renamed!($old_name = $item);)*
         }
+    };
+}
+
+/// Hidden old names for items of this module.
+macro_rules! renamed {
+    ($($old_name:ident = $item:ident),+) => {
+        #[doc(hidden)]
+        pub use self::{$($item as $old_name),+};
     };
 }
 
@@ -24,7 +32,7 @@ macro_rules! released_paths {
         moved!(membership = crate::node::worker_identity);
         moved!(metrics = crate::telemetry::metrics);
         moved!(mutation = crate::testing::mutation);
-        moved!(premises = crate::node::self_check);
+        moved!(premises = crate::node::self_check, Premises = SelfCheck);
         moved!(privacy = crate::os::privacy);
         moved!(role = crate::node::setup);
         moved!(secrets = crate::os::secrets);
@@ -33,14 +41,15 @@ macro_rules! released_paths {
         moved!(worker = crate::node::worker);
     };
     (engine) => {
-        moved!(desk = crate::engine::notify_queue);
+        moved!(desk = crate::engine::notify_queue, Desk = NotifyQueue);
         moved!(due = crate::engine::query::due);
         moved!(plan = crate::engine::query::plan);
         moved!(search = crate::engine::query::search);
         moved!(upcoming = crate::engine::query::upcoming);
-        moved!(verdict = crate::engine::query::troubles);
+        moved!(verdict = crate::engine::query::troubles, Premises = HostFacts);
     };
     (model) => {
+        renamed!(Standing = DeliveryState);
         moved!(access = crate::model::rights::access);
         moved!(actor = crate::model::rights::actor);
         moved!(audit = crate::model::rights::audit);
@@ -57,7 +66,7 @@ macro_rules! released_paths {
         moved!(output = crate::model::runs::output);
         moved!(run = crate::model::runs::run);
         moved!(spec_text = crate::model::jobs::spec_text);
-        moved!(target = crate::model::notifications::target);
+        moved!(target = crate::model::notifications::target, Standing = DeliveryState);
         moved!(token = crate::model::rights::token);
     };
     (agent) => {
@@ -73,8 +82,23 @@ macro_rules! released_paths {
         moved!(dial = crate::rpc::tcp::dial);
         moved!(handshake = crate::rpc::auth::handshake);
         moved!(listen = crate::rpc::tcp::listen);
-        moved!(peer = crate::rpc::services::peer);
+        moved!(peer = crate::rpc::services::peer, Standing = PeerState, AskerStanding = CallerState);
         moved!(secret = crate::rpc::auth::secret);
         moved!(wire = crate::rpc::services::wire);
+    };
+    (engine::api) => {
+        renamed!(Asker = Requester);
+    };
+    (engine::core) => {
+        renamed!(Plan = TurnCommands);
+    };
+    (ledger) => {
+        renamed!(Half = PartialDecision, Stranger = ForeignRun, Tell = NotificationUpdate);
+    };
+    (store) => {
+        renamed!(Standing = Claim);
+    };
+    (ui) => {
+        renamed!(Told = Explained);
     };
 }

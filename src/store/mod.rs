@@ -20,6 +20,8 @@ use crate::model::{
     AuditRecord, ClusterId, Fates, JobId, JobRecord, JobSpec, OutputPart, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs,
 };
 
+released_paths!(store);
+
 mod aside;
 mod codec;
 mod counts;
@@ -52,7 +54,7 @@ pub type Result<T> = std::result::Result<T, StoreError>;
 
 /// The state of the database when a ledger has claimed it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Standing {
+pub struct Claim {
     /// The highest id of all jobs, including deleted ones. 0 if there was none.
     pub newest_job: i64,
 }
@@ -250,7 +252,7 @@ pub trait Store: Send + Sync + 'static {
 
     /// Claims the database for the ledger with this number. From now on, ledgers with a lower number can't write (PROTOCOL A5, F1). The
     /// first claim sets both lanes to 0. A repeated claim changes nothing. A claim by a lower number fails with `ClaimedBy`.
-    async fn claim(&self, ledger: u64) -> Result<Standing>;
+    async fn claim(&self, ledger: u64) -> Result<Claim>;
     /// Jobs with ids greater than `after`, for a new ledger. For a row that can't be read, returns the reason.
     async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>>;
 

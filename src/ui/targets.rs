@@ -2,14 +2,14 @@
 
 use maud::{Markup, html};
 
-use crate::model::{Announcements, EnvValue, Standing, Target, TargetKind};
+use crate::model::{Announcements, DeliveryState, EnvValue, Target, TargetKind};
 
 use super::access::{input, select};
 use super::{Clock, icon, plural, prose};
 
 pub struct TargetsPage<'a> {
     /// By name, without their secrets.
-    pub targets: &'a [(String, Target, Standing)],
+    pub targets: &'a [(String, Target, DeliveryState)],
     pub announcements: &'a Announcements,
     /// The edited target with its name.
     pub draft: (&'a str, &'a Target),
@@ -41,7 +41,7 @@ pub fn targets(page: &TargetsPage, clock: &Clock) -> Markup {
     }
 }
 
-fn row(name: &str, target: &Target, standing: &Standing, clock: &Clock) -> Markup {
+fn row(name: &str, target: &Target, standing: &DeliveryState, clock: &Clock) -> Markup {
     html! {
         tr {
             td { a href={ "/ui/targets?target=" (name) } { b { (name) } } }

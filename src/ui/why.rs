@@ -6,7 +6,7 @@ use super::{Clock, icon, prose, state};
 use crate::model::Run;
 
 /// An explanation from the API.
-pub struct Told<'a> {
+pub struct Explained<'a> {
     pub answer: &'a str,
     pub evidence: &'a [String],
     pub advice: &'a [String],
@@ -15,7 +15,7 @@ pub struct Told<'a> {
 }
 
 /// `job` and `at` are the question. `trouble` is the reason why there is no explanation.
-pub fn why(job: &str, at: &str, told: Option<&Told>, trouble: Option<&str>, clock: &Clock) -> Markup {
+pub fn why(job: &str, at: &str, told: Option<&Explained>, trouble: Option<&str>, clock: &Clock) -> Markup {
     html! {
         main #main.prose {
             form.ask role="search" action="/ui/why" {

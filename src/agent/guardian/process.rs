@@ -25,7 +25,7 @@ use super::signals::ChildEnds;
 use super::spawning::cgroup::Cgroups;
 use super::spawning::keeper::Keepers;
 use super::spawning::scripts::{self, Scripts};
-use super::supervisor::{Next, Ward};
+use super::supervisor::{Next, Supervisor};
 use super::{KEEPER_NAME, PROCESS_NAME, SAME_UMASK, SWEEP, Setuid};
 
 /// The pause between attempts to get the lock of an older guardian.
@@ -124,18 +124,18 @@ fn run(run_as: &[RunAs], setuid: Setuid) -> io::Result<()> {
         timer: timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK)?,
         timer_armed_boot_ms: None,
         inbox,
-        ward: Ward::new(users, Cgroups::of_this_process(), keepers, scripts, leftovers),
+        supervisor: Supervisor::new(users, Cgroups::of_this_process(), keepers, scripts, leftovers),
         newest_start: None,
         start_poll_ms: None,
     };
     let outcome = guardian.serve();
-    guardian.ward.starts.give_up_all();
+    guardian.supervisor.starts.give_up_all();
     for survivor in end_everything() {
-        if let Some(main) = guardian.ward.runs.main_of(&survivor) {
+        if let Some(main) = guardian.supervisor.runs.main_of(&survivor) {
             let _ = lock.write_all(Leftovers::note(main, &survivor).as_bytes());
         }
     }
-    guardian.ward.scripts.finish();
+    guardian.supervisor.scripts.finish();
     // Before Linux 5.9, a leftover process also has the lock file open.
     let _ = flock(&lock, FlockOperation::Unlock);
     outcome
@@ -207,7 +207,7 @@ struct Process {
     timer: OwnedFd,
     timer_armed_boot_ms: Option<u64>,
     inbox: Inbox,
-    ward: Ward,
+    supervisor: Supervisor,
     newest_start: Option<u64>,
     start_poll_ms: Option<i64>,
 }
@@ -215,9 +215,9 @@ struct Process {
 impl Process {
     /// Serves orders until the connection closes or the agent sends `Shutdown`.
     fn serve(&mut self) -> io::Result<()> {
-        self.ward.report(&Report::Ready { enforced: self.ward.enforced() })?;
+        self.supervisor.report(&Report::Ready { enforced: self.supervisor.enforced() })?;
         loop {
-            self.ward.settle()?;
+            self.supervisor.settle()?;
             if !self.send()? {
                 return Ok(());
             }
@@ -226,13 +226,13 @@ impl Process {
                 return Ok(());
             }
             if ready.has_news {
-                self.ward.hear()?;
+                self.supervisor.hear()?;
             }
             if ready.is_child_ended {
                 self.child_ends.clear();
-                self.ward.reap()?;
+                self.supervisor.reap()?;
             }
-            self.ward.handle_due()?;
+            self.supervisor.handle_due()?;
             if ready.is_link_readable && !self.receive()? {
                 return Ok(());
             }
@@ -245,16 +245,16 @@ impl Process {
     fn wait(&mut self) -> io::Result<Ready> {
         self.arm_timer()?;
         self.pace_start_poll();
-        let is_behind = self.ward.out.unsent() > UNSENT_BYTES_MAX;
+        let is_behind = self.supervisor.out.unsent() > UNSENT_BYTES_MAX;
         let has_work = !is_behind && self.inbox.has_frame();
         let mut interest = PollFlags::empty();
         interest.set(PollFlags::IN, !is_behind && !has_work);
-        interest.set(PollFlags::OUT, !self.ward.out.is_empty());
+        interest.set(PollFlags::OUT, !self.supervisor.out.is_empty());
         let mut fds = [
             PollFd::from_borrowed_fd(self.link.as_fd(), interest),
             PollFd::from_borrowed_fd(self.child_ends.as_fd(), PollFlags::IN),
             PollFd::from_borrowed_fd(self.timer.as_fd(), PollFlags::IN),
-            PollFd::from_borrowed_fd(self.ward.keepers.as_fd(), PollFlags::IN),
+            PollFd::from_borrowed_fd(self.supervisor.keepers.as_fd(), PollFlags::IN),
         ];
         let timeout_ms = if has_work { Some(0) } else { self.start_poll_ms };
         let timeout = timeout_ms.map(|ms| Timespec { tv_sec: 0, tv_nsec: ms * 1_000_000 });
@@ -280,7 +280,7 @@ impl Process {
     /// No event tells the guardian that a start has succeeded, so it checks periodically: soon at first, then less and less often. The end
     /// of a short run is noticed without a check.
     fn pace_start_poll(&mut self) {
-        self.start_poll_ms = match (self.ward.starts.newest(), self.start_poll_ms) {
+        self.start_poll_ms = match (self.supervisor.starts.newest(), self.start_poll_ms) {
             (None, _) => None,
             (newest, Some(ms)) if newest == self.newest_start => Some((ms * 2).min(START_POLL_MS.1)),
             (newest, _) => {
@@ -302,9 +302,9 @@ impl Process {
 
     fn obey(&mut self) -> io::Result<Next> {
         let mut spawned = 0;
-        while spawned < SPAWNS_PER_TURN_MAX && self.ward.out.unsent() <= UNSENT_BYTES_MAX {
+        while spawned < SPAWNS_PER_TURN_MAX && self.supervisor.out.unsent() <= UNSENT_BYTES_MAX {
             let Some((frame, fds)) = self.inbox.next()? else { break };
-            match self.ward.obey(frame, fds)? {
+            match self.supervisor.obey(frame, fds)? {
                 Next::Continue => {}
                 Next::Spawned => spawned += 1,
                 Next::Shutdown => return Ok(Next::Shutdown),
@@ -315,7 +315,7 @@ impl Process {
 
     /// Returns false if the connection is closed.
     fn send(&mut self) -> io::Result<bool> {
-        match self.ward.out.send(self.link.as_fd()) {
+        match self.supervisor.out.send(self.link.as_fd()) {
             Ok(()) => Ok(true),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(true),
             Err(error) if matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) => Ok(false),
@@ -325,7 +325,7 @@ impl Process {
 
     /// Sets a timer on CLOCK_BOOTTIME, because the timeout of poll stands still while the machine is suspended.
     fn arm_timer(&mut self) -> io::Result<()> {
-        let due = self.ward.next_due_boot_ms();
+        let due = self.supervisor.next_due_boot_ms();
         if due == self.timer_armed_boot_ms {
             return Ok(());
         }

@@ -31,7 +31,7 @@ pub(super) enum Next {
     Shutdown,
 }
 
-pub(super) struct Ward {
+pub(super) struct Supervisor {
     users: Users,
     cgroups: Option<Cgroups>,
     /// The control groups of runs with limits.
@@ -49,10 +49,10 @@ pub(super) struct Ward {
     ended: Remembered,
 }
 
-impl Ward {
+impl Supervisor {
     /// Nothing starts before the first lease.
-    pub fn new(users: Users, cgroups: Option<Cgroups>, keepers: Keepers, scripts: Scripts, leftovers: Leftovers) -> Ward {
-        Ward {
+    pub fn new(users: Users, cgroups: Option<Cgroups>, keepers: Keepers, scripts: Scripts, leftovers: Leftovers) -> Supervisor {
+        Supervisor {
             users,
             cgroups,
             groups: HashMap::new(),
@@ -276,7 +276,7 @@ impl Ward {
         self.settle()
     }
 
-    /// The next deadline for [`Ward::handle_due`], in milliseconds of CLOCK_BOOTTIME.
+    /// The next deadline for [`Supervisor::handle_due`], in milliseconds of CLOCK_BOOTTIME.
     pub fn next_due_boot_ms(&self) -> Option<u64> {
         // The lease includes its last millisecond.
         let lease = (!self.is_lease_end_handled).then(|| self.lease_end_boot_ms.saturating_add(1));

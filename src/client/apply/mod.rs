@@ -31,7 +31,7 @@ use super::{Outcome, many};
 
 use documents::Document;
 use kinds::KINDS;
-use plan::{Action, Plan, Step, There, begins_pause};
+use plan::{Action, Changes, Step, There, begins_pause};
 
 pub use documents::{Documents, name_of, text_of};
 pub use export::{export, yaml};
@@ -51,8 +51,8 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     let there = look_up(api, &documents.read, !command.prune.is_empty())?;
     let sees_secrets = export::sees_secrets(&api.get("/whoami")?.json()?);
     let world = World { now: screen.now, time_zone: default_time_zone(api, &documents.read)?, sees_secrets };
-    let mut plan = Plan::new(&documents.read, &there, &command.prune, &world);
-    let mut told = Told { is_dry_run: command.dry_run, unchanged: plan.unchanged + plan.over.len(), ..Told::default() };
+    let mut plan = Changes::new(&documents.read, &there, &command.prune, &world);
+    let mut told = Summary { is_dry_run: command.dry_run, unchanged: plan.unchanged + plan.over.len(), ..Summary::default() };
     refuse(screen, &documents, &mut plan, &mut told);
     if screen.format == Format::Name {
         plan.steps.iter().try_for_each(|step| screen.line(&step.name))?;
@@ -78,7 +78,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
 }
 
 /// Reports errors in documents, and then removes all deletions from the plan.
-fn refuse(screen: &Screen, documents: &Documents, plan: &mut Plan, told: &mut Told) {
+fn refuse(screen: &Screen, documents: &Documents, plan: &mut Changes, told: &mut Summary) {
     for name in &plan.over {
         note(format_args!("note: the job `{name}` is not created, because its only time has passed"));
     }
@@ -161,8 +161,8 @@ fn default_time_zone(api: &Api, documents: &[Document]) -> Result<String, Failur
 }
 
 /// Sends the steps, several at a time.
-fn carry_out(api: &Api, screen: &Screen, plan: Plan, told: &mut Told) {
-    let Plan { mut steps, mut unpaused, .. } = plan;
+fn carry_out(api: &Api, screen: &Screen, plan: Changes, told: &mut Summary) {
+    let Changes { mut steps, mut unpaused, .. } = plan;
     steps.sort_by_key(Step::turn);
     let (total, mut done, mut said_at) = (steps.len(), 0, Instant::now());
     let has_progress = std::io::stderr().is_terminal();
@@ -222,7 +222,7 @@ fn send(api: &Api, step: &Step) -> Result<u64, Failure> {
 
 /// The result, for people and for programs.
 #[derive(Default)]
-struct Told {
+struct Summary {
     is_dry_run: bool,
     steps: Vec<Value>,
     failures: Vec<Value>,
@@ -236,7 +236,7 @@ struct Told {
     pending: u64,
 }
 
-impl Told {
+impl Summary {
     fn add(&mut self, step: &Step, outcome: &Result<u64, Failure>) {
         let (count, word) = match step.action {
             Action::Create => (&mut self.created, "create"),

@@ -53,7 +53,7 @@ pub struct Change {
 pub type There = HashMap<(&'static str, String), Value>;
 
 #[derive(Default)]
-pub struct Plan {
+pub struct Changes {
     pub steps: Vec<Step>,
     /// How many objects need no change.
     pub unchanged: usize,
@@ -65,9 +65,9 @@ pub struct Plan {
     pub unpaused: Vec<String>,
 }
 
-impl Plan {
-    pub fn new(documents: &[Document], there: &There, prune: &[String], world: &World) -> Plan {
-        let mut plan = Plan::default();
+impl Changes {
+    pub fn new(documents: &[Document], there: &There, prune: &[String], world: &World) -> Changes {
+        let mut plan = Changes::default();
         let mut named: HashMap<(&str, &str), &Place> = HashMap::new();
         for document in documents {
             let kind = Kind::of(&document.fields);
@@ -298,7 +298,7 @@ mod tests {
         World { now: "2026-12-18T12:00:00Z".parse().unwrap(), time_zone: "UTC".to_owned(), sees_secrets: false }
     }
 
-    fn plan(text: &str, there: &[Value], prune: &[&str]) -> Plan {
+    fn plan(text: &str, there: &[Value], prune: &[&str]) -> Changes {
         let mut documents = Documents::default();
         documents.add("f", text);
         let there = there.iter().map(|thing| {
@@ -306,10 +306,10 @@ mod tests {
                 if thing.get("path").is_some() { Kind::of(&json!({"folder": ""}).as_object().unwrap().clone()) } else { Kind::job() };
             ((kind.key, kind.name_of(thing).to_owned()), thing.clone())
         });
-        Plan::new(&documents.read, &there.collect(), &prune.iter().map(|folder| (*folder).to_owned()).collect::<Vec<_>>(), &world())
+        Changes::new(&documents.read, &there.collect(), &prune.iter().map(|folder| (*folder).to_owned()).collect::<Vec<_>>(), &world())
     }
 
-    fn lines(plan: &Plan) -> String {
+    fn lines(plan: &Changes) -> String {
         plan.steps.iter().flat_map(Step::lines).map(|line| line + "\n").collect()
     }
 
@@ -351,7 +351,7 @@ mod tests {
         let again = |text: &str| {
             let mut documents = Documents::default();
             documents.add("f", text);
-            lines(&Plan::new(&documents.read, &there, &[], &world()))
+            lines(&Changes::new(&documents.read, &there, &[], &world()))
         };
         assert_eq!(
             again("{target: ops, kind: slack, url: 'https://a'}"),

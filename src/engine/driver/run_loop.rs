@@ -22,7 +22,7 @@ use super::orders::delivery::LinkEvent;
 use super::orders::link::{LinkConfig, WorkerLink};
 use super::recorder::{balance, begin, history, tasks};
 use super::requests::tokens::STRANGERS_MAX;
-use super::state::job_health::Meter;
+use super::state::job_health::JobHealth;
 use super::state::machine::SharedLedger;
 use super::state::members::Members;
 use super::state::outputs::{Connections, Outputs, Spools};
@@ -31,7 +31,7 @@ use super::state::queue::{PROPOSALS_WAITING_MAX, Proposer, Request};
 use super::state::shared::{EngineConfig, EngineHandle, Inner, Outlook};
 use super::state::traces::{self, Traces};
 use super::turns::{Todo, Turns};
-use super::volatile::Soft;
+use super::volatile::VolatileState;
 use super::volatile::clocks::reading;
 
 /// How many results of worker links may wait for the loop. Further links wait until there is room.
@@ -60,18 +60,18 @@ pub struct Parts {
 pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shutdown) -> Parts {
     let Surroundings { store, consensus, shared, spools, peers, clock } = surroundings;
     let (requests, inbox) = mpsc::channel(PROPOSALS_WAITING_MAX);
-    let soft = Arc::new(Soft::new(config.settings.skew_ms_max));
+    let volatile = Arc::new(VolatileState::new(config.settings.skew_ms_max));
     let cluster = consensus.identity().cluster_id;
     // The index is built from this ledger, so the changes up to it are not needed.
     let first = shared.take();
-    let turns = Turns::new(cluster, config.settings, first.ledger, first.status, soft.clone(), reading(&clock));
+    let turns = Turns::new(cluster, config.settings, first.ledger, first.status, volatile.clone(), reading(&clock));
     let inner = Arc::new(Inner {
         cluster,
         store,
         consensus: consensus.clone(),
-        outputs: Outputs::new(spools, shared.clone(), soft.clone(), cluster),
+        outputs: Outputs::new(spools, shared.clone(), volatile.clone(), cluster),
         shared,
-        soft,
+        volatile,
         proposer: Proposer(requests),
         members: Members::new(consensus),
         peers,
@@ -85,7 +85,7 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         mailer: Mailer::new(config.notify.clone()),
         settings: config.settings,
         outlook: Outlook::default(),
-        meter: Arc::new(Meter::new(Traces::new(config.notify.traces_url.is_some()))),
+        meter: Arc::new(JobHealth::new(Traces::new(config.notify.traces_url.is_some()))),
     });
     let handle = EngineHandle { inner: inner.clone() };
     let background: Vec<BoxFuture<'static, ()>> = vec![
@@ -130,7 +130,7 @@ pub fn start(
         links: HashMap::new(),
         link_config: links,
         meter: handle.inner.meter.clone(),
-        soft: handle.inner.soft.clone(),
+        volatile: handle.inner.volatile.clone(),
     };
     let mut tasks = vec![tokio::spawn(engine_loop.run(inbox, from_links, shutdown.clone()))];
     tasks.extend(background.into_iter().map(tokio::spawn));
@@ -151,8 +151,8 @@ struct EngineLoop {
     in_flight: Option<oneshot::Receiver<Landed>>,
     links: HashMap<SessionId, WorkerLink>,
     link_config: LinkConfig,
-    meter: Arc<Meter>,
-    soft: Arc<Soft>,
+    meter: Arc<JobHealth>,
+    volatile: Arc<VolatileState>,
 }
 
 type Landed = Result<Applied<Vec<Reply>>, ProposeError>;
@@ -195,7 +195,7 @@ impl EngineLoop {
 
     fn on_changed(&mut self) {
         let update = self.shared.take();
-        self.meter.look(self.turns.ledger(), &update, &self.soft.timeline);
+        self.meter.look(self.turns.ledger(), &update, &self.volatile.timeline);
         self.turns.changed(update, reading(&self.clock));
         let ledger = self.turns.ledger();
         self.links.retain(|session, _| ledger.session(*session).is_some());

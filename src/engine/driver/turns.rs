@@ -18,7 +18,7 @@ use crate::testing::mutation::{self, Mutation};
 use super::orders::delivery::{LinkEvent, OrderBatch};
 use super::state::machine::Update;
 use super::state::queue::{Callers, NextEntry, PROPOSALS_WAITING_MAX, Queue, Request};
-use super::volatile::Soft;
+use super::volatile::VolatileState;
 
 /// The longest pause between two turns.
 const HOUSEKEEPING_MS: i64 = 500;
@@ -43,7 +43,7 @@ pub struct Turns {
     core: Core,
     ledger: Ledger,
     status: Status,
-    soft: Arc<Soft>,
+    volatile: Arc<VolatileState>,
     queue: Queue,
     /// The callers of the proposal in flight.
     in_flight: Option<Callers>,
@@ -79,14 +79,21 @@ pub struct Todo {
 }
 
 impl Turns {
-    pub fn new(cluster: ClusterId, settings: Settings, ledger: Ledger, status: Status, soft: Arc<Soft>, now: Reading) -> Turns {
+    pub fn new(
+        cluster: ClusterId,
+        settings: Settings,
+        ledger: Ledger,
+        status: Status,
+        volatile: Arc<VolatileState>,
+        now: Reading,
+    ) -> Turns {
         Turns {
             core: Core::new(settings, &ledger),
             cluster,
             settings,
             ledger,
             status,
-            soft,
+            volatile,
             queue: Queue::default(),
             in_flight: None,
             not_before_boot_ms: now.boot_ms,
@@ -132,15 +139,15 @@ impl Turns {
         self.status = update.status;
         if update.must_rebuild {
             self.core.rebuild(&self.ledger);
-            self.soft.runs.sweep(&self.ledger);
+            self.volatile.runs.sweep(&self.ledger);
         } else {
             self.warn_of_lost_workers(&update.effects);
-            self.soft.timeline.note_decisions(&update.effects);
+            self.volatile.timeline.note_decisions(&update.effects);
             let runs = update.effects.iter().filter_map(|effect| if let Effect::Run(id) = effect { Some(*id) } else { None });
-            self.soft.runs.ended(runs.filter(|id| self.ledger.open_run(*id).is_none()));
+            self.volatile.runs.ended(runs.filter(|id| self.ledger.open_run(*id).is_none()));
             self.core.absorb(&self.ledger, &update.effects);
         }
-        self.soft.workers.follow(&self.ledger, now.wall, now.boot_ms);
+        self.volatile.workers.follow(&self.ledger, now.wall, now.boot_ms);
         self.set_other_voters();
         let ledger = &self.ledger;
         self.busy.retain(|session, _| ledger.session(*session).is_some());
@@ -151,7 +158,7 @@ impl Turns {
     fn set_other_voters(&self) {
         if !self.status.members.is_empty() {
             let others = self.status.members.iter().filter(|member| member.role == MemberRole::Voter && member.id != self.status.node_id);
-            self.soft.clocks.set_other_voters(others.map(|member| member.id));
+            self.volatile.clocks.set_other_voters(others.map(|member| member.id));
         }
     }
 
@@ -206,11 +213,11 @@ impl Turns {
         }
         for StageAck { run, epoch, result } in event.staged {
             match result {
-                StageResult::Accepted => self.soft.timeline.note_staged(run, epoch, sent_at),
+                StageResult::Accepted => self.volatile.timeline.note_staged(run, epoch, sent_at),
                 StageResult::Revoked => self.core.not_started(run, epoch),
                 StageResult::Declined(why) => {
                     // One refusal covers the whole batch. The next heartbeat says whether the worker takes runs again.
-                    if self.soft.workers.declined(event.session, &why) {
+                    if self.volatile.workers.declined(event.session, &why) {
                         log::warn!("worker session {} gets no runs: {why}", event.session);
                     }
                     self.core.not_started(run, epoch);
@@ -240,8 +247,8 @@ impl Turns {
         todo.must_relink = self.check_licence(now);
         if now.boot_ms - self.swept_at_boot_ms >= SWEEP_EVERY_MS {
             self.swept_at_boot_ms = now.boot_ms;
-            self.soft.runs.sweep(&self.ledger);
-            self.soft.timeline.sweep(&self.ledger);
+            self.volatile.runs.sweep(&self.ledger);
+            self.volatile.timeline.sweep(&self.ledger);
         }
         if self.licence.is_some() {
             if now.boot_ms >= self.not_before_boot_ms {
@@ -255,12 +262,12 @@ impl Turns {
     }
 
     fn check_clock(&mut self, now: Reading) {
-        let (jump_ms, news) = self.soft.clocks.observe(now);
+        let (jump_ms, news) = self.volatile.clocks.observe(now);
         if let Some(jump_ms) = jump_ms {
             log::warn!("the clock of this machine jumped by {jump_ms} ms. Scheduling waits until the clock is steady (now {})", now.wall);
         }
         match news {
-            Some(Some(trouble)) if self.soft.clocks.is_outvoted() => log::error!("{trouble}. This controller starts no runs"),
+            Some(Some(trouble)) if self.volatile.clocks.is_outvoted() => log::error!("{trouble}. This controller starts no runs"),
             Some(None) => log::info!("the clock is correct"),
             _ => {}
         }
@@ -270,7 +277,7 @@ impl Turns {
     /// so that two with bad clocks can't keep the leadership between them.
     fn successor(&mut self, now: Reading) -> Option<NodeId> {
         let is_recent = self.handed_over_at_boot_ms.is_some_and(|at| now.boot_ms - at < HAND_OVER_AGAIN_MS);
-        if !self.status.first_own_applied || is_recent || !self.soft.clocks.is_outvoted() {
+        if !self.status.first_own_applied || is_recent || !self.volatile.clocks.is_outvoted() {
             return None;
         }
         let is_other = |member: &&Member| member.role == MemberRole::Voter && member.reachable && member.id != self.status.node_id;
@@ -284,15 +291,15 @@ impl Turns {
     /// PROTOCOL B1: the licence needs an applied entry of this term and a good clock. Returns whether the licence has changed.
     fn check_licence(&mut self, now: Reading) -> bool {
         // The licence can be lost and regained between two turns, so the term is compared, too.
-        let licence = (self.status.first_own_applied && !self.soft.database.is_shut_out()).then_some(self.status.term);
+        let licence = (self.status.first_own_applied && !self.volatile.database.is_shut_out()).then_some(self.status.term);
         let is_other = licence != self.licence;
         if is_other {
             self.core.take_over(&self.ledger);
             self.busy.clear();
             self.failing.clear();
-            self.soft.workers.lead(now.boot_ms);
-            self.soft.runs.forget_outputs();
-            self.ledger.open_runs().for_each(|run| self.soft.timeline.note_staged(run.id, run.epoch, None));
+            self.volatile.workers.lead(now.boot_ms);
+            self.volatile.runs.forget_outputs();
+            self.ledger.open_runs().for_each(|run| self.volatile.timeline.note_staged(run.id, run.epoch, None));
         }
         self.licence = licence;
         let is_full = self.core.is_full(&self.ledger);
@@ -343,7 +350,7 @@ impl Turns {
             entry.commands.push(Command::Found { cluster: self.cluster, number: now.wall.0.max(1) as u64 });
             return entry;
         }
-        if !self.soft.clocks.is_good() {
+        if !self.volatile.clocks.is_good() {
             // Late fires, retries and lost workers depend on the clock, too. While it is not good, only the callers' commands go into the
             // entry.
             self.queue.refuse_changes(&EngineError::NoLeader("the clock of the leader is wrong".into()));
@@ -358,7 +365,7 @@ impl Turns {
         entry.commands.extend(plan.first);
         self.queue.fill(&mut entry, plan.takes_changes);
         entry.commands.extend(plan.others);
-        entry.commands.extend(self.soft.workers.plan_lost(&self.ledger, &self.core.staging, now, self.settings.skew_ms_max));
+        entry.commands.extend(self.volatile.workers.plan_lost(&self.ledger, &self.core.staging, now, self.settings.skew_ms_max));
         entry
     }
 
@@ -386,7 +393,7 @@ impl Turns {
         for command in commands {
             match command {
                 Command::Trigger { at, job, session, .. } => {
-                    if self.soft.clocks.is_good() {
+                    if self.volatile.clocks.is_good() {
                         *at = now.wall;
                     }
                     let job = self.ledger.job(*job);
@@ -396,7 +403,7 @@ impl Turns {
                     (write.at, write.beyond) = (now.wall, beyond);
                     write.missed = self.missed(&write.change, now);
                 }
-                Command::ForgiveClock(forgive) => forgive.times = self.soft.clocks.is_good().then_some((now.wall, beyond)),
+                Command::ForgiveClock(forgive) => forgive.times = self.volatile.clocks.is_good().then_some((now.wall, beyond)),
                 _ => {}
             }
         }
@@ -410,7 +417,7 @@ impl Turns {
             Change::Create(_) => return None,
         };
         let decided_up_to = self.ledger.decided_up_to(id);
-        if change.may_fire() || decided_up_to >= now.wall || !self.soft.clocks.is_good() {
+        if change.may_fire() || decided_up_to >= now.wall || !self.volatile.clocks.is_good() {
             return None;
         }
         let job = self.ledger.job(id).filter(|job| job.spec.is_enabled)?;
@@ -442,28 +449,28 @@ impl Turns {
             // answering.
             None => !(self.failing.contains(&id) && staging.has_orders(id)),
         };
-        self.soft.workers.fleet(&self.ledger, staging, &self.core.full_workers, answers, now.boot_ms)
+        self.volatile.workers.fleet(&self.ledger, staging, &self.core.full_workers, answers, now.boot_ms)
     }
 
     /// The next orders for each worker without a batch in flight. Only applied decisions, and only by a leader with a licence (PROTOCOL B1,
     /// B2).
     fn orders(&mut self, now: Reading) -> Vec<OrderBatch> {
-        if !self.soft.clocks.is_good() {
+        if !self.volatile.clocks.is_good() {
             return Vec::new(); // The duration until the start would be wrong.
         }
-        self.core.staging.hand_back(&self.soft.workers.draining(&self.ledger));
+        self.core.staging.hand_back(&self.volatile.workers.draining(&self.ledger));
         if now.boot_ms - self.asked_again_at_boot_ms >= ASK_AGAIN_EVERY_MS {
             self.asked_again_at_boot_ms = now.boot_ms;
-            let (fleet, soft) = (self.fleet(now), self.soft.clone());
-            self.core.staging.ask_again(|run| soft.runs.has_started(run));
-            self.core.ask_back_stuck(&self.ledger, now.wall, &fleet, |run| soft.runs.has_started(run));
+            let (fleet, volatile) = (self.fleet(now), self.volatile.clone());
+            self.core.staging.ask_again(|run| volatile.runs.has_started(run));
+            self.core.ask_back_stuck(&self.ledger, now.wall, &fleet, |run| volatile.runs.has_started(run));
         }
         let sessions: Vec<SessionId> = self.core.staging.sessions().collect();
         let mut batches = Vec::new();
         for id in sessions.into_iter().filter(|id| !self.busy.contains_key(id)) {
             // Sessions that are closed, have no permit, or belong to a revoked worker get no orders.
             let takes_orders =
-                |session: &&Arc<Session>| self.soft.workers.has_permit(id, now.boot_ms) && !self.ledger.is_revoked(&session.worker);
+                |session: &&Arc<Session>| self.volatile.workers.has_permit(id, now.boot_ms) && !self.ledger.is_revoked(&session.worker);
             let Some(session) = self.ledger.session(id).filter(takes_orders) else { continue };
             let orders = self.core.staging.take_orders(id);
             if !orders.is_empty() {

@@ -37,7 +37,7 @@ impl Queue {
 
 /// Facts from other parts of the process.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Premises {
+pub struct HostFacts {
     /// Everybody who can reach the API may do everything.
     pub is_open: bool,
     /// Nodes that use plain text although this node supports TLS.
@@ -83,7 +83,7 @@ pub struct Facts {
     pub unexplained: u64,
     /// The targets that rules name in vain, each with the reason.
     pub unreached: Vec<(String, String)>,
-    pub premises: Premises,
+    pub premises: HostFacts,
 }
 
 /// Lists the troubles. An empty list means that all is well.
@@ -293,7 +293,7 @@ fn database(facts: &Facts) -> Vec<Trouble> {
     found
 }
 
-fn premises(premises: &Premises, now: UnixMs) -> Vec<Trouble> {
+fn premises(premises: &HostFacts, now: UnixMs) -> Vec<Trouble> {
     let mut found = Vec::new();
     for (whose, ends_at) in premises.certificates.iter().filter(|(_, ends_at)| ends_at.since(now) < CERTIFICATE_DAYS * DAY_MS) {
         let text = if *ends_at > now {
@@ -404,10 +404,10 @@ mod tests {
             workers: vec![worker("w-1", WorkerState::Ready)],
             runs: Queue { is: 700, max: 1_000 },
             changes: Queue { is: 0, max: 256 << 20 },
-            premises: Premises {
+            premises: HostFacts {
                 disk: Some((100 << 30, 1000 << 30)),
                 certificates: vec![("the API".into(), NOW + 90 * DAY_MS)],
-                ..Premises::default()
+                ..HostFacts::default()
             },
             ..Facts::default()
         }

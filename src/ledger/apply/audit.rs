@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ledger::command::{Change, Command, Reply, Request};
 use crate::ledger::packed::PackedJob;
-use crate::ledger::state::{Ledger, Made};
+use crate::ledger::state::{Ledger, RequestResult};
 use crate::model::rights::audit;
 use crate::model::{AuditRecord, UnixMs};
 
@@ -78,7 +78,7 @@ impl Ledger {
         if !has_done || before.is_repeated || self.made(&asked.request).is_some() {
             return Reply::Done;
         }
-        self.remember(&asked.request, Made::Done);
+        self.remember(&asked.request, RequestResult::Done);
         let Audit { at, actor, address, action, object, .. } = asked;
         let mut record = AuditRecord { ledger: self.number, at, actor, address, action, object, ..AuditRecord::default() };
         if let Reply::Written(written) = reply {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::ledger::command::{Change, Effect, Reply, Request, Write, Written};
 use crate::ledger::packed::{Definition, Head, PackedJob};
-use crate::ledger::state::{FOLDER, Ledger, Made, OpenRun, Waiting, name_hash};
+use crate::ledger::state::{FOLDER, Ledger, OpenRun, RequestResult, Waiting, name_hash};
 use crate::model::jobs::folder::lies_in;
 use crate::model::{Folder, JobId, JobRecord, Outcome, Reason, RunId, RunState, Trigger, UnixMs, limits};
 use crate::testing::mutation::{self, Mutation};
@@ -37,10 +37,10 @@ impl Ledger {
         };
         // Remembers refusals, too. After a refusal, the client may have done something else, so a repetition must not succeed.
         let made = match reply {
-            Reply::Written(written) => Made::Job(written),
-            Reply::Stale { current } => Made::Stale(current),
-            Reply::NameTaken { by } => Made::NameTaken(by),
-            Reply::NoSuchJob => Made::NoSuchJob,
+            Reply::Written(written) => RequestResult::Job(written),
+            Reply::Stale { current } => RequestResult::Stale(current),
+            Reply::NameTaken { by } => RequestResult::NameTaken(by),
+            Reply::NoSuchJob => RequestResult::NoSuchJob,
             _ => return reply,
         };
         self.remember(&write.request, made);
@@ -51,7 +51,7 @@ impl Ledger {
 
     /// The result of this request, if it was applied before (PROTOCOL A3). The watermark tells the age of requests, because only good
     /// clocks move it.
-    pub(in crate::ledger) fn made(&mut self, request: &Request) -> Option<Made> {
+    pub(in crate::ledger) fn made(&mut self, request: &Request) -> Option<RequestResult> {
         let now = self.watermark;
         while let Some((until, id)) = self.requests_by_age.get_min().filter(|(until, _)| *until < now).copied() {
             self.requests_by_age.remove(&(until, id));
@@ -65,8 +65,8 @@ impl Ledger {
         self.requests.get(&request.id).is_some_and(|(until, _)| *until >= self.watermark)
     }
 
-    pub(in crate::ledger) fn remember(&mut self, request: &Request, made: Made) {
-        let is_kept = request.is_named && matches!(made, Made::Run(_) | Made::Job(_) | Made::Stale(_));
+    pub(in crate::ledger) fn remember(&mut self, request: &Request, made: RequestResult) {
+        let is_kept = request.is_named && matches!(made, RequestResult::Run(_) | RequestResult::Job(_) | RequestResult::Stale(_));
         let kept_ms = if is_kept { limits::IDEMPOTENCY_KEY_KEPT_MS } else { limits::REQUEST_KEPT_MS };
         if self.requests.len() >= REQUESTS_MAX
             && let Some((until, id)) = self.requests_by_age.get_min().copied()
@@ -263,7 +263,7 @@ impl Ledger {
             None => drop(self.settings.remove(&(kind, key))),
         }
         turn.touch(Effect::Unrecorded);
-        self.remember(request, Made::Done);
+        self.remember(request, RequestResult::Done);
         Reply::Done
     }
 }
@@ -289,16 +289,16 @@ pub(in crate::ledger) fn setting_bytes(kind: &str, key: &str, value: &str) -> u6
     (kind.len() + key.len() + value.len()) as u64
 }
 
-impl Made {
+impl RequestResult {
     /// The reply to a repeated request.
     pub(in crate::ledger) fn reply(self) -> Reply {
         match self {
-            Made::Run(run) => Reply::Triggered { run, is_new: false },
-            Made::Job(written) => Reply::Written(written),
-            Made::Stale(current) => Reply::Stale { current },
-            Made::NameTaken(by) => Reply::NameTaken { by },
-            Made::NoSuchJob => Reply::NoSuchJob,
-            Made::Done => Reply::Done,
+            RequestResult::Run(run) => Reply::Triggered { run, is_new: false },
+            RequestResult::Job(written) => Reply::Written(written),
+            RequestResult::Stale(current) => Reply::Stale { current },
+            RequestResult::NameTaken(by) => Reply::NameTaken { by },
+            RequestResult::NoSuchJob => Reply::NoSuchJob,
+            RequestResult::Done => Reply::Done,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Applies decisions: the fates of fires (PROTOCOL B2, B4, B7, B9), and of waiting fires.
 
 use crate::ledger::command::{Decide, Effect, Fate, Fire, Reply, Skip, WaitingFate};
-use crate::ledger::state::{Floor, Half, Ledger, OpenRun, Waiting, WaitingKind};
+use crate::ledger::state::{Floor, Ledger, OpenRun, PartialDecision, Waiting, WaitingKind};
 use crate::model::{JobId, Reason, RunId, RunState, Trigger, UnixMs};
 use crate::testing::mutation::{self, Mutation};
 
@@ -21,7 +21,7 @@ impl Ledger {
             self.decide_fire(turn, fire, decide.at);
         }
         self.last_change = turn.index;
-        self.half = decide.part.map(|up_to| Half { to: decide.to, up_to });
+        self.half = decide.part.map(|up_to| PartialDecision { to: decide.to, up_to });
         if self.half.is_none() {
             self.watermark = decide.to + if mutation::is(Mutation::WatermarkTooFar) && decide.to > self.watermark { 1_000 } else { 0 };
             let watermark = self.watermark;

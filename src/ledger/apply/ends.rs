@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::ledger::command::{Closing, Effect, Reply, Request};
 use crate::ledger::packed::PackedJob;
-use crate::ledger::state::{Ledger, Made, OpenRun};
+use crate::ledger::state::{Ledger, OpenRun, RequestResult};
 use crate::model::{Epoch, JobId, JobSpec, Outcome, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
 use crate::testing::mutation::{self, Mutation};
 
@@ -27,10 +27,10 @@ impl Ledger {
             return made.reply();
         }
         let Some(overlap) = self.jobs.get(&job).map(|job| job.head().overlap) else {
-            self.remember(&request, Made::NoSuchJob);
+            self.remember(&request, RequestResult::NoSuchJob);
             return Reply::NoSuchJob;
         };
-        self.remember(&request, Made::Run(run));
+        self.remember(&request, RequestResult::Run(run));
         turn.touch(Effect::Decided(run, at));
         if self.is_blocked(job, overlap) && !mutation::is(Mutation::OverlapNotChecked) {
             self.wait(turn, Ledger::deferred(run, job, Trigger::Manual, at));

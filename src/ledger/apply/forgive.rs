@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ledger::command::{Effect, Reply, Request};
 use crate::ledger::packed::{Head, PackedJob};
-use crate::ledger::state::{Ledger, Made, OpenRun, Waiting};
+use crate::ledger::state::{Ledger, OpenRun, RequestResult, Waiting};
 use crate::model::{ClusterId, JobId, Outcome, Reason, RunId, RunState, UnixMs};
 use crate::testing::mutation::{self, Mutation};
 
@@ -75,7 +75,7 @@ impl Ledger {
         }
         self.bring_jobs_back(turn, &forgive.author, at, from);
         self.last_change = turn.index;
-        self.remember(&forgive.request, Made::Done);
+        self.remember(&forgive.request, RequestResult::Done);
         Reply::Done
     }
 

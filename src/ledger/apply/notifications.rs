@@ -34,7 +34,7 @@ const ALL: &str = "";
 
 /// The state of all notifications.
 #[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Told {
+pub struct NotificationState {
     /// Jobs with a problem, if a rule asks for notifications about them.
     #[serde(deserialize_with = "read_map")]
     troubles: OrdMap<JobId, JobTrouble>,
@@ -92,7 +92,7 @@ pub enum About {
 
 /// Reports from the leader about notifications.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum Tell {
+pub enum NotificationUpdate {
     /// Open runs are late or take too long. Each with its start time.
     Runs {
         at: UnixMs,
@@ -245,14 +245,14 @@ impl Ledger {
         }
     }
 
-    pub(in crate::ledger) fn apply_tell(&mut self, tell: Tell) -> Reply {
+    pub(in crate::ledger) fn apply_tell(&mut self, tell: NotificationUpdate) -> Reply {
         match tell {
-            Tell::Runs { at, runs } => {
+            NotificationUpdate::Runs { at, runs } => {
                 runs.into_iter().for_each(|(run, event, started_at)| self.tell_open(at, run, event, started_at));
             }
-            Tell::Cluster { at, troubles } => self.tell_cluster(at, troubles),
-            Tell::Seal { messages } => messages.into_iter().for_each(|number| self.told.seal(number)),
-            Tell::Arrived { messages } => {
+            NotificationUpdate::Cluster { at, troubles } => self.tell_cluster(at, troubles),
+            NotificationUpdate::Seal { messages } => messages.into_iter().for_each(|number| self.told.seal(number)),
+            NotificationUpdate::Arrived { messages } => {
                 for message in self.told.take(&messages) {
                     if let Some(standing) = self.told.targets.get_mut(&message.target) {
                         (standing.failing_since, standing.trouble) = (None, None);
@@ -260,13 +260,13 @@ impl Ledger {
                     self.told.forget_idle(&message.target);
                 }
             }
-            Tell::GivenUp { messages } => {
+            NotificationUpdate::GivenUp { messages } => {
                 for message in self.told.take(&messages) {
                     let standing = self.told.targets.entry(message.target.clone()).or_default();
                     standing.given_up = standing.given_up.saturating_add(1);
                 }
             }
-            Tell::Failing { target, at, why } => {
+            NotificationUpdate::Failing { target, at, why } => {
                 let standing = self.told.targets.entry(target).or_default();
                 standing.failing_since = standing.failing_since.or(Some(at));
                 standing.trouble = Some(why);
@@ -344,7 +344,7 @@ fn notify_of(folder: &str) -> Notify {
     serde_json::from_str::<crate::model::Folder>(folder).unwrap_or_default().notify
 }
 
-impl Told {
+impl NotificationState {
     fn seal(&mut self, number: u64) {
         let Some(message) = self.messages.get_mut(&number).map(Arc::make_mut) else { return };
         message.is_open = false;

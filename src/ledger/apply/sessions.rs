@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::ledger::command::{Assign, Command, Effect, Reply, Stranger};
+use crate::ledger::command::{Assign, Command, Effect, ForeignRun, Reply};
 use crate::ledger::packed::{Head, PackedJob};
 use crate::ledger::state::{Assignment, DRAINED, Ledger, OpenRun, Session};
 use crate::model::{JobSpec, OnWorkerLost, Origin, Outcome, Reason, RunId, RunState, SessionId, SpecText, Trigger, UnixMs, WorkerId};
@@ -73,11 +73,11 @@ impl Ledger {
     }
 
     /// Takes over a run of another ledger, as its worker describes it (PROTOCOL C7).
-    fn take_over(&mut self, turn: &mut Turn, session: SessionId, stranger: Stranger) {
+    fn take_over(&mut self, turn: &mut Turn, session: SessionId, stranger: ForeignRun) {
         if self.run(stranger.run).is_some() {
             return;
         }
-        let Stranger { run: id, epoch, has_ended, origin } = stranger;
+        let ForeignRun { run: id, epoch, has_ended, origin } = stranger;
         let Origin { job, job_name, revision, trigger, is_by_hand, retry_of, scheduled_at, attempt, dies_with_lease } = origin;
         // The job may be deleted or replaced, so the row uses the data from the worker.
         let known = self.jobs.get(&job).map(|job| job.head());

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::model::{Standing, Target};
+use crate::model::{DeliveryState, Target};
 
 use super::folder::lies_in;
 
@@ -55,7 +55,7 @@ pub fn added<'a>(new: Option<&'a [Box<str>]>, old: Option<&[Box<str>]>) -> Vec<&
 
 impl Namer {
     /// The target with this name, if it is among `targets` and serves this namer. Otherwise the reason.
-    pub fn choose<'a>(&self, name: &str, targets: &'a [(String, Target, Standing)]) -> Result<&'a Target, String> {
+    pub fn choose<'a>(&self, name: &str, targets: &'a [(String, Target, DeliveryState)]) -> Result<&'a Target, String> {
         match targets.iter().find(|(known, ..)| known == name) {
             Some((_, target, _)) if target.serves(self) => Ok(target),
             Some((_, target, _)) => Err(format!("{self} can't name the target `{name}`, which is {}", target.limit_in_words())),

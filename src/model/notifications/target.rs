@@ -106,7 +106,7 @@ impl std::fmt::Debug for Announcements {
 
 /// The state of a notification target.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
-pub struct Standing {
+pub struct DeliveryState {
     /// How many messages wait for the target. 0 for callers without a role on everything.
     pub waiting: u32,
     /// Since when the target accepts no messages. null: it works.

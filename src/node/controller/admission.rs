@@ -15,7 +15,7 @@ use crate::rpc::services::admission::{ADMISSION_BYTES_MAX, Admission, Admitted, 
 use crate::rpc::services::wire::Refusal;
 
 #[derive(Clone)]
-pub struct Desk {
+pub struct AdmissionService {
     pub engine: EngineHandle,
     pub credentials: Arc<Credentials>,
     /// The name that the caller claims.
@@ -24,14 +24,14 @@ pub struct Desk {
     pub key: Option<Box<str>>,
 }
 
-impl Desk {
+impl AdmissionService {
     pub async fn serve_connection(self, stream: Connection) {
         let channel = BaseChannel::with_defaults(serving(stream, ADMISSION_BYTES_MAX)).max_concurrent_requests(1);
         channel.execute(self.serve()).for_each(|call| call).await;
     }
 }
 
-impl Admission for Desk {
+impl Admission for AdmissionService {
     async fn certify(self, _: Context, request: Certify) -> Result<Admitted, Refusal> {
         let key = key_text(&request.key);
         match request.invitation {

@@ -15,8 +15,8 @@ use crate::rpc::link::Connection;
 use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::services::wire::Refusal;
 
-use super::admission::Desk;
-use super::starting::LateEngine;
+use super::admission::AdmissionService;
+use super::starting::StartingEngine;
 
 /// Longer than any timeout that the engine sets for its calls.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,12 +25,12 @@ const PULSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Accepts connections from the start of the process. Until the engine exists, workers are refused, and retry.
 pub struct Gate {
     pub peers: PeerServer,
-    late: Arc<LateEngine>,
+    late: Arc<StartingEngine>,
     credentials: Arc<Credentials>,
 }
 
 impl Gate {
-    pub fn new(late: Arc<LateEngine>, credentials: Arc<Credentials>) -> Gate {
+    pub fn new(late: Arc<StartingEngine>, credentials: Arc<Credentials>) -> Gate {
         Gate { peers: PeerServer::default(), late, credentials }
     }
 
@@ -41,7 +41,7 @@ impl Gate {
             (Service::Controller, Name::Worker(worker), Some(engine)) => engine.serve_worker(worker, key, stream).await,
             (Service::Join, Name::Worker(worker), Some(engine)) => {
                 let (engine, credentials) = (engine.clone(), self.credentials.clone());
-                Desk { engine, credentials, worker, key }.serve_connection(stream).await;
+                AdmissionService { engine, credentials, worker, key }.serve_connection(stream).await;
             }
             (Service::Peer | Service::PeerSnapshots, ..) => self.peers.serve(stream).await,
             _ => {}

@@ -30,7 +30,7 @@ use crate::engine::driver::{self, Machine};
 use crate::http;
 use crate::ledger::Reply;
 use crate::model::{ClusterId, NodeId};
-use crate::node::self_check::Premises;
+use crate::node::self_check::SelfCheck;
 use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, cluster_secret, credentials, give_back_memory, take_data_dir};
 use crate::os::shutdown::Shutdown;
 use crate::peers::founding::{self, Founding};
@@ -45,7 +45,7 @@ use crate::tls::certificate::ShownCertificate;
 use crate::upgrade;
 
 use gate::{ForPeers, Gate, ToPeers};
-use starting::LateEngine;
+use starting::StartingEngine;
 
 /// The services of a controller.
 const SERVICES: &[Service] = &[Service::Controller, Service::Peer, Service::PeerSnapshots, Service::Join];
@@ -75,9 +75,9 @@ struct Surroundings {
     credentials: Arc<Credentials>,
     dial: TcpDial,
     cluster: watch::Sender<Option<ClusterId>>,
-    late: Arc<LateEngine>,
+    late: Arc<StartingEngine>,
     gate: Arc<Gate>,
-    premises: Arc<Premises>,
+    premises: Arc<SelfCheck>,
     /// The database, in case it is from release 1.
     earlier: Arc<upgrade::Postgres>,
     /// Lets the listener begin. Other controllers must not take this one for empty while it has a log of release 1.
@@ -102,7 +102,7 @@ async fn serve(config: ControllerConfig) -> Result<()> {
     let certificate = api_certificate(&config.http, secret.as_deref(), host)?;
     let (credentials, renewal) = credentials(&config.rpc, &config.cluster_secret, secret, Name::Controller(config.node_id))?;
     let _renewal = AbortOnDropHandle::new(tokio::spawn(renewal));
-    let premises = Arc::new(Premises {
+    let premises = Arc::new(SelfCheck {
         data_dir: config.data_dir.clone(),
         is_open: config.http.settings.is_open,
         api: certificate.as_ref().map(ShownCertificate::shown),
@@ -114,7 +114,7 @@ async fn serve(config: ControllerConfig) -> Result<()> {
     greet(&config, &server, &listener)?;
 
     let cluster = watch::Sender::new(None);
-    let late = Arc::new(LateEngine::new(config.cluster.clone()));
+    let late = Arc::new(StartingEngine::new(config.cluster.clone()));
     let dial = TcpDial::new(credentials.clone(), cluster.subscribe());
     let gate = Arc::new(Gate::new(late.clone(), credentials.clone()));
     let (stop_http, stop_rpc) = (Shutdown::default(), Shutdown::default());

@@ -9,8 +9,8 @@ use async_trait::async_trait;
 use uuid::Uuid;
 
 use crate::engine::api::{
-    Asker, AuditEnd, Changed, ClockWait, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, MemberInfo,
-    Notifications, NotificationsChange, Plan, Triggered,
+    AuditEnd, Changed, ClockWait, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, MemberInfo,
+    Notifications, NotificationsChange, Plan, Requester, Triggered,
 };
 use crate::engine::driver::EngineHandle;
 use crate::engine::query::troubles::{Facts, troubles};
@@ -22,17 +22,17 @@ use crate::os::clock;
 use crate::store::{JobFilter, RunCursor, RunFilter};
 
 #[derive(Default)]
-pub struct LateEngine {
+pub struct StartingEngine {
     engine: OnceLock<EngineHandle>,
     waits_for: Mutex<String>,
     members: Vec<MemberInfo>,
 }
 
-impl LateEngine {
+impl StartingEngine {
     /// `members` are the configured ones. `/cluster` shows them until there is a ledger.
-    pub fn new(members: impl IntoIterator<Item = (NodeId, String)>) -> LateEngine {
+    pub fn new(members: impl IntoIterator<Item = (NodeId, String)>) -> StartingEngine {
         let member = |(id, address)| MemberInfo { id, address, role: "follower", reachable: false, applied: None, level: None };
-        LateEngine { members: members.into_iter().map(member).collect(), ..LateEngine::default() }
+        StartingEngine { members: members.into_iter().map(member).collect(), ..StartingEngine::default() }
     }
 
     pub fn waits_for(&self, what: String) {
@@ -59,7 +59,7 @@ impl LateEngine {
 }
 
 #[async_trait]
-impl Engine for LateEngine {
+impl Engine for StartingEngine {
     fn now(&self) -> Result<UnixMs, EngineError> {
         self.get()?.now()
     }
@@ -72,12 +72,12 @@ impl Engine for LateEngine {
             None => false,
         }
     }
-    async fn change(&self, change: JobChange, asker: Asker) -> Result<Changed, EngineError> {
-        self.get()?.change(change, asker).await
+    async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
+        self.get()?.change(change, requester).await
     }
 
-    fn is_repeated(&self, asker: &Asker) -> bool {
-        self.get().is_ok_and(|engine| engine.is_repeated(asker))
+    fn is_repeated(&self, requester: &Requester) -> bool {
+        self.get().is_ok_and(|engine| engine.is_repeated(requester))
     }
     fn job(&self, id: JobId) -> Option<Job> {
         self.engine()?.job(id)
@@ -106,17 +106,17 @@ impl Engine for LateEngine {
     async fn folders(&self) -> Result<Vec<FolderInfo>, EngineError> {
         self.get()?.folders().await
     }
-    async fn set_folder(&self, path: String, folder: Folder, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.set_folder(path, folder, asker).await
+    async fn set_folder(&self, path: String, folder: Folder, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.set_folder(path, folder, requester).await
     }
     fn paused_by(&self, name: &str) -> Option<PausedBy> {
         self.engine()?.paused_by(name)
     }
-    async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, asker: Asker) -> Result<Triggered, EngineError> {
-        self.get()?.trigger(job, parameters, asker).await
+    async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, requester: Requester) -> Result<Triggered, EngineError> {
+        self.get()?.trigger(job, parameters, requester).await
     }
-    async fn cancel(&self, run: RunId, asker: Asker) -> Result<Run, EngineError> {
-        self.get()?.cancel(run, asker).await
+    async fn cancel(&self, run: RunId, requester: Requester) -> Result<Run, EngineError> {
+        self.get()?.cancel(run, requester).await
     }
     fn live_run(&self, id: RunId) -> Option<Run> {
         self.engine()?.live_run(id)
@@ -139,20 +139,20 @@ impl Engine for LateEngine {
     fn workers(&self) -> Vec<WorkerInfo> {
         self.engine().map(Engine::workers).unwrap_or_default()
     }
-    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.drain_worker(worker, is_drained, asker).await
+    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.drain_worker(worker, is_drained, requester).await
     }
-    async fn forget_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.forget_worker(worker, asker).await
+    async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.forget_worker(worker, requester).await
     }
-    async fn invite_worker(&self, invitation: Invitation, asker: Asker) -> Result<String, EngineError> {
-        self.get()?.invite_worker(invitation, asker).await
+    async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Result<String, EngineError> {
+        self.get()?.invite_worker(invitation, requester).await
     }
     fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
         self.engine().map(Engine::invitations).unwrap_or_default()
     }
-    async fn revoke_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.revoke_worker(worker, asker).await
+    async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.revoke_worker(worker, requester).await
     }
     async fn token(&self, id: &str) -> Result<Option<Token>, EngineError> {
         self.get()?.token(id).await
@@ -160,23 +160,23 @@ impl Engine for LateEngine {
     fn tokens(&self) -> Vec<(String, Token)> {
         self.engine().map(Engine::tokens).unwrap_or_default()
     }
-    async fn put_token(&self, id: &str, token: Option<Token>, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.put_token(id, token, asker).await
+    async fn put_token(&self, id: &str, token: Option<Token>, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.put_token(id, token, requester).await
     }
     fn notifications(&self) -> Notifications {
         self.engine().map(Engine::notifications).unwrap_or_default()
     }
-    async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.change_notifications(change, asker).await
+    async fn change_notifications(&self, change: NotificationsChange, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.change_notifications(change, requester).await
     }
-    async fn test_target(&self, name: &str, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.test_target(name, asker).await
+    async fn test_target(&self, name: &str, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.test_target(name, requester).await
     }
     async fn access_rules(&self) -> Result<Vec<AccessRule>, EngineError> {
         self.get()?.access_rules().await
     }
-    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.set_access_rule(name, rule, asker).await
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.set_access_rule(name, rule, requester).await
     }
     fn audit(&self) -> AuditEnd {
         self.engine().map(Engine::audit).unwrap_or_default()
@@ -200,8 +200,8 @@ impl Engine for LateEngine {
     fn forgiven_after(&self) -> Option<UnixMs> {
         self.engine()?.forgiven_after()
     }
-    async fn forgive_clock(&self, until: UnixMs, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.forgive_clock(until, asker).await
+    async fn forgive_clock(&self, until: UnixMs, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.forgive_clock(until, requester).await
     }
     async fn measure(&self, jobs_max: usize) -> Measures {
         match self.engine() {
@@ -209,13 +209,13 @@ impl Engine for LateEngine {
             None => Measures::default(),
         }
     }
-    async fn add_member(&self, id: NodeId, address: String, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.add_member(id, address, asker).await
+    async fn add_member(&self, id: NodeId, address: String, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.add_member(id, address, requester).await
     }
-    async fn remove_member(&self, id: NodeId, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.remove_member(id, asker).await
+    async fn remove_member(&self, id: NodeId, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.remove_member(id, requester).await
     }
-    async fn transfer_leadership(&self, to: Option<NodeId>, asker: Asker) -> Result<(), EngineError> {
-        self.get()?.transfer_leadership(to, asker).await
+    async fn transfer_leadership(&self, to: Option<NodeId>, requester: Requester) -> Result<(), EngineError> {
+        self.get()?.transfer_leadership(to, requester).await
     }
 }

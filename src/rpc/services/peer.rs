@@ -24,7 +24,7 @@ pub trait Peer {
     /// A chunk of a frame with a snapshot. Chunks are sent in order, on a separate connection.
     async fn snapshot(chunk: SnapshotChunk) -> Result<(), Refusal>;
     /// The state of this controller, for one that is not founded yet (PROTOCOL G1).
-    async fn standing(asker: NodeId) -> Standing;
+    async fn standing(asker: NodeId) -> PeerState;
     /// Commands for the leader, in the format of `ledger::encode_entry`. `replies` has the replies in the same format.
     async fn propose(commands: ByteBuf) -> Result<Proposed, Refusal>;
     async fn change_members(change: MembersWish) -> Result<(), Refusal>;
@@ -53,16 +53,16 @@ pub struct SnapshotChunk {
 
 /// The state of a controller.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Standing {
+pub enum PeerState {
     /// Its data directory is empty, and it waits for the founding.
     Empty,
     /// It belongs to a cluster.
-    Founded { cluster: ClusterId, asker: AskerStanding },
+    Founded { cluster: ClusterId, asker: CallerState },
 }
 
 /// The caller, as a founded controller knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum AskerStanding {
+pub enum CallerState {
     /// A founder that was never heard.
     Founder,
     /// Not a member, or a member that was added and never heard. It starts empty and waits for the leader.

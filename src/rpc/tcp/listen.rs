@@ -18,7 +18,7 @@ use crate::rpc::link::Connection;
 
 use super::complaints::Complaints;
 use super::socket;
-use super::unauthenticated::Strangers;
+use super::unauthenticated::UnknownCallers;
 
 /// Maximum number of connections. Each peer needs three, and each worker one.
 const CONNECTIONS_MAX: usize = 4_096;
@@ -72,7 +72,7 @@ impl Listener {
             services,
             cluster,
             places: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
-            strangers: Strangers::new(HANDSHAKES_MAX),
+            strangers: UnknownCallers::new(HANDSHAKES_MAX),
             complaints: Complaints::default(),
             handle,
         });
@@ -90,7 +90,7 @@ struct Greeter<H> {
     services: &'static [Service],
     cluster: watch::Receiver<Option<ClusterId>>,
     places: Arc<Semaphore>,
-    strangers: Strangers,
+    strangers: UnknownCallers,
     complaints: Complaints,
     handle: H,
 }

@@ -20,7 +20,7 @@ fn origin(address: IpAddr) -> Origin {
 
 /// Clones share the list.
 #[derive(Clone)]
-pub struct Strangers {
+pub struct UnknownCallers {
     present: Arc<Mutex<Present>>,
     max: usize,
 }
@@ -34,19 +34,19 @@ struct Present {
 }
 
 /// One caller, until it is dropped.
-pub struct Stranger {
+pub struct UnknownCaller {
     number: u64,
-    strangers: Strangers,
+    strangers: UnknownCallers,
     sent_away: oneshot::Receiver<()>,
 }
 
-impl Strangers {
-    pub fn new(max: usize) -> Strangers {
-        Strangers { present: Arc::default(), max }
+impl UnknownCallers {
+    pub fn new(max: usize) -> UnknownCallers {
+        UnknownCallers { present: Arc::default(), max }
     }
 
     /// Adds a caller. The second value tells whether another one was disconnected.
-    pub fn enter(&self, from: IpAddr) -> (Stranger, bool) {
+    pub fn enter(&self, from: IpAddr) -> (UnknownCaller, bool) {
         let mut present = self.lock();
         let is_full = present.by_number.len() >= self.max;
         if is_full && let Some(number) = present.most_tiresome() {
@@ -58,7 +58,7 @@ impl Strangers {
         present.by_number.insert(number, (origin(from), send_away));
         present.by_origin.entry(origin(from)).or_default().insert(number);
         drop(present);
-        (Stranger { number, strangers: self.clone(), sent_away }, is_full)
+        (UnknownCaller { number, strangers: self.clone(), sent_away }, is_full)
     }
 
     fn lock(&self) -> MutexGuard<'_, Present> {
@@ -85,7 +85,7 @@ impl Present {
     }
 }
 
-impl Stranger {
+impl UnknownCaller {
     /// Returns the result of the handshake, unless the caller is disconnected before that.
     pub async fn unless_sent_away<T>(mut self, handshake: impl Future<Output = Option<T>>) -> Option<T> {
         tokio::select! {
@@ -95,7 +95,7 @@ impl Stranger {
     }
 }
 
-impl Drop for Stranger {
+impl Drop for UnknownCaller {
     fn drop(&mut self) {
         self.strangers.lock().remove(self.number);
     }
@@ -105,17 +105,17 @@ impl Drop for Stranger {
 mod tests {
     use super::*;
 
-    fn is_here(stranger: &mut Stranger) -> bool {
+    fn is_here(stranger: &mut UnknownCaller) -> bool {
         stranger.sent_away.try_recv() == Err(oneshot::error::TryRecvError::Empty)
     }
 
     #[test]
     fn only_the_oldest_caller_of_the_most_frequent_address_is_disconnected() {
-        let room = Strangers::new(4);
+        let room = UnknownCallers::new(4);
         let address = |n: u8| IpAddr::from([10, 0, 0, n]);
         let (mut quiet, is_full) = room.enter(address(1));
         assert!(!is_full);
-        let mut many: Vec<Stranger> = (0..3).map(|_| room.enter(address(2)).0).collect();
+        let mut many: Vec<UnknownCaller> = (0..3).map(|_| room.enter(address(2)).0).collect();
         let (mut last, is_full) = room.enter(address(3));
         assert!(is_full && is_here(&mut quiet) && is_here(&mut last));
         assert_eq!(many.iter_mut().map(is_here).collect::<Vec<_>>(), [false, true, true]);

@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use crate::model::ClusterId;
 use crate::store::position::{LOST, Position, signed};
-use crate::store::{Standing, Step, StoreError};
+use crate::store::{Claim, Step, StoreError};
 
 use super::connection::connect::Session;
 use super::connection::error::Outcome;
@@ -59,14 +59,14 @@ impl Lane {
     }
 }
 
-pub(super) async fn claim(session: &mut Session, ledger: u64) -> Outcome<Standing> {
+pub(super) async fn claim(session: &mut Session, ledger: u64) -> Outcome<Claim> {
     for lane in session.begin_with(sql!("lanes_lock"), &[]).await? {
         Position { ledger: lane.try_get(0)?, up_to: 0 }.admit(ledger)?;
     }
     execute(session, sql!("lanes_claim"), &[&signed(ledger)?, &0i64]).await?;
     let newest_job = one(session, sql!("meta_newest_job"), &[]).await?.try_get(0)?;
     session.commit().await?;
-    Ok(Standing { newest_job })
+    Ok(Claim { newest_job })
 }
 
 pub(super) async fn cluster_of(session: &Session) -> Outcome<Option<ClusterId>> {

@@ -42,7 +42,7 @@ use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Ru
 
 use super::aside::{self, Aside};
 use super::{
-    ChangeRecord, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Standing, Step, Store,
+    ChangeRecord, Claim, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Step, Store,
     StoreError, StoredOutput,
 };
 
@@ -225,7 +225,7 @@ impl Store for PostgresStore {
         with_session!(self, CALL_MS_MAX, |session| claim::found_cluster(&session, candidate))
     }
 
-    async fn claim(&self, ledger: u64) -> Result<Standing> {
+    async fn claim(&self, ledger: u64) -> Result<Claim> {
         with_session!(self, CALL_MS_MAX, |session| claim::claim(&mut session, ledger))
     }
 

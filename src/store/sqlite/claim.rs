@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::sql;
 use crate::model::ClusterId;
 use crate::store::position::{LOST, Position, signed};
-use crate::store::{Result, Standing, StoreError};
+use crate::store::{Claim, Result, StoreError};
 
 /// The positions of the two lanes.
 pub(super) struct Lanes {
@@ -38,11 +38,11 @@ pub(super) fn bind_cluster(connection: &Connection, cluster: ClusterId, path: &P
     }
 }
 
-pub(super) fn claim(connection: &Connection, ledger: u64) -> Result<Standing> {
+pub(super) fn claim(connection: &Connection, ledger: u64) -> Result<Claim> {
     connection.prepare_cached(sql!("meta_claim"))?.execute([signed(ledger)?, 0])?;
     lanes(connection)?.changes.admit(ledger)?;
     let newest_job = connection.prepare_cached(sql!("meta_newest_job"))?.query_row([], |row| row.get(0))?;
-    Ok(Standing { newest_job })
+    Ok(Claim { newest_job })
 }
 
 pub(super) fn lanes(connection: &Connection) -> Result<Lanes> {

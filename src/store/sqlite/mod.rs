@@ -29,7 +29,7 @@ use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Ru
 
 use super::aside::{self, Aside};
 use super::{
-    ChangeRecord, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Standing, Step, Store,
+    ChangeRecord, Claim, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Step, Store,
     StoreError, StoredOutput,
 };
 
@@ -110,7 +110,7 @@ impl Store for SqliteStore {
         self.write(1, move |connection| claim::found_cluster(connection, candidate)).await
     }
 
-    async fn claim(&self, ledger: u64) -> Result<Standing> {
+    async fn claim(&self, ledger: u64) -> Result<Claim> {
         self.write(1, move |connection| claim::claim(connection, ledger)).await
     }
 

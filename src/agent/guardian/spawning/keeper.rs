@@ -26,7 +26,7 @@ use crate::agent::guardian::messages::End;
 use crate::agent::guardian::{KEEPER_NAME, SUBCOMMAND, SWEEP};
 
 use super::command::THIS_PROGRAM;
-use super::spawn::{Plan, Stack};
+use super::spawn::{SpawnArea, Stack};
 
 /// Further keepers without a run are ended.
 const IDLE_MAX: usize = 64;
@@ -65,7 +65,7 @@ struct Keeper {
 struct Post {
     shared: &'static Shared,
     /// The next start. Null if there is none.
-    order: AtomicPtr<Plan>,
+    order: AtomicPtr<SpawnArea>,
 }
 
 /// The data that all keepers read.
@@ -93,7 +93,7 @@ impl Keepers {
     }
 
     /// Lets a keeper without children start this plan. Returns the keeper.
-    pub fn order(&mut self, plan: &Plan) -> io::Result<Pid> {
+    pub fn order(&mut self, plan: &SpawnArea) -> io::Result<Pid> {
         let order = std::ptr::from_ref(plan).cast_mut();
         let Some((pid, keeper)) = self.idle.pop().and_then(|pid| Some((pid, self.all.get(&pid)?))) else { return self.add(order) };
         keeper.post.order.store(order, Ordering::Release);
@@ -102,7 +102,7 @@ impl Keepers {
         Ok(pid)
     }
 
-    fn add(&mut self, order: *mut Plan) -> io::Result<Pid> {
+    fn add(&mut self, order: *mut SpawnArea) -> io::Result<Pid> {
         let (post, stack) = (Box::new(Post { shared: self.shared, order: AtomicPtr::new(order) }), Stack::new());
         let argument = std::ptr::from_ref::<Post>(&post).cast_mut().cast::<c_void>();
         // SAFETY: see the comment of this module.
@@ -200,7 +200,7 @@ extern "C" fn keep(post: *mut c_void) -> c_int {
         let plan = order.swap(std::ptr::null_mut(), Ordering::Acquire);
         if !plan.is_null() {
             // SAFETY: the guardian keeps the plan until the start is done.
-            main = unsafe { Plan::carry_out(plan) };
+            main = unsafe { SpawnArea::carry_out(plan) };
             has_children = main.is_some();
             if !has_children {
                 tell(NO_STATUS, true);

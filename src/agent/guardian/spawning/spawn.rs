@@ -91,7 +91,7 @@ struct Start {
     /// Open until the child surely has its own copies.
     output: Option<[OwnedFd; 2]>,
     stack: Stack,
-    plan: Box<Plan>,
+    plan: Box<SpawnArea>,
     /// The memory that `plan` points to.
     _vectors: [Vec<*const c_char>; 3],
 }
@@ -99,7 +99,7 @@ struct Start {
 pub(crate) struct Stack(Box<[MaybeUninit<u128>]>);
 
 /// The data that keeper and child read and write.
-pub(crate) struct Plan {
+pub(crate) struct SpawnArea {
     stack: *mut c_void,
     /// Tried in this order.
     programs: *const *const c_char,
@@ -155,14 +155,14 @@ impl Starts {
         output: [OwnedFd; 2],
         limits: &Limits<'_>,
         deadline_boot_ms: u64,
-        order: impl FnOnce(&Plan) -> io::Result<Pid>,
+        order: impl FnOnce(&SpawnArea) -> io::Result<Pid>,
     ) -> Result<Pid, Failure> {
         if self.under_way.iter().filter(|start| !start.is_hanging).count() >= STARTS_MAX {
             return Err(Failure::Error { errno: libc::EAGAIN, text: format!("{STARTS_MAX} commands are already starting") });
         }
         let vectors = [command.programs(), command.argv(), command.envp()];
         let (command, stack) = (Box::new(command), self.stacks.pop().unwrap_or_else(Stack::new));
-        let plan = Box::new(Plan {
+        let plan = Box::new(SpawnArea {
             stack: stack.top(),
             programs: vectors[0].as_ptr(),
             argv: vectors[1].as_ptr(),
@@ -314,13 +314,13 @@ impl Start {
     }
 }
 
-impl Plan {
+impl SpawnArea {
     /// Creates the child, as a child of the calling keeper. Returns it, unless that fails.
     ///
     /// # Safety
     ///
     /// The plan must come from [`Starts::start`]. The guardian may free it as soon as the start is done, even before this call returns.
-    pub unsafe fn carry_out(plan: *mut Plan) -> Option<Pid> {
+    pub unsafe fn carry_out(plan: *mut SpawnArea) -> Option<Pid> {
         let flags = libc::CLONE_VM | libc::CLONE_PARENT_SETTID | libc::CLONE_CHILD_CLEARTID | libc::SIGCHLD;
         // SAFETY: see the comment of this module. Stack and plan stay in a `Start` until `is_here` is 0.
         unsafe {
@@ -363,7 +363,7 @@ extern "C" fn child(plan: *mut c_void) -> c_int {
     // SAFETY: the plan exists as long as the child uses this memory, and only its atomics change. All pointers are null or point to C
     // strings, and the vectors end with a null pointer.
     unsafe {
-        let plan = &*plan.cast::<Plan>().cast_const();
+        let plan = &*plan.cast::<SpawnArea>().cast_const();
         let enter = |step| plan.step.store(step, Ordering::SeqCst);
         plan.after_ns.store(boottime_ns(), Ordering::Relaxed);
         enter(STEP_LIMITS);
@@ -429,12 +429,12 @@ extern "C" fn child(plan: *mut c_void) -> c_int {
 }
 
 /// Notes the failed step with the error of the last call, and ends the child.
-fn fail(plan: &Plan) -> ! {
+fn fail(plan: &SpawnArea) -> ! {
     // SAFETY: the address of errno is always valid.
     fail_with(plan, unsafe { *libc::__errno_location() })
 }
 
-fn fail_with(plan: &Plan, errno: i32) -> ! {
+fn fail_with(plan: &SpawnArea, errno: i32) -> ! {
     plan.errno.store(errno, Ordering::Relaxed);
     plan.has_failed.store(true, Ordering::Release);
     // SAFETY: _exit ends only this process, and runs no code of the guardian.
@@ -471,7 +471,7 @@ mod tests {
         let mut starts = Starts::default();
         let command = PreparedCommand::new(&order, &Users::of(&[]).unwrap(), |_, _| unreachable!("it has no script")).unwrap();
         // SAFETY: `starts` keeps the plan until the child has ended.
-        let create = |plan: &Plan| Ok(unsafe { Plan::carry_out(std::ptr::from_ref(plan).cast_mut()) }.unwrap());
+        let create = |plan: &SpawnArea| Ok(unsafe { SpawnArea::carry_out(std::ptr::from_ref(plan).cast_mut()) }.unwrap());
         let pid = starts.start(1, command, [null(), null()], &Limits::default(), deadline_boot_ms, create).unwrap();
         let (_, status) = waitpid(Some(pid), WaitOptions::empty()).unwrap().unwrap();
         let done = starts.take_done().pop().expect("who has ended has left this memory");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::engine::driver::state::shared::Inner;
-use crate::ledger::{Command, Ledger, Tell};
+use crate::ledger::{Command, Ledger, NotificationUpdate};
 use crate::model::{Event, JobId, Rule, Run, RunId, UnixMs};
 use crate::os::shutdown::Shutdown;
 
@@ -57,10 +57,10 @@ async fn look(inner: &Arc<Inner>) -> anyhow::Result<()> {
     }
     let now = inner.clock.wall();
     let overlaid = inner.clone();
-    let look = move |ledger: &Ledger| out_of_time(ledger, now, |run| overlaid.soft.runs.overlay(run, false));
+    let look = move |ledger: &Ledger| out_of_time(ledger, now, |run| overlaid.volatile.runs.overlay(run, false));
     let runs = inner.look_aside(ledger, look).await;
     if !runs.is_empty() {
-        inner.proposer.propose(vec![Command::Tell(Tell::Runs { at: now, runs })]).await?;
+        inner.proposer.propose(vec![Command::Tell(NotificationUpdate::Runs { at: now, runs })]).await?;
     }
     Ok(())
 }

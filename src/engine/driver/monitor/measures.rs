@@ -54,7 +54,7 @@ impl Inner {
             let late_ms = now.since(run.start_at);
             late_ms > BEHIND_MS
                 && !run.is_by_hand
-                && !self.soft.runs.has_started(run.id)
+                && !self.volatile.runs.has_started(run.id)
                 && ledger.job(run.job).is_some_and(|job| late_ms > i64::from(job.spec.start_deadline_s) * 1_000)
         };
         ledger.open_runs().filter(is_late).map(|run| run.job).collect()
@@ -63,7 +63,7 @@ impl Inner {
     /// Reads the last run of jobs from the database if they have not run since this controller started.
     async fn recall(&self, jobs: &[JobId]) {
         let unknown = self.meter.unknown(jobs);
-        if unknown.is_empty() || !self.soft.database.works() {
+        if unknown.is_empty() || !self.volatile.database.works() {
             return;
         }
         if let Ok(Ok(runs)) = tokio::time::timeout(RECALL_WAIT, self.store.last_runs(&unknown)).await {
@@ -78,7 +78,7 @@ impl Inner {
             let packed = ledger.packed_job(*id)?;
             let job = search::as_it_fires(ledger, packed);
             let at = |seconds: u32| (seconds > 0).then(|| UnixMs::from_secs(seconds.into()));
-            let has_started = |run: &&Arc<OpenRun>| self.soft.runs.has_started(run.id) && seconds(run.scheduled_at) >= tally.missed_s;
+            let has_started = |run: &&Arc<OpenRun>| self.volatile.runs.has_started(run.id) && seconds(run.scheduled_at) >= tally.missed_s;
             let is_missed = tally.missed_s > 0 && !ledger.open_runs_of(*id).any(|run| has_started(&run));
             // This fire is overdue and has no decision, so deciding has stopped.
             let undecided = search::next_run(ledger, &job, ledger.decided_up_to(*id)).filter(|due| now.since(*due) > BEHIND_MS);

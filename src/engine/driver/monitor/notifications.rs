@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use crate::engine::api::{Asker, EngineError};
+use crate::engine::api::{EngineError, Requester};
 use crate::engine::driver::state::shared::Inner;
 use crate::engine::driver::volatile::clocks::reading;
-use crate::engine::notify_queue::{Desk, Outcome};
-use crate::ledger::{About, Command, Ledger, Message, Reply, Request, Tell};
+use crate::engine::notify_queue::{NotifyQueue, Outcome};
+use crate::ledger::{About, Command, Ledger, Message, NotificationUpdate, Reply, Request};
 use crate::model::rights::actor;
 use crate::model::{Event, Run, RunId, Target, TargetKind};
 use crate::notify::{self, Background, Failure, Letter};
@@ -23,7 +23,7 @@ const TAIL_BYTES: u32 = 8 * 1024;
 /// The state of the leader's deliveries.
 #[derive(Default)]
 struct Post {
-    desk: Desk,
+    desk: NotifyQueue,
     sending: JoinSet<(u64, Arc<Message>, Result<(), Failure>)>,
     /// Delivered messages that are still in the ledger.
     arrived: Vec<u64>,
@@ -56,7 +56,7 @@ impl Post {
         while let Some(ended) = self.sending.try_join_next() {
             // The task has panicked, and the panic is logged. The message is sent again.
             let Ok((number, message, result)) = ended else {
-                self.desk = Desk::default();
+                self.desk = NotifyQueue::default();
                 continue;
             };
             let outcome = match &result {
@@ -86,12 +86,14 @@ impl Post {
             }
         }
         let told = [
-            Tell::Arrived { messages: self.arrived.clone() },
-            Tell::Seal { messages: next.seal },
-            Tell::GivenUp { messages: next.give_up },
+            NotificationUpdate::Arrived { messages: self.arrived.clone() },
+            NotificationUpdate::Seal { messages: next.seal },
+            NotificationUpdate::GivenUp { messages: next.give_up },
         ];
-        let has_any = |tell: &Tell| match tell {
-            Tell::Arrived { messages } | Tell::Seal { messages } | Tell::GivenUp { messages } => !messages.is_empty(),
+        let has_any = |tell: &NotificationUpdate| match tell {
+            NotificationUpdate::Arrived { messages } | NotificationUpdate::Seal { messages } | NotificationUpdate::GivenUp { messages } => {
+                !messages.is_empty()
+            }
             _ => true,
         };
         commands.extend(told.into_iter().filter(has_any).map(Command::Tell));
@@ -111,7 +113,7 @@ fn noted(inner: &Inner, message: &Message, failure: &Failure) -> Option<Command>
         return None;
     }
     log::warn!("can't send notifications to the target `{target}`: {why}");
-    Some(Command::Tell(Tell::Failing { target, at: inner.clock.wall(), why: why.into() }))
+    Some(Command::Tell(NotificationUpdate::Failing { target, at: inner.clock.wall(), why: why.into() }))
 }
 
 /// The message without the runs of jobs that the target does not serve. While a message waits, its jobs may move, or an admin may limit the
@@ -148,12 +150,19 @@ impl Inner {
             return Ok(());
         };
         let letter = self.letter(&ledger, &message, &target).await;
-        let asker = Asker { author: actor::of_target(name), address: "notification".into(), key: None };
-        self.hand_over(&ledger, &target, &letter, &asker, &cause(&message)).await
+        let requester = Requester { author: actor::of_target(name), address: "notification".into(), key: None };
+        self.hand_over(&ledger, &target, &letter, &requester, &cause(&message)).await
     }
 
-    /// Sends a letter. If that starts a job, the audit names `asker` and `cause`.
-    pub async fn hand_over(&self, ledger: &Ledger, target: &Target, letter: &Letter, asker: &Asker, cause: &str) -> Result<(), Failure> {
+    /// Sends a letter. If that starts a job, the audit names `requester` and `cause`.
+    pub async fn hand_over(
+        &self,
+        ledger: &Ledger,
+        target: &Target,
+        letter: &Letter,
+        requester: &Requester,
+        cause: &str,
+    ) -> Result<(), Failure> {
         if target.kind != TargetKind::Job {
             return self.mailer.send(target, letter, self.clock.wall()).await;
         }
@@ -163,7 +172,7 @@ impl Inner {
         let (request, run) = (Request { id: letter.id, is_named: true }, RunId::at(letter.at, letter.id.as_u128()));
         let trigger = Command::Trigger { at: self.clock.wall(), request, job, run, session: None };
         let parameters = notify::environment(letter).into_iter().collect();
-        let audit = self.audited(asker, "run_job", format!("job {job} {name}, for {cause}, run {run}"));
+        let audit = self.audited(requester, "run_job", format!("job {job} {name}, for {cause}, run {run}"));
         match self.propose_all([trigger].into_iter().chain(audit).chain([Command::SetParameters { run, parameters }]).collect()).await {
             Ok(Reply::Triggered { .. }) => Ok(()),
             Ok(_) => Err(Failure::Away(format!("the job `{name}` did not start"))),

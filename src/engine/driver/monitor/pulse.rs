@@ -39,14 +39,14 @@ pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
         raise_level(&inner, &status.members).await;
         // Until a majority has answered, this node can't decide. A single node can raise its level as soon as it leads.
         let can_raise = status.members.len() == 1 && inner.shared.ledger().level() < level_max();
-        let pause = if inner.soft.clocks.is_unproved() || can_raise { PULSE_SOON } else { PULSE_EVERY };
+        let pause = if inner.volatile.clocks.is_unproved() || can_raise { PULSE_SOON } else { PULSE_EVERY };
         let mut pause = pin!(tokio::time::sleep(pause));
         loop {
             tokio::select! {
                 biased;
                 () = shutdown.requested() => return,
                 Some(id) = asked.next() => drop(busy.remove(&id)),
-                () = inner.soft.clocks.samples_wanted() => break,
+                () = inner.volatile.clocks.samples_wanted() => break,
                 () = &mut pause => break,
             }
         }
@@ -81,8 +81,8 @@ async fn ask(inner: &Inner, of: NodeId) -> NodeId {
     inner.pulses.lock().insert(of, Heard { at_boot_ms: now.boot_ms, applied: pulse.applied, level: pulse.level });
     let rtt_ms = now.boot_ms - sent.boot_ms;
     let wall = if mutation::is(Mutation::ComparesAsAsked) { sent.wall + rtt_ms } else { now.wall };
-    inner.soft.clocks.sample(Source::Controller(of), pulse.now.since(wall).saturating_add(rtt_ms / 2), rtt_ms, now.boot_ms);
-    if inner.soft.clocks.is_unproved() {
+    inner.volatile.clocks.sample(Source::Controller(of), pulse.now.since(wall).saturating_add(rtt_ms / 2), rtt_ms, now.boot_ms);
+    if inner.volatile.clocks.is_unproved() {
         inner.shared.wake(); // The clock may be good now.
     }
     of

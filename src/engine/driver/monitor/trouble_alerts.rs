@@ -8,7 +8,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use crate::engine::driver::state::shared::Inner;
-use crate::ledger::{About, Command, Message, Tell};
+use crate::ledger::{About, Command, Message, NotificationUpdate};
 use crate::model::{ClusterTrouble, Trouble, UnixMs};
 use crate::os::shutdown::Shutdown;
 
@@ -33,7 +33,7 @@ pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
                 if inner.is_licensed()
                     && let Some(troubles) = lasting.settle(ledger.cluster_troubles(), found, inner.clock.boot_ms())
                     && let Err(error) =
-                        inner.proposer.propose(vec![Command::Tell(Tell::Cluster { at: inner.clock.wall(), troubles })]).await
+                        inner.proposer.propose(vec![Command::Tell(NotificationUpdate::Cluster { at: inner.clock.wall(), troubles })]).await
                 {
                     log::debug!("can't send notifications about the cluster: {error}");
                 }

@@ -8,7 +8,7 @@ use crate::consensus::{Member, MemberRole, Status};
 use crate::engine::api::{ClusterInfo, MemberInfo};
 use crate::engine::driver::state::shared::{EngineHandle, Inner};
 use crate::engine::driver::turns::CHANGES_BYTES_MAX;
-use crate::engine::query::troubles::{Facts, Premises, Queue, troubles};
+use crate::engine::query::troubles::{Facts, HostFacts, Queue, troubles};
 use crate::ledger::Ledger;
 use crate::level::level_max;
 use crate::model::Trouble;
@@ -23,7 +23,7 @@ const DAY_MS: i64 = 86_400_000;
 
 impl EngineHandle {
     /// Sets the facts from other parts of the process.
-    pub fn set_premises(&self, premises: Premises) {
+    pub fn set_premises(&self, premises: HostFacts) {
         *self.inner.outlook.premises.lock().unwrap_or_else(PoisonError::into_inner) = premises;
     }
 }
@@ -62,7 +62,7 @@ impl Inner {
     }
 
     fn troubles(&self, status: &Status, ledger: &Ledger, members: &[MemberInfo]) -> Vec<Trouble> {
-        let (now, known) = (self.clock.wall(), self.soft.database.state());
+        let (now, known) = (self.clock.wall(), self.volatile.database.state());
         let voters = members.iter().filter(|member| member.role != "learner");
         let with_worker = |(run, why)| {
             let worker = ledger.session(ledger.open_run(run)?.assigned.as_ref()?.session)?.worker.clone();
@@ -73,10 +73,10 @@ impl Inner {
             starting: None,
             leader: status.leader,
             voters: voters.map(|member| (member.id, member.reachable)).collect(),
-            workers: self.soft.workers.list(ledger, self.is_led(), self.clock.boot_ms()),
-            stopped: self.soft.workers.stopped(ledger),
-            stuck: self.soft.runs.stuck().into_iter().filter_map(with_worker).collect(),
-            clock: self.soft.clocks.trouble(),
+            workers: self.volatile.workers.list(ledger, self.is_led(), self.clock.boot_ms()),
+            stopped: self.volatile.workers.stopped(ledger),
+            stuck: self.volatile.runs.stuck().into_iter().filter_map(with_worker).collect(),
+            clock: self.volatile.clocks.trouble(),
             shut_out: known.shut_out_by.map(|newer| (ledger.number(), newer)),
             is_importing: !ledger.has_begun(),
             runs: Queue { is: ledger.unrecorded_len(), max: self.settings.unrecorded_max },

@@ -82,7 +82,7 @@ async fn count(inner: &Inner, compared_to: &mut Option<i32>) -> anyhow::Result<b
     if !ledger.has_begun() || !has_changes_of(inner, &ledger).await {
         return Ok(false);
     }
-    let counted = inner.soft.database.note(inner.store.due_up_to().await)?;
+    let counted = inner.volatile.database.note(inner.store.due_up_to().await)?;
     let from = match counted {
         Some(from) => from,
         None => beginning(inner, &ledger, end).await?,
@@ -91,7 +91,7 @@ async fn count(inner: &Inner, compared_to: &mut Option<i32>) -> anyhow::Result<b
     if to > from {
         let past = past(inner, from, to).await?;
         let due = inner.look_aside(ledger.clone(), move |ledger| due::count(ledger, &past, from, to)).await;
-        inner.soft.database.note(inner.store.add_due(counted, to, due).await)?;
+        inner.volatile.database.note(inner.store.add_due(counted, to, due).await)?;
     }
     compare(inner, &ledger, to, compared_to).await?;
     Ok(to < end)
@@ -117,7 +117,7 @@ async fn beginning(inner: &Inner, ledger: &Ledger, end: UnixMs) -> anyhow::Resul
 async fn past(inner: &Inner, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<PastRevision>> {
     let (mut past, mut after) = (Vec::new(), (JobId(i64::MIN), 0));
     loop {
-        let page = inner.soft.database.note(inner.store.past_revisions(from, to, after, PAST_MAX).await)?;
+        let page = inner.volatile.database.note(inner.store.past_revisions(from, to, after, PAST_MAX).await)?;
         past.extend(page.revisions);
         match page.next {
             Some(next) => after = next,
@@ -132,7 +132,7 @@ async fn compare(inner: &Inner, ledger: &Ledger, counted_to: UnixMs, compared_to
     let first = compared_to.unwrap_or(end - COMPARED_STEPS).max(end - COMPARED_STEPS);
     for step in first..end {
         let (from, to) = (start_of(step) - 1, start_of(step + 1) - 1);
-        for job in inner.soft.database.note(inner.store.unbalanced(step, JOBS_MAX).await)? {
+        for job in inner.volatile.database.note(inner.store.unbalanced(step, JOBS_MAX).await)? {
             let past = past(inner, from, to).await?;
             let due = due::instants(ledger, &past, job, from, to);
             let missing = due::without_row(&due, &rows(inner, job, from, to).await?);
@@ -154,7 +154,7 @@ async fn rows(inner: &Inner, job: JobId, from: UnixMs, to: UnixMs) -> anyhow::Re
     // Reads the ledger first. A run that is recorded in between is then in the database.
     let mut rows = live_runs::runs(&inner.shared.ledger(), &RunFilter { until: None, ..exact.clone() }, None, RUNS_MAX as usize);
     for filter in [exact, skipped] {
-        rows.extend(inner.soft.database.note(inner.store.runs(&filter, None, RUNS_MAX).await)?);
+        rows.extend(inner.volatile.database.note(inner.store.runs(&filter, None, RUNS_MAX).await)?);
     }
     Ok(rows)
 }
@@ -167,6 +167,6 @@ async fn report(inner: &Inner, ledger: &Ledger, past: &[PastRevision], job: JobI
     let more = if missing.len() > NAMED_MAX { ", …" } else { "" };
     log::error!("job {job_name:?}: {} runs were due, but are missing in the history: {}{more}", missing.len(), named.join(", "));
     let runs = missing.iter().map(|at| Unexplained { job_id: job, job_name: job_name.clone(), at: *at }).collect();
-    inner.soft.database.note(inner.store.add_unexplained(runs).await)?;
+    inner.volatile.database.note(inner.store.add_unexplained(runs).await)?;
     Ok(())
 }

@@ -9,7 +9,7 @@ use crate::engine::driver::state::shared::{EngineHandle, Inner};
 use crate::ledger::{Begin, Command, Definition, Import, Imported, Reply};
 use crate::model::{JobId, JobRecord};
 use crate::os::shutdown::Shutdown;
-use crate::store::{Standing, StoreError};
+use crate::store::{Claim, StoreError};
 use crate::testing::mutation::{self, Mutation};
 
 /// Maximum number of jobs in one read.
@@ -27,7 +27,7 @@ pub async fn run(engine: EngineHandle, shutdown: Shutdown) {
     let mut watched_at = tokio::time::Instant::now() - WATCH_EVERY;
     while !shutdown.is_requested() {
         let (status, has_begun) = (inner.shared.status(), inner.shared.ledger().has_begun());
-        let wait = if status.first_own_applied && !(inner.soft.database.has_claimed(status.term) && has_begun) {
+        let wait = if status.first_own_applied && !(inner.volatile.database.has_claimed(status.term) && has_begun) {
             match take_over(&engine, status.term).await {
                 Ok(()) => Duration::ZERO,
                 Err(error) => {
@@ -39,8 +39,9 @@ pub async fn run(engine: EngineHandle, shutdown: Shutdown) {
             if watched_at.elapsed() >= WATCH_EVERY {
                 watched_at = tokio::time::Instant::now();
                 // If writing failed, a successful read does not prove that the database works.
-                let is_there = if inner.soft.database.works() { inner.store.cluster().await.map(drop) } else { inner.store.check().await };
-                let _ = inner.soft.database.note(is_there);
+                let is_there =
+                    if inner.volatile.database.works() { inner.store.cluster().await.map(drop) } else { inner.store.check().await };
+                let _ = inner.volatile.database.note(is_there);
             }
             LOOK
         };
@@ -52,14 +53,14 @@ async fn take_over(engine: &EngineHandle, term: u64) -> anyhow::Result<()> {
     let inner = &engine.inner;
     let ledger = inner.shared.ledger();
     anyhow::ensure!(ledger.cluster().is_some(), "the ledger has no name yet");
-    let standing = match inner.soft.database.note(inner.store.claim(ledger.number()).await) {
+    let standing = match inner.volatile.database.note(inner.store.claim(ledger.number()).await) {
         Ok(standing) => standing,
         Err(StoreError::ClaimedBy(newer)) if !ledger.has_begun() => {
             propose(inner, Command::Renumber { number: newer + 1 }).await?;
             return Ok(());
         }
         Err(StoreError::ClaimedBy(newer)) => {
-            if inner.soft.database.set_shut_out(Some(newer)) {
+            if inner.volatile.database.set_shut_out(Some(newer)) {
                 log::error!(
                     "a newer cluster (ledger {newer}) uses the database. This controller (ledger {}) starts no more runs. Stop it",
                     ledger.number()
@@ -69,16 +70,16 @@ async fn take_over(engine: &EngineHandle, term: u64) -> anyhow::Result<()> {
         }
         Err(error) => return Err(error.into()),
     };
-    inner.soft.database.set_shut_out(None);
+    inner.volatile.database.set_shut_out(None);
     if !ledger.has_begun() {
         import(engine, standing).await?;
     }
-    inner.soft.database.set_claimed(Some(term));
+    inner.volatile.database.set_claimed(Some(term));
     Ok(())
 }
 
 /// Imports the jobs of the database from where the import stopped, and then lets the ledger decide.
-async fn import(engine: &EngineHandle, standing: Standing) -> anyhow::Result<()> {
+async fn import(engine: &EngineHandle, standing: Claim) -> anyhow::Result<()> {
     let inner = &engine.inner;
     let mut left_out = Vec::new();
     let mut last_said = tokio::time::Instant::now();
@@ -99,7 +100,7 @@ async fn import(engine: &EngineHandle, standing: Standing) -> anyhow::Result<()>
 }
 
 async fn read_chunk(inner: &Inner, after: JobId, left_out: &mut Vec<String>) -> anyhow::Result<Import> {
-    let page = inner.soft.database.note(inner.store.jobs_to_import(after, JOBS_MAX).await)?;
+    let page = inner.volatile.database.note(inner.store.jobs_to_import(after, JOBS_MAX).await)?;
     let (jobs, up_to) = readable(page, after, left_out);
     Ok(Import { after, up_to, jobs, begin: None })
 }
@@ -133,7 +134,7 @@ fn readable(page: Vec<Result<JobRecord, (JobId, String)>>, after: JobId, left_ou
 }
 
 /// The first watermark of the new ledger. It is after every fire that a lost ledger can have staged.
-async fn begin(engine: &EngineHandle, standing: Standing) -> anyhow::Result<Begin> {
+async fn begin(engine: &EngineHandle, standing: Claim) -> anyhow::Result<Begin> {
     let now = engine.checked_now().await?;
     let settings = engine.inner.settings;
     let is_new = standing.newest_job == 0 || mutation::is(Mutation::BeginsNow);
@@ -146,13 +147,13 @@ async fn begin(engine: &EngineHandle, standing: Standing) -> anyhow::Result<Begi
     }
 }
 
-fn finish(inner: &Inner, standing: Standing, left_out: &[String]) {
+fn finish(inner: &Inner, standing: Claim, left_out: &[String]) {
     let ledger = inner.shared.ledger();
     if standing.newest_job > 0 {
         log::info!("the new ledger has {} jobs from the database (ledger {})", ledger.job_count(), ledger.number());
     }
     if !left_out.is_empty() {
-        inner.soft.database.set_left_out(left_out.join(", "));
+        inner.volatile.database.set_left_out(left_out.join(", "));
     }
 }
 

@@ -54,7 +54,7 @@ pub async fn record(inner: &Inner, ledger: &Ledger) -> anyhow::Result<usize> {
     inner.proposer.propose(vec![Command::Recorded { lane: Lane::Runs, up_to, without_output: lane.without_output }]).await?;
     failpoint!("after-recorded");
     let ledger = inner.shared.ledger();
-    inner.soft.runs.forget(lane.runs.into_iter().filter(|id| ledger.closed_at(*id).is_none() && ledger.open_run(*id).is_none()));
+    inner.volatile.runs.forget(lane.runs.into_iter().filter(|id| ledger.closed_at(*id).is_none() && ledger.open_run(*id).is_none()));
     Ok(rows)
 }
 
@@ -117,7 +117,7 @@ impl Written {
     async fn count_anew(&mut self, inner: &Inner, ledger: &Ledger, forgiven: &Forgiven) -> anyhow::Result<()> {
         let has_changes = ledger.changes().next().is_none_or(|(index, _)| index > forgiven.index);
         anyhow::ensure!(has_changes, "the changes of jobs are not recorded yet");
-        inner.soft.database.note(inner.store.count_anew(forgiven.from, self.number, forgiven.index).await)?;
+        inner.volatile.database.note(inner.store.count_anew(forgiven.from, self.number, forgiven.index).await)?;
         self.commit(inner, RecordBatch::default(), forgiven.index).await
     }
 
@@ -127,7 +127,7 @@ impl Written {
         let began = Instant::now();
         let written = inner.store.record_runs(step, batch).await;
         metrics::database_written("runs", began.elapsed());
-        if let Some(lost_after) = inner.soft.database.stepped(written)?.lost_after {
+        if let Some(lost_after) = inner.volatile.database.stepped(written)?.lost_after {
             log::error!(
                 "the database has lost history (it is at {lost_after}, not {}). It was restored from a backup, or has lost commits",
                 step.from
@@ -142,7 +142,7 @@ impl Written {
 
 /// Returns a row with its output. None if the output must be fetched later.
 async fn whole(inner: &Inner, ledger: u64, index: u64, row: Run) -> (u64, Run, Option<Vec<OutputRecord>>) {
-    let mut run = inner.soft.timeline.complete(row);
+    let mut run = inner.volatile.timeline.complete(row);
     // If the ledger says that the output is missing, it is lost for good.
     if run.output_bytes == 0 || run.output_missing.is_some() {
         return (index, run, Some(Vec::new()));
@@ -216,7 +216,7 @@ async fn late_outputs(inner: &Inner) -> anyhow::Result<()> {
             Err(EngineError::NoSuchRun) => Some("its worker no longer has it".to_owned()),
             Err(_) => continue,
         };
-        let command = match inner.soft.database.note(inner.store.run(run).await)?.filter(|row| row.output_missing.is_some()) {
+        let command = match inner.volatile.database.note(inner.store.run(run).await)?.filter(|row| row.output_missing.is_some()) {
             Some(row) => Command::Correct { at: inner.clock.wall(), run: Box::new(Run { output_missing, ..row }) },
             // The row was deleted as old history, or a restored backup has none or an older one.
             None => Command::ForgetOutput { run },

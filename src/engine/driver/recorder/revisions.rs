@@ -29,7 +29,7 @@ pub async fn record(inner: &Inner, ledger: &Ledger) -> anyhow::Result<usize> {
     let began = Instant::now();
     let written = inner.store.record_changes(step, rows).await;
     metrics::database_written("changes", began.elapsed());
-    if let Some(lost_after) = inner.soft.database.stepped(written)?.lost_after {
+    if let Some(lost_after) = inner.volatile.database.stepped(written)?.lost_after {
         log::error!(
             "the database has lost changes of jobs (it is at {lost_after}, not {}). It was restored from a backup, or has lost commits. Writing all jobs again",
             step.from
@@ -49,7 +49,7 @@ pub async fn write_anew(inner: &Inner, ledger: &Ledger) -> anyhow::Result<()> {
         let is_last = page.len() < BATCH_ROWS_MAX;
         let next = page.last().map_or(after, |job| job.head().id);
         let rows = page.into_iter().map(|job| job.record("unknown")).collect();
-        inner.soft.database.note(inner.store.rewrite_jobs(ledger.number(), ledger.applied(), after, rows, is_last).await)?;
+        inner.volatile.database.note(inner.store.rewrite_jobs(ledger.number(), ledger.applied(), after, rows, is_last).await)?;
         after = next;
         if is_last {
             return Ok(());

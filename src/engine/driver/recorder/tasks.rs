@@ -87,7 +87,7 @@ pub async fn cut_history(inner: Arc<Inner>, config: EngineConfig, shutdown: Shut
     let mut next = Instant::now() + RETENTION_EVERY;
     while !shutdown.is_requested() {
         // Every controller follows its clock, so that a new leader knows about a jump.
-        let now = inner.soft.clocks.steady(&inner.clock);
+        let now = inner.volatile.clocks.steady(&inner.clock);
         if inner.may_write() && Instant::now() >= next {
             next = Instant::now() + RETENTION_EVERY;
             if let Err(error) = cut(&inner, &config, now).await {
@@ -103,7 +103,7 @@ async fn cut(inner: &Inner, config: &EngineConfig, now: UnixMs) -> anyhow::Resul
     let retention = Retention { older_than: Some(older_than), runs_max: Some(config.history_runs), batch_max: RETENTION_RUNS_MAX };
     let mut removed = 0;
     loop {
-        let step = inner.soft.database.note(inner.store.prune_runs(retention).await)?;
+        let step = inner.volatile.database.note(inner.store.prune_runs(retention).await)?;
         removed += step;
         if step < u64::from(RETENTION_RUNS_MAX) {
             break;

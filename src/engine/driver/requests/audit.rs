@@ -1,6 +1,6 @@
 //! Writes audit records: first into the ledger, in the same entry as the change, and from there into the database.
 
-use crate::engine::api::Asker;
+use crate::engine::api::Requester;
 use crate::engine::driver::state::shared::Inner;
 use crate::ledger::{Audit, Command, Ledger};
 use crate::model::AuditRecord;
@@ -10,13 +10,13 @@ const RECORDS_MAX: usize = 500;
 
 impl Inner {
     /// The audit command that follows a user's command in the same entry. None if no user made the request.
-    pub fn audited(&self, asker: &Asker, action: &str, object: String) -> Option<Command> {
-        (!asker.address.is_empty()).then(|| {
+    pub fn audited(&self, requester: &Requester, action: &str, object: String) -> Option<Command> {
+        (!requester.address.is_empty()).then(|| {
             Command::Audit(Box::new(Audit {
-                request: self.request(&Asker::default()),
+                request: self.request(&Requester::default()),
                 at: self.clock.wall(),
-                actor: asker.author.as_str().into(),
-                address: asker.address.as_str().into(),
+                actor: requester.author.as_str().into(),
+                address: requester.address.as_str().into(),
                 action: action.into(),
                 object: object.into(),
             }))
@@ -24,11 +24,11 @@ impl Inner {
     }
 
     /// Records an action that did not go through the ledger. A failure to record does not undo the action.
-    pub async fn note_done(&self, asker: &Asker, action: &str, object: String) {
-        if let Some(audit) = self.audited(asker, action, object.clone())
+    pub async fn note_done(&self, requester: &Requester, action: &str, object: String) {
+        if let Some(audit) = self.audited(requester, action, object.clone())
             && let Err(error) = self.propose(audit).await
         {
-            log::warn!(target: "audit", "can't write to the audit log: {action} {object} by {} ({}): {error}", asker.author, asker.address);
+            log::warn!(target: "audit", "can't write to the audit log: {action} {object} by {} ({}): {error}", requester.author, requester.address);
         }
     }
 }
@@ -37,7 +37,7 @@ impl Inner {
 pub async fn record(inner: &Inner, ledger: &Ledger) -> anyhow::Result<()> {
     let records: Vec<AuditRecord> = ledger.audit().take(RECORDS_MAX).collect();
     let Some(newest) = records.last().map(|record| record.number) else { return Ok(()) };
-    inner.soft.database.note(inner.store.record_audit(records).await)?;
+    inner.volatile.database.note(inner.store.record_audit(records).await)?;
     inner.proposer.propose(vec![Command::ForgetAudit { up_to: newest }]).await?;
     Ok(())
 }

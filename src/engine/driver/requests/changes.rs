@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::engine::api::{Asker, Changed, EngineError, JobChange, JobList};
+use crate::engine::api::{Changed, EngineError, JobChange, JobList, Requester};
 use crate::engine::driver::state::shared::Inner;
 use crate::engine::query::search;
 use crate::ledger::{Change, Command, Definition, Lane, Ledger, PackedJob, Reply, Request, Write, Written};
@@ -36,14 +36,14 @@ fn missing(page: &JobPage, limit: usize) -> Option<usize> {
 
 impl Inner {
     /// The id of the request: random, or derived from the `Idempotency-Key`, so that a repeated request has the same id (PROTOCOL A3).
-    pub fn request(&self, asker: &Asker) -> Request {
-        match &asker.key {
+    pub fn request(&self, requester: &Requester) -> Request {
+        match &requester.key {
             Some(key) => Request { id: Uuid::new_v5(&self.cluster.0, key.as_bytes()), is_named: true },
             None => Request { id: Uuid::new_v4(), is_named: false },
         }
     }
 
-    pub async fn change(&self, change: JobChange, asker: Asker) -> Result<Changed, EngineError> {
+    pub async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
         let name = match &change {
             JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } => spec.name.to_string(),
             JobChange::Delete { .. } => String::new(),
@@ -55,17 +55,17 @@ impl Inner {
             };
             self.check_targets(Namer::Job(spec.name.clone()), spec.notify.to.as_deref(), old).await?;
         }
-        let request = self.request(&asker);
+        let request = self.request(&requester);
         let action = match &change {
             JobChange::Create(_) => "create_job",
             JobChange::Replace { .. } => "change_job",
             JobChange::PutByName { .. } => "put_job",
             JobChange::Delete { .. } => "delete_job",
         };
-        let audit = asker.clone();
+        let audit = requester.clone();
         let change = self.defined(change).map_err(|error| EngineError::Conflict(format!("can't save the job: {error}")))?;
         let takes_back = !change.may_fire();
-        let write = Write { request, author: asker.author.into(), at: self.clock.wall(), beyond: UnixMs::MIN, change, missed: None };
+        let write = Write { request, author: requester.author.into(), at: self.clock.wall(), beyond: UnixMs::MIN, change, missed: None };
         let commands = [Command::Write(write)].into_iter().chain(self.audited(&audit, action, String::new()));
         let written = match self.propose_all(commands.collect()).await? {
             Reply::Written(written) => written,
@@ -103,7 +103,7 @@ impl Inner {
     /// Runs that are being taken back, but may still start.
     pub fn pending(&self, job: JobId) -> u32 {
         let ledger = self.shared.ledger();
-        let is_pending = |id| !self.soft.runs.has_started(id);
+        let is_pending = |id| !self.volatile.runs.has_started(id);
         ledger.open_runs_of(job).filter(|run| run.recalled.is_some() && run.assigned.is_some() && is_pending(run.id)).count() as u32
     }
 
@@ -148,7 +148,7 @@ impl Inner {
         let wanted = self.shared.ledger().newest_change();
         let until = Instant::now() + RECORD_WAIT;
         while self.shared.ledger().recorded_up_to(Lane::Changes) < wanted {
-            if Instant::now() >= until || !self.soft.database.works() {
+            if Instant::now() >= until || !self.volatile.database.works() {
                 return None;
             }
             tokio::time::sleep(RECORD_LOOK).await;

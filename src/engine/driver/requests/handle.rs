@@ -7,8 +7,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use crate::engine::api::{
-    Asker, AuditEnd, Changed, ClockWait, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, Notifications,
-    NotificationsChange, Triggered,
+    AuditEnd, Changed, ClockWait, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, Notifications,
+    NotificationsChange, Requester, Triggered,
 };
 use crate::engine::driver::state::shared::{EngineHandle, Inner};
 use crate::engine::driver::volatile::clocks::reading;
@@ -40,13 +40,13 @@ impl EngineHandle {
     }
 
     fn overlay(&self, ledger: &Ledger, run: Run) -> Run {
-        let run = self.inner.soft.timeline.complete(ledger.with_parameters(run));
+        let run = self.inner.volatile.timeline.complete(ledger.with_parameters(run));
         if run.state.is_final() {
             return run;
         }
-        let Inner { soft, clock, .. } = &*self.inner;
+        let Inner { volatile, clock, .. } = &*self.inner;
         let assigned = ledger.open_run(run.id).and_then(|open| open.assigned.as_ref());
-        soft.runs.overlay(run, assigned.is_some_and(|assigned| soft.workers.is_silent(assigned.session, clock.boot_ms())))
+        volatile.runs.overlay(run, assigned.is_some_and(|assigned| volatile.workers.is_silent(assigned.session, clock.boot_ms())))
     }
 
     /// Finds a run in the ledger or in the database.
@@ -62,8 +62,8 @@ impl EngineHandle {
 impl Engine for EngineHandle {
     fn now(&self) -> Result<UnixMs, EngineError> {
         let reading = reading(&self.inner.clock);
-        match self.inner.soft.clocks.trouble() {
-            None if self.inner.soft.clocks.has_jumped(reading) => {
+        match self.inner.volatile.clocks.trouble() {
+            None if self.inner.volatile.clocks.has_jumped(reading) => {
                 Err(EngineError::Unavailable("the clock of this machine was changed just now".into()))
             }
             None => Ok(reading.wall),
@@ -73,7 +73,7 @@ impl Engine for EngineHandle {
 
     async fn checked_now(&self) -> Result<UnixMs, EngineError> {
         let settled = async {
-            while self.now().is_err() && !self.inner.soft.clocks.is_outvoted() {
+            while self.now().is_err() && !self.inner.volatile.clocks.is_outvoted() {
                 tokio::time::sleep(CLOCK_LOOK).await;
             }
         };
@@ -87,12 +87,12 @@ impl Engine for EngineHandle {
 
     // ---- jobs
 
-    async fn change(&self, change: JobChange, asker: Asker) -> Result<Changed, EngineError> {
-        self.inner.change(change, asker).await
+    async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
+        self.inner.change(change, requester).await
     }
 
-    fn is_repeated(&self, asker: &Asker) -> bool {
-        asker.key.is_some() && self.inner.shared.ledger().has_made(&self.inner.request(asker))
+    fn is_repeated(&self, requester: &Requester) -> bool {
+        requester.key.is_some() && self.inner.shared.ledger().has_made(&self.inner.request(requester))
     }
 
     fn job(&self, id: JobId) -> Option<Job> {
@@ -158,12 +158,12 @@ impl Engine for EngineHandle {
         Ok(self.inner.look_aside(self.inner.shared.ledger(), look).await)
     }
 
-    async fn set_folder(&self, path: String, folder: Folder, asker: Asker) -> Result<(), EngineError> {
+    async fn set_folder(&self, path: String, folder: Folder, requester: Requester) -> Result<(), EngineError> {
         let old = |ledger: &Ledger| serde_json::from_str::<Folder>(ledger.setting(FOLDER, &path)?).ok()?.notify.to;
         self.inner.check_targets(Namer::Folder(path.as_str().into()), folder.notify.to.as_deref(), old).await?;
         let value = (folder != Folder::default()).then_some(&folder);
-        let put = self.inner.put(FOLDER, &path, value, &asker)?;
-        let audit = self.inner.audited(&asker, folder_change::ACTION, folder_change::object(&path, folder.pause.as_ref()));
+        let put = self.inner.put(FOLDER, &path, value, &requester)?;
+        let audit = self.inner.audited(&requester, folder_change::ACTION, folder_change::object(&path, folder.pause.as_ref()));
         self.inner.keep([put].into_iter().chain(audit).collect()).await
     }
 
@@ -173,18 +173,18 @@ impl Engine for EngineHandle {
 
     // ---- runs
 
-    async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, asker: Asker) -> Result<Triggered, EngineError> {
+    async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, requester: Requester) -> Result<Triggered, EngineError> {
         let at = match self.checked_now().await {
             Ok(at) => at,
             // The leader sets its own time.
             Err(_) if !self.inner.shared.status().is_leader() => self.inner.clock.wall(),
             Err(error) => return Err(error),
         };
-        let request = self.inner.request(&asker);
+        let request = self.inner.request(&requester);
         let run = RunId::at(at, request.id.as_u128());
         let name = self.job(job).map_or(String::new(), |job| job.spec.name.into());
         let mut commands = vec![Command::Trigger { at, request, job, run, session: None }];
-        commands.extend(self.inner.audited(&asker, "run_job", format!("job {job} {name}, run {run}")));
+        commands.extend(self.inner.audited(&requester, "run_job", format!("job {job} {name}, run {run}")));
         if !parameters.is_empty() {
             commands.push(Command::SetParameters { run, parameters });
         }
@@ -199,13 +199,13 @@ impl Engine for EngineHandle {
         }
     }
 
-    async fn cancel(&self, run: RunId, asker: Asker) -> Result<Run, EngineError> {
+    async fn cancel(&self, run: RunId, requester: Requester) -> Result<Run, EngineError> {
         if self.live_run(run).is_none() {
             self.catch_up().await;
         }
         if self.inner.shared.ledger().run(run).is_some_and(|run| !run.state.is_final()) {
             let cancel = Command::Cancel { at: self.inner.clock.wall(), run, reason: Reason::Requested };
-            let audit = self.inner.audited(&asker, "cancel_run", run.to_string());
+            let audit = self.inner.audited(&requester, "cancel_run", run.to_string());
             self.inner.propose_all([cancel].into_iter().chain(audit).collect()).await?;
         }
         self.find_run(run).await
@@ -238,26 +238,26 @@ impl Engine for EngineHandle {
     // ---- workers and controllers
 
     fn workers(&self) -> Vec<WorkerInfo> {
-        self.inner.soft.workers.list(&self.inner.shared.ledger(), self.inner.is_led(), self.inner.clock.boot_ms())
+        self.inner.volatile.workers.list(&self.inner.shared.ledger(), self.inner.is_led(), self.inner.clock.boot_ms())
     }
 
-    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, asker: Asker) -> Result<(), EngineError> {
+    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Result<(), EngineError> {
         if !self.workers().iter().any(|known| known.id == worker) {
             return Err(EngineError::NoSuchWorker);
         }
-        let request = self.inner.request(&Asker::default());
-        let audit = self.inner.audited(&asker, if is_drained { "drain_worker" } else { "undrain_worker" }, worker.0.clone());
+        let request = self.inner.request(&Requester::default());
+        let audit = self.inner.audited(&requester, if is_drained { "drain_worker" } else { "undrain_worker" }, worker.0.clone());
         let put = Command::Put { request, kind: DRAINED.into(), key: worker.0.into(), value: is_drained.then(|| "true".into()) };
         self.inner.propose_all([put].into_iter().chain(audit).collect()).await.map(drop)
     }
 
-    async fn forget_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError> {
+    async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
         if !self.workers().iter().any(|known| known.id == worker) {
             return Err(EngineError::NoSuchWorker);
         }
         let name = worker.0.clone();
-        let audit = self.inner.audited(&asker, "forget_worker", name.clone());
-        let forget = Command::ForgetWorker { at: self.inner.clock.wall(), worker, author: asker.author.into() };
+        let audit = self.inner.audited(&requester, "forget_worker", name.clone());
+        let forget = Command::ForgetWorker { at: self.inner.clock.wall(), worker, author: requester.author.into() };
         match self.inner.propose_all([forget].into_iter().chain(audit).collect()).await? {
             Reply::Refused => {
                 let why = format!("worker {name} may still be running. Stop it, and try again after 20 s");
@@ -267,17 +267,17 @@ impl Engine for EngineHandle {
         }
     }
 
-    async fn invite_worker(&self, invitation: Invitation, asker: Asker) -> Result<String, EngineError> {
+    async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Result<String, EngineError> {
         let now = self.checked_now().await?;
-        self.inner.invite_worker(invitation, now, asker).await
+        self.inner.invite_worker(invitation, now, requester).await
     }
 
     fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
         self.inner.shared.ledger().invitations_with_workers()
     }
 
-    async fn revoke_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError> {
-        self.inner.revoke_worker(worker, asker).await
+    async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
+        self.inner.revoke_worker(worker, requester).await
     }
 
     // ---- tokens
@@ -290,20 +290,20 @@ impl Engine for EngineHandle {
         self.inner.shared.ledger().tokens().map(|(id, token)| (id.to_owned(), token)).collect()
     }
 
-    async fn put_token(&self, id: &str, token: Option<Token>, asker: Asker) -> Result<(), EngineError> {
-        self.inner.put_token(id, token, asker).await
+    async fn put_token(&self, id: &str, token: Option<Token>, requester: Requester) -> Result<(), EngineError> {
+        self.inner.put_token(id, token, requester).await
     }
 
     fn notifications(&self) -> Notifications {
         self.inner.notifications()
     }
 
-    async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Result<(), EngineError> {
-        self.inner.change_notifications(change, asker).await
+    async fn change_notifications(&self, change: NotificationsChange, requester: Requester) -> Result<(), EngineError> {
+        self.inner.change_notifications(change, requester).await
     }
 
-    async fn test_target(&self, name: &str, asker: Asker) -> Result<(), EngineError> {
-        self.inner.test_target(name, asker).await
+    async fn test_target(&self, name: &str, requester: Requester) -> Result<(), EngineError> {
+        self.inner.test_target(name, requester).await
     }
 
     async fn access_rules(&self) -> Result<Vec<AccessRule>, EngineError> {
@@ -311,9 +311,9 @@ impl Engine for EngineHandle {
         Ok(self.inner.shared.ledger().access_rules().collect())
     }
 
-    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, asker: Asker) -> Result<(), EngineError> {
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, requester: Requester) -> Result<(), EngineError> {
         let action = if rule.is_some() { "set_access_rule" } else { "delete_access_rule" };
-        self.inner.change_setting(ACCESS, name, rule.as_ref(), action, asker).await
+        self.inner.change_setting(ACCESS, name, rule.as_ref(), action, requester).await
     }
 
     fn audit(&self) -> AuditEnd {
@@ -336,9 +336,9 @@ impl Engine for EngineHandle {
         self.inner.shared.ledger().forgiven().map(|forgiven| forgiven.from)
     }
 
-    async fn forgive_clock(&self, until: UnixMs, asker: Asker) -> Result<(), EngineError> {
-        let forgive = Forgive { request: self.inner.request(&asker), author: asker.author.as_str().into(), until, times: None };
-        let audit = self.inner.audited(&asker, "forgive_clock", format!("until {until}"));
+    async fn forgive_clock(&self, until: UnixMs, requester: Requester) -> Result<(), EngineError> {
+        let forgive = Forgive { request: self.inner.request(&requester), author: requester.author.as_str().into(), until, times: None };
+        let audit = self.inner.audited(&requester, "forgive_clock", format!("until {until}"));
         if self.inner.propose_all([Command::ForgiveClock(forgive)].into_iter().chain(audit).collect()).await? == Reply::Refused {
             let other = self.clock_wait().map(|wait| wait.until).filter(|other| *other != until);
             return Err(EngineError::Conflict(match other {
@@ -346,7 +346,10 @@ impl Engine for EngineHandle {
                 None => "no job waits because of a clock, or the wait is about to end".to_owned(),
             }));
         }
-        log::warn!("{} has forgiven the clock that was ahead. Jobs run again, also for times up to {until} that have a run", asker.author);
+        log::warn!(
+            "{} has forgiven the clock that was ahead. Jobs run again, also for times up to {until} that have a run",
+            requester.author
+        );
         Ok(())
     }
 
@@ -354,21 +357,21 @@ impl Engine for EngineHandle {
         self.inner.measure(jobs_max).await
     }
 
-    async fn add_member(&self, id: NodeId, address: String, asker: Asker) -> Result<(), EngineError> {
+    async fn add_member(&self, id: NodeId, address: String, requester: Requester) -> Result<(), EngineError> {
         self.inner.wish(MembersWish::Add { id, address: address.clone() }).await?;
-        self.inner.note_done(&asker, "add_controller", format!("{id} {address}")).await;
+        self.inner.note_done(&requester, "add_controller", format!("{id} {address}")).await;
         Ok(())
     }
 
-    async fn remove_member(&self, id: NodeId, asker: Asker) -> Result<(), EngineError> {
+    async fn remove_member(&self, id: NodeId, requester: Requester) -> Result<(), EngineError> {
         self.inner.wish(MembersWish::Remove { id }).await?;
-        self.inner.note_done(&asker, "remove_controller", id.to_string()).await;
+        self.inner.note_done(&requester, "remove_controller", id.to_string()).await;
         Ok(())
     }
 
-    async fn transfer_leadership(&self, to: Option<NodeId>, asker: Asker) -> Result<(), EngineError> {
+    async fn transfer_leadership(&self, to: Option<NodeId>, requester: Requester) -> Result<(), EngineError> {
         self.inner.wish(MembersWish::Transfer { to }).await?;
-        self.inner.note_done(&asker, "transfer_leadership", to.map_or(String::new(), |to| to.to_string())).await;
+        self.inner.note_done(&requester, "transfer_leadership", to.map_or(String::new(), |to| to.to_string())).await;
         Ok(())
     }
 }

@@ -3,7 +3,7 @@
 
 use rustix::rand::{GetRandomFlags, getrandom};
 
-use crate::engine::api::{Asker, Engine, EngineError};
+use crate::engine::api::{Engine, EngineError, Requester};
 use crate::engine::driver::state::shared::{EngineHandle, Inner};
 use crate::ledger::{Command, INVITATION, INVITED_WORKER, Reply};
 use crate::model::rights::invitation;
@@ -21,12 +21,12 @@ const KEPT_MS: i64 = 7 * 86_400_000;
 
 impl Inner {
     fn set(&self, kind: &str, key: &str, value: Option<String>) -> Command {
-        let request = self.request(&Asker::default());
+        let request = self.request(&Requester::default());
         Command::Put { request, kind: kind.into(), key: key.into(), value: value.map(Into::into) }
     }
 
     /// Returns the text of the invitation. It is not stored.
-    pub async fn invite_worker(&self, invitation: Invitation, now: UnixMs, asker: Asker) -> Result<String, EngineError> {
+    pub async fn invite_worker(&self, invitation: Invitation, now: UnixMs, requester: Requester) -> Result<String, EngineError> {
         let authority = self.peers.authority().ok_or_else(|| {
             let why = "invitations need a cluster with a cluster secret, and don't work with --rpc-cert-file";
             EngineError::Conflict(why.into())
@@ -39,9 +39,9 @@ impl Inner {
         let hash = invitation::read(&text).ok_or_else(|| unwritable(&"it can't be read"))?.hash();
         let value = serde_json::to_string(&invitation).map_err(|error| unwritable(&error))?;
         let mut commands = vec![self.set(INVITATION, &hash, Some(value))];
-        commands.extend(self.audited(&asker, "invite_worker", invitation.worker.into()));
+        commands.extend(self.audited(&requester, "invite_worker", invitation.worker.into()));
         let ledger = self.shared.ledger();
-        let now = now.min(self.soft.clocks.steady(&self.clock));
+        let now = now.min(self.volatile.clocks.steady(&self.clock));
         let (over, valid): (Vec<_>, Vec<_>) = ledger.invitations().partition(|(_, invitation)| now.since(invitation.expires_at) > KEPT_MS);
         if valid.len() >= INVITATIONS_MAX {
             return Err(EngineError::Conflict(format!("there are already {INVITATIONS_MAX} invitations, which is the limit. Revoke some")));
@@ -51,7 +51,7 @@ impl Inner {
     }
 
     /// Revokes a worker and its invitation, and deletes the other invitations for its name.
-    pub async fn revoke_worker(&self, worker: WorkerId, asker: Asker) -> Result<(), EngineError> {
+    pub async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
         let ledger = self.shared.ledger();
         let invited = ledger.invited_worker(&worker);
         let is_void = |(hash, invitation): &(&str, Invitation)| {
@@ -69,7 +69,7 @@ impl Inner {
             let why = format!("worker {worker} has no invitation, because it uses the cluster secret. To remove it, replace the secret");
             return Err(if is_there { EngineError::Conflict(why) } else { EngineError::NoSuchWorker });
         }
-        if let Some(audit) = self.audited(&asker, "revoke_worker", worker.0) {
+        if let Some(audit) = self.audited(&requester, "revoke_worker", worker.0) {
             commands.insert(1, audit);
         }
         self.propose_all(commands).await.map(drop)
@@ -100,8 +100,8 @@ impl EngineHandle {
         };
         may_join()?;
         let mut commands = vec![Command::Join { at, invitation: hash.as_str().into(), worker: worker.clone(), key: key.into() }];
-        let asker = Asker { author: format!("worker {worker}"), address: "RPC".into(), key: None };
-        commands.extend(self.inner.audited(&asker, "join", worker.0.clone()));
+        let requester = Requester { author: format!("worker {worker}"), address: "RPC".into(), key: None };
+        commands.extend(self.inner.audited(&requester, "join", worker.0.clone()));
         match self.inner.propose_all(commands).await.map_err(|error| self.refusal(error))? {
             Reply::Done => {
                 log::info!("worker {worker} has a valid invitation, and gets a certificate");

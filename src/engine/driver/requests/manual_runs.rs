@@ -25,7 +25,7 @@ impl Inner {
             Some(WaitingKind::Deferred) => Some("another run of the job is open, so `overlap` may still skip this one".into()),
             Some(WaitingKind::Queued) => Some("it starts when the earlier runs of the job have ended".into()),
             Some(WaitingKind::Replacing) => Some("it starts when the previous run has stopped, unless a newer run replaces it".into()),
-            None => wait_for_worker(&ledger, run, || self.soft.workers.list(&ledger, self.is_led(), self.clock.boot_ms())),
+            None => wait_for_worker(&ledger, run, || self.volatile.workers.list(&ledger, self.is_led(), self.clock.boot_ms())),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::engine::api::{Asker, EngineError, Notifications, NotificationsChange};
+use crate::engine::api::{EngineError, Notifications, NotificationsChange, Requester};
 use crate::engine::driver::state::shared::Inner;
 use crate::engine::query::namers::NamerIndex;
 use crate::ledger::{ANNOUNCEMENTS, Ledger, TARGET};
@@ -43,14 +43,14 @@ impl Inner {
         Notifications { targets, announcements: ledger.announcements() }
     }
 
-    pub async fn change_notifications(&self, change: NotificationsChange, asker: Asker) -> Result<(), EngineError> {
+    pub async fn change_notifications(&self, change: NotificationsChange, requester: Requester) -> Result<(), EngineError> {
         let name = match change {
-            NotificationsChange::Target { name, target: Some(target) } => return self.set_target(&name, &target, asker).await,
+            NotificationsChange::Target { name, target: Some(target) } => return self.set_target(&name, &target, requester).await,
             NotificationsChange::Announcements(all) => {
                 let of_jobs = |ledger: &Ledger| ledger.announcements().notify.to;
                 self.check_targets(Namer::AllJobs, all.notify.to.as_deref(), of_jobs).await?;
                 self.check_targets(Namer::Cluster, Some(&all.cluster_to), |ledger| Some(ledger.announcements().cluster_to)).await?;
-                return self.change_setting(ANNOUNCEMENTS, "", Some(&all), "set_notifications", asker).await;
+                return self.change_setting(ANNOUNCEMENTS, "", Some(&all), "set_notifications", requester).await;
             }
             NotificationsChange::Target { name, target: None } => name,
             NotificationsChange::DeleteUnnamed { name } => {
@@ -62,10 +62,10 @@ impl Inner {
                 name
             }
         };
-        self.change_setting(TARGET, &name, None::<&Target>, "delete_target", asker).await
+        self.change_setting(TARGET, &name, None::<&Target>, "delete_target", requester).await
     }
 
-    async fn set_target(&self, name: &str, target: &Target, asker: Asker) -> Result<(), EngineError> {
+    async fn set_target(&self, name: &str, target: &Target, requester: Requester) -> Result<(), EngineError> {
         let ledger = self.shared.ledger();
         if ledger.target(name).is_none() && ledger.targets().count() >= limits::TARGETS_MAX {
             let why = format!("there are already {} targets, which is the limit. Delete some", limits::TARGETS_MAX);
@@ -82,16 +82,16 @@ impl Inner {
             }
             tokio::time::sleep(LEVEL_LOOK).await;
         }
-        self.change_setting(TARGET, name, Some(target), "set_target", asker).await
+        self.change_setting(TARGET, name, Some(target), "set_target", requester).await
     }
 
     /// Sends a test message from this controller.
-    pub async fn test_target(&self, name: &str, asker: Asker) -> Result<(), EngineError> {
+    pub async fn test_target(&self, name: &str, requester: Requester) -> Result<(), EngineError> {
         let ledger = self.shared.ledger();
         let target = ledger.target(name).ok_or_else(|| EngineError::Conflict(format!("there is no target `{name}`")))?;
         let letter = notify::test(Uuid::new_v4(), self.clock.wall(), name, self.mailer.settings.public_url.as_deref());
-        let sent = self.hand_over(&ledger, &target, &letter, &asker, "a test").await;
-        self.note_done(&asker, "test_target", name.to_owned()).await;
+        let sent = self.hand_over(&ledger, &target, &letter, &requester, "a test").await;
+        self.note_done(&requester, "test_target", name.to_owned()).await;
         sent.map_err(|failure| EngineError::Conflict(format!("the target `{name}` has not accepted the message: {failure}")))
     }
 

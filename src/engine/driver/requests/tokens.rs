@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use serde::Serialize;
 
-use crate::engine::api::{Asker, EngineError};
+use crate::engine::api::{EngineError, Requester};
 use crate::engine::driver::state::shared::Inner;
 use crate::ledger::{Command, Reply, TOKEN};
 use crate::model::Token;
@@ -44,20 +44,24 @@ impl Inner {
         Ok(self.shared.ledger().token(id))
     }
 
-    pub async fn put_token(&self, id: &str, token: Option<Token>, asker: Asker) -> Result<(), EngineError> {
-        let mut commands = vec![self.put(TOKEN, id, token.as_ref(), &asker)?];
+    pub async fn put_token(&self, id: &str, token: Option<Token>, requester: Requester) -> Result<(), EngineError> {
+        let mut commands = vec![self.put(TOKEN, id, token.as_ref(), &requester)?];
         let Some(token) = token else {
             let name = self.shared.ledger().token(id).map_or(String::new(), |token| token.name.into());
-            commands.extend(self.audited(&asker, "revoke_token", format!("{id} {name}")));
+            commands.extend(self.audited(&requester, "revoke_token", format!("{id} {name}")));
             return self.keep(commands).await;
         };
-        commands.extend(self.audited(&asker, if token.is_session() { "sign_in" } else { "make_token" }, format!("{id} {}", token.name)));
+        commands.extend(self.audited(
+            &requester,
+            if token.is_session() { "sign_in" } else { "make_token" },
+            format!("{id} {}", token.name),
+        ));
         let (forgotten, count) = self.forgotten(&token);
         if count >= TOKENS_MAX {
             return Err(EngineError::Conflict(format!("there are already {TOKENS_MAX} tokens, which is the limit. Revoke some")));
         }
         for id in forgotten {
-            commands.push(self.put(TOKEN, &id, None::<&Token>, &Asker::default())?);
+            commands.push(self.put(TOKEN, &id, None::<&Token>, &Requester::default())?);
         }
         self.keep(commands).await
     }
@@ -69,16 +73,16 @@ impl Inner {
         key: &str,
         value: Option<&impl Serialize>,
         action: &str,
-        asker: Asker,
+        requester: Requester,
     ) -> Result<(), EngineError> {
-        let put = self.put(kind, key, value, &asker)?;
-        self.keep([put].into_iter().chain(self.audited(&asker, action, key.to_owned())).collect()).await
+        let put = self.put(kind, key, value, &requester)?;
+        self.keep([put].into_iter().chain(self.audited(&requester, action, key.to_owned())).collect()).await
     }
 
-    pub fn put(&self, kind: &str, key: &str, value: Option<&impl Serialize>, asker: &Asker) -> Result<Command, EngineError> {
+    pub fn put(&self, kind: &str, key: &str, value: Option<&impl Serialize>, requester: &Requester) -> Result<Command, EngineError> {
         let value = value.map(serde_json::to_string).transpose();
         let value = value.map_err(|error| EngineError::Conflict(format!("can't save it: {error}")))?;
-        Ok(Command::Put { request: self.request(asker), kind: kind.into(), key: key.into(), value: value.map(Into::into) })
+        Ok(Command::Put { request: self.request(requester), kind: kind.into(), key: key.into(), value: value.map(Into::into) })
     }
 
     pub async fn keep(&self, commands: Vec<Command>) -> Result<(), EngineError> {
@@ -93,7 +97,7 @@ impl Inner {
     /// The tokens to delete for this new one, and the number of the others.
     fn forgotten(&self, made: &Token) -> (Vec<String>, usize) {
         let ledger = self.shared.ledger();
-        let now = made.created_at.min(self.soft.clocks.steady(&self.clock));
+        let now = made.created_at.min(self.volatile.clocks.steady(&self.clock));
         let is_old = |token: &Token| now.since(token.expires_at) > if token.is_session() { 0 } else { SHOWN_MS };
         let (old, kept): (Vec<_>, Vec<_>) = ledger.tokens().partition(|(_, token)| is_old(token));
         let is_same = |token: &Token| made.is_session() && (&token.session_of, &token.subject) == (&made.session_of, &made.subject);

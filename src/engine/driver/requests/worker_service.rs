@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::engine::api::{Engine, EngineError};
 use crate::engine::driver::state::shared::EngineHandle;
 use crate::engine::leases::{LEASE_OVER_MS, unstarted_after};
-use crate::ledger::{Closing, Command, Ledger, Reply, Stranger};
+use crate::ledger::{Closing, Command, ForeignRun, Ledger, Reply};
 use crate::model::{ClusterId, Epoch, Origin, RunId, RunState, SessionId, UnixMs, WorkerId, limits};
 use crate::rpc::codec::serving;
 use crate::rpc::link::Io;
@@ -124,7 +124,7 @@ impl EngineHandle {
         let mut held = pair(&request.adopted);
         held.extend(pair(&request.to_report));
         let has_ended = |of: &RunRef| request.to_report.contains(of);
-        let stranger = |(of, origin): (RunRef, Origin)| Stranger { run: of.run, epoch: of.epoch, has_ended: has_ended(&of), origin };
+        let stranger = |(of, origin): (RunRef, Origin)| ForeignRun { run: of.run, epoch: of.epoch, has_ended: has_ended(&of), origin };
         let strangers = request.strangers.into_iter().map(stranger).collect();
         let command = Command::OpenSession {
             at,
@@ -176,7 +176,7 @@ impl EngineHandle {
         let rivals = ledger.sessions().filter(|session| session.worker == request.worker && session.data_dir != request.data_dir);
         // The loop ends sessions with a lapsed lease. Until that is committed, the lease may still be valid.
         let Some(rival) = rivals.min_by_key(|session| session.id) else { return Ok(()) };
-        let silence_ms = self.inner.soft.workers.silence_ms(rival.id, self.inner.clock.boot_ms()).unwrap_or(0);
+        let silence_ms = self.inner.volatile.workers.silence_ms(rival.id, self.inner.clock.boot_ms()).unwrap_or(0);
         let what = format!(
             "another worker named {} (data directory {}) may still be running. It has been silent for {} s of {} s",
             request.worker,
@@ -204,7 +204,7 @@ impl EngineHandle {
     async fn grant(&self, session: SessionId, heartbeat: Heartbeat) -> Result<Grant, Refusal> {
         let is_over = || Refusal::OtherSession { ours: None, given: session };
         let (is_draining, worker) = (heartbeat.is_draining, heartbeat.worker.clone());
-        if !self.inner.soft.workers.seen(session, self.inner.clock.wall(), self.inner.clock.boot_ms(), heartbeat) {
+        if !self.inner.volatile.workers.seen(session, self.inner.clock.wall(), self.inner.clock.boot_ms(), heartbeat) {
             // Only a leader ends sessions, and it ends this one.
             return Err(if self.inner.is_licensed() { is_over() } else { self.not_leader() });
         }
@@ -276,8 +276,8 @@ impl EngineHandle {
             match event {
                 RunEvent::Ended { .. } if is_foreign => are_foreign.push(true),
                 _ if is_foreign => {}
-                RunEvent::Started { at } => self.inner.soft.runs.started(run, at),
-                RunEvent::Hangs { why } => self.inner.soft.runs.hangs(run, why),
+                RunEvent::Started { at } => self.inner.volatile.runs.started(run, at),
+                RunEvent::Hangs { why } => self.inner.volatile.runs.hangs(run, why),
                 RunEvent::Ended { mut outcome, output } => {
                     if let Ok(now) = self.now() {
                         // A worker's clock may be ahead. That would delay a retry, which is due some time after the end.
@@ -285,7 +285,7 @@ impl EngineHandle {
                         outcome.started_at = outcome.started_at.map(|at| at.min(now));
                     }
                     if let Some(output) = output.filter(|parts| !parts.is_empty()) {
-                        self.inner.soft.runs.keep_output(run, output);
+                        self.inner.volatile.runs.keep_output(run, output);
                     }
                     closing.push(Closing { run, epoch, outcome });
                     are_foreign.push(false);
@@ -321,14 +321,14 @@ impl EngineHandle {
     /// Returns the index for `ReportAck`.
     async fn correct(&self, worker: &WorkerId, end: &Closing) -> Result<Option<u64>, Refusal> {
         if end.outcome.state == RunState::Lost {
-            self.inner.soft.runs.forget([end.run]);
+            self.inner.volatile.runs.forget([end.run]);
             return Ok(Some(0));
         }
         // The database can't be asked now. The other ends in the report don't wait for it.
         let Ok(stored) = self.inner.store.run(end.run).await else { return Ok(None) };
         let Some(mut run) = stored.filter(|run| run.state == RunState::Lost && run.worker_id.as_ref().is_none_or(|its| its == worker))
         else {
-            self.inner.soft.runs.forget([end.run]);
+            self.inner.volatile.runs.forget([end.run]);
             return Ok(Some(0));
         };
         run.close(&end.outcome);

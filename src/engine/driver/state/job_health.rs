@@ -13,7 +13,7 @@ use super::machine::Update;
 use super::traces::Traces;
 
 #[derive(Default)]
-pub struct Meter {
+pub struct JobHealth {
     state: Mutex<State>,
     pub traces: Arc<Traces>,
 }
@@ -72,9 +72,9 @@ impl State {
     }
 }
 
-impl Meter {
-    pub fn new(traces: Traces) -> Meter {
-        Meter { state: Mutex::default(), traces: Arc::new(traces) }
+impl JobHealth {
+    pub fn new(traces: Traces) -> JobHealth {
+        JobHealth { state: Mutex::default(), traces: Arc::new(traces) }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 
 use crate::engine::api::{EngineError, LiveOutput};
 use crate::engine::driver::orders::link::connect;
-use crate::engine::driver::volatile::Soft;
+use crate::engine::driver::volatile::VolatileState;
 use crate::ledger::{Ledger, Session};
 use crate::model::{ClusterId, RunId, SessionId, WorkerId};
 use crate::rpc::client::Reconnecting;
@@ -24,13 +24,13 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Outputs {
     spools: Arc<dyn Spools>,
     shared: Arc<SharedLedger>,
-    soft: Arc<Soft>,
+    volatile: Arc<VolatileState>,
     cluster: ClusterId,
 }
 
 impl Outputs {
-    pub fn new(spools: Arc<dyn Spools>, shared: Arc<SharedLedger>, soft: Arc<Soft>, cluster: ClusterId) -> Outputs {
-        Outputs { spools, shared, soft, cluster }
+    pub fn new(spools: Arc<dyn Spools>, shared: Arc<SharedLedger>, volatile: Arc<VolatileState>, cluster: ClusterId) -> Outputs {
+        Outputs { spools, shared, volatile, cluster }
     }
 
     /// A page of the output of a run that is open or not recorded yet. None for other runs.
@@ -66,7 +66,7 @@ impl Outputs {
         if row.output_bytes == 0 {
             return Ok(Some(LiveOutput { parts: Vec::new(), next: from, is_complete: true }));
         }
-        if let Some(parts) = self.soft.runs.output(run) {
+        if let Some(parts) = self.volatile.runs.output(run) {
             return Ok(Some(from_memory(parts, from)));
         }
         self.read_ended(&ledger, row.worker_id.as_ref(), run, from, bytes_max).await.map(Some)

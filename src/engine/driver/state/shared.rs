@@ -7,9 +7,9 @@ use tokio::sync::Semaphore;
 
 use crate::consensus::Handle;
 use crate::engine::core::Settings;
-use crate::engine::driver::volatile::Soft;
+use crate::engine::driver::volatile::VolatileState;
 use crate::engine::query::search::FolderCounts;
-use crate::engine::query::troubles::{Premises, Since};
+use crate::engine::query::troubles::{HostFacts, Since};
 use crate::engine::query::upcoming::Upcoming;
 use crate::ledger::Reply;
 use crate::model::ClusterId;
@@ -17,7 +17,7 @@ use crate::notify::{self, Mailer};
 use crate::os::clock::Clock;
 use crate::store::Store;
 
-use super::job_health::Meter;
+use super::job_health::JobHealth;
 use super::machine::SharedLedger;
 use super::members::Members;
 use super::outputs::Outputs;
@@ -45,7 +45,7 @@ pub struct Inner {
     pub store: Arc<dyn Store>,
     pub consensus: Handle<Vec<Reply>>,
     pub shared: Arc<SharedLedger>,
-    pub soft: Arc<Soft>,
+    pub volatile: Arc<VolatileState>,
     pub proposer: Proposer,
     pub outputs: Outputs,
     pub members: Members,
@@ -63,13 +63,13 @@ pub struct Inner {
     pub mailer: Mailer,
     pub settings: Settings,
     pub outlook: Outlook,
-    pub meter: Arc<Meter>,
+    pub meter: Arc<JobHealth>,
 }
 
 /// The facts for the verdict that are neither in the ledger nor about workers.
 #[derive(Default)]
 pub struct Outlook {
-    pub premises: Mutex<Premises>,
+    pub premises: Mutex<HostFacts>,
     pub since: Mutex<Since>,
     pub unexplained: AtomicU64,
     /// The targets that rules name in vain, each with the reason.
@@ -79,7 +79,7 @@ pub struct Outlook {
 impl Inner {
     /// PROTOCOL B1.
     pub fn is_licensed(&self) -> bool {
-        self.shared.status().first_own_applied && !self.soft.database.is_shut_out()
+        self.shared.status().first_own_applied && !self.volatile.database.is_shut_out()
     }
 
     /// Whether another controller leads.
@@ -90,6 +90,6 @@ impl Inner {
 
     /// Whether this leader may write to the database.
     pub fn may_write(&self) -> bool {
-        self.is_licensed() && self.soft.database.has_claimed(self.shared.status().term)
+        self.is_licensed() && self.volatile.database.has_claimed(self.shared.status().term)
     }
 }

@@ -28,10 +28,10 @@ fn put(name: &str, command: &str, is_enabled: bool) -> Change {
 /// The error with which a leader refuses the change. None if it proposes the change.
 fn refusal(ledger: &Ledger, change: Change) -> Option<EngineError> {
     let settings = Settings { lookahead_ms: 2_000, skew_ms_max: 500, unrecorded_max: 1_000, fates_max: FATES_PER_ENTRY_MAX };
-    let soft = Arc::new(Soft::new(settings.skew_ms_max));
-    soft.clocks.set_other_voters([]);
+    let volatile = Arc::new(VolatileState::new(settings.skew_ms_max));
+    volatile.clocks.set_other_voters([]);
     let now = Reading { wall: NOW, boot_ms: 0 };
-    let mut turns = Turns::new(CLUSTER, settings, ledger.clone(), Status { first_own_applied: true, ..Status::default() }, soft, now);
+    let mut turns = Turns::new(CLUSTER, settings, ledger.clone(), Status { first_own_applied: true, ..Status::default() }, volatile, now);
     let (answer, mut answered) = oneshot::channel();
     turns.request(Request { commands: vec![write(ledger, "a test", change)], answer });
     let proposed = turns.turn(now).entry.map(|entry| decode_entry(&entry).unwrap()).unwrap_or_default();

@@ -14,7 +14,7 @@ use runs::Runs;
 use timeline::Timeline;
 use workers::Workers;
 
-pub struct Soft {
+pub struct VolatileState {
     pub clocks: Arc<Clocks>,
     pub workers: Workers,
     pub runs: Runs,
@@ -22,10 +22,10 @@ pub struct Soft {
     pub database: Database,
 }
 
-impl Soft {
-    pub fn new(skew_ms_max: i64) -> Soft {
+impl VolatileState {
+    pub fn new(skew_ms_max: i64) -> VolatileState {
         let clocks = Arc::new(Clocks::new(skew_ms_max));
-        Soft {
+        VolatileState {
             workers: Workers::new(clocks.clone()),
             clocks,
             runs: Runs::default(),
