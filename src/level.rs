@@ -2,6 +2,10 @@
 //! level only when all members support it. So members can be upgraded one by one, and each can go back until the level rises
 //! (`ledger::Command::Raise`).
 
+use std::sync::LazyLock;
+
+use crate::testing;
+
 /// Level 2 added `Command::Put` and settings. Level 3 added the job fields under 3 in `model/jobs/original_defaults.json`. Level 4 added
 /// `Command::ForgiveClock`, the parameters of ended runs, and the folders of targets.
 const LEVEL_MAX: u32 = 4;
@@ -13,16 +17,9 @@ pub fn is_earlier_version() -> bool {
     level_max() < LEVEL_OF_TLS
 }
 
-/// The highest level that this process reads and proposes. A debug build can pretend to be an earlier version, so that tests can upgrade a
-/// cluster and go back.
+/// The highest level that this process reads and proposes. A build for tests can pretend to be an earlier version, so that they can upgrade
+/// a cluster and go back.
 pub fn level_max() -> u32 {
-    #[cfg(debug_assertions)]
-    {
-        static TOLD: std::sync::LazyLock<Option<u32>> =
-            std::sync::LazyLock::new(|| std::env::var("CHRONO_FLOW_LEVEL_MAX").ok()?.parse().ok());
-        if let Some(told) = *TOLD {
-            return told.min(LEVEL_MAX);
-        }
-    }
-    LEVEL_MAX
+    static LEVEL: LazyLock<u32> = LazyLock::new(|| testing::variable("CHRONO_FLOW_LEVEL_MAX").unwrap_or(LEVEL_MAX).min(LEVEL_MAX));
+    *LEVEL
 }

@@ -1,5 +1,7 @@
 //! Deliberate bugs. Each breaks one rule of the protocol, and the simulation must find it. A test turns a bug on for its own thread. There
-//! is no flag or variable for it, and release builds have no bugs of this kind.
+//! is no flag or variable for it.
+
+use super::hooks;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Mutation {
@@ -103,26 +105,13 @@ pub enum Mutation {
     SnapshotWithoutWaiting,
 }
 
-#[cfg(debug_assertions)]
-thread_local! {
-    static ACTIVE: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
-}
-
 /// Whether this bug is turned on.
-#[cfg(debug_assertions)]
-pub fn is(mutation: Mutation) -> bool {
-    ACTIVE.get() & 1 << mutation as u32 != 0
-}
-
-/// Release builds have no deliberate bugs.
-#[cfg(not(debug_assertions))]
 #[inline(always)]
-pub const fn is(_: Mutation) -> bool {
-    false
+pub fn is(mutation: Mutation) -> bool {
+    hooks::IS_ON && hooks::bugs() & 1 << mutation as u32 != 0
 }
 
 /// Turns on these bugs, and turns off all others, for this thread.
-#[cfg(debug_assertions)]
 pub fn switch(mutations: &[Mutation]) {
-    ACTIVE.set(mutations.iter().fold(0, |active, mutation| active | 1 << *mutation as u32));
+    hooks::set_bugs(mutations.iter().fold(0, |active, mutation| active | 1 << *mutation as u32));
 }

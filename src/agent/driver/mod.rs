@@ -28,12 +28,9 @@ use crate::agent::output::buffer;
 use crate::agent::output::capture::{Capture, Event};
 use crate::agent::output::joblog::JobLog;
 use crate::agent::output::spool::Spool;
-use crate::agent::runs::{Action, Ending, Launch, OutputPlace, Runs, Token};
+use crate::agent::runs::{Action, Ending, Launch, OutputPlace, Record, Runs, Token};
 use crate::model::{OutputPart, RunState};
 use crate::rpc::services::wire::{ReadOutput, Refusal};
-
-#[cfg(debug_assertions)]
-use crate::agent::runs::Record;
 
 pub use super::cluster::requests::{AgentRequest, AgentStatus, OutputSource, PendingReply, Reply, SessionRequest};
 use live::LiveRun;
@@ -391,7 +388,6 @@ enum Taken {
 }
 
 /// Whether a matching record was written.
-#[cfg(debug_assertions)]
 fn has_written(actions: &[Action], is_such: impl Fn(&Record) -> bool) -> bool {
     actions.iter().any(|action| matches!(action, Action::Journal(record) if is_such(record)))
 }

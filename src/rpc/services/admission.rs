@@ -38,15 +38,7 @@ pub struct Admitted {
     pub authorities: Vec<NodeKey>,
 }
 
-/// A debug build can use a shorter time, so that tests can check the renewal.
+/// Tests can set a shorter time, to check the renewal.
 pub(crate) fn life() -> Duration {
-    #[cfg(debug_assertions)]
-    {
-        static TOLD: std::sync::LazyLock<Option<Duration>> =
-            std::sync::LazyLock::new(|| Some(Duration::from_millis(std::env::var("CHRONO_FLOW_CERTIFICATE_LIFE_MS").ok()?.parse().ok()?)));
-        if let Some(told) = *TOLD {
-            return told;
-        }
-    }
-    LIFE
+    crate::testing::variable("CHRONO_FLOW_CERTIFICATE_LIFE_MS").map_or(LIFE, Duration::from_millis)
 }

@@ -47,10 +47,9 @@ pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
     }
 }
 
-/// In a debug build, tests can replace [`LASTS_MS`], so that they need not wait for minutes.
+/// Tests can replace [`LASTS_MS`], so that they need not wait for minutes.
 fn lasts_ms() -> i64 {
-    let set = if cfg!(debug_assertions) { std::env::var("CHRONO_FLOW_TROUBLE_LASTS_MS").ok() } else { None };
-    set.and_then(|text| text.parse().ok()).unwrap_or(LASTS_MS)
+    crate::testing::variable("CHRONO_FLOW_TROUBLE_LASTS_MS").unwrap_or(LASTS_MS)
 }
 
 /// The current troubles of the cluster, as this controller sees them.

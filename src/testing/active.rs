@@ -1,0 +1,41 @@
+//! The hooks of a build for tests.
+
+use std::cell::Cell;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::sync::LazyLock;
+
+use rustix::process::{Signal, getpid, kill_process};
+
+pub const IS_ON: bool = true;
+
+thread_local! {
+    static BUGS: Cell<u128> = const { Cell::new(0) };
+}
+
+/// The value of an environment variable that only tests set.
+pub fn variable<T: FromStr>(name: &str) -> Option<T> {
+    std::env::var(name).ok()?.parse().ok()
+}
+
+/// The deliberate bugs that are on in this thread, one bit for each.
+pub fn bugs() -> u128 {
+    BUGS.get()
+}
+
+pub fn set_bugs(bits: u128) {
+    BUGS.set(bits);
+}
+
+/// Kills the process if the file of `CHRONO_FLOW_FAILPOINT` names this place.
+pub fn die_at(name: &str) {
+    static FILE: LazyLock<Option<PathBuf>> = LazyLock::new(|| variable("CHRONO_FLOW_FAILPOINT"));
+    let Some(file) = &*FILE else { return };
+    let is_named = std::fs::read_to_string(file).is_ok_and(|named| named.trim() == name);
+    if is_named && std::fs::remove_file(file).is_ok() {
+        log::error!("dies at {name}, as it was told to");
+        while kill_process(getpid(), Signal::KILL).is_ok() {
+            std::thread::yield_now();
+        }
+    }
+}
