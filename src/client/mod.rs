@@ -8,32 +8,18 @@
 //! - With `-o json`, standard output has exactly one JSON document.
 //! - If the reader closes the pipe (`| head`), the command ends without an error message.
 
-mod access;
 mod api;
 mod apply;
-mod audit;
-mod clock;
-mod cluster;
+mod commands;
 pub mod completion;
 mod credentials;
 mod editor;
 mod failure;
-mod folders;
-mod follow;
 mod import;
 mod job_fields;
-mod jobs;
 mod many;
-mod run_found;
-mod run_list;
-mod run_now;
-mod runs;
-mod schedules;
 mod screen;
-mod service;
-mod targets;
 mod times;
-mod tokens;
 
 use std::process::ExitCode;
 
@@ -48,32 +34,32 @@ pub fn run(options: ClientOptions, command: ClientCommand) -> ExitCode {
     let screen = Screen::new(options.output);
     let outcome = match command {
         // These need no server.
-        ClientCommand::Schedule(command) => schedules::run(&screen, command),
+        ClientCommand::Schedule(command) => commands::schedules::run(&screen, command),
         ClientCommand::Import(command) => import::run(&screen, command),
         ClientCommand::Completion { shell } => completion::script(&screen, shell),
         ClientCommand::Man { folder } => completion::man(&screen, folder.as_deref()),
-        ClientCommand::Service(command) => service::run(&screen, command),
+        ClientCommand::Service(command) => commands::service::run(&screen, command),
         command => credentials::read(options.token_file.as_deref())
             .and_then(|token| Api::new(&options.servers, options.ca_file.as_deref(), token))
             .and_then(|api| match command {
-                ClientCommand::Job(command) => jobs::run(&api, &screen, command),
+                ClientCommand::Job(command) => commands::jobs::run(&api, &screen, command),
                 ClientCommand::Apply(command) => apply::apply(&api, &screen, &command),
                 ClientCommand::Export { folder } => apply::export(&api, &screen, folder.as_deref()),
-                ClientCommand::Why { job, time } => jobs::why(&api, &screen, &job, time.as_deref()),
-                ClientCommand::Folder(command) => folders::run(&api, &screen, command),
-                ClientCommand::Run(command) => runs::run(&api, &screen, command),
-                ClientCommand::Worker(command) => cluster::worker(&api, &screen, command),
-                ClientCommand::Cluster(command) => cluster::run(&api, &screen, command),
-                ClientCommand::Target(command) => targets::run(&api, &screen, command),
-                ClientCommand::Token(command) => tokens::run(&api, &screen, command),
-                ClientCommand::Access(command) => access::run(&api, &screen, command),
-                ClientCommand::Audit(command) => audit::run(&api, &screen, command),
-                ClientCommand::Whoami => tokens::whoami(&api, &screen),
-                ClientCommand::Schedule(command) => schedules::run(&screen, command),
+                ClientCommand::Why { job, time } => commands::jobs::why(&api, &screen, &job, time.as_deref()),
+                ClientCommand::Folder(command) => commands::folders::run(&api, &screen, command),
+                ClientCommand::Run(command) => commands::runs::run(&api, &screen, command),
+                ClientCommand::Worker(command) => commands::cluster::worker(&api, &screen, command),
+                ClientCommand::Cluster(command) => commands::cluster::run(&api, &screen, command),
+                ClientCommand::Target(command) => commands::targets::run(&api, &screen, command),
+                ClientCommand::Token(command) => commands::tokens::run(&api, &screen, command),
+                ClientCommand::Access(command) => commands::access::run(&api, &screen, command),
+                ClientCommand::Audit(command) => commands::audit::run(&api, &screen, command),
+                ClientCommand::Whoami => commands::tokens::whoami(&api, &screen),
+                ClientCommand::Schedule(command) => commands::schedules::run(&screen, command),
                 ClientCommand::Import(command) => import::run(&screen, command),
                 ClientCommand::Completion { shell } => completion::script(&screen, shell),
                 ClientCommand::Man { folder } => completion::man(&screen, folder.as_deref()),
-                ClientCommand::Service(command) => service::run(&screen, command),
+                ClientCommand::Service(command) => commands::service::run(&screen, command),
             }),
     };
     let failure = match (outcome, screen.flush()) {

@@ -2,9 +2,11 @@
 
 use crate::model::{Job, JobSpec, UnixMs};
 
-use super::job_json::{self, JobView, Reading};
-use super::query::{self, Query};
-use super::{history, json, schedules};
+use super::api::jobs::schedules;
+use super::api::runs::history;
+use super::message::job_json::{self, JobView, Reading};
+use super::message::json;
+use super::message::query::{self, Query};
 
 fn reading(now: UnixMs) -> Reading<'static> {
     Reading { now, time_zone: "UTC" }

@@ -12,64 +12,17 @@
 //!
 //! `caller` identifies the caller of each request. `routes` has the role that each route needs.
 
-mod access;
-mod activity;
-mod audit;
-mod bodies;
-mod budget;
-mod buttons;
-mod caller;
-mod clock;
-mod cluster;
-mod cluster_page;
-mod draft;
-mod fates;
-mod folders;
-mod forms;
+mod api;
+mod auth;
 #[doc(hidden)]
 pub mod fuzz;
-mod guard;
-mod guard_store;
-mod guard_targets;
-mod health;
-mod history;
-mod invitations;
-mod job_json;
-mod jobs;
-mod jobs_found;
-mod json;
-mod metrics;
+mod limits;
+mod message;
 mod openapi;
-mod origin;
-mod output;
 mod pages;
-mod peer;
-mod places;
-mod plan;
-mod problem;
-mod query;
-mod refreshes;
-mod refusals;
-mod reply;
-mod request;
-mod revisions;
-mod revocation;
 mod router;
 mod routes;
-mod run_page;
-mod runs;
-mod schedules;
-mod secure;
 mod server;
-mod sign_in;
-mod sse;
-mod targets;
-mod targets_page;
-mod tokens;
-mod tokens_page;
-mod why;
-mod why_folder;
-mod zone;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -79,17 +32,17 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::engine::api::Engine;
-use crate::model::{Role, UnixMs, limits};
+use crate::model::{Role, UnixMs};
 use crate::oidc::{self, Providers};
 use crate::store::Store;
 use crate::ui::Clock;
 
-use budget::Budget;
-use caller::Caller;
-use guard::Guard;
-use job_json::Reading;
-use places::Places;
-use refusals::Refusals;
+use auth::caller::Caller;
+use auth::guard::Guard;
+use auth::refusals::Refusals;
+use limits::budget::Budget;
+use limits::connections::Places;
+use message::job_json::Reading;
 
 pub use server::Server;
 
@@ -155,7 +108,7 @@ impl Default for Settings {
             time_zone: "UTC".into(),
             is_open: false,
             oidc: oidc::Settings::default(),
-            metrics_jobs_max: limits::METRICS_JOBS_MAX_DEFAULT,
+            metrics_jobs_max: crate::model::limits::METRICS_JOBS_MAX_DEFAULT,
         }
     }
 }
@@ -187,9 +140,9 @@ impl Deref for Context {
 pub(crate) struct ServerState {
     /// Without restrictions. Handlers must use the services in their context instead.
     unguarded: Services,
-    plan: plan::Kept,
-    refreshes: refreshes::Refreshes,
-    recent_forms: forms::Recent,
+    plan: api::jobs::plan::Kept,
+    refreshes: pages::refreshes::Refreshes,
+    recent_forms: pages::forms::Recent,
     pub settings: Settings,
     pub providers: Providers,
     /// The server can't be reached from other machines.
@@ -220,9 +173,9 @@ impl Context {
             followers,
             bodies,
             answers,
-            plan: plan::Kept::default(),
-            refreshes: refreshes::Refreshes::default(),
-            recent_forms: forms::Recent::default(),
+            plan: api::jobs::plan::Kept::default(),
+            refreshes: pages::refreshes::Refreshes::default(),
+            recent_forms: pages::forms::Recent::default(),
             stopping,
         };
         Context { store, engine, caller: Arc::new(Caller::nobody()), shared: Arc::new(shared) }

@@ -7,10 +7,11 @@ use serde_json::{Map, Value, json};
 
 use crate::model::{RunState, limits};
 
-use super::request::Request;
+use super::Context;
+use super::message::reply;
+use super::message::request::Request;
 use super::router::Answer;
 use super::routes::{Content, ROUTES, Route};
-use super::{Context, reply};
 
 /// The statuses that every route can return, with their meanings.
 const ERRORS: &[(u16, &str)] = &[
@@ -229,7 +230,7 @@ mod tests {
 
     use super::*;
     use crate::cli::client::{ClientCli, ClientCommand, JobCommand};
-    use crate::http::job_json::{self, Reading};
+    use crate::http::message::job_json::{self, Reading};
     use crate::model::{Job, JobId, SpecText, UnixMs};
 
     /// `JobSpec::probe_count` exists only in tests. It represents a new field.

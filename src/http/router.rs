@@ -25,16 +25,20 @@ use warp::{Filter, Rejection, Reply};
 use crate::model::limits;
 use crate::telemetry::metrics;
 
-use super::budget::Share;
-use super::caller::Caller;
-use super::pages::Visit;
-use super::peer::Peer;
-use super::problem::Problem;
-use super::query::{self, Query};
-use super::request::{BodyStream, Request};
-use super::revocation::until_revoked;
+use super::Context;
+use super::api::cluster::health;
+use super::api::runs::output;
+use super::auth::caller::Caller;
+use super::auth::origin;
+use super::auth::peer::Peer;
+use super::auth::revocation::until_revoked;
+use super::limits::budget::Share;
+use super::message::problem::Problem;
+use super::message::query::{self, Query};
+use super::message::reply;
+use super::message::request::{BodyStream, Request};
+use super::pages::{Visit, forms};
 use super::routes::{self, Route};
-use super::{Context, forms, health, origin, output, reply};
 
 /// The maximum memory for creating a list: its rows and its text.
 const LIST_BYTES: u32 = 2 * limits::PAGE_BYTES_MAX as u32;

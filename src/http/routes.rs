@@ -8,23 +8,24 @@ use serde_json::{Value, json};
 use crate::engine::api::{ClusterInfo, Coming, Plan};
 use crate::model::{AccessRule, Announcements, AuditRecord, Folder, FolderInfo, JobSpec, Role, Run, Target, WorkerInfo, form};
 
-use super::clock::{self, ClockWaitView, ForgiveClock};
-use super::cluster::{NewMember, Transfer};
-use super::fates::FatesView;
-use super::invitations::{InvitationView, ListedInvitation, NewInvitation};
-use super::job_json::JobView;
-use super::request::Request;
-use super::revisions::RevisionView;
+use super::api::cluster::clock::{self, ClockWaitView, ForgiveClock};
+use super::api::cluster::invitations::{self, InvitationView, ListedInvitation, NewInvitation};
+use super::api::cluster::{self, NewMember, Transfer, health, metrics};
+use super::api::jobs::revisions::{self, RevisionView};
+use super::api::jobs::schedules::{self, Next, Preview};
+use super::api::jobs::{self, folders, plan};
+use super::api::rights::tokens::{self, NewToken, TokenView, WhoAmI};
+use super::api::rights::{access, audit};
+use super::api::runs::fates::{self, FatesView};
+use super::api::runs::{self, RunNow, output};
+use super::api::targets::{self, TargetView};
+use super::api::why::{self, Explanation};
+use super::message::job_json::JobView;
+use super::message::query;
+use super::message::request::Request;
+use super::pages::{self, buttons, draft, run, sign_in, zone};
 use super::router::Answer;
-use super::runs::RunNow;
-use super::schedules::{Next, Preview};
-use super::targets::TargetView;
-use super::tokens::{NewToken, TokenView, WhoAmI};
-use super::why::Explanation;
-use super::{
-    Context, access, audit, buttons, cluster, cluster_page, draft, fates, folders, health, invitations, jobs, metrics, openapi, output,
-    pages, plan, query, revisions, run_page, runs, schedules, sign_in, targets, targets_page, tokens, tokens_page, why, zone,
-};
+use super::{Context, openapi};
 
 pub type Handler = fn(Arc<Context>, Request) -> BoxFuture<'static, Answer>;
 /// Creates the schema of a body.
@@ -419,19 +420,19 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/jobs/{id}/edit", EDITOR, &[], by!(pages::edit)),
     page("GET", "/ui/jobs/{id}/delete", EDITOR, &[], by!(pages::confirm_deletion)),
     page("GET", "/ui/runs", VIEWER, &["show", "cursor"], by!(pages::runs)),
-    page("GET", "/ui/runs/{run}", VIEWER, run_page::PARAMETERS, by!(run_page::run)),
+    page("GET", "/ui/runs/{run}", VIEWER, run::PARAMETERS, by!(run::run)),
     page("GET", "/ui/why", VIEWER, &["job", "at"], by!(pages::ask)),
-    page("GET", "/ui/cluster", VIEWER, &[], by!(cluster_page::read)),
-    page("GET", "/ui/cluster/forget", ADMIN, &["worker"], by!(cluster_page::confirm_forgetting)),
-    page("GET", "/ui/cluster/remove", ADMIN, &["member"], by!(cluster_page::confirm_removal)),
-    page("GET", "/ui/cluster/forgive-clock", ADMIN, &[], by!(cluster_page::confirm_forgiving)),
-    page("POST", "/ui/cluster", ADMIN, &[], by!(cluster_page::change)),
+    page("GET", "/ui/cluster", VIEWER, &[], by!(pages::cluster::read)),
+    page("GET", "/ui/cluster/forget", ADMIN, &["worker"], by!(pages::cluster::confirm_forgetting)),
+    page("GET", "/ui/cluster/remove", ADMIN, &["member"], by!(pages::cluster::confirm_removal)),
+    page("GET", "/ui/cluster/forgive-clock", ADMIN, &[], by!(pages::cluster::confirm_forgiving)),
+    page("POST", "/ui/cluster", ADMIN, &[], by!(pages::cluster::change)),
     page("POST", "/ui/save", EDITOR, &["id"], by!(pages::save)),
     page("POST", "/ui/do", OPERATOR, &[], by!(buttons::act)),
     page("POST", "/ui/theme", ANYONE, &[], by!(pages::theme)),
     page("POST", "/ui/zone", ANYONE, &[], by!(zone::choose)),
-    page("GET", "/ui/targets", ADMIN, &["target"], by!(targets_page::read)),
-    page("POST", "/ui/targets", ADMIN, &[], by!(targets_page::change)),
+    page("GET", "/ui/targets", ADMIN, &["target"], by!(pages::targets::read)),
+    page("POST", "/ui/targets", ADMIN, &[], by!(pages::targets::change)),
     page("GET", "/ui/audit", ADMIN, &[], by!(audit::show)),
     page("GET", "/ui/sign-in", ANYONE, &[], by!(sign_in::ask)),
     page("POST", "/ui/sign-in", ANYONE, &[], by!(sign_in::begin)),
@@ -440,8 +441,8 @@ pub const PAGES: &[Route] = &[
     page("POST", "/ui/sign-out", ANYONE, &[], by!(sign_in::end)),
     page("GET", "/ui/access", ADMIN, &["folder"], by!(access::page)),
     page("POST", "/ui/access", ADMIN, &[], by!(access::change)),
-    page("GET", "/ui/tokens", ADMIN, &[], by!(tokens_page::read)),
-    page("POST", "/ui/tokens", ADMIN, &[], by!(tokens_page::change)),
+    page("GET", "/ui/tokens", ADMIN, &[], by!(pages::tokens::read)),
+    page("POST", "/ui/tokens", ADMIN, &[], by!(pages::tokens::change)),
 ];
 
 pub fn all() -> impl Iterator<Item = &'static Route> + Clone {

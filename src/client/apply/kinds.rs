@@ -7,7 +7,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::client::api::encode;
-use crate::client::{job_fields, schedules};
+use crate::client::commands::schedules;
+use crate::client::job_fields;
 use crate::model::jobs::{rules, spec};
 use crate::model::notifications::target::HIDDEN;
 use crate::model::{AccessRule, Announcements, Folder, Job, JobId, JobSpec, Misfit, Target, UnixMs, form};

@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
+use super::shell_words::words;
 use super::units::binary_bytes;
-use super::words::words;
 use super::{Carried, Import, go};
 
 /// Unsupported parts of a job, with the alternatives.

@@ -3,20 +3,16 @@
 //! Each source has a pure file that converts its texts to jobs. This file reads the input and prints the result: documents on standard
 //! output, with comments about differences, and everything that can't be converted on standard error.
 
-mod calendar;
 mod cronicle;
 mod crontab;
 mod dkron;
-mod exec_start;
 mod fields;
 mod go;
 mod kubernetes;
 mod names;
-mod syntax;
+mod shell_words;
 mod systemd;
-mod unit_file;
 mod units;
-mod words;
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;

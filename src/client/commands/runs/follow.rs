@@ -1,0 +1,195 @@
+//! Follows the output of a run by server-sent events until the run ends. Reconnects if necessary.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::cli::client::StreamName;
+use crate::client::api::{Api, Ask};
+use crate::client::failure::Failure;
+use crate::client::screen::{Screen, note, text};
+use crate::client::{Outcome, times};
+use crate::model::UnixMs;
+
+use super::{ending, is_final, query, took};
+
+/// How long to continue without an event.
+const PATIENCE: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(250);
+/// Maximum length of a line in the stream. Those of a server are much shorter.
+const LINE_BYTES_MAX: u64 = 16 << 20;
+
+/// `run logs -f`: follows the output until the run has ended. The exit code does not depend on its result.
+pub fn logs(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Outcome {
+    Follower::new(api, screen, id, stream).follow()?;
+    Ok(0)
+}
+
+/// `job run --wait`: shows the output of the command. The exit code depends on its result.
+pub fn to_the_end(api: &Api, screen: &Screen, id: &str) -> Outcome {
+    let followed = Follower::new(api, screen, id, None).follow();
+    let end = match followed {
+        Ok(end) => end,
+        // If the reader has closed the pipe, the result of the run is still returned.
+        Err(Failure::Closed) => None,
+        Err(failure) => return Err(failure),
+    };
+    let end = match end.filter(|text| serde_json::from_str(text).is_ok_and(|run: Value| is_final(&run))) {
+        Some(end) => end,
+        None => poll(api, id)?,
+    };
+    let run: Value =
+        serde_json::from_str(&end).map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))?;
+    if screen.is_json() {
+        screen.json(&end)?;
+    } else {
+        let span = took(&run).map(|ms| format!(" after {}", times::span(ms))).unwrap_or_default();
+        note(format_args!("run {}: {}{span}", text(&run["id"]), ending(&run)));
+    }
+    if let Some(retry) = retry_of(api, &run) {
+        note(format_args!("a retry follows, and this command does not wait for it: chrono-flow run logs -f {retry}"));
+    }
+    Ok(if run["state"] == "succeeded" { 0 } else { 1 })
+}
+
+/// The id of the next attempt, if the server has one.
+fn retry_of(api: &Api, run: &Value) -> Option<String> {
+    let due = text(&run["scheduled_at"]).parse::<UnixMs>().ok().filter(|_| run["state"] != "succeeded")?;
+    let runs = api.get(format!("/jobs/{}/runs?since={due}&until={}", run["job_id"], due + 1)).ok()?.json().ok()?;
+    runs.as_array()?.iter().find(|other| other["retry_of"] == run["id"]).map(|retry| text(&retry["id"]))
+}
+
+fn poll(api: &Api, id: &str) -> Result<String, Failure> {
+    loop {
+        let answer = api.get(format!("/runs/{id}"))?;
+        if is_final(&answer.json()?) {
+            return Ok(answer.text);
+        }
+        sleep(PAUSE);
+    }
+}
+
+struct Follower<'a> {
+    api: &'a Api,
+    screen: &'a Screen,
+    path: String,
+    /// If only one stream is requested, it goes to standard output, even if it is standard error.
+    is_one_stream: bool,
+    last_id: Option<String>,
+}
+
+impl<'a> Follower<'a> {
+    fn new(api: &'a Api, screen: &'a Screen, id: &str, stream: Option<StreamName>) -> Follower<'a> {
+        let path = format!("/runs/{id}/output?follow=true{}", stream.map_or("", |stream| query(stream, '&')));
+        Follower { api, screen, path, is_one_stream: stream.is_some(), last_id: None }
+    }
+
+    /// The run in the last event, if it has arrived.
+    fn follow(&mut self) -> Result<Option<String>, Failure> {
+        let mut silent_since = Instant::now();
+        loop {
+            let mut ask = Ask::get(self.path.clone());
+            if let Some(id) = &self.last_id {
+                ask = ask.header("last-event-id", id.clone());
+            }
+            let mut reader = BufReader::new(self.api.open(&ask)?.into_body().into_reader());
+            // After an error, or after the end of the stream without an `end` event, the next connection continues.
+            while let Ok(Some(event)) = next_event(&mut reader) {
+                silent_since = Instant::now();
+                if event.kind == "end" {
+                    return Ok(Some(event.data));
+                }
+                self.show(&event)?;
+                if !event.id.is_empty() {
+                    self.last_id = Some(event.id);
+                }
+            }
+            if silent_since.elapsed() >= PATIENCE {
+                return Err(Failure::Unreachable("the connection was lost several times while reading the output".to_owned()));
+            }
+            self.api.turn();
+            sleep(PAUSE);
+        }
+    }
+
+    fn show(&self, event: &Event) -> Result<(), Failure> {
+        if self.screen.is_json() {
+            return Ok(());
+        }
+        match event.kind.as_str() {
+            "stderr" if !self.is_one_stream => {
+                // Keeps the order of the two streams.
+                self.screen.flush()?;
+                let _ = io::stderr().write_all(event.data.as_bytes());
+                Ok(())
+            }
+            "stdout" | "stderr" => {
+                self.screen.write(event.data.as_bytes())?;
+                self.screen.flush()
+            }
+            "dropped" => {
+                note(format_args!("[chrono-flow: {} bytes of output dropped here]", event.data));
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+#[derive(Default, PartialEq, Debug)]
+struct Event {
+    kind: String,
+    id: String,
+    data: String,
+}
+
+/// The next complete event (WHATWG HTML, section 9.2). None at the end of the stream.
+fn next_event(reader: &mut impl BufRead) -> io::Result<Option<Event>> {
+    let mut event = Event::default();
+    let mut data: Option<String> = None;
+    loop {
+        let mut line = Vec::new();
+        reader.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
+        if line.pop() != Some(b'\n') {
+            return Ok(None);
+        }
+        let line = String::from_utf8_lossy(&line);
+        let line = line.trim_end_matches('\r');
+        let (name, value) = line.split_once(':').unwrap_or((line, ""));
+        let value = value.strip_prefix(' ').unwrap_or(value);
+        match name {
+            "event" => event.kind = value.to_owned(),
+            "id" => event.id = value.to_owned(),
+            "data" => match &mut data {
+                None => data = Some(value.to_owned()),
+                Some(data) => {
+                    data.push('\n');
+                    data.push_str(value);
+                }
+            },
+            "" if line.is_empty() => {
+                if let Some(data) = data.take() {
+                    return Ok(Some(Event { data, ..event }));
+                }
+                event = Event::default();
+            }
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn events_read_back_and_an_incomplete_event_is_not_returned() {
+        let text = "retry: 1000\n\n: nothing new\n\nid: 4\nevent: stdout\ndata: a\ndata: b\ndata: \n\nid: 9\nevent: stderr\ndata: half";
+        let mut reader = text.as_bytes();
+        let event = Event { kind: "stdout".into(), id: "4".into(), data: "a\nb\n".into() };
+        assert_eq!(next_event(&mut reader).unwrap(), Some(event));
+        assert_eq!(next_event(&mut reader).unwrap(), None);
+    }
+}

@@ -1,0 +1,129 @@
+//! `chrono-flow target …`, and fields in the form `FIELD=VALUE`.
+
+use std::path::Path;
+
+use serde_json::{Map, Value, json};
+
+use crate::cli::client::TargetCommand;
+use crate::client::api::{Api, Ask, encode};
+use crate::client::failure::Failure;
+use crate::client::screen::{Screen, note, text};
+use crate::client::{Outcome, job_fields};
+use crate::model::{Target, form};
+
+pub fn run(api: &Api, screen: &Screen, command: TargetCommand) -> Outcome {
+    match command {
+        TargetCommand::List => {
+            let answer = api.get("/targets")?;
+            if screen.is_json() {
+                screen.json(&answer.text)?;
+                return Ok(0);
+            }
+            let row = |target: &Value| {
+                let folders: Vec<String> = target["folders"].as_array().into_iter().flatten().map(text).collect();
+                vec![text(&target["name"]), text(&target["kind"]), text(&target["waiting"]), trouble(screen, target), folders.join(", ")]
+            };
+            let targets = answer.json()?;
+            screen.table(
+                &["TARGET", "KIND", "#WAITING", "TROUBLE", "ONLY FOR"],
+                targets.as_array().into_iter().flatten().map(row).collect(),
+            )?;
+            Ok(0)
+        }
+        TargetCommand::Set { name, fields, file } => {
+            let mut target = file.as_deref().map(job_fields::read_file).transpose()?.unwrap_or_default();
+            target.extend(read(&form::schema_of::<Target>(), &fields)?);
+            let ask = Ask::send("PUT", format!("/targets/{}", encode(&name)), Some(Value::Object(target))).repeatable();
+            let answer = api.call(&ask)?;
+            if screen.is_json() {
+                screen.json(&answer.text)?;
+                return Ok(0);
+            }
+            let key = text(&answer.json()?["signing_key"]);
+            if !key.is_empty() {
+                // The only text on standard output, so that scripts can use it.
+                screen.line(key)?;
+                screen.flush()?;
+                note("This key signs the messages to the target. It is shown only once.");
+            }
+            note(format_args!("The target {name} is saved. To test it: chrono-flow target test {name}"));
+            Ok(0)
+        }
+        TargetCommand::Delete { targets, force } => {
+            for name in targets {
+                api.delete(format!("/targets/{}{}", encode(&name), if force { "?force=true" } else { "" }), "no_such_target")?;
+                if !screen.is_json() {
+                    screen.line(format_args!("target {name} is deleted"))?;
+                }
+            }
+            Ok(0)
+        }
+        TargetCommand::Test { name } => {
+            api.call(&Ask::send("POST", format!("/targets/{}/test", encode(&name)), Some(json!({}))).impatient())?;
+            if !screen.is_json() {
+                screen.line(format_args!("target {name} has accepted the message"))?;
+            }
+            Ok(0)
+        }
+    }
+}
+
+fn trouble(screen: &Screen, target: &Value) -> String {
+    if target["failing_since"].is_null() {
+        return String::new();
+    }
+    let why = if target["trouble"].is_null() { "only admins see the reason".to_owned() } else { text(&target["trouble"]) };
+    format!("since {}: {why}", screen.when(&target["failing_since"]))
+}
+
+/// Parses `FIELD=VALUE` by the schema of an object. `@FILE` as the value reads it from a file, so that secrets are not visible in the
+/// command line.
+pub fn read(schema: &Value, fields: &[String]) -> Result<Map<String, Value>, Failure> {
+    let mut read = Map::new();
+    for field in fields {
+        let usage = |why: &str| Failure::Usage(format!("`{field}` {why}"));
+        let (name, typed) = field.split_once('=').ok_or_else(|| usage("is not written as FIELD=VALUE"))?;
+        let schema = &schema["properties"][name];
+        let text = match typed.strip_prefix('@') {
+            Some(path) => of_file(Path::new(path))?,
+            None => typed.to_owned(),
+        };
+        let value = match () {
+            () if form::takes(schema, "array") => text.split(',').map(str::trim).filter(|part| !part.is_empty()).collect(),
+            () if form::takes(schema, "integer") => text.parse::<i64>().map_or_else(|_| text.into(), Value::from),
+            () if form::takes(schema, "object") && text.starts_with('{') => {
+                serde_json::from_str(&text).map_err(|error| usage(&format!("is not valid JSON: {error}")))?
+            }
+            () => text.into(),
+        };
+        read.insert(name.to_owned(), value);
+    }
+    Ok(read)
+}
+
+fn of_file(path: &Path) -> Result<String, Failure> {
+    let text = std::fs::read_to_string(path);
+    let text = text.map_err(|error| Failure::Failed(format!("can't read {}: {error}", path.display())))?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fields_become_what_the_schema_says() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("url");
+        std::fs::write(&file, "https://hooks.example.com/secret\n").unwrap();
+        let typed =
+            ["kind=email", &format!("url=@{}", file.display()), "to=a@b.c, d@e.f", "output_lines=5", r#"key={"secret": "k"}"#, "nope=1"];
+        let fields = read(&form::schema_of::<Target>(), &typed.map(str::to_owned)).unwrap();
+        let expected = json!({
+            "kind": "email", "url": "https://hooks.example.com/secret", "to": ["a@b.c", "d@e.f"], "output_lines": 5, "key": {"secret": "k"},
+            "nope": "1",
+        });
+        assert_eq!(Value::Object(fields), expected);
+        assert!(read(&json!({}), &["x".to_owned()]).is_err() && read(&json!({}), &["x=@/nowhere".to_owned()]).is_err());
+    }
+}

@@ -1,0 +1,55 @@
+//! Health checks: whether the process is alive (`/healthz`), and whether it can do its work (`/readyz`). Also the start page of the API
+//! (`/`).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use serde_json::json;
+
+use crate::http::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::reply;
+use crate::http::message::request::Request;
+use crate::http::router::Answer;
+
+/// The error code of a node that is not ready.
+pub const NOT_READY: &str = "not_ready";
+/// After how many seconds the client may retry.
+const RETRY_S: u32 = 1;
+
+/// Whether this path is answered even when all connections are in use.
+pub fn is_probe(path: &str) -> bool {
+    matches!(path, "/healthz" | "/readyz")
+}
+
+/// `GET /`
+pub async fn index(_: Arc<Context>, _: Request) -> Answer {
+    let paths = ["/jobs", "/runs", "/schedules/preview", "/workers", "/cluster", "/healthz", "/readyz"];
+    reply::json(StatusCode::OK, &json!({"name": "chrono-flow", "version": env!("CARGO_PKG_VERSION"), "paths": paths}))
+}
+
+/// `GET /healthz`
+pub async fn alive(_: Arc<Context>, _: Request) -> Answer {
+    reply::json(StatusCode::OK, &json!({"status": "ok"}))
+}
+
+/// `GET /readyz`: lists the parts of this controller that don't work, with the reasons. Warnings don't matter here.
+pub async fn ready(context: Arc<Context>, _: Request) -> Answer {
+    let cluster = context.engine.cluster();
+    // Probes have no token. They get only the status, because the reasons are for callers with rights.
+    let is_stranger = context.caller.rights.somewhere().is_none();
+    if cluster.is_ready() {
+        let warnings: Vec<&String> = cluster.troubles.iter().map(|trouble| &trouble.summary).collect();
+        let mut body = json!({"status": "ready"});
+        if !is_stranger && !warnings.is_empty() {
+            body["warnings"] = json!(warnings);
+        }
+        return reply::json(StatusCode::OK, &body);
+    }
+    let reasons: BTreeMap<&str, &String> =
+        cluster.troubles.iter().rev().filter_map(|trouble| Some((trouble.blocks?, &trouble.summary))).collect();
+    let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, NOT_READY, "this controller is not ready");
+    let problem = if is_stranger { problem } else { problem.with("reasons", json!(reasons)) };
+    Err(problem.retry_after(RETRY_S))
+}

@@ -1,0 +1,137 @@
+//! `GET /metrics`: the counters of `crate::metrics` and current values, in the text format of Prometheus.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use prometheus::{Encoder, Gauge, GaugeVec, Opts, Registry, TextEncoder};
+
+use crate::engine::api::{ClusterInfo, JobMeasures, Measures};
+use crate::http::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::reply;
+use crate::http::message::request::Request;
+use crate::http::router::Answer;
+use crate::model::{UnixMs, WorkerInfo, WorkerState};
+use crate::telemetry::metrics;
+
+const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+/// `GET /metrics`
+pub async fn read(context: Arc<Context>, _: Request) -> Answer {
+    // Creates all counters, so that those without events are 0.
+    metrics::start();
+    let measures = context.engine.measure(context.settings.metrics_jobs_max).await;
+    // The counters and the queues add up the runs of all folders.
+    let sees_all = context.caller.rights.everywhere().is_some();
+    let gauges = Gauges::default();
+    let told = gauges
+        .process()
+        .and_then(|()| gauges.cluster(&context.engine.cluster(), &measures))
+        .and_then(|()| gauges.workers(&context.engine.workers()))
+        .and_then(|()| if sees_all { gauges.queues(&measures) } else { Ok(()) })
+        .and_then(|()| gauges.jobs(&measures));
+    told.map_err(Problem::internal)?;
+    let mut text = Vec::new();
+    for families in sees_all.then(prometheus::gather).into_iter().chain([gauges.0.gather()]) {
+        TextEncoder::new().encode(&families, &mut text).map_err(Problem::internal)?;
+    }
+    Ok(reply::bytes(StatusCode::OK, TEXT, text))
+}
+
+/// Current values.
+#[derive(Default)]
+struct Gauges(Registry);
+
+type Registered = prometheus::Result<()>;
+
+impl Gauges {
+    fn one(&self, name: &str, help: &str, value: f64) -> Registered {
+        let gauge = Gauge::new(name, help)?;
+        gauge.set(value);
+        self.0.register(Box::new(gauge))
+    }
+
+    fn by<'a>(&self, name: &str, help: &str, label: &str, values: impl IntoIterator<Item = (&'a str, f64)>) -> Registered {
+        let gauges = GaugeVec::new(Opts::new(name, help), &[label])?;
+        for (value, number) in values {
+            gauges.with_label_values(&[value]).set(number);
+        }
+        self.0.register(Box::new(gauges))
+    }
+
+    fn process(&self) -> Registered {
+        self.by("chrono_flow_build_info", "The version of this controller.", "version", [(env!("CARGO_PKG_VERSION"), 1.0)])
+    }
+
+    fn cluster(&self, cluster: &ClusterInfo, measures: &Measures) -> Registered {
+        let others = cluster.members.iter().map(|member| (member.id.to_string(), f64::from(member.reachable))).collect::<Vec<_>>();
+        let mut troubles: Vec<(&str, f64)> = Vec::new();
+        for trouble in &cluster.troubles {
+            match troubles.iter_mut().find(|(code, _)| *code == trouble.code) {
+                Some((_, count)) => *count += 1.0,
+                None => troubles.push((trouble.code, 1.0)),
+            }
+        }
+        self.one("chrono_flow_ready", "Whether this controller is ready.", f64::from(cluster.is_ready()))?;
+        self.by("chrono_flow_troubles", "The problems that this controller sees, by their codes in GET /cluster.", "code", troubles)?;
+        self.one("chrono_flow_raft_leader", "Whether this controller is the leader.", f64::from(measures.is_leader))?;
+        self.one("chrono_flow_raft_leader_known", "Whether this controller knows a leader.", f64::from(cluster.leader.is_some()))?;
+        self.one("chrono_flow_raft_term", "The number of the current term. Each election raises it.", cluster.term as f64)?;
+        self.one("chrono_flow_raft_committed_index", "The last log entry that a majority has.", cluster.commit as f64)?;
+        self.one("chrono_flow_raft_applied_index", "The last log entry that this controller has applied.", cluster.applied as f64)?;
+        let others = others.iter().map(|(id, is_heard)| (id.as_str(), *is_heard));
+        self.by("chrono_flow_controller_reachable", "Whether this controller reaches each controller.", "controller", others)
+    }
+
+    fn workers(&self, workers: &[WorkerInfo]) -> Registered {
+        let count = |wanted| workers.iter().filter(|worker| worker.state == wanted).count() as f64;
+        let states = [
+            ("ready", WorkerState::Ready),
+            ("draining", WorkerState::Draining),
+            ("bad_clock", WorkerState::BadClock),
+            ("unreachable", WorkerState::Unreachable),
+            ("blocked", WorkerState::Blocked),
+        ];
+        let counts = states.map(|(name, state)| (name, count(state)));
+        let ready = || workers.iter().filter(|worker| worker.state == WorkerState::Ready);
+        let sum = |of: fn(&WorkerInfo) -> u32| ready().map(|worker| f64::from(of(worker))).sum();
+        self.by("chrono_flow_workers", "Workers, by state.", "state", counts)?;
+        self.one(
+            "chrono_flow_worker_slots",
+            "The slots of all ready workers: how many commands they can run at once.",
+            sum(|worker| worker.slots),
+        )?;
+        self.one("chrono_flow_worker_slots_used", "The commands that run on ready workers.", sum(|worker| worker.running))
+    }
+
+    fn queues(&self, measures: &Measures) -> Registered {
+        let (runs, changes) = (measures.unrecorded_runs, measures.unrecorded_change_bytes);
+        self.one("chrono_flow_open_runs", "Runs that have not ended, including runs that wait.", measures.open_runs as f64)?;
+        self.one("chrono_flow_unrecorded_runs", "Ended runs that wait for the database.", runs.is as f64)?;
+        self.one(
+            "chrono_flow_unrecorded_runs_limit",
+            "When this many ended runs wait for the database, nothing new starts.",
+            runs.max as f64,
+        )?;
+        self.one("chrono_flow_unrecorded_changes_bytes", "The size of changes that wait for the database.", changes.is as f64)?;
+        let help = "When changes of this size wait for the database, jobs can only be paused or deleted.";
+        self.one("chrono_flow_unrecorded_changes_limit_bytes", help, changes.max as f64)
+    }
+
+    fn jobs(&self, measures: &Measures) -> Registered {
+        let by_job = |name: &str, help: &str, value: &dyn Fn(&JobMeasures) -> Option<f64>| {
+            let values = measures.of_jobs.iter().filter_map(|job| Some((job.name.as_str(), value(job)?)));
+            self.by(name, help, "job_name", values)
+        };
+        let at = |at: Option<UnixMs>| at.map(|at| at.0 as f64 / 1_000.0);
+        let untold = if measures.is_leader { measures.jobs.saturating_sub(measures.of_jobs.len() as u64) } else { 0 };
+        self.one("chrono_flow_jobs", "Jobs.", measures.jobs as f64)?;
+        let help = "Jobs without metrics of their own, because of --metrics-jobs. Failing jobs always come first.";
+        self.one("chrono_flow_jobs_without_metrics", help, untold as f64)?;
+        let help = "Whether a scheduled run is late and no later run has started. Only the leader has metrics of jobs.";
+        by_job("chrono_flow_job_overdue", help, &|job| Some(f64::from(job.is_overdue)))?;
+        by_job("chrono_flow_job_failures", "Failed runs since the last success.", &|job| Some(job.failures.into()))?;
+        by_job("chrono_flow_job_last_success_timestamp_seconds", "When a run of the job last succeeded.", &|job| at(job.last_success_at))?;
+        by_job("chrono_flow_job_next_run_timestamp_seconds", "When the job runs next.", &|job| at(job.next_run_at))
+    }
+}

@@ -1,0 +1,153 @@
+//! The next runs of a job, of all jobs, or of a new expression.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::http::Context;
+use crate::http::api::jobs;
+use crate::http::message::job_json::{self, Reading};
+use crate::http::message::problem::Problem;
+use crate::http::message::request::Request;
+use crate::http::message::{json, reply};
+use crate::http::router::Answer;
+use crate::model::{Job, UnixMs, limits};
+use crate::schedule::{self, ClockChange, JobFires, Schedule};
+
+use super::folders;
+
+/// How many clock changes are described.
+const CLOCK_CHANGES: usize = 2;
+
+/// `GET /next`: each job once.
+pub async fn next(context: Arc<Context>, request: Request) -> Answer {
+    let count = request.query.count("count", limits::PREVIEW_FIRES_DEFAULT, limits::PREVIEW_FIRES_MAX)?;
+    let folder = request.query.one("folder")?.map(|folder| folders::path(folder, "folder")).transpose()?;
+    let is_current = context.engine.catch_up().await;
+    let mut response = reply::json(StatusCode::OK, &context.engine.coming(folder, context.now_to_show(), count as usize).await?)?;
+    reply::mark(&mut response, is_current, false);
+    Ok(response)
+}
+
+/// The next runs of a schedule.
+#[derive(Serialize, JsonSchema)]
+pub struct Next {
+    /// The schedule in words. null: the job has none.
+    pub in_words: Option<String>,
+    /// The time zone of the schedule.
+    pub time_zone: Box<str>,
+    /// The times of the next runs.
+    pub next: Vec<UnixMs>,
+    /// The next two clock changes (daylight saving time) that affect the schedule.
+    pub clock_changes: Vec<ClockChange>,
+}
+
+/// `GET /jobs/{id}/next`
+pub async fn next_of_job(context: Arc<Context>, request: Request) -> Answer {
+    let count = request.query.count("count", limits::PREVIEW_FIRES_DEFAULT, limits::PREVIEW_FIRES_MAX)?;
+    let (job, is_current) = jobs::load(&context, request.job_id()?).await?;
+    let mut response = reply::json(StatusCode::OK, &of_job(&context, &job, count))?;
+    reply::mark(&mut response, is_current, false);
+    Ok(response)
+}
+
+/// The next runs of a job. While it is paused, there are none, but the clock changes are still shown.
+pub fn of_job(context: &Context, job: &Job, count: u32) -> Next {
+    let now = context.now_to_show();
+    let from = job_json::after_pause(now, context.engine.paused_by(&job.spec.name).as_ref());
+    let clock_changes = JobFires::of(job).map_or(Vec::new(), |fires| fires.clock_changes(now, CLOCK_CHANGES));
+    Next {
+        in_words: job_json::in_words(&job.spec),
+        time_zone: job.spec.time_zone.clone(),
+        next: job_json::next_fires(job, from, count as usize),
+        clock_changes,
+    }
+}
+
+/// `POST /schedules/preview`
+pub async fn preview(context: Arc<Context>, mut request: Request) -> Answer {
+    reply::json(StatusCode::OK, &of_text(json::read(request.object().await?)?, context.reading())?)
+}
+
+/// A schedule to test.
+#[derive(Deserialize, JsonSchema)]
+#[schemars(example = json!({"schedule": "0 9 * * MON", "time_zone": "Europe/Berlin"}))]
+pub struct Preview {
+    /// The schedule, as in a job.
+    #[schemars(length(min = 1), extend("x-max-bytes" = limits::SCHEDULE_BYTES_MAX))]
+    pub schedule: String,
+    /// The time zone.
+    #[serde(default)]
+    #[schemars(length(min = 1, max = limits::NAME_CHARS_MAX))]
+    pub time_zone: Option<String>,
+    /// The name of the job. The value of `H` depends on it.
+    #[serde(default)]
+    #[schemars(length(max = limits::NAME_CHARS_MAX))]
+    pub name: String,
+    /// List runs after this time. `@every` counts from it. null: now.
+    #[serde(default)]
+    pub from: Option<UnixMs>,
+    /// The maximum number of runs.
+    #[serde(default = "preview_count")]
+    #[schemars(range(min = 1, max = limits::PREVIEW_FIRES_MAX))]
+    pub count: u32,
+}
+
+fn preview_count() -> u32 {
+    limits::PREVIEW_FIRES_DEFAULT
+}
+
+/// The next runs of an expression.
+pub fn of_text(preview: Preview, reading: Reading) -> Result<Next, Problem> {
+    let Preview { schedule: text, time_zone, name, from, count } = preview;
+    let (from, zone) = (from.unwrap_or(reading.now), schedule::zone_of(&text, time_zone.as_deref(), reading.time_zone));
+    let seed = schedule::seed(&name);
+    let schedule = Schedule::parse(&text, zone, seed, from)?;
+    let fires = std::iter::successors(schedule.next_after(from), |fire| schedule.next_after(*fire));
+    Ok(Next {
+        in_words: schedule::in_words(&text, schedule.zone_name(), seed).ok(),
+        time_zone: schedule.zone_name().into(),
+        next: fires.take(count as usize).collect(),
+        clock_changes: schedule.clock_changes(from, CLOCK_CHANGES),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    fn fires(body: Value) -> Result<Vec<String>, (&'static str, Option<String>)> {
+        let from = UnixMs::from_secs(1_790_000_000);
+        let refused = |problem: Problem| (problem.code, problem.member("field").and_then(Value::as_str).map(str::to_owned));
+        json::read(body.as_object().unwrap().clone())
+            .and_then(|preview| of_text(preview, Reading { now: from, time_zone: "UTC" }))
+            .map(|told| told.next.iter().map(UnixMs::to_string).collect())
+            .map_err(refused)
+    }
+
+    #[test]
+    fn a_preview_begins_after_from() {
+        let body = json!({"schedule": "0 0 * * *", "time_zone": "Europe/Berlin", "from": "2027-01-31T23:00:00Z", "count": 2});
+        assert_eq!(fires(body), Ok(vec!["2027-02-01T23:00:00Z".into(), "2027-02-02T23:00:00Z".into()]));
+        assert_eq!(fires(json!({"schedule": "* * * * *"})).unwrap().len(), 10);
+        let every = json!({"schedule": "@every 1h30m", "from": "2027-01-01T00:10:00Z", "count": 1});
+        assert_eq!(fires(every), Ok(vec!["2027-01-01T01:40:00Z".into()]));
+    }
+
+    #[test]
+    fn a_bad_preview_names_its_field() {
+        let refused = |code, field: &str| Err((code, Some(field.to_owned())));
+        assert_eq!(fires(json!({})), refused("missing_field", "schedule"));
+        assert_eq!(fires(json!({"schedule": "61 * * * *"})), refused("invalid_schedule", "schedule"));
+        assert_eq!(fires(json!({"schedule": "* * * * *", "time_zone": "Mars/Olympus"})), refused("invalid_schedule", "time_zone"));
+        assert_eq!(fires(json!({"schedule": "* * * * *", "count": 1001})), refused("invalid_value", "count"));
+        assert_eq!(fires(json!({"schedule": "* * * * *", "count": 0})), refused("invalid_value", "count"));
+        assert_eq!(fires(json!({"schedule": "* * * * *", "from": "now"})), refused("invalid_value", "from"));
+        assert_eq!(fires(json!({"schedule": "* * * * *", "cuont": 1})), refused("unknown_field", "cuont"));
+    }
+}

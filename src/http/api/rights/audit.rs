@@ -1,0 +1,98 @@
+//! `/audit`: all changes with their authors, newest first. Records that are not in the database yet come from the ledger.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use hyper::header::{HeaderName, LINK};
+
+use crate::http::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::query::not_allowed;
+use crate::http::message::reply;
+use crate::http::message::request::Request;
+use crate::http::pages::Visit;
+use crate::http::router::Answer;
+use crate::model::AuditRecord;
+use crate::store::StoreError;
+use crate::ui;
+
+/// The newest record according to the ledger, as `LEDGER.NUMBER.HASH`. The chain of records must lead to it.
+const NEWEST: HeaderName = HeaderName::from_static("x-chrono-flow-audit-newest");
+/// How many records the page shows.
+const SHOWN: u32 = 200;
+
+/// The position of a record: its ledger and number.
+type Place = (u64, u64);
+
+struct Page {
+    records: Vec<AuditRecord>,
+    is_from_ledger: bool,
+}
+
+/// `GET /audit`
+pub async fn list(context: Arc<Context>, request: Request) -> Answer {
+    let (limit, before) = (request.query.limit()?, request.query.one("cursor")?.map(read_cursor).transpose()?);
+    let is_current = context.engine.catch_up().await;
+    let (ledger, number, hash) = context.engine.audit().newest;
+    let page = page(&context, before, limit).await?;
+    let mut response = reply::json(StatusCode::OK, &page.records)?;
+    reply::set(&mut response, NEWEST, &format!("{ledger}.{number}.{hash}"));
+    if let Some(last) = page.records.last().filter(|_| page.records.len() == limit as usize) {
+        let next = request.query.with_cursor(&format!("a{}.{}", last.ledger, last.number));
+        reply::set(&mut response, LINK, &format!("</audit?{next}>; rel=\"next\""));
+    }
+    reply::mark(&mut response, is_current, page.is_from_ledger);
+    Ok(response)
+}
+
+async fn page(context: &Context, before: Option<Place>, limit: u32) -> Result<Page, Problem> {
+    // Reads the ledger first. A record that is written in between is then in the database.
+    let mut records = context.engine.audit().waiting;
+    records.retain(|record| before.is_none_or(|before| place(record) < before));
+    records.sort_unstable_by_key(|record| std::cmp::Reverse(place(record)));
+    records.truncate(limit as usize);
+    let behind = records.last().map(place).or(before);
+    let is_from_ledger = match context.store.audit(behind, limit - records.len() as u32).await {
+        Ok(stored) => {
+            records.extend(stored);
+            false
+        }
+        Err(StoreError::Unavailable(_)) => true,
+        Err(error) => return Err(error.into()),
+    };
+    Ok(Page { records, is_from_ledger })
+}
+
+fn place(record: &AuditRecord) -> Place {
+    (record.ledger, record.number)
+}
+
+fn read_cursor(text: &str) -> Result<Place, Problem> {
+    let read = || {
+        let (ledger, number) = text.strip_prefix('a')?.split_once('.')?;
+        // Larger numbers don't fit into a column, so no such record exists.
+        let number_of = |text: &str| text.parse::<i64>().ok().and_then(|number| u64::try_from(number).ok());
+        Some((number_of(ledger)?, number_of(number)?))
+    };
+    read().ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
+}
+
+/// `GET /ui/audit`
+pub async fn show(context: Arc<Context>, request: Request) -> Answer {
+    let visit = Visit::of(&context, &request.headers);
+    let page = page(&context, None, SHOWN).await?;
+    visit.answer(StatusCode::OK, "audit", "Audit", &ui::audit(&page.records, page.is_from_ledger, &visit.clock))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_cursor_from_a_page_is_accepted() {
+        assert_eq!(read_cursor("a2.17"), Ok((2, 17)));
+        for bad in ["", "a", "a1", "1.2", "a1.x", "a-1.2", "a1.99999999999999999999"] {
+            assert_eq!(read_cursor(bad).unwrap_err().code, "invalid_parameter", "{bad}");
+        }
+    }
+}

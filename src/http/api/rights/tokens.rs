@@ -1,0 +1,279 @@
+//! `/tokens` and `/whoami`: the tokens for the API, and the rights of the caller.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use hyper::header::LOCATION;
+use rustix::rand::{GetRandomFlags, getrandom};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::engine::api::{EngineError, Requester};
+use crate::http::Context;
+use crate::http::api::jobs::folders;
+use crate::http::auth::caller::{Caller, forbidden};
+use crate::http::message::problem::Problem;
+use crate::http::message::request::Request;
+use crate::http::message::{json, reply};
+use crate::http::router::Answer;
+use crate::model::rights::{actor, token};
+use crate::model::{Grant, Misfit, Role, Token, UnixMs, limits};
+
+pub const DAY_MS: i64 = 86_400_000;
+/// How long a token is valid by default, and at most.
+const EXPIRES_MS_DEFAULT: i64 = 90 * DAY_MS;
+const EXPIRES_MS_MAX: i64 = 3_660 * DAY_MS;
+/// Maximum length of a chain of tokens that have created each other.
+const MAKERS_MAX: usize = 64;
+/// How long a browser stays signed in.
+pub const SESSION_MS: i64 = 12 * 3_600_000;
+
+/// A new API token.
+#[derive(Deserialize, JsonSchema)]
+#[schemars(example = json!({"name": "deploy", "grants": [{"role": "editor", "folder": "billing"}]}))]
+pub struct NewToken {
+    /// The name of the token, such as its user. The audit log shows it for each change.
+    #[schemars(length(min = 1, max = limits::TOKEN_NAME_CHARS_MAX), extend("format" = "name"))]
+    name: Box<str>,
+    /// The roles of the token.
+    #[schemars(length(min = 1, max = limits::GRANTS_MAX))]
+    grants: Vec<Grant>,
+    /// When it expires. null: in 90 days. A token with the role `admin` expires no later than the token that creates it.
+    #[serde(default)]
+    expires_at: Option<UnixMs>,
+}
+
+/// An API token, without its secret.
+#[derive(Serialize, JsonSchema)]
+pub struct TokenView {
+    /// The id of the token: the 8 characters after `cflow_`.
+    id: String,
+    /// The name of the token.
+    name: Box<str>,
+    /// The roles of the token.
+    grants: Vec<Grant>,
+    /// When the token was created.
+    created_at: UnixMs,
+    /// When it expires.
+    expires_at: UnixMs,
+    /// Who created the token.
+    made_by: Box<str>,
+    /// Everybody through whom the token was created, the first one first: the name of an identity, and the ids of tokens and sessions.
+    makers: Vec<Box<str>>,
+    /// For a browser session: the token that was used to sign in. The session ends with this token.
+    session_of: Option<Box<str>>,
+    /// For a browser session: the permanent id of the person at the identity provider (`sub`).
+    subject: Option<Box<str>>,
+    /// The token itself. It is shown only once.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    token: Option<String>,
+}
+
+impl TokenView {
+    fn new(id: String, token: Token) -> TokenView {
+        let Token { name, grants, created_at, expires_at, made_by, session_of, subject, makers, .. } = token;
+        let makers = makers.unwrap_or_default();
+        TokenView { id, name, grants, created_at, expires_at, made_by, makers, session_of, subject, token: None }
+    }
+}
+
+/// The caller.
+#[derive(Serialize, JsonSchema)]
+pub struct WhoAmI {
+    /// The name of the token or the person. `local`: the user that runs the server, on the same machine.
+    name: Box<str>,
+    /// The roles of the caller.
+    grants: Vec<Grant>,
+    /// The id of the token. null: the caller has no token.
+    token_id: Option<Box<str>>,
+    /// When the token expires.
+    expires_at: Option<UnixMs>,
+}
+
+/// `GET /whoami`
+pub async fn whoami(context: Arc<Context>, _: Request) -> Answer {
+    let Caller { name, rights, token, expires_at, .. } = Caller::clone(&context.caller);
+    reply::json(StatusCode::OK, &WhoAmI { name, grants: rights.into_grants(), token_id: token, expires_at })
+}
+
+/// `GET /tokens`: the newest first.
+pub async fn list(context: Arc<Context>, request: Request) -> Answer {
+    context.engine.catch_up().await;
+    let mut tokens = context.engine.tokens();
+    if let Some(maker) = request.query.one("made_by")? {
+        tokens = token::made_through(maker, &tokens);
+    }
+    let mut views: Vec<TokenView> = tokens.into_iter().map(|(id, token)| TokenView::new(id, token)).collect();
+    views.sort_by_key(|view| std::cmp::Reverse(view.created_at));
+    reply::json(StatusCode::OK, &views)
+}
+
+/// `POST /tokens`
+pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
+    let NewToken { name, grants, expires_at } = json::read(request.object().await?)?;
+    let (text, id, token) = make_named(&context, &name, grants, expires_at).await?;
+    let view = TokenView { token: Some(text), ..TokenView::new(id.clone(), token) };
+    let mut response = reply::json(StatusCode::CREATED, &view)?;
+    reply::set(&mut response, LOCATION, &format!("/tokens/{id}"));
+    Ok(response)
+}
+
+/// Creates a token at a user's request. Returns its text, which is not stored, and its id.
+pub async fn make_named(
+    context: &Context,
+    name: &str,
+    grants: Vec<Grant>,
+    expires_at: Option<UnixMs>,
+) -> Result<(String, String, Token), Problem> {
+    check_name(name)?;
+    if actor::looks_like(name, actor::LOCAL) {
+        let allowed = "a name that does not look like `local`, which stands for the user of the server";
+        return Err(Misfit::value("name", format!("`{name}`"), allowed).into());
+    }
+    let now = context.engine.checked_now().await?;
+    let expires_at = expires_at.unwrap_or(now + EXPIRES_MS_DEFAULT);
+    if expires_at <= now || expires_at > now + EXPIRES_MS_MAX {
+        return Err(Misfit::value("expires_at", format!("`{expires_at}`"), "a time within the next ten years").into());
+    }
+    let grants = checked(grants)?;
+    let (makers, maker_expires_at) = makers(context).await?;
+    // Otherwise an admin's token could renew itself for ever.
+    let is_admin = grants.iter().any(|grant| grant.role == Role::Admin);
+    let expires_at = if is_admin { expires_at.min(maker_expires_at) } else { expires_at };
+    let requester = context.caller.requester(None);
+    make(context, Token { name: name.into(), grants, expires_at, makers: Some(makers), ..blank(now) }, requester).await
+}
+
+/// The makers of a token that the caller creates, and when the caller's own token expires. The rights of identities have no end.
+async fn makers(context: &Context) -> Result<(Vec<Box<str>>, UnixMs), Problem> {
+    let caller = &context.caller;
+    let Some(id) = &caller.token else { return Ok((caller.identity.iter().map(|_| caller.name.clone()).collect(), UnixMs::MAX)) };
+    let revoked = || forbidden("your token was revoked just now");
+    let own = context.engine.token(id).await?.ok_or_else(revoked)?;
+    let (mut makers, expires_at) = match own.session_of {
+        Some(of) => {
+            let token = context.engine.token(&of).await?.ok_or_else(revoked)?;
+            ([token.makers.unwrap_or_default(), vec![of]].concat(), token.expires_at)
+        }
+        None if own.subject.is_some() => (vec![own.name], UnixMs::MAX),
+        None => (own.makers.unwrap_or_default(), own.expires_at),
+    };
+    makers.push(id.clone());
+    if makers.len() > MAKERS_MAX {
+        let why = format!("your token is the last of {MAKERS_MAX} that have created each other, which is the limit. Use an earlier one");
+        return Err(Problem::new(StatusCode::CONFLICT, "conflict", why));
+    }
+    Ok((makers, expires_at))
+}
+
+pub fn check_name(name: &str) -> Result<(), Problem> {
+    let is_name = (1..=limits::TOKEN_NAME_CHARS_MAX).contains(&name.trim().chars().count()) && !name.chars().any(char::is_control);
+    if is_name { Ok(()) } else { Err(Misfit::value("name", format!("`{name}`"), "1 to 100 characters").into()) }
+}
+
+/// The role that the user has chosen in a form.
+pub fn role(name: &str) -> Result<Role, Problem> {
+    Role::ALL.into_iter().find(|known| known.name() == name).ok_or_else(|| Problem::malformed("there is no such role"))
+}
+
+fn blank(now: UnixMs) -> Token {
+    let (name, hash, made_by) = Default::default();
+    Token { name, hash, grants: Vec::new(), created_at: now, expires_at: now, made_by, session_of: None, subject: None, makers: None }
+}
+
+/// Validates grants, and converts them to the stored form.
+pub fn checked(mut grants: Vec<Grant>) -> Result<Vec<Grant>, Problem> {
+    for (index, grant) in grants.iter_mut().enumerate() {
+        let Some(folder) = &grant.folder else { continue };
+        if grant.role == Role::Admin {
+            let found = format!("`{folder}`");
+            return Err(Misfit::value(format!("grants.{index}.folder"), found, "null, because the role `admin` is for everything").into());
+        }
+        grant.folder = Some(folders::path(folder, "folder")?.into());
+    }
+    Ok(grants)
+}
+
+/// Generates the secret of a token, and stores its hash. Returns the text and the id of the token.
+async fn make(context: &Context, token: Token, requester: Requester) -> Result<(String, String, Token), Problem> {
+    let text = token::write(random()?);
+    let parts = token::read(&text).ok_or_else(|| Problem::internal("a new token can't be read"))?;
+    let token = Token { hash: token::hash(parts.secret).into(), made_by: context.caller.name.clone(), ..token };
+    let id = parts.id.to_owned();
+    context.engine.put_token(&id, Some(token.clone()), requester).await?;
+    Ok((text, id, token))
+}
+
+pub fn random<const N: usize>() -> Result<[u8; N], Problem> {
+    let mut random = [0; N];
+    // Up to 256 bytes are never a partial read (getrandom(2)).
+    getrandom(&mut random, GetRandomFlags::empty()).map_err(Problem::internal)?;
+    Ok(random)
+}
+
+/// `DELETE /tokens/{token}`
+pub async fn revoke(context: Arc<Context>, request: Request) -> Answer {
+    answer_end(&context, request, Holder::Token, "no_such_token", "there is no such token").await
+}
+
+/// `DELETE /sessions/{person}`
+pub async fn sign_out(context: Arc<Context>, request: Request) -> Answer {
+    answer_end(&context, request, Holder::Person, "no_such_session", "nobody with this name is signed in").await
+}
+
+async fn answer_end(context: &Context, mut request: Request, holder: Holder, code: &'static str, absent: &str) -> Answer {
+    request.no_body().await?;
+    let cascades = request.query.value("cascade", "true or false")?.unwrap_or(false);
+    match end(context, holder, request.path_value(), cascades).await? {
+        0 => Err(Problem::new(StatusCode::NOT_FOUND, code, absent)),
+        _ => Ok(reply::empty(StatusCode::NO_CONTENT)),
+    }
+}
+
+/// The holder of the access that ends.
+#[derive(Clone, Copy)]
+pub enum Holder {
+    /// A token or a session, by its id.
+    Token,
+    /// All sessions with a name.
+    Person,
+}
+
+/// Revokes a token or the sessions of a person. If `cascades`, also the tokens that were created through them. Returns the number of all.
+pub async fn end(context: &Context, holder: Holder, key: &str, cascades: bool) -> Result<usize, Problem> {
+    let (mut count, mut is_current) = (0, context.engine.catch_up().await);
+    loop {
+        let tokens = context.engine.tokens();
+        let is_meant = |(id, token): &&(String, Token)| match holder {
+            Holder::Token => id == key,
+            Holder::Person => token.is_session() && *token.name == *key,
+        };
+        let made = if cascades { token::made_through(key, &tokens) } else { Vec::new() };
+        // The makers go last, so that another attempt still finds what they have created.
+        let ids: Vec<&String> = made.iter().rev().chain(tokens.iter().filter(is_meant)).map(|(id, _)| id).collect();
+        for id in &ids {
+            context.engine.put_token(id, None, context.caller.requester(None)).await?;
+        }
+        count += ids.len();
+        if ids.is_empty() && !is_current {
+            return Err(EngineError::NoLeader("this controller can't tell which tokens exist".into()).into());
+        }
+        if ids.is_empty() || !cascades {
+            return Ok(count);
+        }
+        // These tokens may have created others in the meantime.
+        is_current = context.engine.catch_up().await;
+    }
+}
+
+/// Begins a browser session for the caller, who has shown a token or comes from the identity provider. In the second case, the session
+/// keeps the current rights. If `requester` is a repeated request, no session begins. Returns the text for the cookie.
+pub async fn begin_session(context: &Context, requester: Requester) -> Result<String, Problem> {
+    let Caller { name, token, identity, expires_at, rights, .. } = Caller::clone(&context.caller);
+    let now = context.engine.checked_now().await?;
+    let expires_at = expires_at.unwrap_or(UnixMs::MAX).min(now + SESSION_MS);
+    let subject = identity.map(|identity| identity.subject().into());
+    let grants = if subject.is_some() { rights.into_grants() } else { Vec::new() };
+    Ok(make(context, Token { name, grants, expires_at, session_of: token, subject, ..blank(now) }, requester).await?.0)
+}

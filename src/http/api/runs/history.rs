@@ -1,0 +1,276 @@
+//! The list of runs, newest first. Combines open and unrecorded runs from the ledger with recorded ones from the database.
+
+use std::cmp::Reverse;
+use std::collections::HashSet;
+use std::fmt;
+
+use crate::engine::api::Engine;
+use crate::http::message::problem::Problem;
+use crate::http::message::query::{Query, not_allowed};
+use crate::model::{Run, RunId, UnixMs};
+use crate::store::{RunCursor, RunFilter, Store, StoreError};
+
+/// A run that has ended, and is due more than this ahead, was dated by a wrong clock (PROTOCOL H4).
+const AHEAD_MS_MAX: i64 = 60_000;
+/// How many runs are read at a time to find the retries of an instant.
+const RETRIES_PAGE_ROWS: u32 = 500;
+
+/// A page of the history.
+#[derive(Debug, PartialEq)]
+pub struct Page {
+    pub runs: Vec<Run>,
+    /// The position of the next page. None if this is the last page.
+    pub next: Option<RunCursor>,
+    /// The database was down, so older runs are missing.
+    pub is_from_ledger: bool,
+}
+
+/// The instant from which ended runs come from a clock that was forgiven (PROTOCOL H5). They must not hide the present. None if no clock
+/// was forgiven.
+pub fn horizon(engine: &dyn Engine, now: UnixMs) -> Option<UnixMs> {
+    engine.forgiven_after().map(|_| now + AHEAD_MS_MAX)
+}
+
+/// Finds a run in the ledger or in the database.
+pub async fn run(store: &dyn Store, engine: &dyn Engine, id: RunId) -> Result<Option<Run>, StoreError> {
+    match known(store, engine, id).await {
+        Ok(None) => {
+            // Another controller may already have shown this run.
+            engine.catch_up().await;
+            known(store, engine, id).await
+        }
+        Err(error) => {
+            engine.catch_up().await;
+            engine.live_run(id).map(Some).ok_or(error)
+        }
+        found => found,
+    }
+}
+
+async fn known(store: &dyn Store, engine: &dyn Engine, id: RunId) -> Result<Option<Run>, StoreError> {
+    // Reads the ledger first. A run that is recorded in between is then in the database.
+    match engine.live_run(id) {
+        Some(run) => Ok(Some(run)),
+        None => store.run(id).await,
+    }
+}
+
+pub async fn page(
+    store: &dyn Store,
+    engine: &dyn Engine,
+    filter: &RunFilter,
+    after: Option<RunCursor>,
+    limit: u32,
+) -> Result<Page, StoreError> {
+    let limit_rows = limit as usize;
+    // Reads the ledger first, as above. One more row than requested shows whether there is a next page.
+    let live = engine.live_runs(filter, after, limit_rows + 1).await;
+    let (stored, is_from_ledger) = match store.runs(filter, after, limit + 1).await {
+        Ok(runs) => (runs, false),
+        Err(StoreError::Unavailable(_)) => (Vec::new(), true),
+        Err(error) => return Err(error),
+    };
+    let stored_end = stored.last().filter(|_| stored.len() > limit_rows).map(RunCursor::of);
+    let (runs, next) = merge(live, stored, |id| engine.live_run(id).is_some(), stored_end, limit_rows);
+    Ok(Page { runs, next, is_from_ledger })
+}
+
+/// Merges both lists. Leaves out rows of the database that are live, because `live` has their current version, or that version does not
+/// match the filter. `stored_end` is the end of the database's page. Live runs after it belong to the next page.
+fn merge(
+    live: Vec<Run>,
+    stored: Vec<Run>,
+    is_live: impl Fn(RunId) -> bool,
+    stored_end: Option<RunCursor>,
+    limit: usize,
+) -> (Vec<Run>, Option<RunCursor>) {
+    let live_ids: HashSet<RunId> = live.iter().map(|run| run.id).collect();
+    let mut runs: Vec<Run> = live.into_iter().filter(|run| stored_end.is_none_or(|end| RunCursor::of(run) >= end)).collect();
+    runs.extend(stored.into_iter().filter(|run| !live_ids.contains(&run.id) && !is_live(run.id)));
+    runs.sort_by_key(|run| Reverse(RunCursor::of(run)));
+    let is_cut = runs.len() > limit;
+    runs.truncate(limit);
+    let next = if is_cut { runs.last().map(RunCursor::of) } else { stored_end };
+    (runs, next)
+}
+
+/// A position in the history, as clients hold it.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Cursor {
+    After(RunCursor),
+    /// A cursor of a release that sorted the runs of an instant by id alone. The list finishes this instant in that order, so that the
+    /// client gets each run exactly once.
+    BelowId(UnixMs, RunId),
+}
+
+/// The page after a client's cursor, and the cursor of the next page.
+pub async fn page_at(
+    store: &dyn Store,
+    engine: &dyn Engine,
+    filter: &RunFilter,
+    cursor: Option<Cursor>,
+    limit: u32,
+) -> Result<(Page, Option<Cursor>), StoreError> {
+    let after = cursor.map(|cursor| match cursor {
+        Cursor::After(after) => after,
+        Cursor::BelowId(scheduled_at, id) => RunCursor { scheduled_at, attempt: 1, id },
+    });
+    let mut found = page(store, engine, filter, after, limit).await?;
+    let Some(Cursor::BelowId(at, below)) = cursor else {
+        let next = found.next.map(Cursor::After);
+        return Ok((found, next));
+    };
+    // The retries of this instant lie above `after`.
+    let is_retry = |place: &RunCursor| place.scheduled_at == at && place.attempt > 1;
+    let mut retries = Some(RunCursor { scheduled_at: at, attempt: u32::MAX, id: below });
+    while let Some(after) = retries.filter(is_retry) {
+        let more = page(store, engine, filter, Some(after), RETRIES_PAGE_ROWS).await?;
+        found.runs.extend(more.runs.into_iter().filter(|run| is_retry(&RunCursor::of(run)) && run.id < below));
+        retries = more.next;
+    }
+    found.runs.sort_by_key(|run| Reverse((run.scheduled_at, if run.scheduled_at == at { 0 } else { run.attempt }, run.id)));
+    if found.runs.len() > limit as usize {
+        found.runs.truncate(limit as usize);
+        found.next = found.runs.last().map(RunCursor::of);
+    }
+    let next = found.next.map(|next| if next.scheduled_at == at { Cursor::BelowId(at, next.id) } else { Cursor::After(next) });
+    Ok((found, next))
+}
+
+impl fmt::Display for Cursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Cursor::After(RunCursor { scheduled_at, attempt, id }) => write!(f, "r{}.{attempt}.{}", scheduled_at.0, id.0.simple()),
+            Cursor::BelowId(scheduled_at, id) => write!(f, "r{}.{}", scheduled_at.0, id.0.simple()),
+        }
+    }
+}
+
+pub fn read_cursor(text: &str) -> Result<Cursor, Problem> {
+    let read = || {
+        let (ms, rest) = text.strip_prefix('r')?.split_once('.')?;
+        let (scheduled_at, id) = (UnixMs(ms.parse().ok()?), |id| uuid::Uuid::try_parse(id).ok().map(RunId));
+        Some(match rest.split_once('.') {
+            Some((attempt, rest)) => Cursor::After(RunCursor { scheduled_at, attempt: attempt.parse().ok()?, id: id(rest)? }),
+            None => Cursor::BelowId(scheduled_at, id(rest)?),
+        })
+    };
+    read().ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
+}
+
+/// Reads an instant from a query. If the client has not escaped `+01:00`, the plus arrives as a blank, which is accepted.
+pub fn read_instant(query: &Query, name: &str) -> Result<Option<UnixMs>, Problem> {
+    let read = |text: &str| {
+        let instant = text.replace(' ', "+").parse();
+        instant.map_err(|_| not_allowed(name, text, "an RFC 3339 timestamp such as 2026-01-31T12:00:00Z"))
+    };
+    query.one(name)?.map(read).transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{JobId, RunState, Trigger};
+
+    fn run(at: i64, id: u128, state: RunState) -> Run {
+        Run {
+            id: RunId(uuid::Uuid::from_u128(id)),
+            job_id: JobId(1),
+            job_name: "n".into(),
+            job_revision: 1,
+            trigger: Trigger::Schedule,
+            retry_of: None,
+            scheduled_at: UnixMs(at),
+            attempt: 1,
+            state,
+            reason: None,
+            worker_id: None,
+            decided_at: None,
+            staged_at: None,
+            started_at: None,
+            finished_at: None,
+            exit_code: None,
+            signal: None,
+            error: None,
+            output_bytes: 0,
+            output_truncated: false,
+            output_missing: None,
+            skipped_from: None,
+            skipped_count: None,
+            parameters: Default::default(),
+        }
+    }
+
+    /// Reads all pages of both lists, with `limit` rows each.
+    fn all_pages(live: &[Run], stored: &[Run], hidden: &[u128], limit: usize) -> Vec<(i64, RunState)> {
+        let is_live = |id: RunId| live.iter().any(|run| run.id == id) || hidden.contains(&id.0.as_u128());
+        let mut after = None;
+        let mut all = Vec::new();
+        loop {
+            let behind = |runs: &[Run]| -> Vec<Run> {
+                runs.iter().filter(|run| after.is_none_or(|after| RunCursor::of(run) < after)).take(limit + 1).cloned().collect()
+            };
+            let stored_page = behind(stored);
+            let stored_end = stored_page.last().filter(|_| stored_page.len() > limit).map(RunCursor::of);
+            let (runs, next) = merge(behind(live), stored_page, is_live, stored_end, limit);
+            assert!(runs.len() <= limit);
+            all.extend(runs.iter().map(|run| (run.scheduled_at.0, run.state)));
+            match next {
+                None => return all,
+                Some(_) => {
+                    assert!(next != after, "every page gets further");
+                    after = next;
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn pages_show_every_run_once_and_the_live_version_of_it() {
+        use RunState::{Running, Succeeded};
+        let live = [run(9, 9, Running), run(6, 6, Succeeded), run(3, 3, Running), run(1, 1, Succeeded)];
+        let stored: Vec<Run> = (1..=8).rev().map(|at| run(at, at as u128, RunState::Lost)).collect();
+        let expected: Vec<(i64, RunState)> = vec![
+            (9, Running),
+            (8, RunState::Lost),
+            (7, RunState::Lost),
+            (6, Succeeded),
+            (5, RunState::Lost),
+            (4, RunState::Lost),
+            (3, Running),
+            (2, RunState::Lost),
+            (1, Succeeded),
+        ];
+        for limit in 1..=10 {
+            assert_eq!(all_pages(&live, &stored, &[], limit), expected, "limit {limit}");
+        }
+    }
+
+    #[test]
+    fn a_stored_row_whose_live_version_no_longer_matches_is_not_shown() {
+        let stored: Vec<Run> = (1..=8).rev().map(|at| run(at, at as u128, RunState::Lost)).collect();
+        for limit in 1..=9 {
+            let shown = all_pages(&[], &stored, &[8, 7, 6, 3], limit);
+            assert_eq!(shown.iter().map(|(at, _)| *at).collect::<Vec<_>>(), [5, 4, 2, 1], "limit {limit}");
+        }
+    }
+
+    #[test]
+    fn a_cursor_reads_back_and_others_are_refused() {
+        let run = run(1_790_000_000_123, 77, RunState::Running);
+        for cursor in [Cursor::After(RunCursor::of(&run)), Cursor::BelowId(run.scheduled_at, run.id)] {
+            assert_eq!(read_cursor(&cursor.to_string()), Ok(cursor));
+        }
+        for bad in ["", "r", "r1", "r1.", "rx.0", "j7", "1.0", "r1.zz", "r1.2.", "r1.x.00000000000000000000000000000001"] {
+            assert_eq!(read_cursor(bad).unwrap_err().code, "invalid_parameter", "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_plus_that_was_decoded_as_a_space_still_works_in_an_offset() {
+        let query = Query::parse("since=2026-01-01T01:00:00+01:00", &["since"]).unwrap();
+        assert_eq!(read_instant(&query, "since").unwrap().unwrap().to_string(), "2026-01-01T00:00:00Z");
+        let bad = Query::parse("since=yesterday", &["since"]).unwrap();
+        assert_eq!(read_instant(&bad, "since").unwrap_err().code, "invalid_parameter");
+    }
+}

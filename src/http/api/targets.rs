@@ -1,0 +1,146 @@
+//! `/targets` and `/notifications`: the targets of notifications, and the rules for all jobs. Responses never contain secrets.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use rustix::rand::{GetRandomFlags, getrandom};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::engine::api::{EngineError, NotificationsChange};
+use crate::http::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::request::Request;
+use crate::http::message::{json, reply};
+use crate::http::router::Answer;
+use crate::model::notifications::target;
+use crate::model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind, limits};
+
+use super::jobs::folders;
+
+/// A notification target with its state.
+#[derive(Serialize, JsonSchema)]
+pub struct TargetView {
+    /// The name of the target.
+    pub name: String,
+    #[serde(flatten)]
+    pub target: Target,
+    #[serde(flatten)]
+    pub standing: DeliveryState,
+    /// The new key that signs the messages of a webhook. Only the response that creates the key contains it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub signing_key: Option<String>,
+}
+
+/// All targets, by name.
+pub fn views(context: &Context) -> Vec<TargetView> {
+    let view = |(name, target, standing): (String, Target, DeliveryState)| TargetView {
+        name,
+        target: target.without_secrets(),
+        standing,
+        signing_key: None,
+    };
+    context.engine.notifications().targets.into_iter().map(view).collect()
+}
+
+fn find(context: &Context, name: &str) -> Result<TargetView, Problem> {
+    views(context).into_iter().find(|view| view.name == name).ok_or_else(no_such_target)
+}
+
+fn no_such_target() -> Problem {
+    Problem::new(StatusCode::NOT_FOUND, "no_such_target", "there is no such target")
+}
+
+/// `GET /targets`
+pub async fn list(context: Arc<Context>, _: Request) -> Answer {
+    let is_current = context.engine.catch_up().await;
+    let mut response = reply::json(StatusCode::OK, &views(&context))?;
+    reply::mark(&mut response, is_current, false);
+    Ok(response)
+}
+
+/// `GET /targets/{target}`
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    context.engine.catch_up().await;
+    reply::json(StatusCode::OK, &find(&context, request.path_value())?)
+}
+
+/// `PUT /targets/{target}`
+pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
+    let name = request.path_value().to_owned();
+    let target: Target = json::read(request.object().await?)?;
+    let (is_new, signing_key) = set(&context, &name, target).await?;
+    let view = TargetView { signing_key, ..find(&context, &name)? };
+    reply::json(if is_new { StatusCode::CREATED } else { StatusCode::OK }, &view)
+}
+
+/// Stores a target. Returns whether it is new, and the generated key if it is a webhook without one.
+pub async fn set(context: &Context, name: &str, target: Target) -> Result<(bool, Option<String>), Problem> {
+    let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) && !name.starts_with('.');
+    if !is_name || !(1..=limits::TARGET_NAME_CHARS_MAX).contains(&name.len()) {
+        let allowed = "1 to 100 letters, digits, `.`, `_` and `-`, not starting with a dot";
+        return Err(Misfit::value("name", format!("`{name}`"), allowed).into());
+    }
+    context.engine.catch_up().await;
+    let old = context.engine.notifications().targets.into_iter().find(|(known, ..)| known == name).map(|(_, target, _)| target);
+    let mut target = target.with_secrets_of(old.as_ref());
+    let mut made = None;
+    if target.kind == TargetKind::Webhook && target.key.is_none() {
+        let known = old.as_ref().filter(|old| old.kind == TargetKind::Webhook).and_then(|old| old.key.clone());
+        if known.is_none() {
+            let mut random = [0; 32];
+            // Up to 256 bytes are never a partial read (getrandom(2)).
+            getrandom(&mut random, GetRandomFlags::empty()).map_err(Problem::internal)?;
+            made = Some(target::new_key(random));
+        }
+        target.key = known.or_else(|| made.clone().map(EnvValue::Text));
+    }
+    target.check()?;
+    for folder in &mut target.folders {
+        let refusal = Misfit::value("folders", format!("`{folder}`"), "paths of folders, such as `billing` or `billing/invoices`");
+        *folder = folders::path(folder, "folders").map_err(|_| refusal)?.into();
+    }
+    let change = NotificationsChange::Target { name: name.to_owned(), target: Some(target) };
+    context.engine.change_notifications(change, context.caller.requester(None)).await?;
+    Ok((old.is_none(), made))
+}
+
+/// `DELETE /targets/{target}`
+pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
+    request.no_body().await?;
+    let is_forced = request.query.value("force", "true or false")?.unwrap_or(false);
+    context.engine.catch_up().await;
+    remove(&context, find(&context, request.path_value())?.name, is_forced).await?;
+    Ok(reply::empty(StatusCode::NO_CONTENT))
+}
+
+/// Deletes a target. Unless that is forced, it is refused while something names the target.
+pub async fn remove(context: &Context, name: String, is_forced: bool) -> Result<(), EngineError> {
+    let change = if is_forced { NotificationsChange::Target { name, target: None } } else { NotificationsChange::DeleteUnnamed { name } };
+    context.engine.change_notifications(change, context.caller.requester(None)).await
+}
+
+/// `POST /targets/{target}/test`
+pub async fn test(context: Arc<Context>, mut request: Request) -> Answer {
+    request.no_body().await?;
+    context.engine.catch_up().await;
+    let name = find(&context, request.path_value())?.name;
+    context.engine.test_target(&name, context.caller.requester(None)).await?;
+    Ok(reply::empty(StatusCode::NO_CONTENT))
+}
+
+/// `GET /notifications`
+pub async fn announcements(context: Arc<Context>, _: Request) -> Answer {
+    context.engine.catch_up().await;
+    reply::json(StatusCode::OK, &context.engine.notifications().announcements.without_secrets())
+}
+
+/// `PUT /notifications`
+pub async fn announce(context: Arc<Context>, mut request: Request) -> Answer {
+    let all: Announcements = json::read(request.object().await?)?;
+    context.engine.catch_up().await;
+    let all = all.with_secrets_of(&context.engine.notifications().announcements);
+    all.check()?;
+    context.engine.change_notifications(NotificationsChange::Announcements(all.clone()), context.caller.requester(None)).await?;
+    reply::json(StatusCode::OK, &all.without_secrets())
+}

@@ -1,0 +1,48 @@
+//! Restricts notification targets to the rights of the caller. This is the third part of `guard`.
+
+use crate::engine::api::{EngineError, Notifications};
+use crate::model::jobs::namer::{self, Namer};
+use crate::model::{DeliveryState, Notify, Role, Target, TargetKind};
+
+use super::Guard;
+
+impl Guard {
+    /// The targets and rules without their secrets, and without the parts that tell of other folders.
+    pub fn show_notifications(&self, all: Notifications) -> Notifications {
+        let targets = all.targets.into_iter().filter_map(|(name, target, standing)| {
+            // The counts are those of all folders, and an error can repeat a message about any of them.
+            let counts = if self.sees_all() { standing.clone() } else { DeliveryState::default() };
+            Some((name, self.show_target(target)?, DeliveryState { failing_since: standing.failing_since, trouble: None, ..counts }))
+        });
+        Notifications { targets: targets.collect(), announcements: all.announcements.without_secrets() }
+    }
+
+    /// None if the target is limited to the folders of others.
+    fn show_target(&self, mut target: Target) -> Option<Target> {
+        let (rights, is_limited) = (&self.caller.rights, !target.folders.is_empty());
+        target.folders.retain(|folder| rights.overlap(folder));
+        target.job = target.job.filter(|job| rights.on_job(job).is_some());
+        (!is_limited || !target.folders.is_empty()).then(|| target.without_secrets())
+    }
+
+    /// Refuses names that a change adds, unless the caller sees their targets, and may run the jobs that they start.
+    pub async fn need_targets(&self, namer: Namer, new: &Notify, old: Option<&Notify>) -> Result<(), EngineError> {
+        let added = namer::added(new.to.as_deref(), old.and_then(|old| old.to.as_deref()));
+        if added.is_empty() {
+            return Ok(());
+        }
+        // Another controller may have just changed a target.
+        if !self.engine.catch_up().await {
+            return Err(EngineError::NoLeader("can't check the notification targets now".into()));
+        }
+        let targets = self.show_notifications(self.engine.notifications()).targets;
+        for name in added {
+            let target = namer.choose(name, &targets).map_err(EngineError::Conflict)?;
+            if target.kind == TargetKind::Job {
+                let own = target.job.as_deref().and_then(|job| self.caller.rights.on_job(job));
+                self.need(own, Role::Operator, &format!("the job that the target `{name}` starts"))?;
+            }
+        }
+        Ok(())
+    }
+}

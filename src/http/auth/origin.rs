@@ -1,0 +1,120 @@
+//! Protects the API from pages of other sites in a browser on this machine.
+//!
+//! - Cross-site requests: with every request that may change something, a browser sends `Origin`. If it differs from `Host`, the request is
+//!   refused. Besides, bodies must be `application/json`, and a page can't send that to another site without permission.
+//! - DNS rebinding: an attacker can let the name of a page point to this server. Then `Origin` is right, but `Host` has a foreign name. So
+//!   the server accepts only IP addresses, `localhost` and its configured names. This applies to every address, because published ports and
+//!   port forwards make the server reachable for browsers.
+
+use std::net::IpAddr;
+
+use hyper::StatusCode;
+use hyper::header::{HOST, HeaderMap, HeaderName, ORIGIN};
+use warp::host::Authority;
+
+use crate::http::message::problem::Problem;
+
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+
+/// Refuses a request if its host is not an IP address, `localhost` or one of the `allowed` names. `authority` comes from the target or the
+/// `Host` header.
+pub fn check_host(headers: &HeaderMap, authority: Option<&Authority>, allowed: &[String]) -> Result<(), Problem> {
+    let Some(authority) = authority.filter(|_| headers.get_all(HOST).iter().count() <= 1) else {
+        return Err(Problem::malformed("the request must have exactly one `Host` header"));
+    };
+    if authority.as_str().contains('@') {
+        return Err(Problem::malformed("the `Host` header must not contain a user"));
+    }
+    let host = authority.host();
+    let name = host.strip_suffix('.').unwrap_or(host);
+    let address = name.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(name);
+    let is_name = |known: &str| known.eq_ignore_ascii_case(name);
+    if address.parse::<IpAddr>().is_ok() || is_name("localhost") || allowed.iter().any(|known| is_name(known)) {
+        return Ok(());
+    }
+    let shown: String = name.chars().take(100).collect();
+    let detail = format!("the host name `{shown}` is not allowed. To allow it, start the server with --http-host {shown}");
+    Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "unknown_host", detail))
+}
+
+/// Refuses a change that comes from a page of another site.
+pub fn check_origin(method: &str, headers: &HeaderMap, authority: Option<&Authority>) -> Result<(), Problem> {
+    if matches!(method, "GET" | "HEAD" | "OPTIONS") {
+        return Ok(());
+    }
+    let is_same = |origin: &str| {
+        let site = origin.split_once("://").map(|(_, site)| site);
+        site.is_some() && site.map(str::to_ascii_lowercase) == authority.map(|authority| authority.as_str().to_ascii_lowercase())
+    };
+    if headers.get_all(ORIGIN).iter().all(|origin| origin.to_str().is_ok_and(is_same)) {
+        return Ok(());
+    }
+    let detail = "pages of other sites may not send changes to this server: `Origin` differs from `Host`";
+    Err(Problem::new(StatusCode::FORBIDDEN, "cross_origin", detail))
+}
+
+/// Refuses a change by the session of a browser, unless the browser confirms that it comes from a page of this site.
+pub fn check_session(method: &str, headers: &HeaderMap) -> Result<(), Problem> {
+    let is_own_page = || headers.contains_key(ORIGIN) || headers.get(FETCH_SITE).is_some_and(|site| site == "same-origin");
+    if matches!(method, "GET" | "HEAD" | "OPTIONS") || is_own_page() {
+        return Ok(());
+    }
+    Err(Problem::new(StatusCode::FORBIDDEN, "cross_origin", "a request with a browser session needs the header `Origin`"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn host(text: &str) -> Authority {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn only_ip_addresses_localhost_and_configured_host_names_are_accepted() {
+        let allowed = ["Build.Example".to_owned()];
+        let check = |authority: &str| check_host(&HeaderMap::new(), Some(&host(authority)), &allowed);
+        for own in ["localhost:8080", "LOCALHOST", "localhost.", "127.0.0.1:8080", "[::1]:8080", "192.168.1.7", "build.example:80"] {
+            assert_eq!(check(own), Ok(()), "{own}");
+        }
+        for other in ["evil.example:8080", "localhost.evil.example", "127.0.0.1.evil.example", "xlocalhost", "x.localhost", "localhost.."] {
+            assert_eq!(check(other).unwrap_err().status.as_u16(), 421, "{other}");
+        }
+        assert_eq!(check("evil.example@127.0.0.1").unwrap_err().status.as_u16(), 400);
+    }
+
+    #[test]
+    fn a_request_names_its_host_once() {
+        let check = |names: &[&str]| {
+            let mut headers = HeaderMap::new();
+            for name in names {
+                headers.append(HOST, name.parse().unwrap());
+            }
+            check_host(&headers, names.first().map(|name| host(name)).as_ref(), &[]).map_err(|problem| problem.status.as_u16())
+        };
+        assert_eq!(check(&["localhost"]), Ok(()));
+        assert_eq!(check(&[]), Err(400));
+        assert_eq!(check(&["localhost", "localhost"]), Err(400));
+    }
+
+    #[test]
+    fn only_the_same_site_may_change_something() {
+        let check = |method: &str, origins: &[&str]| {
+            let mut headers = HeaderMap::new();
+            for origin in origins {
+                headers.append(ORIGIN, origin.parse().unwrap());
+            }
+            check_origin(method, &headers, Some(&host("localhost:8080"))).is_ok()
+        };
+        assert!(check("POST", &[]), "curl sends no Origin");
+        assert!(check("POST", &["http://localhost:8080"]));
+        assert!(check("DELETE", &["https://LOCALHOST:8080"]));
+        assert!(check("GET", &["http://evil.example"]), "reading is the browser's to guard");
+        for method in ["POST", "PUT", "PATCH", "DELETE"] {
+            for origin in ["http://evil.example", "http://localhost:9999", "http://localhost", "null", "localhost:8080", ""] {
+                assert!(!check(method, &[origin]), "{method} {origin}");
+            }
+        }
+        assert!(!check("POST", &["http://localhost:8080", "http://evil.example"]));
+    }
+}

@@ -1,0 +1,7 @@
+//! The limits that apply to all clients together.
+//!
+//! - `connections`: their number. `activity`: whether the server or the client keeps one waiting. `budget`: their memory.
+
+pub mod activity;
+pub mod budget;
+pub mod connections;

@@ -1,0 +1,89 @@
+//! `/ui/runs/{run}`: the history of a run, and a part of its output.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::http::Context;
+use crate::http::api::jobs::revisions;
+use crate::http::api::runs::history;
+use crate::http::api::runs::output::Reader;
+use crate::http::message::problem::Problem;
+use crate::http::message::query::{Query, not_allowed};
+use crate::http::message::request::Request;
+use crate::http::router::Answer;
+use crate::model::{Overlap, Run, RunId, RunState};
+use crate::store::RunFilter;
+use crate::ui::{self, Goal, Place, RunPage, Search, Sheet};
+
+use super::Visit;
+
+/// How many revisions of a job are searched for that of the run.
+const VERSIONS_MAX: u32 = 1_000;
+/// How many open runs of a job are searched for the one that a run waits for.
+const OPEN_RUNS_MAX: usize = 100;
+
+/// The query selects the lines to show: from the place `at`, around a `line`, `before` a line, or the next one with the text `find`,
+/// `after` a line.
+pub const PARAMETERS: &[&str] = &["at", "line", "before", "find", "after"];
+
+/// `GET /ui/runs/{run}`
+pub async fn run(context: Arc<Context>, request: Request) -> Answer {
+    let mut visit = Visit::of(&context, &request.headers);
+    let id = request.run_id()?;
+    let (from, goal) = wanted(&request.query)?;
+    let run = history::run(&*context.store, &*context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
+    let records = revisions::records(&context, run.job_id, VERSIONS_MAX).await.unwrap_or_default();
+    let spec = records.iter().find(|record| record.revision == run.job_revision).and_then(revisions::spec);
+    if let Some(spec) = &spec {
+        visit.offer_zone(&spec.time_zone);
+    }
+    let output = sheet(&context, id, from, &goal).await.map_err(|problem| problem.detail);
+    let find = request.query.one("find")?.unwrap_or_default();
+    // Without the database, the page does not show who started the run.
+    let audit = context.store.audit_of_run(id).await.unwrap_or_default();
+    let (earlier, output) = (waits_for(&context, &run).await, output.as_ref().map_err(String::as_str));
+    let page = RunPage { run: &run, spec: spec.as_ref(), audit: &audit, waits_for: earlier.as_ref(), output, find };
+    let main = ui::run(&page, &visit.clock);
+    visit.show("runs", &format!("{}, {}", run.job_name, visit.clock.when(run.scheduled_at)), &main)
+}
+
+/// The open run before this one, if `overlap` lets this one wait for it.
+async fn waits_for(context: &Context, run: &Run) -> Option<Run> {
+    if run.state != RunState::Queued || run.attempt > 1 || context.engine.job(run.job_id)?.spec.overlap == Overlap::Allow {
+        return None;
+    }
+    let states = RunState::ALL.into_iter().filter(|state| !state.is_final()).collect();
+    let open = RunFilter { job: Some(run.job_id), states, since: None, until: Some(run.scheduled_at + 1) };
+    context.engine.live_runs(&open, None, OPEN_RUNS_MAX).await.into_iter().find(|other| other.id != run.id)
+}
+
+fn wanted(query: &Query) -> Result<(Place, Goal), Problem> {
+    let from = query.value("at", "a place from a link of this page")?.unwrap_or(Place::START);
+    let line = |name: &str| query.value::<u64>(name, "the number of a line");
+    let goal = match (query.one("find")?.filter(|text| !text.is_empty()), query.one("before")?) {
+        (Some(text), _) => Goal::Text { text: text.to_owned(), after: line("after")?.unwrap_or(0) },
+        (None, Some("end")) => Goal::Before(u64::MAX),
+        (None, Some(typed)) => Goal::Before(typed.parse().map_err(|_| not_allowed("before", typed, "the number of a line, end"))?),
+        (None, None) => line("line")?.map_or(Goal::Here, Goal::Line),
+    };
+    Ok((from, goal))
+}
+
+/// Reads the output until the requested lines are found. Only one page is in memory at a time.
+async fn sheet(context: &Arc<Context>, run: RunId, from: Place, goal: &Goal) -> Result<Sheet, Problem> {
+    let mut search = Search::new(from, goal.clone());
+    let mut reader = Reader::new(context.clone(), run, from.offset);
+    loop {
+        let page = reader.next(Duration::ZERO).await?;
+        page.parts.iter().for_each(|part| search.push(part));
+        if !page.is_complete && !page.parts.is_empty() && !search.is_done() {
+            tokio::task::yield_now().await;
+        } else if let (Goal::Text { text, .. }, true) = (goal, search.must_begin_anew()) {
+            // After the last match, continues with the first one.
+            search = Search::new(Place::START, Goal::Text { text: text.clone(), after: 0 });
+            reader = Reader::new(context.clone(), run, 0);
+        } else {
+            return Ok(search.finish(page.is_complete));
+        }
+    }
+}

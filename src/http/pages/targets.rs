@@ -1,0 +1,163 @@
+//! `/ui/targets`: the targets of notifications, with a button to test them.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use hyper::header::HeaderMap;
+use serde_json::{Map, Value, json};
+
+use crate::engine::api::{EngineError, NotificationsChange};
+use crate::http::Context;
+use crate::http::api::targets;
+use crate::http::message::json;
+use crate::http::message::problem::Problem;
+use crate::http::message::request::Request;
+use crate::http::router::Answer;
+use crate::model::{Announcements, Notify, Target};
+use crate::ui::{self, Question, TargetsPage};
+
+use super::{Visit, form, redirect};
+
+const PAGE: &str = "/ui/targets";
+
+/// Additional data for the page.
+#[derive(Default)]
+struct Shown {
+    name: String,
+    draft: Target,
+    news: Option<(bool, String)>,
+    has_key: bool,
+}
+
+/// `GET /ui/targets`
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    context.engine.catch_up().await;
+    let wanted = request.query.one("target")?.unwrap_or_default();
+    let known = context.engine.notifications().targets.into_iter().find(|(name, ..)| name == wanted);
+    let shown = known.map_or_else(Shown::default, |(name, draft, _)| Shown { name, draft: draft.without_secrets(), ..Shown::default() });
+    show(&context, &request, StatusCode::OK, &shown)
+}
+
+fn show(context: &Arc<Context>, request: &Request, status: StatusCode, shown: &Shown) -> Answer {
+    let all = context.engine.notifications();
+    let visible: Vec<_> = all.targets.into_iter().map(|(name, target, standing)| (name, target.without_secrets(), standing)).collect();
+    let page = TargetsPage {
+        targets: &visible,
+        announcements: &all.announcements.without_secrets(),
+        draft: (&shown.name, &shown.draft),
+        news: shown.news.as_ref().map(|(is_good, text)| (*is_good, &**text)),
+        has_key: shown.has_key,
+    };
+    let visit = Visit::of(context, &request.headers);
+    visit.answer(status, "targets", "Notifications", &ui::targets(&page, &visit.clock))
+}
+
+/// `POST /ui/targets`: tests, deletes or saves a target, or saves the rules for all jobs.
+pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
+    let pairs = form(&mut request).await?;
+    let given = |wanted: &str| pairs.iter().find(|(name, _)| name == wanted).map_or("", |(_, value)| value.trim());
+    context.engine.catch_up().await;
+    if !given("delete").is_empty() {
+        return delete(&context, &request.headers, given("delete"), given("force") == "yes").await;
+    }
+    let outcome = match (given("test"), given("announce")) {
+        ("", "") if is_taken(&context, &pairs, given("name")) => {
+            let why = format!("there is already a target `{}`. Choose another name, or edit that target", given("name"));
+            Err(EngineError::Conflict(why).into())
+        }
+        ("", "") => save(&context, &given).await,
+        ("", _) => announce(&context, &given).await.map(|()| None),
+        (name, _) => {
+            let news = match context.engine.test_target(name, context.caller.requester(None)).await {
+                Ok(()) => (true, format!("The target `{name}` has accepted the message.")),
+                Err(error) => (false, error.to_string()),
+            };
+            return show(&context, &request, StatusCode::OK, &Shown { news: Some(news), ..Shown::default() });
+        }
+    };
+    match outcome {
+        Ok(None) => Ok(redirect(PAGE)),
+        // Shown directly in the response, because the key must not appear in an address or in the history of the browser.
+        Ok(Some(key)) => {
+            let news = format!("The target `{}` is saved. This key signs its messages, and is shown only once: `{key}`", given("name"));
+            show(&context, &request, StatusCode::OK, &Shown { news: Some((true, news)), has_key: true, ..Shown::default() })
+        }
+        Err(problem) => {
+            let shown = Shown { name: given("edits").to_owned(), news: Some((false, problem.detail)), ..Shown::default() };
+            show(&context, &request, problem.status, &shown)
+        }
+    }
+}
+
+/// Whether the form would replace another target than the one that it shows.
+fn is_taken(context: &Context, pairs: &[(String, String)], name: &str) -> bool {
+    pairs.iter().any(|(field, edited)| field == "edits" && edited != name)
+        && context.engine.notifications().targets.iter().any(|(known, ..)| known == name)
+}
+
+/// Asks first if something names the target.
+async fn delete(context: &Arc<Context>, headers: &HeaderMap, name: &str, is_forced: bool) -> Answer {
+    let by = match targets::remove(context, name.to_owned(), is_forced).await {
+        Ok(()) => return Ok(redirect(PAGE)),
+        Err(EngineError::TargetNamed { by, .. }) => by,
+        Err(error) => return Err(error.into()),
+    };
+    let names: Vec<String> = by.in_words().into_iter().map(|words| words.replace('`', "")).collect();
+    let question = Question {
+        title: &format!("Delete the target {name}?"),
+        text: "These name the target. Their messages no longer reach it. A rule without another target falls back to the rule above it.",
+        names: &names,
+        action: PAGE,
+        fields: &[("delete", name.to_owned()), ("force", "yes".to_owned())],
+        yes: "Delete the target",
+        no: "Cancel",
+        back: PAGE,
+    };
+    Visit::of(context, headers).show("targets", "Delete", &ui::confirm(&question))
+}
+
+/// Returns the key of a new webhook.
+async fn save<'a>(context: &Context, given: &impl Fn(&str) -> &'a str) -> Result<Option<String>, Problem> {
+    Ok(targets::set(context, given("name"), read_target(given)?).await?.1)
+}
+
+fn read_target<'a>(given: &impl Fn(&str) -> &'a str) -> Result<Target, Problem> {
+    let mut fields = Map::new();
+    for name in ["kind", "from", "job"].into_iter().filter(|name| !given(name).is_empty()) {
+        fields.insert(name.to_owned(), given(name).into());
+    }
+    for name in ["url", "key"].into_iter().filter(|name| !given(name).is_empty()) {
+        fields.insert(name.to_owned(), secret(given(name)));
+    }
+    for name in ["to", "folders"] {
+        fields.insert(name.into(), json!(list(given(name))));
+    }
+    if let Some(lines) = Some(given("output_lines")).filter(|lines| !lines.is_empty()) {
+        fields.insert("output_lines".into(), lines.parse::<i64>().map_or_else(|_| lines.into(), Value::from));
+    }
+    json::read(fields)
+}
+
+async fn announce<'a>(context: &Context, given: &impl Fn(&str) -> &'a str) -> Result<(), Problem> {
+    let old = context.engine.notifications().announcements;
+    let to = Some(list(given("all_to"))).filter(|to| !to.is_empty());
+    let mut fields = Map::new();
+    fields.insert("cluster_to".into(), json!(list(given("cluster_to"))));
+    if !given("heartbeat_url").is_empty() {
+        fields.insert("heartbeat_url".into(), secret(given("heartbeat_url")));
+    }
+    let new: Announcements = json::read(fields)?;
+    let new = Announcements { notify: Notify { to, ..old.notify.clone() }, ..new }.with_secrets_of(&old);
+    new.check()?;
+    context.engine.change_notifications(NotificationsChange::Announcements(new), context.caller.requester(None)).await?;
+    Ok(())
+}
+
+/// A text like `{"secret": "slack"}` names a secret, as in JSON.
+fn secret(text: &str) -> Value {
+    serde_json::from_str(text).ok().filter(Value::is_object).unwrap_or_else(|| text.into())
+}
+
+fn list(text: &str) -> Vec<Box<str>> {
+    text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(Into::into).collect()
+}

@@ -1,0 +1,64 @@
+//! `/ui/tokens`: lists, creates and revokes tokens.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+
+use crate::http::Context;
+use crate::http::api::jobs::folders;
+use crate::http::api::rights::tokens::{self, DAY_MS, Holder};
+use crate::http::message::problem::Problem;
+use crate::http::message::request::Request;
+use crate::http::router::Answer;
+use crate::model::rights::token;
+use crate::model::{Grant, Misfit};
+use crate::ui::{self, TokensPage};
+
+use super::{Visit, form, redirect};
+
+const NOTHING: TokensPage = TokensPage { tokens: &[], made: None, wrong: None, revoking: ("", ""), offered: &[] };
+
+/// `GET /ui/tokens`
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    context.engine.catch_up().await;
+    show(&context, &request, StatusCode::OK, &NOTHING)
+}
+
+fn show(context: &Arc<Context>, request: &Request, status: StatusCode, page: &TokensPage) -> Answer {
+    let mut tokens = context.engine.tokens();
+    tokens.sort_by_key(|(_, token)| std::cmp::Reverse(token.created_at));
+    let visit = Visit::of(context, &request.headers);
+    visit.answer(status, "tokens", "Tokens", &ui::tokens(&TokensPage { tokens: &tokens, ..*page }, &visit.clock))
+}
+
+/// `POST /ui/tokens`: creates or revokes a token.
+pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
+    let pairs = form(&mut request).await?;
+    let given = |wanted: &str| pairs.iter().find(|(name, _)| name == wanted).map_or("", |(_, value)| value.trim());
+    let holders = [(Holder::Token, "revoke"), (Holder::Person, "person")];
+    if let Some((holder, button)) = holders.into_iter().find(|(_, button)| !given(button).is_empty()) {
+        let key = given(button);
+        context.engine.catch_up().await;
+        let offered = token::made_through(key, &context.engine.tokens());
+        if !offered.is_empty() && given("cascade").is_empty() {
+            return show(&context, &request, StatusCode::OK, &TokensPage { revoking: (button, key), offered: &offered, ..NOTHING });
+        }
+        tokens::end(&context, holder, key, given("cascade") == "yes").await?;
+        return Ok(redirect("/ui/tokens"));
+    }
+    match make(&context, given("name"), given("role"), given("folder"), given("days")).await {
+        // Shown directly in the response, because the token must not appear in an address or in the history of the browser.
+        Ok(text) => show(&context, &request, StatusCode::OK, &TokensPage { made: Some(&text), ..NOTHING }),
+        Err(problem) => show(&context, &request, problem.status, &TokensPage { wrong: Some(&problem.detail), ..NOTHING }),
+    }
+}
+
+async fn make(context: &Context, name: &str, role: &str, folder: &str, days: &str) -> Result<String, Problem> {
+    let role = tokens::role(role)?;
+    let folder = if folder.is_empty() { None } else { Some(folders::path(folder, "folder")?.into()) };
+    let wrong = |_| Misfit::value("days", format!("`{days}`"), "a number of days");
+    let days: Option<u16> = (!days.is_empty()).then(|| days.parse().map_err(wrong)).transpose()?;
+    let now = context.engine.checked_now().await?;
+    let expires_at = days.map(|days| now + i64::from(days) * DAY_MS);
+    tokens::make_named(context, name, vec![Grant { role, folder }], expires_at).await.map(|(text, ..)| text)
+}

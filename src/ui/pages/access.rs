@@ -1,0 +1,236 @@
+//! The pages for signing in, for tokens, and for access rules.
+
+use maud::{Markup, html};
+
+use crate::model::rights::identity::host;
+use crate::model::rights::token;
+use crate::model::{AccessRule, Grant, Rights, Role, Token, UnixMs};
+use crate::ui::{Clock, icon, plural, prose};
+
+pub(crate) fn input(name: &str, label: &str, value: &str, hint: &str) -> Markup {
+    html! {
+        div.field {
+            label { (label) input name=(name) value=(value) aria-describedby={ (name) "-hint" } spellcheck="false" autocomplete="off"; }
+            small id={ (name) "-hint" } { (prose(hint)) }
+        }
+    }
+}
+
+/// `options` has the value and the text of each choice.
+pub(crate) fn select(name: &str, label: &str, chosen: &str, options: &[(&str, &str)]) -> Markup {
+    html! {
+        div.field {
+            label { (label) select name=(name) { @for (value, text) in options { option value=(value) selected[*value == chosen] { (text) } } } }
+        }
+    }
+}
+
+fn role_on_folder(folder: Option<&str>) -> Markup {
+    html! {
+        (select("role", "Role", Role::Viewer.name(), &Role::ALL.map(|role| (role.name(), role.name()))))
+        (input("folder", "Folder", folder.unwrap_or_default(), "The role applies to this folder and its subfolders. Empty: to everything."))
+    }
+}
+
+/// The data of the page to sign in.
+pub struct SignIn<'a> {
+    /// The reason why the last attempt failed.
+    pub wrong: Option<&'a str>,
+    /// The display name of the identity provider.
+    pub provider: Option<&'a str>,
+    pub is_away: bool,
+}
+
+pub fn sign_in(page: &SignIn) -> Markup {
+    html! {
+        main #main .login {
+            span {}
+            div {
+                h1.brand { (icon("logo")) "Chrono-Flow" }
+                @if let Some(wrong) = page.wrong { p.failed role="alert" { (wrong) } }
+                @if let Some(provider) = page.provider {
+                    form method="post" action="/ui/sign-in/provider" data-plain { button.primary { "Sign in with " (provider) } }
+                    @if page.is_away {
+                        p.skipped role="status" { (provider) " is unreachable. You can sign in with a token." }
+                    }
+                }
+                form method="post" action="/ui/sign-in" data-plain {
+                    // With this field, browsers save the token for this server.
+                    input name="username" value="token" autocomplete="username" hidden;
+                    label { "Token " input type="password" name="token" autocomplete="current-password" placeholder="cflow_…" required autofocus[page.provider.is_none()]; }
+                    button.primary[page.provider.is_none()] { @if page.provider.is_some() { "Sign in with a token" } @else { "Sign in" } }
+                }
+                @if page.provider.is_none() {
+                    p.muted { "To create a token, run on the server: " code { "chrono-flow token create NAME --role viewer" } }
+                }
+            }
+            footer { p { "Every run that was due is accounted for." } }
+        }
+    }
+}
+
+/// Leads to another page. The link is for browsers that don't follow it automatically.
+pub fn going_on(address: &str) -> Markup {
+    html! { main #main .login { span {} p { a href=(address) { "Continue" } } footer {} } }
+}
+
+/// The data of the page with tokens.
+pub struct TokensPage<'a> {
+    /// By id.
+    pub tokens: &'a [(String, Token)],
+    /// The text of a new token.
+    pub made: Option<&'a str>,
+    /// The reason why no token was created.
+    pub wrong: Option<&'a str>,
+    /// The button that leads to `offered`: `revoke` with an id, or `person` with a name.
+    pub revoking: (&'a str, &'a str),
+    /// The tokens that were created through the one to revoke. If there are any, the page asks whether to revoke them too.
+    pub offered: &'a [(String, Token)],
+}
+
+pub fn tokens(page: &TokensPage, clock: &Clock) -> Markup {
+    if !page.offered.is_empty() {
+        return offer(page);
+    }
+    let made = page.made.and_then(token::read).and_then(|parts| page.tokens.iter().find(|(id, _)| id == parts.id));
+    let expires_at = made.map(|(_, token)| token.expires_at);
+    html! {
+        main #main {
+            header.title { h1 { "Tokens" } }
+            p.lead { "Tokens for the API and for these pages. The user that runs the server needs no token on the same machine." }
+            @if let Some(made) = page.made {
+                div.notice.ready role="status" data-once { (icon("succeeded")) p {
+                    "Copy this token now. It is shown only once: " code { (made) }
+                    @if let Some(at) = expires_at { br; "Expires: " (clock.when(at)) }
+                } }
+            }
+            @if let Some(wrong) = page.wrong { div.notice.failed role="alert" { (icon("failed")) p { (prose(wrong)) } } }
+            table.rows {
+                thead { tr { th { "Name" } th { "Role" } th { "Expires" } th.wide { "Created by" } th.wide { "Id" } th { span.hidden { "Change" } } } }
+                tbody { @for (id, token) in page.tokens { (row(id, token, clock)) } }
+            }
+            h2 { "New token" }
+            form.fields method="post" action="/ui/tokens" {
+                (input("name", "Name", "", "Such as its user. The audit shows it for each change."))
+                (role_on_folder(None))
+                (select("days", "Expires", "90", &[("90", "in 90 days"), ("1", "in a day"), ("30", "in 30 days"), ("365", "in a year")]))
+                p.actions { button.primary name="make" value="yes" { "Create a token" } }
+            }
+        }
+    }
+}
+
+fn offer(page: &TokensPage) -> Markup {
+    let ((button, key), count) = (page.revoking, page.offered.len());
+    let name = page.tokens.iter().find(|(known, _)| known == key).map_or(key, |(_, token)| &token.name);
+    html! {
+        main #main.prose {
+            div.empty {
+                h1 { "Also revoke the tokens that " bdi { (name) } " has created?" }
+                ul { @for (id, token) in page.offered { li { b { bdi { (token.name) } } " " code { (id) } ": " (words(&token.grants)) } } }
+                p { "They were created directly, or through each other. They work until you revoke them, or until they expire." }
+                form.actions method="post" action="/ui/tokens" {
+                    input type="hidden" name=(button) value=(key);
+                    button.primary name="cascade" value="yes" { "Revoke " (count) (plural(count, " token", " tokens")) " too" }
+                    button name="cascade" value="no" { "Revoke only " bdi { (name) } }
+                    a.button href="/ui/tokens" { "Cancel" }
+                }
+            }
+        }
+    }
+}
+
+fn row(id: &str, token: &Token, clock: &Clock) -> Markup {
+    let is_over = token.expires_at <= clock.now();
+    html! {
+        tr {
+            td { b { (token.name) } @if token.is_session() { " " span.muted { "signed in with a browser" } } }
+            td { (words(&token.grants)) }
+            td { @if is_over { "expired" } @else if token.expires_at == UnixMs::MAX { "never" } @else { (clock.when(token.expires_at)) } }
+            td.wide.muted { (token.made_by) }
+            td.wide.muted { code { (id) } }
+            td.end {
+                form method="post" action="/ui/tokens" {
+                    @if token.subject.is_some() { button.quiet name="person" value=(token.name) { "Sign out everywhere" } }
+                    button.quiet name="revoke" value=(id) { @if token.is_session() { "Sign out" } @else { "Revoke" } }
+                }
+            }
+        }
+    }
+}
+
+fn words(grants: &[Grant]) -> String {
+    let one = |grant: &Grant| format!("{} on {}", grant.role.name(), grant.folder.as_deref().unwrap_or("everything"));
+    grants.iter().map(one).collect::<Vec<_>>().join(", ")
+}
+
+/// The data of the page with access rules.
+pub struct AccessPage<'a> {
+    pub rules: &'a [AccessRule],
+    /// By id.
+    pub tokens: &'a [(String, Token)],
+    /// Shows only access to this folder.
+    pub folder: Option<&'a str>,
+    /// The display name of the identity provider.
+    pub provider: Option<&'a str>,
+    /// The reason why nothing was changed.
+    pub wrong: Option<&'a str>,
+    pub now: UnixMs,
+}
+
+pub fn access(page: &AccessPage) -> Markup {
+    let here = |grants: &[Grant]| {
+        let rights = Rights::of(grants.to_vec());
+        page.folder.map_or(rights.somewhere(), |folder| rights.on_folder(folder))
+    };
+    let tokens = page.tokens.iter().filter(|(_, token)| page.folder.is_some() && token.expires_at > page.now);
+    html! {
+        main #main {
+            header.title { h1 { "Access" @if let Some(folder) = page.folder { " to " bdi { (folder) } } } }
+            p.lead {
+                @match page.provider {
+                    Some(provider) => { "Access rules give roles to people who sign in with " (provider) ". A change applies at their next sign-in, after at most 12 hours." }
+                    None => { "Access rules give roles to people and CI systems of an identity provider. Without " code { "--oidc-issuer" } ", people sign in with tokens." }
+                }
+            }
+            @if let Some(wrong) = page.wrong { div.notice.failed role="alert" { (icon("failed")) p { (prose(wrong)) } } }
+            table.rows {
+                thead { tr { th { "Who" } th { "Role" } th { span.hidden { "Change" } } } }
+                tbody {
+                    @for rule in page.rules.iter().filter(|rule| here(&rule.grants).is_some()) {
+                        tr {
+                            td { (about(rule)) }
+                            td { (words(&rule.grants)) }
+                            td.end { form method="post" action="/ui/access" { button.quiet name="delete" value=(rule.name) { "Delete" } } }
+                        }
+                    }
+                    @for (_, token) in tokens.filter(|(_, token)| here(&token.grants).is_some()) {
+                        tr {
+                            td { b { bdi { (token.name) } } " " span.muted { @if token.is_session() { "signed in with a browser" } @else { "token" } } }
+                            td { (words(&token.grants)) }
+                            td.end { a.button.quiet href="/ui/tokens" { "Tokens" } }
+                        }
+                    }
+                }
+            }
+            h2 { "Grant access" }
+            form.fields method="post" action="/ui/access" {
+                (select("kind", "Kind", "group", &[("group", "Group"), ("person", "Person")]))
+                (input("who", "Who", "", "The name of the group, or the email address of the person."))
+                (role_on_folder(page.folder))
+                p.actions { button.primary { "Grant" } }
+            }
+            p.muted { "For CI systems such as GitHub Actions, create a rule with " code { "chrono-flow access set" } "." }
+        }
+    }
+}
+
+/// The group or person that a rule is about.
+fn about(rule: &AccessRule) -> Markup {
+    html! {
+        @if let Some(group) = &rule.group { span.muted { "group " } b { bdi { (group) } } " " }
+        @if let Some(person) = &rule.person { b { bdi { (person) } } " " }
+        @for (claim, value) in &rule.claims { span.muted { (claim) " " } b { bdi { (value) } } " " }
+        @if let Some(issuer) = &rule.issuer { span.muted { "from " (host(issuer)) } }
+    }
+}
