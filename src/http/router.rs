@@ -22,13 +22,13 @@ use warp::host::Authority;
 use warp::reply::Response;
 use warp::{Filter, Rejection, Reply};
 
-use crate::model::limits;
+use crate::model::{JobId, limits};
 use crate::telemetry::metrics;
 
 use super::Context;
 use super::api::cluster::health;
 use super::api::runs::output;
-use super::auth::caller::Caller;
+use super::auth::caller::{Caller, forbidden};
 use super::auth::origin;
 use super::auth::peer::Peer;
 use super::auth::revocation::until_revoked;
@@ -186,8 +186,30 @@ async fn call(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'stat
 fn admit(context: &Context, caller: Caller, route: &Route, path_values: &[String], query: &str) -> Result<(Arc<Context>, Query), Problem> {
     route.role.map_or(Ok(()), |role| caller.check(role))?;
     let context = Arc::new(context.of(caller));
-    context.check_path(route, path_values)?;
+    check_path(&context, route, path_values)?;
     Ok((context, Query::parse(query, route.parameters)?))
+}
+
+/// Refuses the request if the route needs a higher role on the job or folder in its path. If the caller may not see the job, the
+/// handler answers that it does not exist.
+fn check_path(context: &Context, route: &Route, path_values: &[String]) -> Result<(), Problem> {
+    let (Some(needed), Some(value)) = (route.role, path_values.first()) else { return Ok(()) };
+    if route.pattern.starts_with("/folders/") {
+        return match context.caller.rights.on_folder(value.trim_end_matches('/')) {
+            None => Err(Problem::new(StatusCode::NOT_FOUND, "no_such_folder", "there is no such folder")),
+            Some(own) if own < needed => Err(forbidden(format!("this needs the role `{}` on the folder `{value}`", needed.name()))),
+            Some(_) => Ok(()),
+        };
+    }
+    let job = match route.pattern {
+        pattern if pattern.contains("/by-name/{name}") => context.engine.job_named(value),
+        pattern if pattern.contains("/jobs/{id}") => value.parse().ok().and_then(|id| context.engine.job(JobId(id))),
+        _ => None,
+    };
+    match job.map(|job| job.spec.name).filter(|name| context.caller.rights.on_job(name) < Some(needed)) {
+        Some(name) => Err(forbidden(format!("this needs the role `{}` on the job `{name}`", needed.name()))),
+        None => Ok(()),
+    }
 }
 
 fn request(context: &Context, name: String, headers: HeaderMap, query: Query, path_values: Vec<String>, body: BodyStream) -> Request {

@@ -16,15 +16,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use hyper::StatusCode;
 
 use crate::engine::api::{
     AuditEnd, Changed, ClockWait, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, Notifications,
     NotificationsChange, Plan, Requester, Triggered,
 };
-use crate::http::Context;
-use crate::http::message::problem::Problem;
-use crate::http::routes::Route;
 use crate::model::jobs::folder::{folders_of, lies_in};
 use crate::model::jobs::namer::Namer;
 use crate::model::notifications::target::HIDDEN;
@@ -34,7 +30,7 @@ use crate::model::{
 };
 use crate::store::{JobFilter, RunCursor, RunFilter, Store};
 
-use super::caller::{Caller, forbidden};
+use super::caller::Caller;
 
 /// How many runs of the ledger are searched for those that the caller may see.
 const LIVE_MAX: usize = 10_000;
@@ -45,30 +41,6 @@ pub struct Guard {
     pub engine: Arc<dyn Engine>,
     pub store: Arc<dyn Store>,
     pub caller: Arc<Caller>,
-}
-
-impl Context {
-    /// Refuses the request if the route needs a higher role on the job or folder in its path. If the caller may not see the job, the
-    /// handler answers that it does not exist.
-    pub fn check_path(&self, route: &Route, path_values: &[String]) -> Result<(), Problem> {
-        let (Some(needed), Some(value)) = (route.role, path_values.first()) else { return Ok(()) };
-        if route.pattern.starts_with("/folders/") {
-            return match self.caller.rights.on_folder(value.trim_end_matches('/')) {
-                None => Err(Problem::new(StatusCode::NOT_FOUND, "no_such_folder", "there is no such folder")),
-                Some(own) if own < needed => Err(forbidden(format!("this needs the role `{}` on the folder `{value}`", needed.name()))),
-                Some(_) => Ok(()),
-            };
-        }
-        let job = match route.pattern {
-            pattern if pattern.contains("/by-name/{name}") => self.engine.job_named(value),
-            pattern if pattern.contains("/jobs/{id}") => value.parse().ok().and_then(|id| self.engine.job(JobId(id))),
-            _ => None,
-        };
-        match job.map(|job| job.spec.name).filter(|name| self.caller.rights.on_job(name) < Some(needed)) {
-            Some(name) => Err(forbidden(format!("this needs the role `{}` on the job `{name}`", needed.name()))),
-            None => Ok(()),
-        }
-    }
 }
 
 type Outcome<T> = Result<T, EngineError>;

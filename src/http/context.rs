@@ -1,0 +1,123 @@
+//! What a handler gets: the state of the server, and engine and database as its caller may use them.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+use crate::engine::api::Engine;
+use crate::model::UnixMs;
+use crate::oidc::Providers;
+use crate::store::Store;
+use crate::ui::Clock;
+
+use super::Settings;
+use super::api::jobs::plan::Kept;
+use super::auth::caller::Caller;
+use super::auth::guard::Guard;
+use super::auth::refusals::Refusals;
+use super::limits::budget::Budget;
+use super::limits::connections::Places;
+use super::message::job_json::Reading;
+use super::pages::forms::Recent;
+use super::pages::refreshes::Refreshes;
+
+/// The engine and the database behind the API.
+#[derive(Clone)]
+pub struct Services {
+    pub store: Arc<dyn Store>,
+    pub engine: Arc<dyn Engine>,
+}
+
+/// Everything that a handler needs, restricted to one caller.
+pub(crate) struct Context {
+    pub store: Arc<dyn Store>,
+    pub engine: Arc<dyn Engine>,
+    pub caller: Arc<Caller>,
+    shared: Arc<ServerState>,
+}
+
+impl Deref for Context {
+    type Target = ServerState;
+
+    fn deref(&self) -> &ServerState {
+        &self.shared
+    }
+}
+
+/// State that all callers share.
+pub(crate) struct ServerState {
+    /// Without restrictions. Handlers must use the services in their context instead.
+    pub unguarded: Services,
+    pub plan: Kept,
+    pub refreshes: Refreshes,
+    pub recent_forms: Recent,
+    pub settings: Settings,
+    pub providers: Providers,
+    /// The server can't be reached from other machines.
+    pub is_loopback_only: bool,
+    pub places: Places,
+    pub refusals: Refusals,
+    /// A place for each client that follows output.
+    pub followers: Arc<Semaphore>,
+    pub bodies: Budget,
+    pub answers: Budget,
+    /// Cancelled when the server stops, to end long streams.
+    pub stopping: CancellationToken,
+}
+
+impl Context {
+    pub fn new(services: Services, settings: Settings, is_loopback_only: bool, stopping: CancellationToken) -> Context {
+        let Services { store, engine } = services.clone();
+        let places = Places::new(settings.connections_max);
+        let followers = Arc::new(Semaphore::new(settings.followers_max));
+        let (bodies, answers) = (Budget::new(settings.bodies_bytes_max), Budget::new(settings.answers_bytes_max));
+        let shared = ServerState {
+            unguarded: services,
+            refusals: Refusals::default(),
+            providers: Providers::new(settings.oidc.clone()),
+            settings,
+            is_loopback_only,
+            places,
+            followers,
+            bodies,
+            answers,
+            plan: Kept::default(),
+            refreshes: Refreshes::default(),
+            recent_forms: Recent::default(),
+            stopping,
+        };
+        Context { store, engine, caller: Arc::new(Caller::nobody()), shared: Arc::new(shared) }
+    }
+
+    /// The context for this caller.
+    pub fn of(&self, caller: Caller) -> Context {
+        let Services { store, engine } = self.unguarded.clone();
+        let (caller, shared) = (Arc::new(caller), self.shared.clone());
+        if caller.may_do_all() {
+            return Context { store, engine, caller, shared };
+        }
+        let guard = Arc::new(Guard { engine, store, caller: caller.clone() });
+        Context { store: guard.clone(), engine: guard, caller, shared }
+    }
+
+    /// The context for reading jobs.
+    pub fn reading(&self) -> Reading<'_> {
+        Reading { now: self.now_to_show(), time_zone: &self.settings.time_zone }
+    }
+
+    /// Formats times for people, in this zone or in the zone of the server.
+    pub fn clock(&self, zone: Option<&str>) -> Clock {
+        Clock::new(self.now_to_show(), zone.unwrap_or(self.settings.time_zone.as_str()))
+    }
+
+    /// The time for display. Decisions must use `engine.checked_now()`, which fails if the clock is not good.
+    pub fn now_to_show(&self) -> UnixMs {
+        self.engine.now().unwrap_or_else(|_| {
+            let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or(Duration::ZERO);
+            UnixMs(i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX))
+        })
+    }
+}
