@@ -1,11 +1,11 @@
 //! The main loop: waits for the next event, passes it to `Turns`, and does what that returns.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::consensus::{Applied, Handle, ProposeError};
@@ -21,14 +21,13 @@ use super::monitor::{late_runs, notifications, pulse, trouble_alerts, troubles};
 use super::orders::delivery::LinkEvent;
 use super::orders::link::{LinkConfig, WorkerLink};
 use super::recorder::{balance, begin, history, tasks};
-use super::requests::tokens::STRANGERS_MAX;
 use super::state::job_health::JobHealth;
 use super::state::machine::SharedLedger;
 use super::state::members::Members;
 use super::state::outputs::{Connections, Outputs, Spools};
 use super::state::peers::{Peers, Pulses};
 use super::state::queue::{PROPOSALS_WAITING_MAX, Proposer, Request};
-use super::state::shared::{EngineConfig, EngineHandle, Inner, Outlook};
+use super::state::shared::{EngineConfig, EngineHandle, EngineState, Reads, TroubleFacts};
 use super::state::traces::{self, Traces};
 use super::turns::{Todo, Turns};
 use super::volatile::VolatileState;
@@ -65,7 +64,7 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
     // The index is built from this ledger, so the changes up to it are not needed.
     let first = shared.take();
     let turns = Turns::new(cluster, config.settings, first.ledger, first.status, volatile.clone(), reading(&clock));
-    let inner = Arc::new(Inner {
+    let inner = Arc::new(EngineState {
         cluster,
         store,
         consensus: consensus.clone(),
@@ -77,15 +76,11 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         peers,
         pulses: Pulses::default(),
         clock,
-        searches: Semaphore::new(1),
-        plans: Semaphore::new(1),
-        strangers: Semaphore::new(STRANGERS_MAX),
-        folder_counts: Mutex::default(),
-        upcoming: Mutex::default(),
+        reads: Reads::default(),
         mailer: Mailer::new(config.notify.clone()),
         settings: config.settings,
-        outlook: Outlook::default(),
-        meter: Arc::new(JobHealth::new(Traces::new(config.notify.traces_url.is_some()))),
+        trouble_facts: TroubleFacts::default(),
+        job_health: Arc::new(JobHealth::new(Traces::new(config.notify.traces_url.is_some()))),
     });
     let handle = EngineHandle { inner: inner.clone() };
     let background: Vec<BoxFuture<'static, ()>> = vec![
@@ -129,7 +124,7 @@ pub fn start(
         in_flight: None,
         links: HashMap::new(),
         link_config: links,
-        meter: handle.inner.meter.clone(),
+        job_health: handle.inner.job_health.clone(),
         volatile: handle.inner.volatile.clone(),
     };
     let mut tasks = vec![tokio::spawn(engine_loop.run(inbox, from_links, shutdown.clone()))];
@@ -138,7 +133,7 @@ pub fn start(
     tasks.push(tokio::spawn(balance::run(handle.inner.clone(), shutdown.clone())));
     tasks.push(tokio::spawn(notifications::run(handle.inner.clone(), shutdown.clone())));
     tasks.push(tokio::spawn(trouble_alerts::run(handle.inner.clone(), shutdown.clone())));
-    tasks.push(tokio::spawn(traces::run(handle.inner.meter.traces.clone(), handle.inner.mailer.settings.clone(), shutdown.clone())));
+    tasks.push(tokio::spawn(traces::run(handle.inner.job_health.traces.clone(), handle.inner.mailer.settings.clone(), shutdown.clone())));
     tasks.push(tokio::spawn(late_runs::run(handle.inner.clone(), shutdown)));
     (handle, tasks)
 }
@@ -151,7 +146,7 @@ struct EngineLoop {
     in_flight: Option<oneshot::Receiver<Landed>>,
     links: HashMap<SessionId, WorkerLink>,
     link_config: LinkConfig,
-    meter: Arc<JobHealth>,
+    job_health: Arc<JobHealth>,
     volatile: Arc<VolatileState>,
 }
 
@@ -195,7 +190,7 @@ impl EngineLoop {
 
     fn on_changed(&mut self) {
         let update = self.shared.take();
-        self.meter.look(self.turns.ledger(), &update, &self.volatile.timeline);
+        self.job_health.look(self.turns.ledger(), &update, &self.volatile.timeline);
         self.turns.changed(update, reading(&self.clock));
         let ledger = self.turns.ledger();
         self.links.retain(|session, _| ledger.session(*session).is_some());

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::ledger::{Command, Ledger, NotificationUpdate};
 use crate::model::{Event, JobId, Rule, Run, RunId, UnixMs};
 use crate::os::shutdown::Shutdown;
@@ -23,7 +23,7 @@ const TOLD_MAX: usize = 500;
 /// How often to call the external monitor.
 const HEARTBEAT: Duration = Duration::from_secs(60);
 
-pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
+pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     tokio::select! {
         () = watch_runs(&inner) => {}
         () = call_monitor(&inner) => {}
@@ -31,7 +31,7 @@ pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
     }
 }
 
-async fn watch_runs(inner: &Arc<Inner>) {
+async fn watch_runs(inner: &Arc<EngineState>) {
     loop {
         let began = Instant::now();
         if inner.is_licensed()
@@ -43,14 +43,14 @@ async fn watch_runs(inner: &Arc<Inner>) {
     }
 }
 
-async fn call_monitor(inner: &Inner) {
+async fn call_monitor(inner: &EngineState) {
     loop {
         let pause = if inner.is_licensed() && heartbeat(inner).await { HEARTBEAT } else { LOOK };
         tokio::time::sleep(pause).await;
     }
 }
 
-async fn look(inner: &Arc<Inner>) -> anyhow::Result<()> {
+async fn look(inner: &Arc<EngineState>) -> anyhow::Result<()> {
     let ledger = inner.shared.ledger();
     if !ledger.has_targets() {
         return Ok(());
@@ -84,7 +84,7 @@ fn out_of_time(ledger: &Ledger, now: UnixMs, seen: impl Fn(Run) -> Run) -> Vec<(
 }
 
 /// Returns whether the monitor was called.
-async fn heartbeat(inner: &Inner) -> bool {
+async fn heartbeat(inner: &EngineState) -> bool {
     let ledger = inner.shared.ledger();
     // If deciding has stopped, the monitor should raise its alarm.
     let decides = !inner.standing().troubles.iter().any(|trouble| matches!(trouble.blocks, Some("deciding" | "clock")));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::engine::api::{JobMeasures, Measures};
 use crate::engine::driver::state::job_health::{Tally, seconds};
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::engine::driver::turns::CHANGES_BYTES_MAX;
 use crate::engine::query::search;
 use crate::engine::query::troubles::Queue;
@@ -18,9 +18,9 @@ const BEHIND_MS: i64 = 30_000;
 /// How long the query for the last runs of jobs may take.
 const RECALL_WAIT: Duration = Duration::from_secs(2);
 
-impl Inner {
+impl EngineState {
     /// The values for `/metrics`, for at most `jobs_max` jobs. Only the leader reports jobs.
-    pub async fn measure(self: &Arc<Inner>, jobs_max: usize) -> Measures {
+    pub async fn measure(self: &Arc<EngineState>, jobs_max: usize) -> Measures {
         let (ledger, status) = (self.shared.ledger(), self.shared.status());
         let mut measures = Measures {
             is_leader: status.is_leader(),
@@ -43,7 +43,7 @@ impl Inner {
     /// Chooses the jobs to report, those with problems first.
     fn choose(&self, ledger: &Ledger, jobs_max: usize) -> Vec<JobId> {
         let mut first = self.late(ledger, self.clock.wall());
-        first.extend(self.meter.troubled(jobs_max));
+        first.extend(self.job_health.troubled(jobs_max));
         let others = ledger.jobs_after(JobId(i64::MIN)).map(|job| job.head().id).filter(|id| !first.contains(id));
         first.iter().copied().chain(others).take(jobs_max).collect()
     }
@@ -62,12 +62,12 @@ impl Inner {
 
     /// Reads the last run of jobs from the database if they have not run since this controller started.
     async fn recall(&self, jobs: &[JobId]) {
-        let unknown = self.meter.unknown(jobs);
+        let unknown = self.job_health.unknown(jobs);
         if unknown.is_empty() || !self.volatile.database.works() {
             return;
         }
         if let Ok(Ok(runs)) = tokio::time::timeout(RECALL_WAIT, self.store.last_runs(&unknown)).await {
-            self.meter.recall(unknown, &runs);
+            self.job_health.recall(unknown, &runs);
         }
     }
 
@@ -91,6 +91,6 @@ impl Inner {
                 name: job.spec.name.into(),
             })
         };
-        jobs.iter().zip(self.meter.tallies(jobs)).filter_map(measure).collect()
+        jobs.iter().zip(self.job_health.tallies(jobs)).filter_map(measure).collect()
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use crate::engine::api::{EngineError, Requester};
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::engine::driver::volatile::clocks::reading;
 use crate::engine::notify_queue::{NotifyQueue, Outcome};
 use crate::ledger::{About, Command, Ledger, Message, NotificationUpdate, Reply, Request};
@@ -29,14 +29,14 @@ struct Post {
     arrived: Vec<u64>,
 }
 
-pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
+pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     tokio::select! {
         () = send(&inner, &shutdown) => {}
         () = crate::engine::driver::requests::targets::watch(&inner) => {}
     }
 }
 
-async fn send(inner: &Arc<Inner>, shutdown: &Shutdown) {
+async fn send(inner: &Arc<EngineState>, shutdown: &Shutdown) {
     let mut post = Post::default();
     while !shutdown.is_requested() {
         if !inner.is_licensed() {
@@ -50,7 +50,7 @@ async fn send(inner: &Arc<Inner>, shutdown: &Shutdown) {
 }
 
 impl Post {
-    async fn step(&mut self, inner: &Arc<Inner>) -> Result<(), EngineError> {
+    async fn step(&mut self, inner: &Arc<EngineState>) -> Result<(), EngineError> {
         let now = reading(&inner.clock);
         let mut commands = Vec::new();
         while let Some(ended) = self.sending.try_join_next() {
@@ -106,7 +106,7 @@ impl Post {
 }
 
 /// The command that records a failure of a target, if it is a new one.
-fn noted(inner: &Inner, message: &Message, failure: &Failure) -> Option<Command> {
+fn noted(inner: &EngineState, message: &Message, failure: &Failure) -> Option<Command> {
     let (target, why) = (message.target.clone(), failure.to_string());
     let known = inner.shared.ledger().standing(&target);
     if known.trouble.as_deref() == Some(&*why) {
@@ -138,7 +138,7 @@ fn cause(message: &Message) -> String {
     }
 }
 
-impl Inner {
+impl EngineState {
     pub async fn deliver(&self, message: &Message) -> Result<(), Failure> {
         let (ledger, name) = (self.shared.ledger(), &message.target);
         let Some(target) = ledger.target(name) else {

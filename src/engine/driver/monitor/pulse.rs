@@ -11,7 +11,7 @@ use futures::stream::FuturesUnordered;
 use crate::consensus::Member;
 use crate::engine::clock::Source;
 use crate::engine::driver::state::peers::Heard;
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::engine::driver::volatile::clocks::reading;
 use crate::ledger::Command;
 use crate::level::level_max;
@@ -27,7 +27,7 @@ const PULSE_SOON: Duration = Duration::from_millis(50);
 const PULSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Asks all other members for their pulse, repeatedly. A silent member does not delay the others.
-pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
+pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     let (mut asked, mut busy) = (FuturesUnordered::new(), HashSet::new());
     while !shutdown.is_requested() {
         let status = inner.shared.status();
@@ -54,7 +54,7 @@ pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
 }
 
 /// Raises the level of the cluster as soon as all members can read the new one. Until then, the cluster uses the old formats.
-async fn raise_level(inner: &Inner, members: &[Member]) {
+async fn raise_level(inner: &EngineState, members: &[Member]) {
     let (level, node_id, now_boot_ms) = (inner.shared.ledger().level(), inner.shared.status().node_id, inner.clock.boot_ms());
     if !inner.is_licensed() || level >= level_max() {
         return;
@@ -74,7 +74,7 @@ async fn raise_level(inner: &Inner, members: &[Member]) {
 
 /// Asks a peer for its pulse. Its time counts for the middle of the round trip (PROTOCOL H2), calculated back from the answer: if the wall
 /// clock jumped during the call, the reading before the call would hide the jump (H3).
-async fn ask(inner: &Inner, of: NodeId) -> NodeId {
+async fn ask(inner: &EngineState, of: NodeId) -> NodeId {
     let sent = reading(&inner.clock);
     let Ok(Ok(pulse)) = tokio::time::timeout(PULSE_TIMEOUT, inner.peers.pulse(of)).await else { return of };
     let now = reading(&inner.clock);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::ledger::{About, Command, Message, NotificationUpdate};
 use crate::model::{ClusterTrouble, Trouble, UnixMs};
 use crate::os::shutdown::Shutdown;
@@ -22,7 +22,7 @@ const NO_LEADER: &str = "no_leader";
 /// These follow from settings, so the operator knows about them.
 const KNOWN: &[&str] = &["api_open", "not_encrypted", "old_secret"];
 
-pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
+pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     let (mut lasting, mut leaderless) = (Lasting::default(), Leaderless::default());
     let telling = async {
         loop {
@@ -53,7 +53,7 @@ fn lasts_ms() -> i64 {
 }
 
 /// The current troubles of the cluster, as this controller sees them.
-fn found(inner: &Inner) -> Vec<ClusterTrouble> {
+fn found(inner: &EngineState) -> Vec<ClusterTrouble> {
     inner.standing().troubles.iter().filter(|trouble| !KNOWN.contains(&trouble.code)).map(shorten).collect()
 }
 
@@ -125,7 +125,7 @@ struct Leaderless {
 }
 
 impl Leaderless {
-    async fn look(&mut self, inner: &Inner, found: &[ClusterTrouble]) {
+    async fn look(&mut self, inner: &EngineState, found: &[ClusterTrouble]) {
         let ledger = inner.shared.ledger();
         let notices = self.due(found, &ledger.announcements().cluster_to, ledger.applied(), inner.clock.boot_ms());
         for notice in notices {
@@ -162,7 +162,7 @@ impl Leaderless {
 }
 
 /// Sends a message without the ledger. Returns whether the target accepted it.
-async fn tell(inner: &Inner, notice: &Notice) -> bool {
+async fn tell(inner: &EngineState, notice: &Notice) -> bool {
     let Notice { target, applied, trouble, is_over } = notice;
     // Controllers that lost the same leader have the same ledger, so they derive the same id.
     let id = Uuid::new_v5(&inner.cluster.0, format!("{NO_LEADER} {applied} {is_over} {target}").as_bytes());

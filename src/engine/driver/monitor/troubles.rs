@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::consensus::{Member, MemberRole, Status};
 use crate::engine::api::{ClusterInfo, MemberInfo};
-use crate::engine::driver::state::shared::{EngineHandle, Inner};
+use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::driver::turns::CHANGES_BYTES_MAX;
 use crate::engine::query::troubles::{Facts, HostFacts, Queue, troubles};
 use crate::ledger::Ledger;
@@ -24,11 +24,11 @@ const DAY_MS: i64 = 86_400_000;
 impl EngineHandle {
     /// Sets the facts from other parts of the process.
     pub fn set_premises(&self, premises: HostFacts) {
-        *self.inner.outlook.premises.lock().unwrap_or_else(PoisonError::into_inner) = premises;
+        *self.inner.trouble_facts.host.lock().unwrap_or_else(PoisonError::into_inner) = premises;
     }
 }
 
-impl Inner {
+impl EngineState {
     pub fn standing(&self) -> ClusterInfo {
         let (status, ledger) = (self.shared.status(), self.shared.ledger());
         let members: Vec<MemberInfo> = status.members.iter().map(|member| self.member(member, &status)).collect();
@@ -84,17 +84,17 @@ impl Inner {
             store: known.trouble,
             waits_until: ledger.waits_until(now),
             left_out: known.left_out,
-            unexplained: self.outlook.unexplained.load(Ordering::Relaxed),
-            unreached: self.outlook.unreached.lock().unwrap_or_else(PoisonError::into_inner).clone(),
-            premises: self.outlook.premises.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            unexplained: self.trouble_facts.unexplained.load(Ordering::Relaxed),
+            unreached: self.trouble_facts.unreached.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            premises: self.trouble_facts.host.lock().unwrap_or_else(PoisonError::into_inner).clone(),
         });
-        self.outlook.since.lock().unwrap_or_else(PoisonError::into_inner).date(&mut found);
+        self.trouble_facts.since.lock().unwrap_or_else(PoisonError::into_inner).date(&mut found);
         found
     }
 }
 
 /// Checks for troubles until shutdown.
-pub async fn watch(inner: Arc<Inner>, shutdown: Shutdown) {
+pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
     let looking = async {
         loop {
             inner.standing();
@@ -108,7 +108,7 @@ pub async fn watch(inner: Arc<Inner>, shutdown: Shutdown) {
             let now = inner.clock.wall();
             // While the database is down, the last answer counts.
             if let Ok(runs) = inner.store.unexplained(now - DAY_MS, now, UNEXPLAINED_MAX).await {
-                inner.outlook.unexplained.store(runs.len() as u64, Ordering::Relaxed);
+                inner.trouble_facts.unexplained.store(runs.len() as u64, Ordering::Relaxed);
                 pause = UNEXPLAINED_EVERY;
             }
             tokio::time::sleep(pause).await;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::engine::query::{due, live_runs};
 use crate::ledger::{Lane, Ledger};
 use crate::model::fates::{start_of, step_of};
@@ -37,7 +37,7 @@ const PAST_MAX: u32 = 1_000;
 const NAMED_MAX: usize = 5;
 
 /// How many scheduled runs a row represents, by five-minute step.
-pub async fn stood_for(inner: &Inner, run: &Run) -> Vec<(i32, u64)> {
+pub async fn stood_for(inner: &EngineState, run: &Run) -> Vec<(i32, u64)> {
     let ledger = inner.shared.ledger();
     if !ledger.is_of_schedule(run) {
         return Vec::new();
@@ -48,7 +48,7 @@ pub async fn stood_for(inner: &Inner, run: &Run) -> Vec<(i32, u64)> {
 }
 
 /// The revision of the job that the run used.
-async fn version(inner: &Inner, ledger: &Ledger, run: &Run) -> Option<crate::model::Job> {
+async fn version(inner: &EngineState, ledger: &Ledger, run: &Run) -> Option<crate::model::Job> {
     let current = ledger.packed_job(run.job_id).filter(|job| job.head().revision == run.job_revision);
     if let Some(current) = current {
         return Some(current.unpack());
@@ -57,7 +57,7 @@ async fn version(inner: &Inner, ledger: &Ledger, run: &Run) -> Option<crate::mod
     old.first().filter(|old| old.revision == run.job_revision).and_then(due::read)
 }
 
-pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
+pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     let mut compared_to = None;
     while !shutdown.is_requested() {
         let began = Instant::now();
@@ -76,7 +76,7 @@ pub async fn run(inner: Arc<Inner>, shutdown: Shutdown) {
 }
 
 /// Continues the count where the last leader or the last call stopped. Returns true if there is more to count.
-async fn count(inner: &Inner, compared_to: &mut Option<i32>) -> anyhow::Result<bool> {
+async fn count(inner: &EngineState, compared_to: &mut Option<i32>) -> anyhow::Result<bool> {
     let ledger = inner.shared.ledger();
     let end = inner.clock.wall() - LAG_MS;
     if !ledger.has_begun() || !has_changes_of(inner, &ledger).await {
@@ -98,7 +98,7 @@ async fn count(inner: &Inner, compared_to: &mut Option<i32>) -> anyhow::Result<b
 }
 
 /// Waits until the database has all revisions that this ledger has.
-async fn has_changes_of(inner: &Inner, ledger: &Ledger) -> bool {
+async fn has_changes_of(inner: &EngineState, ledger: &Ledger) -> bool {
     let recorded = async {
         while inner.shared.ledger().recorded_up_to(Lane::Changes) < ledger.newest_change() {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -108,13 +108,13 @@ async fn has_changes_of(inner: &Inner, ledger: &Ledger) -> bool {
 }
 
 /// The time of the first job. No run was due before it.
-async fn beginning(inner: &Inner, ledger: &Ledger, end: UnixMs) -> anyhow::Result<UnixMs> {
+async fn beginning(inner: &EngineState, ledger: &Ledger, end: UnixMs) -> anyhow::Result<UnixMs> {
     let past = past(inner, UnixMs::MIN, end).await?;
     let first = ledger.jobs_after(JobId(i64::MIN)).map(|job| job.head().effective_from);
     Ok(first.chain(past.iter().map(|past| past.job.effective_from)).min().unwrap_or(end).min(end))
 }
 
-async fn past(inner: &Inner, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<PastRevision>> {
+async fn past(inner: &EngineState, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<PastRevision>> {
     let (mut past, mut after) = (Vec::new(), (JobId(i64::MIN), 0));
     loop {
         let page = inner.volatile.database.note(inner.store.past_revisions(from, to, after, PAST_MAX).await)?;
@@ -127,7 +127,7 @@ async fn past(inner: &Inner, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<Pas
 }
 
 /// Compares the steps that are counted but not yet compared.
-async fn compare(inner: &Inner, ledger: &Ledger, counted_to: UnixMs, compared_to: &mut Option<i32>) -> anyhow::Result<()> {
+async fn compare(inner: &EngineState, ledger: &Ledger, counted_to: UnixMs, compared_to: &mut Option<i32>) -> anyhow::Result<()> {
     let end = step_of(counted_to - COMPARED_AFTER_MS);
     let first = compared_to.unwrap_or(end - COMPARED_STEPS).max(end - COMPARED_STEPS);
     for step in first..end {
@@ -147,7 +147,7 @@ async fn compare(inner: &Inner, ledger: &Ledger, counted_to: UnixMs, compared_to
 }
 
 /// All runs of a job that may represent fires in this time span.
-async fn rows(inner: &Inner, job: JobId, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<Run>> {
+async fn rows(inner: &EngineState, job: JobId, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<Run>> {
     let exact = RunFilter { job: Some(job), since: Some(from), until: Some(to + 1), states: Vec::new() };
     // One row can represent many skipped runs, and has the instant of the last one.
     let skipped = RunFilter { states: vec![RunState::Skipped], until: None, ..exact.clone() };
@@ -159,7 +159,7 @@ async fn rows(inner: &Inner, job: JobId, from: UnixMs, to: UnixMs) -> anyhow::Re
     Ok(rows)
 }
 
-async fn report(inner: &Inner, ledger: &Ledger, past: &[PastRevision], job: JobId, missing: &[UnixMs]) -> anyhow::Result<()> {
+async fn report(inner: &EngineState, ledger: &Ledger, past: &[PastRevision], job: JobId, missing: &[UnixMs]) -> anyhow::Result<()> {
     let old = || past.iter().rev().find(|past| past.job.id == job).and_then(|past| due::read(&past.job));
     let job_name = ledger.packed_job(job).map(|job| job.head().name.to_owned()).or_else(|| Some(old()?.spec.name.into()));
     let job_name = job_name.unwrap_or_default();

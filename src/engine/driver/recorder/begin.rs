@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::engine::api::Engine;
 use crate::engine::driver::state::queue::{ENTRY_BYTES_MAX, definition_bytes};
-use crate::engine::driver::state::shared::{EngineHandle, Inner};
+use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::ledger::{Begin, Command, Definition, Import, Imported, Reply};
 use crate::model::{JobId, JobRecord};
 use crate::os::shutdown::Shutdown;
@@ -99,7 +99,7 @@ async fn import(engine: &EngineHandle, standing: Claim) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn read_chunk(inner: &Inner, after: JobId, left_out: &mut Vec<String>) -> anyhow::Result<Import> {
+async fn read_chunk(inner: &EngineState, after: JobId, left_out: &mut Vec<String>) -> anyhow::Result<Import> {
     let page = inner.volatile.database.note(inner.store.jobs_to_import(after, JOBS_MAX).await)?;
     let (jobs, up_to) = readable(page, after, left_out);
     Ok(Import { after, up_to, jobs, begin: None })
@@ -147,7 +147,7 @@ async fn begin(engine: &EngineHandle, standing: Claim) -> anyhow::Result<Begin> 
     }
 }
 
-fn finish(inner: &Inner, standing: Claim, left_out: &[String]) {
+fn finish(inner: &EngineState, standing: Claim, left_out: &[String]) {
     let ledger = inner.shared.ledger();
     if standing.newest_job > 0 {
         log::info!("the new ledger has {} jobs from the database (ledger {})", ledger.job_count(), ledger.number());
@@ -157,7 +157,7 @@ fn finish(inner: &Inner, standing: Claim, left_out: &[String]) {
     }
 }
 
-async fn propose(inner: &Inner, command: Command) -> anyhow::Result<()> {
+async fn propose(inner: &EngineState, command: Command) -> anyhow::Result<()> {
     let applied = inner.proposer.propose(vec![command]).await?;
     anyhow::ensure!(applied.replies.first() != Some(&Reply::Refused), "another leader has continued it");
     Ok(())

@@ -10,7 +10,7 @@ use futures::stream::FuturesOrdered;
 use tokio::time::Instant;
 
 use crate::engine::api::EngineError;
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::ledger::{Command, Forgiven, Lane, Ledger};
 use crate::model::{Run, RunId};
 use crate::os::shutdown::Shutdown;
@@ -36,7 +36,7 @@ const LATE_OUTPUTS_MAX: usize = 100;
 
 /// Writes the oldest rows, and returns their number. `Recorded` names an entry, so all rows of an entry must be written first, in several
 /// transactions if necessary.
-pub async fn record(inner: &Inner, ledger: &Ledger) -> anyhow::Result<usize> {
+pub async fn record(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<usize> {
     let forgiven = uncounted(ledger);
     let mut rest = ledger.unrecorded_up_to(forgiven.map_or(u64::MAX, |forgiven| forgiven.index)).peekable();
     let first = rest.peek().map_or(0, |(index, _)| *index);
@@ -82,7 +82,7 @@ impl Written {
     /// Writes as many rows as fit into one transaction.
     async fn write<'a>(
         &mut self,
-        inner: &Inner,
+        inner: &EngineState,
         ledger: &Ledger,
         rest: &mut Peekable<impl Iterator<Item = (u64, &'a Arc<Run>)>>,
     ) -> anyhow::Result<()> {
@@ -114,14 +114,14 @@ impl Written {
     }
 
     /// Drops the counts of the time that is decided again. The database has all rows of the earlier round, and none of the new one.
-    async fn count_anew(&mut self, inner: &Inner, ledger: &Ledger, forgiven: &Forgiven) -> anyhow::Result<()> {
+    async fn count_anew(&mut self, inner: &EngineState, ledger: &Ledger, forgiven: &Forgiven) -> anyhow::Result<()> {
         let has_changes = ledger.changes().next().is_none_or(|(index, _)| index > forgiven.index);
         anyhow::ensure!(has_changes, "the changes of jobs are not recorded yet");
         inner.volatile.database.note(inner.store.count_anew(forgiven.from, self.number, forgiven.index).await)?;
         self.commit(inner, RecordBatch::default(), forgiven.index).await
     }
 
-    async fn commit(&mut self, inner: &Inner, batch: RecordBatch, to: u64) -> anyhow::Result<()> {
+    async fn commit(&mut self, inner: &EngineState, batch: RecordBatch, to: u64) -> anyhow::Result<()> {
         failpoint!("before-record");
         let step = Step { ledger: self.number, from: self.at, to };
         let began = Instant::now();
@@ -141,7 +141,7 @@ impl Written {
 }
 
 /// Returns a row with its output. None if the output must be fetched later.
-async fn whole(inner: &Inner, ledger: u64, index: u64, row: Run) -> (u64, Run, Option<Vec<OutputRecord>>) {
+async fn whole(inner: &EngineState, ledger: u64, index: u64, row: Run) -> (u64, Run, Option<Vec<OutputRecord>>) {
     let mut run = inner.volatile.timeline.complete(row);
     // If the ledger says that the output is missing, it is lost for good.
     if run.output_bytes == 0 || run.output_missing.is_some() {
@@ -155,7 +155,7 @@ async fn whole(inner: &Inner, ledger: u64, index: u64, row: Run) -> (u64, Run, O
 }
 
 /// Fetches all output of a run. Writes large output to the database page by page, so that only one page is in memory.
-async fn fetch_output(inner: &Inner, ledger: u64, run: RunId) -> Result<Vec<OutputRecord>, String> {
+async fn fetch_output(inner: &EngineState, ledger: u64, run: RunId) -> Result<Vec<OutputRecord>, String> {
     let mut pages = Vec::new();
     let (mut kept_bytes, mut from, mut failures) = (0, 0, 0);
     loop {
@@ -195,7 +195,7 @@ async fn fetch_output(inner: &Inner, ledger: u64, run: RunId) -> Result<Vec<Outp
 
 /// Fetches missing output from workers that are back, and records those runs again. Every wait must end, because until then the worker
 /// can't delete the output of any later run (PROTOCOL E4).
-pub async fn bring_late_outputs(inner: Arc<Inner>, shutdown: Shutdown) {
+pub async fn bring_late_outputs(inner: Arc<EngineState>, shutdown: Shutdown) {
     while !shutdown.is_requested() {
         if inner.is_licensed()
             && let Err(error) = late_outputs(&inner).await
@@ -206,7 +206,7 @@ pub async fn bring_late_outputs(inner: Arc<Inner>, shutdown: Shutdown) {
     }
 }
 
-async fn late_outputs(inner: &Inner) -> anyhow::Result<()> {
+async fn late_outputs(inner: &EngineState) -> anyhow::Result<()> {
     let ledger = inner.shared.ledger();
     let is_back = |worker| ledger.sessions().any(|session| session.worker == worker);
     let back = ledger.missing_outputs().filter(|(run, output)| ledger.closed_at(*run).is_none() && is_back(output.worker.clone()));

@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::ledger::{Command, Lane, Ledger};
 use crate::model::{JobId, JobRecord};
 use crate::store::{ChangeRecord, Step};
@@ -14,7 +14,7 @@ pub const BATCH_ROWS_MAX: usize = 1_000;
 const BATCH_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// Writes the oldest changes in complete entries. Returns their number.
-pub async fn record(inner: &Inner, ledger: &Ledger) -> anyhow::Result<usize> {
+pub async fn record(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<usize> {
     let (mut rows, mut bytes, mut to) = (Vec::new(), 0, 0);
     for (index, job) in ledger.changes() {
         if index != to && (rows.len() >= BATCH_ROWS_MAX || bytes >= BATCH_BYTES_MAX) {
@@ -42,7 +42,7 @@ pub async fn record(inner: &Inner, ledger: &Ledger) -> anyhow::Result<usize> {
 }
 
 /// Writes all jobs again in their current state (PROTOCOL F6).
-pub async fn write_anew(inner: &Inner, ledger: &Ledger) -> anyhow::Result<()> {
+pub async fn write_anew(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<()> {
     let mut after = JobId(0);
     loop {
         let page: Vec<_> = ledger.jobs_after(after).take(BATCH_ROWS_MAX).collect();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::engine::driver::requests::audit;
-use crate::engine::driver::state::shared::{EngineConfig, Inner};
+use crate::engine::driver::state::shared::{EngineConfig, EngineState};
 use crate::ledger::Lane;
 use crate::model::UnixMs;
 use crate::os::shutdown::Shutdown;
@@ -31,7 +31,7 @@ const RETENTION_EVERY: Duration = Duration::from_secs(60);
 const RETENTION_RUNS_MAX: u32 = 1_000;
 
 /// Writes one lane until shutdown.
-pub async fn run(inner: Arc<Inner>, lane: Lane, shutdown: Shutdown) {
+pub async fn run(inner: Arc<EngineState>, lane: Lane, shutdown: Shutdown) {
     let mut again = AGAIN_MIN;
     while !shutdown.is_requested() {
         let ledger = inner.shared.ledger();
@@ -71,7 +71,7 @@ pub async fn run(inner: Arc<Inner>, lane: Lane, shutdown: Shutdown) {
     }
 }
 
-async fn gather_while_busy(inner: &Inner, shutdown: &Shutdown) {
+async fn gather_while_busy(inner: &EngineState, shutdown: &Shutdown) {
     for _ in 0..BUSY_GATHERS {
         let ledger = inner.shared.ledger();
         let rows_max = (BATCH_ROWS_MAX as u64).min(inner.settings.unrecorded_max / 2);
@@ -83,7 +83,7 @@ async fn gather_while_busy(inner: &Inner, shutdown: &Shutdown) {
 }
 
 /// Deletes old history periodically.
-pub async fn cut_history(inner: Arc<Inner>, config: EngineConfig, shutdown: Shutdown) {
+pub async fn cut_history(inner: Arc<EngineState>, config: EngineConfig, shutdown: Shutdown) {
     let mut next = Instant::now() + RETENTION_EVERY;
     while !shutdown.is_requested() {
         // Every controller follows its clock, so that a new leader knows about a jump.
@@ -98,7 +98,7 @@ pub async fn cut_history(inner: Arc<Inner>, config: EngineConfig, shutdown: Shut
     }
 }
 
-async fn cut(inner: &Inner, config: &EngineConfig, now: UnixMs) -> anyhow::Result<()> {
+async fn cut(inner: &EngineState, config: &EngineConfig, now: UnixMs) -> anyhow::Result<()> {
     let older_than = now - i64::from(config.history_days) * 86_400_000;
     let retention = Retention { older_than: Some(older_than), runs_max: Some(config.history_runs), batch_max: RETENTION_RUNS_MAX };
     let mut removed = 0;

@@ -1,14 +1,14 @@
 //! Writes audit records: first into the ledger, in the same entry as the change, and from there into the database.
 
 use crate::engine::api::Requester;
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::ledger::{Audit, Command, Ledger};
 use crate::model::AuditRecord;
 
 /// Maximum number of records in one transaction.
 const RECORDS_MAX: usize = 500;
 
-impl Inner {
+impl EngineState {
     /// The audit command that follows a user's command in the same entry. None if no user made the request.
     pub fn audited(&self, requester: &Requester, action: &str, object: String) -> Option<Command> {
         (!requester.address.is_empty()).then(|| {
@@ -34,7 +34,7 @@ impl Inner {
 }
 
 /// Writes the oldest records into the database, and then removes them from the ledger.
-pub async fn record(inner: &Inner, ledger: &Ledger) -> anyhow::Result<()> {
+pub async fn record(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<()> {
     let records: Vec<AuditRecord> = ledger.audit().take(RECORDS_MAX).collect();
     let Some(newest) = records.last().map(|record| record.number) else { return Ok(()) };
     inner.volatile.database.note(inner.store.record_audit(records).await)?;

@@ -6,7 +6,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::engine::api::{Changed, EngineError, JobChange, JobList, Requester};
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::engine::query::search;
 use crate::ledger::{Change, Command, Definition, Lane, Ledger, PackedJob, Reply, Request, Write, Written};
 use crate::model::jobs::namer::Namer;
@@ -34,7 +34,7 @@ fn missing(page: &JobPage, limit: usize) -> Option<usize> {
     Some(fitting.min(limit - rows).min(rows * ROWS_FACTOR)).filter(|rows| page.has_more && *rows > 0)
 }
 
-impl Inner {
+impl EngineState {
     /// The id of the request: random, or derived from the `Idempotency-Key`, so that a repeated request has the same id (PROTOCOL A3).
     pub fn request(&self, requester: &Requester) -> Request {
         match &requester.key {
@@ -139,7 +139,7 @@ impl Inner {
             return Ok(JobList { jobs, total: page.total, has_more: page.has_more });
         }
         let (ledger, filter) = (self.shared.ledger(), filter.clone());
-        let _one_at_a_time = self.searches.acquire().await;
+        let _one_at_a_time = self.reads.searches.acquire().await;
         let searched = tokio::task::spawn_blocking(move || search::jobs(&ledger, &filter, after, limit_rows)).await;
         searched.map_err(|_| EngineError::Unavailable("the search was stopped".into()))
     }

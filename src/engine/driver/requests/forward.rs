@@ -6,7 +6,7 @@ use tokio::time::Instant;
 
 use crate::engine::api::EngineError;
 use crate::engine::driver::state::queue::Applied;
-use crate::engine::driver::state::shared::{EngineHandle, Inner};
+use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::ledger::{Command, Reply, decode_entry, encode_entry};
 use crate::level::level_max;
 use crate::model::NodeId;
@@ -26,7 +26,7 @@ const NEW_LEDGER_MS: u64 = 2_500;
 /// Maximum number of commands in one forwarded call.
 const FORWARDED_MAX: usize = 100;
 
-impl Inner {
+impl EngineState {
     /// Applies a command, here or at the leader, and returns its reply. Retries while a leader is being elected, so the command must be
     /// idempotent (PROTOCOL A3).
     pub async fn propose(&self, command: Command) -> Result<Reply, EngineError> {

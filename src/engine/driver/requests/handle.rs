@@ -10,7 +10,7 @@ use crate::engine::api::{
     AuditEnd, Changed, ClockWait, ClusterInfo, Coming, Engine, EngineError, JobChange, JobList, LiveOutput, Measures, Notifications,
     NotificationsChange, Requester, Triggered,
 };
-use crate::engine::driver::state::shared::{EngineHandle, Inner};
+use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::driver::volatile::clocks::reading;
 use crate::engine::query::plan::{self, Plan};
 use crate::engine::query::{live_runs, search};
@@ -44,7 +44,7 @@ impl EngineHandle {
         if run.state.is_final() {
             return run;
         }
-        let Inner { volatile, clock, .. } = &*self.inner;
+        let EngineState { volatile, clock, .. } = &*self.inner;
         let assigned = ledger.open_run(run.id).and_then(|open| open.assigned.as_ref());
         volatile.runs.overlay(run, assigned.is_some_and(|assigned| volatile.workers.is_silent(assigned.session, clock.boot_ms())))
     }
@@ -126,7 +126,7 @@ impl Engine for EngineHandle {
         let inner = self.inner.clone();
         let look = move |ledger: &Ledger| match folder {
             Some(folder) => search::coming(ledger, Some(&folder), now, count),
-            None => inner.upcoming.lock().unwrap_or_else(PoisonError::into_inner).earliest(ledger, now, count),
+            None => inner.reads.upcoming.lock().unwrap_or_else(PoisonError::into_inner).earliest(ledger, now, count),
         };
         Ok(self.inner.look_aside(self.inner.shared.ledger(), look).await)
     }
@@ -142,7 +142,7 @@ impl Engine for EngineHandle {
             usual.extend(page);
         }
         let (ledger, workers) = (self.inner.shared.ledger(), self.workers());
-        Ok(in_turn(&self.inner.plans, move || plan::plan(&ledger, &usual, &workers, now)).await)
+        Ok(in_turn(&self.inner.reads.plans, move || plan::plan(&ledger, &usual, &workers, now)).await)
     }
 
     // ---- folders
@@ -151,7 +151,7 @@ impl Engine for EngineHandle {
         let inner = self.inner.clone();
         let look = move |ledger: &Ledger| {
             // No code that can panic runs under this lock.
-            let mut counts = inner.folder_counts.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut counts = inner.reads.folder_counts.lock().unwrap_or_else(PoisonError::into_inner);
             counts.update(ledger);
             search::folders(ledger, &counts)
         };

@@ -4,13 +4,11 @@
 use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::engine::api::{Engine, EngineError, Requester};
-use crate::engine::driver::state::shared::{EngineHandle, Inner};
+use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
 use crate::ledger::{Command, INVITATION, INVITED_WORKER, Reply};
 use crate::model::rights::invitation;
 use crate::model::{Invitation, InvitedWorker, NotInvited, UnixMs, WorkerId};
 use crate::rpc::services::wire::{OpenSession, Refusal};
-
-use super::tokens::STRANGERS_MAX;
 
 /// Maximum number of invitations.
 const INVITATIONS_MAX: usize = 1_000;
@@ -19,7 +17,7 @@ const FORGOTTEN_MAX: usize = 50;
 /// How long an expired invitation is kept, so that a worker that shows it learns why it is refused.
 const KEPT_MS: i64 = 7 * 86_400_000;
 
-impl Inner {
+impl EngineState {
     fn set(&self, kind: &str, key: &str, value: Option<String>) -> Command {
         let request = self.request(&Requester::default());
         Command::Put { request, kind: kind.into(), key: key.into(), value: value.map(Into::into) }
@@ -85,8 +83,8 @@ impl EngineHandle {
         let hash = parts.hash();
         if self.inner.shared.ledger().invitation(&hash).is_none() {
             // Another controller may just have created it. Limited, because anybody can send an invitation id.
-            let Ok(_place) = self.inner.strangers.try_acquire() else {
-                return Err(Refusal::Busy { what: format!("{STRANGERS_MAX} unknown invitations are already being checked") });
+            let Ok(_place) = self.inner.reads.credential_lookups.try_acquire() else {
+                return Err(Refusal::Busy { what: format!("{CREDENTIAL_LOOKUPS_MAX} unknown invitations are already being checked") });
             };
             if !self.inner.catch_up().await && self.inner.shared.ledger().invitation(&hash).is_none() {
                 return Err(Refusal::Busy { what: "the controller can't check invitations now".into() });

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::engine::core::MANUAL_WAIT_MS;
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::ledger::{Ledger, WaitingKind};
 use crate::model::{RunId, WorkerInfo, WorkerState, has_labels};
 
@@ -13,7 +13,7 @@ use crate::model::{RunId, WorkerInfo, WorkerState, has_labels};
 const RULING_WAIT: Duration = Duration::from_secs(2);
 const RULING_LOOK: Duration = Duration::from_millis(5);
 
-impl Inner {
+impl EngineState {
     /// Waits until `overlap` has decided about a new run. If the run then waits, returns what it waits for.
     pub async fn wait_of_manual_run(&self, run: RunId) -> Option<String> {
         let until = Instant::now() + RULING_WAIT;

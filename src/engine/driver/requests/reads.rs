@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::ledger::Ledger;
 use crate::testing::mutation::{self, Mutation};
 
 /// How long a read waits for this ledger to catch up with the leader's.
 const CATCH_UP_WAIT: Duration = Duration::from_secs(2);
 
-impl Inner {
+impl EngineState {
     /// Waits until this ledger has everything that the leader's had at the call (PROTOCOL A4). Returns whether it does.
     pub async fn catch_up(&self) -> bool {
         if mutation::is(Mutation::ReadsStale) {
@@ -33,7 +33,7 @@ impl Inner {
 
     /// Reads the whole ledger on a separate thread, one read at a time.
     pub async fn look_aside<T: Send + 'static>(&self, ledger: Ledger, look: impl FnOnce(&Ledger) -> T + Send + 'static) -> T {
-        in_turn(&self.searches, move || look(&ledger)).await
+        in_turn(&self.reads.searches, move || look(&ledger)).await
     }
 }
 

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::engine::api::{EngineError, Notifications, NotificationsChange, Requester};
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::EngineState;
 use crate::engine::query::namers::NamerIndex;
 use crate::ledger::{ANNOUNCEMENTS, Ledger, TARGET};
 use crate::model::jobs::namer::{self, Namer};
@@ -24,19 +24,19 @@ const LEVEL_WAIT: Duration = Duration::from_secs(3);
 const LEVEL_LOOK: Duration = Duration::from_millis(20);
 
 /// Keeps the list of names that reach no target up to date, for the troubles of the cluster.
-pub async fn watch(inner: &Inner) {
+pub async fn watch(inner: &EngineState) {
     let mut index = NamerIndex::default();
     loop {
         let began = Instant::now();
         let look = move |ledger: &Ledger| (index.unreached(ledger), index);
         let (unreached, updated) = inner.look_aside(inner.shared.ledger(), look).await;
         index = updated;
-        *inner.outlook.unreached.lock().unwrap_or_else(PoisonError::into_inner) = unreached;
+        *inner.trouble_facts.unreached.lock().unwrap_or_else(PoisonError::into_inner) = unreached;
         tokio::time::sleep((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
     }
 }
 
-impl Inner {
+impl EngineState {
     pub fn notifications(&self) -> Notifications {
         let ledger = self.shared.ledger();
         let targets = ledger.targets().map(|(name, target)| (name.to_owned(), target, ledger.standing(name))).collect();

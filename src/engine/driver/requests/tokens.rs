@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use serde::Serialize;
 
 use crate::engine::api::{EngineError, Requester};
-use crate::engine::driver::state::shared::Inner;
+use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineState};
 use crate::ledger::{Command, Reply, TOKEN};
 use crate::model::Token;
 
@@ -14,14 +14,12 @@ use crate::model::Token;
 const TOKENS_MAX: usize = 10_000;
 /// Maximum number of sessions for each person or token. A new session replaces the oldest, so that nobody can use up `TOKENS_MAX`.
 const SESSIONS_EACH_MAX: usize = 20;
-/// How many unknown tokens may be looked up at the leader at a time.
-pub const STRANGERS_MAX: usize = 16;
 /// How long an expired token is shown. After that, the next new token replaces it. Expired sessions are deleted at once.
 const SHOWN_MS: i64 = 7 * 86_400_000;
 /// Maximum number of tokens to delete at once.
 const FORGOTTEN_MAX: usize = 50;
 
-impl Inner {
+impl EngineState {
     /// Fails if there is no leader: a token may have been revoked, and this controller could not know.
     pub fn needs_leader(&self) -> Result<(), EngineError> {
         match self.shared.status().leader {
@@ -37,8 +35,8 @@ impl Inner {
             return Ok(known);
         }
         // Another controller may have just created it. Limited, because anybody can send an unknown token.
-        let Ok(_place) = self.strangers.try_acquire() else {
-            return Err(EngineError::Busy(format!("{STRANGERS_MAX} unknown tokens are already being checked")));
+        let Ok(_place) = self.reads.credential_lookups.try_acquire() else {
+            return Err(EngineError::Busy(format!("{CREDENTIAL_LOOKUPS_MAX} unknown tokens are already being checked")));
         };
         self.catch_up().await;
         Ok(self.shared.ledger().token(id))

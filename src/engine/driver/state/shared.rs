@@ -24,6 +24,9 @@ use super::outputs::Outputs;
 use super::peers::{Peers, Pulses};
 use super::queue::Proposer;
 
+/// How many unknown tokens and invitations may be looked up at the leader at a time.
+pub const CREDENTIAL_LOOKUPS_MAX: usize = 16;
+
 /// The settings of the engine.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EngineConfig {
@@ -36,11 +39,11 @@ pub struct EngineConfig {
 /// A handle of this node's engine. Clones share the engine.
 #[derive(Clone)]
 pub struct EngineHandle {
-    pub(crate) inner: Arc<Inner>,
+    pub(crate) inner: Arc<EngineState>,
 }
 
 /// State that the parts of the driver share.
-pub struct Inner {
+pub struct EngineState {
     pub cluster: ClusterId,
     pub store: Arc<dyn Store>,
     pub consensus: Handle<Vec<Reply>>,
@@ -52,31 +55,48 @@ pub struct Inner {
     pub peers: Arc<dyn Peers>,
     pub pulses: Pulses,
     pub clock: Clock,
+    pub reads: Reads,
+    pub mailer: Mailer,
+    pub settings: Settings,
+    pub trouble_facts: TroubleFacts,
+    pub job_health: Arc<JobHealth>,
+}
+
+/// The limits and the caches of expensive reads.
+pub struct Reads {
     /// Allows one search of the whole ledger at a time.
     pub searches: Semaphore,
     /// Allows one plan at a time. A plan can take seconds, so searches don't wait for it.
     pub plans: Semaphore,
-    /// Limits how many unknown tokens are looked up at the leader at a time.
-    pub strangers: Semaphore,
+    /// Has [`CREDENTIAL_LOOKUPS_MAX`] permits.
+    pub credential_lookups: Semaphore,
     pub folder_counts: Mutex<FolderCounts>,
     pub upcoming: Mutex<Upcoming>,
-    pub mailer: Mailer,
-    pub settings: Settings,
-    pub outlook: Outlook,
-    pub meter: Arc<JobHealth>,
 }
 
-/// The facts for the verdict that are neither in the ledger nor about workers.
+impl Default for Reads {
+    fn default() -> Reads {
+        Reads {
+            searches: Semaphore::new(1),
+            plans: Semaphore::new(1),
+            credential_lookups: Semaphore::new(CREDENTIAL_LOOKUPS_MAX),
+            folder_counts: Mutex::default(),
+            upcoming: Mutex::default(),
+        }
+    }
+}
+
+/// The facts for the list of troubles that are neither in the ledger nor about workers.
 #[derive(Default)]
-pub struct Outlook {
-    pub premises: Mutex<HostFacts>,
+pub struct TroubleFacts {
+    pub host: Mutex<HostFacts>,
     pub since: Mutex<Since>,
     pub unexplained: AtomicU64,
     /// The targets that rules name in vain, each with the reason.
     pub unreached: Mutex<Vec<(String, String)>>,
 }
 
-impl Inner {
+impl EngineState {
     /// PROTOCOL B1.
     pub fn is_licensed(&self) -> bool {
         self.shared.status().first_own_applied && !self.volatile.database.is_shut_out()
