@@ -11,11 +11,12 @@
 //! `core` moves the runs. A worker that comes back reports what it did.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use crate::ledger::{Closing, Command, Ledger, OpenRun, Session};
-use crate::model::limits::{LOOKAHEAD_MS_DEFAULT, SESSION_LEASE_MS, START_PERMIT_MS};
+use crate::model::limits::{HEARTBEAT_MS, LOOKAHEAD_MS_DEFAULT, SESSION_LEASE_MS, START_PERMIT_MS};
 use crate::model::{Outcome, Reason, RunState, SessionId, UnixMs};
+use crate::testing;
 use crate::testing::mutation::{self, Mutation};
 
 use super::clock::Reading;
@@ -48,6 +49,15 @@ const fn drifted(span_ms: i64) -> i64 {
 /// The longest time after the last heartbeat in which a session can start runs, and in which it can live.
 pub const PERMIT_OVER_MS: i64 = drifted(START_PERMIT_MS);
 pub const LEASE_OVER_MS: i64 = drifted(SESSION_LEASE_MS);
+
+/// The length of a lease. A build for tests can shorten it, on all controllers alike. It still outlasts the permit (PROTOCOL C5, D1).
+pub(crate) fn lease_ms() -> i64 {
+    static LEASE_MS: LazyLock<i64> = LazyLock::new(|| {
+        let wanted = testing::variable("CHRONO_FLOW_SESSION_LEASE_MS").unwrap_or(SESSION_LEASE_MS);
+        wanted.clamp(START_PERMIT_MS + HEARTBEAT_MS, SESSION_LEASE_MS)
+    });
+    *LEASE_MS
+}
 
 /// The start time after which a run has surely not started at `at`, whichever clock the worker used (PROTOCOL C6, D1).
 pub fn unstarted_after(at: UnixMs, skew_ms_max: i64) -> UnixMs {
@@ -114,7 +124,7 @@ impl Leases {
 
     /// Whether the session has been silent for longer than its lease.
     pub fn is_silent(&self, session: SessionId, boot_ms: i64) -> bool {
-        self.sessions.get(&session).is_some_and(|lease| boot_ms - lease.heard_boot_ms > SESSION_LEASE_MS)
+        self.sessions.get(&session).is_some_and(|lease| boot_ms - lease.heard_boot_ms > lease_ms())
     }
 
     /// How long a session has been silent. A new leader counts from its own election (PROTOCOL C4).
@@ -156,7 +166,7 @@ impl Leases {
             let Some(lease) = self.sessions.get_mut(&session.id) else { continue };
             let leads_since = if mutation::is(Mutation::NewLeaderDoesNotWait) { i64::MIN } else { leads_since };
             let silence_ms = now.boot_ms - lease.heard_boot_ms.max(leads_since);
-            if silence_ms >= LEASE_OVER_MS {
+            if silence_ms >= drifted(lease_ms()) {
                 lease.is_ending = true;
                 // This session started nothing after the end of its last permit (PROTOCOL D1).
                 let unstarted_after = unstarted_after(now.wall - (silence_ms - PERMIT_OVER_MS), skew_ms_max);
@@ -177,7 +187,7 @@ impl Leases {
             let is_dead = now.boot_ms - lease.over_boot_ms? >= drifted(kill_grace_ms + KILL_MS_MAX);
             (is_dead || mutation::is(Mutation::RetriesAtOnce)).then(|| "its worker has lost the connection, and has stopped it".to_owned())
         } else {
-            let silent_since = ended_at - SESSION_LEASE_MS;
+            let silent_since = ended_at - lease_ms();
             let is_given_up = now.wall.since(silent_since) >= i64::from(spec.lost_after_s) * 1000;
             is_given_up.then(|| format!("its worker has been silent for {} s", spec.lost_after_s))
         };

@@ -16,6 +16,8 @@ use crate::witness::Witness;
 
 /// Short, so that the tests are fast, but long enough to avoid elections on a busy machine.
 const ELECTION_TIMEOUT_MS: u32 = 300;
+/// The lease in tests that wait for its end. It is longer than the start permit, so a busy machine ends no session by accident.
+pub const SHORT_LEASE_MS: i64 = 8_000;
 const LEADS: &str = "This node became the LEADER";
 
 /// The address of a node, and its network namespace if it has one.
@@ -37,11 +39,26 @@ pub struct Options {
     pub worker_flags: &'static [&'static str],
     /// None if all share a loopback address.
     pub places: Option<Places>,
+    pub has_short_lease: bool,
 }
 
 impl Default for Options {
     fn default() -> Options {
-        Options { controllers: 3, workers: 2, has_secret: true, controller_flags: &[], worker_flags: &[], places: None }
+        Options {
+            controllers: 3,
+            workers: 2,
+            has_secret: true,
+            controller_flags: &[],
+            worker_flags: &[],
+            places: None,
+            has_short_lease: false,
+        }
+    }
+}
+
+impl Options {
+    pub fn short_lease() -> Options {
+        Options { has_short_lease: true, ..Options::default() }
     }
 }
 
@@ -122,6 +139,9 @@ impl Cluster {
         }
         let mut node = Node::new(&name, &self.place.path().join(&name), flags);
         node.netns = self.place_of(&name).netns;
+        if self.options.has_short_lease {
+            node.env.push(("CHRONO_FLOW_SESSION_LEASE_MS", SHORT_LEASE_MS.to_string().into()));
+        }
         self.controllers.entry(id).insert_entry(node).into_mut()
     }
 

@@ -139,7 +139,8 @@ fn wrong_used_expired_revoked_and_foreign_invitations_are_refused() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_revoked_worker_is_out_within_a_second_and_its_runs_are_lost_as_if_it_had_died() {
-    let mut cluster = with_one_worker();
+    let mut cluster = Cluster::start_with(Options { workers: 1, ..Options::short_lease() });
+    cluster.wait_level(3);
     let invitation = invite(&cluster, "worker-2", json!({"uses": 3}));
     prepare(&mut cluster, 2, &invitation).start();
     cluster.wait_ready();

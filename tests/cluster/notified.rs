@@ -51,7 +51,6 @@ fn a_thousand_failures_are_all_notified_despite_a_database_outage_and_a_dead_lea
 
 #[test]
 #[ignore = "needs PostgreSQL"]
-#[cfg(debug_assertions)] // A release build waits a minute before each message.
 fn a_target_is_told_that_the_database_is_away_and_that_it_is_back() {
     let mut cluster = Cluster::prepare(Options { workers: 1, controller_flags: &["--private-targets"], ..Options::default() });
     for node in cluster.controllers.values_mut() {

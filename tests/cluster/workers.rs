@@ -2,23 +2,24 @@
 
 use std::collections::BTreeSet;
 
+use chrono_flow::model::limits::SESSION_LEASE_MS;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::api::Row;
 use crate::audit::Story;
-use crate::cluster::{Cluster, Options};
+use crate::cluster::{Cluster, Options, SHORT_LEASE_MS};
 use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::witness::Line;
 use crate::work::Work;
 
 const QUIET_MS: i64 = 4_000;
-/// Longer than a lease.
-const LAPSE_MS: i64 = 17_000;
+/// Longer than the short lease.
+const LAPSE_MS: i64 = SHORT_LEASE_MS + 2_000;
 /// A run that continues longer than the test, and regularly writes to the witness.
 const ALIVE: &str = "while :; do w alive; sleep 0.2; done";
-/// A run that ends after a lease, and regularly writes to the witness.
-const ALIVE_FOR_25_S: &str = "n=0; while [ $n -lt 125 ]; do w alive; sleep 0.2; n=$((n+1)); done; w end";
+/// A run that ends after the short lease, and regularly writes to the witness.
+const ALIVE_FOR_18_S: &str = "n=0; while [ $n -lt 90 ]; do w alive; sleep 0.2; n=$((n+1)); done; w end";
 /// How many manual runs a job has, so that each worker gets some.
 const RUNS: usize = 4;
 
@@ -82,7 +83,7 @@ fn a_killed_worker_that_is_restarted_starts_nothing_twice_and_only_what_ran_is_l
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn runs_of_an_absent_worker_are_lost_only_after_they_are_surely_dead() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_with(Options::short_lease());
     let api = cluster.api();
     let mut work = Work::default();
     work.add(&cluster, "tick", 1, "w end", json!({}));
@@ -93,7 +94,7 @@ fn runs_of_an_absent_worker_are_lost_only_after_they_are_surely_dead() {
     };
     let retried = long("retried", json!({"on_worker_lost": "retry", "kill_grace_s": 1}));
     let waiting = long("waiting", json!({}));
-    let given_up = long("given-up", json!({"lost_after_s": 20}));
+    let given_up = long("given-up", json!({"lost_after_s": 13}));
     let [retried_runs, waiting_runs, given_up_runs] = [&retried, &waiting, &given_up].map(|job| ask(&cluster, job));
     wait_until_ms(now_ms() + QUIET_MS);
 
@@ -117,7 +118,7 @@ fn runs_of_an_absent_worker_are_lost_only_after_they_are_surely_dead() {
     }
     for run in on(&given_up_runs, "worker-1") {
         let lost = eventually("it is given up", || Some(row(&cluster, run)).filter(|row| row.state == "lost"));
-        assert!(now_ms() >= died_ms + 18_500, "too early: {lost:?}");
+        assert!(now_ms() >= died_ms + 11_500, "too early: {lost:?}");
     }
     for run in on(&waiting_runs, "worker-1") {
         assert_eq!(row(&cluster, run).state, "unreachable", "nobody guesses about it");
@@ -159,14 +160,14 @@ fn runs_of_an_absent_worker_are_lost_only_after_they_are_surely_dead() {
 
 /// Pauses a worker for longer than its lease: only the agent, or also its guardian.
 fn past_its_lease(is_all: bool) {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_with(Options::short_lease());
     let api = cluster.api();
     let mut work = Work::default();
     for number in 1..=3 {
         work.add(&cluster, &format!("tick-{number}"), 1, "w end", json!({}));
     }
     let long = |name: &str, more: Value| {
-        let command = cluster.witness.command(ALIVE_FOR_25_S);
+        let command = cluster.witness.command(ALIVE_FOR_18_S);
         let mut job = json!({"name": name, "catch_up": "none", "command": command, "kill_grace_s": 1});
         job.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         api.put(job)
@@ -302,7 +303,7 @@ fn no_fire_is_lost_when_a_worker_leaves_for_good() {
     let left_ms = now_ms();
     // It closed its session itself, so nobody waited for the lease.
     cluster.wait_worker_state("worker-1", "unreachable");
-    assert!(now_ms() < left_ms + LAPSE_MS - 2_000, "that took as long as the lease");
+    assert!(now_ms() < left_ms + SESSION_LEASE_MS, "that took as long as the lease");
     wait_until_ms(left_ms + QUIET_MS);
     let verdict = work.finish(&cluster);
     verdict.check_undisturbed(&work);
@@ -310,6 +311,7 @@ fn no_fire_is_lost_when_a_worker_leaves_for_good() {
     assert_eq!(verdict.lines.iter().find(is_its), None);
 }
 
+/// This also measures the real lease.
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn a_second_worker_of_the_same_name_waits_until_the_first_is_surely_gone() {
@@ -343,7 +345,7 @@ fn a_second_worker_of_the_same_name_waits_until_the_first_is_surely_gone() {
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn the_warning_about_a_lost_worker_names_only_the_jobs_that_wait_for_its_runs() {
-    let mut cluster = Cluster::start_with(Options { workers: 1, ..Options::default() });
+    let mut cluster = Cluster::start_with(Options { workers: 1, ..Options::short_lease() });
     let api = cluster.api();
     let runs = [("blocked", "skip"), ("free", "allow")].map(|(name, overlap)| {
         let job = api.put(json!({"name": name, "overlap": overlap, "catch_up": "none", "command": cluster.witness.command("sleep 300")}));

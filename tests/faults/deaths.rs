@@ -1,5 +1,4 @@
 //! Kills a process at each named place on the way of a launch: in the log, at the worker, in its process, and in the history.
-#![cfg(debug_assertions)] // Release builds have no such places.
 
 use std::path::PathBuf;
 

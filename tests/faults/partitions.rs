@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::cluster::{Cluster, Options};
+use crate::cluster::{Cluster, Options, SHORT_LEASE_MS};
 use crate::network::{Network, Ways};
 use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::Work;
@@ -13,16 +13,16 @@ const WORKERS: [&str; 2] = ["worker-1", "worker-2"];
 const QUIET_MS: i64 = 2_000;
 /// How long it lasts: longer than a start permit, shorter than a lease.
 const CUT_MS: i64 = 6_000;
-/// Longer than a lease.
-const LAPSE_MS: i64 = 18_000;
+/// Longer than the short lease.
+const LAPSE_MS: i64 = SHORT_LEASE_MS + 3_000;
 
 fn rest(ms: i64) {
     wait_until_ms(now_ms() + ms);
 }
 
-fn start() -> (Network, Cluster) {
+fn start(options: Options) -> (Network, Cluster) {
     let network = Network::new(NODES);
-    let cluster = Cluster::start_with(Options { places: Some(network.places()), ..Options::default() });
+    let cluster = Cluster::start_with(Options { places: Some(network.places()), ..options });
     (network, cluster)
 }
 
@@ -54,7 +54,7 @@ fn heal(network: &Network, cluster: &Cluster, work: &Work) {
 #[test]
 #[ignore = "needs PostgreSQL, root and iptables"]
 fn a_leader_cut_off_from_the_other_controllers_is_replaced_and_costs_no_fire() {
-    let (network, cluster) = start();
+    let (network, cluster) = start(Options::default());
     let mut work = Work::start(&cluster);
     rest(QUIET_MS);
     let mut cuts = Vec::new();
@@ -80,7 +80,7 @@ fn a_leader_cut_off_from_the_other_controllers_is_replaced_and_costs_no_fire() {
 #[test]
 #[ignore = "needs PostgreSQL, root and iptables"]
 fn a_leader_cut_off_from_workers_may_start_runs_late_but_never_twice() {
-    let (network, cluster) = start();
+    let (network, cluster) = start(Options::default());
     let mut work = Work::start(&cluster);
     rest(QUIET_MS);
     for (workers, ways) in [(&WORKERS[..1], Ways::Both), (&WORKERS, Ways::Out), (&WORKERS, Ways::In)] {
@@ -96,7 +96,7 @@ fn a_leader_cut_off_from_workers_may_start_runs_late_but_never_twice() {
 #[test]
 #[ignore = "needs PostgreSQL, root and iptables"]
 fn a_worker_isolated_past_its_lease_starts_nothing_late_and_reports_its_runs() {
-    let (network, cluster) = start();
+    let (network, cluster) = start(Options::short_lease());
     let api = cluster.api();
     let mut work = Work::default();
     for number in 1..=3 {
@@ -104,7 +104,7 @@ fn a_worker_isolated_past_its_lease_starts_nothing_late_and_reports_its_runs() {
     }
     let retry = json!({"on_worker_lost": "retry", "kill_grace_s": 1});
     work.add(&cluster, "retried", 2, "sleep 3; w end", retry);
-    let long = api.create_manual("long", &cluster.witness.command("sleep 25; w end"));
+    let long = api.create_manual("long", &cluster.witness.command("sleep 18; w end"));
     let runs: Vec<String> =
         (0..4).map(|key| api.run_now(&long, Some(&key.to_string()))["id"].as_str().expect("an id").to_owned()).collect();
     for run in &runs {
@@ -136,7 +136,7 @@ fn a_worker_isolated_past_its_lease_starts_nothing_late_and_reports_its_runs() {
 #[test]
 #[ignore = "needs PostgreSQL, root and iptables"]
 fn a_leader_cut_off_from_the_database_goes_on_and_history_is_whole_afterwards() {
-    let (network, cluster) = start();
+    let (network, cluster) = start(Options::default());
     let mut work = Work::start(&cluster);
     rest(QUIET_MS);
     for (number, ways) in [Ways::Both, Ways::Out].into_iter().enumerate() {

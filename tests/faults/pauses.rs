@@ -2,18 +2,18 @@
 
 use rustix::process::{Signal, kill_process};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Options, SHORT_LEASE_MS};
 use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::Work;
 
 const QUIET_MS: i64 = 3_000;
 /// Longer than a lease.
-const LAPSE_MS: i64 = 17_000;
+const LAPSE_MS: i64 = SHORT_LEASE_MS + 2_000;
 
 #[test]
 #[ignore = "needs PostgreSQL"]
 fn freezing_a_leader_and_a_guardian_past_a_lease_loses_and_duplicates_nothing() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_with(Options::short_lease());
     let mut work = Work::start(&cluster);
     wait_until_ms(now_ms() + QUIET_MS);
     // Pauses the leader and a guardian. The worker of this guardian continues, but can't start anything.

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::engine::api::{Engine, EngineError};
 use crate::engine::driver::state::shared::EngineHandle;
-use crate::engine::leases::{LEASE_OVER_MS, unstarted_after};
+use crate::engine::leases::{lease_ms, unstarted_after};
 use crate::ledger::{Closing, Command, ForeignRun, Ledger, Reply};
 use crate::model::{ClusterId, Epoch, Origin, RunId, RunState, SessionId, UnixMs, WorkerId, limits};
 use crate::rpc::codec::serving;
@@ -182,7 +182,7 @@ impl EngineHandle {
             request.worker,
             rival.data_dir,
             silence_ms / 1000,
-            LEASE_OVER_MS / 1000
+            lease_ms() / 1000
         );
         Err(Refusal::Busy { what })
     }
@@ -228,7 +228,7 @@ impl EngineHandle {
             term,
             now: self.inner.clock.wall(),
             permit_ms: limits::START_PERMIT_MS as u64,
-            lease_ms: limits::SESSION_LEASE_MS as u64,
+            lease_ms: lease_ms() as u64,
             recorded_up_to: self.recorded_up_to(worker),
         }
     }

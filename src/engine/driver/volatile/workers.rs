@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::engine::clock::{Reading, Source};
-use crate::engine::leases::Leases;
+use crate::engine::leases::{Leases, lease_ms};
 use crate::engine::placement::{Fleet, Health};
 use crate::engine::staging::Staging;
 use crate::ledger::{Command, Ledger, Session};
-use crate::model::{SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState, limits};
+use crate::model::{SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState};
 use crate::rpc::services::wire::Heartbeat;
 
 use super::clocks::Clocks;
@@ -210,7 +210,7 @@ impl State {
             staged: heartbeat.map_or(0, |heartbeat| heartbeat.waiting),
             state,
             trouble: revoked.or_else(|| heartbeat.and_then(|heartbeat| heartbeat.trouble.clone())),
-            lease_expires_at: seen.filter(|_| is_heard).map(|seen| seen.at + limits::SESSION_LEASE_MS),
+            lease_expires_at: seen.filter(|_| is_heard).map(|seen| seen.at + lease_ms()),
         }
     }
 }
