@@ -32,7 +32,7 @@ struct Post {
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     tokio::select! {
         () = send(&inner, &shutdown) => {}
-        () = crate::engine::driver::requests::targets::watch(&inner) => {}
+        () = crate::engine::driver::requests::notifications::watch(&inner) => {}
     }
 }
 

@@ -5,12 +5,12 @@
 //! - `reads` makes a read current, `forward` brings a write to the leader, and `audit` adds its record.
 
 pub mod audit;
-pub mod changes;
 pub mod forward;
 pub mod handle;
-pub mod invitations;
-pub mod manual_runs;
+pub mod jobs;
+pub mod notifications;
 pub mod reads;
-pub mod targets;
-pub mod tokens;
+pub mod rights;
+pub mod runs;
 pub mod worker_service;
+pub mod workers;
