@@ -1,6 +1,11 @@
 //! Keeps the public interface of earlier releases. Nothing else in the library uses it.
 //!
 //! - `paths`: the public names of items that have moved.
+//! - `engine` and `store`: the traits `Engine` and `Store`. `bridge` connects them with the traits of the library.
 
 #[macro_use]
 mod paths;
+
+mod bridge;
+pub mod engine;
+pub mod store;

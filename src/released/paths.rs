@@ -88,6 +88,8 @@ macro_rules! released_paths {
     };
     (engine::api) => {
         renamed!(Asker = Requester);
+        #[doc(hidden)]
+        pub use crate::released::engine::Engine;
     };
     (engine::core) => {
         renamed!(Plan = TurnCommands);
@@ -97,6 +99,8 @@ macro_rules! released_paths {
     };
     (store) => {
         renamed!(Standing = Claim);
+        #[doc(hidden)]
+        pub use crate::released::store::Store;
     };
     (ui) => {
         renamed!(Told = Explained);

@@ -39,7 +39,7 @@ pub use self::sqlite::Sqlite;
 use crate::consensus::StoredLog;
 use crate::ledger::Begin;
 use crate::model::{ClusterId, NodeId, RunId, UnixMs};
-use crate::store::{RecordBatch, RunRecord, Step, Store, StoreError};
+use crate::store::{HistoryWriter, RecordBatch, RunRecord, Step, StoreError};
 
 /// The folder of the log in a data directory.
 const LOG: &str = "raft";
@@ -116,7 +116,7 @@ pub fn owes_report(data_dir: &Path) -> bool {
 
 /// Completes the history from the newest log, and writes the report. Call it after [`convert`], and before the cluster is founded with
 /// these `members`. Does nothing if the database is not from release 1.
-pub async fn carry_over(data_dir: &Path, members: &BTreeSet<NodeId>, database: &dyn Database, store: &dyn Store) -> Result<()> {
+pub async fn carry_over(data_dir: &Path, members: &BTreeSet<NodeId>, database: &dyn Database, store: &dyn HistoryWriter) -> Result<()> {
     let Some(handover) = Handover::read(database).await? else { return Ok(()) };
     let now = crate::os::clock::wall_now();
     let rows = handover.rows(now)?;
@@ -138,7 +138,7 @@ pub async fn carry_over(data_dir: &Path, members: &BTreeSet<NodeId>, database: &
 }
 
 /// Writes rows as ledger 0, which stands for release 1. So they replace only older rows of the same runs (PROTOCOL F1).
-async fn write(store: &dyn Store, rows: &[RunRecord]) -> Result<(), StoreError> {
+async fn write(store: &dyn HistoryWriter, rows: &[RunRecord]) -> Result<(), StoreError> {
     for runs in rows.chunks(BATCH_ROWS_MAX) {
         match store.record_runs(Step { ledger: 0, from: 0, to: 0 }, RecordBatch { runs: runs.to_vec(), output: Vec::new() }).await {
             // The controller that founded the cluster has written all rows before.

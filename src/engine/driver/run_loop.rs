@@ -66,7 +66,7 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
     let turns = Turns::new(cluster, config.settings, first.ledger, first.status, volatile.clone(), reading(&clock));
     let inner = Arc::new(EngineState {
         cluster,
-        store,
+        store: store.into_writer(),
         consensus: consensus.clone(),
         outputs: Outputs::new(spools, shared.clone(), volatile.clone(), cluster),
         shared,

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::engine::api::Coming;
 use crate::ledger::{Floor, Jobs, Ledger};
 use crate::model::{JobId, Pause, UnixMs};
 
-use super::search;
+use super::search::{self, Coming};
 
 /// How many runs are kept, or up to twice as many after changes. All jobs are read again when so many have fired. Tests keep few, so that
 /// this happens often.

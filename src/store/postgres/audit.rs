@@ -11,7 +11,7 @@ use crate::store::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, codec};
 use super::connection::connect::Session;
 use super::connection::error::Outcome;
 use super::connection::text::{escape, unescape};
-use super::sql;
+use super::sql::sql;
 
 pub(super) async fn record(session: &Session, records: &[AuditRecord]) -> Outcome<()> {
     let texts = records.iter().map(codec::encode_audit).collect::<Result<Vec<String>, _>>()?;

@@ -10,7 +10,7 @@ use crate::store::{Claim, Step, StoreError};
 use super::connection::connect::Session;
 use super::connection::error::Outcome;
 use super::connection::statement::{execute, one};
-use super::sql;
+use super::sql::sql;
 
 /// A lane, as a column of the table.
 #[derive(Clone, Copy)]

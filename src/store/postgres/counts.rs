@@ -14,7 +14,7 @@ use super::connection::error::Outcome;
 use super::connection::statement::{execute, query};
 use super::connection::text::{escape, unescape};
 use super::jobs::read;
-use super::sql;
+use super::sql::sql;
 
 /// Maximum number of rows in one statement.
 const ROWS_MAX: usize = 10_000;

@@ -14,7 +14,7 @@ use crate::store::StoreError;
 use super::connection::connect::Session;
 use super::connection::error::{Fault, Outcome};
 use super::connection::statement::{execute, query};
-use super::sql;
+use super::sql::sql;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 /// The day for output if the run's id contains no time.

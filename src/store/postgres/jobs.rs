@@ -17,8 +17,8 @@ use super::connection::connect::Session;
 use super::connection::error::{Fault, Outcome};
 use super::connection::statement::{Values, execute};
 use super::connection::text::{escape, unescape};
-use super::sift::sift;
-use super::{set_aside, sql};
+use super::sift::{set_aside, sift};
+use super::sql::sql;
 
 type Legible = std::result::Result<JobRecord, (JobId, String)>;
 

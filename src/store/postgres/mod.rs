@@ -19,6 +19,7 @@ mod retention;
 mod runs;
 mod schema;
 mod sift;
+mod sql;
 
 use std::future::Future;
 use std::sync::OnceLock;
@@ -29,21 +30,18 @@ use async_trait::async_trait;
 use deadpool_postgres::Pool;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
-use tokio_postgres::Client;
 
 use self::connection::config::Target;
 pub use self::connection::config::{POOL_MAX_DEFAULT, PostgresConfig};
 use self::connection::connect::{Connector, Session};
 use self::connection::error::{Fault, Outcome};
-use self::connection::statement::execute;
-use self::connection::text::escape;
+use self::sql::sql;
 
 use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 
-use super::aside::{self, Aside};
 use super::{
-    ChangeRecord, Claim, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Step, Store,
-    StoreError, StoredOutput,
+    ChangeRecord, Claim, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result,
+    Retention, RunCursor, RunFilter, Step, StoreError, StoredOutput,
 };
 
 /// The timeout of a call, including the wait for a connection.
@@ -53,14 +51,6 @@ const BULK_MS_MAX: u64 = 20_000;
 /// How often a transaction is retried after a conflict, and the pause before that.
 const TRIES_MAX: u32 = 5;
 const AGAIN_WAIT_MS: u64 = 20;
-
-/// The text of a query, by the name of its file.
-macro_rules! sql {
-    ($name:literal) => {
-        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/sql/postgres/queries/", $name, ".sql"))
-    };
-}
-use sql;
 
 /// A PostgreSQL database. Dropping it closes the connections.
 pub struct PostgresStore {
@@ -209,7 +199,7 @@ macro_rules! with_session {
 }
 
 #[async_trait]
-impl Store for PostgresStore {
+impl ClusterBinding for PostgresStore {
     async fn bind_cluster(&self, cluster: ClusterId) -> Result<()> {
         match self.found_cluster(cluster).await? {
             bound if bound == cluster => Ok(()),
@@ -224,33 +214,16 @@ impl Store for PostgresStore {
     async fn found_cluster(&self, candidate: ClusterId) -> Result<ClusterId> {
         with_session!(self, CALL_MS_MAX, |session| claim::found_cluster(&session, candidate))
     }
+}
 
-    async fn claim(&self, ledger: u64) -> Result<Claim> {
-        with_session!(self, CALL_MS_MAX, |session| claim::claim(&mut session, ledger))
-    }
-
-    async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>> {
-        with_session!(self, BULK_MS_MAX, |session| jobs::to_import(&session, after, limit))
-    }
-
-    async fn record_changes(&self, step: Step, changes: Vec<ChangeRecord>) -> Result<Recorded> {
-        with_session!(self, BULK_MS_MAX, |session| jobs::record(&mut session, step, &changes))
-    }
-
-    async fn rewrite_jobs(&self, ledger: u64, at: u64, after: JobId, jobs: Vec<JobRecord>, is_last: bool) -> Result<()> {
-        with_session!(self, BULK_MS_MAX, |session| jobs::rewrite(&mut session, ledger, at, after, &jobs, is_last))
-    }
-
+#[async_trait]
+impl HistoryReader for PostgresStore {
     async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobPage> {
         with_session!(self, CALL_MS_MAX, |session| jobs::list(&session, filter, after, limit))
     }
 
     async fn revisions(&self, job: JobId, before: Option<Revision>, limit: u32) -> Result<Vec<JobRecord>> {
         with_session!(self, CALL_MS_MAX, |session| jobs::revisions(&session, job, before, limit))
-    }
-
-    async fn record_runs(&self, step: Step, batch: RecordBatch) -> Result<Recorded> {
-        with_session!(self, BULK_MS_MAX, |session| runs::record(&mut session, step, &batch))
     }
 
     async fn run(&self, id: RunId) -> Result<Option<Run>> {
@@ -277,28 +250,8 @@ impl Store for PostgresStore {
         with_session!(self, CALL_MS_MAX, |session| counts::due_up_to(&session))
     }
 
-    async fn add_due(&self, from: Option<UnixMs>, to: UnixMs, due: Vec<(Scope, i32, u64)>) -> Result<bool> {
-        with_session!(self, BULK_MS_MAX, |session| counts::add_due(&mut session, from, to, &due))
-    }
-
-    async fn count_anew(&self, from: UnixMs, ledger: u64, index: u64) -> Result<()> {
-        with_session!(self, BULK_MS_MAX, |session| counts::count_anew(&mut session, from, ledger, index))
-    }
-
     async fn fates(&self, scopes: &[Scope], from: i32, to: i32) -> Result<Vec<(usize, i32, Fates)>> {
         with_session!(self, CALL_MS_MAX, |session| counts::fates(&session, scopes, from, to))
-    }
-
-    async fn unbalanced(&self, step: i32, limit: u32) -> Result<Vec<JobId>> {
-        with_session!(self, CALL_MS_MAX, |session| counts::unbalanced(&session, step, limit))
-    }
-
-    async fn past_revisions(&self, from: UnixMs, to: UnixMs, after: (JobId, Revision), limit: u32) -> Result<PastPage> {
-        with_session!(self, CALL_MS_MAX, |session| counts::past_revisions(&session, from, to, after, limit))
-    }
-
-    async fn add_unexplained(&self, runs: Vec<Unexplained>) -> Result<()> {
-        with_session!(self, CALL_MS_MAX, |session| counts::add_unexplained(&session, &runs))
     }
 
     async fn unexplained(&self, from: UnixMs, to: UnixMs, limit: u32) -> Result<Vec<Unexplained>> {
@@ -313,12 +266,8 @@ impl Store for PostgresStore {
         with_session!(self, CALL_MS_MAX, |session| counts::usual_ms(&session, jobs, after, limit))
     }
 
-    async fn prune_runs(&self, retention: Retention) -> Result<u64> {
-        with_session!(self, BULK_MS_MAX, |session| retention::prune(&mut session, retention))
-    }
-
-    async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()> {
-        with_session!(self, CALL_MS_MAX, |session| audit::record(&session, &records))
+    async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
+        with_session!(self, CALL_MS_MAX, |session| audit::list(&session, before, limit))
     }
 
     async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>> {
@@ -328,9 +277,56 @@ impl Store for PostgresStore {
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
         with_session!(self, CALL_MS_MAX, |session| audit::of_run(&session, run))
     }
+}
 
-    async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
-        with_session!(self, CALL_MS_MAX, |session| audit::list(&session, before, limit))
+#[async_trait]
+impl HistoryWriter for PostgresStore {
+    async fn claim(&self, ledger: u64) -> Result<Claim> {
+        with_session!(self, CALL_MS_MAX, |session| claim::claim(&mut session, ledger))
+    }
+
+    async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>> {
+        with_session!(self, BULK_MS_MAX, |session| jobs::to_import(&session, after, limit))
+    }
+
+    async fn record_changes(&self, step: Step, changes: Vec<ChangeRecord>) -> Result<Recorded> {
+        with_session!(self, BULK_MS_MAX, |session| jobs::record(&mut session, step, &changes))
+    }
+
+    async fn rewrite_jobs(&self, ledger: u64, at: u64, after: JobId, jobs: Vec<JobRecord>, is_last: bool) -> Result<()> {
+        with_session!(self, BULK_MS_MAX, |session| jobs::rewrite(&mut session, ledger, at, after, &jobs, is_last))
+    }
+
+    async fn record_runs(&self, step: Step, batch: RecordBatch) -> Result<Recorded> {
+        with_session!(self, BULK_MS_MAX, |session| runs::record(&mut session, step, &batch))
+    }
+
+    async fn add_due(&self, from: Option<UnixMs>, to: UnixMs, due: Vec<(Scope, i32, u64)>) -> Result<bool> {
+        with_session!(self, BULK_MS_MAX, |session| counts::add_due(&mut session, from, to, &due))
+    }
+
+    async fn count_anew(&self, from: UnixMs, ledger: u64, index: u64) -> Result<()> {
+        with_session!(self, BULK_MS_MAX, |session| counts::count_anew(&mut session, from, ledger, index))
+    }
+
+    async fn unbalanced(&self, step: i32, limit: u32) -> Result<Vec<JobId>> {
+        with_session!(self, CALL_MS_MAX, |session| counts::unbalanced(&session, step, limit))
+    }
+
+    async fn past_revisions(&self, from: UnixMs, to: UnixMs, after: (JobId, Revision), limit: u32) -> Result<PastPage> {
+        with_session!(self, CALL_MS_MAX, |session| counts::past_revisions(&session, from, to, after, limit))
+    }
+
+    async fn add_unexplained(&self, runs: Vec<Unexplained>) -> Result<()> {
+        with_session!(self, CALL_MS_MAX, |session| counts::add_unexplained(&session, &runs))
+    }
+
+    async fn prune_runs(&self, retention: Retention) -> Result<u64> {
+        with_session!(self, BULK_MS_MAX, |session| retention::prune(&mut session, retention))
+    }
+
+    async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()> {
+        with_session!(self, CALL_MS_MAX, |session| audit::record(&session, &records))
     }
 
     async fn check(&self) -> Result<()> {
@@ -340,10 +336,4 @@ impl Store for PostgresStore {
 
 async fn turn(session: &Session) -> Outcome<()> {
     session.alone(sql!("check_turn"), &[]).await.map(drop)
-}
-
-/// Stores a row that was set aside, and deletes the oldest ones beyond the limit.
-async fn set_aside(client: &Client, aside: &Aside) -> Outcome<()> {
-    execute(client, sql!("set_aside_put"), &[&aside.what, &escape(&aside.error), &aside.content]).await?;
-    execute(client, sql!("set_aside_trim"), &[&i64::from(aside::ROWS_MAX)]).await.map(drop)
 }

@@ -10,7 +10,8 @@ use crate::store::position::signed;
 use super::connection::connect::Session;
 use super::connection::error::Outcome;
 use super::connection::statement::execute;
-use super::{days, sql};
+use super::days;
+use super::sql::sql;
 
 /// How many pages (of about 1 MiB) one query reads.
 const PAGES_AT_ONCE: i64 = 4;

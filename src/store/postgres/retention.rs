@@ -9,8 +9,9 @@ use crate::store::position::unsigned;
 use super::connection::connect::Session;
 use super::connection::error::Outcome;
 use super::connection::statement::{execute, query};
+use super::counts;
 use super::days::{self, Table};
-use super::{counts, sql};
+use super::sql::sql;
 
 /// How many pages of output without a run one call removes.
 const ORPHANS_BATCH_MAX: i64 = 1_000;

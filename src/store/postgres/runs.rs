@@ -18,10 +18,11 @@ use super::connection::connect::Session;
 use super::connection::error::{Fault, Outcome};
 use super::connection::statement::{Value, Values, execute, query};
 use super::connection::text::{escape, unescape};
+use super::counts;
 use super::days::{self, Table, UNDATED};
 use super::output::{self, Page};
-use super::sift::{Sifted, sift, undo_if_refused};
-use super::{counts, set_aside, sql};
+use super::sift::{Sifted, set_aside, sift, undo_if_refused};
+use super::sql::sql;
 
 /// How often to retry a batch because the partition of a day was missing or dropped.
 const DAYS_TRIES_MAX: u32 = 4;

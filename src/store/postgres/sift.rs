@@ -4,7 +4,12 @@ use std::future::Future;
 
 use tokio_postgres::Client;
 
+use crate::store::aside::{self, Aside};
+
 use super::connection::error::{Fault, Outcome};
+use super::connection::statement::execute;
+use super::connection::text::escape;
+use super::sql::sql;
 
 /// The written rows in groups, and the rows that can't be written with the reasons.
 pub(super) struct Sifted<'r, R, T> {
@@ -47,4 +52,10 @@ pub(super) async fn undo_if_refused<T>(client: &Client, write: impl Future<Outpu
         client.batch_execute("ROLLBACK TO SAVEPOINT part; RELEASE SAVEPOINT part").await?;
     }
     written
+}
+
+/// Stores a row that was set aside, and deletes the oldest ones beyond the limit.
+pub(super) async fn set_aside(client: &Client, aside: &Aside) -> Outcome<()> {
+    execute(client, sql!("set_aside_put"), &[&aside.what, &escape(&aside.error), &aside.content]).await?;
+    execute(client, sql!("set_aside_trim"), &[&i64::from(aside::ROWS_MAX)]).await.map(drop)
 }

@@ -2,7 +2,7 @@
 
 use rusqlite::{Connection, Rows, params};
 
-use super::sql;
+use super::sql::sql;
 use crate::model::{AuditRecord, RunId, UnixMs};
 use crate::store::position::{signed, unsigned};
 use crate::store::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, Result, codec};

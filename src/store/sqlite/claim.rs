@@ -6,7 +6,7 @@ use std::path::Path;
 use rusqlite::{Connection, OptionalExtension, Row, params};
 use uuid::Uuid;
 
-use super::sql;
+use super::sql::sql;
 use crate::model::ClusterId;
 use crate::store::position::{LOST, Position, signed};
 use crate::store::{Claim, Result, StoreError};

@@ -3,7 +3,7 @@
 use rusqlite::{Connection, Row, params};
 
 use super::jobs::read;
-use super::sql;
+use super::sql::sql;
 use crate::model::fates::{start_of, step_of};
 use crate::model::{Fates, JobId, Revision, RunState, Scope, Unexplained, UnixMs};
 use crate::store::codec::note_unreadable;

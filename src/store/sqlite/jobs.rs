@@ -9,8 +9,10 @@ use crate::store::codec::{legible, listed, note_unreadable, reason};
 use crate::store::position::{signed, unsigned};
 use crate::store::{ChangeRecord, JobFilter, JobPage, Recorded, Result, Step, StoreError};
 
+use super::aside::{ensure_transaction, set_aside};
+use super::claim;
 use super::error::RowError;
-use super::{claim, ensure_transaction, set_aside, sql};
+use super::sql::sql;
 
 pub(super) fn record(connection: &Connection, step: Step, changes: &[ChangeRecord]) -> Result<Recorded> {
     let lane = claim::lanes_for(connection, step.ledger)?.changes;

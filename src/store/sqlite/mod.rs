@@ -6,6 +6,7 @@
 //! - The SQL is in `sql/sqlite`: numbered migrations, and one file for each query.
 //! - The caller must lock the data directory, because the file itself has no lock against a second instance.
 
+mod aside;
 mod audit;
 mod claim;
 mod counts;
@@ -15,22 +16,23 @@ mod open;
 mod output;
 mod queue;
 mod runs;
+mod sql;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use rusqlite::{Connection, params};
+use rusqlite::Connection;
 use tokio::time::timeout;
 
 use self::queue::Queue;
+use self::sql::sql;
 
 use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 
-use super::aside::{self, Aside};
 use super::{
-    ChangeRecord, Claim, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Step, Store,
-    StoreError, StoredOutput,
+    ChangeRecord, Claim, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result,
+    Retention, RunCursor, RunFilter, Step, StoreError, StoredOutput,
 };
 
 /// How many threads read, each with its own connection.
@@ -41,14 +43,6 @@ const CLOSE_WAIT_MS_MAX: u64 = 30_000;
 const CHANGE_ROWS: usize = 4;
 /// This much output counts as one row.
 const OUTPUT_BYTES_PER_ROW: usize = 1_024;
-
-/// The text of a query, by the name of its file.
-macro_rules! sql {
-    ($name:literal) => {
-        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/sql/sqlite/queries/", $name, ".sql"))
-    };
-}
-use sql;
 
 /// An open SQLite database. `close` closes it properly. If it is dropped, its threads finish the queued tasks, but nothing waits for them.
 pub struct SqliteStore {
@@ -96,7 +90,7 @@ impl SqliteStore {
 }
 
 #[async_trait]
-impl Store for SqliteStore {
+impl ClusterBinding for SqliteStore {
     async fn bind_cluster(&self, cluster: ClusterId) -> Result<()> {
         let path = self.path.clone();
         self.write(1, move |connection| claim::bind_cluster(connection, cluster, &path)).await
@@ -109,23 +103,10 @@ impl Store for SqliteStore {
     async fn found_cluster(&self, candidate: ClusterId) -> Result<ClusterId> {
         self.write(1, move |connection| claim::found_cluster(connection, candidate)).await
     }
+}
 
-    async fn claim(&self, ledger: u64) -> Result<Claim> {
-        self.write(1, move |connection| claim::claim(connection, ledger)).await
-    }
-
-    async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>> {
-        self.read(move |connection| jobs::to_import(connection, after, limit)).await
-    }
-
-    async fn record_changes(&self, step: Step, changes: Vec<ChangeRecord>) -> Result<Recorded> {
-        self.write(changes.len() * CHANGE_ROWS, move |connection| jobs::record(connection, step, &changes)).await
-    }
-
-    async fn rewrite_jobs(&self, ledger: u64, at: u64, after: JobId, jobs: Vec<JobRecord>, is_last: bool) -> Result<()> {
-        self.write(jobs.len() * CHANGE_ROWS, move |connection| jobs::rewrite(connection, ledger, at, after, jobs, is_last)).await
-    }
-
+#[async_trait]
+impl HistoryReader for SqliteStore {
     async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobPage> {
         let filter = filter.clone();
         self.read(move |connection| jobs::list(connection, &filter, after, limit)).await
@@ -133,12 +114,6 @@ impl Store for SqliteStore {
 
     async fn revisions(&self, job: JobId, before: Option<Revision>, limit: u32) -> Result<Vec<JobRecord>> {
         self.read(move |connection| jobs::revisions(connection, job, before, limit)).await
-    }
-
-    async fn record_runs(&self, step: Step, batch: RecordBatch) -> Result<Recorded> {
-        let output: usize = batch.output.iter().flat_map(|page| &page.parts).map(|part| part.bytes.len()).sum();
-        let rows = batch.runs.len() + batch.output.len() + output / OUTPUT_BYTES_PER_ROW;
-        self.write(rows, move |connection| runs::record(connection, step, &batch)).await
     }
 
     async fn run(&self, id: RunId) -> Result<Option<Run>> {
@@ -168,29 +143,9 @@ impl Store for SqliteStore {
         self.read(counts::due_up_to).await
     }
 
-    async fn add_due(&self, from: Option<UnixMs>, to: UnixMs, due: Vec<(Scope, i32, u64)>) -> Result<bool> {
-        self.write(due.len() + 1, move |connection| counts::add_due(connection, from, to, &due)).await
-    }
-
-    async fn count_anew(&self, from: UnixMs, ledger: u64, index: u64) -> Result<()> {
-        self.write(1, move |connection| counts::count_anew(connection, from, ledger, index)).await
-    }
-
     async fn fates(&self, scopes: &[Scope], from: i32, to: i32) -> Result<Vec<(usize, i32, Fates)>> {
         let scopes = scopes.to_vec();
         self.read(move |connection| counts::fates(connection, &scopes, from, to)).await
-    }
-
-    async fn unbalanced(&self, step: i32, limit: u32) -> Result<Vec<JobId>> {
-        self.read(move |connection| counts::unbalanced(connection, step, limit)).await
-    }
-
-    async fn past_revisions(&self, from: UnixMs, to: UnixMs, after: (JobId, Revision), limit: u32) -> Result<PastPage> {
-        self.read(move |connection| counts::past_revisions(connection, from, to, after, limit)).await
-    }
-
-    async fn add_unexplained(&self, runs: Vec<Unexplained>) -> Result<()> {
-        self.write(runs.len(), move |connection| counts::add_unexplained(connection, &runs)).await
     }
 
     async fn unexplained(&self, from: UnixMs, to: UnixMs, limit: u32) -> Result<Vec<Unexplained>> {
@@ -207,12 +162,8 @@ impl Store for SqliteStore {
         self.read(move |connection| counts::usual_ms(connection, &jobs, after, limit)).await
     }
 
-    async fn prune_runs(&self, retention: Retention) -> Result<u64> {
-        self.write(retention.batch_max as usize, move |connection| runs::prune(connection, retention)).await
-    }
-
-    async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()> {
-        self.write(records.len(), move |connection| audit::record(connection, &records)).await
+    async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
+        self.read(move |connection| audit::list(connection, before, limit)).await
     }
 
     async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>> {
@@ -223,26 +174,61 @@ impl Store for SqliteStore {
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
         self.read(move |connection| audit::of_run(connection, run)).await
     }
+}
 
-    async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
-        self.read(move |connection| audit::list(connection, before, limit)).await
+#[async_trait]
+impl HistoryWriter for SqliteStore {
+    async fn claim(&self, ledger: u64) -> Result<Claim> {
+        self.write(1, move |connection| claim::claim(connection, ledger)).await
+    }
+
+    async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>> {
+        self.read(move |connection| jobs::to_import(connection, after, limit)).await
+    }
+
+    async fn record_changes(&self, step: Step, changes: Vec<ChangeRecord>) -> Result<Recorded> {
+        self.write(changes.len() * CHANGE_ROWS, move |connection| jobs::record(connection, step, &changes)).await
+    }
+
+    async fn rewrite_jobs(&self, ledger: u64, at: u64, after: JobId, jobs: Vec<JobRecord>, is_last: bool) -> Result<()> {
+        self.write(jobs.len() * CHANGE_ROWS, move |connection| jobs::rewrite(connection, ledger, at, after, jobs, is_last)).await
+    }
+
+    async fn record_runs(&self, step: Step, batch: RecordBatch) -> Result<Recorded> {
+        let output: usize = batch.output.iter().flat_map(|page| &page.parts).map(|part| part.bytes.len()).sum();
+        let rows = batch.runs.len() + batch.output.len() + output / OUTPUT_BYTES_PER_ROW;
+        self.write(rows, move |connection| runs::record(connection, step, &batch)).await
+    }
+
+    async fn add_due(&self, from: Option<UnixMs>, to: UnixMs, due: Vec<(Scope, i32, u64)>) -> Result<bool> {
+        self.write(due.len() + 1, move |connection| counts::add_due(connection, from, to, &due)).await
+    }
+
+    async fn count_anew(&self, from: UnixMs, ledger: u64, index: u64) -> Result<()> {
+        self.write(1, move |connection| counts::count_anew(connection, from, ledger, index)).await
+    }
+
+    async fn unbalanced(&self, step: i32, limit: u32) -> Result<Vec<JobId>> {
+        self.read(move |connection| counts::unbalanced(connection, step, limit)).await
+    }
+
+    async fn past_revisions(&self, from: UnixMs, to: UnixMs, after: (JobId, Revision), limit: u32) -> Result<PastPage> {
+        self.read(move |connection| counts::past_revisions(connection, from, to, after, limit)).await
+    }
+
+    async fn add_unexplained(&self, runs: Vec<Unexplained>) -> Result<()> {
+        self.write(runs.len(), move |connection| counts::add_unexplained(connection, &runs)).await
+    }
+
+    async fn prune_runs(&self, retention: Retention) -> Result<u64> {
+        self.write(retention.batch_max as usize, move |connection| runs::prune(connection, retention)).await
+    }
+
+    async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()> {
+        self.write(records.len(), move |connection| audit::record(connection, &records)).await
     }
 
     async fn check(&self) -> Result<()> {
         self.write(1, |connection| Ok(connection.prepare_cached(sql!("meta_check"))?.execute([]).map(drop)?)).await
     }
-}
-
-/// After some errors, SQLite rolls back the whole transaction. Later writes would then be committed without the earlier ones, so this check
-/// stops them.
-fn ensure_transaction(connection: &Connection) -> Result<()> {
-    if connection.is_autocommit() { Err(StoreError::Unavailable("the transaction was lost; nothing was written".into())) } else { Ok(()) }
-}
-
-/// Stores a row that was set aside, and deletes the oldest ones beyond the limit.
-fn set_aside(connection: &Connection, aside: Aside) -> Result<Aside> {
-    ensure_transaction(connection)?;
-    connection.prepare_cached(sql!("set_aside_put"))?.execute(params![aside.what, aside.error, aside.content])?;
-    connection.prepare_cached(sql!("set_aside_trim"))?.execute([aside::ROWS_MAX])?;
-    Ok(aside)
 }

@@ -3,7 +3,7 @@
 use rusqlite::{Connection, params};
 
 use super::error::RowError;
-use super::sql;
+use super::sql::sql;
 use crate::model::RunId;
 use crate::store::codec::{OutputReader, encode_page};
 use crate::store::position::signed;

@@ -14,8 +14,10 @@ use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
 use crate::store::{RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, RunRecord, Step, StoreError};
 
+use super::aside::set_aside;
 use super::error::RowError;
-use super::{claim, counts, output, set_aside, sql};
+use super::sql::sql;
+use super::{claim, counts, output};
 
 /// How many pages of output without a run one call of `prune` removes.
 const ORPHANS_BATCH_MAX: u32 = 1_000;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::engine::api::Engine;
+use crate::engine::api::ClockApi;
 use crate::engine::driver::state::queue::{ENTRY_BYTES_MAX, definition_bytes};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::ledger::{Begin, Command, Definition, Import, Imported, Reply};

@@ -1,18 +1,24 @@
-//! Changes of jobs, and lists of jobs: the only way for clients to write and read them.
+//! Changes and lists jobs and folders: the only way for clients to write and read them.
 
+use std::collections::HashMap;
+use std::sync::PoisonError;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::engine::api::{Changed, EngineError, JobChange, JobList, Requester};
-use crate::engine::driver::state::shared::EngineState;
-use crate::engine::query::search;
-use crate::ledger::{Change, Command, Definition, Lane, Ledger, PackedJob, Reply, Request, Write, Written};
+use crate::engine::api::{Changed, Coming, EngineError, JobChange, JobList, JobsApi, Plan, Requester, WorkersApi};
+use crate::engine::driver::state::shared::{EngineHandle, EngineState};
+use crate::engine::query::{plan, search};
+use crate::ledger::{Change, Command, Definition, FOLDER, Lane, Ledger, PackedJob, Reply, Request, Write, Written};
 use crate::model::jobs::namer::Namer;
 use crate::model::limits::PAGE_BYTES_MAX;
-use crate::model::{JobId, UnixMs};
+use crate::model::rights::folder_change;
+use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, PausedBy, UnixMs};
 use crate::store::{JobFilter, JobPage};
+
+use super::reads::in_turn;
 
 /// How long a pause or a deletion waits for workers to confirm that pending runs won't start (PROTOCOL B5).
 const PROOF_WAIT: Duration = Duration::from_secs(1);
@@ -25,25 +31,12 @@ const RECORD_LOOK: Duration = Duration::from_millis(10);
 /// job can be large.
 const ROWS_FIRST: u32 = 32;
 const ROWS_FACTOR: usize = 8;
+/// How many jobs one query for usual durations returns.
+const USUAL_PAGE: u32 = 10_000;
 
-/// How many more rows to request, by the size of those already read. None if the page is complete.
-fn missing(page: &JobPage, limit: usize) -> Option<usize> {
-    let rows = page.jobs.len();
-    let bytes: usize = page.jobs.iter().filter_map(|job| job.spec.as_ref()).map(|spec| 100 + spec.as_str().len()).sum();
-    let fitting = PAGE_BYTES_MAX.checked_sub(bytes)? * rows / bytes.max(1) + 1;
-    Some(fitting.min(limit - rows).min(rows * ROWS_FACTOR)).filter(|rows| page.has_more && *rows > 0)
-}
-
-impl EngineState {
-    /// The id of the request: random, or derived from the `Idempotency-Key`, so that a repeated request has the same id (PROTOCOL A3).
-    pub fn request(&self, requester: &Requester) -> Request {
-        match &requester.key {
-            Some(key) => Request { id: Uuid::new_v5(&self.cluster.0, key.as_bytes()), is_named: true },
-            None => Request { id: Uuid::new_v4(), is_named: false },
-        }
-    }
-
-    pub async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
+#[async_trait]
+impl JobsApi for EngineHandle {
+    async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
         let name = match &change {
             JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } => spec.name.to_string(),
             JobChange::Delete { .. } => String::new(),
@@ -53,9 +46,9 @@ impl EngineState {
                 JobChange::Replace { id, .. } => ledger.job(*id)?.spec.notify.to,
                 _ => ledger.job_named(&spec.name)?.unpack().spec.notify.to,
             };
-            self.check_targets(Namer::Job(spec.name.clone()), spec.notify.to.as_deref(), old).await?;
+            self.inner.check_targets(Namer::Job(spec.name.clone()), spec.notify.to.as_deref(), old).await?;
         }
-        let request = self.request(&requester);
+        let request = self.inner.request(&requester);
         let action = match &change {
             JobChange::Create(_) => "create_job",
             JobChange::Replace { .. } => "change_job",
@@ -63,11 +56,12 @@ impl EngineState {
             JobChange::Delete { .. } => "delete_job",
         };
         let audit = requester.clone();
-        let change = self.defined(change).map_err(|error| EngineError::Conflict(format!("can't save the job: {error}")))?;
+        let change = self.inner.defined(change).map_err(|error| EngineError::Conflict(format!("can't save the job: {error}")))?;
         let takes_back = !change.may_fire();
-        let write = Write { request, author: requester.author.into(), at: self.clock.wall(), beyond: UnixMs::MIN, change, missed: None };
-        let commands = [Command::Write(write)].into_iter().chain(self.audited(&audit, action, String::new()));
-        let written = match self.propose_all(commands.collect()).await? {
+        let write =
+            Write { request, author: requester.author.into(), at: self.inner.clock.wall(), beyond: UnixMs::MIN, change, missed: None };
+        let commands = [Command::Write(write)].into_iter().chain(self.inner.audited(&audit, action, String::new()));
+        let written = match self.inner.propose_all(commands.collect()).await? {
             Reply::Written(written) => written,
             Reply::NoSuchJob => return Err(EngineError::NoSuchJob),
             Reply::Stale { current } => return Err(EngineError::Stale { current }),
@@ -79,8 +73,131 @@ impl EngineState {
         };
         let pending = if takes_back { self.proved(written.job).await } else { self.pending(written.job) };
         let Written { job, effective_from, is_new, .. } = written;
-        let ledger = self.shared.ledger();
+        let ledger = self.inner.shared.ledger();
         Ok(Changed { job: ledger.packed_job(job).map(|job| search::as_it_fires(&ledger, job)), effective_from, is_new, pending })
+    }
+
+    fn is_repeated(&self, requester: &Requester) -> bool {
+        requester.key.is_some() && self.inner.shared.ledger().has_made(&self.inner.request(requester))
+    }
+
+    fn job(&self, id: JobId) -> Option<Job> {
+        let ledger = self.inner.shared.ledger();
+        ledger.packed_job(id).map(|job| search::as_it_fires(&ledger, job))
+    }
+
+    fn job_named(&self, name: &str) -> Option<Job> {
+        let ledger = self.inner.shared.ledger();
+        ledger.job_named(name).map(|job| search::as_it_fires(&ledger, job))
+    }
+
+    fn job_existed(&self, id: JobId) -> bool {
+        self.inner.shared.ledger().job_existed(id)
+    }
+
+    /// A search for labels in all folders uses the index of the database, if that has the newest changes
+    /// (PROTOCOL F7). For all other filters, the ledger is faster.
+    async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobList, EngineError> {
+        let after = after.unwrap_or(JobId(i64::MIN));
+        let limit_rows = limit as usize;
+        if *filter == JobFilter::default() {
+            return Ok(search::page(&self.inner.shared.ledger(), after, limit_rows));
+        }
+        if !filter.labels.is_empty()
+            && filter.within.is_none()
+            && filter.folder.is_none()
+            && let Some(page) = self.inner.search_database(filter, after, limit).await
+        {
+            let ledger = self.inner.shared.ledger();
+            // The database finds the ids. The jobs come from the ledger, which has the versions in use.
+            let jobs = page.jobs.iter().filter_map(|job| Some(search::as_it_fires(&ledger, ledger.packed_job(job.id)?))).collect();
+            return Ok(JobList { jobs, total: page.total, has_more: page.has_more });
+        }
+        let (ledger, filter) = (self.inner.shared.ledger(), filter.clone());
+        let _one_at_a_time = self.inner.reads.searches.acquire().await;
+        let searched = tokio::task::spawn_blocking(move || search::jobs(&ledger, &filter, after, limit_rows)).await;
+        searched.map_err(|_| EngineError::Unavailable("the search was stopped".into()))
+    }
+
+    fn pending(&self, job: JobId) -> u32 {
+        let ledger = self.inner.shared.ledger();
+        let is_pending = |id| !self.inner.volatile.runs.has_started(id);
+        ledger.open_runs_of(job).filter(|run| run.recalled.is_some() && run.assigned.is_some() && is_pending(run.id)).count() as u32
+    }
+
+    fn unrecorded_changes(&self, job: JobId) -> Vec<JobRecord> {
+        let ledger = self.inner.shared.ledger();
+        ledger.changes().rev().filter(|(_, change)| change.id == job).map(|(_, change)| JobRecord::clone(change)).collect()
+    }
+
+    async fn coming(&self, folder: Option<String>, now: UnixMs, count: usize) -> Result<Vec<Coming>, EngineError> {
+        let inner = self.inner.clone();
+        let look = move |ledger: &Ledger| match folder {
+            Some(folder) => search::coming(ledger, Some(&folder), now, count),
+            None => inner.reads.upcoming.lock().unwrap_or_else(PoisonError::into_inner).earliest(ledger, now, count),
+        };
+        Ok(self.inner.look_aside(self.inner.shared.ledger(), look).await)
+    }
+
+    async fn plan(&self, now: UnixMs) -> Result<Plan, EngineError> {
+        let mut usual = HashMap::new();
+        let mut after = JobId(i64::MIN);
+        // Without the database, assumes that all commands are short.
+        while let Ok(page) = self.inner.store.usual_ms(&[], after, USUAL_PAGE).await
+            && let Some((last, _)) = page.last().copied()
+        {
+            after = last;
+            usual.extend(page);
+        }
+        let (ledger, workers) = (self.inner.shared.ledger(), self.workers());
+        Ok(in_turn(&self.inner.reads.plans, move || plan::plan(&ledger, &usual, &workers, now)).await)
+    }
+
+    async fn folders(&self) -> Result<Vec<FolderInfo>, EngineError> {
+        let inner = self.inner.clone();
+        let look = move |ledger: &Ledger| {
+            // No code that can panic runs under this lock.
+            let mut counts = inner.reads.folder_counts.lock().unwrap_or_else(PoisonError::into_inner);
+            counts.update(ledger);
+            search::folders(ledger, &counts)
+        };
+        Ok(self.inner.look_aside(self.inner.shared.ledger(), look).await)
+    }
+
+    async fn set_folder(&self, path: String, folder: Folder, requester: Requester) -> Result<(), EngineError> {
+        let old = |ledger: &Ledger| serde_json::from_str::<Folder>(ledger.setting(FOLDER, &path)?).ok()?.notify.to;
+        self.inner.check_targets(Namer::Folder(path.as_str().into()), folder.notify.to.as_deref(), old).await?;
+        let value = (folder != Folder::default()).then_some(&folder);
+        let put = self.inner.put(FOLDER, &path, value, &requester)?;
+        let audit = self.inner.audited(&requester, folder_change::ACTION, folder_change::object(&path, folder.pause.as_ref()));
+        self.inner.keep([put].into_iter().chain(audit).collect()).await
+    }
+
+    fn paused_by(&self, name: &str) -> Option<PausedBy> {
+        self.inner.shared.ledger().paused_by(name)
+    }
+}
+
+impl EngineHandle {
+    async fn proved(&self, job: JobId) -> u32 {
+        let until = Instant::now() + PROOF_WAIT;
+        loop {
+            let pending = self.pending(job);
+            if pending == 0 || Instant::now() >= until {
+                return pending;
+            }
+            tokio::time::sleep(PROOF_LOOK).await;
+        }
+    }
+}
+
+impl EngineState {
+    /// The id of the request: random, or derived from the `Idempotency-Key`, so that a repeated request has the same id (PROTOCOL A3).
+    pub fn request(&self, requester: &Requester) -> Request {
+        match &requester.key {
+            Some(key) => Request { id: Uuid::new_v5(&self.cluster.0, key.as_bytes()), is_named: true },
+            None => Request { id: Uuid::new_v4(), is_named: false },
+        }
     }
 
     fn defined(&self, change: JobChange) -> Result<Change, serde_json::Error> {
@@ -100,50 +217,6 @@ impl EngineState {
         })
     }
 
-    /// Runs that are being taken back, but may still start.
-    pub fn pending(&self, job: JobId) -> u32 {
-        let ledger = self.shared.ledger();
-        let is_pending = |id| !self.volatile.runs.has_started(id);
-        ledger.open_runs_of(job).filter(|run| run.recalled.is_some() && run.assigned.is_some() && is_pending(run.id)).count() as u32
-    }
-
-    async fn proved(&self, job: JobId) -> u32 {
-        let until = Instant::now() + PROOF_WAIT;
-        loop {
-            let pending = self.pending(job);
-            if pending == 0 || Instant::now() >= until {
-                return pending;
-            }
-            tokio::time::sleep(PROOF_LOOK).await;
-        }
-    }
-
-    // ---- lists
-
-    /// Returns a page of jobs. A search for labels in all folders uses the index of the database, if that has the newest changes
-    /// (PROTOCOL F7). For all other filters, the ledger is faster.
-    pub async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobList, EngineError> {
-        let after = after.unwrap_or(JobId(i64::MIN));
-        let limit_rows = limit as usize;
-        if *filter == JobFilter::default() {
-            return Ok(search::page(&self.shared.ledger(), after, limit_rows));
-        }
-        if !filter.labels.is_empty()
-            && filter.within.is_none()
-            && filter.folder.is_none()
-            && let Some(page) = self.search_database(filter, after, limit).await
-        {
-            let ledger = self.shared.ledger();
-            // The database finds the ids. The jobs come from the ledger, which has the versions in use.
-            let jobs = page.jobs.iter().filter_map(|job| Some(search::as_it_fires(&ledger, ledger.packed_job(job.id)?))).collect();
-            return Ok(JobList { jobs, total: page.total, has_more: page.has_more });
-        }
-        let (ledger, filter) = (self.shared.ledger(), filter.clone());
-        let _one_at_a_time = self.reads.searches.acquire().await;
-        let searched = tokio::task::spawn_blocking(move || search::jobs(&ledger, &filter, after, limit_rows)).await;
-        searched.map_err(|_| EngineError::Unavailable("the search was stopped".into()))
-    }
-
     async fn search_database(&self, filter: &JobFilter, after: JobId, limit: u32) -> Option<JobPage> {
         let wanted = self.shared.ledger().newest_change();
         let until = Instant::now() + RECORD_WAIT;
@@ -161,4 +234,12 @@ impl EngineState {
         }
         (page.ledger == self.shared.ledger().number() && page.up_to >= wanted).then_some(page)
     }
+}
+
+/// How many more rows to request, by the size of those already read. None if the page is complete.
+fn missing(page: &JobPage, limit: usize) -> Option<usize> {
+    let rows = page.jobs.len();
+    let bytes: usize = page.jobs.iter().filter_map(|job| job.spec.as_ref()).map(|spec| 100 + spec.as_str().len()).sum();
+    let fitting = PAGE_BYTES_MAX.checked_sub(bytes)? * rows / bytes.max(1) + 1;
+    Some(fitting.min(limit - rows).min(rows * ROWS_FACTOR)).filter(|rows| page.has_more && *rows > 0)
 }

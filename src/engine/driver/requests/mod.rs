@@ -1,16 +1,18 @@
 //! Serves the calls of the API and of workers.
 //!
-//! - `handle`: implements `engine::api`, with `changes` (jobs), `manual_runs`, `targets`, `tokens` and `invitations`.
+//! - `jobs`, `runs`, `workers`, `rights`, `notifications`, `clock` and `cluster` implement the traits of `engine::api`.
 //! - `worker_service`: heartbeats, sessions and reports of workers.
-//! - `reads` makes a read current, `forward` brings a write to the leader, and `audit` adds its record.
+//! - `reads` makes a read current, `forward` brings a write to the leader, and `audit` adds its record. `settings` writes a setting.
 
 pub mod audit;
+mod clock;
+mod cluster;
 pub mod forward;
-pub mod handle;
-pub mod jobs;
+mod jobs;
 pub mod notifications;
 pub mod reads;
-pub mod rights;
-pub mod runs;
+mod rights;
+mod runs;
+mod settings;
 pub mod worker_service;
-pub mod workers;
+mod workers;

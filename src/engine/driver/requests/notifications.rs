@@ -3,11 +3,12 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::engine::api::{EngineError, Notifications, NotificationsChange, Requester};
-use crate::engine::driver::state::shared::EngineState;
+use crate::engine::api::{EngineError, Notifications, NotificationsApi, NotificationsChange, Requester};
+use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::query::namers::NamerIndex;
 use crate::ledger::{ANNOUNCEMENTS, Ledger, TARGET};
 use crate::model::jobs::namer::{self, Namer};
@@ -23,46 +24,51 @@ const REST_MAX: Duration = Duration::from_secs(30);
 const LEVEL_WAIT: Duration = Duration::from_secs(3);
 const LEVEL_LOOK: Duration = Duration::from_millis(20);
 
-/// Keeps the list of names that reach no target up to date, for the troubles of the cluster.
-pub async fn watch(inner: &EngineState) {
-    let mut index = NamerIndex::default();
-    loop {
-        let began = Instant::now();
-        let look = move |ledger: &Ledger| (index.unreached(ledger), index);
-        let (unreached, updated) = inner.look_aside(inner.shared.ledger(), look).await;
-        index = updated;
-        *inner.trouble_facts.unreached.lock().unwrap_or_else(PoisonError::into_inner) = unreached;
-        tokio::time::sleep((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
-    }
-}
-
-impl EngineState {
-    pub fn notifications(&self) -> Notifications {
-        let ledger = self.shared.ledger();
-        let targets = ledger.targets().map(|(name, target)| (name.to_owned(), target, ledger.standing(name))).collect();
-        Notifications { targets, announcements: ledger.announcements() }
+#[async_trait]
+impl NotificationsApi for EngineHandle {
+    fn notifications(&self) -> Notifications {
+        self.inner.notifications()
     }
 
-    pub async fn change_notifications(&self, change: NotificationsChange, requester: Requester) -> Result<(), EngineError> {
+    async fn change_notifications(&self, change: NotificationsChange, requester: Requester) -> Result<(), EngineError> {
         let name = match change {
-            NotificationsChange::Target { name, target: Some(target) } => return self.set_target(&name, &target, requester).await,
+            NotificationsChange::Target { name, target: Some(target) } => return self.inner.set_target(&name, &target, requester).await,
             NotificationsChange::Announcements(all) => {
                 let of_jobs = |ledger: &Ledger| ledger.announcements().notify.to;
-                self.check_targets(Namer::AllJobs, all.notify.to.as_deref(), of_jobs).await?;
-                self.check_targets(Namer::Cluster, Some(&all.cluster_to), |ledger| Some(ledger.announcements().cluster_to)).await?;
-                return self.change_setting(ANNOUNCEMENTS, "", Some(&all), "set_notifications", requester).await;
+                self.inner.check_targets(Namer::AllJobs, all.notify.to.as_deref(), of_jobs).await?;
+                self.inner.check_targets(Namer::Cluster, Some(&all.cluster_to), |ledger| Some(ledger.announcements().cluster_to)).await?;
+                return self.inner.change_setting(ANNOUNCEMENTS, "", Some(&all), "set_notifications", requester).await;
             }
             NotificationsChange::Target { name, target: None } => name,
             NotificationsChange::DeleteUnnamed { name } => {
                 let wanted = name.clone();
-                let by = self.look_aside(self.shared.ledger(), move |ledger| NamerIndex::default().namers(ledger, &wanted)).await;
+                let by =
+                    self.inner.look_aside(self.inner.shared.ledger(), move |ledger| NamerIndex::default().namers(ledger, &wanted)).await;
                 if by.count > 0 {
                     return Err(EngineError::TargetNamed { name, by });
                 }
                 name
             }
         };
-        self.change_setting(TARGET, &name, None::<&Target>, "delete_target", requester).await
+        self.inner.change_setting(TARGET, &name, None::<&Target>, "delete_target", requester).await
+    }
+
+    /// Sends the message from this controller.
+    async fn test_target(&self, name: &str, requester: Requester) -> Result<(), EngineError> {
+        let ledger = self.inner.shared.ledger();
+        let target = ledger.target(name).ok_or_else(|| EngineError::Conflict(format!("there is no target `{name}`")))?;
+        let letter = notify::test(Uuid::new_v4(), self.inner.clock.wall(), name, self.inner.mailer.settings.public_url.as_deref());
+        let sent = self.inner.hand_over(&ledger, &target, &letter, &requester, "a test").await;
+        self.inner.note_done(&requester, "test_target", name.to_owned()).await;
+        sent.map_err(|failure| EngineError::Conflict(format!("the target `{name}` has not accepted the message: {failure}")))
+    }
+}
+
+impl EngineState {
+    fn notifications(&self) -> Notifications {
+        let ledger = self.shared.ledger();
+        let targets = ledger.targets().map(|(name, target)| (name.to_owned(), target, ledger.standing(name))).collect();
+        Notifications { targets, announcements: ledger.announcements() }
     }
 
     async fn set_target(&self, name: &str, target: &Target, requester: Requester) -> Result<(), EngineError> {
@@ -85,16 +91,6 @@ impl EngineState {
         self.change_setting(TARGET, name, Some(target), "set_target", requester).await
     }
 
-    /// Sends a test message from this controller.
-    pub async fn test_target(&self, name: &str, requester: Requester) -> Result<(), EngineError> {
-        let ledger = self.shared.ledger();
-        let target = ledger.target(name).ok_or_else(|| EngineError::Conflict(format!("there is no target `{name}`")))?;
-        let letter = notify::test(Uuid::new_v4(), self.clock.wall(), name, self.mailer.settings.public_url.as_deref());
-        let sent = self.hand_over(&ledger, &target, &letter, &requester, "a test").await;
-        self.note_done(&requester, "test_target", name.to_owned()).await;
-        sent.map_err(|failure| EngineError::Conflict(format!("the target `{name}` has not accepted the message: {failure}")))
-    }
-
     /// Refuses names that a change adds, if their targets don't exist or don't serve the namer. `old` reads the names before the change.
     pub async fn check_targets(
         &self,
@@ -113,5 +109,18 @@ impl EngineState {
         // Another controller may have just created the target.
         self.catch_up().await;
         check().map_err(EngineError::Conflict)
+    }
+}
+
+/// Keeps the list of names that reach no target up to date, for the troubles of the cluster.
+pub async fn watch(inner: &EngineState) {
+    let mut index = NamerIndex::default();
+    loop {
+        let began = Instant::now();
+        let look = move |ledger: &Ledger| (index.unreached(ledger), index);
+        let (unreached, updated) = inner.look_aside(inner.shared.ledger(), look).await;
+        index = updated;
+        *inner.trouble_facts.unreached.lock().unwrap_or_else(PoisonError::into_inner) = unreached;
+        tokio::time::sleep((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
     }
 }

@@ -1,14 +1,14 @@
-//! Tokens and access rules. They are in the ledger, so every controller knows them without the database, and a single entry revokes a
-//! token.
+//! Tokens, access rules and the newest audit records. They are in the ledger, so every controller knows them without the database, and a
+//! single entry revokes a token.
 
 use std::cmp::Reverse;
 
-use serde::Serialize;
+use async_trait::async_trait;
 
-use crate::engine::api::{EngineError, Requester};
-use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineState};
-use crate::ledger::{Command, Reply, TOKEN};
-use crate::model::Token;
+use crate::engine::api::{AuditEnd, EngineError, Requester, RightsApi};
+use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
+use crate::ledger::{ACCESS, TOKEN};
+use crate::model::{AccessRule, Token};
 
 /// Maximum number of tokens and sessions.
 const TOKENS_MAX: usize = 10_000;
@@ -19,76 +19,71 @@ const SHOWN_MS: i64 = 7 * 86_400_000;
 /// Maximum number of tokens to delete at once.
 const FORGOTTEN_MAX: usize = 50;
 
+#[async_trait]
+impl RightsApi for EngineHandle {
+    async fn token(&self, id: &str) -> Result<Option<Token>, EngineError> {
+        self.inner.needs_leader()?;
+        let known = self.inner.shared.ledger().token(id);
+        if known.is_some() {
+            return Ok(known);
+        }
+        // Another controller may have just created it. Limited, because anybody can send an unknown token.
+        let Ok(_place) = self.inner.reads.credential_lookups.try_acquire() else {
+            return Err(EngineError::Busy(format!("{CREDENTIAL_LOOKUPS_MAX} unknown tokens are already being checked")));
+        };
+        self.inner.catch_up().await;
+        Ok(self.inner.shared.ledger().token(id))
+    }
+
+    fn tokens(&self) -> Vec<(String, Token)> {
+        self.inner.shared.ledger().tokens().map(|(id, token)| (id.to_owned(), token)).collect()
+    }
+
+    async fn put_token(&self, id: &str, token: Option<Token>, requester: Requester) -> Result<(), EngineError> {
+        let mut commands = vec![self.inner.put(TOKEN, id, token.as_ref(), &requester)?];
+        let Some(token) = token else {
+            let name = self.inner.shared.ledger().token(id).map_or(String::new(), |token| token.name.into());
+            commands.extend(self.inner.audited(&requester, "revoke_token", format!("{id} {name}")));
+            return self.inner.keep(commands).await;
+        };
+        commands.extend(self.inner.audited(
+            &requester,
+            if token.is_session() { "sign_in" } else { "make_token" },
+            format!("{id} {}", token.name),
+        ));
+        let (forgotten, count) = self.inner.forgotten(&token);
+        if count >= TOKENS_MAX {
+            return Err(EngineError::Conflict(format!("there are already {TOKENS_MAX} tokens, which is the limit. Revoke some")));
+        }
+        for id in forgotten {
+            commands.push(self.inner.put(TOKEN, &id, None::<&Token>, &Requester::default())?);
+        }
+        self.inner.keep(commands).await
+    }
+
+    async fn access_rules(&self) -> Result<Vec<AccessRule>, EngineError> {
+        self.inner.needs_leader()?;
+        Ok(self.inner.shared.ledger().access_rules().collect())
+    }
+
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, requester: Requester) -> Result<(), EngineError> {
+        let action = if rule.is_some() { "set_access_rule" } else { "delete_access_rule" };
+        self.inner.change_setting(ACCESS, name, rule.as_ref(), action, requester).await
+    }
+
+    fn audit(&self) -> AuditEnd {
+        let ledger = self.inner.shared.ledger();
+        let (number, hash) = ledger.audit_newest();
+        AuditEnd { newest: (ledger.number(), number, hash.to_owned()), waiting: ledger.audit().collect() }
+    }
+}
+
 impl EngineState {
     /// Fails if there is no leader: a token may have been revoked, and this controller could not know.
     pub fn needs_leader(&self) -> Result<(), EngineError> {
         match self.shared.status().leader {
             Some(_) => Ok(()),
             None => Err(EngineError::NoLeader("can't check tokens now".into())),
-        }
-    }
-
-    pub async fn token(&self, id: &str) -> Result<Option<Token>, EngineError> {
-        self.needs_leader()?;
-        let known = self.shared.ledger().token(id);
-        if known.is_some() {
-            return Ok(known);
-        }
-        // Another controller may have just created it. Limited, because anybody can send an unknown token.
-        let Ok(_place) = self.reads.credential_lookups.try_acquire() else {
-            return Err(EngineError::Busy(format!("{CREDENTIAL_LOOKUPS_MAX} unknown tokens are already being checked")));
-        };
-        self.catch_up().await;
-        Ok(self.shared.ledger().token(id))
-    }
-
-    pub async fn put_token(&self, id: &str, token: Option<Token>, requester: Requester) -> Result<(), EngineError> {
-        let mut commands = vec![self.put(TOKEN, id, token.as_ref(), &requester)?];
-        let Some(token) = token else {
-            let name = self.shared.ledger().token(id).map_or(String::new(), |token| token.name.into());
-            commands.extend(self.audited(&requester, "revoke_token", format!("{id} {name}")));
-            return self.keep(commands).await;
-        };
-        commands.extend(self.audited(
-            &requester,
-            if token.is_session() { "sign_in" } else { "make_token" },
-            format!("{id} {}", token.name),
-        ));
-        let (forgotten, count) = self.forgotten(&token);
-        if count >= TOKENS_MAX {
-            return Err(EngineError::Conflict(format!("there are already {TOKENS_MAX} tokens, which is the limit. Revoke some")));
-        }
-        for id in forgotten {
-            commands.push(self.put(TOKEN, &id, None::<&Token>, &Requester::default())?);
-        }
-        self.keep(commands).await
-    }
-
-    /// Sets or deletes a setting at a user's request. The audit has only its key, because the value may have secrets.
-    pub async fn change_setting(
-        &self,
-        kind: &str,
-        key: &str,
-        value: Option<&impl Serialize>,
-        action: &str,
-        requester: Requester,
-    ) -> Result<(), EngineError> {
-        let put = self.put(kind, key, value, &requester)?;
-        self.keep([put].into_iter().chain(self.audited(&requester, action, key.to_owned())).collect()).await
-    }
-
-    pub fn put(&self, kind: &str, key: &str, value: Option<&impl Serialize>, requester: &Requester) -> Result<Command, EngineError> {
-        let value = value.map(serde_json::to_string).transpose();
-        let value = value.map_err(|error| EngineError::Conflict(format!("can't save it: {error}")))?;
-        Ok(Command::Put { request: self.request(requester), kind: kind.into(), key: key.into(), value: value.map(Into::into) })
-    }
-
-    pub async fn keep(&self, commands: Vec<Command>) -> Result<(), EngineError> {
-        match self.propose_all(commands).await? {
-            Reply::Full => {
-                Err(EngineError::Busy("all jobs together have reached their size limit. Delete some, or make them smaller".into()))
-            }
-            _ => Ok(()),
         }
     }
 

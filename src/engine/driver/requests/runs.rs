@@ -1,21 +1,117 @@
-//! Finds out what becomes of a manual run, so that the answer to its request can say it.
+//! Starts and cancels runs, and shows those that the database does not have yet.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use tokio::time::Instant;
 
+use crate::engine::api::{ClockApi, EngineError, JobsApi, LiveOutput, Requester, RunsApi, Triggered};
 use crate::engine::core::MANUAL_WAIT_MS;
-use crate::engine::driver::state::shared::EngineState;
-use crate::ledger::{Ledger, WaitingKind};
-use crate::model::{RunId, WorkerInfo, WorkerState, has_labels};
+use crate::engine::driver::state::shared::{EngineHandle, EngineState};
+use crate::engine::query::live_runs;
+use crate::ledger::{Command, Ledger, Reply, WaitingKind};
+use crate::model::{JobId, Reason, Run, RunId, RunState, WorkerInfo, WorkerState, has_labels};
+use crate::store::{RunCursor, RunFilter};
 
 /// How long a request waits until the leader has applied `overlap`, and the pause between checks. It takes one more entry.
 const RULING_WAIT: Duration = Duration::from_secs(2);
 const RULING_LOOK: Duration = Duration::from_millis(5);
 
+#[async_trait]
+impl RunsApi for EngineHandle {
+    async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, requester: Requester) -> Result<Triggered, EngineError> {
+        let at = match self.checked_now().await {
+            Ok(at) => at,
+            // The leader sets its own time.
+            Err(_) if !self.inner.shared.status().is_leader() => self.inner.clock.wall(),
+            Err(error) => return Err(error),
+        };
+        let request = self.inner.request(&requester);
+        let run = RunId::at(at, request.id.as_u128());
+        let name = self.job(job).map_or(String::new(), |job| job.spec.name.into());
+        let mut commands = vec![Command::Trigger { at, request, job, run, session: None }];
+        commands.extend(self.inner.audited(&requester, "run_job", format!("job {job} {name}, run {run}")));
+        if !parameters.is_empty() {
+            commands.push(Command::SetParameters { run, parameters });
+        }
+        match self.inner.propose_all(commands).await? {
+            Reply::Triggered { run, is_new } => {
+                let wait = self.inner.wait_of_manual_run(run).await;
+                let run = self.find_run(run).await?;
+                let error = wait.filter(|_| run.state == RunState::Queued).or_else(|| run.error.clone());
+                Ok(Triggered { run: Run { error, ..run }, is_new })
+            }
+            _ => Err(EngineError::NoSuchJob),
+        }
+    }
+
+    async fn cancel(&self, run: RunId, requester: Requester) -> Result<Run, EngineError> {
+        if self.live_run(run).is_none() {
+            self.inner.catch_up().await;
+        }
+        if self.inner.shared.ledger().run(run).is_some_and(|run| !run.state.is_final()) {
+            let cancel = Command::Cancel { at: self.inner.clock.wall(), run, reason: Reason::Requested };
+            let audit = self.inner.audited(&requester, "cancel_run", run.to_string());
+            self.inner.propose_all([cancel].into_iter().chain(audit).collect()).await?;
+        }
+        self.find_run(run).await
+    }
+
+    fn live_run(&self, id: RunId) -> Option<Run> {
+        let ledger = self.inner.shared.ledger();
+        ledger.run(id).map(|run| self.overlay(&ledger, run))
+    }
+
+    async fn live_runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: usize) -> Vec<Run> {
+        let (ledger, filter) = (self.inner.shared.ledger(), filter.clone());
+        // The worker may know a newer state of a run.
+        let states = filter.states.clone();
+        let runs = self.inner.look(ledger.clone(), move |ledger| live_runs::runs(ledger, &filter, after, limit)).await;
+        let runs = runs.into_iter().map(|run| self.overlay(&ledger, run));
+        runs.filter(|run| states.is_empty() || states.contains(&run.state)).take(limit).collect()
+    }
+
+    async fn live_last_runs(&self, jobs: &[JobId]) -> Vec<Run> {
+        let (ledger, jobs, now) = (self.inner.shared.ledger(), jobs.to_vec(), self.inner.clock.wall());
+        let runs = self.inner.look(ledger.clone(), move |ledger| live_runs::last_runs(ledger, &jobs, now)).await;
+        runs.into_iter().map(|run| self.overlay(&ledger, run)).collect()
+    }
+
+    async fn live_output(&self, run: RunId, from: u64, bytes_max: u32, wait: Duration) -> Result<Option<LiveOutput>, EngineError> {
+        self.inner.outputs.live(run, from, bytes_max, wait).await
+    }
+}
+
+impl EngineHandle {
+    /// Runs and changes that are not in the database yet.
+    pub fn unrecorded(&self) -> u64 {
+        let ledger = self.inner.shared.ledger();
+        ledger.unrecorded_len() + ledger.changes().count() as u64
+    }
+
+    fn overlay(&self, ledger: &Ledger, run: Run) -> Run {
+        let run = self.inner.volatile.timeline.complete(ledger.with_parameters(run));
+        if run.state.is_final() {
+            return run;
+        }
+        let EngineState { volatile, clock, .. } = &*self.inner;
+        let assigned = ledger.open_run(run.id).and_then(|open| open.assigned.as_ref());
+        volatile.runs.overlay(run, assigned.is_some_and(|assigned| volatile.workers.is_silent(assigned.session, clock.boot_ms())))
+    }
+
+    /// Finds a run in the ledger or in the database.
+    async fn find_run(&self, id: RunId) -> Result<Run, EngineError> {
+        if let Some(run) = self.live_run(id) {
+            return Ok(run);
+        }
+        self.inner.store.run(id).await?.ok_or(EngineError::NoSuchRun)
+    }
+}
+
 impl EngineState {
     /// Waits until `overlap` has decided about a new run. If the run then waits, returns what it waits for.
-    pub async fn wait_of_manual_run(&self, run: RunId) -> Option<String> {
+    async fn wait_of_manual_run(&self, run: RunId) -> Option<String> {
         let until = Instant::now() + RULING_WAIT;
         while self.shared.ledger().waiting_run(run).is_some_and(|fire| fire.kind == WaitingKind::Deferred) && Instant::now() < until {
             tokio::time::sleep(RULING_LOOK).await;

@@ -5,7 +5,7 @@ use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
 use uuid::Uuid;
 
-use crate::engine::api::{Engine, EngineError};
+use crate::engine::api::{ClockApi, EngineError};
 use crate::engine::driver::state::shared::EngineHandle;
 use crate::engine::leases::{lease_ms, unstarted_after};
 use crate::ledger::{Closing, Command, ForeignRun, Ledger, Reply};

@@ -1,13 +1,13 @@
-//! Invitations for workers: creates them, admits workers that show one, and revokes workers. All of this is in the ledger, so every
-//! controller knows it without the database.
+//! Drains, forgets, invites, admits and revokes workers. All of this is in the ledger, so every controller knows it without the database.
 
+use async_trait::async_trait;
 use rustix::rand::{GetRandomFlags, getrandom};
 
-use crate::engine::api::{Engine, EngineError, Requester};
+use crate::engine::api::{ClockApi, EngineError, Requester, WorkersApi};
 use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
-use crate::ledger::{Command, INVITATION, INVITED_WORKER, Reply};
+use crate::ledger::{Command, DRAINED, INVITATION, INVITED_WORKER, Reply};
 use crate::model::rights::invitation;
-use crate::model::{Invitation, InvitedWorker, NotInvited, UnixMs, WorkerId};
+use crate::model::{Invitation, InvitedWorker, NotInvited, WorkerId, WorkerInfo};
 use crate::rpc::services::wire::{OpenSession, Refusal};
 
 /// Maximum number of invitations.
@@ -17,15 +17,42 @@ const FORGOTTEN_MAX: usize = 50;
 /// How long an expired invitation is kept, so that a worker that shows it learns why it is refused.
 const KEPT_MS: i64 = 7 * 86_400_000;
 
-impl EngineState {
-    fn set(&self, kind: &str, key: &str, value: Option<String>) -> Command {
-        let request = self.request(&Requester::default());
-        Command::Put { request, kind: kind.into(), key: key.into(), value: value.map(Into::into) }
+#[async_trait]
+impl WorkersApi for EngineHandle {
+    fn workers(&self) -> Vec<WorkerInfo> {
+        self.inner.volatile.workers.list(&self.inner.shared.ledger(), self.inner.is_led(), self.inner.clock.boot_ms())
     }
 
-    /// Returns the text of the invitation. It is not stored.
-    pub async fn invite_worker(&self, invitation: Invitation, now: UnixMs, requester: Requester) -> Result<String, EngineError> {
-        let authority = self.peers.authority().ok_or_else(|| {
+    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Result<(), EngineError> {
+        if !self.workers().iter().any(|known| known.id == worker) {
+            return Err(EngineError::NoSuchWorker);
+        }
+        let request = self.inner.request(&Requester::default());
+        let audit = self.inner.audited(&requester, if is_drained { "drain_worker" } else { "undrain_worker" }, worker.0.clone());
+        let put = Command::Put { request, kind: DRAINED.into(), key: worker.0.into(), value: is_drained.then(|| "true".into()) };
+        self.inner.propose_all([put].into_iter().chain(audit).collect()).await.map(drop)
+    }
+
+    async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
+        if !self.workers().iter().any(|known| known.id == worker) {
+            return Err(EngineError::NoSuchWorker);
+        }
+        let name = worker.0.clone();
+        let audit = self.inner.audited(&requester, "forget_worker", name.clone());
+        let forget = Command::ForgetWorker { at: self.inner.clock.wall(), worker, author: requester.author.into() };
+        match self.inner.propose_all([forget].into_iter().chain(audit).collect()).await? {
+            Reply::Refused => {
+                let why = format!("worker {name} may still be running. Stop it, and try again after 20 s");
+                Err(EngineError::Conflict(why))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The text of the invitation is not stored.
+    async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Result<String, EngineError> {
+        let now = self.checked_now().await?;
+        let authority = self.inner.peers.authority().ok_or_else(|| {
             let why = "invitations need a cluster with a cluster secret, and don't work with --rpc-cert-file";
             EngineError::Conflict(why.into())
         })?;
@@ -36,41 +63,52 @@ impl EngineState {
         let text = invitation::write(random, &authority);
         let hash = invitation::read(&text).ok_or_else(|| unwritable(&"it can't be read"))?.hash();
         let value = serde_json::to_string(&invitation).map_err(|error| unwritable(&error))?;
-        let mut commands = vec![self.set(INVITATION, &hash, Some(value))];
-        commands.extend(self.audited(&requester, "invite_worker", invitation.worker.into()));
-        let ledger = self.shared.ledger();
-        let now = now.min(self.volatile.clocks.steady(&self.clock));
+        let mut commands = vec![self.inner.set(INVITATION, &hash, Some(value))];
+        commands.extend(self.inner.audited(&requester, "invite_worker", invitation.worker.into()));
+        let ledger = self.inner.shared.ledger();
+        let now = now.min(self.inner.volatile.clocks.steady(&self.inner.clock));
         let (over, valid): (Vec<_>, Vec<_>) = ledger.invitations().partition(|(_, invitation)| now.since(invitation.expires_at) > KEPT_MS);
         if valid.len() >= INVITATIONS_MAX {
             return Err(EngineError::Conflict(format!("there are already {INVITATIONS_MAX} invitations, which is the limit. Revoke some")));
         }
-        commands.extend(over.iter().take(FORGOTTEN_MAX).map(|(hash, _)| self.set(INVITATION, hash, None)));
-        self.keep(commands).await.map(|()| text)
+        commands.extend(over.iter().take(FORGOTTEN_MAX).map(|(hash, _)| self.inner.set(INVITATION, hash, None)));
+        self.inner.keep(commands).await.map(|()| text)
+    }
+
+    fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
+        self.inner.shared.ledger().invitations_with_workers()
     }
 
     /// Revokes a worker and its invitation, and deletes the other invitations for its name.
-    pub async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
-        let ledger = self.shared.ledger();
+    async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
+        let ledger = self.inner.shared.ledger();
         let invited = ledger.invited_worker(&worker);
         let is_void = |(hash, invitation): &(&str, Invitation)| {
             *invitation.worker == *worker.0 || invited.as_ref().is_some_and(|invited| *invited.invitation == **hash)
         };
         let mut commands: Vec<Command> =
-            ledger.invitations().filter(is_void).take(FORGOTTEN_MAX).map(|(hash, _)| self.set(INVITATION, hash, None)).collect();
+            ledger.invitations().filter(is_void).take(FORGOTTEN_MAX).map(|(hash, _)| self.inner.set(INVITATION, hash, None)).collect();
         if let Some(invited) = &invited {
             let revoked = serde_json::to_string(&InvitedWorker { key: None, ..invited.clone() });
             let revoked = revoked.map_err(|error| EngineError::Conflict(format!("can't save it: {error}")))?;
-            commands.insert(0, self.set(INVITED_WORKER, &worker.0, Some(revoked)));
+            commands.insert(0, self.inner.set(INVITED_WORKER, &worker.0, Some(revoked)));
         }
         if commands.is_empty() {
             let is_there = ledger.sessions().any(|session| session.worker == worker);
             let why = format!("worker {worker} has no invitation, because it uses the cluster secret. To remove it, replace the secret");
             return Err(if is_there { EngineError::Conflict(why) } else { EngineError::NoSuchWorker });
         }
-        if let Some(audit) = self.audited(&requester, "revoke_worker", worker.0) {
+        if let Some(audit) = self.inner.audited(&requester, "revoke_worker", worker.0) {
             commands.insert(1, audit);
         }
-        self.propose_all(commands).await.map(drop)
+        self.inner.propose_all(commands).await.map(drop)
+    }
+}
+
+impl EngineState {
+    fn set(&self, kind: &str, key: &str, value: Option<String>) -> Command {
+        let request = self.request(&Requester::default());
+        Command::Put { request, kind: kind.into(), key: key.into(), value: value.map(Into::into) }
     }
 }
 

@@ -15,7 +15,7 @@ use crate::ledger::Reply;
 use crate::model::ClusterId;
 use crate::notify::{self, Mailer};
 use crate::os::clock::Clock;
-use crate::store::Store;
+use crate::store::HistoryWriter;
 
 use super::job_health::JobHealth;
 use super::machine::SharedLedger;
@@ -45,7 +45,7 @@ pub struct EngineHandle {
 /// State that the parts of the driver share.
 pub struct EngineState {
     pub cluster: ClusterId,
-    pub store: Arc<dyn Store>,
+    pub store: Arc<dyn HistoryWriter>,
     pub consensus: Handle<Vec<Reply>>,
     pub shared: Arc<SharedLedger>,
     pub volatile: Arc<VolatileState>,

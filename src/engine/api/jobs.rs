@@ -1,0 +1,73 @@
+//! Jobs, their next runs, and their folders.
+
+use async_trait::async_trait;
+
+use crate::engine::query::plan::Plan;
+use crate::engine::query::search::{Coming, JobList};
+use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, UnixMs};
+use crate::store::JobFilter;
+
+use super::error::EngineError;
+use super::requester::Requester;
+
+#[async_trait]
+pub trait JobsApi: Send + Sync + 'static {
+    /// Changes a job. Returns when the change is applied. After a pause or a deletion, also waits up to a second until no run is pending.
+    async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError>;
+    /// Whether the ledger remembers the result of this request. `change` then returns that result and ignores the content.
+    fn is_repeated(&self, requester: &Requester) -> bool;
+    fn job(&self, id: JobId) -> Option<Job>;
+    fn job_named(&self, name: &str) -> Option<Job>;
+    /// Whether a job with this id exists or has existed.
+    fn job_existed(&self, id: JobId) -> bool;
+    /// Matching jobs with ids greater than `after`.
+    async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobList, EngineError>;
+    /// See `Changed::pending`.
+    fn pending(&self, job: JobId) -> u32;
+    /// Revisions of a job that are not in the database yet, newest first.
+    fn unrecorded_changes(&self, job: JobId) -> Vec<JobRecord>;
+
+    /// The next run of each job, in one folder or in all: the earliest `count`.
+    async fn coming(&self, folder: Option<String>, now: UnixMs, count: usize) -> Result<Vec<Coming>, EngineError>;
+    /// The plan for the next 24 hours. Reads every job.
+    async fn plan(&self, now: UnixMs) -> Result<Plan, EngineError>;
+
+    /// All folders that have jobs or settings, by path.
+    async fn folders(&self) -> Result<Vec<FolderInfo>, EngineError>;
+    /// Replaces the settings of a folder.
+    async fn set_folder(&self, path: String, folder: Folder, requester: Requester) -> Result<(), EngineError>;
+    /// The pause that applies to a job with this name.
+    fn paused_by(&self, name: &str) -> Option<PausedBy>;
+}
+
+/// A change of a job. `expected` is the revision that the client has seen, if it named one.
+#[derive(Clone, PartialEq, Debug)]
+pub enum JobChange {
+    Create(JobSpec),
+    Replace {
+        id: JobId,
+        expected: Option<Revision>,
+        spec: JobSpec,
+    },
+    /// Replaces the job with this name, or creates it.
+    PutByName {
+        expected: Option<Revision>,
+        spec: JobSpec,
+    },
+    Delete {
+        id: JobId,
+        expected: Option<Revision>,
+    },
+}
+
+/// The result of a change.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Changed {
+    /// The job after the change. None if it was deleted.
+    pub job: Option<Job>,
+    /// Fires after this instant use the new revision, earlier ones the previous revision (PROTOCOL B3).
+    pub effective_from: UnixMs,
+    pub is_new: bool,
+    /// Runs that a pause or a deletion takes back, but that may still start because their workers have not confirmed yet.
+    pub pending: u32,
+}

@@ -1,0 +1,35 @@
+//! Tokens, access rules and the audit.
+
+use async_trait::async_trait;
+
+use crate::model::{AccessRule, AuditRecord, Token};
+
+use super::error::EngineError;
+use super::requester::Requester;
+
+#[async_trait]
+pub trait RightsApi: Send + Sync + 'static {
+    /// A token or session, even if it has expired. Fails without a leader, because the token may have been revoked.
+    async fn token(&self, id: &str) -> Result<Option<Token>, EngineError>;
+    /// All tokens and sessions, by id.
+    fn tokens(&self) -> Vec<(String, Token)>;
+    /// Stores a token. None revokes it.
+    async fn put_token(&self, id: &str, token: Option<Token>, requester: Requester) -> Result<(), EngineError>;
+
+    /// The rights of people and programs that an identity provider has identified. Fails without a leader, like `token`.
+    async fn access_rules(&self) -> Result<Vec<AccessRule>, EngineError>;
+    /// Stores a rule. None deletes it.
+    async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, requester: Requester) -> Result<(), EngineError>;
+
+    /// The newest audit records, which may not be in the database yet.
+    fn audit(&self) -> AuditEnd;
+}
+
+/// The newest records of the audit.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct AuditEnd {
+    /// Ledger number, record number and hash of the newest record.
+    pub newest: (u64, u64, String),
+    /// Records that are not in the database yet.
+    pub waiting: Vec<AuditRecord>,
+}

@@ -1,0 +1,24 @@
+//! Workers and their invitations.
+
+use async_trait::async_trait;
+
+use crate::model::{Invitation, WorkerId, WorkerInfo};
+
+use super::error::EngineError;
+use super::requester::Requester;
+
+#[async_trait]
+pub trait WorkersApi: Send + Sync + 'static {
+    fn workers(&self) -> Vec<WorkerInfo>;
+    /// Starts or ends draining a worker: it gets no new runs, and returns those that it has not started.
+    async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Result<(), EngineError>;
+    /// Declares a worker as lost for good. Its open runs end as `lost`. Refused while the worker may be alive.
+    async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError>;
+
+    /// Creates an invitation for a worker, and returns its text.
+    async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Result<String, EngineError>;
+    /// All invitations, with the workers that have joined by them. They don't contain the secrets.
+    fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)>;
+    /// Revokes an invited worker. It can be invited again.
+    async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError>;
+}

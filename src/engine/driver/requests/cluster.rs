@@ -1,0 +1,41 @@
+//! Shows the state of the cluster, and changes its members.
+
+use async_trait::async_trait;
+
+use crate::engine::api::{ClusterApi, ClusterInfo, EngineError, Measures, Requester};
+use crate::engine::driver::state::shared::EngineHandle;
+use crate::model::NodeId;
+use crate::rpc::services::peer::MembersWish;
+
+#[async_trait]
+impl ClusterApi for EngineHandle {
+    async fn catch_up(&self) -> bool {
+        self.inner.catch_up().await
+    }
+
+    fn cluster(&self) -> ClusterInfo {
+        self.inner.standing()
+    }
+
+    async fn measure(&self, jobs_max: usize) -> Measures {
+        self.inner.measure(jobs_max).await
+    }
+
+    async fn add_member(&self, id: NodeId, address: String, requester: Requester) -> Result<(), EngineError> {
+        self.inner.wish(MembersWish::Add { id, address: address.clone() }).await?;
+        self.inner.note_done(&requester, "add_controller", format!("{id} {address}")).await;
+        Ok(())
+    }
+
+    async fn remove_member(&self, id: NodeId, requester: Requester) -> Result<(), EngineError> {
+        self.inner.wish(MembersWish::Remove { id }).await?;
+        self.inner.note_done(&requester, "remove_controller", id.to_string()).await;
+        Ok(())
+    }
+
+    async fn transfer_leadership(&self, to: Option<NodeId>, requester: Requester) -> Result<(), EngineError> {
+        self.inner.wish(MembersWish::Transfer { to }).await?;
+        self.inner.note_done(&requester, "transfer_leadership", to.map_or(String::new(), |to| to.to_string())).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,75 @@
+//! Filters and cursors for lists of jobs and runs. The database and the ledger use the same ones. Pure.
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::jobs::folder::lies_in;
+use crate::model::{JobId, JobSpec, Run, RunId, RunState, UnixMs};
+
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct JobFilter {
+    /// A text in the name. Upper and lower case of ASCII letters are the same.
+    pub name: Option<String>,
+    pub is_enabled: Option<bool>,
+    /// The labels that the job must have. None as the value accepts any value.
+    pub labels: Vec<(String, Option<String>)>,
+    /// Only jobs in this folder and below.
+    pub folder: Option<String>,
+    /// Only jobs in one of these folders, because the user may not see others. Only the ledger can use this filter.
+    pub within: Option<Vec<String>>,
+}
+
+impl JobFilter {
+    /// Whether a job matches, apart from its labels.
+    pub fn accepts(&self, name: &str, is_enabled: bool) -> bool {
+        self.within.as_ref().is_none_or(|folders| folders.iter().any(|folder| lies_in(name, folder)))
+            && self.folder.as_ref().is_none_or(|folder| lies_in(name, folder))
+            && self.name.as_ref().is_none_or(|text| contains_in_any_case(name.as_bytes(), text.as_bytes()))
+            && self.is_enabled.is_none_or(|wanted| wanted == is_enabled)
+    }
+
+    pub fn accepts_labels(&self, spec: &JobSpec) -> bool {
+        self.labels
+            .iter()
+            .all(|(name, value)| spec.labels.get(name).is_some_and(|given| value.as_ref().is_none_or(|wanted| given == wanted)))
+    }
+}
+
+/// A search calls this for every job. Comparing the first byte alone rules out most positions quickly.
+fn contains_in_any_case(name: &[u8], text: &[u8]) -> bool {
+    let Some(first) = text.first() else { return true };
+    name.windows(text.len()).any(|part| part[0].eq_ignore_ascii_case(first) && part.eq_ignore_ascii_case(text))
+}
+
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct RunFilter {
+    pub job: Option<JobId>,
+    /// Empty for all states.
+    pub states: Vec<RunState>,
+    /// Runs scheduled at or after this instant.
+    pub since: Option<UnixMs>,
+    /// Runs scheduled before this instant.
+    pub until: Option<UnixMs>,
+}
+
+/// A position in the history. It is sorted by `scheduled_at`, then by attempt, then by id, all descending. The attempts of one fire share
+/// their instant, and their ids have no order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct RunCursor {
+    pub scheduled_at: UnixMs,
+    pub attempt: u32,
+    pub id: RunId,
+}
+
+impl RunCursor {
+    /// The position of a run. A newer run has a greater one.
+    pub fn of(run: &Run) -> RunCursor {
+        RunCursor { scheduled_at: run.scheduled_at, attempt: run.attempt, id: run.id }
+    }
+
+    /// The position at which a list begins: it has only runs below it.
+    pub(crate) fn top(until: Option<UnixMs>, after: Option<RunCursor>) -> RunCursor {
+        let below_all_of = |scheduled_at| RunCursor { scheduled_at, attempt: 0, id: RunId(uuid::Uuid::nil()) };
+        let end = below_all_of(until.unwrap_or(UnixMs(i64::MAX)));
+        after.map_or(end, |after| after.min(end))
+    }
+}

@@ -1,0 +1,72 @@
+//! Reads of the database. The HTTP server gets nothing else of it.
+
+use async_trait::async_trait;
+
+use crate::model::{AuditRecord, Fates, JobId, JobRecord, OutputPart, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+
+use super::error::Result;
+use super::filter::{JobFilter, RunCursor, RunFilter};
+
+/// How many audit records are read for one run.
+pub const AUDIT_OF_RUN_MAX: u32 = 10;
+/// How many audit records of a folder are read on each side of an instant.
+pub const AUDIT_OF_FOLDER_MAX: u32 = 100;
+
+#[async_trait]
+pub trait HistoryReader: Send + Sync + 'static {
+    /// Matching jobs with ids greater than `after`, in their current revision. Leaves out deleted jobs, and those that can't be read, which
+    /// are logged.
+    async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobPage>;
+    /// Revisions of a job before `before`, newest first. A deletion is also a revision.
+    async fn revisions(&self, job: JobId, before: Option<Revision>, limit: u32) -> Result<Vec<JobRecord>>;
+
+    async fn run(&self, id: RunId) -> Result<Option<Run>>;
+    /// Matching runs after the cursor `after`, newest first, at most `limit`.
+    async fn runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>>;
+    /// The latest run of each job that was launched (not `skipped`).
+    async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>>;
+    /// Like `last_runs`, for runs that were due before `until`.
+    async fn last_runs_before(&self, jobs: &[JobId], until: UnixMs) -> Result<Vec<Run>>;
+    /// The output of a run from `offset` on, up to `bytes_max` bytes (at least 1). Cuts the parts accordingly.
+    async fn output(&self, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput>;
+
+    /// The instant up to which due runs are counted. None if there is no count yet.
+    async fn due_up_to(&self) -> Result<Option<UnixMs>>;
+    /// The counts for these scopes in the steps `from..to`. Sorted by the position of the scope in the list, then by step.
+    async fn fates(&self, scopes: &[Scope], from: i32, to: i32) -> Result<Vec<(usize, i32, Fates)>>;
+    /// Runs without a record that were due in `from..to`, newest first.
+    async fn unexplained(&self, from: UnixMs, to: UnixMs, limit: u32) -> Result<Vec<Unexplained>>;
+    /// Jobs whose last run may have one of these states, in the order of their ids. Not for `succeeded` and `skipped`. Only an empty
+    /// result means that there are no more.
+    async fn failing_jobs(&self, states: &[RunState], after: JobId, limit: u32) -> Result<Vec<JobId>>;
+    /// The usual durations of these jobs in milliseconds. If `jobs` is empty, those of all jobs with ids greater than `after`.
+    async fn usual_ms(&self, jobs: &[JobId], after: JobId, limit: u32) -> Result<Vec<(JobId, u64)>>;
+
+    /// Audit records before the one with this ledger and number, newest first, at most `limit`. A record that can't be read has only its
+    /// position.
+    async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>>;
+    /// The audit records of each of these folders, in any order: the last `AUDIT_OF_FOLDER_MAX` up to `at`, and as many after it.
+    async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>>;
+    /// The audit records about starting or cancelling this run, oldest first, at most `AUDIT_OF_RUN_MAX`.
+    async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>>;
+}
+
+/// Jobs in the order of their ids.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct JobPage {
+    pub jobs: Vec<JobRecord>,
+    /// The number of matching jobs on all pages.
+    pub total: u64,
+    pub has_more: bool,
+    /// The ledger that claimed the database last, and the index up to which the page has all changes (PROTOCOL F7).
+    pub ledger: u64,
+    pub up_to: u64,
+}
+
+/// Stored output from an offset on.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct StoredOutput {
+    pub parts: Vec<OutputPart>,
+    /// Whether there is more output after `parts`.
+    pub has_more: bool,
+}

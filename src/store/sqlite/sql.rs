@@ -1,0 +1,9 @@
+//! Finds the queries in `sql/sqlite/queries`.
+
+/// The text of a query, by the name of its file.
+macro_rules! sql {
+    ($name:literal) => {
+        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/sql/sqlite/queries/", $name, ".sql"))
+    };
+}
+pub(super) use sql;

@@ -1,0 +1,149 @@
+//! Writes to the database, and the reads that only prepare them. They are for the recorder of the engine and for upgrades.
+
+use async_trait::async_trait;
+
+use crate::model::{AuditRecord, JobId, JobRecord, OutputPart, Revision, Run, RunId, Scope, Unexplained, UnixMs};
+
+use super::binding::ClusterBinding;
+use super::error::Result;
+use super::reader::HistoryReader;
+
+#[async_trait]
+pub trait HistoryWriter: HistoryReader + ClusterBinding {
+    /// Claims the database for the ledger with this number. From now on, ledgers with a lower number can't write (PROTOCOL A5, F1). The
+    /// first claim sets both lanes to 0. A repeated claim changes nothing. A claim by a lower number fails with `ClaimedBy`.
+    async fn claim(&self, ledger: u64) -> Result<Claim>;
+    /// Jobs with ids greater than `after`, for a new ledger. For a row that can't be read, returns the reason.
+    async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>>;
+    /// Checks that the database can write and sync. Changes nothing.
+    async fn check(&self) -> Result<()>;
+
+    /// Writes revisions of jobs in order. The newest revision of a job also becomes its current one. Moves the lane of changes.
+    async fn record_changes(&self, step: Step, changes: Vec<ChangeRecord>) -> Result<Recorded>;
+    /// Writes all jobs again, as the ledger had them at the index `at` (PROTOCOL F6), in chunks by id. `jobs` has all jobs after `after` up
+    /// to its last one, so other jobs in this range are deleted. The last chunk also deletes all jobs after it, and moves the lane of
+    /// changes to `at`, unless it is further already. Rows that are newer than `at` stay.
+    async fn rewrite_jobs(&self, ledger: u64, at: u64, after: JobId, jobs: Vec<JobRecord>, is_last: bool) -> Result<()>;
+    /// Writes history, and moves the lane of runs. Sets aside rows that can't be written. Any other error affects the whole batch, which
+    /// can then be written again.
+    async fn record_runs(&self, step: Step, batch: RecordBatch) -> Result<Recorded>;
+    /// Writes audit records. Existing ones don't change.
+    async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()>;
+    /// Removes history beyond `retention`, oldest first. Then removes revisions of jobs that were replaced before `older_than` (PROTOCOL
+    /// F5). Returns how many rows it removed. If these are fewer than `batch_max`, nothing is left to remove.
+    async fn prune_runs(&self, retention: Retention) -> Result<u64>;
+
+    /// Adds the number of runs that were due in (`from`, `to`], by scope and five-minute step. Returns false and adds nothing if another
+    /// controller has already counted them.
+    async fn add_due(&self, from: Option<UnixMs>, to: UnixMs, due: Vec<(Scope, i32, u64)>) -> Result<bool>;
+    /// Drops all counts after the five-minute step of `from`, so that this time is counted again (PROTOCOL H5). Revisions that were
+    /// replaced up to this index of the ledger end at `from` at the latest.
+    async fn count_anew(&self, from: UnixMs, ledger: u64, index: u64) -> Result<()>;
+    /// Jobs with a different number of due and recorded runs in a step, at most `limit`.
+    async fn unbalanced(&self, step: i32, limit: u32) -> Result<Vec<JobId>>;
+    /// Revisions that were in force at some time between `from` and `to`, and are replaced by now. Returns those after `after`, by job and
+    /// revision, without deletions.
+    async fn past_revisions(&self, from: UnixMs, to: UnixMs, after: (JobId, Revision), limit: u32) -> Result<PastPage>;
+    /// Stores runs that were due and have no record.
+    async fn add_unexplained(&self, runs: Vec<Unexplained>) -> Result<()>;
+}
+
+/// The state of the database when a ledger has claimed it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Claim {
+    /// The highest id of all jobs, including deleted ones. 0 if there was none.
+    pub newest_job: i64,
+}
+
+/// The progress of a lane by one transaction, in indexes of the ledger (PROTOCOL F6). If `from` and `to` are equal, the entry continues in
+/// the next transaction.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Step {
+    /// The number of the ledger that writes.
+    pub ledger: u64,
+    /// The position at which the recorder left the lane.
+    pub from: u64,
+    /// The position after the transaction.
+    pub to: u64,
+}
+
+/// A revision of a job, with the index of its entry.
+#[derive(Clone, PartialEq, Debug)]
+pub struct ChangeRecord {
+    pub ledger_index: u64,
+    pub job: JobRecord,
+}
+
+/// The result of a write to a lane.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Recorded {
+    pub aside: Vec<SetAside>,
+    /// Set if the database has lost everything that was recorded after this index, because commits were lost or a backup was restored
+    /// (PROTOCOL F6). In this case, changes are not written.
+    pub lost_after: Option<u64>,
+}
+
+/// A row of history. It replaces an existing row of the same run only if it is later (by ledger number, then index).
+#[derive(Clone, PartialEq, Debug)]
+pub struct RunRecord {
+    pub ledger_index: u64,
+    pub run: Run,
+    /// How many scheduled runs the row represents, by five-minute step (`model::fates`). Empty for manual runs.
+    pub fires: Vec<(i32, u64)>,
+}
+
+impl RunRecord {
+    /// A row that represents no scheduled run.
+    pub fn new(ledger_index: u64, run: Run) -> RunRecord {
+        RunRecord { ledger_index, run, fires: Vec::new() }
+    }
+}
+
+/// A page of a run's output: consecutive parts, up to about 1 MiB. The offset of its first byte identifies it, and a second write replaces
+/// it. It may be written before the row of its run.
+#[derive(Clone, PartialEq, Debug)]
+pub struct OutputRecord {
+    pub run: RunId,
+    pub offset: u64,
+    pub parts: Vec<OutputPart>,
+}
+
+/// The rows for one transaction.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct RecordBatch {
+    pub runs: Vec<RunRecord>,
+    pub output: Vec<OutputRecord>,
+}
+
+/// A row that can never be written. It is stored separately with the reason, and does not stop the other rows (PROTOCOL F4).
+#[derive(Clone, PartialEq, Debug)]
+pub struct SetAside {
+    /// `run 0192…`, `output of run 0192… at 0`, or `job 7, revision 2`.
+    pub what: String,
+    pub error: String,
+}
+
+/// The limits of history. `None` means no limit.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct Retention {
+    /// Removes runs scheduled before this instant.
+    pub older_than: Option<UnixMs>,
+    /// If there are more runs, removes the oldest.
+    pub runs_max: Option<u64>,
+    /// How many runs and revisions one call removes, so that it does not delay other calls.
+    pub batch_max: u32,
+}
+
+/// A revision, and the instant up to which it was in force.
+#[derive(Clone, PartialEq, Debug)]
+pub struct PastRevision {
+    pub job: JobRecord,
+    pub replaced_at: UnixMs,
+}
+
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct PastPage {
+    pub revisions: Vec<PastRevision>,
+    /// The next page begins after this revision. None if this is the last page.
+    pub next: Option<(JobId, Revision)>,
+}
