@@ -7,16 +7,13 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::engine::api::Engine;
 use crate::model::UnixMs;
 use crate::oidc::Providers;
-use crate::store::Store;
 use crate::ui::Clock;
 
 use super::Settings;
-use super::api::jobs::plan::Kept;
 use super::auth::caller::Caller;
-use super::auth::guard::Guard;
+use super::auth::guard::{EngineGuard, StoreGuard};
 use super::auth::refusals::Refusals;
 use super::limits::budget::Budget;
 use super::limits::connections::Places;
@@ -24,17 +21,10 @@ use super::message::job_json::Reading;
 use super::pages::forms::Recent;
 use super::pages::refreshes::Refreshes;
 
-/// The engine and the database behind the API.
-#[derive(Clone)]
-pub struct Services {
-    pub store: Arc<dyn Store>,
-    pub engine: Arc<dyn Engine>,
-}
-
 /// Everything that a handler needs, restricted to one caller.
 pub(crate) struct Context {
-    pub store: Arc<dyn Store>,
-    pub engine: Arc<dyn Engine>,
+    pub store: StoreGuard,
+    pub engine: EngineGuard,
     pub caller: Arc<Caller>,
     shared: Arc<ServerState>,
 }
@@ -49,9 +39,6 @@ impl Deref for Context {
 
 /// State that all callers share.
 pub(crate) struct ServerState {
-    /// Without restrictions. Handlers must use the services in their context instead.
-    pub unguarded: Services,
-    pub plan: Kept,
     pub refreshes: Refreshes,
     pub recent_forms: Recent,
     pub settings: Settings,
@@ -69,13 +56,11 @@ pub(crate) struct ServerState {
 }
 
 impl Context {
-    pub fn new(services: Services, settings: Settings, is_loopback_only: bool, stopping: CancellationToken) -> Context {
-        let Services { store, engine } = services.clone();
+    pub fn new(engine: EngineGuard, settings: Settings, is_loopback_only: bool, stopping: CancellationToken) -> Context {
         let places = Places::new(settings.connections_max);
         let followers = Arc::new(Semaphore::new(settings.followers_max));
         let (bodies, answers) = (Budget::new(settings.bodies_bytes_max), Budget::new(settings.answers_bytes_max));
         let shared = ServerState {
-            unguarded: services,
             refusals: Refusals::default(),
             providers: Providers::new(settings.oidc.clone()),
             settings,
@@ -84,23 +69,18 @@ impl Context {
             followers,
             bodies,
             answers,
-            plan: Kept::default(),
             refreshes: Refreshes::default(),
             recent_forms: Recent::default(),
             stopping,
         };
-        Context { store, engine, caller: Arc::new(Caller::nobody()), shared: Arc::new(shared) }
+        Context { store: StoreGuard::of(engine.clone()), engine, caller: Arc::new(Caller::nobody()), shared: Arc::new(shared) }
     }
 
     /// The context for this caller.
     pub fn of(&self, caller: Caller) -> Context {
-        let Services { store, engine } = self.unguarded.clone();
-        let (caller, shared) = (Arc::new(caller), self.shared.clone());
-        if caller.may_do_all() {
-            return Context { store, engine, caller, shared };
-        }
-        let guard = Arc::new(Guard { engine, store, caller: caller.clone() });
-        Context { store: guard.clone(), engine: guard, caller, shared }
+        let caller = Arc::new(caller);
+        let engine = self.engine.for_caller(caller.clone());
+        Context { store: StoreGuard::of(engine.clone()), engine, caller, shared: self.shared.clone() }
     }
 
     /// The context for reading jobs.

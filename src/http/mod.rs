@@ -30,8 +30,9 @@ use crate::oidc;
 
 use context::Context;
 
-pub use context::Services;
 pub use server::Server;
+
+released_paths!(http);
 
 /// All routes and pages: method, path, and the required role.
 pub fn routes() -> impl Iterator<Item = (&'static str, &'static str, Option<Role>)> {

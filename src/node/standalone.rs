@@ -26,7 +26,7 @@ use crate::agent::guardian::Waiting;
 use crate::agent::{self, Agent};
 use crate::config::{Execution, StandaloneConfig};
 use crate::consensus::{self, NoPeers, NodeConfig};
-use crate::engine::api::Engine;
+use crate::engine::api::{ClusterApi, EngineSlot};
 use crate::engine::driver::{self, EngineHandle, IN_PROCESS, Machine, NobodyElse};
 use crate::http;
 use crate::model::{ClusterId, NodeId, WorkerId};
@@ -34,7 +34,7 @@ use crate::node::self_check::SelfCheck;
 use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, give_back_memory, take_data_dir};
 use crate::os::shutdown::Shutdown;
 use crate::rpc::link::{Connection, Dial};
-use crate::store::Store;
+use crate::store::ClusterBinding;
 use crate::store::sqlite::SqliteStore;
 use crate::tls::certificate::ShownCertificate;
 use crate::upgrade;
@@ -110,10 +110,9 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     // Listens before the API says that it is ready, and to the end, so that a second signal right after the first is noticed.
     let mut signals = Signals::listen()?;
     let stop_http = Shutdown::default();
-    let services = http::Services { store: store.clone(), engine: Arc::new(engine.clone()) };
     let api = {
-        let stop_http = stop_http.clone();
-        tokio::spawn(async move { server.run(services, async move { stop_http.requested().await }).await })
+        let (slot, store, stop_http) = (Arc::new(EngineSlot::filled(Arc::new(engine.clone()))), store.clone(), stop_http.clone());
+        tokio::spawn(async move { server.serve(slot, store, async move { stop_http.requested().await }).await })
     };
     let has_failed = || node.status().borrow().failed.is_some();
     wait_until_ready(&engine, has_failed).await;

@@ -2,10 +2,12 @@
 //!
 //! - `paths`: the public names of items that have moved.
 //! - `engine` and `store`: the traits `Engine` and `Store`. `bridge` connects them with the traits of the library.
+//! - `services`: hands both to the HTTP server.
 
 #[macro_use]
 mod paths;
 
 mod bridge;
 pub mod engine;
+pub mod services;
 pub mod store;

@@ -94,6 +94,10 @@ macro_rules! released_paths {
     (engine::core) => {
         renamed!(Plan = TurnCommands);
     };
+    (http) => {
+        #[doc(hidden)]
+        pub use crate::released::services::Services;
+    };
     (ledger) => {
         renamed!(Half = PartialDecision, Stranger = ForeignRun, Tell = NotificationUpdate);
     };

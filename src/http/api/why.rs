@@ -84,7 +84,7 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     let exact = RunFilter { job: Some(id), since: Some(story.at), until: Some(story.at + 1), states: Vec::new() };
     let before = RunFilter { job: Some(id), since: Some(at - LONG_RUN_MS), until: Some(story.at), states: RunState::launched() };
     for filter in [exact, before] {
-        story.runs.extend(history::page(&*context.store, &*context.engine, &filter, None, RUNS_MAX).await?.runs);
+        story.runs.extend(history::page(&context.store, &context.engine, &filter, None, RUNS_MAX).await?.runs);
     }
     if story.run().is_none() {
         story.runs.extend(first_skips(context, id, story.at).await?);
@@ -92,11 +92,11 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     let fires_again = context.engine.job(id).is_some_and(|job| job.effective_from < story.at);
     let is_forgiven = context.engine.forgiven_after().is_some_and(|after| after < story.at);
     let forgiven =
-        history::horizon(&*context.engine, story.now).filter(|_| fires_again && is_forgiven).and_then(|at| story.take_forgiven(at));
+        history::horizon(&context.engine, story.now).filter(|_| fires_again && is_forgiven).and_then(|at| story.take_forgiven(at));
     if story.run().is_some_and(ending::is_of_outage) {
         let states = vec![RunState::Succeeded, RunState::Failed, RunState::TimedOut];
         let before = RunFilter { job: None, since: Some(at - LONG_RUN_MS), until: Some(story.at), states };
-        let newest = history::page(&*context.store, &*context.engine, &before, None, 1).await?.runs.pop();
+        let newest = history::page(&context.store, &context.engine, &before, None, 1).await?.runs.pop();
         story.last_start = newest.and_then(|run| run.started_at);
     }
     let folders = story.folders_to_read();
@@ -134,14 +134,10 @@ fn tell_missing_labels(told: &mut Explanation, spec: &JobSpec, workers: &[Worker
 
 /// Returns no records while the database is down, because the newest ones alone could name the wrong author.
 async fn folder_changes(context: &Context, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>, Problem> {
-    // Only admins get records here. For other callers, the guard adds them to those of the database.
-    let mut records = context.engine.audit().waiting;
-    records.retain(|record| record.is_of_folders(folders));
     match context.store.audit_of_folders(folders, at).await {
-        Err(StoreError::Unavailable(_)) => records.clear(),
-        stored => records.extend(stored?),
+        Err(StoreError::Unavailable(_)) => Ok(Vec::new()),
+        records => Ok(records?),
     }
-    Ok(records)
 }
 
 /// Reads older revisions until one was in force at `at`. Drops those that are too new to matter.
@@ -163,7 +159,7 @@ async fn first_skips(context: &Context, job: JobId, at: UnixMs) -> Result<Vec<Ru
     let mut filter = RunFilter { job: Some(job), since: Some(at), until: None, states: vec![RunState::Skipped] };
     let (mut found, mut empty_until) = (Vec::new(), at);
     loop {
-        let page = history::page(&*context.store, &*context.engine, &filter, None, RUNS_MAX).await?;
+        let page = history::page(&context.store, &context.engine, &filter, None, RUNS_MAX).await?;
         match filter.until {
             Some(until) if page.runs.is_empty() => empty_until = until,
             _ if page.next.is_none() => return Ok(page.runs),

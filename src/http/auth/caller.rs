@@ -15,9 +15,9 @@ use crate::engine::api::Requester;
 use crate::http::Context;
 use crate::http::api::rights::tokens::SESSION_MS;
 use crate::http::message::problem::Problem;
-use crate::model::rights::identity::{granted, host};
+use crate::model::rights::identity::host;
 use crate::model::rights::{actor, token};
-use crate::model::{AccessRule, Identity, Rights, Role, Token, UnixMs};
+use crate::model::{Grant, Identity, Rights, Role, Token, UnixMs};
 use crate::oidc::Trouble;
 
 use super::origin;
@@ -106,20 +106,18 @@ impl Caller {
 
     /// Identifies a program by an ID token from an identity provider.
     async fn by_id_token(context: &Context, text: &str, address: IpAddr) -> Result<Caller, Problem> {
-        let rules = context.unguarded.engine.access_rules().await?;
-        let issuers = rules.iter().filter_map(|rule| rule.issuer.as_deref());
-        let identity = context.providers.bearer(text, issuers).await.map_err(|trouble| match trouble {
+        let issuers = context.engine.issuers().await?;
+        let identity = context.providers.bearer(text, issuers.iter().map(Box::as_ref)).await.map_err(|trouble| match trouble {
             Trouble::Refused(why) => refused(&why),
             Trouble::Away(why) => Problem::unavailable(format!("can't check this ID token now: {why}")),
         })?;
         let expires_at = identity.claims.get("exp").and_then(Value::as_f64).map(|seconds| UnixMs::from_secs(seconds as i64));
-        Ok(Caller { expires_at, ..Caller::of_identity(&rules, identity, address)? })
+        Ok(Caller { expires_at, ..Caller::of_identity(context.engine.grants_of(&identity).await?, identity, address)? })
     }
 
     /// A caller with the rights that the rules give to this identity.
-    pub fn of_identity(rules: &[AccessRule], identity: Identity, address: IpAddr) -> Result<Caller, Problem> {
+    pub fn of_identity(grants: Vec<Grant>, identity: Identity, address: IpAddr) -> Result<Caller, Problem> {
         let name = actor::distinct(&identity.name(), &format!("identity at {}", host(&identity.issuer)));
-        let grants = granted(rules, &identity);
         if grants.is_empty() {
             let groups = identity.groups();
             let groups = if groups.is_empty() { "no groups".to_owned() } else { format!("the groups {}", groups.join(", ")) };
@@ -138,8 +136,8 @@ impl Caller {
         if let Some(identity) = &self.identity {
             // ID tokens are valid for a few minutes. A caller may wait longer than that for a job.
             let is_over = self.expires_at.is_some_and(|expires_at| context.now_to_show().since(expires_at) >= SESSION_MS);
-            let rules = context.unguarded.engine.access_rules().await?;
-            return Ok(!is_over && Rights::of(granted(&rules, identity)) == self.rights);
+            let grants = context.engine.grants_of(identity).await?;
+            return Ok(!is_over && Rights::of(grants) == self.rights);
         }
         let Some(id) = &self.token else { return Ok(true) };
         match valid_token(context, id).await?.map(|token| token.session_of) {

@@ -64,7 +64,7 @@ async fn pause_folder(context: &Context, path: &str, pause: Option<Pause>) -> Re
 
 /// Runs the job of a run with the parameters of that run. Returns the new run.
 async fn run_again(context: &Context, id: RunId) -> Result<RunId, Problem> {
-    let run = history::run(&*context.store, &*context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
+    let run = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
     let (job, _) = jobs::load(context, run.job_id).await?;
     if let Some(name) = run.parameters.keys().find(|name| !job.spec.parameters.contains_key(*name)) {
         let why = format!(

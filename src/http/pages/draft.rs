@@ -5,7 +5,6 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 
 use crate::http::Context;
-use crate::http::api::jobs::plan;
 use crate::http::api::jobs::schedules::{self, Preview};
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
@@ -47,7 +46,13 @@ pub fn ahead(context: &Arc<Context>, fields: &Map<String, Value>) -> Result<Opti
     let preview = Preview { schedule, time_zone: text("time_zone"), name: text("name").unwrap_or_default(), from: None, count: RUNS_SHOWN };
     let told = schedules::of_text(preview, reading)?;
     let clock_changes = told.clock_changes.into_iter().map(|change| change.in_words).collect();
-    Ok(Some(Ahead { in_words: told.in_words, next: told.next, clock_changes, clock, plan: plan::known(context) }))
+    Ok(Some(Ahead {
+        in_words: told.in_words,
+        next: told.next,
+        clock_changes,
+        clock,
+        plan: context.engine.known_plan(context.now_to_show()),
+    }))
 }
 
 /// Reads typed times in the zone of `clock`. Invalid ones stay, so that the check of the job reports them.

@@ -31,7 +31,7 @@ use crate::store::{JobFilter, RunFilter};
 use crate::ui::{self, Clock, Draft, Frame, JobPage, JobRow, JobsPage, Overview, RunsPage, Tab};
 
 use super::Context;
-use super::api::jobs::{self, folders, plan, revisions, schedules};
+use super::api::jobs::{self, folders, revisions, schedules};
 use super::api::runs::{fates, history};
 use super::api::why;
 use super::message::problem::Problem;
@@ -178,8 +178,8 @@ impl<'a> Visit<'a> {
 
     /// The newest runs. Leaves out those that a wrong clock dated ahead, because they would hide the present.
     async fn runs(&self, filter: &RunFilter, limit: u32) -> Result<Vec<Run>, Problem> {
-        let filter = RunFilter { until: filter.until.or(history::horizon(&*self.context.engine, self.now())), ..filter.clone() };
-        Ok(history::page(&*self.context.store, &*self.context.engine, &filter, None, limit).await?.runs)
+        let filter = RunFilter { until: filter.until.or(history::horizon(&self.context.engine, self.now())), ..filter.clone() };
+        Ok(history::page(&self.context.store, &self.context.engine, &filter, None, limit).await?.runs)
     }
 
     /// Whether a later attempt of this run has succeeded.
@@ -214,7 +214,7 @@ async fn overview_main(visit: &Visit<'_>) -> Result<Markup, Problem> {
         jobs => visit.context.store.usual_ms(jobs, JobId(0), RUNNING_SHOWN as u32).await.unwrap_or_default(),
     };
     let next = engine.coming(None, visit.now(), COMING_SHOWN).await?;
-    let plan = plan::known(visit.context);
+    let plan = engine.known_plan(visit.now());
     let page = Overview {
         has_jobs: jobs.total > 0,
         trouble: &trouble,
@@ -252,7 +252,7 @@ async fn trouble(visit: &Visit<'_>) -> Result<(Vec<Run>, Vec<Run>), Problem> {
         // An open or cancelled run says nothing about its job, so earlier runs decide.
         let unclear: Vec<JobId> =
             last.values().filter(|run| !run.state.is_final() || run.state == RunState::Cancelled).map(|run| run.job_id).collect();
-        let horizon = history::horizon(&*visit.context.engine, visit.now()).unwrap_or(UnixMs::MAX);
+        let horizon = history::horizon(&visit.context.engine, visit.now()).unwrap_or(UnixMs::MAX);
         let recorded =
             if unclear.is_empty() { Vec::new() } else { visit.context.store.last_runs_before(&unclear, horizon).await.unwrap_or_default() };
         for run in some {
@@ -394,7 +394,7 @@ async fn runs_main(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> 
     };
     let filter = RunFilter { states, ..RunFilter::default() };
     let cursor = query.one("cursor")?.map(history::read_cursor).transpose()?;
-    let (page, next) = history::page_at(&*visit.context.store, &*visit.context.engine, &filter, cursor, RUNS_SHOWN).await?;
+    let (page, next) = history::page_at(&visit.context.store, &visit.context.engine, &filter, cursor, RUNS_SHOWN).await?;
     let next = next.map(|next| query.with_cursor(&next.to_string()));
     Ok(ui::runs(&RunsPage { show, runs: &page.runs, next, is_from_ledger: page.is_from_ledger }, &visit.clock))
 }

@@ -31,7 +31,7 @@ pub async fn run(context: Arc<Context>, request: Request) -> Answer {
     let mut visit = Visit::of(&context, &request.headers);
     let id = request.run_id()?;
     let (from, goal) = wanted(&request.query)?;
-    let run = history::run(&*context.store, &*context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
+    let run = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
     let records = revisions::records(&context, run.job_id, VERSIONS_MAX).await.unwrap_or_default();
     let spec = records.iter().find(|record| record.revision == run.job_revision).and_then(revisions::spec);
     if let Some(spec) = &spec {

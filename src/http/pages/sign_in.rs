@@ -102,12 +102,11 @@ async fn come_in(context: &Context, attempt: &Attempt, code: &str, error: &str) 
         return Err(forbidden(format!("the identity provider has refused your sign-in: {said}")));
     }
     let key = Some(format!("sign-in {}", attempt.state()));
-    let engine = &context.unguarded.engine;
-    if engine.is_repeated(&Requester { key: key.clone(), ..Requester::default() }) {
+    if context.engine.is_repeated(&Requester { key: key.clone(), ..Requester::default() }) {
         return Err(forbidden("this sign-in has already been used. Try again"));
     }
     let identity = context.providers.finish(attempt, code).await.map_err(problem)?;
-    let caller = Caller::of_identity(&engine.access_rules().await?, identity, context.caller.address)?;
+    let caller = Caller::of_identity(context.engine.grants_of(&identity).await?, identity, context.caller.address)?;
     let requester = Requester { key, ..caller.requester(None) };
     tokens::begin_session(&context.of(caller), requester).await
 }

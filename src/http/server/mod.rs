@@ -26,6 +26,9 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use warp::reply::Response;
 
+use crate::engine::api::EngineSlot;
+use crate::http::auth::guard::EngineGuard;
+use crate::store::HistoryReader;
 use crate::tls::certificate::ShownCertificate;
 
 use super::api::cluster::health;
@@ -33,7 +36,7 @@ use super::auth::peer::Peer;
 use super::limits::activity::Activity;
 use super::limits::connections::{Place, Places};
 use super::message::problem::Problem;
-use super::{Context, Services, Settings, router};
+use super::{Context, Settings, router};
 
 use bodies::RequestBody;
 
@@ -102,9 +105,10 @@ impl Server {
     }
 
     /// Serves until `shutdown` is ready. Then waits for responses in progress, up to a limit.
-    pub async fn run(self, services: Services, shutdown: impl Future<Output = ()>) {
+    pub(crate) async fn serve(self, engine: Arc<EngineSlot>, store: Arc<dyn HistoryReader>, shutdown: impl Future<Output = ()>) {
         let stopping = CancellationToken::new();
-        let context = Arc::new(Context::new(services, self.settings, self.local_addr.ip().is_loopback(), stopping.clone()));
+        let guard = EngineGuard::new(engine, store);
+        let context = Arc::new(Context::new(guard, self.settings, self.local_addr.ip().is_loopback(), stopping.clone()));
         let mut connections = JoinSet::new();
         let tls = self.certificate.as_ref().map(ShownCertificate::api_acceptor);
         let renewal = async { if let Some(certificate) = self.certificate { certificate.keep_current().await } else { pending().await } };

@@ -1,12 +1,14 @@
 //! Passes incoming connections on: those of workers to the engine, those of peers to the consensus node and the engine.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
 
+use crate::consensus::Handle;
 use crate::engine::driver::{EngineHandle, Peers};
+use crate::ledger::Reply;
 use crate::model::NodeId;
 use crate::peers::{CallError, PeerCalls, PeerRequests, PeerServer};
 use crate::rpc::auth::credentials::{Caller, Credentials};
@@ -16,7 +18,6 @@ use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::services::wire::Refusal;
 
 use super::admission::AdmissionService;
-use super::starting::StartingEngine;
 
 /// Longer than any timeout that the engine sets for its calls.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -24,20 +25,26 @@ const PULSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Accepts connections from the start of the process. Until the engine exists, workers are refused, and retry.
 pub struct Gate {
-    pub peers: PeerServer,
-    late: Arc<StartingEngine>,
+    peers: PeerServer,
+    engine: OnceLock<EngineHandle>,
     credentials: Arc<Credentials>,
 }
 
 impl Gate {
-    pub fn new(late: Arc<StartingEngine>, credentials: Arc<Credentials>) -> Gate {
-        Gate { peers: PeerServer::default(), late, credentials }
+    pub fn new(credentials: Arc<Credentials>) -> Gate {
+        Gate { peers: PeerServer::default(), engine: OnceLock::new(), credentials }
+    }
+
+    /// Passes connections on from now on.
+    pub fn open(&self, node: Handle<Vec<Reply>>, engine: EngineHandle) {
+        self.peers.open(Arc::new(node), Arc::new(ForPeers(engine.clone())));
+        let _ = self.engine.set(engine);
     }
 
     /// Serves one connection until it closes.
     pub async fn serve(self: Arc<Gate>, caller: Caller, stream: Connection) {
         let Caller { hello, key } = caller;
-        match (hello.service, hello.from, self.late.engine()) {
+        match (hello.service, hello.from, self.engine.get()) {
             (Service::Controller, Name::Worker(worker), Some(engine)) => engine.serve_worker(worker, key, stream).await,
             (Service::Join, Name::Worker(worker), Some(engine)) => {
                 let (engine, credentials) = (engine.clone(), self.credentials.clone());
@@ -50,7 +57,7 @@ impl Gate {
 }
 
 /// Requests from peers to this engine.
-pub struct ForPeers(pub EngineHandle);
+struct ForPeers(EngineHandle);
 
 #[async_trait]
 impl PeerRequests for ForPeers {

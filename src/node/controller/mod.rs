@@ -11,7 +11,6 @@
 
 mod admission;
 mod gate;
-mod starting;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +25,7 @@ use uuid::Uuid;
 
 use crate::config::ControllerConfig;
 use crate::consensus::{self, Handle, NodeConfig, PeerQueues};
+use crate::engine::api::EngineSlot;
 use crate::engine::driver::{self, Machine};
 use crate::http;
 use crate::ledger::Reply;
@@ -40,12 +40,11 @@ use crate::rpc::auth::handshake::{Name, Service};
 use crate::rpc::tcp::dial::TcpDial;
 use crate::rpc::tcp::listen::Listener;
 use crate::store::postgres::{PostgresConfig, PostgresStore};
-use crate::store::{self, Store, StoreError};
+use crate::store::{self, ClusterBinding, StoreError};
 use crate::tls::certificate::ShownCertificate;
 use crate::upgrade;
 
-use gate::{ForPeers, Gate, ToPeers};
-use starting::StartingEngine;
+use gate::{Gate, ToPeers};
 
 /// The services of a controller.
 const SERVICES: &[Service] = &[Service::Controller, Service::Peer, Service::PeerSnapshots, Service::Join];
@@ -75,7 +74,7 @@ struct Surroundings {
     credentials: Arc<Credentials>,
     dial: TcpDial,
     cluster: watch::Sender<Option<ClusterId>>,
-    late: Arc<StartingEngine>,
+    slot: Arc<EngineSlot>,
     gate: Arc<Gate>,
     premises: Arc<SelfCheck>,
     /// The database, in case it is from release 1.
@@ -114,13 +113,13 @@ async fn serve(config: ControllerConfig) -> Result<()> {
     greet(&config, &server, &listener)?;
 
     let cluster = watch::Sender::new(None);
-    let late = Arc::new(StartingEngine::new(config.cluster.clone()));
+    let slot = Arc::new(EngineSlot::empty(config.cluster.clone()));
     let dial = TcpDial::new(credentials.clone(), cluster.subscribe());
-    let gate = Arc::new(Gate::new(late.clone(), credentials.clone()));
+    let gate = Arc::new(Gate::new(credentials.clone()));
     let (stop_http, stop_rpc) = (Shutdown::default(), Shutdown::default());
     let api = {
-        let (services, stop_http) = (http::Services { store: store.clone(), engine: late.clone() }, stop_http.clone());
-        tokio::spawn(async move { server.run(services, async move { stop_http.requested().await }).await })
+        let (slot, store, stop_http) = (slot.clone(), store.clone(), stop_http.clone());
+        tokio::spawn(async move { server.serve(slot, store, async move { stop_http.requested().await }).await })
     };
     let answer_peers = CancellationToken::new();
     let rpc = {
@@ -132,7 +131,7 @@ async fn serve(config: ControllerConfig) -> Result<()> {
         })
     };
     let earlier = Arc::new(upgrade::Postgres(store.clone()));
-    let surroundings = Surroundings { config, store, credentials, dial, cluster, late, gate, premises, earlier, answer_peers };
+    let surroundings = Surroundings { config, store, credentials, dial, cluster, slot, gate, premises, earlier, answer_peers };
     let started = tokio::select! {
         started = surroundings.start() => Some(started),
         () = signals.next() => None,
@@ -197,9 +196,9 @@ impl Surroundings {
         let workers = self.dial.to(Service::Worker);
         let peers = Arc::new(ToPeers { calls, credentials: self.credentials.clone() });
         let (engine, tasks) = driver::start(engine_config, self.store.clone(), node.clone(), shared, workers, peers, shutdown.clone());
-        self.gate.peers.open(Arc::new(node.clone()), Arc::new(ForPeers(engine.clone())));
+        self.gate.open(node.clone(), engine.clone());
         let watching = AbortOnDropHandle::new(tokio::spawn(self.premises.clone().watch(engine.clone())));
-        self.late.came(engine);
+        self.slot.fill(Arc::new(engine));
         give_back_memory();
         Ok(Running { node, tasks, shutdown, _links: links, _watching: watching })
     }
@@ -207,7 +206,7 @@ impl Surroundings {
     /// The directory is empty: founds the cluster together with the others, or joins the existing one (PROTOCOL G1).
     async fn found(&self) -> Result<(ClusterId, BTreeMap<NodeId, String>)> {
         let config = &self.config;
-        self.late.waits_for("waiting for the other controllers".into());
+        self.slot.waits_for("waiting for the other controllers".into());
         let founding = founding::decide(config.node_id, &config.cluster, self.dial.to(Service::Peer)).await?;
         match founding {
             Founding::Found { cluster } => {
@@ -254,7 +253,7 @@ impl Surroundings {
                 log::warn!("{waiting}");
                 said = Some(tokio::time::Instant::now());
             }
-            self.late.waits_for(waiting);
+            self.slot.waits_for(waiting);
             tokio::time::sleep(STORE_AGAIN).await;
         }
     }

@@ -49,7 +49,7 @@ pub async fn wait(context: &Context) -> Result<ClockWaitView, Problem> {
         return Ok(ClockWaitView { now, until: None, jobs: 0, runs: Vec::new(), is_complete: true });
     };
     let filter = RunFilter { states: RunState::launched(), since: Some(now), ..RunFilter::default() };
-    let mut page = history::page(&*context.store, &*context.engine, &filter, None, RUNS_MAX).await?;
+    let mut page = history::page(&context.store, &context.engine, &filter, None, RUNS_MAX).await?;
     // Manual runs are not repeated, and jobs that were created after the jump don't wait.
     page.runs.retain(|run| run.trigger != Trigger::Manual);
     page.runs.retain(|run| context.engine.job(run.job_id).is_some_and(|job| job.effective_from >= run.scheduled_at));

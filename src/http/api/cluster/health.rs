@@ -36,20 +36,18 @@ pub async fn alive(_: Arc<Context>, _: Request) -> Answer {
 
 /// `GET /readyz`: lists the parts of this controller that don't work, with the reasons. Warnings don't matter here.
 pub async fn ready(context: Arc<Context>, _: Request) -> Answer {
-    let cluster = context.engine.cluster();
-    // Probes have no token. They get only the status, because the reasons are for callers with rights.
-    let is_stranger = context.caller.rights.somewhere().is_none();
-    if cluster.is_ready() {
-        let warnings: Vec<&String> = cluster.troubles.iter().map(|trouble| &trouble.summary).collect();
+    let readiness = context.engine.readiness();
+    if readiness.is_ready {
+        let warnings: Vec<&String> = readiness.troubles.iter().map(|trouble| &trouble.summary).collect();
         let mut body = json!({"status": "ready"});
-        if !is_stranger && !warnings.is_empty() {
+        if !warnings.is_empty() {
             body["warnings"] = json!(warnings);
         }
         return reply::json(StatusCode::OK, &body);
     }
     let reasons: BTreeMap<&str, &String> =
-        cluster.troubles.iter().rev().filter_map(|trouble| Some((trouble.blocks?, &trouble.summary))).collect();
+        readiness.troubles.iter().rev().filter_map(|trouble| Some((trouble.blocks?, &trouble.summary))).collect();
     let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, NOT_READY, "this controller is not ready");
-    let problem = if is_stranger { problem } else { problem.with("reasons", json!(reasons)) };
+    let problem = if reasons.is_empty() { problem } else { problem.with("reasons", json!(reasons)) };
     Err(problem.retry_after(RETRY_S))
 }

@@ -227,7 +227,7 @@ pub async fn last_runs(context: &Context, jobs: &[Job]) -> Result<LastRuns, Prob
     let ids: Vec<JobId> = jobs.iter().map(|job| job.id).collect();
     // Reads the ledger first. A run that is recorded in between is then in the database.
     let live = context.engine.live_last_runs(&ids).await;
-    let horizon = history::horizon(&*context.engine, context.now_to_show()).unwrap_or(UnixMs::MAX);
+    let horizon = history::horizon(&context.engine, context.now_to_show()).unwrap_or(UnixMs::MAX);
     match recorded_last_runs(context, &ids, horizon).await {
         Ok(runs) => found.newest.extend(runs.into_iter().map(|run| (run.job_id, run))),
         Err(StoreError::Unavailable(_)) => found.is_from_ledger = true,

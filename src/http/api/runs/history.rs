@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::fmt;
 
-use crate::engine::api::Engine;
+use crate::http::auth::guard::{EngineGuard, StoreGuard};
 use crate::http::message::problem::Problem;
 use crate::http::message::query::{Query, not_allowed};
 use crate::model::{Run, RunId, UnixMs};
-use crate::store::{RunCursor, RunFilter, Store, StoreError};
+use crate::store::{RunCursor, RunFilter, StoreError};
 
 /// A run that has ended, and is due more than this ahead, was dated by a wrong clock (PROTOCOL H4).
 const AHEAD_MS_MAX: i64 = 60_000;
@@ -27,12 +27,12 @@ pub struct Page {
 
 /// The instant from which ended runs come from a clock that was forgiven (PROTOCOL H5). They must not hide the present. None if no clock
 /// was forgiven.
-pub fn horizon(engine: &dyn Engine, now: UnixMs) -> Option<UnixMs> {
+pub fn horizon(engine: &EngineGuard, now: UnixMs) -> Option<UnixMs> {
     engine.forgiven_after().map(|_| now + AHEAD_MS_MAX)
 }
 
 /// Finds a run in the ledger or in the database.
-pub async fn run(store: &dyn Store, engine: &dyn Engine, id: RunId) -> Result<Option<Run>, StoreError> {
+pub async fn run(store: &StoreGuard, engine: &EngineGuard, id: RunId) -> Result<Option<Run>, StoreError> {
     match known(store, engine, id).await {
         Ok(None) => {
             // Another controller may already have shown this run.
@@ -47,7 +47,7 @@ pub async fn run(store: &dyn Store, engine: &dyn Engine, id: RunId) -> Result<Op
     }
 }
 
-async fn known(store: &dyn Store, engine: &dyn Engine, id: RunId) -> Result<Option<Run>, StoreError> {
+async fn known(store: &StoreGuard, engine: &EngineGuard, id: RunId) -> Result<Option<Run>, StoreError> {
     // Reads the ledger first. A run that is recorded in between is then in the database.
     match engine.live_run(id) {
         Some(run) => Ok(Some(run)),
@@ -56,8 +56,8 @@ async fn known(store: &dyn Store, engine: &dyn Engine, id: RunId) -> Result<Opti
 }
 
 pub async fn page(
-    store: &dyn Store,
-    engine: &dyn Engine,
+    store: &StoreGuard,
+    engine: &EngineGuard,
     filter: &RunFilter,
     after: Option<RunCursor>,
     limit: u32,
@@ -105,8 +105,8 @@ pub enum Cursor {
 
 /// The page after a client's cursor, and the cursor of the next page.
 pub async fn page_at(
-    store: &dyn Store,
-    engine: &dyn Engine,
+    store: &StoreGuard,
+    engine: &EngineGuard,
     filter: &RunFilter,
     cursor: Option<Cursor>,
     limit: u32,

@@ -76,7 +76,7 @@ pub async fn list_of_job(context: Arc<Context>, request: Request) -> Answer {
 
 /// `GET /runs/{id}`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    let run = history::run(&*context.store, &*context.engine, request.run_id()?).await?;
+    let run = history::run(&context.store, &context.engine, request.run_id()?).await?;
     reply::json(StatusCode::OK, &run.ok_or_else(Problem::no_such_run)?)
 }
 
@@ -91,7 +91,7 @@ async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path:
     let filter = filter(query, job)?;
     let cursor = query.one("cursor")?.map(history::read_cursor).transpose()?;
     let is_current = context.engine.catch_up().await;
-    let (page, next) = history::page_at(&*context.store, &*context.engine, &filter, cursor, query.limit()?).await?;
+    let (page, next) = history::page_at(&context.store, &context.engine, &filter, cursor, query.limit()?).await?;
     // If the history is empty, checks whether the job exists or has existed.
     if job.is_some_and(|job| page.runs.is_empty() && !context.engine.job_existed(job)) {
         return Err(jobs::absent(is_current));

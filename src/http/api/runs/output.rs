@@ -59,7 +59,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     };
     let follow: bool = query.value("follow", "true or false")?.unwrap_or(false);
     let from: u64 = query.value("from", "an offset in bytes")?.unwrap_or(0);
-    history::run(&*context.store, &*context.engine, run).await?.ok_or_else(Problem::no_such_run)?;
+    history::run(&context.store, &context.engine, run).await?.ok_or_else(Problem::no_such_run)?;
     if follow {
         let from = last_event_id(&request)?.unwrap_or(from);
         let Ok(place) = context.followers.clone().try_acquire_owned() else {
@@ -255,7 +255,7 @@ impl Follower {
         let Context { store, engine, .. } = &*self.reader.context;
         let until = Instant::now() + Duration::from_millis(END_WAIT_MS);
         loop {
-            let run = history::run(&**store, &**engine, self.reader.run).await.ok().flatten();
+            let run = history::run(store, engine, self.reader.run).await.ok().flatten();
             if run.as_ref().is_some_and(|run| run.state.is_final()) || Instant::now() >= until {
                 return run;
             }

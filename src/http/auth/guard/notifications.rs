@@ -1,14 +1,31 @@
-//! Restricts notification targets to the rights of the caller. This is the third part of `guard`.
+//! Restricts notification targets to those that the caller may use. Only admins change them, and see their secrets.
 
-use crate::engine::api::{EngineError, Notifications};
+use crate::engine::api::{EngineError, Notifications, NotificationsChange, Requester};
 use crate::model::jobs::namer::{self, Namer};
 use crate::model::{DeliveryState, Notify, Role, Target, TargetKind};
 
-use super::Guard;
+use super::checks::{EngineGuard, Outcome};
 
-impl Guard {
+impl EngineGuard {
+    /// Authors of jobs must know the targets.
+    pub fn notifications(&self) -> Notifications {
+        if self.caller.rights.somewhere() < Some(Role::Editor) {
+            return Notifications::default();
+        }
+        let all = self.engine.read(|engine| engine.notifications());
+        if self.caller.may_do_all() { all } else { self.show_notifications(all) }
+    }
+
+    pub async fn change_notifications(&self, change: NotificationsChange, requester: Requester) -> Outcome<()> {
+        self.as_admin()?.change_notifications(change, requester).await
+    }
+
+    pub async fn test_target(&self, name: &str, requester: Requester) -> Outcome<()> {
+        self.as_admin()?.test_target(name, requester).await
+    }
+
     /// The targets and rules without their secrets, and without the parts that tell of other folders.
-    pub fn show_notifications(&self, all: Notifications) -> Notifications {
+    fn show_notifications(&self, all: Notifications) -> Notifications {
         let targets = all.targets.into_iter().filter_map(|(name, target, standing)| {
             // The counts are those of all folders, and an error can repeat a message about any of them.
             let counts = if self.sees_all() { standing.clone() } else { DeliveryState::default() };
@@ -26,16 +43,16 @@ impl Guard {
     }
 
     /// Refuses names that a change adds, unless the caller sees their targets, and may run the jobs that they start.
-    pub async fn need_targets(&self, namer: Namer, new: &Notify, old: Option<&Notify>) -> Result<(), EngineError> {
+    pub(super) async fn need_targets(&self, namer: Namer, new: &Notify, old: Option<&Notify>) -> Outcome<()> {
         let added = namer::added(new.to.as_deref(), old.and_then(|old| old.to.as_deref()));
         if added.is_empty() {
             return Ok(());
         }
         // Another controller may have just changed a target.
-        if !self.engine.catch_up().await {
+        if !self.catch_up().await {
             return Err(EngineError::NoLeader("can't check the notification targets now".into()));
         }
-        let targets = self.show_notifications(self.engine.notifications()).targets;
+        let targets = self.show_notifications(self.engine.read(|engine| engine.notifications())).targets;
         for name in added {
             let target = namer.choose(name, &targets).map_err(EngineError::Conflict)?;
             if target.kind == TargetKind::Job {

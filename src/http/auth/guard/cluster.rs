@@ -1,0 +1,58 @@
+//! The state of the cluster, without what it tells of the jobs of others. Only admins change its members.
+
+use crate::engine::api::{ClusterInfo, Measures, Requester};
+use crate::model::{NodeId, Trouble};
+use crate::store::JobFilter;
+
+use super::checks::{EngineGuard, Outcome};
+
+/// The troubles that name or count the jobs of any folder.
+const TROUBLES_OF_JOBS: [&str; 3] = ["target_unreached", "jobs_unreadable", "runs_unexplained"];
+
+/// Whether this controller can do its work. Everybody may ask, because probes have no token.
+pub struct Readiness {
+    pub is_ready: bool,
+    /// Empty for a caller without rights.
+    pub troubles: Vec<Trouble>,
+}
+
+impl EngineGuard {
+    pub async fn catch_up(&self) -> bool {
+        self.engine.read_async(|engine| engine.catch_up()).await
+    }
+
+    pub fn cluster(&self) -> ClusterInfo {
+        let mut cluster = self.engine.cluster();
+        cluster.troubles.retain(|trouble| self.sees_all() || !TROUBLES_OF_JOBS.contains(&trouble.code));
+        cluster
+    }
+
+    pub fn readiness(&self) -> Readiness {
+        let cluster = self.cluster();
+        let is_ready = cluster.is_ready();
+        Readiness { is_ready, troubles: self.caller.rights.somewhere().map(|_| cluster.troubles).unwrap_or_default() }
+    }
+
+    pub async fn measure(&self, jobs_max: usize) -> Measures {
+        let mut measures = self.engine.read_async(|engine| engine.measure(jobs_max)).await;
+        measures.of_jobs.retain(|job| self.caller.rights.on_job(&job.name).is_some());
+        if self.sees_all() {
+            return measures;
+        }
+        let own = self.jobs(&JobFilter::default(), None, 1).await;
+        let jobs = own.map_or(measures.of_jobs.len() as u64, |own| own.total);
+        Measures { is_leader: measures.is_leader, jobs, of_jobs: measures.of_jobs, ..Measures::default() }
+    }
+
+    pub async fn add_member(&self, id: NodeId, address: String, requester: Requester) -> Outcome<()> {
+        self.as_admin()?.add_member(id, address, requester).await
+    }
+
+    pub async fn remove_member(&self, id: NodeId, requester: Requester) -> Outcome<()> {
+        self.as_admin()?.remove_member(id, requester).await
+    }
+
+    pub async fn transfer_leadership(&self, to: Option<NodeId>, requester: Requester) -> Outcome<()> {
+        self.as_admin()?.transfer_leadership(to, requester).await
+    }
+}

@@ -1,0 +1,183 @@
+//! Restricts the history in the database to the jobs that the caller may see.
+
+use std::collections::BTreeMap;
+
+use futures::future::try_join_all;
+
+use crate::model::jobs::folder::lies_in;
+use crate::model::{AuditRecord, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+use crate::store::{JobFilter, Result, RunCursor, RunFilter, StoreError, StoredOutput};
+
+use super::checks::EngineGuard;
+
+/// If the caller may see at most this many jobs, reads the history of each, several at a time. Otherwise, reads the whole history and
+/// filters it.
+const JOBS_MAX: u32 = 200;
+const AT_ONCE: usize = 4;
+/// How many pages of the history one request reads, and how many rows each has.
+const PAGES_MAX: usize = 100;
+const PAGE_ROWS: u32 = 1_000;
+
+/// The database as one caller may read it.
+pub struct StoreGuard {
+    /// The ledger says in which folder a job is.
+    guard: EngineGuard,
+}
+
+impl StoreGuard {
+    pub fn of(guard: EngineGuard) -> StoreGuard {
+        StoreGuard { guard }
+    }
+
+    pub async fn revisions(&self, job: JobId, before: Option<Revision>, limit: u32) -> Result<Vec<JobRecord>> {
+        if !self.guard.sees(job) {
+            return Ok(Vec::new());
+        }
+        Ok(self.guard.show_records(job, self.guard.store.revisions(job, before, limit).await?))
+    }
+
+    pub async fn run(&self, id: RunId) -> Result<Option<Run>> {
+        Ok(self.guard.store.run(id).await?.filter(|run| self.guard.sees(run.job_id)))
+    }
+
+    pub async fn runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
+        match filter.job {
+            Some(job) if !self.guard.sees(job) => return Ok(Vec::new()),
+            None if self.guard.within().is_some() => {}
+            _ => return self.guard.store.runs(filter, after, limit).await,
+        }
+        let own = self.guard.jobs(&JobFilter::default(), None, JOBS_MAX).await;
+        let own = own.map_err(|error| StoreError::Unavailable(error.to_string()))?;
+        match own.has_more {
+            false => self.runs_of_each(own.jobs.into_iter().map(|job| job.id).collect(), filter, after, limit).await,
+            true => self.runs_among_all(filter, after, limit).await,
+        }
+    }
+
+    pub async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>> {
+        Ok(self.guard.show_runs(self.guard.store.last_runs(jobs).await?))
+    }
+
+    pub async fn last_runs_before(&self, jobs: &[JobId], until: UnixMs) -> Result<Vec<Run>> {
+        Ok(self.guard.show_runs(self.guard.store.last_runs_before(jobs, until).await?))
+    }
+
+    pub async fn output(&self, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput> {
+        // The output of a run may be stored before its row.
+        let is_seen = self.guard.sees_all() || self.guard.live_run(run).is_some() || self.run(run).await?.is_some();
+        if is_seen { self.guard.store.output(run, offset, bytes_max).await } else { Ok(StoredOutput::default()) }
+    }
+
+    pub async fn due_up_to(&self) -> Result<Option<UnixMs>> {
+        self.guard.store.due_up_to().await
+    }
+
+    /// Adds up the caller's folders, because they contain all runs that the caller may see.
+    pub async fn fates(&self, scopes: &[Scope], from: i32, to: i32) -> Result<Vec<(usize, i32, Fates)>> {
+        let (mut places, mut asked) = (Vec::new(), Vec::new());
+        for (place, scope) in scopes.iter().enumerate() {
+            for scope in self.seen_of(scope) {
+                places.push(place);
+                asked.push(scope);
+            }
+        }
+        let mut counted: BTreeMap<(usize, i32), Fates> = BTreeMap::new();
+        for (place, step, fates) in self.guard.store.fates(&asked, from, to).await? {
+            *counted.entry((places[place], step)).or_default() += fates;
+        }
+        Ok(counted.into_iter().map(|((place, step), fates)| (place, step, fates)).collect())
+    }
+
+    pub async fn unexplained(&self, from: UnixMs, to: UnixMs, limit: u32) -> Result<Vec<Unexplained>> {
+        let mut runs = self.guard.store.unexplained(from, to, limit).await?;
+        runs.retain(|run| self.guard.sees(run.job_id));
+        Ok(runs)
+    }
+
+    pub async fn failing_jobs(&self, states: &[RunState], mut after: JobId, limit: u32) -> Result<Vec<JobId>> {
+        loop {
+            let mut jobs = self.guard.store.failing_jobs(states, after, limit).await?;
+            let Some(last) = jobs.last() else { return Ok(jobs) };
+            after = *last;
+            jobs.retain(|job| self.guard.sees(*job));
+            if !jobs.is_empty() {
+                return Ok(jobs);
+            }
+        }
+    }
+
+    pub async fn usual_ms(&self, jobs: &[JobId], after: JobId, limit: u32) -> Result<Vec<(JobId, u64)>> {
+        match jobs.iter().copied().filter(|job| self.guard.sees(*job)).collect::<Vec<_>>() {
+            seen if seen.is_empty() => Ok(Vec::new()),
+            seen => self.guard.store.usual_ms(&seen, after, limit).await,
+        }
+    }
+
+    pub async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>> {
+        if self.guard.caller.may_do_all() { self.guard.store.audit(before, limit).await } else { Ok(Vec::new()) }
+    }
+
+    /// Adds the records that wait in the ledger, because `EngineGuard::audit` shows them only to admins. A record may appear twice.
+    pub async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>> {
+        let seen: Vec<String> = folders.iter().filter(|folder| self.guard.caller.rights.sees_pauses_of(folder)).cloned().collect();
+        // Reads the ledger first. A record that is written in between is then in the database.
+        let mut records = self.guard.engine.read(|engine| engine.audit()).waiting;
+        records.retain(|record| record.is_of_folders(&seen));
+        records.extend(self.guard.store.audit_of_folders(&seen, at).await?);
+        Ok(records)
+    }
+
+    pub async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
+        let is_seen = self.guard.caller.may_do_all() || self.run(run).await?.is_some();
+        if is_seen { self.guard.store.audit_of_run(run).await } else { Ok(Vec::new()) }
+    }
+
+    async fn runs_of_each(&self, jobs: Vec<JobId>, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
+        let filters: Vec<RunFilter> = jobs.into_iter().map(|job| RunFilter { job: Some(job), ..filter.clone() }).collect();
+        let mut runs = Vec::new();
+        for some in filters.chunks(AT_ONCE) {
+            let asked: Vec<_> = some.iter().map(|filter| self.guard.store.runs(filter, after, limit)).collect();
+            runs.extend(try_join_all(asked).await?.into_iter().flatten());
+        }
+        runs.sort_unstable_by_key(|run| std::cmp::Reverse(RunCursor::of(run)));
+        runs.truncate(limit as usize);
+        Ok(runs)
+    }
+
+    async fn runs_among_all(&self, filter: &RunFilter, mut after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
+        let mut seen = Vec::new();
+        for _ in 0..PAGES_MAX {
+            let page = self.guard.store.runs(filter, after, PAGE_ROWS).await?;
+            let is_last = page.len() < PAGE_ROWS as usize;
+            after = page.last().map(RunCursor::of);
+            seen.extend(self.guard.show_runs(page));
+            if is_last || seen.len() >= limit as usize {
+                seen.truncate(limit as usize);
+                return Ok(seen);
+            }
+        }
+        Err(StoreError::Unavailable("there are too many runs of other folders. Select one job, or a shorter time".into()))
+    }
+
+    /// The parts of this scope that the caller may see. Leaves out folders inside other folders, so that no run counts twice.
+    fn seen_of(&self, scope: &Scope) -> Vec<Scope> {
+        let is_seen = match scope {
+            Scope::Job(job) => self.guard.sees(*job),
+            Scope::Folder(path) => self.guard.caller.rights.on_folder(path).is_some(),
+            Scope::All => self.guard.within().is_none(),
+        };
+        if is_seen {
+            return vec![scope.clone()];
+        }
+        let mut own = self.guard.within().unwrap_or_default();
+        own.sort();
+        own.dedup();
+        let is_asked_for = |folder: &String| match scope {
+            Scope::All => true,
+            Scope::Folder(path) => lies_in(folder, path),
+            Scope::Job(_) => false,
+        };
+        let is_outermost = |folder: &&String| is_asked_for(folder) && !own.iter().any(|other| lies_in(folder, other));
+        own.iter().filter(is_outermost).cloned().map(Scope::Folder).collect()
+    }
+}

@@ -1,0 +1,183 @@
+//! Restricts jobs and folders to those that the caller may see, and changes to those that the caller may make.
+
+use std::sync::Arc;
+
+use crate::engine::api::{Changed, Coming, EngineError, JobChange, JobList, Plan, Requester};
+use crate::model::jobs::folder::{folders_of, lies_in};
+use crate::model::jobs::namer::Namer;
+use crate::model::notifications::target::HIDDEN;
+use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, Role, SpecText, UnixMs};
+use crate::store::JobFilter;
+
+use super::checks::{EngineGuard, Outcome};
+
+impl EngineGuard {
+    pub async fn change(&self, change: JobChange, requester: Requester) -> Outcome<Changed> {
+        let change = self.allowed_change(change).await?;
+        let changed = self.engine.get()?.change(change, requester).await?;
+        Ok(Changed { job: changed.job.and_then(|job| self.show(job)), ..changed })
+    }
+
+    pub fn is_repeated(&self, requester: &Requester) -> bool {
+        self.engine.read(|engine| engine.is_repeated(requester))
+    }
+
+    pub fn job(&self, id: JobId) -> Option<Job> {
+        self.engine.read(|engine| engine.job(id)).and_then(|job| self.show(job))
+    }
+
+    pub fn job_named(&self, name: &str) -> Option<Job> {
+        self.engine.read(|engine| engine.job_named(name)).and_then(|job| self.show(job))
+    }
+
+    pub fn job_existed(&self, id: JobId) -> bool {
+        self.engine.read(|engine| engine.job_existed(id)) && self.sees(id)
+    }
+
+    pub async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Outcome<JobList> {
+        let list = self.engine.get()?.jobs(&JobFilter { within: self.within(), ..filter.clone() }, after, limit).await?;
+        Ok(JobList { jobs: list.jobs.into_iter().filter_map(|job| self.show(job)).collect(), ..list })
+    }
+
+    pub fn pending(&self, job: JobId) -> u32 {
+        self.engine.read(|engine| engine.pending(job))
+    }
+
+    pub fn unrecorded_changes(&self, job: JobId) -> Vec<JobRecord> {
+        self.show_records(job, self.engine.read(|engine| engine.unrecorded_changes(job)))
+    }
+
+    pub async fn coming(&self, folder: Option<String>, now: UnixMs, count: usize) -> Outcome<Vec<Coming>> {
+        let is_seen = |folder: &String| self.caller.rights.on_folder(folder).is_some();
+        let folders = match (self.within(), folder) {
+            (None, folder) => vec![folder],
+            (_, Some(folder)) if is_seen(&folder) => vec![Some(folder)],
+            (Some(own), folder) => {
+                own.into_iter().filter(|own| folder.as_ref().is_none_or(|folder| lies_in(own, folder))).map(Some).collect()
+            }
+        };
+        let mut coming = Vec::new();
+        for folder in folders {
+            coming.extend(self.engine.get()?.coming(folder, now, count).await?);
+        }
+        coming.sort_unstable();
+        coming.dedup();
+        coming.truncate(count);
+        Ok(coming)
+    }
+
+    /// The plan of all jobs, so the caller must see all of them.
+    pub async fn plan(&self, now: UnixMs) -> Outcome<Arc<Plan>> {
+        self.need(self.caller.rights.everywhere(), Role::Viewer, "everything")?;
+        self.plans.current(&self.engine, now).await
+    }
+
+    /// Like `plan`, but does not wait if there is no plan yet.
+    pub fn known_plan(&self, now: UnixMs) -> Option<Arc<Plan>> {
+        self.sees_all().then(|| self.plans.known(&self.engine, now))?
+    }
+
+    pub async fn folders(&self) -> Outcome<Vec<FolderInfo>> {
+        let mut folders = self.engine.get()?.folders().await?;
+        folders.retain(|folder| self.caller.rights.on_folder(&folder.path).is_some());
+        Ok(folders)
+    }
+
+    pub async fn set_folder(&self, path: String, folder: Folder, requester: Requester) -> Outcome<()> {
+        if !self.caller.may_do_all() {
+            let known = self.engine.get()?.folders().await?.into_iter().find(|known| known.path == path);
+            let old = known.map(|known| known.notify).unwrap_or_default();
+            let needed = if old == folder.notify { Role::Operator } else { Role::Editor };
+            self.need(self.caller.rights.on_folder(&path), needed, &format!("the folder `{path}`"))?;
+            self.need_targets(Namer::Folder(path.as_str().into()), &folder.notify, Some(&old)).await?;
+        }
+        self.engine.get()?.set_folder(path, folder, requester).await
+    }
+
+    pub fn paused_by(&self, name: &str) -> Option<PausedBy> {
+        self.engine.read(|engine| engine.paused_by(name))
+    }
+
+    /// The job without the parts that the caller may not see.
+    fn show(&self, job: Job) -> Option<Job> {
+        match self.caller.rights.on_job(&job.spec.name)? {
+            Role::Viewer | Role::Operator => Some(Job { spec: job.spec.without_secrets(), ..job }),
+            Role::Editor | Role::Admin => Some(job),
+        }
+    }
+
+    /// A version from the time before a move needs the role on its own folder, too.
+    pub(super) fn show_records(&self, job: JobId, records: Vec<JobRecord>) -> Vec<JobRecord> {
+        if self.caller.may_do_all() {
+            return records;
+        }
+        let Some(role) = self.on_job(job) else { return Vec::new() };
+        let show = |record: JobRecord| {
+            // A text that can't be read is not shown.
+            let blank = || SpecText::from_text("");
+            let text = |spec: JobSpec| Some(SpecText::of(&spec).unwrap_or_else(|_| blank()));
+            let spec = match record.spec.as_ref().map(SpecText::read) {
+                None => return record,
+                Some(Err(_)) => return JobRecord { spec: Some(blank()), ..record },
+                Some(Ok(spec)) => spec,
+            };
+            match self.caller.rights.on_job(&spec.name).min(Some(role)) {
+                None => JobRecord { spec: text(spec.without_content()), author: HIDDEN.into(), ..record },
+                Some(Role::Viewer | Role::Operator) => JobRecord { spec: text(spec.without_secrets()), ..record },
+                Some(Role::Editor | Role::Admin) => record,
+            }
+        };
+        records.into_iter().map(show).collect()
+    }
+
+    /// The change as the caller may make it. For an admin, only the leader judges it, because this ledger may be behind.
+    async fn allowed_change(&self, change: JobChange) -> Outcome<JobChange> {
+        if self.caller.may_do_all() {
+            return Ok(change);
+        }
+        Ok(match change {
+            JobChange::Create(spec) => self.need_write(&spec, None).await.map(|()| JobChange::Create(spec))?,
+            JobChange::PutByName { expected, spec } => {
+                let old = self.engine.read(|engine| engine.job_named(&spec.name)).map(|job| job.spec);
+                self.need_write(&spec, old.as_ref()).await.map(|()| JobChange::PutByName { expected, spec })?
+            }
+            JobChange::Replace { id, expected, spec } => {
+                let job = self.need_on_job(id, Role::Operator)?;
+                JobChange::Replace { id, expected: pinned(&job, expected)?, spec: self.allowed_spec(job, spec).await? }
+            }
+            JobChange::Delete { id, expected } => {
+                let job = self.need_on_job(id, Role::Editor)?;
+                JobChange::Delete { id, expected: pinned(&job, expected)? }
+            }
+        })
+    }
+
+    /// The specification that the caller may write. An operator can only pause and resume a job, so the other fields don't change.
+    async fn allowed_spec(&self, job: Job, spec: JobSpec) -> Outcome<JobSpec> {
+        let paused = JobSpec { is_enabled: spec.is_enabled, ..job.spec };
+        match self.need_name(&paused.name) {
+            Ok(()) => self.need_write(&spec, Some(&paused)).await.map(|()| spec),
+            // Compares with the job as the caller sees it. Otherwise the answer would confirm a guess of a hidden value.
+            Err(_) if spec == paused.clone().without_secrets() => Ok(paused),
+            Err(refusal) => Err(refusal),
+        }
+    }
+
+    async fn need_write(&self, spec: &JobSpec, old: Option<&JobSpec>) -> Outcome<()> {
+        self.need_name(&spec.name)?;
+        self.need_targets(Namer::Job(spec.name.clone()), &spec.notify, old.map(|old| &old.notify)).await
+    }
+
+    fn need_name(&self, name: &str) -> Outcome<()> {
+        let folder = folders_of(name).next().map_or("jobs outside of all folders".to_owned(), |folder| format!("the folder `{folder}`"));
+        self.need(self.caller.rights.on_job(name), Role::Editor, &folder)
+    }
+}
+
+/// The revision for a change. It must be the one whose folder was checked, because the next one may be in another folder.
+fn pinned(job: &Job, expected: Option<Revision>) -> Outcome<Option<Revision>> {
+    match expected {
+        Some(expected) if expected != job.revision => Err(EngineError::Stale { current: job.revision }),
+        _ => Ok(Some(job.revision)),
+    }
+}

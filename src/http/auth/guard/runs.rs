@@ -1,0 +1,79 @@
+//! Restricts runs and their output to the jobs that the caller may see. Operators start and cancel them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use crate::engine::api::{EngineError, LiveOutput, Requester, Triggered};
+use crate::model::{JobId, Role, Run, RunId};
+use crate::store::{RunCursor, RunFilter};
+
+use super::checks::{EngineGuard, Outcome};
+
+/// How many runs of the ledger are searched for those that the caller may see.
+const LIVE_MAX: usize = 10_000;
+
+impl EngineGuard {
+    pub async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, requester: Requester) -> Outcome<Triggered> {
+        // For an admin, only the leader judges whether the job exists, because this ledger may be behind.
+        if !self.caller.may_do_all() {
+            self.need_on_job(job, Role::Operator)?;
+        }
+        self.engine.get()?.trigger(job, parameters, requester).await
+    }
+
+    pub async fn cancel(&self, run: RunId, requester: Requester) -> Outcome<Run> {
+        if !self.caller.may_do_all() {
+            let job = self.run_seen(run).await?.job_id;
+            self.need(self.on_job(job), Role::Operator, "the job of this run")?;
+        }
+        self.engine.get()?.cancel(run, requester).await
+    }
+
+    pub fn live_run(&self, id: RunId) -> Option<Run> {
+        self.engine.read(|engine| engine.live_run(id)).filter(|run| self.sees(run.job_id))
+    }
+
+    pub async fn live_runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: usize) -> Vec<Run> {
+        let limit_looked_at = if self.sees_all() { limit } else { limit.max(LIVE_MAX) };
+        let mut runs = self.show_runs(self.engine.read_async(|engine| engine.live_runs(filter, after, limit_looked_at)).await);
+        runs.truncate(limit);
+        runs
+    }
+
+    pub async fn live_last_runs(&self, jobs: &[JobId]) -> Vec<Run> {
+        self.show_runs(self.engine.read_async(|engine| engine.live_last_runs(jobs)).await)
+    }
+
+    pub async fn live_output(&self, run: RunId, from: u64, bytes_max: u32, wait: Duration) -> Outcome<Option<LiveOutput>> {
+        if self.sees_all() {
+            return self.engine.get()?.live_output(run, from, bytes_max, wait).await;
+        }
+        let job = match self.engine.read(|engine| engine.live_run(run)) {
+            Some(run) => run.job_id,
+            None => self.store.run(run).await?.ok_or(EngineError::NoSuchRun)?.job_id,
+        };
+        // The job may move to another folder between two pages of a stream, or during the wait.
+        let need = || self.need(self.on_job(job), Role::Viewer, "the job of this run");
+        need()?;
+        let output = self.engine.get()?.live_output(run, from, bytes_max, wait).await;
+        need().and(output)
+    }
+
+    pub(super) fn show_runs(&self, mut runs: Vec<Run>) -> Vec<Run> {
+        if self.sees_all() {
+            return runs;
+        }
+        let mut seen = HashMap::new();
+        runs.retain(|run| *seen.entry(run.job_id).or_insert_with(|| self.sees(run.job_id)));
+        runs
+    }
+
+    /// Returns a run from the ledger or the database, if the caller may see it.
+    async fn run_seen(&self, id: RunId) -> Outcome<Run> {
+        let run = match self.engine.read(|engine| engine.live_run(id)) {
+            Some(run) => Some(run),
+            None => self.store.run(id).await?,
+        };
+        run.filter(|run| self.sees(run.job_id)).ok_or(EngineError::NoSuchRun)
+    }
+}

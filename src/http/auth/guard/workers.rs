@@ -1,0 +1,32 @@
+//! Only admins manage workers and see their invitations.
+
+use crate::engine::api::Requester;
+use crate::model::{Invitation, WorkerId, WorkerInfo};
+
+use super::checks::{EngineGuard, Outcome};
+
+impl EngineGuard {
+    pub fn workers(&self) -> Vec<WorkerInfo> {
+        self.engine.read(|engine| engine.workers())
+    }
+
+    pub async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Outcome<()> {
+        self.as_admin()?.drain_worker(worker, is_drained, requester).await
+    }
+
+    pub async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Outcome<()> {
+        self.as_admin()?.forget_worker(worker, requester).await
+    }
+
+    pub async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Outcome<String> {
+        self.as_admin()?.invite_worker(invitation, requester).await
+    }
+
+    pub fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
+        self.as_admin().map(|engine| engine.invitations()).unwrap_or_default()
+    }
+
+    pub async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Outcome<()> {
+        self.as_admin()?.revoke_worker(worker, requester).await
+    }
+}
