@@ -313,3 +313,11 @@ async fn a_full_disk_is_unavailable_and_loses_nothing() {
     change(&*store, 2, &[job(10_000, 1, &spec("with room again, all goes on"))]).await;
     suite::reopen(&harness, store).await;
 }
+
+/// Behind a bridge, the engine would get only the methods of the released trait.
+#[tokio::test]
+async fn a_store_of_the_library_reaches_the_engine_without_a_bridge() {
+    let (_harness, store) = open_fresh::<Sqlite>().await;
+    let released: Arc<dyn Store> = store.clone();
+    assert!(std::ptr::addr_eq(Arc::as_ptr(&released.into_writer()), Arc::as_ptr(&store)));
+}
