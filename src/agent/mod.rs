@@ -20,8 +20,6 @@
 //! If the guardian dies or the journal can't be written, the agent can't keep these guarantees. It then stops, gives the reason
 //! (`Agent::fatal`), and kills all its commands.
 
-pub use crate::os::clock;
-
 #[doc(hidden)]
 pub mod fuzz;
 pub mod guardian;
@@ -71,8 +69,8 @@ use recover::{OnThisMachine, Past};
 use runs::{Limits, Runs};
 
 pub use cluster::reports::ReportQueue;
+pub use cluster::requests::{AgentRequest, AgentStatus, PendingReply, SessionRequest};
 pub use cluster::session::{AgentContext, GrantWish};
-pub use driver::{AgentRequest, AgentStatus, PendingReply, SessionRequest};
 pub use output::buffer::read_spooled;
 pub use output::joblog::OUTPUT_TARGET;
 pub use privileges::{begin, begin_with};

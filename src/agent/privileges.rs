@@ -8,21 +8,14 @@ use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use rustix::process::geteuid;
-use rustix::thread::{CapabilitySet, CapabilitySets, capabilities, set_capabilities};
+use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
 
 use crate::os::privacy;
 
 use super::guardian::{Guardian, Setuid, Waiting};
-use super::users::{RunAs, User, Users};
+use super::users::{RunAs, User, Users, can_become_others};
 
-/// The capabilities to change user and groups, and to kill processes of other users.
-const NEEDED: CapabilitySet = CapabilitySet::SETUID.union(CapabilitySet::SETGID).union(CapabilitySet::KILL);
 const SUID_DUMPABLE: &str = "/proc/sys/fs/suid_dumpable";
-
-/// Whether this process can start and stop commands as other users.
-pub fn can_become_others() -> bool {
-    capabilities(None).is_ok_and(|sets| sets.effective.contains(NEEDED))
-}
 
 /// Starts the guardian, which keeps the current rights. If commands run as other users, this process gives up its own rights. Must be
 /// called first, while the process has one thread.

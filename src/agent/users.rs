@@ -7,10 +7,10 @@ use std::ffi::{CStr, CString, c_char};
 use std::mem::MaybeUninit;
 use std::rc::Rc;
 
+use rustix::thread::{CapabilitySet, capabilities};
+
 use crate::model::JobSpec;
 use crate::model::jobs::folder::lies_in;
-
-use super::privileges::can_become_others;
 
 /// A folder and a user for its jobs. The empty folder applies to all jobs.
 pub type RunAs = (String, String);
@@ -18,6 +18,13 @@ pub type RunAs = (String, String);
 /// Maximum size of an entry of passwd(5), and maximum number of groups of a user.
 const ENTRY_BYTES_MAX: usize = 64 * 1024;
 const GROUPS_MAX: usize = 64 * 1024;
+/// The capabilities to change user and groups, and to kill processes of other users.
+const NEEDED: CapabilitySet = CapabilitySet::SETUID.union(CapabilitySet::SETGID).union(CapabilitySet::KILL);
+
+/// Whether this process can start and stop commands as other users.
+pub fn can_become_others() -> bool {
+    capabilities(None).is_ok_and(|sets| sets.effective.contains(NEEDED))
+}
 
 /// A user of this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::model::{ClusterId, Epoch, JobId, Origin, Outcome, Reason, Revision, Run, RunId, SessionId, Trigger, UnixMs, WorkerId};
+use crate::model::{
+    ClusterId, ClusterTrouble, Epoch, Event, JobId, Origin, Outcome, Reason, Revision, Run, RunId, SessionId, Trigger, UnixMs, WorkerId,
+};
 
-use super::apply::audit::Audit;
-use super::apply::forgive::Forgive;
-use super::apply::notifications::NotificationUpdate;
 use super::packed::Definition;
 
 /// A change of the ledger. The order of variants and fields is a format (see `entry`): never change existing ones, and add new variants at
@@ -332,6 +331,61 @@ pub struct ForeignRun {
     /// The other ledger may have started the next attempt.
     pub has_ended: bool,
     pub origin: Origin,
+}
+
+/// Names the user who requested the previous command in the same entry. If it is the only command, it describes an action outside the
+/// ledger.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Audit {
+    pub request: Request,
+    pub at: UnixMs,
+    pub actor: Box<str>,
+    pub address: Box<str>,
+    pub action: Box<str>,
+    /// Empty for jobs, because the ledger knows the job.
+    pub object: Box<str>,
+}
+
+/// An admin's request to lift the wait.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Forgive {
+    pub request: Request,
+    pub author: Box<str>,
+    /// The end of the wait that the admin was shown. Another wait is not lifted.
+    pub until: UnixMs,
+    /// The time of the leader, and the instant after which jobs fire again. The leader sets both, if its clock is good.
+    pub times: Option<(UnixMs, UnixMs)>,
+}
+
+/// Reports from the leader about notifications.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub enum NotificationUpdate {
+    /// Open runs are late or take too long. Each with its start time.
+    Runs {
+        at: UnixMs,
+        runs: Vec<(RunId, Event, Option<UnixMs>)>,
+    },
+    /// The complete list of troubles of the cluster.
+    Cluster {
+        at: UnixMs,
+        troubles: Vec<ClusterTrouble>,
+    },
+    /// Closes these messages before they are sent. They collect no more runs.
+    Seal {
+        messages: Vec<u64>,
+    },
+    Arrived {
+        messages: Vec<u64>,
+    },
+    GivenUp {
+        messages: Vec<u64>,
+    },
+    /// A target fails.
+    Failing {
+        target: Box<str>,
+        at: UnixMs,
+        why: Box<str>,
+    },
 }
 
 /// The two lanes to the database. A change never waits behind a backlog of runs (PROTOCOL F2).

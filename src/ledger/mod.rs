@@ -18,23 +18,24 @@
 mod apply;
 mod command;
 mod entry;
+mod messages;
 mod packed;
 mod snapshot;
 mod state;
 
-pub use apply::audit::Audit;
-pub use apply::forgive::{Forgive, Forgiven};
 pub use apply::invitations::{INVITATION, INVITED_WORKER};
-pub use apply::notifications::{ANNOUNCEMENTS, About, Message, NotificationUpdate, TARGET};
+pub use apply::notifications::{ANNOUNCEMENTS, TARGET};
 pub use command::{
-    Assign, Begin, Change, Closing, Command, Decide, Effect, Fate, Fire, ForeignRun, Import, Imported, Lane, Reply, Request, Skip,
-    WaitingFate, Write, Written,
+    Assign, Audit, Begin, Change, Closing, Command, Decide, Effect, Fate, Fire, ForeignRun, Forgive, Import, Imported, Lane,
+    NotificationUpdate, Reply, Request, Skip, WaitingFate, Write, Written,
 };
 pub use entry::{EntryError, decode_entry, encode_entry};
+pub use messages::{About, Message};
 pub use packed::{Definition, Head, PackedJob};
 pub use snapshot::SnapshotError;
 pub use state::{
-    ACCESS, Assignment, DRAINED, FOLDER, Floor, Jobs, Ledger, OpenRun, Output, PartialDecision, Session, TOKEN, Waiting, WaitingKind,
+    ACCESS, Assignment, DRAINED, FOLDER, Floor, Forgiven, Jobs, Ledger, OpenRun, Output, PartialDecision, Session, TOKEN, Waiting,
+    WaitingKind,
 };
 
 released_paths!(ledger);

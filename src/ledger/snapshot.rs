@@ -13,11 +13,12 @@ use crate::level::level_max;
 use crate::model::{ClusterId, Epoch, JobId, JobRecord, Reason, Run, RunId, SessionId, Trigger, UnixMs};
 use crate::testing::mutation::{self, Mutation};
 
-use super::apply::change_bytes;
-use super::apply::forgive::Forgiven;
-use super::apply::notifications::NotificationState;
+use super::messages::NotificationState;
 use super::packed::PackedJob;
-use super::state::{Assignment, Floor, Ledger, OpenRun, Output, PartialDecision, Positions, RequestResult, Session, Waiting, name_hash};
+use super::state::{
+    Assignment, Floor, Forgiven, Ledger, OpenRun, Output, PartialDecision, Positions, RequestResult, Session, Waiting, change_bytes,
+    name_hash,
+};
 
 /// The first byte of a snapshot of level 1. Each further level adds one.
 const VERSION_OF_LEVEL_1: u8 = 4;

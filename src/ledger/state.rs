@@ -16,9 +16,8 @@ use crate::model::{
 };
 use crate::testing::mutation::{self, Mutation};
 
-use super::apply::forgive::Forgiven;
-use super::apply::notifications::NotificationState;
 use super::command::{Lane, Written};
+use super::messages::NotificationState;
 use super::packed::{Head, PackedJob};
 
 /// The kind of settings for drained workers.
@@ -101,6 +100,19 @@ pub struct PartialDecision {
 pub struct Floor {
     pub until: UnixMs,
     pub up_to: JobId,
+}
+
+/// The newest forgiveness.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Forgiven {
+    /// Counts them, from 1.
+    pub(super) round: u32,
+    /// The index of its entry.
+    pub index: u64,
+    /// The instants after this one are decided again.
+    pub from: UnixMs,
+    /// Open runs that a worker got by a wrong clock. They may have started, although their time has not come (PROTOCOL D1).
+    pub(super) early: OrdSet<RunId>,
 }
 
 /// The result of a request.
@@ -443,6 +455,16 @@ impl Ledger {
     pub fn closed_at(&self, id: RunId) -> Option<u64> {
         self.unrecorded_runs.get(&id).map(|(index, _)| *index)
     }
+}
+
+/// The size of a setting.
+pub(super) fn setting_bytes(kind: &str, key: &str, value: &str) -> u64 {
+    (kind.len() + key.len() + value.len()) as u64
+}
+
+/// The size of an unrecorded change.
+pub(super) fn change_bytes(change: &JobRecord) -> u64 {
+    100 + change.author.len() as u64 + change.spec.as_ref().map_or(0, |spec| spec.as_str().len() as u64)
 }
 
 /// The key for finding a job by its name. If two names have the same hash, the jobs themselves tell.

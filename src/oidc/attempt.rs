@@ -8,8 +8,8 @@ use sha2::{Digest, Sha256};
 
 use crate::model::form::is_private_url;
 
-use super::Trouble;
-use super::provider::Document;
+use super::document::Document;
+use super::trouble::Trouble;
 
 /// How long a sign-in may take, in seconds. The ledger remembers used attempts for the same time.
 pub const ATTEMPT_S_MAX: i64 = 600;

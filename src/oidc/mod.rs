@@ -8,8 +8,10 @@
 //! - Requests to providers are limited in time, size and rate. While a provider is down, tokens by its known keys are still accepted.
 
 mod attempt;
+mod document;
 mod id_token;
 mod provider;
+mod trouble;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -23,6 +25,7 @@ use crate::model::rights::identity::{host, is_same_issuer};
 pub use attempt::{ATTEMPT_S_MAX, Attempt};
 use id_token::IdToken;
 use provider::Provider;
+pub use trouble::Trouble;
 
 /// Maximum number of providers. Admins configure them.
 const PROVIDERS_MAX: usize = 100;
@@ -41,17 +44,6 @@ pub struct Settings {
     pub audience: Option<String>,
     /// The claim with the groups.
     pub groups_claim: String,
-}
-
-/// The reason why the caller could not be identified.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum Trouble {
-    /// The token or code is not valid.
-    #[error("{0}")]
-    Refused(String),
-    /// The provider does not answer, or sends an invalid answer.
-    #[error("{0}")]
-    Away(String),
 }
 
 pub struct Providers {

@@ -15,8 +15,10 @@ use crate::model::form::is_private_url;
 use crate::model::rights::identity::is_same_issuer;
 use crate::tls::trusted_by_clients;
 
+use super::attempt::Attempt;
+use super::document::Document;
 use super::id_token::{IdToken, Key};
-use super::{Attempt, Trouble};
+use super::trouble::Trouble;
 
 /// The minimum pause between two requests for the configuration, because anybody can send a token with an unknown key.
 const LOOK_PAUSE: Duration = Duration::from_secs(5);
@@ -29,19 +31,6 @@ const ANSWER_BYTES_MAX: u64 = 512 * 1024;
 const EXCHANGES_MAX: usize = 8;
 /// How much of a provider's error message is repeated.
 const SAID_CHARS_MAX: usize = 200;
-
-/// `/.well-known/openid-configuration`
-#[derive(Deserialize)]
-pub struct Document {
-    issuer: String,
-    pub authorization_endpoint: Option<String>,
-    token_endpoint: Option<String>,
-    jwks_uri: String,
-    #[serde(default)]
-    pub scopes_supported: Vec<String>,
-    #[serde(default)]
-    token_endpoint_auth_methods_supported: Vec<String>,
-}
 
 #[derive(Deserialize)]
 struct Keys {

@@ -59,7 +59,10 @@ macro_rules! released_paths {
         moved!(folder_change = crate::model::rights::folder_change);
         moved!(identity = crate::model::rights::identity);
         moved!(invitation = crate::model::rights::invitation);
-        moved!(job = crate::model::jobs::spec);
+        #[doc(hidden)]
+        pub mod job {
+            pub use crate::model::jobs::{revision::*, spec::*};
+        }
         moved!(job_rules = crate::model::jobs::rules);
         moved!(namer = crate::model::jobs::namer);
         moved!(notify = crate::model::notifications::rules);
@@ -71,6 +74,7 @@ macro_rules! released_paths {
     };
     (agent) => {
         moved!(calls = crate::agent::cluster::calls);
+        moved!(clock = crate::os::clock);
         moved!(links = crate::agent::cluster::links);
         moved!(request = crate::agent::http_request);
         moved!(tasks = crate::agent::cluster::tasks);

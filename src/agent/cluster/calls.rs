@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use crate::agent::AgentStatus;
 use crate::agent::runs::{Claims, Granted};
 use crate::model::{SessionId, UnixMs, WorkerId};
 use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Report, RunReport};
+
+use super::requests::AgentStatus;
 
 /// The timeout of a heartbeat. Two can fail before the permit ends.
 pub const HEARTBEAT_DEADLINE: Duration = Duration::from_secs(2);

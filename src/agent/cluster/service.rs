@@ -11,7 +11,6 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::agent::driver::{AgentRequest, AgentStatus, OutputSource, Reply};
 use crate::agent::output::buffer;
 use crate::rpc::link::Io;
 use crate::rpc::services::wire::{
@@ -19,6 +18,8 @@ use crate::rpc::services::wire::{
     WorkerHealth,
 };
 use crate::rpc::{Worker, codec};
+
+use super::requests::{AgentRequest, AgentStatus, OutputSource, Reply};
 
 /// Maximum number of concurrent calls on one connection. Each follower of output holds one, so this leaves room beside 256 of them.
 const CALLS_MAX: usize = 512;

@@ -10,7 +10,6 @@ use futures::FutureExt as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::agent::driver::{AgentRequest, AgentStatus, SessionRequest};
 use crate::agent::runs::Now;
 use crate::model::limits::HEARTBEAT_MS;
 use crate::model::{RunId, SessionId};
@@ -19,6 +18,7 @@ use crate::rpc::services::wire::{Heartbeat, Refusal, Report, RunReport, SessionO
 
 use super::calls::{Caller, LEAVE_PATIENCE, granted};
 use super::links::{Links, Missed};
+use super::requests::{AgentRequest, AgentStatus, SessionRequest};
 
 const HEARTBEAT: Duration = Duration::from_millis(HEARTBEAT_MS as u64);
 /// The minimum pause between heartbeats, even if a grant is urgent.

@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
-use crate::agent::driver::SessionRequest;
-
 use super::reports::{self, ReportQueue};
+use super::requests::SessionRequest;
 use super::session::{self, AgentContext};
 
 /// The longest grace for a run that a drain stops.

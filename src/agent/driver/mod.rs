@@ -20,7 +20,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::{mpsc, watch};
 
 use crate::agent::cluster::reports::ReportQueue;
-use crate::agent::cluster::requests;
+use crate::agent::cluster::requests::{self, AgentRequest, AgentStatus, OutputSource, PendingReply, Reply};
 use crate::agent::cluster::session::GrantWish;
 use crate::agent::guardian::{self, Guardian, Notice};
 use crate::agent::journal::{Journal, Replay};
@@ -32,7 +32,6 @@ use crate::agent::runs::{Action, Ending, Launch, OutputPlace, Record, Runs, Toke
 use crate::model::{OutputPart, RunState};
 use crate::rpc::services::wire::{ReadOutput, Refusal};
 
-pub use super::cluster::requests::{AgentRequest, AgentStatus, OutputSource, PendingReply, Reply, SessionRequest};
 use live::LiveRun;
 use timer::Alarm;
 

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 
-use crate::agent::driver::timer;
 use crate::agent::guardian::{self, Notice};
 use crate::agent::output::buffer::Output;
 use crate::agent::output::joblog::Lines;
@@ -14,7 +13,7 @@ use crate::model::JobSpec;
 use crate::os::secrets;
 
 use super::live::LiveRun;
-use super::{Driver, boot_ms};
+use super::{Driver, boot_ms, timer};
 
 impl Driver {
     /// Asks the guardian to start a process with two new pipes as its output.

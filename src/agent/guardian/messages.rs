@@ -4,8 +4,8 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
-use crate::agent::clock::Moment;
 use crate::model::JobSpec;
+use crate::os::clock::Moment;
 
 use super::descendants::leftover::Leftover;
 

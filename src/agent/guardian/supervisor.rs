@@ -5,18 +5,18 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::io;
 use std::os::fd::OwnedFd;
 
-use crate::agent::clock::{Moment, boottime_ms};
 use crate::agent::users::Users;
+use crate::os::clock::{Moment, boottime_ms};
 
 use super::descendants::leftover::{Leftover, Leftovers};
 use super::frames::{self, Outbox, breach};
 use super::messages::{Enforced, Order, Refusal, Report, SpawnOrder};
 use super::runs::{Event, Runs};
 use super::spawning::cgroup::{Cgroups, Group};
-use super::spawning::command::{Failure, PreparedCommand};
+use super::spawning::command::{Failure, PreparedCommand, failure};
 use super::spawning::keeper::Keepers;
 use super::spawning::scripts::Scripts;
-use super::spawning::spawn::{Done, Limits, Started, Starts, failure};
+use super::spawning::spawn::{Done, Limits, Started, Starts};
 
 /// How many revoked and ended tokens to remember. They matter only for a revoke and a spawn that are in transit at the same time, and the
 /// client limits the spawns in transit.

@@ -10,12 +10,14 @@ mod ready;
 mod requests;
 mod snapshots;
 mod tend;
+mod token;
 
 pub use self::core::Core;
 pub(super) use self::core::TAG_COMMAND;
 pub use self::proposals::{Applied, ProposeError};
 pub use self::reads::{ReadAt, ReadError};
 pub use self::snapshots::{Work, WorkDone};
+pub use self::token::Token;
 use super::members::MemberChange;
 use super::status::Status;
 use super::storage::StorageError;
@@ -38,9 +40,6 @@ pub trait StateMachine: Send + 'static {
     /// Called after every turn that applied something or changed the status, so that readers see the new state.
     fn publish(&mut self, status: &Status);
 }
-
-/// Identifies a request until it gets its reply. The caller chooses it, and keeps it unique.
-pub type Token = u64;
 
 /// The inputs of a turn.
 pub enum Input {

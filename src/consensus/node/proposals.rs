@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Token;
+use super::token::Token;
 use crate::model::NodeId;
 
 /// The outcome of a command that was committed and applied here.

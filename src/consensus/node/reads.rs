@@ -6,7 +6,7 @@
 
 use std::collections::VecDeque;
 
-use super::Token;
+use super::token::Token;
 use crate::model::NodeId;
 
 /// A confirmed read.

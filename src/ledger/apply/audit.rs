@@ -5,15 +5,11 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
-use crate::ledger::command::{Change, Command, Reply, Request};
+use crate::ledger::command::{Audit, Change, Command, Reply};
 use crate::ledger::packed::PackedJob;
-use crate::ledger::state::{Ledger, RequestResult};
+use crate::ledger::state::{Ledger, RequestResult, setting_bytes};
+use crate::model::AuditRecord;
 use crate::model::rights::audit;
-use crate::model::{AuditRecord, UnixMs};
-
-use super::changes::setting_bytes;
 
 /// The kinds of settings.
 const RECORD: &str = "audit";
@@ -21,22 +17,9 @@ const NEWEST: &str = "audit_newest";
 /// Maximum number of records that wait for the database. Beyond that, the oldest are dropped, and a check of the audit reports the gap.
 const WAITING_MAX: u64 = 100_000;
 
-/// Names the user who requested the previous command in the same entry. If it is the only command, it describes an action outside the
-/// ledger.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Audit {
-    pub request: Request,
-    pub at: UnixMs,
-    pub actor: Box<str>,
-    pub address: Box<str>,
-    pub action: Box<str>,
-    /// Empty for jobs, because the ledger knows the job.
-    pub object: Box<str>,
-}
-
 /// The state before a command.
 #[derive(Default)]
-pub(in crate::ledger) struct Before {
+pub(super) struct Before {
     job: Option<PackedJob>,
     is_repeated: bool,
 }
@@ -53,7 +36,7 @@ impl Ledger {
         newest.and_then(|(number, hash)| Some((number.parse().ok()?, hash))).unwrap_or((0, ""))
     }
 
-    pub(in crate::ledger) fn before(&self, command: &Command) -> Before {
+    pub(super) fn before(&self, command: &Command) -> Before {
         match command {
             Command::Write(write) => {
                 let job = match &write.change {
@@ -68,7 +51,7 @@ impl Ledger {
         }
     }
 
-    pub(in crate::ledger) fn record_audit(&mut self, before: &Before, reply: &Reply, asked: Audit) -> Reply {
+    pub(super) fn record_audit(&mut self, before: &Before, reply: &Reply, asked: Audit) -> Reply {
         let has_done = match reply {
             Reply::Done => true,
             Reply::Triggered { is_new, .. } => *is_new,
@@ -102,14 +85,14 @@ impl Ledger {
     }
 
     /// Removes the records up to this one, because the database has them.
-    pub(in crate::ledger) fn forget_audit(&mut self, up_to: u64) -> Reply {
+    pub(super) fn forget_audit(&mut self, up_to: u64) -> Reply {
         let numbers: Vec<u64> = self.audit().map(|record| record.number).take_while(|number| *number <= up_to).collect();
         numbers.into_iter().for_each(|number| self.keep(RECORD, &key(number), None));
         Reply::Done
     }
 
     /// Sets or deletes a setting.
-    pub(in crate::ledger) fn keep(&mut self, kind: &str, key: &str, value: Option<String>) {
+    pub(super) fn keep(&mut self, kind: &str, key: &str, value: Option<String>) {
         let old = self.setting(kind, key).map_or(0, |old| setting_bytes(kind, key, old));
         let new = value.as_deref().map_or(0, |new| setting_bytes(kind, key, new));
         self.configured_bytes = self.configured_bytes + new - old;

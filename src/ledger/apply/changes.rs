@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use crate::ledger::command::{Change, Effect, Reply, Request, Write, Written};
 use crate::ledger::packed::{Definition, Head, PackedJob};
-use crate::ledger::state::{FOLDER, Ledger, OpenRun, RequestResult, Waiting, name_hash};
+use crate::ledger::state::{FOLDER, Ledger, OpenRun, RequestResult, Waiting, change_bytes, name_hash, setting_bytes};
 use crate::model::jobs::folder::lies_in;
 use crate::model::{Folder, JobId, JobRecord, Outcome, Reason, RunId, RunState, Trigger, UnixMs, limits};
 use crate::testing::mutation::{self, Mutation};
 
-use super::{Turn, change_bytes};
+use super::turn::Turn;
 
 /// Maximum size of all jobs and settings. They are part of each snapshot.
 const CONFIGURED_BYTES_MAX: u64 = 512 * 1024 * 1024;
@@ -18,7 +18,7 @@ const CONFIGURED_BYTES_MAX: u64 = 512 * 1024 * 1024;
 const REQUESTS_MAX: usize = 1_000_000;
 
 impl Ledger {
-    pub(in crate::ledger) fn write(&mut self, turn: &mut Turn, write: Write) -> Reply {
+    pub(super) fn write(&mut self, turn: &mut Turn, write: Write) -> Reply {
         if !self.has_begun {
             return Reply::NotYet;
         }
@@ -51,7 +51,7 @@ impl Ledger {
 
     /// The result of this request, if it was applied before (PROTOCOL A3). The watermark tells the age of requests, because only good
     /// clocks move it.
-    pub(in crate::ledger) fn made(&mut self, request: &Request) -> Option<RequestResult> {
+    pub(super) fn made(&mut self, request: &Request) -> Option<RequestResult> {
         let now = self.watermark;
         while let Some((until, id)) = self.requests_by_age.get_min().filter(|(until, _)| *until < now).copied() {
             self.requests_by_age.remove(&(until, id));
@@ -65,7 +65,7 @@ impl Ledger {
         self.requests.get(&request.id).is_some_and(|(until, _)| *until >= self.watermark)
     }
 
-    pub(in crate::ledger) fn remember(&mut self, request: &Request, made: RequestResult) {
+    pub(super) fn remember(&mut self, request: &Request, made: RequestResult) {
         let is_kept = request.is_named && matches!(made, RequestResult::Run(_) | RequestResult::Job(_) | RequestResult::Stale(_));
         let kept_ms = if is_kept { limits::IDEMPOTENCY_KEY_KEPT_MS } else { limits::REQUEST_KEPT_MS };
         if self.requests.len() >= REQUESTS_MAX
@@ -161,7 +161,7 @@ impl Ledger {
         self.last_change = turn.index;
     }
 
-    pub(in crate::ledger) fn hold(&mut self, turn: &mut Turn, job: PackedJob) {
+    pub(super) fn hold(&mut self, turn: &mut Turn, job: PackedJob) {
         let (id, hash) = (job.head().id, name_hash(job.head().name));
         self.let_go(id);
         self.configured_bytes += job.bytes() as u64;
@@ -223,28 +223,21 @@ impl Ledger {
         }
     }
 
-    pub(in crate::ledger) fn change_run(&mut self, turn: &mut Turn, id: RunId, change: impl FnOnce(&mut OpenRun)) {
+    pub(super) fn change_run(&mut self, turn: &mut Turn, id: RunId, change: impl FnOnce(&mut OpenRun)) {
         if let Some(run) = self.open.get_mut(&id) {
             change(Arc::make_mut(run));
             turn.touch(Effect::Run(id));
         }
     }
 
-    pub(in crate::ledger) fn leave_change(&mut self, turn: &mut Turn, change: JobRecord) {
+    pub(super) fn leave_change(&mut self, turn: &mut Turn, change: JobRecord) {
         self.changes_bytes += change_bytes(&change);
         self.changes.insert(turn.place(), Arc::new(change));
     }
 
     // ---- settings
 
-    pub(in crate::ledger) fn put(
-        &mut self,
-        turn: &mut Turn,
-        request: &Request,
-        kind: Box<str>,
-        key: Box<str>,
-        value: Option<Box<str>>,
-    ) -> Reply {
+    pub(super) fn put(&mut self, turn: &mut Turn, request: &Request, kind: Box<str>, key: Box<str>, value: Option<Box<str>>) -> Reply {
         if let Some(made) = self.made(request) {
             return made.reply();
         }
@@ -284,14 +277,9 @@ impl Ledger {
     }
 }
 
-/// The size of a setting.
-pub(in crate::ledger) fn setting_bytes(kind: &str, key: &str, value: &str) -> u64 {
-    (kind.len() + key.len() + value.len()) as u64
-}
-
 impl RequestResult {
     /// The reply to a repeated request.
-    pub(in crate::ledger) fn reply(self) -> Reply {
+    pub(super) fn reply(self) -> Reply {
         match self {
             RequestResult::Run(run) => Reply::Triggered { run, is_new: false },
             RequestResult::Job(written) => Reply::Written(written),

@@ -5,10 +5,10 @@ use crate::ledger::state::{Floor, Ledger, OpenRun, PartialDecision, Waiting, Wai
 use crate::model::{JobId, Reason, RunId, RunState, Trigger, UnixMs};
 use crate::testing::mutation::{self, Mutation};
 
-use super::Turn;
+use super::turn::Turn;
 
 impl Ledger {
-    pub(in crate::ledger) fn decide(&mut self, turn: &mut Turn, decide: &Decide) -> Reply {
+    pub(super) fn decide(&mut self, turn: &mut Turn, decide: &Decide) -> Reply {
         let follows = decide.after == self.last_change || mutation::is(Mutation::NoCompareAndSet);
         let goes_on = self.half.is_none_or(|half| half.to == decide.to && decide.part.is_none_or(|part| part > half.up_to));
         if !self.has_begun || !follows || !goes_on || decide.to < self.watermark {
@@ -46,7 +46,7 @@ impl Ledger {
         }
     }
 
-    pub(in crate::ledger) fn decide_skip(&mut self, turn: &mut Turn, skip: &Skip, at: UnixMs) {
+    pub(super) fn decide_skip(&mut self, turn: &mut Turn, skip: &Skip, at: UnixMs) {
         if skip.count == 0 || !self.jobs.contains_key(&skip.job) {
             return;
         }
@@ -62,7 +62,7 @@ impl Ledger {
     }
 
     /// Sets the watermark back. The existing jobs may have fired up to the old watermark, so they wait until that time (PROTOCOL H4).
-    pub(in crate::ledger) fn rewind(&mut self, turn: &mut Turn, after: u64, to: UnixMs) -> Reply {
+    pub(super) fn rewind(&mut self, turn: &mut Turn, after: u64, to: UnixMs) -> Reply {
         let decided_up_to = self.half.map_or(self.watermark, |half| half.to.max(self.watermark));
         if after != self.last_change || to >= decided_up_to {
             return Reply::Refused;
@@ -87,7 +87,7 @@ impl Ledger {
         }
     }
 
-    pub(in crate::ledger) fn resolve(&mut self, turn: &mut Turn, at: UnixMs, fires: &[(JobId, UnixMs, RunId, WaitingFate)]) -> Reply {
+    pub(super) fn resolve(&mut self, turn: &mut Turn, at: UnixMs, fires: &[(JobId, UnixMs, RunId, WaitingFate)]) -> Reply {
         for (job, scheduled_at, id, fate) in fires {
             let Some(waiting) = self.waiting.get(&(*job, *scheduled_at, *id)).copied() else { continue };
             self.resolve_one(turn, at, &waiting, *fate);

@@ -8,10 +8,11 @@ use crate::ledger::state::{Ledger, OpenRun, RequestResult};
 use crate::model::{Epoch, JobId, JobSpec, Outcome, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
 use crate::testing::mutation::{self, Mutation};
 
-use super::{Turn, retry_id};
+use super::retry_id;
+use super::turn::Turn;
 
 impl Ledger {
-    pub(in crate::ledger) fn trigger(
+    pub(super) fn trigger(
         &mut self,
         turn: &mut Turn,
         at: UnixMs,
@@ -40,7 +41,7 @@ impl Ledger {
         Reply::Triggered { run, is_new: true }
     }
 
-    pub(in crate::ledger) fn cancel(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, reason: Reason) -> Reply {
+    pub(super) fn cancel(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, reason: Reason) -> Reply {
         if let Some(run) = self.open.get(&id).cloned() {
             if run.assigned.is_none() {
                 self.end(turn, &run, &Outcome::unstarted(RunState::Cancelled, Some(reason), at));
@@ -57,7 +58,7 @@ impl Ledger {
     }
 
     /// Ends runs that no worker has.
-    pub(in crate::ledger) fn give_up(&mut self, turn: &mut Turn, at: UnixMs, runs: Vec<(RunId, Reason, String)>) -> Reply {
+    pub(super) fn give_up(&mut self, turn: &mut Turn, at: UnixMs, runs: Vec<(RunId, Reason, String)>) -> Reply {
         for (id, reason, cause) in runs {
             let Some(run) = self.open.get(&id).filter(|run| run.assigned.is_none()).cloned() else { continue };
             let outcome = Outcome { error: Some(cause), ..Outcome::unstarted(RunState::Skipped, Some(reason), at) };
@@ -69,7 +70,7 @@ impl Ledger {
 
     // ---- reports of workers
 
-    pub(in crate::ledger) fn unstarted(&mut self, turn: &mut Turn, at: UnixMs, runs: &[(RunId, Epoch)]) -> Reply {
+    pub(super) fn unstarted(&mut self, turn: &mut Turn, at: UnixMs, runs: &[(RunId, Epoch)]) -> Reply {
         for (id, epoch) in runs {
             if let Some(run) = self.open.get(id).filter(|run| run.epoch == *epoch && run.assigned.is_some()).cloned() {
                 self.take_in(turn, at, &run);
@@ -80,7 +81,7 @@ impl Ledger {
 
     /// Handles a run that has surely not started. The current state of its job decides what happens to it, not an earlier plan (PROTOCOL
     /// B5).
-    pub(in crate::ledger) fn take_in(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) {
+    pub(super) fn take_in(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) {
         let recalled = run.recalled.filter(|_| !mutation::is(Mutation::RelaunchesRecalled));
         // The job of a run from another ledger may not exist here.
         let recalled = recalled.or_else(|| (!self.jobs.contains_key(&run.job)).then_some(Reason::Deleted));
@@ -91,7 +92,7 @@ impl Ledger {
         }
     }
 
-    pub(in crate::ledger) fn close(&mut self, turn: &mut Turn, at: UnixMs, runs: Vec<Closing>) -> Reply {
+    pub(super) fn close(&mut self, turn: &mut Turn, at: UnixMs, runs: Vec<Closing>) -> Reply {
         Reply::Closed(runs.into_iter().map(|closing| self.close_one(turn, at, closing)).collect())
     }
 
@@ -106,7 +107,7 @@ impl Ledger {
     }
 
     /// Closes a run, and opens the next attempt if there is one.
-    pub(in crate::ledger) fn finish(&mut self, turn: &mut Turn, run: &OpenRun, mut outcome: Outcome) {
+    pub(super) fn finish(&mut self, turn: &mut Turn, run: &OpenRun, mut outcome: Outcome) {
         let next = self.next_attempt(run, &outcome);
         let parameters = self.parameters.get(&run.id).cloned();
         if matches!(next, Next::Quarantine) {
@@ -135,7 +136,7 @@ impl Ledger {
         place.0
     }
 
-    pub(in crate::ledger) fn correct(&mut self, turn: &mut Turn, at: UnixMs, row: Run) -> Reply {
+    pub(super) fn correct(&mut self, turn: &mut Turn, at: UnixMs, row: Run) -> Reply {
         if self.open.contains_key(&row.id) {
             return Reply::Refused;
         }

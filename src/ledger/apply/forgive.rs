@@ -6,44 +6,19 @@
 use std::sync::Arc;
 
 use imbl::OrdSet;
-use serde::{Deserialize, Serialize};
 
-use crate::ledger::command::{Effect, Reply, Request};
+use crate::ledger::command::{Effect, Forgive, Reply};
 use crate::ledger::packed::{Head, PackedJob};
-use crate::ledger::state::{Ledger, OpenRun, RequestResult, Waiting};
+use crate::ledger::state::{Forgiven, Ledger, OpenRun, RequestResult, Waiting};
 use crate::model::{ClusterId, JobId, Outcome, Reason, RunId, RunState, UnixMs};
 use crate::testing::mutation::{self, Mutation};
 
-use super::Turn;
+use super::turn::Turn;
 
 /// How many rounds back the id of a run is recognized.
 const ROUNDS_KNOWN: u32 = 16;
 /// An earlier leader with a good clock may have assigned a retry this much before the present one would.
 const EARLY_MS_MAX: i64 = 5_000;
-
-/// An admin's request to lift the wait.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Forgive {
-    pub request: Request,
-    pub author: Box<str>,
-    /// The end of the wait that the admin was shown. Another wait is not lifted.
-    pub until: UnixMs,
-    /// The time of the leader, and the instant after which jobs fire again. The leader sets both, if its clock is good.
-    pub times: Option<(UnixMs, UnixMs)>,
-}
-
-/// The newest forgiveness.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Forgiven {
-    /// Counts them, from 1.
-    round: u32,
-    /// The index of its entry.
-    pub index: u64,
-    /// The instants after this one are decided again.
-    pub from: UnixMs,
-    /// Open runs that a worker got by a wrong clock. They may have started, although their time has not come (PROTOCOL D1).
-    early: OrdSet<RunId>,
-}
 
 impl Ledger {
     pub fn forgiven(&self) -> Option<&Forgiven> {
@@ -56,7 +31,7 @@ impl Ledger {
         self.floors.iter().map(|floor| floor.until).max().filter(|until| *until > now && !is_lifted(*until))
     }
 
-    pub(in crate::ledger) fn forgive(&mut self, turn: &mut Turn, forgive: &Forgive) -> Reply {
+    pub(super) fn forgive(&mut self, turn: &mut Turn, forgive: &Forgive) -> Reply {
         if let Some(made) = self.made(&forgive.request) {
             return made.reply();
         }
@@ -115,35 +90,35 @@ impl Ledger {
     }
 
     /// Whether a worker may have started this run before its time.
-    pub(in crate::ledger) fn may_be_early(&self, run: &OpenRun) -> bool {
+    pub(super) fn may_be_early(&self, run: &OpenRun) -> bool {
         run.start_at <= self.floor(run.job) || self.forgiven.as_ref().is_some_and(|forgiven| forgiven.early.contains(&run.id))
     }
 
-    pub(in crate::ledger) fn forget_early(&mut self, run: RunId) {
+    pub(super) fn forget_early(&mut self, run: RunId) {
         if let Some(forgiven) = &mut self.forgiven {
             forgiven.early.remove(&run);
         }
     }
 
     /// The rounds in which a run may have been decided, the current one first.
-    pub(in crate::ledger) fn rounds(&self) -> impl Iterator<Item = u32> + use<> {
+    pub(super) fn rounds(&self) -> impl Iterator<Item = u32> + use<> {
         let round = self.forgiven.as_ref().filter(|_| !mutation::is(Mutation::ForgivesWithOldIds)).map_or(0, |forgiven| forgiven.round);
         (round.saturating_sub(ROUNDS_KNOWN)..=round).rev()
     }
 
     /// The id of a scheduled launch in a round. Ledger numbers are milliseconds, so their upper 16 bits are free.
-    pub(in crate::ledger) fn id_in_round(&self, round: u32, job: JobId, scheduled_at: UnixMs, attempt: u32) -> RunId {
+    pub(super) fn id_in_round(&self, round: u32, job: JobId, scheduled_at: UnixMs, attempt: u32) -> RunId {
         let cluster = self.cluster.unwrap_or(ClusterId(uuid::Uuid::nil()));
         RunId::of_launch(cluster, self.number ^ (u64::from(round) << 48), job, scheduled_at, attempt)
     }
 
     /// The id of the first attempt of a fire that is decided now.
-    pub(in crate::ledger) fn launch_id(&self, job: JobId, scheduled_at: UnixMs) -> RunId {
+    pub(super) fn launch_id(&self, job: JobId, scheduled_at: UnixMs) -> RunId {
         self.id_in_round(self.rounds().next().unwrap_or(0), job, scheduled_at, 1)
     }
 
     /// The id of the second attempt of a scheduled run. It stays in the round of the first.
-    pub(in crate::ledger) fn second_id(&self, first: &OpenRun) -> RunId {
+    pub(super) fn second_id(&self, first: &OpenRun) -> RunId {
         let id = |round, attempt| self.id_in_round(round, first.job, first.scheduled_at, attempt);
         id(self.rounds().find(|round| id(*round, 1) == first.id).or(self.rounds().next()).unwrap_or(0), 2)
     }

@@ -6,10 +6,10 @@ use crate::ledger::state::Ledger;
 use crate::model::JobId;
 use crate::testing::mutation::{self, Mutation};
 
-use super::Turn;
+use super::turn::Turn;
 
 impl Ledger {
-    pub(in crate::ledger) fn renumber(&mut self, number: u64) -> Reply {
+    pub(super) fn renumber(&mut self, number: u64) -> Reply {
         if self.has_begun || self.imported != JobId(0) || number <= self.number {
             return Reply::Refused;
         }
@@ -17,7 +17,7 @@ impl Ledger {
         Reply::Done
     }
 
-    pub(in crate::ledger) fn import(&mut self, turn: &mut Turn, import: Import) -> Reply {
+    pub(super) fn import(&mut self, turn: &mut Turn, import: Import) -> Reply {
         if self.has_begun || import.after != self.imported {
             return Reply::Refused;
         }

@@ -70,7 +70,7 @@ impl Ledger {
         self.invited_worker(worker).is_some_and(|invited| invited.key.as_deref() == Some(key) && *invited.invitation == *hash)
     }
 
-    pub(in crate::ledger) fn join(&mut self, at: UnixMs, hash: Box<str>, worker: &WorkerId, key: Box<str>) -> Reply {
+    pub(super) fn join(&mut self, at: UnixMs, hash: Box<str>, worker: &WorkerId, key: Box<str>) -> Reply {
         let Ok(mut invitation) = self.may_join(at, &hash, worker, &key) else { return Reply::Refused };
         if self.has_joined(&hash, worker, &key) {
             return Reply::Done;

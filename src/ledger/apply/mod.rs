@@ -1,15 +1,16 @@
 //! `apply` changes the ledger by one command. Also the small steps that several commands share.
 
-pub(crate) mod audit;
-pub(crate) mod changes;
-pub(crate) mod decide;
-pub(crate) mod ends;
-pub(crate) mod forgive;
-pub(crate) mod import;
-pub(crate) mod invitations;
-pub(crate) mod notifications;
-pub(crate) mod parameters;
-pub(crate) mod sessions;
+mod audit;
+mod changes;
+mod decide;
+mod ends;
+mod forgive;
+mod import;
+pub(super) mod invitations;
+pub(super) mod notifications;
+mod parameters;
+mod sessions;
+mod turn;
 
 use std::sync::Arc;
 
@@ -17,40 +18,20 @@ use crate::model::{ClusterId, JobId, Outcome, Overlap, Reason, Run, RunId, RunSt
 
 use super::command::{Command, Effect, Lane, Reply};
 use super::packed::PackedJob;
-use super::state::{Assignment, Ledger, OpenRun, Output, Waiting, WaitingKind, blank};
+use super::state::{Assignment, Ledger, OpenRun, Output, Waiting, WaitingKind, blank, change_bytes};
 
 use audit::Before;
+use turn::Turn;
 
 /// Maximum number of attempts of one launch: those that failed, and those that were lost with their workers.
 const ATTEMPTS_MAX: u32 = limits::RETRY_MAX_ATTEMPTS_MAX + limits::WORKER_STOPS_MAX;
 /// Maximum number of recorded runs with missing output. The oldest are forgotten first.
 const OUTPUTS_MAX: usize = 100_000;
 
-/// The position of a command in the log, and the effects so far.
-pub(super) struct Turn<'a> {
-    pub index: u64,
-    /// Counts the rows that this entry creates for the database.
-    row: u32,
-    pub effects: &'a mut Vec<Effect>,
-}
-
-impl Turn<'_> {
-    pub fn touch(&mut self, effect: Effect) {
-        self.effects.push(effect);
-    }
-
-    /// The position of the next row in its lane.
-    pub fn place(&mut self) -> (u64, u32) {
-        self.row += 1;
-        self.touch(Effect::Unrecorded);
-        (self.index, self.row - 1)
-    }
-}
-
 impl Ledger {
     /// Applies the commands of one entry in order. Appends to `effects` what they changed.
     pub fn apply(&mut self, index: u64, commands: Vec<Command>, effects: &mut Vec<Effect>) -> Vec<Reply> {
-        let mut turn = Turn { index, row: 0, effects };
+        let mut turn = Turn::new(index, effects);
         let mut replies = Vec::with_capacity(commands.len());
         let mut commands = commands.into_iter().peekable();
         while let Some(command) = commands.next() {
@@ -124,7 +105,7 @@ impl Ledger {
     }
 
     /// Opens a run, and assigns it to `session` if that is still open.
-    pub(super) fn open(&mut self, turn: &mut Turn, mut run: OpenRun, session: Option<SessionId>) {
+    fn open(&mut self, turn: &mut Turn, mut run: OpenRun, session: Option<SessionId>) {
         run.assigned = None;
         self.assign_to(&mut run, session);
         turn.touch(Effect::Run(run.id));
@@ -142,7 +123,7 @@ impl Ledger {
     }
 
     /// Closes an open run, and creates its row for the database. Fires that wait for it can go on.
-    pub(super) fn end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
+    fn end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
         let mut row = run.to_run(self);
         if outcome.started_at.is_none() && matches!(outcome.state, RunState::Skipped | RunState::Cancelled) {
             row.worker_id = None;
@@ -157,20 +138,20 @@ impl Ledger {
         self.leave_row(turn, row);
     }
 
-    pub(super) fn wait(&mut self, turn: &mut Turn, waiting: Waiting) {
+    fn wait(&mut self, turn: &mut Turn, waiting: Waiting) {
         turn.touch(Effect::Waiting(waiting.job));
         self.waiting_runs.insert(waiting.id, (waiting.job, waiting.scheduled_at));
         self.waiting.insert((waiting.job, waiting.scheduled_at, waiting.id), waiting);
     }
 
-    pub(super) fn stop_waiting(&mut self, turn: &mut Turn, waiting: &Waiting) {
+    fn stop_waiting(&mut self, turn: &mut Turn, waiting: &Waiting) {
         self.waiting.remove(&(waiting.job, waiting.scheduled_at, waiting.id));
         self.waiting_runs.remove(&waiting.id);
         turn.touch(Effect::Waiting(waiting.job));
     }
 
     /// Ends a waiting fire without a launch.
-    pub(super) fn end_waiting(&mut self, turn: &mut Turn, waiting: &Waiting, state: RunState, reason: Reason, at: UnixMs) {
+    fn end_waiting(&mut self, turn: &mut Turn, waiting: &Waiting, state: RunState, reason: Reason, at: UnixMs) {
         let mut row = waiting.to_run(self);
         self.keep_parameters(waiting.id);
         self.stop_waiting(turn, waiting);
@@ -180,7 +161,7 @@ impl Ledger {
     }
 
     /// Creates a row for the database. It replaces an earlier row of the same run.
-    pub(super) fn leave_row(&mut self, turn: &mut Turn, row: Run) {
+    fn leave_row(&mut self, turn: &mut Turn, row: Run) {
         let place = turn.place();
         if let Some(older) = self.unrecorded_runs.insert(row.id, place) {
             self.unrecorded.remove(&older);
@@ -229,7 +210,7 @@ impl Ledger {
     }
 
     /// Creates the first attempt of a run.
-    pub(super) fn first_attempt(id: RunId, job: JobId, trigger: Trigger, scheduled_at: UnixMs) -> OpenRun {
+    fn first_attempt(id: RunId, job: JobId, trigger: Trigger, scheduled_at: UnixMs) -> OpenRun {
         OpenRun {
             id,
             job,
@@ -247,11 +228,11 @@ impl Ledger {
         }
     }
 
-    pub(super) fn deferred(id: RunId, job: JobId, trigger: Trigger, scheduled_at: UnixMs) -> Waiting {
+    fn deferred(id: RunId, job: JobId, trigger: Trigger, scheduled_at: UnixMs) -> Waiting {
         Waiting { id, job, trigger, scheduled_at, kind: WaitingKind::Deferred }
     }
 
-    pub(super) fn skipped_row(&self, job: JobId, scheduled_at: UnixMs, reason: Reason, at: UnixMs) -> Run {
+    fn skipped_row(&self, job: JobId, scheduled_at: UnixMs, reason: Reason, at: UnixMs) -> Run {
         let head = self.jobs.get(&job).map(PackedJob::head);
         let mut row = blank(self.launch_id(job, scheduled_at), job, head, Trigger::Schedule, scheduled_at, RunState::Skipped);
         row.close(&Outcome::unstarted(RunState::Skipped, Some(reason), at));
@@ -272,11 +253,6 @@ impl Ledger {
 }
 
 /// The id of the next attempt. The second attempt of a scheduled run has another kind of id.
-pub(super) fn retry_id(scheduled_at: UnixMs, previous: RunId, attempt: u32) -> RunId {
+fn retry_id(scheduled_at: UnixMs, previous: RunId, attempt: u32) -> RunId {
     RunId::at(scheduled_at, uuid::Uuid::new_v5(&previous.0, &attempt.to_be_bytes()).as_u128())
-}
-
-/// The size of an unrecorded change.
-pub(super) fn change_bytes(change: &crate::model::JobRecord) -> u64 {
-    100 + change.author.len() as u64 + change.spec.as_ref().map_or(0, |spec| spec.as_str().len() as u64)
 }

@@ -7,19 +7,19 @@
 //! - Messages are bounded. Beyond `WAITING_MAX` for one target, further ones are only counted, in a message about all jobs.
 //! - Jobs without a notification rule use no memory here.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use imbl::OrdMap;
-use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
-use crate::ledger::command::Reply;
+use crate::ledger::command::{NotificationUpdate, Reply};
+use crate::ledger::messages::{About, Message};
 use crate::ledger::packed::PackedJob;
 use crate::ledger::state::{FOLDER, Ledger};
 use crate::model::jobs::folder::folders_of;
 use crate::model::notifications::target::LIMITS_LEVEL;
-use crate::model::{Announcements, ClusterTrouble, Event, JobId, JobTrouble, Notify, Rule, Run, RunId, RunState, Standing, Target, UnixMs};
+use crate::model::{
+    Announcements, ClusterTrouble, DeliveryState, Event, JobId, JobTrouble, Notify, Rule, Run, RunId, RunState, Target, UnixMs,
+};
 
 /// The kind of settings for targets: `model::Target`, by name.
 pub const TARGET: &str = "target";
@@ -31,95 +31,6 @@ const WAITING_MAX: u32 = 2_000;
 const RUNS_MAX: usize = 20;
 /// Stands for all jobs, in place of a folder.
 const ALL: &str = "";
-
-/// The state of all notifications.
-#[derive(Clone, Default, PartialEq, Debug, Serialize, Deserialize)]
-pub struct NotificationState {
-    /// Jobs with a problem, if a rule asks for notifications about them.
-    #[serde(deserialize_with = "read_map")]
-    troubles: OrdMap<JobId, JobTrouble>,
-    /// Messages that are not delivered yet, by number.
-    #[serde(deserialize_with = "read_map")]
-    messages: OrdMap<u64, Arc<Message>>,
-    last: u64,
-    /// Messages that can collect more runs, by target, event and folder.
-    #[serde(deserialize_with = "read_map")]
-    open: OrdMap<(Box<str>, Event, Box<str>), u64>,
-    #[serde(deserialize_with = "read_map")]
-    targets: OrdMap<Box<str>, Standing>,
-    /// Reported troubles of the cluster, by code.
-    #[serde(deserialize_with = "read_map")]
-    cluster: OrdMap<Box<str>, ClusterTrouble>,
-}
-
-/// Reads a map without trusting its length: imbl would allocate memory for as many entries as damaged bytes claim.
-fn read_map<'de, D, K, V>(deserializer: D) -> Result<OrdMap<K, V>, D::Error>
-where
-    D: Deserializer<'de>,
-    K: Deserialize<'de> + Ord + Clone,
-    V: Deserialize<'de> + Clone,
-{
-    BTreeMap::deserialize(deserializer).map(|map| map.into_iter().collect())
-}
-
-/// A message to one target.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub struct Message {
-    /// Stays the same when the message is repeated.
-    pub id: Uuid,
-    pub target: Box<str>,
-    pub at: UnixMs,
-    pub about: About,
-    /// The message can collect more runs.
-    pub is_open: bool,
-}
-
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum About {
-    Jobs {
-        event: Event,
-        /// The folder that the message is about. `""` stands for all jobs, None for a single job.
-        folder: Option<Box<str>>,
-        /// The first runs, each with the number of consecutive failures up to it.
-        runs: Vec<(Arc<Run>, u32)>,
-        count: u64,
-    },
-    Cluster {
-        trouble: ClusterTrouble,
-        is_over: bool,
-    },
-}
-
-/// Reports from the leader about notifications.
-#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub enum NotificationUpdate {
-    /// Open runs are late or take too long. Each with its start time.
-    Runs {
-        at: UnixMs,
-        runs: Vec<(RunId, Event, Option<UnixMs>)>,
-    },
-    /// The complete list of troubles of the cluster.
-    Cluster {
-        at: UnixMs,
-        troubles: Vec<ClusterTrouble>,
-    },
-    /// Closes these messages before they are sent. They collect no more runs.
-    Seal {
-        messages: Vec<u64>,
-    },
-    Arrived {
-        messages: Vec<u64>,
-    },
-    GivenUp {
-        messages: Vec<u64>,
-    },
-    /// A target fails.
-    Failing {
-        target: Box<str>,
-        at: UnixMs,
-        why: Box<str>,
-    },
-}
 
 impl Ledger {
     pub fn target(&self, name: &str) -> Option<Target> {
@@ -141,7 +52,7 @@ impl Ledger {
     }
 
     /// The delivery state of a target.
-    pub fn standing(&self, target: &str) -> Standing {
+    pub fn standing(&self, target: &str) -> DeliveryState {
         self.told.targets.get(target).cloned().unwrap_or_default()
     }
 
@@ -206,7 +117,7 @@ impl Ledger {
     }
 
     /// Handles the end of a run that is not retried.
-    pub(in crate::ledger) fn tell_end(&mut self, id: RunId) {
+    pub(super) fn tell_end(&mut self, id: RunId) {
         let Some(run) = self.unrecorded_runs.get(&id).and_then(|place| self.unrecorded.get(place)).cloned() else { return };
         let known = self.told.troubles.get(&run.job_id);
         // Below this level, other members would get a different ledger.
@@ -227,14 +138,14 @@ impl Ledger {
     }
 
     /// A run that was reported as lost has succeeded.
-    pub(in crate::ledger) fn tell_correction(&mut self, run: &Run) {
+    pub(super) fn tell_correction(&mut self, run: &Run) {
         let is_it = |trouble: &JobTrouble| trouble.run == Some(run.id);
         if run.state == RunState::Succeeded && self.told.troubles.get(&run.job_id).is_some_and(is_it) {
             self.tell_end(run.id);
         }
     }
 
-    pub(in crate::ledger) fn forget_trouble(&mut self, job: JobId) {
+    pub(super) fn forget_trouble(&mut self, job: JobId) {
         self.told.troubles.remove(&job);
     }
 
@@ -245,7 +156,7 @@ impl Ledger {
         }
     }
 
-    pub(in crate::ledger) fn apply_tell(&mut self, tell: NotificationUpdate) -> Reply {
+    pub(super) fn apply_tell(&mut self, tell: NotificationUpdate) -> Reply {
         match tell {
             NotificationUpdate::Runs { at, runs } => {
                 runs.into_iter().for_each(|(run, event, started_at)| self.tell_open(at, run, event, started_at));
@@ -342,35 +253,4 @@ impl Ledger {
 
 fn notify_of(folder: &str) -> Notify {
     serde_json::from_str::<crate::model::Folder>(folder).unwrap_or_default().notify
-}
-
-impl NotificationState {
-    fn seal(&mut self, number: u64) {
-        let Some(message) = self.messages.get_mut(&number).map(Arc::make_mut) else { return };
-        message.is_open = false;
-        if let About::Jobs { event, folder: Some(folder), .. } = &message.about {
-            self.open.remove(&(message.target.clone(), *event, folder.clone()));
-        }
-    }
-
-    /// Removes messages and returns them.
-    fn take(&mut self, numbers: &[u64]) -> Vec<Arc<Message>> {
-        let mut taken = Vec::new();
-        for number in numbers {
-            self.seal(*number);
-            let Some(message) = self.messages.remove(number) else { continue };
-            if let Some(standing) = self.targets.get_mut(&message.target) {
-                standing.waiting = standing.waiting.saturating_sub(1);
-            }
-            taken.push(message);
-        }
-        taken
-    }
-
-    /// Forgets the state of a target without failures.
-    fn forget_idle(&mut self, target: &str) {
-        if self.targets.get(target).is_some_and(|standing| *standing == Standing::default()) {
-            self.targets.remove(target);
-        }
-    }
 }

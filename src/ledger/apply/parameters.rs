@@ -25,7 +25,7 @@ impl Ledger {
         Run { parameters: parameters.unwrap_or_default(), ..run }
     }
 
-    pub(in crate::ledger) fn set_parameters(&mut self, run: RunId, parameters: Parameters) -> Reply {
+    pub(super) fn set_parameters(&mut self, run: RunId, parameters: Parameters) -> Reply {
         if self.open.contains_key(&run) || self.waiting_runs.contains_key(&run) {
             self.parameters.insert(run, Arc::new(parameters));
         }
@@ -33,7 +33,7 @@ impl Ledger {
     }
 
     /// Keeps the values of a run that is about to end, for its row. Below level 4, other members would get a different ledger.
-    pub(in crate::ledger) fn keep_parameters(&mut self, run: RunId) {
+    pub(super) fn keep_parameters(&mut self, run: RunId) {
         match self.used_by(run).filter(|used| !used.is_empty() && self.level() >= 4) {
             Some(used) => drop(self.parameters.insert(run, Arc::new(used))),
             None => drop(self.parameters.remove(&run)),

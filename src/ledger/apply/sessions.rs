@@ -9,8 +9,8 @@ use crate::ledger::state::{Assignment, DRAINED, Ledger, OpenRun, Session};
 use crate::model::{JobSpec, OnWorkerLost, Origin, Outcome, Reason, RunId, RunState, SessionId, SpecText, Trigger, UnixMs, WorkerId};
 use crate::testing::mutation::{self, Mutation};
 
-use super::Turn;
 use super::invitations::INVITED_WORKER;
+use super::turn::Turn;
 
 impl Ledger {
     /// Opens a session. The journal in the data directory proves what happened to the runs of earlier sessions:
@@ -21,7 +21,7 @@ impl Ledger {
     ///
     /// The request must name the newest of these sessions. Otherwise a delayed request could end a session that it does not know. A worker
     /// that missed an answer gets the id of the newest session, and retries.
-    pub(in crate::ledger) fn open_session(&mut self, turn: &mut Turn, command: Command) -> Reply {
+    pub(super) fn open_session(&mut self, turn: &mut Turn, command: Command) -> Reply {
         let Command::OpenSession { at, worker, data_dir, address, labels, slots, not_started, held, unstarted_after, previous, strangers } =
             command
         else {
@@ -106,7 +106,7 @@ impl Ledger {
 
     /// Ends a session, which then gets no more grants. Runs that have surely not started are free (PROTOCOL D1). The others become
     /// unreachable.
-    pub(in crate::ledger) fn end_session(&mut self, turn: &mut Turn, at: UnixMs, id: SessionId, unstarted_after: UnixMs) -> Reply {
+    pub(super) fn end_session(&mut self, turn: &mut Turn, at: UnixMs, id: SessionId, unstarted_after: UnixMs) -> Reply {
         let Some(session) = self.session(id).cloned() else { return Reply::Refused };
         self.sessions.insert(id, Arc::new(Session { ended_at: Some(at), ..Session::clone(&session) }));
         turn.touch(Effect::Session(id));
@@ -132,7 +132,7 @@ impl Ledger {
         self.open.values().filter(is_its).cloned().collect()
     }
 
-    pub(in crate::ledger) fn forget_sessions(&mut self, turn: &mut Turn, sessions: &[SessionId]) -> Reply {
+    pub(super) fn forget_sessions(&mut self, turn: &mut Turn, sessions: &[SessionId]) -> Reply {
         let mut over: HashSet<SessionId> =
             sessions.iter().filter(|id| self.any_session(**id).is_some_and(|session| session.ended_at.is_some())).copied().collect();
         if over.is_empty() {
@@ -149,7 +149,7 @@ impl Ledger {
     }
 
     /// Declares a worker as lost for good, at a user's request. Refused while its lease may be valid.
-    pub(in crate::ledger) fn forget_worker(&mut self, turn: &mut Turn, at: UnixMs, worker: &WorkerId, author: &str) -> Reply {
+    pub(super) fn forget_worker(&mut self, turn: &mut Turn, at: UnixMs, worker: &WorkerId, author: &str) -> Reply {
         if self.sessions().any(|session| session.worker == *worker) {
             return Reply::Refused;
         }
@@ -167,7 +167,7 @@ impl Ledger {
         self.forget_sessions(turn, &sessions)
     }
 
-    pub(in crate::ledger) fn assign(&mut self, turn: &mut Turn, runs: &[Assign]) -> Reply {
+    pub(super) fn assign(&mut self, turn: &mut Turn, runs: &[Assign]) -> Reply {
         for Assign { run, session, is_late } in runs {
             let Some(mut run) = self.open.get(run).filter(|run| run.assigned.is_none()).map(|run| OpenRun::clone(run)) else { continue };
             if *is_late && run.trigger == Trigger::Schedule {

@@ -6,6 +6,7 @@
 pub mod cores;
 pub mod folder;
 pub mod namer;
+pub mod revision;
 pub mod rules;
 pub mod spec;
 pub mod spec_text;

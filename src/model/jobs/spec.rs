@@ -10,7 +10,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::model::{Cores, EnvValue, JobId, Notify, Revision, SpecText, UnixMs, form, limits};
+use crate::model::{Cores, EnvValue, Notify, UnixMs, form, limits};
 
 /// The placeholder for a secret.
 const HIDDEN: &str = "***";
@@ -451,40 +451,6 @@ impl JobSpec {
     pub fn kill_grace_ms(&self) -> u64 {
         u64::from(self.kill_grace_s) * 1000
     }
-}
-
-/// A job at one of its revisions.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Job {
-    pub id: JobId,
-    pub revision: Revision,
-    pub created_at: UnixMs,
-    pub updated_at: UnixMs,
-    /// This revision applies only to fires after this instant (PROTOCOL B3).
-    pub effective_from: UnixMs,
-    pub spec: JobSpec,
-}
-
-impl Job {
-    /// The instant from which an `@every` schedule counts.
-    pub fn anchor(&self) -> UnixMs {
-        self.spec.starts_at.unwrap_or(self.created_at)
-    }
-}
-
-/// A revision of a job in the database.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct JobRecord {
-    pub id: JobId,
-    pub revision: Revision,
-    pub created_at: UnixMs,
-    /// When this revision was written.
-    pub updated_at: UnixMs,
-    pub effective_from: UnixMs,
-    /// The author of this revision.
-    pub author: Box<str>,
-    /// None if the job was deleted.
-    pub spec: Option<SpecText>,
 }
 
 #[cfg(test)]

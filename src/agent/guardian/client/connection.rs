@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::process::Child;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,6 @@ use crate::agent::guardian::frames::{Inbox, Received, breach};
 use crate::agent::guardian::messages::Report;
 
 use super::handle::{Guardian, GuardianLink, Notice, Spawned};
-use super::launch::Launched;
 
 /// The capacity of the channel for notices. Further ones wait in the task.
 const NOTICES_MAX: usize = 1024;
@@ -26,12 +25,12 @@ const FDS_RETRY: Duration = Duration::from_millis(5);
 const FDS_RETRIES_MAX: usize = 400;
 
 /// Starts the task. Must be called in a tokio runtime.
-pub(crate) fn attach(launched: Launched) -> io::Result<(Guardian, mpsc::Receiver<Notice>)> {
-    let link = UnixStream::from_std(launched.link.into())?;
+pub(crate) fn attach(link: OwnedFd, child: Child, inbox: Inbox) -> io::Result<(Guardian, mpsc::Receiver<Notice>)> {
+    let link = UnixStream::from_std(link.into())?;
     let (notices, received) = mpsc::channel(NOTICES_MAX);
-    let (guardian, shared) = Guardian::new(link, launched.child.id());
-    let connection = Connection { inbox: launched.inbox, shared, notices, waiting: VecDeque::new() };
-    tokio::spawn(connection.run(launched.child));
+    let (guardian, shared) = Guardian::new(link, child.id());
+    let connection = Connection { inbox, shared, notices, waiting: VecDeque::new() };
+    tokio::spawn(connection.run(child));
     Ok((guardian, received))
 }
 

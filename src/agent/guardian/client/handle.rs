@@ -15,10 +15,10 @@ use tokio::io::Interest;
 use tokio::net::UnixStream;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 
-use crate::agent::clock::Moment;
 use crate::agent::guardian::frames::{self, FRAME_BYTES_MAX, Outbox};
 use crate::agent::guardian::messages::{End, Hang, Limit, Order, Refusal, SpawnOrder};
 use crate::model::JobSpec;
+use crate::os::clock::Moment;
 
 /// Maximum number of spawn orders without a reply, not counting starts that hang. Each has two descriptors. This many fit into one message,
 /// and into the low limits for open files on some machines.

@@ -77,9 +77,9 @@ pub struct Waiting {
 
 /// A guardian that is ready, but not connected to a runtime. Dropping it ends the process.
 pub struct Launched {
-    pub(crate) link: OwnedFd,
-    pub(crate) child: Child,
-    pub(super) inbox: Inbox,
+    link: OwnedFd,
+    child: Child,
+    inbox: Inbox,
     enforced: Enforced,
 }
 
@@ -169,7 +169,7 @@ impl Launched {
     ///
     /// Must be called in a tokio runtime with IO and time.
     pub fn attach(self) -> io::Result<(Guardian, mpsc::Receiver<Notice>)> {
-        connection::attach(self)
+        connection::attach(self.link, self.child, self.inbox)
     }
 
     /// Kills the processes of an earlier run, like [`super::kill_leftover`], but with the guardian's rights.

@@ -13,7 +13,6 @@ use crate::agent::users::{User, Users};
 use crate::model::{Action, JobSpec};
 
 use super::scripts::Script;
-use super::spawn::failure;
 
 const SHELL: &CStr = c"/bin/sh";
 /// This executable, even if its file was replaced in the meantime.
@@ -32,6 +31,11 @@ pub(crate) enum Failure {
         errno: i32,
         text: String,
     },
+}
+
+/// A start that failed at `what`.
+pub(crate) fn failure(error: io::Error, what: &str) -> Failure {
+    Failure::Error { errno: error.raw_os_error().unwrap_or(libc::EINVAL), text: format!("{what}: {error}") }
 }
 
 /// A command that is ready for execve(2).

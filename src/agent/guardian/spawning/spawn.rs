@@ -26,12 +26,12 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, AtomicU64, Ordering};
 
 use rustix::process::Pid;
 
-use crate::agent::clock::{Moment, boottime_ms, boottime_ns};
 use crate::agent::guardian::descendants::proc_table;
 use crate::agent::guardian::messages::Hang;
 use crate::agent::users::User;
+use crate::os::clock::{Moment, boottime_ms, boottime_ns};
 
-use super::command::{Failure, PreparedCommand};
+use super::command::{Failure, PreparedCommand, failure};
 use super::credentials;
 use super::scripts::Script;
 
@@ -446,10 +446,6 @@ fn fail_with(plan: &SpawnArea, errno: i32) -> ! {
 fn start_time_ticks(pid: Pid, before_ns: u64, after_ns: u64) -> u64 {
     let (first, last) = (before_ns / NANOS_PER_TICK, after_ns / NANOS_PER_TICK);
     if first == last { first } else { proc_table::process(pid.as_raw_nonzero().get()).map_or(first, |process| process.start_time_ticks) }
-}
-
-pub(crate) fn failure(error: io::Error, what: &str) -> Failure {
-    Failure::Error { errno: error.raw_os_error().unwrap_or(libc::EINVAL), text: format!("{what}: {error}") }
 }
 
 #[cfg(test)]
