@@ -65,7 +65,7 @@ pub struct ClockJudge {
     samples: HashMap<Source, VecDeque<Sample>>,
     last: Option<Reading>,
     jump: Option<Jump>,
-    standing: ClockState,
+    state: ClockState,
 }
 
 /// The judgement about this clock.
@@ -122,7 +122,7 @@ impl Votes {
 
 impl ClockJudge {
     pub fn new(skew_ms_max: i64) -> ClockJudge {
-        ClockJudge { skew_ms_max, others: None, samples: HashMap::new(), last: None, jump: None, standing: ClockState::NEW }
+        ClockJudge { skew_ms_max, others: None, samples: HashMap::new(), last: None, jump: None, state: ClockState::NEW }
     }
 
     /// Sets the other voters. Together with this node, they form the majority.
@@ -185,7 +185,7 @@ impl ClockJudge {
             self.jump = Some(Jump { ms: jump_ms, at_boot_ms: reading.boot_ms, is_steady: false });
             self.samples.clear(); // Taken before the jump.
             if !self.is_outvoted() {
-                self.standing = ClockState::NEW;
+                self.state = ClockState::NEW;
             }
             return Some(jump_ms);
         }
@@ -201,10 +201,10 @@ impl ClockJudge {
     /// PROTOCOL H2: a majority makes a clock good. It turns bad above the limit, and good again after a while below half the limit.
     fn judge(&mut self, boot_ms: i64) {
         if mutation::is(Mutation::ClockNotCompared) {
-            self.standing = ClockState::Good;
+            self.state = ClockState::Good;
             return;
         }
-        self.standing = match self.standing {
+        self.state = match self.state {
             ClockState::Unproved { tied_since_boot_ms } => {
                 let tied_since = tied_since_boot_ms.unwrap_or(boot_ms);
                 match self.verdict(self.skew_ms_max, |sample| sample.offset_ms.abs()) {
@@ -280,17 +280,17 @@ impl ClockJudge {
     }
 
     pub fn is_good(&self) -> bool {
-        self.jump.is_none() && self.standing == ClockState::Good
+        self.jump.is_none() && self.state == ClockState::Good
     }
 
     /// The majority has another time, so another controller should lead (PROTOCOL H1).
     pub fn is_outvoted(&self) -> bool {
-        matches!(self.standing, ClockState::Outvoted { .. })
+        matches!(self.state, ClockState::Outvoted { .. })
     }
 
     /// Not compared with a majority since the node started or the clock jumped.
     pub fn is_unproved(&self) -> bool {
-        matches!(self.standing, ClockState::Unproved { .. })
+        matches!(self.state, ClockState::Unproved { .. })
     }
 
     /// Why the clock is not good, as a message for people.

@@ -297,9 +297,9 @@ impl Core {
             return None;
         }
         let ahead = self.beyond(now) + DECIDE_SLACK_MS;
-        let half = ledger.half();
-        let to = half.map_or(ahead.max(ledger.watermark()), |half| half.to);
-        let mut due: Vec<JobId> = self.timers.due(to).filter(|id| half.is_none_or(|half| *id > half.up_to)).collect();
+        let partial = ledger.half();
+        let to = partial.map_or(ahead.max(ledger.watermark()), |partial| partial.to);
+        let mut due: Vec<JobId> = self.timers.due(to).filter(|id| partial.is_none_or(|partial| *id > partial.up_to)).collect();
         due.sort_unstable();
         let mut decide = Decide { at: now, after: ledger.last_change(), to, ..Decide::default() };
         let mut last = None;
@@ -323,7 +323,7 @@ impl Core {
     /// Sets the watermark back if a wrong clock moved it too far ahead (PROTOCOL H4).
     fn rewind(&self, ledger: &Ledger, now: UnixMs) -> Option<Command> {
         let explained = self.beyond(now) + DECIDE_SLACK_MS + 2 * self.settings.skew_ms_max + FAR_AHEAD_MS;
-        let decided_up_to = ledger.half().map_or(ledger.watermark(), |half| half.to.max(ledger.watermark()));
+        let decided_up_to = ledger.half().map_or(ledger.watermark(), |partial| partial.to.max(ledger.watermark()));
         let is_far = ledger.has_begun() && decided_up_to > explained && !mutation::is(Mutation::NoRewind);
         is_far.then(|| Command::Rewind { after: ledger.last_change(), to: self.beyond(now) })
     }

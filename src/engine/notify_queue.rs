@@ -30,7 +30,7 @@ pub struct NotifyQueue {
     known: BTreeMap<u64, Known>,
     targets: BTreeMap<Box<str>, Rest>,
     /// When the last message about a folder was sent.
-    told: BTreeMap<(Box<str>, Event, Box<str>), i64>,
+    last_sent: BTreeMap<(Box<str>, Event, Box<str>), i64>,
 }
 
 #[derive(Clone, Copy)]
@@ -98,7 +98,7 @@ fn subject(message: &Message) -> Subject<'_> {
 impl NotifyQueue {
     pub fn next(&mut self, ledger: &Ledger, now: Reading) -> Next {
         self.known.retain(|number, _| ledger.message(*number).is_some());
-        self.told.retain(|_, at_boot_ms| now.boot_ms - *at_boot_ms < GATHER_AGAIN_MS);
+        self.last_sent.retain(|_, at_boot_ms| now.boot_ms - *at_boot_ms < GATHER_AGAIN_MS);
         let mut sending: BTreeMap<&str, usize> = BTreeMap::new();
         for number in self.known.iter().filter(|(_, known)| known.place == Place::OnItsWay).map(|(number, _)| number) {
             *sending.entry(ledger.message(*number).map_or("", |message| &*message.target)).or_default() += 1;
@@ -126,8 +126,8 @@ impl NotifyQueue {
                 continue;
             }
             if message.is_open {
-                let was_told = key(message).is_some_and(|key| self.told.contains_key(&key));
-                if waited_ms >= if was_told { GATHER_AGAIN_MS } else { GATHER_MS } {
+                let was_sent = key(message).is_some_and(|key| self.last_sent.contains_key(&key));
+                if waited_ms >= if was_sent { GATHER_AGAIN_MS } else { GATHER_MS } {
                     next.seal.push(number);
                 }
                 continue;
@@ -146,7 +146,7 @@ impl NotifyQueue {
         match outcome {
             Outcome::Arrived => {
                 self.targets.remove(&message.target);
-                self.told.extend(key(message).map(|key| (key, now_boot_ms)));
+                self.last_sent.extend(key(message).map(|key| (key, now_boot_ms)));
             }
             Outcome::Away => {
                 let rest = self.targets.entry(message.target.clone()).or_default();

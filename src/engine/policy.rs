@@ -9,6 +9,9 @@ use crate::schedule::JobFires;
 
 use super::placement::Fleet;
 
+/// The first level whose members can read a delayed fire (`Fate::Delay`).
+const DELAY_LEVEL: u32 = 3;
+
 /// The fates of one job's fires, for a `Decide`.
 #[derive(Default, Debug)]
 pub struct Fates {
@@ -117,7 +120,8 @@ fn queue_max(job: &Job) -> usize {
 
 /// The start time of a fire: its instant, plus up to `jitter_s`. The same fire always gets the same delay (PROTOCOL B11).
 fn start_at(ledger: &Ledger, job: &Job, scheduled_at: UnixMs) -> UnixMs {
-    let (Some(cluster), 1.., 3..) = (ledger.cluster(), job.spec.jitter_s, ledger.level()) else { return scheduled_at };
+    let has_jitter = job.spec.jitter_s > 0 && ledger.level() >= DELAY_LEVEL;
+    let Some(cluster) = ledger.cluster().filter(|_| has_jitter) else { return scheduled_at };
     let id = RunId::of_launch(cluster, ledger.number(), job.id, scheduled_at, 1);
     // The last 62 bits of a run id are random, because they come from a hash.
     let hash = id.0.as_u64_pair().1 & (u64::MAX >> 2);

@@ -52,66 +52,66 @@ impl Staging {
             self.forget(id);
             if let (Some(run), Some(assigned)) = (run, assigned) {
                 self.runs.insert(id, (assigned.session, assigned.epoch, run.start_at));
-                let told = self.sessions.entry(assigned.session).or_default();
-                told.outstanding.insert((run.start_at, id));
-                told.to_stage.insert((run.start_at, id));
+                let pending = self.sessions.entry(assigned.session).or_default();
+                pending.outstanding.insert((run.start_at, id));
+                pending.to_stage.insert((run.start_at, id));
             }
         }
         let (Some(run), Some(assigned)) = (run, assigned) else { return };
-        let told = self.sessions.entry(assigned.session).or_default();
-        if (run.recalled.is_some() || told.hands_back) && !told.revoked.contains(&id) {
-            told.to_revoke.insert(id);
+        let pending = self.sessions.entry(assigned.session).or_default();
+        if (run.recalled.is_some() || pending.hands_back) && !pending.revoked.contains(&id) {
+            pending.to_revoke.insert(id);
         }
-        if let Some(reason) = run.cancel.filter(|_| !told.cancelled.contains(&id)) {
-            told.to_cancel.insert(id, reason);
+        if let Some(reason) = run.cancel.filter(|_| !pending.cancelled.contains(&id)) {
+            pending.to_cancel.insert(id, reason);
         }
     }
 
     fn forget(&mut self, id: RunId) {
         let Some((session, _, start_at)) = self.runs.remove(&id) else { return };
-        let Some(told) = self.sessions.get_mut(&session) else { return };
-        told.outstanding.remove(&(start_at, id));
-        told.to_stage.remove(&(start_at, id));
-        told.to_revoke.remove(&id);
-        told.to_cancel.remove(&id);
-        told.revoked.remove(&id);
-        told.cancelled.remove(&id);
-        if told.outstanding.is_empty() {
+        let Some(pending) = self.sessions.get_mut(&session) else { return };
+        pending.outstanding.remove(&(start_at, id));
+        pending.to_stage.remove(&(start_at, id));
+        pending.to_revoke.remove(&id);
+        pending.to_cancel.remove(&id);
+        pending.revoked.remove(&id);
+        pending.cancelled.remove(&id);
+        if pending.outstanding.is_empty() {
             self.sessions.remove(&session);
         }
     }
 
     /// Open runs that are assigned to a session.
     pub fn outstanding(&self, session: SessionId) -> u32 {
-        self.sessions.get(&session).map_or(0, |told| told.outstanding.len() as u32)
+        self.sessions.get(&session).map_or(0, |pending| pending.outstanding.len() as u32)
     }
 
     /// Open runs of this session that are due.
     pub fn due(&self, session: SessionId, now: UnixMs) -> u32 {
-        let due = |told: &SessionOrders| told.outstanding.iter().take_while(|(start_at, _)| *start_at <= now).count() as u32;
+        let due = |pending: &SessionOrders| pending.outstanding.iter().take_while(|(start_at, _)| *start_at <= now).count() as u32;
         self.sessions.get(&session).map_or(0, due)
     }
 
     /// Assigned runs that were due at `since`, the earliest first for each session.
     pub fn waiting_since(&self, since: UnixMs) -> Vec<(SessionId, RunId)> {
-        let due = |told: &SessionOrders| {
-            told.outstanding.iter().take_while(|(start_at, _)| *start_at <= since).map(|(_, run)| *run).collect::<Vec<_>>()
+        let due = |pending: &SessionOrders| {
+            pending.outstanding.iter().take_while(|(start_at, _)| *start_at <= since).map(|(_, run)| *run).collect::<Vec<_>>()
         };
-        self.sessions.iter().flat_map(|(session, told)| due(told).into_iter().map(|run| (*session, run))).collect()
+        self.sessions.iter().flat_map(|(session, pending)| due(pending).into_iter().map(|run| (*session, run))).collect()
     }
 
     /// Asks a run back, because its worker can't start it in time, or another worker can start it earlier.
     pub fn ask_back(&mut self, id: RunId) {
-        if let Some(told) =
-            self.runs.get(&id).and_then(|(session, ..)| self.sessions.get_mut(session)).filter(|told| !told.revoked.contains(&id))
+        if let Some(pending) =
+            self.runs.get(&id).and_then(|(session, ..)| self.sessions.get_mut(session)).filter(|pending| !pending.revoked.contains(&id))
         {
-            told.to_revoke.insert(id);
+            pending.to_revoke.insert(id);
         }
     }
 
     /// Whether there are orders to send or repeat to this session.
     pub fn has_orders(&self, session: SessionId) -> bool {
-        let has = |told: &SessionOrders| !told.to_stage.is_empty() || !told.to_revoke.is_empty() || !told.to_cancel.is_empty();
+        let has = |pending: &SessionOrders| !pending.to_stage.is_empty() || !pending.to_revoke.is_empty() || !pending.to_cancel.is_empty();
         self.sessions.get(&session).is_some_and(has)
     }
 
@@ -123,43 +123,43 @@ impl Staging {
     /// Asks back the runs of these draining sessions that have not started, so that other workers get them in time. A worker keeps a run
     /// that it has started, and says so.
     pub fn hand_back(&mut self, draining: &[SessionId]) {
-        for (session, told) in &mut self.sessions {
+        for (session, pending) in &mut self.sessions {
             let hands_back = draining.contains(session);
-            if hands_back && !told.hands_back {
-                let its_own = told.outstanding.iter().map(|(_, id)| *id);
-                told.to_revoke.extend(its_own.filter(|id| !told.revoked.contains(id)));
+            if hands_back && !pending.hands_back {
+                let its_own = pending.outstanding.iter().map(|(_, id)| *id);
+                pending.to_revoke.extend(its_own.filter(|id| !pending.revoked.contains(id)));
             }
-            told.hands_back = hands_back;
+            pending.hands_back = hands_back;
         }
     }
 
     /// Asks again for runs that were not given back and are not running. Their start may have failed, and then they wait again.
     pub fn ask_again(&mut self, has_started: impl Fn(RunId) -> bool) {
-        for told in self.sessions.values_mut() {
-            told.to_revoke.extend(told.revoked.extract_if(.., |id| !has_started(*id)));
+        for pending in self.sessions.values_mut() {
+            pending.to_revoke.extend(pending.revoked.extract_if(.., |id| !has_started(*id)));
         }
     }
 
     /// Takes the next orders for a session. If they are not acknowledged, the caller passes them to `failed`.
     pub fn take_orders(&mut self, session: SessionId) -> Orders {
-        let Some(told) = self.sessions.get_mut(&session) else { return Orders::default() };
+        let Some(pending) = self.sessions.get_mut(&session) else { return Orders::default() };
         let runs = &self.runs;
         let epoch = |id: &RunId| runs.get(id).map(|(_, epoch, _)| *epoch);
         let mut orders = Orders::default();
         while orders.stage.len() < STAGES_PER_BATCH_MAX
-            && let Some((_, id)) = told.to_stage.pop_first()
+            && let Some((_, id)) = pending.to_stage.pop_first()
         {
             orders.stage.push(id);
         }
-        if !told.to_stage.is_empty() {
+        if !pending.to_stage.is_empty() {
             return orders; // The worker must get a run before it is asked to give it back.
         }
-        for id in std::mem::take(&mut told.to_revoke) {
-            told.revoked.insert(id);
+        for id in std::mem::take(&mut pending.to_revoke) {
+            pending.revoked.insert(id);
             orders.revoke.extend(epoch(&id).map(|epoch| (id, epoch)));
         }
-        for (id, reason) in std::mem::take(&mut told.to_cancel) {
-            told.cancelled.insert(id);
+        for (id, reason) in std::mem::take(&mut pending.to_cancel) {
+            pending.cancelled.insert(id);
             orders.cancel.extend(epoch(&id).map(|epoch| (id, epoch, reason)));
         }
         orders
@@ -168,28 +168,28 @@ impl Staging {
     /// Repeats orders that were not acknowledged, as far as they are still needed.
     pub fn failed(&mut self, orders: &Orders) {
         let (runs, sessions) = (&self.runs, &mut self.sessions);
-        let mut told_of = |id: &RunId, repeat: &mut dyn FnMut(&mut SessionOrders, UnixMs)| {
+        let mut pending_of = |id: &RunId, repeat: &mut dyn FnMut(&mut SessionOrders, UnixMs)| {
             if let Some((session, _, start_at)) = runs.get(id)
-                && let Some(told) = sessions.get_mut(session)
+                && let Some(pending) = sessions.get_mut(session)
             {
-                repeat(told, *start_at);
+                repeat(pending, *start_at);
             }
         };
         for id in &orders.stage {
-            told_of(id, &mut |told, start_at| {
-                told.to_stage.insert((start_at, *id));
+            pending_of(id, &mut |pending, start_at| {
+                pending.to_stage.insert((start_at, *id));
             });
         }
         for (id, _) in &orders.revoke {
-            told_of(id, &mut |told, _| {
-                told.revoked.remove(id);
-                told.to_revoke.insert(*id);
+            pending_of(id, &mut |pending, _| {
+                pending.revoked.remove(id);
+                pending.to_revoke.insert(*id);
             });
         }
         for (id, _, reason) in &orders.cancel {
-            told_of(id, &mut |told, _| {
-                told.cancelled.remove(id);
-                told.to_cancel.insert(*id, *reason);
+            pending_of(id, &mut |pending, _| {
+                pending.cancelled.remove(id);
+                pending.to_cancel.insert(*id, *reason);
             });
         }
     }

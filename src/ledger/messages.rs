@@ -72,8 +72,8 @@ impl NotificationState {
         for number in numbers {
             self.seal(*number);
             let Some(message) = self.messages.remove(number) else { continue };
-            if let Some(standing) = self.targets.get_mut(&message.target) {
-                standing.waiting = standing.waiting.saturating_sub(1);
+            if let Some(delivery) = self.targets.get_mut(&message.target) {
+                delivery.waiting = delivery.waiting.saturating_sub(1);
             }
             taken.push(message);
         }
@@ -82,7 +82,7 @@ impl NotificationState {
 
     /// Forgets the state of a target without failures.
     pub fn forget_idle(&mut self, target: &str) {
-        if self.targets.get(target).is_some_and(|standing| *standing == DeliveryState::default()) {
+        if self.targets.get(target).is_some_and(|delivery| *delivery == DeliveryState::default()) {
             self.targets.remove(target);
         }
     }

@@ -47,7 +47,7 @@ struct Image {
     jobs: Vec<PackedJob>,
     requests: Vec<(Uuid, UnixMs, RequestResult)>,
     watermark: UnixMs,
-    half: Option<PartialDecision>,
+    partial: Option<PartialDecision>,
     last_change: u64,
     floors: Vec<Floor>,
     open: Vec<OpenImage>,
@@ -95,7 +95,7 @@ struct ImageOfLevel2 {
 #[derive(Serialize, Deserialize)]
 struct ImageOfLevel3 {
     parameters: Vec<(RunId, Arc<BTreeMap<String, String>>)>,
-    told: NotificationState,
+    notifications: NotificationState,
 }
 
 /// The part of level 4.
@@ -116,9 +116,9 @@ impl Ledger {
             has_begun: self.has_begun,
             next_job: self.next_job,
             jobs: self.jobs.values().cloned().collect(),
-            requests: self.requests.iter().map(|(id, (until, made))| (*id, *until, *made)).collect(),
+            requests: self.requests.iter().map(|(id, (until, result))| (*id, *until, *result)).collect(),
             watermark: self.watermark,
-            half: self.half,
+            partial: self.partial,
             last_change: self.last_change,
             floors: self.floors.clone(),
             open: self.open.values().map(|run| self.open_image(run)).collect(),
@@ -140,7 +140,8 @@ impl Ledger {
             return bytes;
         }
         let parameters = self.parameters.iter().map(|(run, parameters)| (*run, parameters.clone())).collect();
-        let bytes = postcard::to_extend(&ImageOfLevel3 { parameters, told: self.told.clone() }, bytes).expect("the image is plain data");
+        let bytes = postcard::to_extend(&ImageOfLevel3 { parameters, notifications: self.notifications.clone() }, bytes)
+            .expect("the image is plain data");
         if self.level() < 4 {
             return bytes;
         }
@@ -194,7 +195,7 @@ impl Ledger {
             return Ok(ledger);
         }
         let (image, rest) = postcard::take_from_bytes::<ImageOfLevel3>(rest).map_err(malformed)?;
-        (ledger.parameters, ledger.told) = (image.parameters.into_iter().collect(), image.told);
+        (ledger.parameters, ledger.notifications) = (image.parameters.into_iter().collect(), image.notifications);
         if ledger.level() < 4 {
             return Ok(ledger);
         }
@@ -212,9 +213,9 @@ impl Ledger {
             has_begun: image.has_begun,
             next_job: image.next_job,
             requests_by_age: image.requests.iter().map(|(id, until, _)| (*until, *id)).collect(),
-            requests: image.requests.into_iter().map(|(id, until, made)| (id, (until, made))).collect(),
+            requests: image.requests.into_iter().map(|(id, until, result)| (id, (until, result))).collect(),
             watermark: image.watermark,
-            half: image.half,
+            partial: image.partial,
             last_change: image.last_change,
             floors: image.floors,
             waiting_runs: image.waiting.iter().map(|fire| (fire.id, (fire.job, fire.scheduled_at))).collect(),

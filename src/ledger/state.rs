@@ -59,7 +59,7 @@ pub struct Ledger {
     /// All fires of all jobs up to this instant are decided.
     pub(super) watermark: UnixMs,
     /// Set while parts of a decision are missing.
-    pub(super) half: Option<PartialDecision>,
+    pub(super) partial: Option<PartialDecision>,
     /// The index of the last entry that decided anything or changed a job (PROTOCOL B2).
     pub(super) last_change: u64,
     /// The fires that were already decided when the watermark was set back (PROTOCOL H4).
@@ -85,7 +85,7 @@ pub struct Ledger {
     /// Recorded runs whose output is not in the database yet.
     pub(super) outputs: OrdMap<RunId, Output>,
 
-    pub(super) told: NotificationState,
+    pub(super) notifications: NotificationState,
 }
 
 /// A decision with missing parts: all jobs up to `up_to` are decided up to `to`.
@@ -317,8 +317,9 @@ impl Ledger {
     pub fn watermark(&self) -> UnixMs {
         self.watermark
     }
+    /// The decision of which parts are still missing.
     pub fn half(&self) -> Option<PartialDecision> {
-        self.half
+        self.partial
     }
     /// The index of the last entry that decided anything or changed a job. 0 if there was none.
     pub fn last_change(&self) -> u64 {
@@ -326,8 +327,8 @@ impl Ledger {
     }
     /// The instant up to which this job's fires are decided. The current revision applies to later ones (PROTOCOL B3, B4).
     pub fn decided_up_to(&self, job: JobId) -> UnixMs {
-        let by_parts = self.half.filter(|half| job <= half.up_to && !mutation::is(Mutation::HalfNotNoted));
-        by_parts.map_or(self.watermark, |half| half.to).max(self.floor(job))
+        let by_parts = self.partial.filter(|partial| job <= partial.up_to && !mutation::is(Mutation::HalfNotNoted));
+        by_parts.map_or(self.watermark, |partial| partial.to).max(self.floor(job))
     }
     /// The instant up to which this job may have fired because of a wrong clock (PROTOCOL H4). For other jobs, it is before the watermark.
     pub fn floor(&self, job: JobId) -> UnixMs {

@@ -72,7 +72,7 @@ pub struct Runs {
     /// The newest ledger that this worker knows (PROTOCOL C7).
     ledger: u64,
     /// The table has runs of an earlier ledger, and the newest one has not taken them over yet.
-    holds_strangers: bool,
+    holds_foreign_runs: bool,
     session: Option<SessionId>,
     /// The last closed session of this data directory.
     previous: Option<SessionId>,
@@ -181,7 +181,7 @@ impl Runs {
             limits,
             cluster,
             ledger,
-            holds_strangers: false,
+            holds_foreign_runs: false,
             session: None,
             previous,
             missed: None,

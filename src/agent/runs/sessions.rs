@@ -47,7 +47,7 @@ impl Runs {
         }
         self.lapse(now);
         (self.ledger, self.previous, self.missed, self.term, self.connection) = (newer, None, None, 0, 0);
-        self.holds_strangers = !self.held.is_empty();
+        self.holds_foreign_runs = !self.held.is_empty();
         self.recorded_up_to = 0;
         self.closed.clear();
         let mut again = Vec::new();
@@ -104,7 +104,7 @@ impl Runs {
                 }
                 Phase::Waiting(_) | Phase::Ended { .. } => continue,
             };
-            if self.holds_strangers {
+            if self.holds_foreign_runs {
                 claims.strangers.push((of, Origin::clone(origin)));
             }
         }
@@ -116,7 +116,7 @@ impl Runs {
         let Granted { ledger, session, term, .. } = *grant;
         (self.cluster, self.ledger, self.session) = (Some(cluster), ledger, Some(session));
         self.missed = None;
-        self.holds_strangers = false;
+        self.holds_foreign_runs = false;
         self.journal_is_whole = true;
         self.see_term(term);
         self.tombstones.forget_revoked();

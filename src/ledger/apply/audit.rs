@@ -58,7 +58,7 @@ impl Ledger {
             Reply::Written(written) => written.is_changed,
             _ => false,
         };
-        if !has_done || before.is_repeated || self.made(&asked.request).is_some() {
+        if !has_done || before.is_repeated || self.result_of(&asked.request).is_some() {
             return Reply::Done;
         }
         self.remember(&asked.request, RequestResult::Done);

@@ -22,8 +22,8 @@ impl Ledger {
         if !self.has_begun {
             return Reply::NotYet;
         }
-        if let Some(made) = self.made(&write.request) {
-            return made.reply();
+        if let Some(result) = self.result_of(&write.request) {
+            return result.reply();
         }
         let reply = match &write.change {
             Change::Create(definition) => self.create(turn, &write, definition),
@@ -36,14 +36,14 @@ impl Ledger {
             Change::Delete { job, expected } => self.delete(turn, &write, *job, *expected),
         };
         // Remembers refusals, too. After a refusal, the client may have done something else, so a repetition must not succeed.
-        let made = match reply {
+        let result = match reply {
             Reply::Written(written) => RequestResult::Job(written),
             Reply::Stale { current } => RequestResult::Stale(current),
             Reply::NameTaken { by } => RequestResult::NameTaken(by),
             Reply::NoSuchJob => RequestResult::NoSuchJob,
             _ => return reply,
         };
-        self.remember(&write.request, made);
+        self.remember(&write.request, result);
         reply
     }
 
@@ -51,22 +51,22 @@ impl Ledger {
 
     /// The result of this request, if it was applied before (PROTOCOL A3). The watermark tells the age of requests, because only good
     /// clocks move it.
-    pub(super) fn made(&mut self, request: &Request) -> Option<RequestResult> {
+    pub(super) fn result_of(&mut self, request: &Request) -> Option<RequestResult> {
         let now = self.watermark;
         while let Some((until, id)) = self.requests_by_age.get_min().filter(|(until, _)| *until < now).copied() {
             self.requests_by_age.remove(&(until, id));
             self.requests.remove(&id);
         }
-        self.requests.get(&request.id).map(|(_, made)| *made).filter(|_| !mutation::is(Mutation::ForgetsRequests))
+        self.requests.get(&request.id).map(|(_, result)| *result).filter(|_| !mutation::is(Mutation::ForgetsRequests))
     }
 
-    /// Like `made`, but does not delete expired requests.
+    /// Like `result_of`, but does not delete expired requests.
     pub fn has_made(&self, request: &Request) -> bool {
         self.requests.get(&request.id).is_some_and(|(until, _)| *until >= self.watermark)
     }
 
-    pub(super) fn remember(&mut self, request: &Request, made: RequestResult) {
-        let is_kept = request.is_named && matches!(made, RequestResult::Run(_) | RequestResult::Job(_) | RequestResult::Stale(_));
+    pub(super) fn remember(&mut self, request: &Request, result: RequestResult) {
+        let is_kept = request.is_named && matches!(result, RequestResult::Run(_) | RequestResult::Job(_) | RequestResult::Stale(_));
         let kept_ms = if is_kept { limits::IDEMPOTENCY_KEY_KEPT_MS } else { limits::REQUEST_KEPT_MS };
         if self.requests.len() >= REQUESTS_MAX
             && let Some((until, id)) = self.requests_by_age.get_min().copied()
@@ -75,7 +75,7 @@ impl Ledger {
             self.requests.remove(&id);
         }
         let until = self.watermark + kept_ms;
-        self.requests.insert(request.id, (until, made));
+        self.requests.insert(request.id, (until, result));
         self.requests_by_age.insert((until, request.id));
     }
 
@@ -238,8 +238,8 @@ impl Ledger {
     // ---- settings
 
     pub(super) fn put(&mut self, turn: &mut Turn, request: &Request, kind: Box<str>, key: Box<str>, value: Option<Box<str>>) -> Reply {
-        if let Some(made) = self.made(request) {
-            return made.reply();
+        if let Some(result) = self.result_of(request) {
+            return result.reply();
         }
         let bytes = |value: &str| setting_bytes(&kind, &key, value);
         let added = value.as_deref().map_or(0, bytes);

@@ -10,7 +10,7 @@ use super::turn::Turn;
 impl Ledger {
     pub(super) fn decide(&mut self, turn: &mut Turn, decide: &Decide) -> Reply {
         let follows = decide.after == self.last_change || mutation::is(Mutation::NoCompareAndSet);
-        let goes_on = self.half.is_none_or(|half| half.to == decide.to && decide.part.is_none_or(|part| part > half.up_to));
+        let goes_on = self.partial.is_none_or(|partial| partial.to == decide.to && decide.part.is_none_or(|part| part > partial.up_to));
         if !self.has_begun || !follows || !goes_on || decide.to < self.watermark {
             return Reply::Refused;
         }
@@ -21,8 +21,8 @@ impl Ledger {
             self.decide_fire(turn, fire, decide.at);
         }
         self.last_change = turn.index;
-        self.half = decide.part.map(|up_to| PartialDecision { to: decide.to, up_to });
-        if self.half.is_none() {
+        self.partial = decide.part.map(|up_to| PartialDecision { to: decide.to, up_to });
+        if self.partial.is_none() {
             self.watermark = decide.to + if mutation::is(Mutation::WatermarkTooFar) && decide.to > self.watermark { 1_000 } else { 0 };
             let watermark = self.watermark;
             self.floors.retain(|floor| floor.until > watermark);
@@ -63,13 +63,13 @@ impl Ledger {
 
     /// Sets the watermark back. The existing jobs may have fired up to the old watermark, so they wait until that time (PROTOCOL H4).
     pub(super) fn rewind(&mut self, turn: &mut Turn, after: u64, to: UnixMs) -> Reply {
-        let decided_up_to = self.half.map_or(self.watermark, |half| half.to.max(self.watermark));
+        let decided_up_to = self.partial.map_or(self.watermark, |partial| partial.to.max(self.watermark));
         if after != self.last_change || to >= decided_up_to {
             return Reply::Refused;
         }
         self.add_floor(Floor { until: self.watermark, up_to: JobId(self.next_job - 1) });
-        if let Some(half) = self.half.take() {
-            self.add_floor(Floor { until: half.to, up_to: half.up_to });
+        if let Some(partial) = self.partial.take() {
+            self.add_floor(Floor { until: partial.to, up_to: partial.up_to });
         }
         self.watermark = self.watermark.min(to);
         let watermark = self.watermark;

@@ -24,8 +24,8 @@ impl Ledger {
         if !self.has_begun {
             return Reply::NotYet;
         }
-        if let Some(made) = self.made(&request) {
-            return made.reply();
+        if let Some(result) = self.result_of(&request) {
+            return result.reply();
         }
         let Some(overlap) = self.jobs.get(&job).map(|job| job.head().overlap) else {
             self.remember(&request, RequestResult::NoSuchJob);
@@ -115,7 +115,9 @@ impl Ledger {
         }
         self.end(turn, run, &outcome);
         if let Next::Attempt(next) = next {
-            parameters.map(|parameters| self.parameters.insert(next.id, parameters));
+            if let Some(parameters) = parameters {
+                self.parameters.insert(next.id, parameters);
+            }
             turn.touch(Effect::Decided(next.id, outcome.finished_at));
             self.open(turn, *next, None);
         } else {

@@ -32,12 +32,12 @@ impl Ledger {
     }
 
     pub(super) fn forgive(&mut self, turn: &mut Turn, forgive: &Forgive) -> Reply {
-        if let Some(made) = self.made(&forgive.request) {
-            return made.reply();
+        if let Some(result) = self.result_of(&forgive.request) {
+            return result.reply();
         }
         let Some((at, from)) = forgive.times else { return Reply::NotYet };
         // Good clocks have decided up to here, so everything after it comes from the wrong one.
-        let from = from.max(self.watermark).max(self.half.map_or(from, |half| half.to));
+        let from = from.max(self.watermark).max(self.partial.map_or(from, |partial| partial.to));
         if self.waits_until(from) != Some(forgive.until) {
             return Reply::Refused;
         }

@@ -53,34 +53,36 @@ impl Ledger {
 
     /// The delivery state of a target.
     pub fn standing(&self, target: &str) -> DeliveryState {
-        self.told.targets.get(target).cloned().unwrap_or_default()
+        self.notifications.targets.get(target).cloned().unwrap_or_default()
     }
 
     /// Messages that are not delivered yet, oldest first.
     pub fn messages(&self) -> impl Iterator<Item = (u64, &Arc<Message>)> {
-        self.told.messages.iter().map(|(number, message)| (*number, message))
+        self.notifications.messages.iter().map(|(number, message)| (*number, message))
     }
 
     pub fn message(&self, number: u64) -> Option<&Arc<Message>> {
-        self.told.messages.get(&number)
+        self.notifications.messages.get(&number)
     }
 
     /// The reported troubles of the cluster.
     pub fn cluster_troubles(&self) -> impl Iterator<Item = &ClusterTrouble> {
-        self.told.cluster.values()
+        self.notifications.cluster.values()
     }
 
     /// Whether this event was reported for a job and is not over.
     pub fn was_told(&self, job: JobId, event: Event) -> bool {
-        self.told.troubles.get(&job).is_some_and(|trouble| trouble.told.contains(&event))
+        self.notifications.troubles.get(&job).is_some_and(|trouble| trouble.told.contains(&event))
     }
 
     /// Whether a problem was reported for a job, or for a job in a folder, and is not over.
     pub fn is_in_trouble(&self, job: JobId, folder: Option<&str>) -> bool {
         let is_told = |trouble: &JobTrouble| !trouble.told.is_empty();
         match folder {
-            None => self.told.troubles.get(&job).is_some_and(is_told),
-            Some(folder) => self.told.troubles.values().any(|trouble| is_told(trouble) && trouble.folder.as_deref() == Some(folder)),
+            None => self.notifications.troubles.get(&job).is_some_and(is_told),
+            Some(folder) => {
+                self.notifications.troubles.values().any(|trouble| is_told(trouble) && trouble.folder.as_deref() == Some(folder))
+            }
         }
     }
 
@@ -119,14 +121,14 @@ impl Ledger {
     /// Handles the end of a run that is not retried.
     pub(super) fn tell_end(&mut self, id: RunId) {
         let Some(run) = self.unrecorded_runs.get(&id).and_then(|place| self.unrecorded.get(place)).cloned() else { return };
-        let known = self.told.troubles.get(&run.job_id);
+        let known = self.notifications.troubles.get(&run.job_id);
         // Below this level, other members would get a different ledger.
         if self.level() < 3 || !JobTrouble::may_concern(&run, known.is_some()) {
             return;
         }
         let mut trouble = known.cloned().unwrap_or_default();
         let Some(rule) = self.jobs.get(&run.job_id).and_then(|job| self.rule_of(job)) else {
-            self.told.troubles.remove(&run.job_id);
+            self.notifications.troubles.remove(&run.job_id);
             return;
         };
         let failures_before = trouble.failures;
@@ -140,19 +142,19 @@ impl Ledger {
     /// A run that was reported as lost has succeeded.
     pub(super) fn tell_correction(&mut self, run: &Run) {
         let is_it = |trouble: &JobTrouble| trouble.run == Some(run.id);
-        if run.state == RunState::Succeeded && self.told.troubles.get(&run.job_id).is_some_and(is_it) {
+        if run.state == RunState::Succeeded && self.notifications.troubles.get(&run.job_id).is_some_and(is_it) {
             self.tell_end(run.id);
         }
     }
 
     pub(super) fn forget_trouble(&mut self, job: JobId) {
-        self.told.troubles.remove(&job);
+        self.notifications.troubles.remove(&job);
     }
 
     fn keep_trouble(&mut self, job: JobId, trouble: JobTrouble) {
         match trouble.is_over() {
-            true => drop(self.told.troubles.remove(&job)),
-            false => drop(self.told.troubles.insert(job, trouble)),
+            true => drop(self.notifications.troubles.remove(&job)),
+            false => drop(self.notifications.troubles.insert(job, trouble)),
         }
     }
 
@@ -162,25 +164,25 @@ impl Ledger {
                 runs.into_iter().for_each(|(run, event, started_at)| self.tell_open(at, run, event, started_at));
             }
             NotificationUpdate::Cluster { at, troubles } => self.tell_cluster(at, troubles),
-            NotificationUpdate::Seal { messages } => messages.into_iter().for_each(|number| self.told.seal(number)),
+            NotificationUpdate::Seal { messages } => messages.into_iter().for_each(|number| self.notifications.seal(number)),
             NotificationUpdate::Arrived { messages } => {
-                for message in self.told.take(&messages) {
-                    if let Some(standing) = self.told.targets.get_mut(&message.target) {
-                        (standing.failing_since, standing.trouble) = (None, None);
+                for message in self.notifications.take(&messages) {
+                    if let Some(delivery) = self.notifications.targets.get_mut(&message.target) {
+                        (delivery.failing_since, delivery.trouble) = (None, None);
                     }
-                    self.told.forget_idle(&message.target);
+                    self.notifications.forget_idle(&message.target);
                 }
             }
             NotificationUpdate::GivenUp { messages } => {
-                for message in self.told.take(&messages) {
-                    let standing = self.told.targets.entry(message.target.clone()).or_default();
-                    standing.given_up = standing.given_up.saturating_add(1);
+                for message in self.notifications.take(&messages) {
+                    let delivery = self.notifications.targets.entry(message.target.clone()).or_default();
+                    delivery.given_up = delivery.given_up.saturating_add(1);
                 }
             }
             NotificationUpdate::Failing { target, at, why } => {
-                let standing = self.told.targets.entry(target).or_default();
-                standing.failing_since = standing.failing_since.or(Some(at));
-                standing.trouble = Some(why);
+                let delivery = self.notifications.targets.entry(target).or_default();
+                delivery.failing_since = delivery.failing_since.or(Some(at));
+                delivery.trouble = Some(why);
             }
         }
         Reply::Done
@@ -192,7 +194,7 @@ impl Ledger {
             (run.started_at, run.state) = (started_at, RunState::Running);
         }
         let Some(rule) = self.jobs.get(&run.job_id).and_then(|job| self.rule_of(job)) else { return };
-        let mut trouble = self.told.troubles.get(&run.job_id).cloned().unwrap_or_default();
+        let mut trouble = self.notifications.troubles.get(&run.job_id).cloned().unwrap_or_default();
         let (events, failures) = (trouble.begin(event, &rule), trouble.failures);
         self.keep_trouble(run.job_id, trouble);
         let run = Arc::new(run);
@@ -200,14 +202,14 @@ impl Ledger {
     }
 
     fn tell_cluster(&mut self, at: UnixMs, troubles: Vec<ClusterTrouble>) {
-        let is_known = |trouble: &ClusterTrouble| self.told.cluster.contains_key(&trouble.code);
+        let is_known = |trouble: &ClusterTrouble| self.notifications.cluster.contains_key(&trouble.code);
         let new: Vec<ClusterTrouble> = troubles.iter().filter(|trouble| !is_known(trouble)).cloned().collect();
         let goes_on = |told: &ClusterTrouble| troubles.iter().any(|trouble| trouble.code == told.code);
-        let over: Vec<ClusterTrouble> = self.told.cluster.values().filter(|told| !goes_on(told)).cloned().collect();
+        let over: Vec<ClusterTrouble> = self.notifications.cluster.values().filter(|told| !goes_on(told)).cloned().collect();
         for (trouble, is_over) in new.into_iter().map(|new| (new, false)).chain(over.into_iter().map(|over| (over, true))) {
             match is_over {
-                true => drop(self.told.cluster.remove(&trouble.code)),
-                false => drop(self.told.cluster.insert(trouble.code.clone(), trouble.clone())),
+                true => drop(self.notifications.cluster.remove(&trouble.code)),
+                false => drop(self.notifications.cluster.insert(trouble.code.clone(), trouble.clone())),
             }
             for target in self.announcements().cluster_to {
                 self.add(target, at, About::Cluster { trouble: trouble.clone(), is_over }, false);
@@ -217,7 +219,7 @@ impl Ledger {
 
     fn tell_jobs(&mut self, at: UnixMs, event: Event, rule: &Rule, run: &Arc<Run>, failures: u32) {
         for target in &rule.to {
-            let is_full = self.told.targets.get(target).is_some_and(|standing| standing.waiting >= WAITING_MAX);
+            let is_full = self.notifications.targets.get(target).is_some_and(|delivery| delivery.waiting >= WAITING_MAX);
             let folder = if is_full { Some(ALL.into()) } else { rule.folder.clone() };
             let Some(folder) = folder else {
                 let about = About::Jobs { event, folder: None, runs: vec![(run.clone(), failures)], count: 1 };
@@ -225,7 +227,7 @@ impl Ledger {
                 continue;
             };
             let key = (target.clone(), event, folder.clone());
-            let open = self.told.open.get(&key).and_then(|number| self.told.messages.get_mut(number)).map(Arc::make_mut);
+            let open = self.notifications.open.get(&key).and_then(|number| self.notifications.messages.get_mut(number)).map(Arc::make_mut);
             if let Some(Message { about: About::Jobs { runs, count, .. }, .. }) = open {
                 *count = count.saturating_add(1);
                 if runs.len() < RUNS_MAX {
@@ -235,18 +237,18 @@ impl Ledger {
             }
             let about = About::Jobs { event, folder: Some(folder), runs: vec![(run.clone(), failures)], count: 1 };
             let number = self.add(target.clone(), at, about, true);
-            self.told.open.insert(key, number);
+            self.notifications.open.insert(key, number);
         }
     }
 
     fn add(&mut self, target: Box<str>, at: UnixMs, about: About, is_open: bool) -> u64 {
-        let number = self.told.last.saturating_add(1);
-        self.told.last = number;
+        let number = self.notifications.last.saturating_add(1);
+        self.notifications.last = number;
         let cluster = self.cluster.map_or(Uuid::nil(), |cluster| cluster.0);
         let id = Uuid::new_v5(&cluster, format!("message {} {number}", self.number).as_bytes());
-        let standing = self.told.targets.entry(target.clone()).or_default();
-        standing.waiting = standing.waiting.saturating_add(1);
-        self.told.messages.insert(number, Arc::new(Message { id, target, at, about, is_open }));
+        let delivery = self.notifications.targets.entry(target.clone()).or_default();
+        delivery.waiting = delivery.waiting.saturating_add(1);
+        self.notifications.messages.insert(number, Arc::new(Message { id, target, at, about, is_open }));
         number
     }
 }

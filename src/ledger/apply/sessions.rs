@@ -68,16 +68,16 @@ impl Ledger {
                 self.finish(turn, &run, outcome);
             }
         }
-        strangers.into_iter().for_each(|stranger| self.take_over(turn, id, stranger));
+        strangers.into_iter().for_each(|foreign| self.take_over(turn, id, foreign));
         Reply::Session(id)
     }
 
     /// Takes over a run of another ledger, as its worker describes it (PROTOCOL C7).
-    fn take_over(&mut self, turn: &mut Turn, session: SessionId, stranger: ForeignRun) {
-        if self.run(stranger.run).is_some() {
+    fn take_over(&mut self, turn: &mut Turn, session: SessionId, foreign: ForeignRun) {
+        if self.run(foreign.run).is_some() {
             return;
         }
-        let ForeignRun { run: id, epoch, has_ended, origin } = stranger;
+        let ForeignRun { run: id, epoch, has_ended, origin } = foreign;
         let Origin { job, job_name, revision, trigger, is_by_hand, retry_of, scheduled_at, attempt, dies_with_lease } = origin;
         // The job may be deleted or replaced, so the row uses the data from the worker.
         let known = self.jobs.get(&job).map(|job| job.head());

@@ -23,7 +23,7 @@ const TAIL_BYTES: u32 = 8 * 1024;
 /// The state of the leader's deliveries.
 #[derive(Default)]
 struct Post {
-    desk: NotifyQueue,
+    queue: NotifyQueue,
     sending: JoinSet<(u64, Arc<Message>, Result<(), Failure>)>,
     /// Delivered messages that are still in the ledger.
     arrived: Vec<u64>,
@@ -56,7 +56,7 @@ impl Post {
         while let Some(ended) = self.sending.try_join_next() {
             // The task has panicked, and the panic is logged. The message is sent again.
             let Ok((number, message, result)) = ended else {
-                self.desk = NotifyQueue::default();
+                self.queue = NotifyQueue::default();
                 continue;
             };
             let outcome = match &result {
@@ -64,14 +64,14 @@ impl Post {
                 Err(Failure::Away(_)) => Outcome::Away,
                 Err(Failure::Refused(_)) => Outcome::Refused,
             };
-            self.desk.ended(number, &message, outcome, now.boot_ms);
+            self.queue.ended(number, &message, outcome, now.boot_ms);
             match result {
                 Ok(()) => self.arrived.push(number),
                 Err(failure) => commands.extend(noted(inner, &message, &failure)),
             }
         }
         let ledger = inner.shared.ledger();
-        let next = self.desk.next(&ledger, now);
+        let next = self.queue.next(&ledger, now);
         for number in &next.give_up {
             let target = ledger.message(*number).map_or("", |message| &*message.target);
             log::error!("a notification is dropped, because the target `{target}` has accepted none for a day");
@@ -85,18 +85,18 @@ impl Post {
                 });
             }
         }
-        let told = [
+        let updates = [
             NotificationUpdate::Arrived { messages: self.arrived.clone() },
             NotificationUpdate::Seal { messages: next.seal },
             NotificationUpdate::GivenUp { messages: next.give_up },
         ];
-        let has_any = |tell: &NotificationUpdate| match tell {
+        let has_any = |update: &NotificationUpdate| match update {
             NotificationUpdate::Arrived { messages } | NotificationUpdate::Seal { messages } | NotificationUpdate::GivenUp { messages } => {
                 !messages.is_empty()
             }
             _ => true,
         };
-        commands.extend(told.into_iter().filter(has_any).map(Command::Tell));
+        commands.extend(updates.into_iter().filter(has_any).map(Command::Tell));
         if !commands.is_empty() {
             inner.proposer.propose(commands).await?;
             self.arrived.clear();

@@ -53,8 +53,8 @@ async fn take_over(engine: &EngineHandle, term: u64) -> anyhow::Result<()> {
     let inner = &engine.inner;
     let ledger = inner.shared.ledger();
     anyhow::ensure!(ledger.cluster().is_some(), "the ledger has no name yet");
-    let standing = match inner.volatile.database.note(inner.store.claim(ledger.number()).await) {
-        Ok(standing) => standing,
+    let claim = match inner.volatile.database.note(inner.store.claim(ledger.number()).await) {
+        Ok(claim) => claim,
         Err(StoreError::ClaimedBy(newer)) if !ledger.has_begun() => {
             propose(inner, Command::Renumber { number: newer + 1 }).await?;
             return Ok(());
@@ -72,14 +72,14 @@ async fn take_over(engine: &EngineHandle, term: u64) -> anyhow::Result<()> {
     };
     inner.volatile.database.set_shut_out(None);
     if !ledger.has_begun() {
-        import(engine, standing).await?;
+        import(engine, claim).await?;
     }
     inner.volatile.database.set_claimed(Some(term));
     Ok(())
 }
 
 /// Imports the jobs of the database from where the import stopped, and then lets the ledger decide.
-async fn import(engine: &EngineHandle, standing: Claim) -> anyhow::Result<()> {
+async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
     let inner = &engine.inner;
     let mut left_out = Vec::new();
     let mut last_said = tokio::time::Instant::now();
@@ -93,9 +93,9 @@ async fn import(engine: &EngineHandle, standing: Claim) -> anyhow::Result<()> {
             log::info!("reading the jobs from the database: {} so far", inner.shared.ledger().job_count());
         }
     }
-    chunk.begin = Some(begin(engine, standing).await?);
+    chunk.begin = Some(begin(engine, claim).await?);
     propose(inner, Command::Import(chunk)).await?;
-    finish(inner, standing, &left_out);
+    finish(inner, claim, &left_out);
     Ok(())
 }
 
@@ -134,12 +134,12 @@ fn readable(page: Vec<Result<JobRecord, (JobId, String)>>, after: JobId, left_ou
 }
 
 /// The first watermark of the new ledger. It is after every fire that a lost ledger can have staged.
-async fn begin(engine: &EngineHandle, standing: Claim) -> anyhow::Result<Begin> {
+async fn begin(engine: &EngineHandle, claim: Claim) -> anyhow::Result<Begin> {
     let now = engine.checked_now().await?;
     let settings = engine.inner.settings;
-    let is_new = standing.newest_job == 0 || mutation::is(Mutation::BeginsNow);
+    let is_new = claim.newest_job == 0 || mutation::is(Mutation::BeginsNow);
     let margin_ms = if is_new { 0 } else { settings.lookahead_ms + 2 * settings.skew_ms_max };
-    let next_job = if standing.newest_job == 0 { 1 } else { standing.newest_job + ID_GAP };
+    let next_job = if claim.newest_job == 0 { 1 } else { claim.newest_job + ID_GAP };
     let (usual, shared) = (Begin { next_job, watermark: now + margin_ms }, &engine.inner.shared);
     match &shared.succession {
         Some(succession) => succession(shared.ledger().number(), usual).await,
@@ -147,9 +147,9 @@ async fn begin(engine: &EngineHandle, standing: Claim) -> anyhow::Result<Begin> 
     }
 }
 
-fn finish(inner: &EngineState, standing: Claim, left_out: &[String]) {
+fn finish(inner: &EngineState, claim: Claim, left_out: &[String]) {
     let ledger = inner.shared.ledger();
-    if standing.newest_job > 0 {
+    if claim.newest_job > 0 {
         log::info!("the new ledger has {} jobs from the database (ledger {})", ledger.job_count(), ledger.number());
     }
     if !left_out.is_empty() {
