@@ -67,7 +67,7 @@ impl AgentContext {
     }
 
     /// Waits until a session is open.
-    pub(crate) async fn session_open(&self) -> SessionId {
+    pub(super) async fn session_open(&self) -> SessionId {
         loop {
             if let Some(session) = self.status.borrow().session {
                 return session;
@@ -166,7 +166,7 @@ async fn enter(shared: &AgentContext, sent_us: i64, opened: SessionOpened) -> bo
 
 /// Closes the session: nothing is running, and nothing more starts. So other workers get its assigned runs immediately, not after the
 /// lease. Tries for up to `LEAVE_PATIENCE`.
-pub(crate) async fn leave(shared: &AgentContext) {
+pub(super) async fn leave(shared: &AgentContext) {
     let status = shared.status.borrow().clone();
     let Some(request) = status.session.and_then(|session| shared.caller.close_session(&status, session)) else { return };
     shared.has_left.store(true, Ordering::Relaxed);
@@ -189,7 +189,7 @@ pub(crate) async fn leave(shared: &AgentContext) {
 }
 
 /// Sends heartbeats to one controller, whether it leads or not, so that a new leader knows this worker.
-pub(crate) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
+pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
     let link = shared.links.get(index);
     let mut beat = tokio::time::interval(HEARTBEAT);
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -6,10 +6,10 @@
 //! The thread has its own runtime, so nothing else in the process delays a start. It blocks only for file writes to the page cache.
 //! `service`, `session` and `reports` do the network IO on the surrounding runtime.
 
-pub(crate) mod environment;
+mod environment;
 mod live;
 mod processes;
-pub(crate) mod timer;
+pub(super) mod timer;
 
 use std::collections::HashMap;
 use std::path::PathBuf;

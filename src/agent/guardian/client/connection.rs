@@ -25,7 +25,7 @@ const FDS_RETRY: Duration = Duration::from_millis(5);
 const FDS_RETRIES_MAX: usize = 400;
 
 /// Starts the task. Must be called in a tokio runtime.
-pub(crate) fn attach(link: OwnedFd, child: Child, inbox: Inbox) -> io::Result<(Guardian, mpsc::Receiver<Notice>)> {
+pub(super) fn attach(link: OwnedFd, child: Child, inbox: Inbox) -> io::Result<(Guardian, mpsc::Receiver<Notice>)> {
     let link = UnixStream::from_std(link.into())?;
     let (notices, received) = mpsc::channel(NOTICES_MAX);
     let (guardian, shared) = Guardian::new(link, child.id());

@@ -111,7 +111,7 @@ pub struct Guardian {
 }
 
 impl Guardian {
-    pub(crate) fn new(link: UnixStream, pid: u32) -> (Guardian, Arc<GuardianLink>) {
+    pub(super) fn new(link: UnixStream, pid: u32) -> (Guardian, Arc<GuardianLink>) {
         let shared = GuardianLink::new(link, pid);
         (Guardian { owner: Arc::new(Owner { shared: shared.clone() }) }, shared)
     }
@@ -221,7 +221,7 @@ impl Drop for Owner {
 }
 
 /// State that the handles and the connection share.
-pub(crate) struct GuardianLink {
+pub(super) struct GuardianLink {
     pid: u32,
     pub link: UnixStream,
     state: Mutex<State>,
@@ -233,7 +233,7 @@ pub(crate) struct GuardianLink {
 }
 
 #[derive(Default)]
-pub(crate) struct State {
+pub(super) struct State {
     out: Outbox,
     spawns: HashMap<u64, PendingSpawn>,
     revokes: HashMap<u64, Vec<oneshot::Sender<bool>>>,

@@ -2,6 +2,6 @@
 //!
 //! - `launch` starts the process, `handle` takes the agent's orders, and `connection` carries them.
 
-pub(crate) mod connection;
-pub(crate) mod handle;
-pub(crate) mod launch;
+mod connection;
+pub(super) mod handle;
+pub(super) mod launch;

@@ -16,7 +16,7 @@ use super::scripts::Script;
 
 const SHELL: &CStr = c"/bin/sh";
 /// This executable, even if its file was replaced in the meantime.
-pub(crate) const THIS_PROGRAM: &CStr = c"/proc/self/exe";
+pub(super) const THIS_PROGRAM: &CStr = c"/proc/self/exe";
 /// Linux limits an argument to 128 KiB (MAX_ARG_STRLEN). Longer commands are passed in parts of this size.
 const ARGUMENT_BYTES_MAX: usize = 100 * 1024;
 

@@ -11,7 +11,7 @@ const BATCH_SEGMENTS_MAX: usize = 8 * 1024;
 /// Checksum, size of the body, size of its output, offset.
 pub(crate) const HEADER_BYTES: usize = 4 + 4 + 4 + 8;
 /// The maximum size of a body: the last read can add another `BATCH_BYTES`, and each segment adds up to 4 bytes.
-pub(crate) const BODY_BYTES_MAX: usize = 2 * BATCH_BYTES + 4 * (BATCH_SEGMENTS_MAX + 1);
+pub(super) const BODY_BYTES_MAX: usize = 2 * BATCH_BYTES + 4 * (BATCH_SEGMENTS_MAX + 1);
 
 /// Consecutive output with its streams.
 #[derive(Debug, Default, Clone)]

@@ -4,8 +4,8 @@
 //! - `tasks`: the loops that write. `revisions` is the lane of changes, and `history` the lane of runs.
 //! - `balance`: compares the runs that were due with the recorded ones.
 
-pub(crate) mod balance;
-pub(crate) mod begin;
-pub(crate) mod history;
-pub(crate) mod revisions;
-pub(crate) mod tasks;
+pub(super) mod balance;
+pub(super) mod begin;
+pub(super) mod history;
+pub(super) mod revisions;
+pub(super) mod tasks;

@@ -39,7 +39,7 @@ pub struct EngineConfig {
 /// A handle of this node's engine. Clones share the engine.
 #[derive(Clone)]
 pub struct EngineHandle {
-    pub(crate) inner: Arc<EngineState>,
+    pub(in crate::engine::driver) inner: Arc<EngineState>,
 }
 
 /// State that the parts of the driver share.
