@@ -1,15 +1,17 @@
 //! The agent: gets runs from the leader, starts them at their instants, captures their output, and reports how they ended.
 //!
 //! ```text
-//!  controllers ◄── rpc_link · links · tasks · session · reports        tokio, the surrounding runtime
-//!       └────────► service ─┐
-//!                           ▼ requests            ▲ status, reports
-//!                        driver ── one thread with its own runtime
-//!        runs ◇ · journal · spool/output · capture · timer · joblog
-//!                           │ spawn, stop, lease
-//!                           ▼
-//!                        guardian ── a separate process
+//! controllers ◄──► cluster       sessions, orders and reports; on the surrounding runtime
+//!                    │ requests        ▲ status, reports
+//!                  driver        one thread with its own runtime; carries out what the pure table in runs decides
+//!                    │ spawn, stop, lease
+//!                  guardian      a separate process; starts and kills the commands
 //! ```
+//!
+//! - On disk: `datadir` is the locked directory, `journal` the record of runs, and `recover` reads it after a restart. `output` keeps what
+//!   commands print.
+//! - `users`: the users that commands run as. `privileges`: leaves the right to become them to the guardian.
+//! - `http_request`: the process that runs an HTTP job. `fuzz`: entry points for the fuzz targets.
 //!
 //! Guarantees (PROTOCOL C, D1, E):
 //! - A run starts at most once under one epoch, and only with a valid session, term and permit.

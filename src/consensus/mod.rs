@@ -30,6 +30,10 @@
 //!
 //! Other modules make the connections (for [`Transport`] and [`Handle::receive`]), lock the data directory, and check at the founding that
 //! all founders are empty.
+//!
+//! - `handle`, `inbox`, `driver`, `node`, `storage` and `transport` are the parts of the picture. `config` has their limits.
+//! - `members` and `status` describe the group. `raft_log` passes on the log lines of raft.
+//! - `stored` reads the log of a node that is not running. `fuzz` has the entry points for the fuzz targets.
 
 mod config;
 mod driver;

@@ -1,8 +1,10 @@
 //! The engine decides which runs are launched, when, and on which worker, and follows them until they are recorded.
 //!
-//! - `core`, `timers`, `policy`, `placement`, `staging`, `leases`, `clock`, `search`, `due`, `upcoming`, `plan`, `desk` and `verdict` are
-//!   pure. They get the ledger, the state of the workers and the time, and return commands, orders, or data to show.
-//! - `driver` carries them out.
+//! - `core` plans one turn, with `timers` (the next fires), `policy` (their fates), `placement` (the worker of a run) and `staging` (the
+//!   orders for it).
+//! - `leases`: what a silent worker can still do. `clock`: whether the wall clock is good. `steady`: a time that is safe for deleting.
+//! - `notify_queue`: the messages to send next. `query`: answers about the ledger.
+//! - `driver` carries all this out. It is the only part with IO: the others get the ledger, the workers and the time, and return values.
 //! - `api` is the interface for the HTTP server.
 
 pub mod api;

@@ -14,6 +14,9 @@
 //! - Closed runs and changes stay in `unrecorded` and `changes` until the database has them.
 //!
 //! `engine` decides what to do with this state. The workers know the state of running processes.
+//!
+//! - `state`: the ledger, with `packed` jobs and the `messages` to send. `command`: the ways to change it. `apply`: their rules.
+//! - `entry` and `snapshot`: commands and state as bytes.
 
 mod apply;
 mod command;

@@ -1,4 +1,8 @@
 //! Types that all parts share: jobs, runs, workers, output, identifiers and instants. Pure: no clock, no IO, no randomness.
+//!
+//! - `jobs`, `runs`, `worker`: what runs, and where. `env_value`: a variable of a job. `fates`: counts of runs by their result.
+//! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
+//! - `ids`, `time`, `limits`, `text`: the basics. `form`: checks JSON against the schema of a type.
 
 pub mod env_value;
 pub mod fates;

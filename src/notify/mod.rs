@@ -1,5 +1,5 @@
-//! Sends notifications to their targets, and traces to their collector. `ledger/apply/notifications.rs` and `engine/notify_queue.rs` decide which messages are
-//! sent, and when.
+//! Sends notifications to their targets, and traces to their collector. The ledger creates the messages, and `engine::notify_queue` decides
+//! when they are sent.
 //!
 //! - `letter` has the texts, `forms` formats them for each kind of target, and `trace` formats traces. These are pure.
 //! - `wire` makes the connections, `http` and `mail` use them.

@@ -6,6 +6,8 @@
 //!   which algorithms are allowed, not the token.
 //! - Controllers store nothing about a sign-in in progress (`attempt`). So another controller can finish it.
 //! - Requests to providers are limited in time, size and rate. While a provider is down, tokens by its known keys are still accepted.
+//!
+//! - `provider` fetches the `document` and the keys of one provider, and `id_token` checks a token with them. `trouble` is the error.
 
 mod attempt;
 mod document;

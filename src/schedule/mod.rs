@@ -5,6 +5,10 @@
 //!                                                            zone (jiff)    ─ resolve ─► instants
 //! ```
 //!
+//! - `field`: the six fields. `hash`: the values of `H`. `every`: schedules by elapsed time. `error`: what is wrong with a text.
+//! - `fires`: a schedule within the time limits of its job.
+//! - `describe` says a schedule in English, and `changes` how daylight-saving time affects it.
+//!
 //! docs/schedules.md describes the syntax.
 //!
 //! Invariants, checked by tests/schedule:

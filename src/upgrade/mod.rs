@@ -11,6 +11,10 @@
 //! 5. [`first_ledger`]: the new ledger goes on where the old one stopped. So no fire runs twice, and `catch_up` applies to the gap.
 //!
 //! Only the roles call this module, and only it knows the formats of release 1.
+//!
+//! - `formats`: its entries and records. `replay` applies its log to its `ledger`, and `handover` combines the results of all logs.
+//! - `journal`: the directory of a worker. `aside`: the folder for the old files.
+//! - `database`: the calls of the upgrade, for `sqlite` and `postgres`.
 
 mod aside;
 mod database;

@@ -4,7 +4,10 @@
 //! A turn writes all journal records with one call, before it carries out what they announce, and before it sends any reply.
 //!
 //! The thread has its own runtime, so nothing else in the process delays a start. It blocks only for file writes to the page cache.
-//! `service`, `session` and `reports` do the network IO on the surrounding runtime.
+//! `agent::cluster` does the network IO on the surrounding runtime.
+//!
+//! - `processes`: starts commands by the guardian, and handles their ends. `environment`: their variables.
+//! - `live`: the output and the log lines of a live run. `timer`: wakes the thread on time.
 
 mod environment;
 mod live;

@@ -21,15 +21,12 @@
 //! guardian together with its keepers, the fence is gone. A restarted agent then uses [`kill_leftover`].
 //!
 //! ```text
-//! launch, client, connection    in the agent: starts the guardian; the handle; its task (tokio)
-//! messages, frames              the connection: length-prefixed postcard over a socket pair, descriptors by SCM_RIGHTS
-//! process, ward, runs           in the guardian: its loop; its decisions; which processes a run has, and when it is over
-//! keeper                        the parent and subreaper of a run
-//! command, credentials, spawn   prepares a command; changes the user; creates the process
-//! scripts                       the files that a job's `shell` reads
-//! signals, fence, proc_table    signals; kills processes; reads /proc
-//! cgroup                        limits of a run
-//! leftover                      kills the processes of a guardian that was killed
+//! client                 in the agent: starts the guardian, and sends it orders
+//! messages, frames       the connection: length-prefixed postcard over a socket pair, descriptors by SCM_RIGHTS
+//! process, signals       in the guardian: its loop, and its signals
+//! supervisor, runs       its decisions; which processes a run has, and when it is over
+//! spawning               creates the processes of a run, with their user and their limits
+//! descendants            finds and kills processes
 //! ```
 
 mod client;

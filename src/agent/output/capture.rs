@@ -1,7 +1,7 @@
 //! Reads the output of all running commands on the agent's thread, without a task or a thread for each run.
 //!
 //! One epoll set holds all pipes, and the runtime watches that set. Pipes are read in the order in which they became readable. If two fill
-//! at the same time, their order is unknown. `output` stores the bytes.
+//! at the same time, their order is unknown. `buffer` stores the bytes.
 
 use std::collections::HashMap;
 use std::io;

@@ -12,8 +12,11 @@
 //! - When the lease lapses, runs that have not started are dropped first. Running ones move to the next session (C1).
 //! - The table has at most `Limits::held_max` runs. Further stages are declined.
 //!
-//! The driver carries out `take_actions` after every call, and writes all journal records first. Processes are in `guardian`, output in
-//! `output`, messages in `service` and `session`, files in `journal` and `spool`.
+//! The driver carries out `take_actions` after every call, and writes all journal records first.
+//!
+//! - `events`: the types of events, actions and journal records.
+//! - The table handles `orders` of the leader, its `sessions`, and the `progress` of runs.
+//! - `queue`: runs that wait. `remains`: processes that keep a run open. `tombstones`: runs that have left the table.
 
 mod events;
 mod orders;

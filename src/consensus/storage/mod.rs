@@ -15,6 +15,9 @@
 //!   snapshot is damaged, but the log still has all entries since the founding, the snapshot is dropped.
 //!
 //! The caller must lock the directory. redb locks only the log file.
+//!
+//! - `identity`, `log` and `snapshot` are these files, on a `disk`. `cache` has the end of the log in memory.
+//! - `recovery` opens a directory, and `error` says why it can't.
 
 mod cache;
 mod disk;

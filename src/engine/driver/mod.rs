@@ -5,6 +5,10 @@
 //! replies, and the core adds its decisions. So no decision misses a change of a job (PROTOCOL B2), and nothing is planned twice.
 //!
 //! Only a leader with a licence proposes (PROTOCOL B1). It sends only orders that are applied in its own term.
+//!
+//! - `run_loop` is the loop, and starts the other tasks. `turns` has its handlers, and `orders` brings their results to the workers.
+//! - `requests` serves the API and the workers. `recorder` copies the ledger into the database. `monitor` watches the cluster.
+//! - `state`: what these tasks share. `volatile`: the part of it that is not in the ledger.
 
 mod monitor;
 mod orders;

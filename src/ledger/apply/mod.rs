@@ -1,4 +1,8 @@
-//! `apply` changes the ledger by one command. Also the small steps that several commands share.
+//! [`Ledger::apply`] changes the ledger by one command. This file has the steps that several commands share, and `turn` their effects.
+//!
+//! - Configuration: `changes` of jobs and settings, the `import` into a new ledger, `invitations`, and the `audit` of all these.
+//! - Runs: `decide` opens them, `sessions` assigns them, `parameters` keeps their values, and `ends` closes them.
+//! - `notifications` creates messages about them. `forgive` lifts the wait after a wrong clock.
 
 mod audit;
 mod changes;

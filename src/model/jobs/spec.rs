@@ -1,7 +1,7 @@
 //! The definition of a job. [`JobSpec`] has all its fields, with their defaults, limits and descriptions.
 //!
-//! The API, the flags of the client, docs/api.md and `/openapi.json` are generated from its JSON schema ([`form`](super::form)). To add a
-//! field, add it here. `job_rules` has the rules for fields that depend on each other.
+//! The API, the flags of the client, docs/api.md and `/openapi.json` are generated from its JSON schema (`model::form`). To add a field,
+//! add it here. `rules` has the rules for fields that depend on each other.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

@@ -1,4 +1,4 @@
-//! The notification rules of a job, and the events that they report. Pure. The ledger stores problems and messages (`ledger/apply/notifications.rs`).
+//! The notification rules of a job, and the events that they report. Pure. The ledger stores problems and messages.
 //!
 //! Each kind of problem is reported once for a job, and its end is reported once when a run shows that everything is fine again.
 

@@ -17,7 +17,7 @@ const REASON_CHARS_MAX: usize = 500;
 pub enum FolderState {
     Paused(Pause),
     NotPaused,
-    /// Earlier builds recorded only the path.
+    /// The record has only the path.
     Unknown,
 }
 

@@ -34,7 +34,7 @@ pub struct Token {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<Box<str>>,
     /// Everybody through whom the token was created, the first one first: the name of an identity, and the ids of tokens and sessions. The
-    /// list is complete, so that revoking one of them hides none of the others. None for sessions, and for tokens of earlier versions.
+    /// list is complete, so that revoking one of them hides none of the others. None for sessions, and for tokens from release 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub makers: Option<Vec<Box<str>>>,
 }
@@ -50,7 +50,7 @@ impl Token {
         match (&self.makers, known) {
             _ if self.is_session() => false,
             (Some(makers), _) => makers.iter().any(|own| **own == *maker),
-            // Earlier versions noted only the name of the maker. That of an identity has one of these characters.
+            // A token from release 2 has only the name of the maker. That of an identity has one of these characters.
             (None, Some(known)) => self.made_by == known.name && (known.created_at..=known.expires_at).contains(&self.created_at),
             (None, None) => *self.made_by == *maker && maker.contains(['@', ':']),
         }

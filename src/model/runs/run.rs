@@ -132,7 +132,7 @@ pub enum Reason {
     Missed,
     /// A newer run took its place.
     Superseded,
-    /// The job was paused or deleted before the run started. Only in the history of earlier versions.
+    /// The job was paused or deleted before the run started. Only in history that release 1 wrote.
     Revoked,
     /// Too many runs were already waiting (`overlap`).
     QueueFull,

@@ -55,7 +55,7 @@ pub struct Spawn {
 pub struct Spawned {
     /// The id of the main process and of its process group.
     pub pid: u32,
-    /// The start time in clock ticks since boot. [`super::kill_leftover`] identifies the process by this and the pid.
+    /// The start time in clock ticks since boot. `guardian::kill_leftover` identifies the process by this and the pid.
     pub start_time_ticks: u64,
     pub at: Moment,
 }

@@ -172,7 +172,7 @@ impl Launched {
         connection::attach(self.link, self.child, self.inbox)
     }
 
-    /// Kills the processes of an earlier run, like [`super::kill_leftover`], but with the guardian's rights.
+    /// Kills the processes of an earlier run, like `guardian::kill_leftover`, but with the guardian's rights.
     pub fn kill_leftover(&mut self, pid: u32, start_time_ticks: u64) -> Leftover {
         let mut orders = Outbox::default();
         let asked = frames::append(&mut orders.bytes, &Order::KillLeftover { pid, start_time_ticks });

@@ -28,7 +28,7 @@ pub enum Leftover {
     Survives(Named),
 }
 
-/// Ensures that the processes of an earlier run are dead (PROTOCOL E2). `pid` and `start_time_ticks` come from [`super::Spawned`], so an
+/// Ensures that the processes of an earlier run are dead (PROTOCOL E2). `pid` and `start_time_ticks` come from `Spawned`, so an
 /// unrelated process with the same pid is not killed. Blocks up to 2 s.
 ///
 /// Call it only while no other guardian uses the data directory, and only on the same boot. After a reboot, nothing is left.

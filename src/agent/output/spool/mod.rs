@@ -1,6 +1,8 @@
 //! The spool: output that is too large for a report. Each run has a file until the database has its output (PROTOCOL E4). The size of the
 //! folder is limited. Above the limit, output is lost, and the error of the run says so. The worker stops accepting runs well before that
 //! (B10).
+//!
+//! - `file`: the file of one run. `batch`: one block of it.
 
 mod batch;
 mod file;

@@ -1,6 +1,7 @@
 //! Watches the cluster, and tells people about it.
 //!
-//! - `pulse`: asks the other controllers for their state and time. `troubles`: collects what is wrong. `measures`: the values for `/metrics`.
+//! - `pulse`: asks the other controllers for their state and time. `troubles`: collects what is wrong.
+//! - `measures`: the values for `/metrics`.
 //! - `late_runs` and `trouble_alerts` create notifications, and `notifications` sends them.
 
 pub mod late_runs;

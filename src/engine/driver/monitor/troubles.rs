@@ -1,4 +1,4 @@
-//! The state of the cluster: collects the facts about members and troubles. `engine::verdict` judges them.
+//! The state of the cluster: collects the facts about members and troubles. `engine::query::troubles` judges them.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
@@ -102,7 +102,7 @@ pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
         }
     };
     let asking = async {
-        // Until the first answer, the verdict would miss these runs.
+        // Until the first answer, the list of troubles would miss these runs.
         let mut pause = LOOK_EVERY;
         loop {
             let now = inner.clock.wall();

@@ -1,4 +1,7 @@
 //! The knowledge of this controller that is not in the ledger. It is lost with the process.
+//!
+//! - `workers`: heartbeats and leases. `runs`: reports about runs. `timeline`: when runs were decided and sent.
+//! - `clocks`: this clock beside the others. `database`: whether it works, and which ledger has claimed it.
 
 pub mod clocks;
 pub mod database;
