@@ -40,3 +40,10 @@ pub struct JobRecord {
     /// None if the job was deleted.
     pub spec: Option<SpecText>,
 }
+
+impl JobRecord {
+    /// None if the job was deleted, or if a later version of the program wrote it and this one can't read it.
+    pub fn read_spec(&self) -> Option<JobSpec> {
+        self.spec.as_ref()?.read().ok()
+    }
+}
