@@ -1,18 +1,41 @@
 //! Chrono-Flow runs commands and HTTP requests on a schedule, on one machine or on many. Each job runs when it is due, or the history says
 //! why it did not.
 //!
-//! This is a map of the modules. Modules import only from lines below. `tests/tidy.rs` checks that.
+//! This is the map of the modules. Each imports only from rows below it: the modules that its row lists, and those "for all". A pure module
+//! uses no clock, no randomness and no IO. `tests/tidy` reads this table, and checks the code against it.
 //!
-//! ```text
-//! main → cli · config · standalone · controller · worker · health         start a role
-//!      → upgrade                                      opens the data of release 1
-//!      → client                                       the client commands: only the API's types, and schedules
-//!      → http · engine::driver · agent · peers · consensus · store · rpc · notify
-//!      → ledger · engine::{core, timers, policy, placement} · schedule      pure
-//!      → model                                                              pure
-//! ```
+//! | module | what it is | may import |
+//! |---|---|---|
+//! | `main` | The executable. | all below |
+//! | `released` | The public names of earlier releases. | all below |
+//! | `client` | The commands that call the API. | `cli` |
+//! | `node` | Starts a role from its parts. | all below |
+//! | `cli` | The command line. | `config` `http` `oidc` `engine::driver` `agent` `notify` `rpc` `engine` `store` |
+//! | `config` | The settings of the roles. | `http` `oidc` `engine::driver` `agent` `rpc` `store` |
+//! | `upgrade` | Opens the data of release 1. | `agent` `consensus` `store` `ledger` |
+//! | `http` | Serves the API and the pages. | `ui` `oidc` `engine::api` `engine::query` `store` |
+//! | `ui` | The HTML of the pages. Pure. | `engine::api` `engine::query` |
+//! | `oidc` | Sign-in at identity providers. | |
+//! | `engine::driver` | Carries out decisions. | `notify` `consensus` `rpc` `engine::api` `engine::query` `engine` `store` `ledger` |
+//! | `agent` | Runs commands on a worker. | `rpc` |
+//! | `peers` | Connects the controllers. | `consensus` `rpc` |
+//! | `notify` | Sends notifications. | `ledger` |
+//! | `consensus` | The replicated log. | |
+//! | `rpc` | Calls between nodes. | |
+//! | `engine::api` | The engine, as `http` sees it. | `engine::query` `store` |
+//! | `engine::query` | Answers about the ledger. Pure. | `engine` `store` `ledger` |
+//! | `engine` | Decides what runs when and where. Pure. | `ledger` |
+//! | `store` | The database. | |
+//! | `ledger` | The replicated state. Pure. | |
+//! | `schedule` | Expressions and their fires. Pure. For all. | |
+//! | `tls` | Certificates. For all. | |
+//! | `telemetry` | Logs and metrics. For all. | |
+//! | `os` | Clocks, signals and private files. For all. | |
+//! | `level` | The version of the replicated formats. For all. | |
+//! | `model` | Jobs, runs and the other shared types. Pure. For all. | |
+//! | `testing` | Hooks for tests. For all. | |
 //!
-//! Only `engine::driver` connects store, consensus and rpc. `peers` transports the messages of consensus over rpc.
+//! So only `engine::driver` joins the database, the log and the network, after `node` has built them.
 
 #[macro_use]
 mod released;

@@ -1,5 +1,5 @@
 //! A sign-in in progress. Its state is derived from a secret in a cookie of the browser. So controllers store nothing, and a sign-in can't
-//! be finished in another browser.
+//! be finished in another browser. Pure.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

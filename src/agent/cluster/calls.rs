@@ -1,5 +1,5 @@
 //! The calls of a worker to the controllers: their content and their timeouts, and the grants that the worker gets (PROTOCOL C1, C3).
-//! `session` and `reports` make them.
+//! `session` and `reports` make them. Pure.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

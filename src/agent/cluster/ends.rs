@@ -1,4 +1,5 @@
 //! The ends of runs to report, oldest first. An end is reported until the leader acknowledges that it has closed the run (PROTOCOL E5).
+//! Pure.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,0 +1,143 @@
+//! Documents and scripts name only what exists, and miss nothing that they must name.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::process::Command;
+
+use crate::assert_none;
+use crate::files::{Source, document, files, root, sources};
+
+/// The rules in a text: `PROTOCOL B5`, and others that follow directly, as in `PROTOCOL A1 to A3, B5`.
+fn rules_named(text: &str) -> BTreeSet<String> {
+    let mut named = BTreeSet::new();
+    for rest in text.split("PROTOCOL").skip(1) {
+        let (mut last, mut is_range) = (0, false);
+        for word in rest.split_whitespace().filter(|word| !matches!(*word, "//" | "///" | "//!")) {
+            if word == "to" {
+                is_range = true;
+                continue;
+            }
+            let rule = word.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
+            let parts = rule.split_at_checked(1).filter(|(area, _)| "ABCDEFGH".contains(area));
+            let Some((area, number)) = parts.and_then(|(area, number)| Some((area, number.parse::<u32>().ok()?))) else { break };
+            let first = if is_range { last } else { number };
+            named.extend((first..=number).map(|number| format!("{area}{number}")));
+            (last, is_range) = (number, false);
+        }
+    }
+    named
+}
+
+#[test]
+fn every_rule_of_the_protocol_has_its_line_in_the_architecture_and_its_place_in_the_code() {
+    let protocol = document("docs/protocol.md");
+    let headings = protocol.lines().filter_map(|line| line.strip_prefix("### ")?.split_once(". "));
+    let rules: BTreeSet<&str> = headings.map(|(rule, _)| rule).collect();
+    assert!(rules.len() > 40, "the headings of the rules have changed: {rules:?}");
+    let architecture = document("ARCHITECTURE.md");
+    let named = rules_named(&sources("src").into_iter().map(|source| source.text).collect::<Vec<_>>().join("\n"));
+    let has_line = |rule: &str| architecture.lines().any(|line| line.starts_with(&format!("| {rule} ")));
+    let missing: Vec<&&str> = rules.iter().filter(|rule| !has_line(rule) || !named.contains(**rule)).collect();
+    assert!(
+        missing.is_empty(),
+        "without a line in ARCHITECTURE.md (`| C3 …`), or without a place in the code (`PROTOCOL C3`): {missing:?}"
+    );
+    let unknown: Vec<&String> = named.iter().filter(|rule| !rules.contains(rule.as_str())).collect();
+    assert!(unknown.is_empty(), "the code names rules that docs/protocol.md doesn't have: {unknown:?}");
+}
+
+/// The texts between backticks, without code blocks.
+fn quoted(text: &str) -> Vec<&str> {
+    let (mut quoted, mut is_block) = (Vec::new(), false);
+    for line in text.lines() {
+        if line.trim_start().starts_with("```") {
+            is_block = !is_block;
+        } else if !is_block {
+            quoted.extend(line.split('`').skip(1).step_by(2));
+        }
+    }
+    quoted
+}
+
+#[test]
+fn documents_for_maintainers_name_what_is_there() {
+    let is_path = |word: &&str| {
+        let is_name = word.chars().all(|c| c.is_ascii_alphanumeric() || "/_.-".contains(c));
+        is_name && !word.starts_with('/') && (word.contains('/') || word.ends_with(".rs"))
+    };
+    let is_there = |path: &str| ["", "src"].iter().any(|folder| root().join(folder).join(path).exists());
+    let mut missing = Vec::new();
+    for name in ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/guarantees.md"] {
+        let text = document(name);
+        let paths = quoted(&text).into_iter().filter(is_path).filter(|path| !is_there(path));
+        missing.extend(paths.map(|path| format!("{name} names `{path}`, which is not there")));
+    }
+    let (architecture, mutations) = (document("ARCHITECTURE.md"), document("src/testing/mutation.rs"));
+    let variants = mutations.lines().filter_map(|line| line.strip_prefix("    ")?.strip_suffix(','));
+    for variant in variants.filter(|variant| variant.chars().all(char::is_alphanumeric)) {
+        if !quoted(&architecture).contains(&variant) {
+            missing.push(format!("ARCHITECTURE.md lacks the deliberate bug `{variant}`"));
+        }
+    }
+    assert_none(missing);
+}
+
+/// The anchors that the headings of a document get in a browser.
+fn anchors(text: &str) -> Vec<String> {
+    let headings = text.lines().filter_map(|line| line.strip_prefix('#')?.trim_start_matches('#').strip_prefix(' '));
+    let is_kept = |c: &char| c.is_alphanumeric() || " -_".contains(*c);
+    headings.map(|heading| heading.to_lowercase().chars().filter(is_kept).collect::<String>().replace(' ', "-")).collect()
+}
+
+#[test]
+fn links_in_documents_lead_to_existing_files_and_headings() {
+    let in_root = ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "CHANGELOG.md"].map(|name| (name.to_owned(), document(name)));
+    let mut broken = Vec::new();
+    for (path, text) in ["docs", "packaging"].into_iter().flat_map(|folder| files(folder, "md")).chain(in_root) {
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { root().join(&path) } else { root().join(&path).with_file_name(file) };
+            let has_anchor = || fs::read_to_string(&target).is_ok_and(|text| anchors(&text).iter().any(|known| known == anchor));
+            if !target.exists() || !(anchor.is_empty() || has_anchor()) {
+                broken.push(format!("{path}: {link}"));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "broken links:\n{}", broken.join("\n"));
+}
+
+/// The tests usually don't compile in Docker, so they would not notice a missing file.
+#[test]
+fn docker_gets_every_file_that_the_program_includes() {
+    let (dockerfile, ignored) = (document("Dockerfile"), document(".dockerignore"));
+    let copied = dockerfile.lines().filter_map(|line| line.strip_prefix("COPY ")?.split(' ').next());
+    let copied: Vec<&str> = copied.filter(|name| ignored.lines().any(|line| line.strip_prefix('!') == Some(name))).collect();
+    for Source { path, product, .. } in sources("src") {
+        for call in product.windows(4).filter(|call| matches!(call[0].text, "include_str" | "include_bytes")) {
+            let included = root().join(&path).with_file_name(call[3].text.trim_matches('"'));
+            let Ok(included) = included.canonicalize() else { continue };
+            let is_copied = copied.iter().any(|name| root().join(name).canonicalize().is_ok_and(|copied| included.starts_with(copied)));
+            assert!(is_copied, "{path}: add {} to Dockerfile and .dockerignore", included.display());
+        }
+    }
+}
+
+/// If somebody renames a test that `scripts/changed` names, the script would silently run fewer tests.
+#[test]
+fn the_tests_for_a_changed_module_exist() {
+    let changed = sources("src").into_iter().map(|source| source.path);
+    let listed = Command::new(root().join("scripts/test")).args(["--changed", "--list", "--"]).args(changed).output().unwrap();
+    assert!(listed.status.success(), "{}", String::from_utf8_lossy(&listed.stderr));
+    let exists = |line: &&str| match line.split_once(' ') {
+        Some((binary, test)) => {
+            let (file, name) = test.split_once("::").unwrap();
+            fs::read_to_string(root().join(format!("tests/{binary}/{file}.rs"))).is_ok_and(|text| text.contains(&format!("fn {name}")))
+        }
+        None => *line == "lib" || root().join("tests").join(line).join("main.rs").exists(),
+    };
+    let text = String::from_utf8(listed.stdout).unwrap();
+    let missing: Vec<&str> = text.lines().filter(|line| !exists(line)).collect();
+    assert!(missing.is_empty(), "scripts/changed names tests that don't exist: {missing:?}");
+    assert!(text.lines().count() > 10, "scripts/changed finds too few tests:\n{text}");
+}

@@ -1,0 +1,157 @@
+//! Rules for single files: purity, banned code, hooks for tests, and size.
+
+use crate::assert_none;
+use crate::files::{Source, sources};
+use crate::imports::{self, Import, library};
+use crate::layout::{part_of, parts};
+use crate::tokens::{self, Token};
+
+/// Parts of paths that lead to clocks, randomness and IO.
+const IMPURE: &[&str] = &[
+    "tokio",
+    "std::fs",
+    "std::net",
+    "std::io",
+    "std::env",
+    "std::process",
+    "std::thread",
+    "std::time::Instant",
+    "std::time::SystemTime",
+    "Timestamp::now",
+    "Zoned::now",
+    "new_v4",
+    "new_v7",
+    "now_v7",
+    "rustix",
+    "libc",
+    "rand",
+    "getrandom",
+];
+
+/// Forbidden in finished code, with the alternative.
+const BANNED: &[(&str, &str)] = &[
+    ("todo!", "write it"),
+    ("unimplemented!", "write it"),
+    ("dbg!", "use log"),
+    ("println!", "use log"),
+    ("unbounded_channel", "every queue is bounded and named"),
+    ("process::exit", "return an exit code from main, so that everything is dropped"),
+    (".unwrap()", "handle it, or state the proof in `.expect(\"…\")`"),
+];
+
+const LINES_MAX: usize = 600;
+const COLUMNS_MAX: usize = 140;
+
+fn all_sources() -> impl Iterator<Item = Source> {
+    ["src", "tests", "benches"].into_iter().flat_map(sources)
+}
+
+/// The files that are called "Pure": by their header, by that of a module above them, or by their row in `src/lib.rs`.
+fn pure_files(sources: &[Source]) -> Vec<&str> {
+    let says_pure = |text: &str| ["Pure.", "Pure:", "Pure,"].iter().any(|word| text.contains(word));
+    let parts = parts(sources);
+    let by_header: Vec<_> = sources.iter().filter(|source| says_pure(&source.header())).map(Source::module).collect();
+    let is_pure = |source: &&Source| {
+        by_header.iter().any(|module| !module.is_empty() && source.module().starts_with(module))
+            || part_of(&parts, source).is_some_and(|row| says_pure(&parts[row].description))
+    };
+    sources.iter().filter(is_pure).map(|source| source.path.as_str()).collect()
+}
+
+fn impurities(sources: &[Source]) -> Vec<String> {
+    let pure = pure_files(sources);
+    let is_impure = |import: &Import| match import.to {
+        Some(to) => ["src/os/", "src/tls/", "src/telemetry/"].iter().any(|folder| to.path.starts_with(folder)),
+        None => IMPURE.iter().any(|impure| format!("::{}::", import.item).contains(&format!("::{impure}::"))),
+    };
+    let found = imports::of(sources).into_iter().filter(|import| pure.contains(&&*import.from.path) && is_impure(import));
+    found.map(|import| format!("{} in a pure module", import.describe())).collect()
+}
+
+#[test]
+fn pure_modules_touch_no_clock_no_randomness_and_no_io() {
+    let sources = sources("src");
+    let pure = pure_files(&sources);
+    for path in ["src/model/mod.rs", "src/ledger/mod.rs", "src/schedule/mod.rs", "src/engine/core.rs", "src/agent/runs/mod.rs"] {
+        assert!(pure.contains(&path), "the simulation needs {path} to be pure");
+    }
+    assert_none(impurities(&sources));
+}
+
+#[test]
+fn io_in_a_pure_module_is_found() {
+    let found = impurities(&library(&[
+        ("lib.rs", "//! | `a` | Pure. | |"),
+        ("a.rs", "#[cfg(test)]\nuse tokio::spawn;\nuse std::{fmt, fs};"),
+        ("b/mod.rs", "//! Pure: it only counts."),
+        ("b/x.rs", "use crate::os; use jiff::Timestamp as T; fn f() { os::clock::now(); T::now(); }"),
+        ("os/mod.rs", "use std::fs;"),
+        ("os/clock.rs", ""),
+    ]));
+    let expected = [
+        "src/a.rs:3: uses `std::fs` in a pure module",
+        "src/b/x.rs:1: uses `now` from src/os/clock.rs in a pure module",
+        "src/b/x.rs:1: uses `jiff::Timestamp::now` in a pure module",
+    ];
+    assert_eq!(found, expected);
+}
+
+#[test]
+fn banned_code_stays_out_and_a_panic_needs_a_proof() {
+    let mut wrong = Vec::new();
+    for Source { path, product, .. } in sources("src") {
+        for (code, instead) in BANNED {
+            wrong.extend(tokens::find(&product, code).iter().map(|line| format!("{path}:{line}: `{code}`: {instead}")));
+        }
+    }
+    assert_none(wrong);
+}
+
+#[test]
+fn only_the_hooks_know_whether_a_build_is_for_tests() {
+    let mut wrong = Vec::new();
+    for Source { path, tokens, .. } in all_sources().filter(|source| !source.path.starts_with("src/testing/")) {
+        for code in ["debug_assertions", "feature = \"testing\""] {
+            wrong.extend(tokens::find(&tokens, code).iter().map(|line| format!("{path}:{line}: `{code}`: use a hook of src/testing")));
+        }
+    }
+    assert_none(wrong);
+}
+
+#[test]
+fn no_test_skips_itself() {
+    let says_so = |token: &Token| token.text.starts_with('"') && token.text.contains(concat!("SKIP", "PED"));
+    let skipping = ["src", "tests"].into_iter().flat_map(sources).filter(|source| source.tokens.iter().any(says_so));
+    assert_none(skipping.map(|source| format!("{}: a test that can't run must fail. Mark it `#[ignore = \"needs …\"]`", source.path)));
+}
+
+#[test]
+fn a_general_word_names_at_most_one_type() {
+    let sources = sources("src");
+    for name in ["Plan", "Standing", "Told"] {
+        let places: Vec<&String> = sources.iter().filter(|source| imports::declares(source, name)).map(|source| &source.path).collect();
+        assert!(places.len() <= 1, "each of {places:?} has a `{name}`: choose more exact names");
+    }
+}
+
+#[test]
+fn files_are_short_and_begin_with_their_purpose() {
+    let mut wrong = Vec::new();
+    for Source { path, text, .. } in all_sources() {
+        let lines = text.lines().count();
+        if lines > LINES_MAX {
+            wrong.push(format!("{path}: {lines} lines; which noun hides in it?"));
+        }
+        if !text.starts_with("//!") {
+            wrong.push(format!("{path}: it doesn't say what it is for"));
+        }
+        for (number, line) in text.lines().enumerate() {
+            let columns = line.chars().count();
+            // Only comments: string literals can't be split, and rustfmt does not split everything.
+            if columns > COLUMNS_MAX && line.trim_start().starts_with("//") {
+                wrong.push(format!("{path}:{}: {columns} columns", number + 1));
+            }
+        }
+    }
+    assert_none(wrong);
+}
