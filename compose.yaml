@@ -29,8 +29,6 @@ x-controller-environment: &controller-environment
   CHRONO_FLOW_CLUSTER: 1=chrono-controller-1:12000,2=chrono-controller-2:12000,3=chrono-controller-3:12000
   CHRONO_FLOW_CLUSTER_SECRET: ${CHRONO_FLOW_CLUSTER_SECRET:?is missing, run scripts/make-env first}
   CHRONO_FLOW_RPC_LISTEN: 0.0.0.0:12000
-  # Refuses nodes without TLS. Before you upgrade from a build without it, read docs/upgrade.md.
-  CHRONO_FLOW_RPC_PLAIN: "false"
   CHRONO_FLOW_HTTP_LISTEN: 0.0.0.0:8080
   # Only for trying it out: every caller has full access to the API, including the jobs in these containers. Without this line, callers need
   # a token:
@@ -55,8 +53,6 @@ x-worker-environment: &worker-environment
   CHRONO_FLOW_CONTROLLERS: chrono-controller-1:12000,chrono-controller-2:12000,chrono-controller-3:12000
   CHRONO_FLOW_CLUSTER_SECRET: ${CHRONO_FLOW_CLUSTER_SECRET:?is missing, run scripts/make-env first}
   CHRONO_FLOW_RPC_LISTEN: 0.0.0.0:50051
-  # Refuses nodes without TLS. Before you upgrade from a build without it, read docs/upgrade.md.
-  CHRONO_FLOW_RPC_PLAIN: "false"
 
 services:
   chrono-postgres:

@@ -108,18 +108,13 @@ impl std::fmt::Debug for SecretConfig {
 }
 
 /// The settings for connections between nodes.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Default)]
 pub struct RpcConfig {
-    /// Accepts nodes of the previous version, which don't support TLS.
+    /// Has no effect. Programs that were written against a release may set it.
+    #[doc(hidden)]
     pub takes_plain: bool,
     /// Certificates from a company's authority. None if the cluster secret is used.
     pub files: Option<CredentialFiles>,
-}
-
-impl Default for RpcConfig {
-    fn default() -> RpcConfig {
-        RpcConfig { takes_plain: true, files: None }
-    }
 }
 
 #[derive(Clone, Debug, PartialEq)]

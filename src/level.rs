@@ -9,13 +9,8 @@ use crate::testing;
 /// Level 2 added `Command::Put` and settings. Level 3 added the job fields under 3 in `model/jobs/original_defaults.json`. Level 4 added
 /// `Command::ForgiveClock`, the parameters of ended runs, and the folders of targets.
 const LEVEL_MAX: u32 = 4;
-/// The first level whose programs speak TLS with each other.
-const LEVEL_OF_TLS: u32 = 3;
 
-/// Whether this process pretends to be a version without TLS between nodes.
-pub fn is_earlier_version() -> bool {
-    level_max() < LEVEL_OF_TLS
-}
+released_paths!(level);
 
 /// The highest level that this process reads and proposes. A build for tests can pretend to be an earlier version, so that they can upgrade
 /// a cluster and go back.

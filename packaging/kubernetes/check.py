@@ -75,7 +75,6 @@ def check_pod(pod, workload, env, secrets, services, binary):
     finds_pods = headless["spec"].get("clusterIP") == "None" and headless["spec"].get("publishNotReadyAddresses")
     expect(finds_pods, f"{place}: its Service must be headless and set publishNotReadyAddresses")
     expect(int(env["CHRONO_FLOW_RPC_LISTEN"].rsplit(":")[-1]) == ports["rpc"], f"{name}: the RPC port differs from the container's")
-    expect(env.get("CHRONO_FLOW_RPC_PLAIN") == "false", f"{name}: it accepts nodes without TLS")
     grace, drain = spec["terminationGracePeriodSeconds"], int(env.get("CHRONO_FLOW_DRAIN_S", 10))
     if role == "controller":
         members = dict(member.strip().split("=") for member in env["CHRONO_FLOW_CLUSTER"].split(","))

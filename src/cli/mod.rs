@@ -208,7 +208,7 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_INVITATION_FILE", value_name = "FILE", help_heading = "Cluster")]
     invitation_file: Option<PathBuf>,
 
-    /// Allow plain text to nodes of earlier versions, which don't support TLS. [default: true]
+    /// Has no effect. Nodes with a cluster secret always use TLS.
     #[arg(long, env = "CHRONO_FLOW_RPC_PLAIN", value_name = "BOOL", help_heading = "Cluster")]
     rpc_plain: Option<bool>,
 

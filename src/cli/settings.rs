@@ -128,7 +128,7 @@ impl Flags {
             }
             _ => return Err("--rpc-ca-file, --rpc-cert-file and --rpc-key-file belong together. Set all three of them, or none".into()),
         };
-        Ok(RpcConfig { takes_plain: self.rpc_plain.unwrap_or(true), files })
+        Ok(RpcConfig { files, ..RpcConfig::default() })
     }
 
     fn data_dir_of(&self, role: &str, id: &str) -> PathBuf {

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use crate::engine::driver::EngineHandle;
 use crate::engine::query::troubles;
-use crate::rpc::auth::callers::Lag;
 use crate::rpc::auth::credentials::Credentials;
 use crate::tls::certificate::Shown;
 
@@ -37,14 +36,13 @@ impl SelfCheck {
     fn look(&self) -> troubles::HostFacts {
         let api = self.api.as_ref().and_then(|shown| shown.ends_at()).map(|at| ("the API".to_owned(), at));
         let node = self.credentials.as_ref().and_then(|own| own.end_at()).map(|at| ("this controller".to_owned(), at));
-        let outdated = |lag| self.credentials.as_ref().map(|own| own.callers.names(lag)).unwrap_or_default();
         let disk = rustix::fs::statvfs(&self.data_dir).ok();
         troubles::HostFacts {
             is_open: self.is_open,
-            plain_peers: outdated(Lag::Plain),
-            old_secret: outdated(Lag::OldSecret),
+            old_secret: self.credentials.as_ref().map(|own| own.callers.with_old_secret()).unwrap_or_default(),
             certificates: api.into_iter().chain(node).collect(),
             disk: disk.map(|disk| (disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize)),
+            ..Default::default()
         }
     }
 }

@@ -14,7 +14,6 @@ use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::config::{CLUSTER_SECRET_VARIABLE, HttpConfig, RpcConfig, SecretConfig};
-use crate::level;
 use crate::os::privacy;
 use crate::rpc::auth::credentials::Credentials;
 use crate::rpc::auth::handshake::Name;
@@ -75,18 +74,16 @@ pub fn credentials(
     secret: Option<Arc<ClusterSecret>>,
     name: Name,
 ) -> Result<(Arc<Credentials>, BoxFuture<'static, ()>)> {
-    let refuse_plain = |credentials: Arc<Credentials>| if config.takes_plain { credentials } else { credentials.refusing_plain() };
     Ok(match (&config.files, place, secret) {
-        (.., secret) if level::is_earlier_version() => (refuse_plain(Credentials::before_tls(secret, name)), pending().boxed()),
-        (Some(files), _, secret) => {
-            let (credentials, certificate) = Credentials::of_files(files, secret, name)?;
-            (refuse_plain(credentials), certificate.keep_current().boxed())
+        (Some(files), ..) => {
+            let (credentials, certificate) = Credentials::from_files(files, name)?;
+            (credentials, certificate.keep_current().boxed())
         }
         (None, SecretConfig::File(path), Some(secret)) => {
-            let credentials = refuse_plain(Credentials::new(Some(secret.clone()), name)?);
+            let credentials = Credentials::new(Some(secret.clone()), name)?;
             (credentials.clone(), follow_secret(path.clone(), secret, credentials).boxed())
         }
-        (None, _, secret) => (refuse_plain(Credentials::new(secret, name)?), pending().boxed()),
+        (None, _, secret) => (Credentials::new(secret, name)?, pending().boxed()),
     })
 }
 

@@ -81,10 +81,10 @@ macro_rules! released_paths {
     };
     (rpc) => {
         moved!(admission = crate::rpc::services::admission);
-        moved!(callers = crate::rpc::auth::callers);
+        moved!(callers = crate::released::rpc::callers);
         moved!(credentials = crate::rpc::auth::credentials);
         moved!(dial = crate::rpc::tcp::dial);
-        moved!(handshake = crate::rpc::auth::handshake);
+        moved!(handshake = crate::released::rpc::handshake);
         moved!(listen = crate::rpc::tcp::listen);
         moved!(peer = crate::rpc::services::peer, Standing = PeerState, AskerStanding = CallerState);
         moved!(secret = crate::rpc::auth::secret);
@@ -104,6 +104,13 @@ macro_rules! released_paths {
     };
     (ledger) => {
         renamed!(Half = PartialDecision, Stranger = ForeignRun, Tell = NotificationUpdate);
+    };
+    (level) => {
+        /// No build pretends to be a version without TLS.
+        #[doc(hidden)]
+        pub fn is_earlier_version() -> bool {
+            false
+        }
     };
     (store) => {
         renamed!(Standing = Claim);

@@ -1,5 +1,9 @@
-//! RPC between controllers and workers: services, messages, format of frames, and TCP connections. Messages and handshake are formats that
-//! different versions of the program must understand.
+//! RPC between controllers and workers. Messages, frames and handshake are formats that different versions of the program must understand.
+//!
+//! - `services`: the calls and their messages. `codec`: their frames.
+//! - `link`: a connection as a stream of bytes. `client`: calls on it, with deadlines.
+//! - `auth`: who is at the other end. Nodes use mutual TLS, or plain text on loopback if they have no secret.
+//! - `tcp`: opens and accepts connections.
 
 pub(crate) mod auth;
 pub mod client;

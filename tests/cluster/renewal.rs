@@ -1,7 +1,6 @@
 //! Tests of a restore from the database, and of upgrades one by one.
 
 use std::fs;
-use std::path::PathBuf;
 
 use chrono_flow::level::level_max;
 use serde_json::json;
@@ -67,15 +66,9 @@ fn a_lost_ledger_is_rebuilt_from_the_database_while_workers_keep_running() {
     }
 }
 
-/// The program of the previous version, if there is one. Otherwise this one pretends.
-fn old_program() -> Option<PathBuf> {
-    std::env::var_os("CHRONO_FLOW_OLD_PROGRAM").map(PathBuf::from)
-}
-
+/// Lets the node pretend to be a version that reads only level 2. `tests/releases/rolling.rs` uses the program of a real release.
 fn make_old(node: &mut Node, is_old: bool) {
-    node.exe = old_program().filter(|_| is_old);
-    let pretends = is_old && node.exe.is_none();
-    node.env = if pretends { vec![("CHRONO_FLOW_LEVEL_MAX", "2".into())] } else { Vec::new() };
+    node.env = if is_old { vec![("CHRONO_FLOW_LEVEL_MAX", "2".into())] } else { Vec::new() };
 }
 
 #[test]
@@ -110,29 +103,20 @@ fn members_are_upgraded_one_by_one_and_may_go_back_until_all_are() {
         restart(&mut cluster, id, is_old);
         assert_eq!(level(&cluster), Some(json!(2)), "node 3 reads no more than that");
     }
-    // The new version uses TLS, but plain text for old nodes. It lists them.
-    let says = |cluster: &Cluster| cluster.api_of(1).get("/readyz").text;
-    assert!(says(&cluster).contains("Connections from these nodes are not encrypted: controller 3, worker worker-1"), "{}", says(&cluster));
     let refused = create(&cluster, "too early");
     assert!(refused.status == 409 && refused.text.contains("Upgrade and start all of them"), "{} {}", refused.status, refused.text);
     restart(&mut cluster, 3, false);
     eventually("the level rises", || (level(&cluster)? == json!(level_max())).then_some(()));
     let job = create(&cluster, "program").expect(201);
     let run = cluster.api().run_now(&job, None);
-    // Workers can be upgraded last. Old ones refuse jobs with new fields.
+    // Workers can be upgraded last.
     for name in ["worker-1", "worker-2"] {
         wait_until_ms(now_ms() + QUIET_MS);
-        if old_program().is_some() {
-            assert_eq!(cluster.api().get(&format!("/runs/{}", run["id"].as_str().unwrap())).expect(200)["started_at"], json!(null));
-        }
         let worker = cluster.worker(name);
         worker.stop();
         make_old(worker, false);
         worker.start();
         cluster.wait_ready();
-        if old_program().is_some() {
-            break;
-        }
     }
     assert_eq!(cluster.api().wait_ended(run["id"].as_str().unwrap()).state, "succeeded");
     // A controller of the old version could not read the log now.
@@ -147,8 +131,5 @@ fn members_are_upgraded_one_by_one_and_may_go_back_until_all_are() {
     make_old(node, false);
     node.start();
     cluster.wait_ready();
-    if old_program().is_none() {
-        eventually("all speak TLS", || (!says(&cluster).contains("not encrypted")).then_some(()));
-    }
     work.finish(&cluster).check_undisturbed(&work);
 }

@@ -12,7 +12,7 @@ use chrono_flow::peers::founding::{Founding, FoundingError, decide};
 use chrono_flow::peers::{Addresses, PeerCalls, PeerLinks, PeerRequests, PeerServer};
 use chrono_flow::rpc::credentials::Credentials;
 use chrono_flow::rpc::dial::TcpDial;
-use chrono_flow::rpc::handshake::{Name, Service};
+use chrono_flow::rpc::handshake::Service;
 use chrono_flow::rpc::listen::Listener;
 use chrono_flow::rpc::peer::{MembersWish, Proposed, Pulse};
 use chrono_flow::rpc::secret::ClusterSecret;
@@ -31,8 +31,7 @@ pub const NOW: UnixMs = UnixMs(1_234);
 
 pub struct Group {
     dir: tempfile::TempDir,
-    secret: Arc<ClusterSecret>,
-    speaks_tls: bool,
+    secret: Option<Arc<ClusterSecret>>,
     /// By sender and receiver.
     pub proxies: BTreeMap<(NodeId, NodeId), Proxy>,
     /// The real addresses of the listeners.
@@ -100,8 +99,8 @@ impl Group {
         for (from, to) in (1..=count).flat_map(|from| (1..=count).map(move |to| (from, to))).filter(|(from, to)| from != to) {
             proxies.insert((from, to), Proxy::new(listening[&to].clone()).await);
         }
-        let secret = secret("a secret of the cluster");
-        Group { dir: tempfile::tempdir().unwrap(), secret, speaks_tls: true, proxies, listening, controllers: BTreeMap::new() }
+        let secret = Some(secret("a secret of the cluster"));
+        Group { dir: tempfile::tempdir().unwrap(), secret, proxies, listening, controllers: BTreeMap::new() }
     }
 
     /// A running cluster of three.
@@ -109,9 +108,9 @@ impl Group {
         Group::new(3).await.started().await
     }
 
-    /// Like `of_three`, but in plain text, as in the previous version.
-    pub async fn of_three_before_tls() -> Group {
-        Group { speaks_tls: false, ..Group::new(3).await }.started().await
+    /// Like `of_three`, but in plain text.
+    pub async fn of_three_without_secret() -> Group {
+        Group { secret: None, ..Group::new(3).await }.started().await
     }
 
     async fn started(self) -> Group {
@@ -124,8 +123,7 @@ impl Group {
     }
 
     fn credentials(&self, id: NodeId) -> Arc<Credentials> {
-        let secret = Some(self.secret.clone());
-        if self.speaks_tls { credentials(secret, id) } else { Credentials::before_tls(secret, Name::Controller(id)) }
+        credentials(self.secret.clone(), id)
     }
 
     pub fn data_dir(&self, id: NodeId) -> PathBuf {

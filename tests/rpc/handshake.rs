@@ -7,7 +7,7 @@ use chrono_flow::model::{ClusterId, WorkerId};
 use chrono_flow::rpc::handshake::{HANDSHAKE_TIMEOUT, HELLO_BYTES_MAX, HandshakeError, Hello, Name, Service, accept, dial};
 use chrono_flow::rpc::secret::{ClusterSecret, SECRET_BYTES_MAX, SecretError};
 use chrono_flow::rpc::wire::PROTOCOL_VERSION;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
 use crate::support::{CLUSTER, OTHER_CLUSTER, hello, secret};
 
@@ -18,12 +18,9 @@ const PROOF_BYTES: usize = 32;
 type Dialled = Result<(), HandshakeError>;
 type Accepted = Result<Hello, HandshakeError>;
 
-async fn meet(
-    (dialler, hello): (Option<&ClusterSecret>, Hello),
-    (acceptor, cluster): (Option<&ClusterSecret>, Option<ClusterId>),
-) -> (Dialled, Accepted) {
+async fn meet(hello: Hello, cluster: Option<ClusterId>) -> (Dialled, Accepted) {
     let (mut one, mut other) = duplex(64);
-    tokio::join!(dial(&mut one, dialler, &hello), accept(&mut other, acceptor, cluster, SERVICES))
+    tokio::join!(dial(&mut one, None, &hello), accept(&mut other, None, cluster, SERVICES))
 }
 
 fn fails<T: Debug>(result: Result<T, HandshakeError>, says: &str) {
@@ -32,30 +29,26 @@ fn fails<T: Debug>(result: Result<T, HandshakeError>, says: &str) {
 }
 
 #[tokio::test]
-async fn callers_with_the_secret_are_accepted_and_identified() {
-    let secret = secret("a secret of the cluster\n");
+async fn callers_of_this_cluster_or_of_none_are_accepted_and_identified() {
     for (ours, theirs) in [(None, None), (Some(CLUSTER), None), (None, Some(CLUSTER)), (Some(CLUSTER), Some(CLUSTER))] {
-        let (dialled, accepted) = meet((Some(&secret), hello(theirs)), (Some(&secret), ours)).await;
+        let (dialled, accepted) = meet(hello(theirs), ours).await;
         dialled.unwrap();
         assert_eq!(accepted.unwrap(), hello(theirs));
     }
-    let (dialled, accepted) = meet((None, hello(None)), (None, None)).await;
-    assert!(dialled.is_ok() && accepted.is_ok(), "without secrets on loopback");
 }
 
 #[tokio::test]
-async fn a_wrong_secret_and_a_missing_one_are_refused_and_named_on_both_sides() {
-    let (one, other) = (secret("a secret of the cluster"), secret("a secret of the cluster "));
-    for (dialler, acceptor) in [(Some(&*one), Some(&*other)), (Some(&*one), None), (None, Some(&*one))] {
-        let (dialled, accepted) = meet((dialler, hello(None)), (acceptor, None)).await;
-        fails(dialled, "the cluster secrets differ");
-        fails(accepted, "the cluster secrets differ");
-    }
+async fn a_secret_is_never_used_in_plain_text_and_never_ignored() {
+    let (secret, hello) = (secret("a secret of the cluster"), hello(None));
+    let (mut one, mut other) = duplex(1024);
+    let (dialled, accepted) = tokio::join!(dial(&mut one, Some(&secret), &hello), accept(&mut other, Some(&secret), None, SERVICES));
+    fails(dialled, "accepts only TLS");
+    fails(accepted, "accepts only TLS");
 }
 
 #[tokio::test]
 async fn another_cluster_is_refused_by_name_on_both_sides() {
-    let (dialled, accepted) = meet((None, hello(Some(OTHER_CLUSTER))), (None, Some(CLUSTER))).await;
+    let (dialled, accepted) = meet(hello(Some(OTHER_CLUSTER)), Some(CLUSTER)).await;
     fails(dialled, &format!("{CLUSTER}, not {OTHER_CLUSTER}"));
     fails(accepted, &format!("{OTHER_CLUSTER}, not {CLUSTER}"));
 }
@@ -63,7 +56,7 @@ async fn another_cluster_is_refused_by_name_on_both_sides() {
 #[tokio::test]
 async fn a_service_that_is_not_served_here_is_refused_by_name() {
     let worker = Hello { cluster: None, from: Name::Worker(WorkerId("w".into())), service: Service::Controller };
-    let (dialled, accepted) = meet((None, worker), (None, None)).await;
+    let (dialled, accepted) = meet(worker, None).await;
     fails(dialled, "does not serve Controller");
     fails(accepted, "does not serve Controller");
 }
@@ -138,79 +131,6 @@ async fn a_peer_that_says_nothing_or_stops_half_way_is_given_up_in_time() {
         // Single bytes don't extend the timeout.
         is_given_up_in_time(greeting(PROTOCOL_VERSION), Some(Duration::from_millis(500))),
     );
-}
-
-/// Passes bytes between the two sides, and records those of the caller.
-async fn overhear(mut dialler: DuplexStream, mut acceptor: DuplexStream) -> Vec<u8> {
-    let mut heard = Vec::new();
-    let (mut up, mut down) = ([0; 256], [0; 256]);
-    loop {
-        tokio::select! {
-            count = dialler.read(&mut up) => match count.unwrap() {
-                0 => return heard,
-                count => {
-                    heard.extend_from_slice(&up[..count]);
-                    acceptor.write_all(&up[..count]).await.unwrap();
-                }
-            },
-            count = acceptor.read(&mut down) => match count.unwrap() {
-                0 => return heard,
-                count => dialler.write_all(&down[..count]).await.unwrap(),
-            },
-        }
-    }
-}
-
-#[tokio::test]
-async fn a_captured_proof_is_refused_on_another_connection() {
-    let secret = secret("a secret of the cluster");
-    let ((mut one, tap_one), (tap_other, mut other)) = (duplex(1024), duplex(1024));
-    let tap = tokio::spawn(overhear(tap_one, tap_other));
-    let hello = hello(None);
-    let (dialled, accepted) = tokio::join!(dial(&mut one, Some(&secret), &hello), accept(&mut other, Some(&secret), None, SERVICES));
-    assert!(dialled.is_ok() && accepted.is_ok());
-    drop((one, other));
-    let heard = tap.await.unwrap();
-    assert!(heard.len() > GREETING_BYTES + PROOF_BYTES);
-
-    let (mut one, mut other) = duplex(1024);
-    one.write_all(&heard).await.unwrap();
-    fails(accept(&mut other, Some(&secret), None, SERVICES).await, "the cluster secrets differ");
-    let mut answer = [1; GREETING_BYTES + PROOF_BYTES];
-    one.read_exact(&mut answer).await.unwrap();
-    assert_eq!(answer[GREETING_BYTES..], [0; PROOF_BYTES], "it gets no proof in return");
-}
-
-#[tokio::test]
-async fn a_proof_cannot_be_sent_back_to_its_sender() {
-    // A caller without the secret echoes everything that the acceptor sends.
-    let secret = secret("a secret of the cluster");
-    let (mut one, mut other) = duplex(1024);
-    let echo = tokio::spawn(async move {
-        one.write_all(&greeting(PROTOCOL_VERSION)).await.unwrap();
-        let mut bytes = [0; 256];
-        while let Ok(count @ 1..) = one.read(&mut bytes).await {
-            if one.write_all(&bytes[..count]).await.is_err() {
-                return;
-            }
-        }
-    });
-    fails(accept(&mut other, Some(&secret), None, SERVICES).await, "the cluster secrets differ");
-    drop(other);
-    echo.await.unwrap();
-    // The same for the acceptor's side: the greeting and the proof come back.
-    let (mut one, mut other) = duplex(1024);
-    let echo = tokio::spawn(async move {
-        let mut bytes = [0; 256];
-        while let Ok(count @ 1..) = other.read(&mut bytes).await {
-            if other.write_all(&bytes[..count]).await.is_err() {
-                return;
-            }
-        }
-    });
-    fails(dial(&mut one, Some(&secret), &hello(None)).await, "the cluster secrets differ");
-    drop(one);
-    echo.await.unwrap();
 }
 
 /// Sends the caller's proof, and then `bytes` in place of the hello.

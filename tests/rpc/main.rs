@@ -9,6 +9,7 @@ mod listener;
 #[path = "../consensus/machine.rs"]
 mod machine;
 mod peers;
+mod plain;
 mod process;
 mod proxy;
 mod support;

@@ -183,7 +183,7 @@ async fn peers_propose_through_the_leader_and_read_each_others_clocks() {
 #[tokio::test(flavor = "multi_thread")]
 async fn old_foreign_and_broken_frames_of_a_known_peer_disturb_nobody() {
     const HELLO_AT: usize = 44 + 32;
-    let mut group = Group::of_three_before_tls().await;
+    let mut group = Group::of_three_without_secret().await;
     group.commit(b"hello").await;
     // New connections are recorded.
     let recordings: Vec<_> = group.proxies.iter().map(|((_, to), proxy)| (*to, proxy.record())).collect();

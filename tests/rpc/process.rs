@@ -33,6 +33,8 @@ impl Process {
         // Nothing listens on port 1.
         command.args(["--role", "worker", "--node-id", "w", "--controllers", "127.0.0.1:1", "--rpc-listen", "127.0.0.1:0"]);
         command.arg("--rpc-advertise").arg("127.0.0.1:1");
+        // This flag has no effect, so plain text is refused all the same.
+        command.arg("--rpc-plain=true");
         command.arg("--cluster-secret-file").arg(dir.path().join("secret")).arg("--data-dir").arg(dir.path().join("data"));
         command.env("RUST_LOG", "info").stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
         let child = command.spawn().unwrap();

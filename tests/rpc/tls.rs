@@ -7,7 +7,6 @@ use std::time::{Duration, SystemTime};
 
 use chrono_flow::authority::{Authority, Certified, new_node_key};
 use chrono_flow::model::WorkerId;
-use chrono_flow::rpc::callers::Lag;
 use chrono_flow::rpc::credentials::{CredentialFiles, Credentials};
 use chrono_flow::rpc::dial::TcpDial;
 use chrono_flow::rpc::handshake::{Hello, Name, Service, dial};
@@ -26,7 +25,7 @@ use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, Signature
 
 use crate::process::{Process, SECRET};
 use crate::proxy::Proxy;
-use crate::support::{credentials, secret, until};
+use crate::support::{credentials, secret};
 
 const SERVICES: &[Service] = &[Service::Controller, Service::Worker, Service::Peer, Service::Join];
 /// How much TLS adds to each record (RFC 8446, 5.2).
@@ -134,37 +133,11 @@ async fn an_attacker_between_two_nodes_can_neither_read_nor_change_data() {
 async fn breaking_off_tls_does_not_lead_to_plain_text() {
     let secret = secret(SECRET);
     let (address, heard) = echo(credentials(Some(secret.clone()), 2)).await;
-    // A proof in plain text has 32 random bytes, so it may begin like a TLS handshake.
-    let no_tls = |is_up: bool, bytes: &mut [u8]| !(is_up && bytes[0] == 22 && bytes.len() > 32);
+    let no_tls = |is_up: bool, bytes: &mut [u8]| !(is_up && bytes[0] == 22);
     let address = middle(address, no_tls).await;
     let error = dialler(credentials(Some(secret), 1)).connect(&address, Service::Peer).await.err().unwrap();
     assert!(error.to_string().contains("something between them"), "{error}");
     assert_eq!(heard.load(Ordering::Relaxed), 0);
-}
-
-#[tokio::test]
-async fn older_nodes_without_tls_are_accepted_and_listed_unless_plain_text_is_forbidden() {
-    let secret = secret(SECRET);
-    let old = |id| Credentials::before_tls(Some(secret.clone()), Name::Controller(id));
-    let new = |id| credentials(Some(secret.clone()), id);
-    let (old_one, _) = echo(old(1)).await;
-    assert!(is_echoed(&mut dialler(new(2)).connect(&old_one, Service::Peer).await.unwrap()).await);
-
-    let credentials = new(3);
-    let callers = credentials.callers.clone();
-    let (new_one, _) = echo(credentials).await;
-    let mut secure = dialler(new(2)).connect(&new_one, Service::Peer).await.unwrap();
-    assert!(is_echoed(&mut secure).await && callers.names(Lag::Plain).is_empty());
-    let mut plain = dialler(old(4)).connect(&new_one, Service::Peer).await.unwrap();
-    assert!(is_echoed(&mut plain).await);
-    assert!(callers.names(Lag::Plain).concat().contains("controller 4"), "{:?}", callers.names(Lag::Plain));
-    drop(plain);
-    until("nobody speaks plain text", async || callers.names(Lag::Plain).is_empty()).await;
-
-    let (strict, _) = echo(new(5).refusing_plain()).await;
-    assert!(dialler(old(4)).connect(&strict, Service::Peer).await.is_err());
-    assert!(dialler(new(2)).connect(&strict, Service::Peer).await.is_ok());
-    assert!(dialler(new(2).refusing_plain()).connect(&old_one, Service::Peer).await.is_err());
 }
 
 #[tokio::test]
@@ -202,7 +175,7 @@ async fn certificates_of_a_custom_ca_identify_nodes_until_they_expire() {
         std::fs::write(&certificate, params.signed_by(&key, &issuer).unwrap().pem()).unwrap();
         std::fs::write(&private, key.serialize_pem()).unwrap();
         let files = CredentialFiles { authorities: ca.clone(), certificate, key: private };
-        Credentials::of_files(&files, None, Name::Controller(id)).map(|(credentials, _)| credentials)
+        Credentials::from_files(&files, Name::Controller(id)).map(|(credentials, _)| credentials)
     };
     let (address, _) = echo(of(1, 1, 4000).unwrap()).await;
     assert!(is_echoed(&mut dialler(of(2, 2, 4000).unwrap()).connect(&address, Service::Peer).await.unwrap()).await);
@@ -210,8 +183,7 @@ async fn certificates_of_a_custom_ca_identify_nodes_until_they_expire() {
     assert!(expired.to_string().contains("certificate"), "{expired}");
     let by_secret = dialler(credentials(Some(secret(SECRET)), 2));
     assert!(by_secret.connect(&address, Service::Peer).await.is_err());
-    // Without a secret, plain text proves nothing, and is refused.
-    let stranger = || Credentials::before_tls(None, Name::Controller(2));
+    let stranger = || credentials(None, 2);
     assert!(dialler(stranger()).connect(&address, Service::Peer).await.is_err());
     let (plain, _) = echo(stranger()).await;
     assert!(dialler(of(2, 2, 4000).unwrap()).connect(&plain, Service::Peer).await.is_err());
@@ -229,14 +201,10 @@ async fn nodes_connect_with_the_old_or_the_new_secret_during_a_rotation() {
     let [at_old, at_both, at_new] = [echo(of_old.clone()).await.0, echo(of_both.clone()).await.0, echo(of_new.clone()).await.0];
     let talk = async |from: &Arc<Credentials>, to: &str| dialler(from.clone()).connect(to, Service::Peer).await;
     assert!(talk(&of_both, &at_old).await.is_ok() && talk(&of_both, &at_new).await.is_ok());
-    assert!(talk(&of_new, &at_both).await.is_ok() && callers.names(Lag::OldSecret).is_empty());
+    assert!(talk(&of_new, &at_both).await.is_ok() && callers.with_old_secret().is_empty());
     assert!(talk(&of_old, &at_new).await.is_err() && talk(&of_new, &at_old).await.is_err());
     let mut stream = talk(&of_old, &at_both).await.unwrap();
-    assert!(
-        is_echoed(&mut stream).await && callers.names(Lag::OldSecret).concat().contains("controller 1"),
-        "{:?}",
-        callers.names(Lag::OldSecret)
-    );
+    assert!(is_echoed(&mut stream).await && callers.with_old_secret().concat().contains("controller 1"), "{:?}", callers.with_old_secret());
 
     // Removing the old secret closes all connections that used it. Only nodes with the new one can connect again.
     of_both.renew(&node(&new, 2));
@@ -252,7 +220,7 @@ async fn a_worker_sends_its_invitation_only_to_the_cluster_that_created_it() {
     let guest = || Credentials::invited(WorkerId("w".into()), vec![authority], None).unwrap();
     let (right, _) = echo(credentials(Some(secret(SECRET)), 2)).await;
     let (impostor, heard) = echo(credentials(Some(secret("a secret of another cluster")), 2)).await;
-    let (plain, overheard) = echo(Credentials::before_tls(None, Name::Controller(2))).await;
+    let (plain, overheard) = echo(credentials(None, 2)).await;
     let refused = dialler(guest()).connect(&impostor, Service::Join).await.err().unwrap().to_string();
     assert!(refused.contains("the cluster that this invitation is for"), "{refused}");
     assert!(dialler(guest()).connect(&plain, Service::Join).await.is_err());

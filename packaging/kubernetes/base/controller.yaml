@@ -88,9 +88,6 @@ spec:
               value: /var/lib/chrono-flow
             - name: CHRONO_FLOW_RPC_LISTEN
               value: 0.0.0.0:12000
-            # Refuses nodes without TLS. Before you upgrade from a build without it, read docs/upgrade.md.
-            - name: CHRONO_FLOW_RPC_PLAIN
-              value: "false"
             # Callers in other pods need a token, and network.yaml must allow them. With `kubectl exec` in this pod, you need no token.
             - name: CHRONO_FLOW_HTTP_LISTEN
               value: 0.0.0.0:8080

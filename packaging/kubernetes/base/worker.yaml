@@ -83,9 +83,6 @@ spec:
               value: /var/lib/chrono-flow
             - name: CHRONO_FLOW_RPC_LISTEN
               value: 0.0.0.0:50051
-            # Refuses nodes without TLS. Before you upgrade from a build without it, read docs/upgrade.md.
-            - name: CHRONO_FLOW_RPC_PLAIN
-              value: "false"
             - name: CHRONO_FLOW_RPC_ADVERTISE
               value: $(POD_NAME).chrono-worker:50051
             - name: CHRONO_FLOW_INVITATION_FILE

@@ -40,7 +40,8 @@ impl Queue {
 pub struct HostFacts {
     /// Everybody who can reach the API may do everything.
     pub is_open: bool,
-    /// Nodes that use plain text although this node supports TLS.
+    /// Has no effect. Programs that were written against a release may set it.
+    #[doc(hidden)]
     pub plain_peers: Vec<String>,
     /// Nodes that still use the old cluster secret while it is being replaced.
     pub old_secret: Vec<String>,
@@ -323,13 +324,6 @@ fn premises(premises: &HostFacts, now: UnixMs) -> Vec<Trouble> {
                 .advise("Create tokens, and remove --http-open. Keep it only behind a proxy that checks its callers."),
         );
     }
-    if !premises.plain_peers.is_empty() {
-        found.push(
-            trouble("not_encrypted", &format!("connections from these nodes are not encrypted: {}", premises.plain_peers.join(", ")))
-                .means("These nodes have an older version without TLS.")
-                .advise("Upgrade them. Then set --rpc-plain=false."),
-        );
-    }
     if !premises.old_secret.is_empty() {
         found.push(
             trouble("old_secret", &format!("these nodes still use the old cluster secret: {}", premises.old_secret.join(", ")))
@@ -453,7 +447,6 @@ mod tests {
             ("certificate_ends", None, |facts| facts.premises.certificates[0].1 = NOW + 13 * DAY_MS),
             ("disk_filling", None, |facts| facts.premises.disk = Some((1 << 30, 1000 << 30))),
             ("api_open", None, |facts| facts.premises.is_open = true),
-            ("not_encrypted", None, |facts| facts.premises.plain_peers = vec!["worker w-1".into()]),
             ("old_secret", None, |facts| facts.premises.old_secret = vec!["worker w-1".into()]),
         ];
         for (code, blocks, happen) in cases {

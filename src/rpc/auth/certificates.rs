@@ -22,7 +22,7 @@ use crate::tls::certificate::Shown;
 use crate::tls::provider;
 
 use super::ended::Ended;
-use super::handshake::{self, HandshakeError, Hello, Name, Service, Side};
+use super::handshake::{self, HandshakeError, Hello, Name, Service};
 use super::secret::ClusterSecret;
 
 const CONTROLLER: &str = "chrono-flow:controller/";
@@ -126,7 +126,7 @@ impl Tls {
         if !is_right {
             return Err(HandshakeError::SomebodyElse { found: proved.join(", ") });
         }
-        handshake::dial_as(&mut stream, Side::PROVED, hello).await?;
+        handshake::dial(&mut stream, hello).await?;
         Ok(Box::new(Ended::new(stream, trust)))
     }
 

@@ -3,9 +3,7 @@
 //! - **Mutual TLS.** The certificate names the node. Each service checks the caller: a worker can't use the services of controllers, and
 //!   speaks only for itself. Nodes that share a secret sign their own certificates, by the authority of that secret. Invited workers don't
 //!   know the secret. A controller signs for them, and the ledger knows whether they are revoked.
-//! - **Nodes of the previous version** don't support TLS. They prove that they know the secret (`handshake`), and then send plain text. The
-//!   first byte of a connection distinguishes both kinds. An attacker can't make two nodes with TLS use plain text: in this handshake, each
-//!   says that it supports TLS, protected by the secret.
+//! - **No fallback.** A node with a certificate refuses plain text in both directions, so an attacker can't make it use less than TLS.
 //! - **Credentials can change** while the node is running, for example when the secret is replaced.
 //!
 //! Nodes without a secret are only for tests on one machine. They use plain text.
@@ -28,10 +26,10 @@ use crate::tls::authorities;
 use crate::tls::authority::{Certified, NodeKey};
 use crate::tls::certificate::{ShownCertificate, Source};
 
-use super::callers::{Callers, Lag};
+use super::callers::Callers;
 use super::certificates::{Authorities, Origin, Tls, key_in, key_uri, uri, uris, uris_of};
 use super::ended::Ended;
-use super::handshake::{self, HandshakeError, Hello, Name, Service, Side, in_time};
+use super::handshake::{self, HandshakeError, Hello, Name, Service, in_time};
 use super::secret::ClusterSecret;
 
 pub use super::certificates::key_text;
@@ -42,9 +40,7 @@ const TLS_FIRST_BYTE: u8 = 22;
 pub struct Credentials {
     pub name: Name,
     proof: RwLock<Arc<Proof>>,
-    /// Whether nodes of the previous version are accepted.
-    takes_plain: bool,
-    /// Nodes that connect in an outdated way.
+    /// The open connections from other nodes.
     pub callers: Arc<Callers>,
     /// Changes when this node trusts other authorities than before. All connections then start again.
     trust: watch::Sender<()>,
@@ -52,6 +48,7 @@ pub struct Credentials {
 
 /// The current credentials of a node.
 struct Proof {
+    /// Set if this node's certificate comes from the secret. It can then sign for invited workers.
     secret: Option<Arc<ClusterSecret>>,
     tls: Option<Tls>,
 }
@@ -66,7 +63,8 @@ pub struct Caller {
 pub(crate) struct Accepted {
     pub caller: Caller,
     pub connection: Connection,
-    pub lag: Option<Lag>,
+    /// The caller still uses the old cluster secret.
+    pub has_old_secret: bool,
 }
 
 /// The files from a company's own authority (PEM).
@@ -85,11 +83,7 @@ impl Credentials {
     }
 
     /// For a node with a certificate of a company's authority. The returned future keeps it up to date, and must run as long as the node.
-    pub fn of_files(
-        files: &CredentialFiles,
-        secret: Option<Arc<ClusterSecret>>,
-        name: Name,
-    ) -> Result<(Arc<Credentials>, ShownCertificate)> {
+    pub fn from_files(files: &CredentialFiles, name: Name) -> Result<(Arc<Credentials>, ShownCertificate)> {
         let source = Source::Files { certificate: files.certificate.clone(), key: files.key.clone() };
         let certificate = ShownCertificate::new("this node", source)?;
         let shown = certificate.shown();
@@ -100,7 +94,7 @@ impl Credentials {
             files.certificate.display()
         );
         let tls = Tls::new(authorities(&files.authorities)?, &shown, Origin::Files, false)?;
-        Ok((Credentials::with(secret, name, Some(tls)), certificate))
+        Ok((Credentials::with(None, name, Some(tls)), certificate))
     }
 
     /// For an invited worker that trusts these authorities. Without a certificate, it can only show its invitation.
@@ -108,22 +102,9 @@ impl Credentials {
         Ok(Credentials::with(None, Name::Worker(worker), Some(Tls::by_invitation(authorities, certified)?)))
     }
 
-    /// For a node without TLS, like the previous version.
-    pub fn before_tls(secret: Option<Arc<ClusterSecret>>, name: Name) -> Arc<Credentials> {
-        Credentials::with(secret, name, None)
-    }
-
     fn with(secret: Option<Arc<ClusterSecret>>, name: Name, tls: Option<Tls>) -> Arc<Credentials> {
-        // Without a secret, a node in plain text proves nothing.
-        let takes_plain = tls.is_none() || secret.is_some();
         let proof = RwLock::new(Arc::new(Proof { secret, tls }));
-        Arc::new(Credentials { name, proof, takes_plain, callers: Arc::default(), trust: watch::Sender::new(()) })
-    }
-
-    /// Refuses nodes without TLS.
-    pub fn refusing_plain(self: Arc<Credentials>) -> Arc<Credentials> {
-        let credentials = Arc::into_inner(self).expect("it is told so before it is used");
-        Arc::new(Credentials { takes_plain: false, ..credentials })
+        Arc::new(Credentials { name, proof, callers: Arc::default(), trust: watch::Sender::new(()) })
     }
 
     fn proof(&self) -> Arc<Proof> {
@@ -143,8 +124,7 @@ impl Credentials {
 
     /// Whether this node can check others at all.
     pub fn are_any(&self) -> bool {
-        let proof = self.proof();
-        proof.secret.is_some() || proof.tls.is_some()
+        self.proof().tls.is_some()
     }
 
     /// The end of the node's own certificate.
@@ -162,7 +142,7 @@ impl Credentials {
     /// Signs a certificate for an invited worker.
     pub fn admit(&self, worker: &WorkerId, key: &NodeKey) -> Result<Admitted> {
         let proof = self.proof();
-        let secret = proof.secret.as_deref().filter(|_| self.authority().is_some()).context("this controller can't sign certificates")?;
+        let secret = proof.secret.as_deref().context("this controller can't sign certificates")?;
         let (authorities, life) = (Authorities::new(secret)?, life());
         let names = [uri(&Name::Worker(worker.clone())), key_uri(key)];
         let certificate = authorities.own.node_with_key(&names.each_ref().map(String::as_str), key, SystemTime::now() + life)?;
@@ -170,25 +150,24 @@ impl Credentials {
         Ok(Admitted { chain, life_ms: u64::try_from(life.as_millis())?, authorities: authorities.keys })
     }
 
-    /// The handshake of the caller. `reach` opens a connection. It may be called twice, because a node of the previous version closes
-    /// connections that it does not understand. `whom` is the only accepted node.
+    /// The handshake of the caller. `reach` opens a connection. `whom` is the only accepted node.
     pub(crate) async fn dial<F>(&self, reach: impl Fn() -> F, hello: &Hello, whom: Option<&Name>) -> Result<Connection, HandshakeError>
     where
         F: Future<Output = io::Result<TcpStream>>,
     {
         let (trust, proof) = (self.trust.subscribe(), self.proof());
         let mut stream = reach().await?;
-        if let Some(tls) = &proof.tls {
-            let nobody = ServerName::IpAddress(std::net::Ipv4Addr::UNSPECIFIED.into());
-            let connecting = async { Ok(tls.connector.connect(nobody, stream).await?) };
-            match in_time(connecting).await {
-                Ok(stream) => return tls.greet(stream, hello, whom, trust).await.map_err(|error| tls.judge(error)),
-                Err(HandshakeError::Io(error)) if self.takes_plain && is_cut_off(&error) => stream = reach().await?,
-                Err(error) => return Err(tls.judge(error)),
-            }
+        let Some(tls) = &proof.tls else {
+            handshake::dial(&mut stream, hello).await?;
+            return Ok(Box::new(stream));
+        };
+        let nobody = ServerName::IpAddress(std::net::Ipv4Addr::UNSPECIFIED.into());
+        match in_time(async { Ok(tls.connector.connect(nobody, stream).await?) }).await {
+            Ok(stream) => tls.greet(stream, hello, whom, trust).await.map_err(|error| tls.judge(error)),
+            // A node without TLS closes the connection without a word, and so does a node that stops.
+            Err(HandshakeError::Io(error)) if is_cut_off(&error) => Err(handshake::refuse_acceptor(&mut reach().await?).await),
+            Err(error) => Err(tls.judge(error)),
         }
-        handshake::dial_as(&mut stream, proof.side(), hello).await?;
-        Ok(Box::new(stream))
     }
 
     /// The handshake of the called side.
@@ -199,34 +178,26 @@ impl Credentials {
         services: &[Service],
     ) -> Result<Accepted, HandshakeError> {
         let (trust, proof) = (self.trust.subscribe(), self.proof());
-        in_time(async {
+        let Some(tls) = &proof.tls else {
+            let may_ask = |hello: &Hello| self.may_ask(hello) && hello.service != Service::Join;
+            let hello = handshake::accept(&mut stream, cluster, services, may_ask).await?;
+            return Ok(Accepted { caller: Caller { hello, key: None }, connection: Box::new(stream), has_old_secret: false });
+        };
+        let accepting = async {
             let mut first = [0];
             stream.peek(&mut first).await?;
-            match &proof.tls {
-                Some(tls) if first == [TLS_FIRST_BYTE] => {
-                    let accepting = async {
-                        let mut stream = tls.acceptor.accept(stream).await?;
-                        let proved = uris_of(stream.get_ref().1);
-                        let lag = tls.is_by_old_secret(stream.get_ref().1).then_some(Lag::OldSecret);
-                        let is_named =
-                            |hello: &Hello| proved.contains(&uri(&hello.from)) || proved.is_empty() && hello.service == Service::Join;
-                        let may_ask = |hello: &Hello| self.may_ask(hello) && is_named(hello);
-                        let hello = handshake::accept_as(&mut stream, Side::PROVED, cluster, services, may_ask).await?;
-                        let caller = Caller { hello, key: key_in(&proved) };
-                        Ok(Accepted { caller, connection: Box::new(Ended::new(stream, trust)), lag })
-                    };
-                    accepting.await.map_err(|error| tls.judge(error))
-                }
-                Some(_) if !self.takes_plain => Err(HandshakeError::Plain),
-                tls => {
-                    let may_ask = |hello: &Hello| self.may_ask(hello) && hello.service != Service::Join;
-                    let hello = handshake::accept_as(&mut stream, proof.side(), cluster, services, may_ask).await?;
-                    let (caller, lag) = (Caller { hello, key: None }, tls.as_ref().map(|_| Lag::Plain));
-                    Ok(Accepted { caller, connection: Box::new(stream), lag })
-                }
+            if first != [TLS_FIRST_BYTE] {
+                return Err(handshake::refuse_caller(&mut stream).await);
             }
-        })
-        .await
+            let mut stream = tls.acceptor.accept(stream).await?;
+            let proved = uris_of(stream.get_ref().1);
+            let has_old_secret = tls.is_by_old_secret(stream.get_ref().1);
+            let is_named = |hello: &Hello| proved.contains(&uri(&hello.from)) || proved.is_empty() && hello.service == Service::Join;
+            let hello = handshake::accept(&mut stream, cluster, services, |hello| self.may_ask(hello) && is_named(hello)).await?;
+            let caller = Caller { hello, key: key_in(&proved) };
+            Ok(Accepted { caller, connection: Box::new(Ended::new(stream, trust)), has_old_secret })
+        };
+        in_time(accepting).await.map_err(|error| tls.judge(error))
     }
 
     /// Whether the caller may use the service. A worker may call itself, for its health check.
@@ -236,13 +207,6 @@ impl Credentials {
             Service::Peer | Service::PeerSnapshots => matches!(from, Name::Controller(_)),
             Service::Worker => matches!(from, Name::Controller(_)) || *from == self.name,
         }
-    }
-}
-
-impl Proof {
-    /// The proof if there is no certificate.
-    fn side(&self) -> Side<'_> {
-        Side { secret: self.secret.as_deref(), speaks_tls: self.tls.is_some() }
     }
 }
 

@@ -1,23 +1,20 @@
 //! The first messages on a connection: both sides check the protocol version, and the caller sends its name and the service that it wants.
-//! With TLS, both are already identified (`credentials`). In plain text, which is for nodes of the previous version, both prove here that
-//! they know the cluster secret.
+//! They are the same inside TLS, which has identified both sides (`credentials`), and in plain text between nodes without a secret.
 //!
 //! ```text
 //! each side   magic 8 · version u32 · nonce 32                     the caller first
-//! each side   proof 32 = HMAC-SHA256(secret, role · version · caller's nonce · acceptor's nonce)
+//! each side   proof 32 = HMAC-SHA256(empty key, role · version · caller's nonce · acceptor's nonce)
 //! caller      length u16 · Hello (postcard)
 //! acceptor    length u16 · HelloReply (postcard)
 //! ```
 //!
-//! - Numbers are little endian.
-//! - A side without a secret uses an empty key. So if only one side has a secret, the proof fails.
-//! - The caller proves first. If it fails, it gets zeros, so an unknown caller gets no data to guess the secret from.
-//! - A proof is valid only for this connection and direction, because it includes both nonces and the role.
-//! - A side that supports TLS says so at the end of its nonce. The proofs protect it, so an attacker can't force two nodes with TLS to use
-//!   plain text.
+//! Numbers are little endian. The proof identifies nobody, because everybody can compute it. But every node expects it, and a side that
+//! sends zeros in its place tells the other one that their secrets differ.
 //!
-//! After a handshake in plain text, the connection is neither encrypted nor authenticated.
+//! A node with TLS never sends or reads a hello in plain text. It exchanges only the greeting and the zeros, so that both sides can log why
+//! they don't talk ([`refuse_caller`], [`refuse_acceptor`]).
 
+use std::convert::Infallible;
 use std::fmt;
 use std::io;
 use std::time::Duration;
@@ -31,8 +28,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use crate::model::{ClusterId, NodeId, WorkerId};
 use crate::rpc::services::wire::PROTOCOL_VERSION;
 
-use super::secret::ClusterSecret;
-
 /// The timeout of the handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a hello or its reply.
@@ -40,7 +35,9 @@ pub const HELLO_BYTES_MAX: usize = 1024;
 const MAGIC: [u8; 8] = *b"chronofl";
 const NONCE_BYTES: usize = 32;
 const PROOF_BYTES: usize = 32;
-/// The end of the nonce if a side supports TLS. The rest is random.
+/// Sent in place of a proof to refuse the other side.
+const NO_PROOF: [u8; PROOF_BYTES] = [0; PROOF_BYTES];
+/// The end of the nonce if a node with TLS greets in plain text.
 const SPEAKS_TLS: [u8; 8] = *b"\0and TLS";
 
 /// The caller, and the service that it wants.
@@ -91,19 +88,6 @@ enum HelloReply {
     NotForYou,
 }
 
-/// The proof of one side.
-#[derive(Clone, Copy)]
-pub(crate) struct Side<'a> {
-    pub secret: Option<&'a ClusterSecret>,
-    /// This side supports TLS, so plain text must be refused if the other side does, too.
-    pub speaks_tls: bool,
-}
-
-impl Side<'_> {
-    /// For TLS, which has already identified both sides.
-    pub const PROVED: Side<'static> = Side { secret: None, speaks_tls: false };
-}
-
 /// The reason why a handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
@@ -119,7 +103,10 @@ pub enum HandshakeError {
     NotHere { service: Service },
     #[error("{from} may not use the service {service:?}")]
     NotForYou { from: Name, service: Service },
-    #[error("the other node doesn't support TLS, and --rpc-plain=false forbids plain text. Upgrade it")]
+    #[error(
+        "the other node uses plain text, but this one accepts only TLS. Give it the cluster secret (--cluster-secret-file), an invitation \
+         or a certificate. If it has one, upgrade it"
+    )]
     Plain,
     #[error("both nodes support TLS, but something between them prevents it. This may be an attack")]
     BrokenOff,
@@ -171,30 +158,18 @@ impl From<HandshakeError> for io::Error {
 }
 
 /// The handshake of the caller. Returns when the acceptor has accepted it.
-pub async fn dial<S>(stream: &mut S, secret: Option<&ClusterSecret>, hello: &Hello) -> Result<(), HandshakeError>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    dial_as(stream, Side { secret, speaks_tls: false }, hello).await
-}
-
-pub(crate) async fn dial_as<S>(stream: &mut S, side: Side<'_>, hello: &Hello) -> Result<(), HandshakeError>
+pub async fn dial<S>(stream: &mut S, hello: &Hello) -> Result<(), HandshakeError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     in_time(async {
-        let ours = side.nonce()?;
-        stream.write_all(&greeting(&ours)).await?;
-        stream.flush().await?;
-        let theirs = read_greeting(stream).await?;
-        theirs.check_version()?;
-        let proofs = Proofs { secret: side.secret, of_dialler: &ours, of_acceptor: &theirs.nonce };
-        stream.write_all(&proofs.proof(Role::Dialler)).await?;
-        stream.flush().await?;
-        let mut proof = [0; PROOF_BYTES];
-        stream.read_exact(&mut proof).await?;
-        proofs.check(Role::Acceptor, &proof)?;
-        side.check_tls(&theirs)?;
+        let ours = random_nonce()?;
+        let theirs = greet_acceptor(stream, &ours).await?;
+        let proofs = Proofs { of_dialler: &ours, of_acceptor: &theirs };
+        send(stream, &proofs.proof(Role::Dialler)).await?;
+        if read_proof(stream).await? != proofs.proof(Role::Acceptor) {
+            return Err(HandshakeError::OtherSecret);
+        }
         write_small(stream, hello).await?;
         match read_small(stream).await? {
             HelloReply::Welcome => Ok(()),
@@ -209,23 +184,9 @@ where
     .await
 }
 
-/// The handshake of the acceptor. Returns the hello of the accepted caller.
+/// The handshake of the acceptor. Returns the hello of the accepted caller. `may_ask` decides whether the caller may use the service.
 pub async fn accept<S>(
     stream: &mut S,
-    secret: Option<&ClusterSecret>,
-    cluster: Option<ClusterId>,
-    services: &[Service],
-) -> Result<Hello, HandshakeError>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    accept_as(stream, Side { secret, speaks_tls: false }, cluster, services, |_| true).await
-}
-
-/// Like `accept`. `may_ask` decides whether the caller may use the service.
-pub(crate) async fn accept_as<S>(
-    stream: &mut S,
-    side: Side<'_>,
     cluster: Option<ClusterId>,
     services: &[Service],
     may_ask: impl Fn(&Hello) -> bool,
@@ -234,22 +195,14 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     in_time(async {
-        let theirs = read_greeting(stream).await?;
-        let ours = side.nonce()?;
-        // Also sent to other versions, so that the caller can explain the problem.
-        stream.write_all(&greeting(&ours)).await?;
-        stream.flush().await?;
-        theirs.check_version()?;
-        let proofs = Proofs { secret: side.secret, of_dialler: &theirs.nonce, of_acceptor: &ours };
-        let mut proof = [0; PROOF_BYTES];
-        stream.read_exact(&mut proof).await?;
-        if let Err(error) = proofs.check(Role::Dialler, &proof) {
-            stream.write_all(&[0; PROOF_BYTES]).await?;
-            return Err(error);
+        let ours = random_nonce()?;
+        let theirs = greet_caller(stream, &ours).await?;
+        let proofs = Proofs { of_dialler: &theirs, of_acceptor: &ours };
+        if read_proof(stream).await? != proofs.proof(Role::Dialler) {
+            send(stream, &NO_PROOF).await?;
+            return Err(HandshakeError::OtherSecret);
         }
-        stream.write_all(&proofs.proof(Role::Acceptor)).await?;
-        stream.flush().await?;
-        side.check_tls(&theirs)?;
+        send(stream, &proofs.proof(Role::Acceptor)).await?;
         let hello: Hello = read_small(stream).await?;
         let (answer, result) = match (cluster, hello.cluster) {
             (Some(ours), Some(theirs)) if ours != theirs => {
@@ -268,41 +221,84 @@ where
     .await
 }
 
+/// Refuses a caller that has begun in plain text although this node uses TLS. Returns the reason.
+pub(crate) async fn refuse_caller(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> HandshakeError {
+    let Err(reason) = in_time::<Infallible>(async {
+        check_lacks_tls(&greet_caller(stream, &nonce_of_tls()).await?)?;
+        // Closing with unread data would reset the connection, and the caller could miss the answer.
+        read_proof(stream).await?;
+        send(stream, &NO_PROOF).await?;
+        Err(HandshakeError::Plain)
+    })
+    .await;
+    reason
+}
+
+/// Finds out why an acceptor has closed a TLS connection without an answer, and refuses it. Needs a new connection. Returns the reason.
+pub(crate) async fn refuse_acceptor(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> HandshakeError {
+    let Err(reason) = in_time::<Infallible>(async {
+        check_lacks_tls(&greet_acceptor(stream, &nonce_of_tls()).await?)?;
+        send(stream, &NO_PROOF).await?;
+        // The acceptor logs the reason only if it can send its answer.
+        read_proof(stream).await?;
+        Err(HandshakeError::Plain)
+    })
+    .await;
+    reason
+}
+
 pub(crate) async fn in_time<T>(handshake: impl Future<Output = Result<T, HandshakeError>>) -> Result<T, HandshakeError> {
     tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await.unwrap_or(Err(HandshakeError::TimedOut))
 }
 
-impl Side<'_> {
-    fn nonce(&self) -> io::Result<[u8; NONCE_BYTES]> {
-        let mut nonce = [0; NONCE_BYTES];
-        // Up to 256 bytes are never a partial read (getrandom(2)).
-        getrandom(&mut nonce, GetRandomFlags::empty())?;
-        if self.speaks_tls {
-            nonce[NONCE_BYTES - SPEAKS_TLS.len()..].copy_from_slice(&SPEAKS_TLS);
-        }
-        Ok(nonce)
-    }
+type Nonce = [u8; NONCE_BYTES];
 
-    /// Refuses plain text if both sides support TLS. Call it after the proof, which protects the nonce.
-    fn check_tls(&self, theirs: &Greeting) -> Result<(), HandshakeError> {
-        if self.speaks_tls && theirs.nonce.ends_with(&SPEAKS_TLS) { Err(HandshakeError::BrokenOff) } else { Ok(()) }
-    }
+fn random_nonce() -> io::Result<Nonce> {
+    let mut nonce = [0; NONCE_BYTES];
+    // Up to 256 bytes are never a partial read (getrandom(2)).
+    getrandom(&mut nonce, GetRandomFlags::empty())?;
+    Ok(nonce)
 }
 
-fn greeting(nonce: &[u8; NONCE_BYTES]) -> Vec<u8> {
+fn nonce_of_tls() -> Nonce {
+    let mut nonce = [0; NONCE_BYTES];
+    nonce[NONCE_BYTES - SPEAKS_TLS.len()..].copy_from_slice(&SPEAKS_TLS);
+    nonce
+}
+
+/// If the other side has TLS too, its settings are not the problem.
+fn check_lacks_tls(theirs: &Nonce) -> Result<(), HandshakeError> {
+    if theirs.ends_with(&SPEAKS_TLS) { Err(HandshakeError::BrokenOff) } else { Ok(()) }
+}
+
+/// Exchanges greetings with the acceptor, and returns its nonce.
+async fn greet_acceptor(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), ours: &Nonce) -> Result<Nonce, HandshakeError> {
+    send(stream, &greeting(ours)).await?;
+    read_greeting(stream).await?.check_version()
+}
+
+/// Exchanges greetings with the caller, and returns its nonce.
+async fn greet_caller(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), ours: &Nonce) -> Result<Nonce, HandshakeError> {
+    let theirs = read_greeting(stream).await?;
+    // Also sent to other versions, so that the caller can explain the problem.
+    send(stream, &greeting(ours)).await?;
+    theirs.check_version()
+}
+
+fn greeting(nonce: &Nonce) -> Vec<u8> {
     [MAGIC.as_slice(), &PROTOCOL_VERSION.to_le_bytes(), nonce].concat()
 }
 
 /// Has the same size in every version.
 struct Greeting {
     version: u32,
-    nonce: [u8; NONCE_BYTES],
+    nonce: Nonce,
 }
 
 impl Greeting {
-    fn check_version(&self) -> Result<(), HandshakeError> {
+    fn check_version(self) -> Result<Nonce, HandshakeError> {
         let (ours, theirs) = (PROTOCOL_VERSION, self.version);
-        if ours == theirs { Ok(()) } else { Err(HandshakeError::OtherVersion { ours, theirs }) }
+        if ours == theirs { Ok(self.nonce) } else { Err(HandshakeError::OtherVersion { ours, theirs }) }
     }
 }
 
@@ -325,38 +321,38 @@ enum Role {
 }
 
 struct Proofs<'a> {
-    secret: Option<&'a ClusterSecret>,
-    of_dialler: &'a [u8; NONCE_BYTES],
-    of_acceptor: &'a [u8; NONCE_BYTES],
+    of_dialler: &'a Nonce,
+    of_acceptor: &'a Nonce,
 }
 
 impl Proofs<'_> {
-    fn mac(&self, role: Role) -> Hmac<Sha256> {
-        let key = self.secret.map_or([].as_slice(), ClusterSecret::bytes);
+    fn proof(&self, role: Role) -> [u8; PROOF_BYTES] {
         let label = match role {
             Role::Dialler => b"chrono-flow dialler ",
             Role::Acceptor => b"chrono-flow acceptor",
         };
-        let mac = Hmac::<Sha256>::new_from_slice(key).expect("HMAC takes keys of any length (RFC 2104)");
-        mac.chain_update(label).chain_update(PROTOCOL_VERSION.to_le_bytes()).chain_update(self.of_dialler).chain_update(self.of_acceptor)
+        let mac = Hmac::<Sha256>::new_from_slice(&[]).expect("HMAC takes keys of any length (RFC 2104)");
+        let mac = mac.chain_update(label).chain_update(PROTOCOL_VERSION.to_le_bytes());
+        mac.chain_update(self.of_dialler).chain_update(self.of_acceptor).finalize().into_bytes().into()
     }
+}
 
-    fn proof(&self, role: Role) -> [u8; PROOF_BYTES] {
-        self.mac(role).finalize().into_bytes().into()
-    }
+async fn read_proof(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<[u8; PROOF_BYTES]> {
+    let mut proof = [0; PROOF_BYTES];
+    stream.read_exact(&mut proof).await?;
+    Ok(proof)
+}
 
-    /// Compares in constant time.
-    fn check(&self, role: Role, proof: &[u8; PROOF_BYTES]) -> Result<(), HandshakeError> {
-        self.mac(role).verify_slice(proof).map_err(|_| HandshakeError::OtherSecret)
-    }
+async fn send(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
+    stream.write_all(bytes).await?;
+    stream.flush().await
 }
 
 async fn write_small(stream: &mut (impl AsyncWrite + Unpin), what: &impl Serialize) -> Result<(), HandshakeError> {
     let bytes = postcard::to_stdvec(what).map_err(|_| HandshakeError::Malformed)?;
     let length = u16::try_from(bytes.len()).ok().filter(|length| usize::from(*length) <= HELLO_BYTES_MAX);
     let length = length.ok_or(HandshakeError::Malformed)?;
-    stream.write_all(&[length.to_le_bytes().as_slice(), &bytes].concat()).await?;
-    Ok(stream.flush().await?)
+    Ok(send(stream, &[length.to_le_bytes().as_slice(), &bytes].concat()).await?)
 }
 
 async fn read_small<T: for<'de> Deserialize<'de>>(stream: &mut (impl AsyncRead + Unpin)) -> Result<T, HandshakeError> {
@@ -382,7 +378,8 @@ mod tests {
     fn the_handshake_format_does_not_change() {
         let (dialler, acceptor) = ([1; NONCE_BYTES], [2; NONCE_BYTES]);
         assert_eq!(hex(&greeting(&dialler)), format!("6368726f6e6f666c{:02x}000000{}", PROTOCOL_VERSION, "01".repeat(32)));
-        let proofs = Proofs { secret: None, of_dialler: &dialler, of_acceptor: &acceptor };
+        assert_eq!(hex(&nonce_of_tls()[24..]), "00616e6420544c53");
+        let proofs = Proofs { of_dialler: &dialler, of_acceptor: &acceptor };
         assert_eq!(hex(&proofs.proof(Role::Dialler)), "9c3db645a1567ae48e9371c2a464258457ee391367d8953e7086c06a17ddbf60");
         assert_eq!(hex(&proofs.proof(Role::Acceptor)), "01d20022b3bf4655915717aa9119cbfec32af513779ace8edfb3f9e3ee98f4ad");
         let hello = Hello { cluster: Some(ClusterId(Uuid::from_u128(1))), from: Name::Controller(2), service: Service::PeerSnapshots };

@@ -24,7 +24,7 @@ use super::unauthenticated::UnknownCallers;
 const CONNECTIONS_MAX: usize = 4_096;
 /// Maximum number of connections of one caller, so that one worker can't use all of them.
 const CONNECTIONS_OF_ONE_MAX: usize = 64;
-/// Maximum number of callers that are not identified yet. If there are more, one of them is disconnected (`strangers`).
+/// Maximum number of callers that are not identified yet. If there are more, one of them is disconnected (`unauthenticated`).
 const HANDSHAKES_MAX: usize = 256;
 /// How long a worker may take to show its invitation and get a certificate. Until then it counts as unknown.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -142,8 +142,8 @@ impl<H> Greeter<H> {
         }
         let cluster = *self.cluster.borrow();
         match self.credentials.accept(stream, cluster, self.services).await {
-            Ok(Accepted { caller, connection, lag }) => {
-                let (call, count) = self.credentials.callers.enter(&caller.hello.from, lag);
+            Ok(Accepted { caller, connection, has_old_secret }) => {
+                let (call, count) = self.credentials.callers.enter(&caller.hello.from, has_old_secret);
                 if count > CONNECTIONS_OF_ONE_MAX {
                     self.complaints.warn("RPC", &format!("refusing a connection of {}, which has too many", caller.hello.from));
                     return None;

@@ -20,7 +20,7 @@ const RETRY_MS: i64 = 10_000;
 const RETRIED_MS_MAX: i64 = 86_400_000;
 const NO_LEADER: &str = "no_leader";
 /// These follow from settings, so the operator knows about them.
-const KNOWN: &[&str] = &["api_open", "not_encrypted", "old_secret"];
+const KNOWN: &[&str] = &["api_open", "old_secret"];
 
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     let (mut lasting, mut leaderless) = (Lasting::default(), Leaderless::default());
