@@ -1,6 +1,8 @@
 //! The decisions of the main loop: whether this node may decide (PROTOCOL B1), what goes into the next entry, and which orders go to which
 //! worker. It gets events and clock readings, and returns a list of things to do. The main loop does them, and so does the simulation.
 
+mod deliberate_bugs;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -201,9 +203,7 @@ impl Turns {
     pub fn link_event(&mut self, event: LinkEvent) {
         let sent_at = self.busy.remove(&event.session).map(|sent| sent.wall);
         if mutation::is(Mutation::SilenceIsProof) {
-            let epoch = |run: &crate::model::RunId| Some((*run, self.ledger.open_run(*run)?.epoch));
-            let unheard: Vec<_> = event.failed.stage.iter().filter_map(epoch).collect();
-            unheard.into_iter().for_each(|(run, epoch)| self.core.not_started(run, epoch));
+            self.take_silence_as_proof(&event);
         }
         self.core.staging.failed(&event.failed);
         if event.failed.is_empty() {
@@ -245,6 +245,7 @@ impl Turns {
         self.check_clock(now);
         let mut todo = Todo { hand_over: self.successor(now), ..Todo::default() };
         todo.must_relink = self.check_licence(now);
+        self.log_limit();
         if now.boot_ms - self.swept_at_boot_ms >= SWEEP_EVERY_MS {
             self.swept_at_boot_ms = now.boot_ms;
             self.volatile.runs.sweep(&self.ledger);
@@ -288,7 +289,10 @@ impl Turns {
         Some(next)
     }
 
-    /// PROTOCOL B1: the licence needs an applied entry of this term and a good clock. Returns whether the licence has changed.
+    /// A leader has the licence once it has applied an entry of its own term (PROTOCOL B1), unless a newer ledger has claimed the database
+    /// (F1). Returns whether the licence has changed.
+    ///
+    /// B1 also demands a good clock. `fill` and `orders` check that, because a leader with a bad clock must still pause and delete (B5).
     fn check_licence(&mut self, now: Reading) -> bool {
         // The licence can be lost and regained between two turns, so the term is compared, too.
         let licence = (self.status.first_own_applied && !self.volatile.database.is_shut_out()).then_some(self.status.term);
@@ -302,6 +306,11 @@ impl Turns {
             self.ledger.open_runs().for_each(|run| self.volatile.timeline.note_staged(run.id, run.epoch, None));
         }
         self.licence = licence;
+        is_other
+    }
+
+    /// Logs when the limit of unrecorded runs is reached, and when there is room again (PROTOCOL B10).
+    fn log_limit(&mut self) {
         let is_full = self.core.is_full(&self.ledger);
         if std::mem::replace(&mut self.is_full, is_full) != is_full {
             if is_full {
@@ -313,7 +322,6 @@ impl Turns {
                 log::info!("the database has caught up; runs start again");
             }
         }
-        is_other
     }
 
     fn refuse(&mut self) {
@@ -334,9 +342,7 @@ impl Turns {
         }
         self.complete(&mut entry.commands, now);
         if mutation::is(Mutation::StagesProposals) {
-            let mut effects = Vec::new();
-            self.ledger.apply(self.ledger.applied() + 1, entry.commands.clone(), &mut effects);
-            self.core.absorb(&self.ledger, &effects);
+            self.stage_unapplied(&entry.commands);
         }
         self.in_flight = Some(entry.callers);
         Some(encode_entry(&entry.commands))

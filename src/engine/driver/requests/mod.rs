@@ -1,7 +1,7 @@
 //! Serves the calls of the API and of workers.
 //!
 //! - `jobs`, `runs`, `workers`, `rights`, `notifications`, `clock` and `cluster` implement the traits of `engine::api`.
-//! - `worker_service`: heartbeats, sessions and reports of workers.
+//! - `worker_service`: heartbeats and sessions of workers. `reports`: the starts and ends of their runs.
 //! - `reads` makes a read current, `forward` brings a write to the leader, and `audit` adds its record. `settings` writes a setting.
 
 pub mod audit;
@@ -11,6 +11,7 @@ pub mod forward;
 mod jobs;
 pub mod notifications;
 pub mod reads;
+mod reports;
 mod rights;
 mod runs;
 mod settings;

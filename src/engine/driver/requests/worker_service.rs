@@ -1,6 +1,6 @@
-//! The service for workers: heartbeats, sessions and reports.
+//! The service for workers: checks each caller, and handles sessions and heartbeats. `reports` handles the rest.
 
-use futures::{FutureExt, StreamExt};
+use futures::StreamExt;
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
 use uuid::Uuid;
@@ -8,13 +8,13 @@ use uuid::Uuid;
 use crate::engine::api::{ClockApi, EngineError};
 use crate::engine::driver::state::shared::EngineHandle;
 use crate::engine::leases::{lease_ms, unstarted_after};
-use crate::ledger::{Closing, Command, ForeignRun, Ledger, Reply};
-use crate::model::{ClusterId, Epoch, Origin, RunId, RunState, SessionId, UnixMs, WorkerId, limits};
+use crate::ledger::{Command, ForeignRun, Reply};
+use crate::model::{ClusterId, Origin, SessionId, UnixMs, WorkerId, limits};
 use crate::rpc::codec::serving;
 use crate::rpc::link::Io;
 use crate::rpc::services::wire::{
-    CloseSession, Controller, FRAME_BYTES_MAX, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Refusal, Report, ReportAck, RunEvent,
-    RunRef, RunReport, SessionOpened,
+    CloseSession, Controller, FRAME_BYTES_MAX, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Refusal, Report, ReportAck, RunRef,
+    RunReport, SessionOpened,
 };
 use crate::testing::mutation::{self, Mutation};
 
@@ -86,7 +86,7 @@ impl Controller for ControllerService {
 
 impl EngineHandle {
     /// Checks that the worker means this ledger (PROTOCOL C2, C7). A worker without a ledger joins this one.
-    fn check_ledger(&self, cluster: Option<ClusterId>, ledger: u64) -> Result<(), Refusal> {
+    pub(super) fn check_ledger(&self, cluster: Option<ClusterId>, ledger: u64) -> Result<(), Refusal> {
         let ours = self.inner.cluster;
         if let Some(theirs) = cluster.filter(|theirs| *theirs != ours) {
             return Err(Refusal::OtherCluster { ours, theirs });
@@ -120,7 +120,7 @@ impl EngineHandle {
         self.check_newer(request.data_dir, request.previous)?;
         // The clock decides which runs may have started.
         let at = self.checked_now().await.map_err(|why| Refusal::Busy { what: why.to_string() })?;
-        let pair = |runs: &[crate::rpc::services::wire::RunRef]| runs.iter().map(|run| (run.run, run.epoch)).collect::<Vec<_>>();
+        let pair = |runs: &[RunRef]| runs.iter().map(|run| (run.run, run.epoch)).collect::<Vec<_>>();
         let mut held = pair(&request.adopted);
         held.extend(pair(&request.to_report));
         let has_ended = |of: &RunRef| request.to_report.contains(of);
@@ -256,87 +256,6 @@ impl EngineHandle {
         Ok(())
     }
 
-    pub async fn report(&self, report: Report) -> Result<ReportAck, Refusal> {
-        self.check_ledger(Some(report.cluster), report.ledger)?;
-        let is_licensed = self.inner.is_licensed();
-        if !is_licensed && report.runs.iter().any(|run| matches!(run.event, RunEvent::Ended { .. })) {
-            return Err(self.not_leader());
-        }
-        if self.inner.shared.ledger().session(report.session).is_none() {
-            // A follower may not know the session yet.
-            let what = format!("session {} is not known here yet", report.session);
-            return Err(if is_licensed { Refusal::OtherSession { ours: None, given: report.session } } else { Refusal::Busy { what } });
-        }
-        let ledger = self.inner.shared.ledger();
-        let mut closing = Vec::new();
-        // For each end: whether the run belongs to another worker by now. Such an end is outdated, and is only acknowledged.
-        let mut are_foreign = Vec::new();
-        for RunReport { run, epoch, event } in report.runs {
-            let is_foreign = is_foreign(&ledger, &report.worker, run, epoch);
-            match event {
-                RunEvent::Ended { .. } if is_foreign => are_foreign.push(true),
-                _ if is_foreign => {}
-                RunEvent::Started { at } => self.inner.volatile.runs.started(run, at),
-                RunEvent::Hangs { why } => self.inner.volatile.runs.hangs(run, why),
-                RunEvent::Ended { mut outcome, output } => {
-                    if let Ok(now) = self.now() {
-                        // A worker's clock may be ahead. That would delay a retry, which is due some time after the end.
-                        outcome.finished_at = outcome.finished_at.min(now);
-                        outcome.started_at = outcome.started_at.map(|at| at.min(now));
-                    }
-                    if let Some(output) = output.filter(|parts| !parts.is_empty()) {
-                        self.inner.volatile.runs.keep_output(run, output);
-                    }
-                    closing.push(Closing { run, epoch, outcome });
-                    are_foreign.push(false);
-                }
-            }
-        }
-        if closing.is_empty() {
-            return Ok(ReportAck { term: self.inner.shared.status().term, closed_at: vec![Some(0); are_foreign.len()] });
-        }
-        let ends = closing.clone();
-        let command = Command::Close { at: self.inner.clock.wall(), runs: closing };
-        failpoint!("before-close");
-        if mutation::is(Mutation::AcknowledgesProposals) {
-            drop(self.inner.proposer.propose(vec![command]).now_or_never());
-            return Ok(ReportAck { term: self.inner.shared.status().term, closed_at: vec![Some(0); are_foreign.len()] });
-        }
-        let applied = self.inner.proposer.propose(vec![command]).await.map_err(|error| self.refusal(error))?;
-        failpoint!("after-close");
-        let Some(Reply::Closed(closed_at)) = applied.replies.into_iter().next() else {
-            return Err(Refusal::Failed("the ends were not applied".into()));
-        };
-        let mut acknowledged: Vec<Option<u64>> = closed_at.into_iter().map(Some).collect();
-        for (end, index) in ends.iter().zip(&mut acknowledged).filter(|(_, index)| **index == Some(0)) {
-            *index = self.correct(&report.worker, end).await?;
-        }
-        let mut acknowledged = acknowledged.into_iter();
-        let closed_at =
-            are_foreign.into_iter().map(|is_foreign| if is_foreign { Some(0) } else { acknowledged.next().flatten() }).collect();
-        Ok(ReportAck { term: applied.term, closed_at })
-    }
-
-    /// Handles the end of a run that the ledger has forgotten. If the run was recorded as lost, records its true outcome (PROTOCOL F3).
-    /// Returns the index for `ReportAck`.
-    async fn correct(&self, worker: &WorkerId, end: &Closing) -> Result<Option<u64>, Refusal> {
-        if end.outcome.state == RunState::Lost {
-            self.inner.volatile.runs.forget([end.run]);
-            return Ok(Some(0));
-        }
-        // The database can't be asked now. The other ends in the report don't wait for it.
-        let Ok(stored) = self.inner.store.run(end.run).await else { return Ok(None) };
-        let Some(mut run) = stored.filter(|run| run.state == RunState::Lost && run.worker_id.as_ref().is_none_or(|its| its == worker))
-        else {
-            self.inner.volatile.runs.forget([end.run]);
-            return Ok(Some(0));
-        };
-        run.close(&end.outcome);
-        let command = Command::Correct { at: self.inner.clock.wall(), run: Box::new(run) };
-        let applied = self.inner.proposer.propose(vec![command]).await.map_err(|error| self.refusal(error))?;
-        Ok(Some(applied.index))
-    }
-
     pub(crate) fn refusal(&self, error: EngineError) -> Refusal {
         match error {
             EngineError::NoLeader(_) => self.not_leader(),
@@ -345,12 +264,4 @@ impl EngineHandle {
             other => Refusal::Failed(other.to_string()),
         }
     }
-}
-
-/// Whether the run belongs to another worker or another epoch.
-fn is_foreign(ledger: &Ledger, worker: &WorkerId, run: RunId, epoch: Epoch) -> bool {
-    if let Some(assigned) = ledger.open_run(run).and_then(|run| run.assigned.as_ref()) {
-        return assigned.epoch != epoch;
-    }
-    ledger.run(run).and_then(|run| run.worker_id).is_some_and(|its| its != *worker)
 }
