@@ -1,25 +1,24 @@
 # One image for every role: docker build -t chrono-flow .
 #
-# --build-arg LTO=off --build-arg OPT_LEVEL=1 builds in a third of the time, but the program is slower.
+# It has the profile `dist` of Cargo.toml. --build-arg LTO=off --build-arg OPT_LEVEL=1 builds faster, but the program is slower.
 
 FROM rust:1.95-bookworm AS build
 ARG LTO=thin
 ARG OPT_LEVEL=3
-# The program is stripped below, so debug information would only cost time.
-ENV CARGO_PROFILE_RELEASE_LTO=$LTO CARGO_PROFILE_RELEASE_OPT_LEVEL=$OPT_LEVEL CARGO_PROFILE_RELEASE_DEBUG=false
+ENV CARGO_PROFILE_DIST_LTO=$LTO CARGO_PROFILE_DIST_OPT_LEVEL=$OPT_LEVEL
 WORKDIR /build
 # Build the dependencies first, so that Docker rebuilds them only when they change.
 COPY Cargo.toml Cargo.lock ./
 RUN mkdir src && echo 'fn main() {}' > src/main.rs && touch src/lib.rs \
- && cargo build --release --locked --bin chrono-flow \
+ && cargo build --profile dist --locked --bin chrono-flow \
  && rm -r src
 COPY sql sql
 COPY packaging/systemd/chrono-flow.service packaging/systemd/
 COPY src src
 # The sources may have older timestamps than the layer above. Without `touch`, cargo would not rebuild them.
 RUN touch src/main.rs src/lib.rs \
- && cargo build --release --locked --bin chrono-flow \
- && strip target/release/chrono-flow
+ && cargo build --profile dist --locked --bin chrono-flow \
+ && strip target/dist/chrono-flow
 
 FROM debian:bookworm-slim
 # Packages that commands often need. tini runs as the first process and reaps zombies.
@@ -30,7 +29,7 @@ RUN apt-get update -q \
  && useradd --system --uid 10001 --gid 10001 --home-dir /var/lib/chrono-flow --shell /usr/sbin/nologin chrono-flow \
  && install -d -o chrono-flow -g chrono-flow -m 750 /var/lib/chrono-flow
 COPY LICENSE-* /usr/share/doc/chrono-flow/
-COPY --from=build /build/target/release/chrono-flow /usr/local/bin/chrono-flow
+COPY --from=build /build/target/dist/chrono-flow /usr/local/bin/chrono-flow
 USER chrono-flow
 WORKDIR /var/lib/chrono-flow
 ENV CHRONO_FLOW_DATA_DIR=/var/lib/chrono-flow
