@@ -57,6 +57,7 @@ pub mod notify;
 pub mod oidc;
 mod os;
 pub mod peers;
+mod program;
 pub mod rpc;
 pub mod schedule;
 pub mod store;
@@ -64,5 +65,8 @@ pub mod telemetry;
 pub mod tls;
 pub mod ui;
 mod upgrade;
+
+#[doc(hidden)]
+pub use program::main;
 
 released_paths!(crate);

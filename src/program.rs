@@ -1,0 +1,104 @@
+//! The program: finds the command or the role in the arguments, runs it, and returns the exit code.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use clap::Parser;
+
+use crate::agent::{guardian, http_request};
+use crate::config::{CLUSTER_SECRET_VARIABLE, Config, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, INVITATION_VARIABLE, Secrets};
+use crate::model::text::visible;
+use crate::node::{controller, healthcheck, setup, standalone, worker};
+use crate::os::privacy;
+use crate::{cli, client, telemetry};
+
+pub fn main() -> ExitCode {
+    // Must come first, before anything is allocated or started, because the guardian must stay small.
+    if std::env::args_os().nth(1).is_some_and(|arg| arg == guardian::SUBCOMMAND) {
+        return guardian::run_process();
+    }
+    if std::env::args_os().nth(1).is_some_and(|arg| arg == http_request::SUBCOMMAND) {
+        return http_request::run_process();
+    }
+    match client::completion::answer() {
+        Ok(false) => {}
+        Ok(true) => return ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("{}", visible(&error));
+            return ExitCode::from(2);
+        }
+    }
+    // Must come before the flags and environment variables of a server are checked.
+    if cli::client::is_asked_for(std::env::args_os().skip(1)) {
+        let cli::client::ClientCli { options, command } = cli::client::ClientCli::parse();
+        return client::run(options, command);
+    }
+    privacy::begin();
+    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let secrets = Secrets {
+        cluster_secret: variable(CLUSTER_SECRET_VARIABLE),
+        invitation: variable(INVITATION_VARIABLE),
+        database_url: variable(DATABASE_URL_VARIABLE),
+        database_password: variable(DATABASE_PASSWORD_VARIABLE),
+    };
+    let is_first = |word: &str| std::env::args_os().nth(1).is_some_and(|arg| arg == word);
+    if is_first("migrate") {
+        let cli::MigrateCommand::Migrate(database) = cli::MigrateCli::parse().command;
+        return migrate(database, secrets);
+    }
+    if is_first("healthcheck") {
+        let cli::HealthcheckCommand::Healthcheck(check) = cli::HealthcheckCli::parse().command;
+        let is_ready = check.ready;
+        return tell(check.flags.config(secrets).map_err(anyhow::Error::msg).and_then(|config| healthcheck::check(&config, is_ready)));
+    }
+    if is_first("ca") {
+        let cli::CaCommand::Ca { cluster_secret_file } = cli::CaCli::parse().command;
+        return tell(setup::print_authority(cluster_secret_file, secrets.cluster_secret));
+    }
+    let cli = cli::Cli::parse();
+    telemetry::start(cli.flags.logs_json());
+    let config = match cli.flags.config(secrets) {
+        Ok(config) => config,
+        Err(wrong) => {
+            eprintln!("error: {}\n\nFor more information, try '--help'.", visible(&wrong));
+            return ExitCode::from(2);
+        }
+    };
+    let ended = match config {
+        Config::Standalone(config) => standalone::run(config),
+        Config::Controller(config) => {
+            config.database.warnings().iter().for_each(|warning| log::warn!("{warning}"));
+            controller::run(config)
+        }
+        Config::Worker(config) => worker::run(config),
+    };
+    match ended {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            log::error!("{error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn migrate(database: cli::DatabaseFlags, secrets: Secrets) -> ExitCode {
+    tell(database.config(secrets).map_err(anyhow::Error::msg).and_then(|database| {
+        database.warnings().iter().for_each(|warning| eprintln!("warning: {}", visible(warning)));
+        controller::migrate(&database)
+    }))
+}
+
+/// Prints a message or the requested data.
+fn tell(outcome: anyhow::Result<String>) -> ExitCode {
+    match outcome {
+        Ok(done) => {
+            // If the reader has closed the pipe, the command was still successful.
+            done.lines().for_each(|line| drop(writeln!(std::io::stdout(), "{}", visible(line))));
+            ExitCode::SUCCESS
+        }
+        Err(error) => {
+            eprintln!("error: {}", visible(&format!("{error:#}")));
+            ExitCode::FAILURE
+        }
+    }
+}
