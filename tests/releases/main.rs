@@ -2,7 +2,7 @@
 //! the files.
 //!
 //! - `opens` starts the program with the data of each release, and `surface` checks each release's list of routes, fields, commands, flags
-//!   and variables.
+//!   and variables. `library` has the public names of the library.
 //! - `first` tests the upgrade from release 1, and `newer` the refusal of data from a later version.
 //! - `rolling` and `record` need the program of a release. `scripts/test-upgrade` and `scripts/add-release` run them.
 
@@ -35,6 +35,7 @@ mod witness;
 mod work;
 
 mod first;
+mod library;
 mod newer;
 mod opens;
 mod record;
