@@ -7,6 +7,7 @@
 //! | module | what it is | may import |
 //! |---|---|---|
 //! | `main` | The executable. | all below |
+//! | `program` | Runs the command or the role in the arguments. | all below |
 //! | `released` | The public names of earlier releases. | all below |
 //! | `client` | The commands that call the API. | `cli` |
 //! | `node` | Starts a role from its parts. | all below |

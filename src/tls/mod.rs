@@ -1,5 +1,5 @@
 //! TLS with rustls and ring, and the authorities that clients trust: those in a file, or those of the system. [`certificate`] has the
-//! certificate of this process.
+//! certificate of this process, and `authority` the cluster's own certificate authorities.
 
 pub(crate) mod authority;
 pub mod certificate;
