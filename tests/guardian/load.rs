@@ -26,6 +26,7 @@ fn request(token: usize) -> Spawn {
 }
 
 #[tokio::test]
+#[ignore = "needs root, to look into the guardian"]
 async fn ten_thousand_spawns_are_answered_and_leave_neither_zombies_nor_descriptors() {
     let mut fixture = Fixture::new();
     fixture.run(":").await;

@@ -25,6 +25,7 @@ async fn the_environment_is_exactly_what_was_given() {
 }
 
 #[tokio::test]
+#[ignore = "needs root, to look into the guardian"]
 async fn the_guardian_itself_has_no_environment_to_leak() {
     let fixture = Fixture::new();
     assert_eq!(std::fs::read_to_string(format!("/proc/{}/environ", fixture.pid)).unwrap(), "");

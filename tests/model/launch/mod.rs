@@ -1,7 +1,7 @@
 //! One launch (PROTOCOL B2, B11, C, D, E, F3): leader, ledger and worker, with everything that can happen between them.
 //!
 //! The model has one fire of a job, two leaders (the second can be elected at any moment), a ledger, and a complete worker with agent,
-//! guardian, journal and spool. A second worker, which never fails, can get the run, too. `leader.rs` and `node/worker.rs` have their steps,
+//! guardian, journal and spool. A second worker, which never fails, can get the run, too. `leader.rs` and `worker.rs` have their steps,
 //! `world.rs` the state, and `properties.rs` the promises.
 //!
 //! These faults can happen in any order and at any moment, within the limits of a scope:
