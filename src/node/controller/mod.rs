@@ -8,6 +8,8 @@
 //!
 //! If the database or a peer is missing, the controller waits, and the log says so. It stops in the reverse order. A leader first transfers
 //! its leadership.
+//!
+//! `gate` passes the connections of workers and peers on, and `admission` signs the certificates of invited workers.
 
 mod admission;
 mod gate;

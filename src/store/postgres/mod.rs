@@ -7,6 +7,9 @@
 //!   transaction mode (`connect`).
 //! - The history has one partition for each day (`days`), which retention drops as a whole (`retention`).
 //! - The SQL is in `sql/postgres`: numbered migrations, and one file for each query.
+//!
+//! `claim`, `jobs`, `runs`, `output`, `counts` and `audit` read and write one topic each. `sift` sets aside the rows that can't be written.
+//! `connection` reaches the server, and `sql` finds the queries.
 
 mod audit;
 mod claim;

@@ -5,6 +5,9 @@
 //! - Page caches of 2 MiB in total, and a WAL of about 32 MiB. The file does not shrink, but free space is reused.
 //! - The SQL is in `sql/sqlite`: numbered migrations, and one file for each query.
 //! - The caller must lock the data directory, because the file itself has no lock against a second instance.
+//!
+//! `claim`, `jobs`, `runs`, `output`, `counts` and `audit` read and write one topic each. `error` tells bad rows from a failing database,
+//! and `aside` keeps these rows. `open` checks the file and updates its schema, and `sql` finds the queries.
 
 mod aside;
 mod audit;
