@@ -4,7 +4,7 @@
 //!   orders for it).
 //! - `leases`: what a silent worker can still do. `clock`: whether the wall clock is good. `steady`: a time that is safe for deleting.
 //! - `notify_queue`: the messages to send next. `query`: answers about the ledger.
-//! - `driver` carries all this out. It is the only part with IO: the others get the ledger, the workers and the time, and return values.
+//! - `driver` carries all this out. The parts above do no IO: they get the ledger, the workers and the time, and return values.
 //! - `api` is the interface for the HTTP server.
 
 pub mod api;

@@ -54,7 +54,7 @@ fn lasts_ms() -> i64 {
 
 /// The current troubles of the cluster, as this controller sees them.
 fn found(inner: &EngineState) -> Vec<ClusterTrouble> {
-    inner.standing().troubles.iter().filter(|trouble| !KNOWN.contains(&trouble.code)).map(shorten).collect()
+    inner.cluster_info().troubles.iter().filter(|trouble| !KNOWN.contains(&trouble.code)).map(shorten).collect()
 }
 
 fn shorten(trouble: &Trouble) -> ClusterTrouble {

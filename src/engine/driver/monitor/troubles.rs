@@ -29,7 +29,7 @@ impl EngineHandle {
 }
 
 impl EngineState {
-    pub fn standing(&self) -> ClusterInfo {
+    pub fn cluster_info(&self) -> ClusterInfo {
         let (status, ledger) = (self.shared.status(), self.shared.ledger());
         let members: Vec<MemberInfo> = status.members.iter().map(|member| self.member(member, &status)).collect();
         ClusterInfo {
@@ -97,7 +97,7 @@ impl EngineState {
 pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
     let looking = async {
         loop {
-            inner.standing();
+            inner.cluster_info();
             tokio::time::sleep(LOOK_EVERY).await;
         }
     };

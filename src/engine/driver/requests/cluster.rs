@@ -14,7 +14,7 @@ impl ClusterApi for EngineHandle {
     }
 
     fn cluster(&self) -> ClusterInfo {
-        self.inner.standing()
+        self.inner.cluster_info()
     }
 
     async fn measure(&self, jobs_max: usize) -> Measures {
