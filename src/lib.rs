@@ -66,6 +66,7 @@ pub mod telemetry;
 pub mod tls;
 pub mod ui;
 mod upgrade;
+mod views;
 
 #[doc(hidden)]
 pub use program::main;

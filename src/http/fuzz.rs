@@ -1,10 +1,11 @@
 //! Entry points for the fuzz targets: readers of data from clients.
 
 use crate::model::{Job, JobSpec, UnixMs};
+use crate::views::jobs::JobView;
 
 use super::api::jobs::schedules;
 use super::api::runs::history;
-use super::message::job_json::{self, JobView, Reading};
+use super::message::job_json::{self, Reading};
 use super::message::json;
 use super::message::query::{self, Query};
 

@@ -232,6 +232,7 @@ mod tests {
     use crate::cli::client::{ClientCli, ClientCommand, JobCommand};
     use crate::http::message::job_json::{self, Reading};
     use crate::model::{Job, JobId, SpecText, UnixMs};
+    use crate::views::jobs::JobView;
 
     /// `JobSpec::probe_count` exists only in tests. It represents a new field.
     #[test]
@@ -247,12 +248,12 @@ mod tests {
         assert_eq!(read(json!(10)).unwrap_err().detail, "`probe_count`: found the number `10`; allowed: a whole number from 0 to 9");
         let misspelt = json!({"name": "n", "command": "c", "probe_cuont": 1});
         let problem = job_json::parse(misspelt.as_object().unwrap(), None, reading).unwrap_err();
-        assert_eq!(problem.member("suggestion"), Some(&json!(NAME)));
+        assert_eq!(problem.members.suggestion.as_deref(), Some(NAME));
 
         let text = SpecText::of(&spec).unwrap();
         assert!(text.as_str().contains("\"probe_count\":7") && text.read().unwrap() == spec, "stored and sent to workers: {text:?}");
         let job = Job { id: JobId(1), revision: 1, created_at: UnixMs(0), updated_at: UnixMs(0), effective_from: UnixMs(0), spec };
-        assert_eq!(serde_json::to_value(job_json::JobView::new(&job, None, UnixMs(0), None)).unwrap()[NAME], 7);
+        assert_eq!(serde_json::to_value(JobView::new(&job, None, UnixMs(0), None)).unwrap()[NAME], 7);
 
         let document = document();
         let body = &document["paths"]["/jobs"]["post"]["requestBody"]["content"]["application/json"]["schema"];

@@ -5,7 +5,7 @@
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::model::UnixMs;
 
@@ -18,7 +18,7 @@ use super::{Fires, Schedule, second};
 const TIMES_MAX: usize = 4;
 
 /// A clock change (daylight saving time) that affects a schedule.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ClockChange {
     /// When the clock changes.
     pub at: UnixMs,

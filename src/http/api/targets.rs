@@ -4,8 +4,6 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use rustix::rand::{GetRandomFlags, getrandom};
-use schemars::JsonSchema;
-use serde::Serialize;
 
 use crate::engine::api::{EngineError, NotificationsChange};
 use crate::http::Context;
@@ -15,29 +13,16 @@ use crate::http::message::{json, reply};
 use crate::http::router::Answer;
 use crate::model::notifications::target;
 use crate::model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind, limits};
+use crate::views::targets::TargetView;
 
 use super::jobs::folders;
 
-/// A notification target with its state.
-#[derive(Serialize, JsonSchema)]
-pub struct TargetView {
-    /// The name of the target.
-    pub name: String,
-    #[serde(flatten)]
-    pub target: Target,
-    #[serde(flatten)]
-    pub standing: DeliveryState,
-    /// The new key that signs the messages of a webhook. Only the response that creates the key contains it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub signing_key: Option<String>,
-}
-
 /// All targets, by name.
 pub fn views(context: &Context) -> Vec<TargetView> {
-    let view = |(name, target, standing): (String, Target, DeliveryState)| TargetView {
+    let view = |(name, target, delivery): (String, Target, DeliveryState)| TargetView {
         name,
         target: target.without_secrets(),
-        standing,
+        delivery,
         signing_key: None,
     };
     context.engine.notifications().targets.into_iter().map(view).collect()

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use schemars::JsonSchema;
-use serde::Serialize;
 
 use crate::http::Context;
 use crate::http::message::problem::Problem;
@@ -20,6 +18,7 @@ use crate::model::{
 };
 use crate::schedule::{self, JobFires};
 use crate::store::{RunFilter, StoreError};
+use crate::views::runs::Explanation;
 
 use super::jobs::{self, revisions};
 use super::runs::history;
@@ -36,23 +35,6 @@ const CLOCK_CHANGE_MS: i64 = 2 * 3_600_000;
 const LONG_RUN_MS: i64 = 7 * 86_400_000;
 /// An audit record has the time of the request, by the clock of any controller. The change can take effect this much earlier or later.
 const PAUSE_MARGIN_MS: i64 = 2_000;
-
-/// Explains why a job ran, or did not run, at a given time.
-#[derive(Clone, PartialEq, Debug, Serialize, JsonSchema)]
-pub struct Explanation {
-    /// The time that is explained: the one in the request, or that of the run in this minute.
-    pub at: UnixMs,
-    /// The answer, in one sentence.
-    pub answer: String,
-    /// The facts behind the answer.
-    pub evidence: Vec<String>,
-    /// What you can do.
-    pub advice: Vec<String>,
-    /// The run that was due at that time.
-    pub run: Option<Run>,
-    /// The previous run that was still running.
-    pub blocked_by: Option<Run>,
-}
 
 /// `GET /jobs/{id}/explain?at=`
 pub async fn explain(context: Arc<Context>, request: Request) -> Answer {

@@ -1,14 +1,12 @@
-//! A job as JSON. Reads it from clients by the schema of `JobSpec`, and writes it with additional data from the server.
+//! Reads a job from the JSON of a client, by the schema of `JobSpec`.
 
-use std::sync::LazyLock;
-
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::model::jobs::rules;
-use crate::model::{Job, JobId, JobSpec, PausedBy, Revision, Run, RunId, RunState, UnixMs, form};
-use crate::schedule::{self, JobFires, Schedule};
+use crate::model::{Job, JobSpec, UnixMs, form};
+use crate::schedule::{self, Schedule};
+use crate::views::jobs::JobView;
 
 use super::problem::Problem;
 
@@ -84,119 +82,11 @@ fn check_read_only(name: &str, value: &Value, current: Option<&Job>) -> Result<(
     if is_right { Ok(()) } else { refuse(format!("the server sets the field `{name}`, so you can't change it")) }
 }
 
-/// A job with its state.
-#[derive(Serialize, JsonSchema)]
-pub struct JobView<'a> {
-    /// The id of the job. It is never reused.
-    id: JobId,
-    #[serde(flatten)]
-    spec: &'a JobSpec,
-    /// The schedule in words. null: the job has none.
-    in_words: Option<String>,
-    /// What the job does: `shell` for a command, `exec` or `http`.
-    kind: &'static str,
-    /// When the job was created.
-    created_at: UnixMs,
-    /// When the job was last changed.
-    updated_at: UnixMs,
-    /// The number of the current version. Each change raises it.
-    revision: Revision,
-    /// This version applies to runs that are due after this time. Earlier runs use the previous version.
-    effective_from: UnixMs,
-    /// When the job runs next. null: no run is due.
-    next_fire_at: Option<UnixMs>,
-    /// The folder pause that applies to the job.
-    paused_by: Option<PausedBy>,
-    /// Whether the job has had its last run, because `at` or `ends_at` has passed.
-    is_done: bool,
-    /// The newest run that was not skipped.
-    last_run: Option<LastRun>,
-    /// How many runs of a paused job may still start, because their workers have not confirmed that they won't.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub pending_revocations: u32,
-}
-
-fn is_zero(value: &u32) -> bool {
-    *value == 0
-}
-
-/// A summary of the newest run of a job.
-#[derive(Serialize, JsonSchema)]
-pub struct LastRun {
-    id: RunId,
-    state: RunState,
-    scheduled_at: UnixMs,
-    started_at: Option<UnixMs>,
-    finished_at: Option<UnixMs>,
-    exit_code: Option<i32>,
-}
-
-impl From<&Run> for LastRun {
-    fn from(run: &Run) -> LastRun {
-        LastRun {
-            id: run.id,
-            state: run.state,
-            scheduled_at: run.scheduled_at,
-            started_at: run.started_at,
-            finished_at: run.finished_at,
-            exit_code: run.exit_code,
-        }
-    }
-}
-
-impl JobView<'_> {
-    /// The JSON schema of a job in responses.
-    pub fn schema() -> &'static Value {
-        static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<JobView>);
-        &SCHEMA
-    }
-
-    pub fn new<'a>(job: &'a Job, last_run: Option<&Run>, now: UnixMs, paused_by: Option<PausedBy>) -> JobView<'a> {
-        let next_fire_at = next_fires(job, after_pause(now, paused_by.as_ref()), 1).first().copied();
-        let is_paused = !job.spec.is_enabled || paused_by.is_some();
-        let is_bounded = job.spec.at.is_some() || job.spec.ends_at.is_some();
-        JobView {
-            id: job.id,
-            spec: &job.spec,
-            in_words: in_words(&job.spec),
-            kind: job.spec.kind(),
-            created_at: job.created_at,
-            updated_at: job.updated_at,
-            revision: job.revision,
-            effective_from: job.effective_from,
-            next_fire_at,
-            paused_by,
-            is_done: !is_paused && is_bounded && next_fire_at.is_none(),
-            last_run: last_run.map(LastRun::from),
-            pending_revocations: 0,
-        }
-    }
-}
-
-/// For example `Weekdays at 08:00, Berlin time`.
-pub fn in_words(spec: &JobSpec) -> Option<String> {
-    schedule::in_words(spec.schedule.as_deref()?, &spec.time_zone, schedule::seed(&spec.name)).ok()
-}
-
-/// The earliest time at which a job may run: now, or the end of its folder's pause.
-pub fn after_pause(now: UnixMs, pause: Option<&PausedBy>) -> UnixMs {
-    pause.map_or(now, |pause| now.max(pause.until.map_or(UnixMs::MAX, |until| until - 1)))
-}
-
-/// The next runs after `now`, at most `count`. None for a paused job.
-pub fn next_fires(job: &Job, now: UnixMs, count: usize) -> Vec<UnixMs> {
-    if !job.spec.is_enabled {
-        return Vec::new();
-    }
-    // Stored jobs are valid. If an older version accepted a schedule that this one can't read, the list is empty.
-    JobFires::of(job).map_or(Vec::new(), |fires| fires.between(now, UnixMs::MAX).take(count).collect())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::model::jobs::spec;
-    use crate::model::{CatchUp, Overlap, Retry, limits};
+    use crate::model::{CatchUp, JobId, Overlap, Retry, limits};
 
     const NOW: UnixMs = UnixMs::from_secs(1_790_000_000);
 
@@ -215,7 +105,7 @@ mod tests {
     fn refused(extra: Value) -> (&'static str, String) {
         let problem = read(extra.clone()).expect_err(&extra.to_string());
         assert_eq!(problem.status.as_u16(), 422, "{extra}");
-        (problem.code, problem.member("field").and_then(Value::as_str).unwrap_or_default().to_owned())
+        (problem.code, problem.field_named().unwrap_or_default().to_owned())
     }
 
     fn job(spec: JobSpec) -> Job {
@@ -229,7 +119,7 @@ mod tests {
             let mut object = with(json!({}));
             object.remove(needed);
             let problem = parse(&object, None, READING).unwrap_err();
-            assert_eq!((problem.code, problem.member("field")), ("missing_field", Some(&json!(needed))));
+            assert_eq!((problem.code, problem.field_named()), ("missing_field", Some(needed)));
         }
     }
 
@@ -279,12 +169,12 @@ mod tests {
             ("workingDirectory", "working_dir"),
         ] {
             let problem = read(json!({typed: 1})).unwrap_err();
-            assert_eq!(problem.member("suggestion"), Some(&json!(meant)), "{typed}");
+            assert_eq!(problem.members.suggestion.as_deref(), Some(meant), "{typed}");
             assert!(problem.detail.ends_with(&format!("`{typed}` is unknown: did you mean `{meant}`?")), "{}", problem.detail);
         }
-        assert_eq!(read(json!({"retry": {"backof": 1}})).unwrap_err().member("suggestion"), Some(&json!("retry.backoff_s")));
+        assert_eq!(read(json!({"retry": {"backof": 1}})).unwrap_err().members.suggestion.as_deref(), Some("retry.backoff_s"));
         for odd in ["", "x", "colour", "\u{0}", "retry.attempts"] {
-            assert_eq!(read(json!({odd: 1})).unwrap_err().member("suggestion"), None, "{odd}");
+            assert_eq!(read(json!({odd: 1})).unwrap_err().members.suggestion.as_deref(), None, "{odd}");
         }
     }
 
@@ -435,8 +325,8 @@ mod tests {
     #[test]
     fn a_schedule_error_points_at_its_column() {
         let problem = read(json!({"schedule": "*/10 * 32 * *"})).unwrap_err();
-        assert_eq!((problem.code, problem.member("field")), ("invalid_schedule", Some(&json!("schedule"))));
-        assert_eq!((problem.member("column"), problem.member("length")), (Some(&json!(8)), Some(&json!(2))));
+        assert_eq!((problem.code, problem.field_named()), ("invalid_schedule", Some("schedule")));
+        assert_eq!((problem.members.column, problem.members.length), (Some(8), Some(2)));
         assert_eq!(refused(json!({"time_zone": "Mars/Olympus"})), ("invalid_schedule", "time_zone".into()));
     }
 
@@ -468,7 +358,7 @@ mod tests {
         ] {
             let problem = parse(&with(changed.clone()), Some(&current), READING).expect_err(&changed.to_string());
             assert_eq!(
-                (problem.code, problem.member("field").unwrap().as_str()),
+                (problem.code, problem.field_named()),
                 ("read_only", changed.as_object().unwrap().keys().next().map(String::as_str))
             );
         }
@@ -490,20 +380,5 @@ mod tests {
         assert_eq!(patched(json!({"name": null})).unwrap_err().code, "missing_field");
         assert_eq!(patched(json!({"id": 9})).unwrap_err().code, "read_only");
         assert_eq!(patched(json!({"id": 7, "revision": 3})), Ok(spec));
-    }
-
-    #[test]
-    fn the_next_fire_lies_within_the_jobs_span_and_after_its_revision() {
-        let mut spec = JobSpec::new("n", "0 * * * *", "true");
-        let hour = UnixMs::from_secs(1_790_002_800);
-        let next = |spec: &JobSpec, now| next_fires(&job(spec.clone()), now, 1).first().copied();
-        assert_eq!(next(&spec, NOW), Some(hour));
-        assert_eq!(next(&spec, UnixMs(0)), Some(hour), "this revision has no fires before its time");
-        spec.starts_at = Some(hour.plus_secs(3_600));
-        assert_eq!(next(&spec, NOW), spec.starts_at, "the first instant is part of the span");
-        spec.ends_at = spec.starts_at.map(|start| start + 1);
-        assert_eq!(next_fires(&job(spec.clone()), NOW, 5).len(), 1, "the last is not");
-        spec.is_enabled = false;
-        assert_eq!(next(&spec, NOW), None);
     }
 }

@@ -22,8 +22,7 @@ pub fn parse_object(body: &[u8]) -> Result<Map<String, Value>, Problem> {
         Ok(Value::Object(object)) => Ok(object),
         Ok(other) => Err(Problem::malformed(format!("the body must be a JSON object, not {}", form::kind(&other)))),
         Err(error) => Err(Problem::malformed(format!("the body is not valid JSON: {error}"))
-            .with("line", error.line())
-            .with("column", error.column())),
+            .with(|members| (members.line, members.column) = (Some(error.line()), Some(error.column())))),
     }
 }
 
@@ -136,7 +135,7 @@ mod tests {
     fn invalid_json_objects_are_refused_with_the_position() {
         let problem = parse_object(b"{\n  \"name\": oops}").unwrap_err();
         assert_eq!((problem.status.as_u16(), problem.code), (400, "malformed"));
-        assert_eq!((problem.member("line"), problem.member("column")), (Some(&json!(2)), Some(&json!(11))));
+        assert_eq!((problem.members.line, problem.members.column), (Some(2), Some(11)));
         let deep = [b"[".repeat(100_000), b"]".repeat(100_000)].concat();
         for bad in
             [&b""[..], b"[]", b"null", b"{\"a\":1}x", b"{\"a\":\"\xff\"}", b"\xef\xbb\xbf{}", b"{\"a\":NaN}", b"{\"a\":1e999}", &deep]

@@ -3,7 +3,7 @@
 use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderName, HeaderValue, RETRY_AFTER};
 use log::error;
-use serde_json::{Value, json};
+use serde_json::json;
 use warp::reply::Response;
 
 use crate::engine::api::EngineError;
@@ -11,6 +11,7 @@ use crate::http::auth::caller::forbidden;
 use crate::model::Misfit;
 use crate::schedule::ScheduleError;
 use crate::store::StoreError;
+use crate::views::problem::{Members, ProblemView};
 
 use super::reply;
 
@@ -25,33 +26,28 @@ pub struct Problem {
     pub status: StatusCode,
     pub code: &'static str,
     pub detail: String,
-    members: Vec<(String, Value)>,
+    pub members: Box<Members>,
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
 impl Problem {
     pub fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Problem {
-        Problem { status, code, detail: detail.into(), members: Vec::new(), headers: Vec::new() }
+        Problem { status, code, detail: detail.into(), members: Box::default(), headers: Vec::new() }
     }
 
-    /// Adds a field that is not in RFC 9457.
-    pub fn with(mut self, name: &str, value: impl Into<Value>) -> Problem {
-        self.members.push((name.to_owned(), value.into()));
+    /// Sets fields that are not in RFC 9457.
+    pub fn with(mut self, set: impl FnOnce(&mut Members)) -> Problem {
+        set(&mut self.members);
         self
     }
 
     pub fn field(self, name: &str) -> Problem {
-        self.with("field", name)
-    }
-
-    /// The value of a field that is not in RFC 9457.
-    pub fn member(&self, name: &str) -> Option<&Value> {
-        self.members.iter().find(|(known, _)| known == name).map(|(_, value)| value)
+        self.with(|members| members.field = Some(name.to_owned()))
     }
 
     /// The path of the wrong field.
     pub fn field_named(&self) -> Option<&str> {
-        self.member("field").and_then(Value::as_str)
+        self.members.field.as_deref()
     }
 
     pub fn header(mut self, name: HeaderName, value: HeaderValue) -> Problem {
@@ -68,7 +64,7 @@ impl Problem {
     }
 
     pub fn invalid_parameter(name: &str, detail: impl Into<String>) -> Problem {
-        Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", detail).with("parameter", name)
+        Problem::new(StatusCode::BAD_REQUEST, "invalid_parameter", detail).with(|members| members.parameter = Some(name.to_owned()))
     }
 
     pub fn unprocessable(code: &'static str, detail: impl Into<String>) -> Problem {
@@ -122,17 +118,15 @@ impl Problem {
 
     /// The JSON text.
     pub fn body(&self) -> String {
-        let mut body = json!({
-            "type": "about:blank",
-            "title": self.status.canonical_reason().unwrap_or("Error"),
-            "status": self.status.as_u16(),
-            "detail": self.detail,
-            "code": self.code,
-        });
-        if let Value::Object(members) = &mut body {
-            members.extend(self.members.clone());
-        }
-        format!("{body}\n")
+        let view = ProblemView {
+            r#type: "about:blank".to_owned(),
+            title: self.status.canonical_reason().unwrap_or("Error").to_owned(),
+            status: self.status.as_u16(),
+            detail: self.detail.clone(),
+            code: self.code.to_owned(),
+            members: Members::clone(&self.members),
+        };
+        format!("{}\n", json!(view))
     }
 
     pub fn into_response(self) -> Response {
@@ -149,11 +143,7 @@ impl From<Misfit> for Problem {
             Misfit::Missing { .. } => ("missing_field", None),
             Misfit::Value { .. } => ("invalid_value", None),
         };
-        let problem = Problem::unprocessable(code, misfit.to_string()).field(misfit.path());
-        match suggestion {
-            Some(meant) => problem.with("suggestion", meant),
-            None => problem,
-        }
+        Problem::unprocessable(code, misfit.to_string()).field(misfit.path()).with(|members| members.suggestion = suggestion)
     }
 }
 
@@ -179,13 +169,15 @@ impl From<EngineError> for Problem {
             EngineError::NoSuchRun => return Problem::no_such_run(),
             EngineError::Forbidden(why) => return forbidden(why),
             EngineError::NoSuchWorker => return Problem::new(StatusCode::NOT_FOUND, "no_such_worker", error.to_string()),
-            EngineError::Stale { current } => return Problem::stale(error.to_string()).with("revision", current),
+            EngineError::Stale { current } => return Problem::stale(error.to_string()).with(|members| members.revision = Some(current)),
             EngineError::NameTaken { by, .. } => {
-                return Problem::new(StatusCode::CONFLICT, "name_taken", error.to_string()).field("name").with("job_id", by.0);
+                return Problem::new(StatusCode::CONFLICT, "name_taken", error.to_string())
+                    .field("name")
+                    .with(|members| members.job_id = Some(by));
             }
             EngineError::TargetNamed { ref by, .. } => {
                 let detail = format!("{error}. Remove the name there, or force the deletion");
-                return Problem::new(StatusCode::CONFLICT, "target_named", detail).with("named_by", by.in_words());
+                return Problem::new(StatusCode::CONFLICT, "target_named", detail).with(|members| members.named_by = Some(by.in_words()));
             }
             EngineError::Conflict(_) => return Problem::new(StatusCode::CONFLICT, "conflict", error.to_string()),
             EngineError::NoLeader(_) => "no_leader",
@@ -198,11 +190,10 @@ impl From<EngineError> for Problem {
 
 impl From<ScheduleError> for Problem {
     fn from(error: ScheduleError) -> Problem {
-        Problem::unprocessable("invalid_schedule", error.to_string())
-            .field(error.property())
-            .with("part", error.field())
-            .with("column", error.column())
-            .with("length", error.length())
+        Problem::unprocessable("invalid_schedule", error.to_string()).field(error.property()).with(|members| {
+            members.part = Some(error.field().to_owned());
+            (members.column, members.length) = (Some(error.column()), Some(error.length()));
+        })
     }
 }
 

@@ -91,7 +91,7 @@ fn unknown(name: &str, allowed: &[&str]) -> Problem {
     let shown: String = name.chars().take(64).collect();
     let known = if allowed.is_empty() { "none".to_owned() } else { allowed.join(", ") };
     Problem::new(hyper::StatusCode::BAD_REQUEST, "unknown_parameter", format!("the parameter `{shown}` is unknown; allowed: {known}"))
-        .with("parameter", shown)
+        .with(|members| members.parameter = Some(shown))
 }
 
 /// Decodes percent escapes. None if an escape is invalid, or if the result is not UTF-8.
@@ -147,7 +147,7 @@ mod tests {
     fn an_unknown_parameter_is_refused_by_name() {
         let problem = Query::parse("limit=1&limt=2", &["limit"]).unwrap_err();
         assert_eq!((problem.status.as_u16(), problem.code), (400, "unknown_parameter"));
-        assert_eq!(problem.member("parameter"), Some(&"limt".into()));
+        assert_eq!(problem.members.parameter.as_deref(), Some("limt"));
         assert!(Query::parse("", &[]).is_ok());
         assert!(Query::parse("&&", &[]).is_ok());
     }
@@ -156,7 +156,7 @@ mod tests {
     fn a_bad_or_repeated_value_is_refused_by_name() {
         for bad in ["limit=0", "limit=-1", "limit=x", "limit=", "limit", "limit=10001", "limit=99999999999", "limit=1&limit=1"] {
             let problem = Query::parse(bad, &["limit"]).unwrap().limit().unwrap_err();
-            assert_eq!((problem.code, problem.member("parameter")), ("invalid_parameter", Some(&"limit".into())), "{bad}");
+            assert_eq!((problem.code, problem.members.parameter.as_deref()), ("invalid_parameter", Some("limit")), "{bad}");
         }
         assert_eq!(Query::parse("limit=10000", &["limit"]).unwrap().limit(), Ok(10_000));
         assert_eq!(Query::default().limit(), Ok(1_000));

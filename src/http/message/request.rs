@@ -171,7 +171,7 @@ impl Request {
 
 fn too_large() -> Problem {
     let detail = format!("the body is too large; allowed: {} bytes", limits::BODY_BYTES_MAX);
-    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", detail).with("bytes_max", limits::BODY_BYTES_MAX)
+    Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", detail).with(|members| members.bytes_max = Some(limits::BODY_BYTES_MAX))
 }
 
 /// The value of a header that can occur once. Fails if it occurs twice or is not ASCII.
@@ -230,7 +230,7 @@ pub fn check_match(tags: Option<&Tags>, current: Option<Revision>) -> Result<(),
         return Ok(());
     }
     Err(match current {
-        Some(current) => Problem::stale(format!("the job is at revision {current}")).with("revision", current),
+        Some(current) => Problem::stale(format!("the job is at revision {current}")).with(|members| members.revision = Some(current)),
         None => Problem::stale("the job does not exist"),
     })
 }

@@ -1,6 +1,7 @@
 //! Server-sent events (WHATWG HTML, section 9.2): converts parts of output to events.
 
 use crate::model::{OutputPart, Stream};
+use crate::views::events;
 
 /// After how many milliseconds a client reconnects.
 pub const RECONNECT: &str = "retry: 1000\n\n";
@@ -24,8 +25,8 @@ pub fn event(kind: &str, id: u64, data: &str) -> String {
 
 pub fn stream_name(stream: Stream) -> &'static str {
     match stream {
-        Stream::Stdout => "stdout",
-        Stream::Stderr => "stderr",
+        Stream::Stdout => events::STDOUT,
+        Stream::Stderr => events::STDERR,
     }
 }
 
@@ -53,7 +54,7 @@ impl PartEvents {
             self.finish(text);
         }
         if part.offset > self.expected {
-            text.push_str(&event("dropped", part.offset, &(part.offset - self.expected).to_string()));
+            text.push_str(&event(events::DROPPED, part.offset, &(part.offset - self.expected).to_string()));
         }
         self.expected = part.end();
         if self.wanted.is_some_and(|wanted| wanted != part.stream) {

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use serde_json::json;
 
 use crate::http::Context;
-use crate::http::api::cluster::{NewMember, clock};
+use crate::http::api::cluster::clock;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::router::Answer;
 use crate::model::{NodeId, WorkerId};
 use crate::ui::{self, Question};
+use crate::views::cluster::NewMember;
 
 use super::{Visit, form, redirect};
 

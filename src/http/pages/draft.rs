@@ -5,11 +5,13 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 
 use crate::http::Context;
-use crate::http::api::jobs::schedules::{self, Preview};
+use crate::http::api::jobs::plan;
+use crate::http::api::jobs::schedules;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::router::Answer;
 use crate::ui::{self, Ahead, Clock, Draft, Wrong};
+use crate::views::jobs::Preview;
 
 use super::Visit;
 
@@ -66,6 +68,9 @@ pub fn read_times(fields: &mut Map<String, Value>, clock: &Clock) {
 }
 
 pub fn wrong(problem: &Problem) -> Wrong<'_> {
-    let number = |name: &str| problem.member(name).and_then(Value::as_u64).map(|number| number as usize);
-    Wrong { field: problem.field_named().unwrap_or_default(), why: &problem.detail, place: number("column").zip(number("length")) }
+    Wrong {
+        field: problem.field_named().unwrap_or_default(),
+        why: &problem.detail,
+        place: problem.members.column.zip(problem.members.length),
+    }
 }

@@ -29,6 +29,7 @@ use crate::engine::api::JobChange;
 use crate::model::{Job, JobId, JobSpec, Reason, Role, Run, RunState, Scope, UnixMs};
 use crate::store::{JobFilter, RunFilter};
 use crate::ui::{self, Clock, Draft, Frame, JobPage, JobRow, JobsPage, Overview, RunsPage, Tab};
+use crate::views::jobs::{after_pause, in_words, next_fires};
 
 use super::Context;
 use super::api::jobs::{self, folders, revisions, schedules};
@@ -309,9 +310,9 @@ async fn list_main(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> 
     let mut rows = Vec::new();
     for (job, day) in page.jobs.iter().zip(fates::last_days(context, &scopes).await?) {
         let paused_by = context.engine.paused_by(&job.spec.name);
-        let next = job_json::next_fires(job, job_json::after_pause(visit.now(), paused_by.as_ref()), 1).first().copied();
+        let next = next_fires(job, after_pause(visit.now(), paused_by.as_ref()), 1).first().copied();
         let is_paused = !job.spec.is_enabled || paused_by.is_some();
-        rows.push(JobRow { job, in_words: job_json::in_words(&job.spec), next, is_paused, last: newest.remove(&job.id), day });
+        rows.push(JobRow { job, in_words: in_words(&job.spec), next, is_paused, last: newest.remove(&job.id), day });
     }
     let next = next.map(|after| query.with_cursor(&format!("j{after}")));
     let all = context.engine.folders().await?;
@@ -355,7 +356,7 @@ async fn job_main(visit: &Visit<'_>, job: &Job, tab: Tab) -> Result<Markup, Prob
     let filter = RunFilter { job: Some(job.id), since: Some(visit.clock.day(6)), ..RunFilter::default() };
     let runs = visit.runs(&filter, if tab == Tab::Runs { RUNS_OF_WEEK } else { 10 }).await?;
     let paused_by = context.engine.paused_by(&job.spec.name);
-    let next = job_json::next_fires(job, job_json::after_pause(visit.now(), paused_by.as_ref()), 4);
+    let next = next_fires(job, after_pause(visit.now(), paused_by.as_ref()), 4);
     let ahead = schedules::of_job(context, job, 1);
     let clock_changes = ahead.clock_changes.into_iter().map(|change| change.in_words).collect();
     let page = JobPage { job, in_words: ahead.in_words, next, clock_changes, paused_by, runs: &runs };

@@ -42,7 +42,7 @@ pub struct FolderInfo {
 }
 
 /// The pause that applies to a job.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PausedBy {
     /// The paused folder.
     pub folder: String,

@@ -3,9 +3,6 @@
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use crate::http::Context;
 use crate::http::api::runs::history;
@@ -13,34 +10,12 @@ use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
 use crate::http::router::Answer;
-use crate::model::{Run, RunState, Trigger, UnixMs};
+use crate::model::{RunState, Trigger};
 use crate::store::RunFilter;
+use crate::views::cluster::{ClockWaitView, ForgiveClock};
 
 /// How many runs are listed.
 const RUNS_MAX: u32 = 1_000;
-
-/// The wait of jobs after a clock that was ahead.
-#[derive(Serialize, JsonSchema)]
-pub struct ClockWaitView {
-    /// The present time. If the wait is lifted, the jobs run again from about this time on.
-    pub now: UnixMs,
-    /// When the wait ends by itself. If it is lifted, each time from `now` to `until` may run a second time. null: no job waits.
-    pub until: Option<UnixMs>,
-    /// How many jobs wait.
-    pub jobs: u64,
-    /// The runs for these times that were not skipped, newest first. Their commands have run, or may have.
-    pub runs: Vec<Run>,
-    /// Whether `runs` is complete. It is not if there are more than 1,000, or if the database is down.
-    pub is_complete: bool,
-}
-
-/// A request to lift the wait.
-#[derive(Deserialize, JsonSchema)]
-#[schemars(example = json!({"until": "2027-12-25T12:00:02.25Z"}))]
-pub struct ForgiveClock {
-    /// `until` of the wait, from `GET /cluster/clock-wait`. If jobs wait until another time, the request is refused.
-    until: UnixMs,
-}
 
 pub async fn wait(context: &Context) -> Result<ClockWaitView, Problem> {
     context.engine.catch_up().await;

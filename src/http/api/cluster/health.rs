@@ -45,9 +45,9 @@ pub async fn ready(context: Arc<Context>, _: Request) -> Answer {
         }
         return reply::json(StatusCode::OK, &body);
     }
-    let reasons: BTreeMap<&str, &String> =
-        readiness.troubles.iter().rev().filter_map(|trouble| Some((trouble.blocks?, &trouble.summary))).collect();
+    let reasons: BTreeMap<String, String> =
+        readiness.troubles.iter().rev().filter_map(|trouble| Some((trouble.blocks?.to_owned(), trouble.summary.clone()))).collect();
     let problem = Problem::new(StatusCode::SERVICE_UNAVAILABLE, NOT_READY, "this controller is not ready");
-    let problem = if reasons.is_empty() { problem } else { problem.with("reasons", json!(reasons)) };
+    let problem = if reasons.is_empty() { problem } else { problem.with(|members| members.reasons = Some(reasons)) };
     Err(problem.retry_after(RETRY_S))
 }

@@ -1,12 +1,8 @@
 //! `/workers/{worker}/invitation` and `/invitations`: invites workers, revokes them, and lists the invitations.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use crate::http::Context;
 use crate::http::api::jobs::folders;
@@ -14,89 +10,13 @@ use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
 use crate::http::router::Answer;
-use crate::model::{Invitation, Misfit, UnixMs, WorkerId, WorkerLimits, limits};
+use crate::model::{Invitation, Misfit, WorkerId, WorkerLimits};
+use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 
 const DAY_MS: i64 = 86_400_000;
 /// How long an invitation is valid by default, and at most.
 const EXPIRES_MS_DEFAULT: i64 = DAY_MS;
 const EXPIRES_MS_MAX: i64 = 3_660 * DAY_MS;
-const USES_MAX: u32 = 10_000;
-
-/// A new invitation for a worker.
-#[derive(Deserialize, JsonSchema)]
-#[schemars(example = json!({"folders": ["billing"], "labels": {"zone": "eu"}}))]
-pub struct NewInvitation {
-    /// The worker may only run the jobs of these folders. Empty: all jobs.
-    #[serde(default)]
-    #[schemars(length(max = limits::GRANTS_MAX))]
-    folders: Vec<Box<str>>,
-    /// The labels that the worker may have.
-    #[serde(default)]
-    #[schemars(schema_with = "crate::model::job::labels")]
-    labels: BTreeMap<String, String>,
-    /// How many workers may use the invitation. null: one.
-    #[serde(default)]
-    #[schemars(range(min = 1, max = USES_MAX))]
-    uses: Option<u32>,
-    /// When it expires. null: in a day.
-    #[serde(default)]
-    expires_at: Option<UnixMs>,
-}
-
-/// An invitation.
-#[derive(Serialize, JsonSchema)]
-pub struct InvitationView {
-    /// The name of the worker. `web-*` is for all names that start with `web-`.
-    worker: String,
-    /// The invitation itself. It is shown only once.
-    invitation: String,
-    /// When it expires.
-    expires_at: UnixMs,
-    /// The addresses of the controllers, for `--controllers`.
-    controllers: Vec<String>,
-}
-
-/// An invitation in the list, without its secret.
-#[derive(Serialize, JsonSchema)]
-pub struct ListedInvitation {
-    /// The name of the worker. `web-*` is for all names that start with `web-`.
-    worker: Box<str>,
-    /// The worker may only run the jobs of these folders. Empty: all jobs.
-    folders: Vec<Box<str>>,
-    /// The labels that the worker may have.
-    labels: BTreeMap<String, String>,
-    /// Whether workers can still join.
-    state: InvitationState,
-    /// How many more workers may use the invitation.
-    uses_left: u32,
-    /// When it expires.
-    expires_at: UnixMs,
-    /// The workers that have joined by this invitation.
-    joined: Vec<WorkerId>,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-enum InvitationState {
-    /// Workers can join.
-    Open,
-    /// As many workers have joined as the invitation allows.
-    Used,
-    /// It has expired.
-    Expired,
-}
-
-impl ListedInvitation {
-    fn new(invitation: Invitation, joined: Vec<WorkerId>, now: UnixMs) -> ListedInvitation {
-        let Invitation { worker, limits: WorkerLimits { folders, labels }, uses_left, expires_at } = invitation;
-        let state = match uses_left {
-            0 => InvitationState::Used,
-            _ if now >= expires_at => InvitationState::Expired,
-            _ => InvitationState::Open,
-        };
-        ListedInvitation { worker, folders, labels, state, uses_left, expires_at, joined }
-    }
-}
 
 /// `GET /invitations`
 pub async fn list(context: Arc<Context>, _: Request) -> Answer {

@@ -9,38 +9,14 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use hyper::header::LOCATION;
-use schemars::JsonSchema;
-use serde::Deserialize;
-use serde_json::json;
 
 use crate::http::Context;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
 use crate::http::router::Answer;
-use crate::model::{NodeId, WorkerId};
-
-/// A controller to add to the cluster.
-#[derive(Deserialize, JsonSchema)]
-#[schemars(example = json!({"id": 4, "address": "controller-4:12000"}))]
-pub struct NewMember {
-    /// The `--node-id` of the controller.
-    #[schemars(range(min = 1))]
-    pub id: NodeId,
-    /// The address at which other controllers reach it.
-    #[schemars(extend("format" = "host-port", "x-max-bytes" = 260))]
-    pub address: String,
-}
-
-/// The new leader.
-#[derive(Deserialize, JsonSchema)]
-#[schemars(example = json!({"to": 3}))]
-pub struct Transfer {
-    /// The `--node-id` of the new leader. null: the controller that is most up to date.
-    #[serde(default)]
-    #[schemars(range(min = 1))]
-    to: Option<NodeId>,
-}
+use crate::model::WorkerId;
+use crate::views::cluster::{NewMember, Transfer};
 
 /// `GET /workers`
 pub async fn workers(context: Arc<Context>, _: Request) -> Answer {

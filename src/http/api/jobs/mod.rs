@@ -10,19 +10,20 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use hyper::header::{ETAG, HeaderName, LINK, LOCATION};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 use warp::reply::Response;
 
 use crate::engine::api::{Changed, EngineError, JobChange, Requester};
 use crate::http::Context;
-use crate::http::message::job_json::{self, JobView};
+use crate::http::message::job_json;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::{Query, not_allowed};
 use crate::http::message::reply;
 use crate::http::message::request::{Request, Tags, check_match};
 use crate::http::router::Answer;
-use crate::model::{Job, JobId, Misfit, Revision, Run, UnixMs};
+use crate::model::{Job, JobId, JobSpec, Misfit, Revision, Run, UnixMs};
 use crate::store::{JobFilter, RunCursor, StoreError};
+use crate::views::jobs::{Deleted, JobView};
 
 use super::runs::history;
 
@@ -40,7 +41,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let page = context.engine.jobs(&filter, after, limit).await?;
     let last_runs = last_runs(&context, &page.jobs).await?;
     let now = context.now_to_show();
-    let views: Vec<JobView> = page.jobs.iter().map(|job| view(&context, job, last_runs.newest.get(&job.id), now)).collect();
+    let views: Vec<_> = page.jobs.iter().map(|job| view(&context, job, last_runs.newest.get(&job.id), now)).collect();
     let mut response = reply::json(StatusCode::OK, &views)?;
     response.headers_mut().insert(TOTAL_COUNT, page.total.into());
     if let Some(last) = page.jobs.last().filter(|_| page.has_more) {
@@ -150,7 +151,7 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
     let changed = context.engine.change(JobChange::Delete { id, expected: revision }, requester).await?;
     match changed.pending {
         0 => Ok(reply::empty(StatusCode::NO_CONTENT)),
-        pending => reply::json(StatusCode::ACCEPTED, &json!({ "pending_revocations": pending })),
+        pending_revocations => reply::json(StatusCode::ACCEPTED, &Deleted { pending_revocations }),
     }
 }
 
@@ -204,7 +205,7 @@ async fn answer_changed(context: &Context, changed: Changed) -> Answer {
     Ok(response)
 }
 
-fn view<'a>(context: &Context, job: &'a Job, last_run: Option<&Run>, now: UnixMs) -> JobView<'a> {
+fn view<'a>(context: &Context, job: &'a Job, last_run: Option<&Run>, now: UnixMs) -> JobView<&'a JobSpec> {
     JobView::new(job, last_run, now, context.engine.paused_by(&job.spec.name))
 }
 

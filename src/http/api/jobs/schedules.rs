@@ -3,19 +3,17 @@
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use crate::http::Context;
 use crate::http::api::jobs;
-use crate::http::message::job_json::{self, Reading};
+use crate::http::message::job_json::Reading;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
 use crate::http::router::Answer;
-use crate::model::{Job, UnixMs, limits};
-use crate::schedule::{self, ClockChange, JobFires, Schedule};
+use crate::model::{Job, limits};
+use crate::schedule::{self, JobFires, Schedule};
+use crate::views::jobs::{Next, Preview, after_pause, in_words, next_fires};
 
 use super::folders;
 
@@ -32,19 +30,6 @@ pub async fn next(context: Arc<Context>, request: Request) -> Answer {
     Ok(response)
 }
 
-/// The next runs of a schedule.
-#[derive(Serialize, JsonSchema)]
-pub struct Next {
-    /// The schedule in words. null: the job has none.
-    pub in_words: Option<String>,
-    /// The time zone of the schedule.
-    pub time_zone: Box<str>,
-    /// The times of the next runs.
-    pub next: Vec<UnixMs>,
-    /// The next two clock changes (daylight saving time) that affect the schedule.
-    pub clock_changes: Vec<ClockChange>,
-}
-
 /// `GET /jobs/{id}/next`
 pub async fn next_of_job(context: Arc<Context>, request: Request) -> Answer {
     let count = request.query.count("count", limits::PREVIEW_FIRES_DEFAULT, limits::PREVIEW_FIRES_MAX)?;
@@ -57,12 +42,12 @@ pub async fn next_of_job(context: Arc<Context>, request: Request) -> Answer {
 /// The next runs of a job. While it is paused, there are none, but the clock changes are still shown.
 pub fn of_job(context: &Context, job: &Job, count: u32) -> Next {
     let now = context.now_to_show();
-    let from = job_json::after_pause(now, context.engine.paused_by(&job.spec.name).as_ref());
+    let from = after_pause(now, context.engine.paused_by(&job.spec.name).as_ref());
     let clock_changes = JobFires::of(job).map_or(Vec::new(), |fires| fires.clock_changes(now, CLOCK_CHANGES));
     Next {
-        in_words: job_json::in_words(&job.spec),
+        in_words: in_words(&job.spec),
         time_zone: job.spec.time_zone.clone(),
-        next: job_json::next_fires(job, from, count as usize),
+        next: next_fires(job, from, count as usize),
         clock_changes,
     }
 }
@@ -70,34 +55,6 @@ pub fn of_job(context: &Context, job: &Job, count: u32) -> Next {
 /// `POST /schedules/preview`
 pub async fn preview(context: Arc<Context>, mut request: Request) -> Answer {
     reply::json(StatusCode::OK, &of_text(json::read(request.object().await?)?, context.reading())?)
-}
-
-/// A schedule to test.
-#[derive(Deserialize, JsonSchema)]
-#[schemars(example = json!({"schedule": "0 9 * * MON", "time_zone": "Europe/Berlin"}))]
-pub struct Preview {
-    /// The schedule, as in a job.
-    #[schemars(length(min = 1), extend("x-max-bytes" = limits::SCHEDULE_BYTES_MAX))]
-    pub schedule: String,
-    /// The time zone.
-    #[serde(default)]
-    #[schemars(length(min = 1, max = limits::NAME_CHARS_MAX))]
-    pub time_zone: Option<String>,
-    /// The name of the job. The value of `H` depends on it.
-    #[serde(default)]
-    #[schemars(length(max = limits::NAME_CHARS_MAX))]
-    pub name: String,
-    /// List runs after this time. `@every` counts from it. null: now.
-    #[serde(default)]
-    pub from: Option<UnixMs>,
-    /// The maximum number of runs.
-    #[serde(default = "preview_count")]
-    #[schemars(range(min = 1, max = limits::PREVIEW_FIRES_MAX))]
-    pub count: u32,
-}
-
-fn preview_count() -> u32 {
-    limits::PREVIEW_FIRES_DEFAULT
 }
 
 /// The next runs of an expression.
@@ -117,13 +74,14 @@ pub fn of_text(preview: Preview, reading: Reading) -> Result<Next, Problem> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::Value;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::model::UnixMs;
 
     fn fires(body: Value) -> Result<Vec<String>, (&'static str, Option<String>)> {
         let from = UnixMs::from_secs(1_790_000_000);
-        let refused = |problem: Problem| (problem.code, problem.member("field").and_then(Value::as_str).map(str::to_owned));
+        let refused = |problem: Problem| (problem.code, problem.members.field);
         json::read(body.as_object().unwrap().clone())
             .and_then(|preview| of_text(preview, Reading { now: from, time_zone: "UTC" }))
             .map(|told| told.next.iter().map(UnixMs::to_string).collect())

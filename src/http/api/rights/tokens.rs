@@ -5,9 +5,6 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use hyper::header::LOCATION;
 use rustix::rand::{GetRandomFlags, getrandom};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use crate::engine::api::{EngineError, Requester};
 use crate::http::Context;
@@ -19,6 +16,7 @@ use crate::http::message::{json, reply};
 use crate::http::router::Answer;
 use crate::model::rights::{actor, token};
 use crate::model::{Grant, Misfit, Role, Token, UnixMs, limits};
+use crate::views::rights::{NewToken, TokenView, WhoAmI};
 
 pub const DAY_MS: i64 = 86_400_000;
 /// How long a token is valid by default, and at most.
@@ -28,68 +26,6 @@ const EXPIRES_MS_MAX: i64 = 3_660 * DAY_MS;
 const MAKERS_MAX: usize = 64;
 /// How long a browser stays signed in.
 pub const SESSION_MS: i64 = 12 * 3_600_000;
-
-/// A new API token.
-#[derive(Deserialize, JsonSchema)]
-#[schemars(example = json!({"name": "deploy", "grants": [{"role": "editor", "folder": "billing"}]}))]
-pub struct NewToken {
-    /// The name of the token, such as its user. The audit log shows it for each change.
-    #[schemars(length(min = 1, max = limits::TOKEN_NAME_CHARS_MAX), extend("format" = "name"))]
-    name: Box<str>,
-    /// The roles of the token.
-    #[schemars(length(min = 1, max = limits::GRANTS_MAX))]
-    grants: Vec<Grant>,
-    /// When it expires. null: in 90 days. A token with the role `admin` expires no later than the token that creates it.
-    #[serde(default)]
-    expires_at: Option<UnixMs>,
-}
-
-/// An API token, without its secret.
-#[derive(Serialize, JsonSchema)]
-pub struct TokenView {
-    /// The id of the token: the 8 characters after `cflow_`.
-    id: String,
-    /// The name of the token.
-    name: Box<str>,
-    /// The roles of the token.
-    grants: Vec<Grant>,
-    /// When the token was created.
-    created_at: UnixMs,
-    /// When it expires.
-    expires_at: UnixMs,
-    /// Who created the token.
-    made_by: Box<str>,
-    /// Everybody through whom the token was created, the first one first: the name of an identity, and the ids of tokens and sessions.
-    makers: Vec<Box<str>>,
-    /// For a browser session: the token that was used to sign in. The session ends with this token.
-    session_of: Option<Box<str>>,
-    /// For a browser session: the permanent id of the person at the identity provider (`sub`).
-    subject: Option<Box<str>>,
-    /// The token itself. It is shown only once.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    token: Option<String>,
-}
-
-impl TokenView {
-    fn new(id: String, token: Token) -> TokenView {
-        let Token { name, grants, created_at, expires_at, made_by, session_of, subject, makers, .. } = token;
-        let makers = makers.unwrap_or_default();
-        TokenView { id, name, grants, created_at, expires_at, made_by, makers, session_of, subject, token: None }
-    }
-}
-
-/// The caller.
-#[derive(Serialize, JsonSchema)]
-pub struct WhoAmI {
-    /// The name of the token or the person. `local`: the user that runs the server, on the same machine.
-    name: Box<str>,
-    /// The roles of the caller.
-    grants: Vec<Grant>,
-    /// The id of the token. null: the caller has no token.
-    token_id: Option<Box<str>>,
-    /// When the token expires.
-    expires_at: Option<UnixMs>,
-}
 
 /// `GET /whoami`
 pub async fn whoami(context: Arc<Context>, _: Request) -> Answer {

@@ -9,9 +9,6 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use hyper::header::{HeaderName, HeaderValue, LINK, LOCATION};
-use schemars::JsonSchema;
-use serde::Deserialize;
-use serde_json::json;
 
 use crate::http::Context;
 use crate::http::message::problem::Problem;
@@ -21,21 +18,12 @@ use crate::http::message::{json, reply};
 use crate::http::router::Answer;
 use crate::model::{Job, JobId, RunState, form};
 use crate::store::RunFilter;
+use crate::views::runs::RunNow;
 
 use super::jobs;
 
 /// Says that an earlier request with this Idempotency-Key created the run.
 const REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");
-
-/// Options of a manual run.
-#[derive(Deserialize, JsonSchema)]
-#[schemars(example = json!({"parameters": {"DAY": "2026-01-31"}}))]
-pub struct RunNow {
-    /// Values for the parameters of the job. The command finds them in its environment.
-    #[serde(default)]
-    #[schemars(schema_with = "crate::model::job::env")]
-    parameters: BTreeMap<String, String>,
-}
 
 /// Refuses parameters that the job does not declare.
 fn check_declared(given: &BTreeMap<String, String>, job: &Job) -> Result<(), Problem> {

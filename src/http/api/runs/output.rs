@@ -22,6 +22,7 @@ use crate::http::message::sse::{self, PartEvents};
 use crate::http::router::Answer;
 use crate::model::runs::output;
 use crate::model::{OutputPart, Run, RunId, RunState, Stream};
+use crate::views::events;
 
 use super::history;
 
@@ -246,7 +247,7 @@ impl Follower {
         if let Some(run) = self.final_run().await
             && let Ok(run) = serde_json::to_string(&run)
         {
-            text.push_str(&sse::event("end", self.events.offset(), &run));
+            text.push_str(&sse::event(events::END, self.events.offset(), &run));
         }
         let _ = self.send(&mut text).await;
     }

@@ -1,0 +1,135 @@
+//! Controllers, workers and their invitations, and the wait after a wrong clock.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::model::{Invitation, NodeId, Run, UnixMs, WorkerId, WorkerLimits, limits};
+
+use super::open::Open;
+
+const USES_MAX: u32 = 10_000;
+
+/// A controller to add to the cluster.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(example = json!({"id": 4, "address": "controller-4:12000"}))]
+pub struct NewMember {
+    /// The `--node-id` of the controller.
+    #[schemars(range(min = 1))]
+    pub id: NodeId,
+    /// The address at which other controllers reach it.
+    #[schemars(extend("format" = "host-port", "x-max-bytes" = 260))]
+    pub address: String,
+}
+
+/// The new leader.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(example = json!({"to": 3}))]
+pub struct Transfer {
+    /// The `--node-id` of the new leader. null: the controller that is most up to date.
+    #[serde(default)]
+    #[schemars(range(min = 1))]
+    pub to: Option<NodeId>,
+}
+
+/// The wait of jobs after a clock that was ahead.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ClockWaitView<R = Run> {
+    /// The present time. If the wait is lifted, the jobs run again from about this time on.
+    pub now: UnixMs,
+    /// When the wait ends by itself. If it is lifted, each time from `now` to `until` may run a second time. null: no job waits.
+    pub until: Option<UnixMs>,
+    /// How many jobs wait.
+    pub jobs: u64,
+    /// The runs for these times that were not skipped, newest first. Their commands have run, or may have.
+    pub runs: Vec<R>,
+    /// Whether `runs` is complete. It is not if there are more than 1,000, or if the database is down.
+    pub is_complete: bool,
+}
+
+/// A request to lift the wait.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(example = json!({"until": "2027-12-25T12:00:02.25Z"}))]
+pub struct ForgiveClock {
+    /// `until` of the wait, from `GET /cluster/clock-wait`. If jobs wait until another time, the request is refused.
+    pub until: UnixMs,
+}
+
+/// A new invitation for a worker.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(example = json!({"folders": ["billing"], "labels": {"zone": "eu"}}))]
+pub struct NewInvitation {
+    /// The worker may only run the jobs of these folders. Empty: all jobs.
+    #[serde(default)]
+    #[schemars(length(max = limits::GRANTS_MAX))]
+    pub folders: Vec<Box<str>>,
+    /// The labels that the worker may have.
+    #[serde(default)]
+    #[schemars(schema_with = "crate::model::jobs::spec::labels")]
+    pub labels: BTreeMap<String, String>,
+    /// How many workers may use the invitation. null: one.
+    #[serde(default)]
+    #[schemars(range(min = 1, max = USES_MAX))]
+    pub uses: Option<u32>,
+    /// When it expires. null: in a day.
+    #[serde(default)]
+    pub expires_at: Option<UnixMs>,
+}
+
+/// An invitation.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct InvitationView {
+    /// The name of the worker. `web-*` is for all names that start with `web-`.
+    pub worker: String,
+    /// The invitation itself. It is shown only once.
+    pub invitation: String,
+    /// When it expires.
+    pub expires_at: UnixMs,
+    /// The addresses of the controllers, for `--controllers`.
+    pub controllers: Vec<String>,
+}
+
+/// An invitation in the list, without its secret.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct ListedInvitation {
+    /// The name of the worker. `web-*` is for all names that start with `web-`.
+    pub worker: Box<str>,
+    /// The worker may only run the jobs of these folders. Empty: all jobs.
+    pub folders: Vec<Box<str>>,
+    /// The labels that the worker may have.
+    pub labels: BTreeMap<String, String>,
+    /// Whether workers can still join.
+    #[schemars(with = "InvitationState")]
+    pub state: Open<InvitationState>,
+    /// How many more workers may use the invitation.
+    pub uses_left: u32,
+    /// When it expires.
+    pub expires_at: UnixMs,
+    /// The workers that have joined by this invitation.
+    pub joined: Vec<WorkerId>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum InvitationState {
+    /// Workers can join.
+    Open,
+    /// As many workers have joined as the invitation allows.
+    Used,
+    /// It has expired.
+    Expired,
+}
+
+impl ListedInvitation {
+    pub fn new(invitation: Invitation, joined: Vec<WorkerId>, now: UnixMs) -> ListedInvitation {
+        let Invitation { worker, limits: WorkerLimits { folders, labels }, uses_left, expires_at } = invitation;
+        let state = match uses_left {
+            0 => InvitationState::Used,
+            _ if now >= expires_at => InvitationState::Expired,
+            _ => InvitationState::Open,
+        };
+        ListedInvitation { worker, folders, labels, state: Open::Known(state), uses_left, expires_at, joined }
+    }
+}

@@ -1,0 +1,195 @@
+//! Jobs, and their next runs.
+
+use std::borrow::Cow;
+use std::sync::LazyLock;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::model::{Job, JobId, JobSpec, PausedBy, Revision, Run, RunId, RunState, UnixMs, form, limits};
+use crate::schedule::{self, ClockChange, JobFires};
+
+use super::open::Open;
+
+/// A job with its state.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct JobView<Spec> {
+    /// The id of the job. It is never reused.
+    pub id: JobId,
+    #[serde(flatten)]
+    pub spec: Spec,
+    /// The schedule in words. null: the job has none.
+    pub in_words: Option<String>,
+    /// What the job does: `shell` for a command, `exec` or `http`.
+    pub kind: Cow<'static, str>,
+    /// When the job was created.
+    pub created_at: UnixMs,
+    /// When the job was last changed.
+    pub updated_at: UnixMs,
+    /// The number of the current version. Each change raises it.
+    pub revision: Revision,
+    /// This version applies to runs that are due after this time. Earlier runs use the previous version.
+    pub effective_from: UnixMs,
+    /// When the job runs next. null: no run is due.
+    pub next_fire_at: Option<UnixMs>,
+    /// The folder pause that applies to the job.
+    pub paused_by: Option<PausedBy>,
+    /// Whether the job has had its last run, because `at` or `ends_at` has passed.
+    pub is_done: bool,
+    /// The newest run that was not skipped.
+    pub last_run: Option<LastRun>,
+    /// How many runs of a paused job may still start, because their workers have not confirmed that they won't.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub pending_revocations: u32,
+}
+
+fn is_zero(value: &u32) -> bool {
+    *value == 0
+}
+
+/// A summary of the newest run of a job.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct LastRun {
+    pub id: RunId,
+    #[schemars(with = "RunState")]
+    pub state: Open<RunState>,
+    pub scheduled_at: UnixMs,
+    pub started_at: Option<UnixMs>,
+    pub finished_at: Option<UnixMs>,
+    pub exit_code: Option<i32>,
+}
+
+impl From<&Run> for LastRun {
+    fn from(run: &Run) -> LastRun {
+        LastRun {
+            id: run.id,
+            state: Open::Known(run.state),
+            scheduled_at: run.scheduled_at,
+            started_at: run.started_at,
+            finished_at: run.finished_at,
+            exit_code: run.exit_code,
+        }
+    }
+}
+
+impl<'a> JobView<&'a JobSpec> {
+    /// The JSON schema of a job in responses.
+    pub fn schema() -> &'static Value {
+        static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<JobView<&JobSpec>>);
+        &SCHEMA
+    }
+
+    pub fn new(job: &'a Job, last_run: Option<&Run>, now: UnixMs, paused_by: Option<PausedBy>) -> Self {
+        let next_fire_at = next_fires(job, after_pause(now, paused_by.as_ref()), 1).first().copied();
+        let is_paused = !job.spec.is_enabled || paused_by.is_some();
+        let is_bounded = job.spec.at.is_some() || job.spec.ends_at.is_some();
+        JobView {
+            id: job.id,
+            spec: &job.spec,
+            in_words: in_words(&job.spec),
+            kind: job.spec.kind().into(),
+            created_at: job.created_at,
+            updated_at: job.updated_at,
+            revision: job.revision,
+            effective_from: job.effective_from,
+            next_fire_at,
+            paused_by,
+            is_done: !is_paused && is_bounded && next_fire_at.is_none(),
+            last_run: last_run.map(LastRun::from),
+            pending_revocations: 0,
+        }
+    }
+}
+
+/// For example `Weekdays at 08:00, Berlin time`.
+pub fn in_words(spec: &JobSpec) -> Option<String> {
+    schedule::in_words(spec.schedule.as_deref()?, &spec.time_zone, schedule::seed(&spec.name)).ok()
+}
+
+/// The earliest time at which a job may run: now, or the end of its folder's pause.
+pub fn after_pause(now: UnixMs, pause: Option<&PausedBy>) -> UnixMs {
+    pause.map_or(now, |pause| now.max(pause.until.map_or(UnixMs::MAX, |until| until - 1)))
+}
+
+/// The next runs after `now`, at most `count`. None for a paused job.
+pub fn next_fires(job: &Job, now: UnixMs, count: usize) -> Vec<UnixMs> {
+    if !job.spec.is_enabled {
+        return Vec::new();
+    }
+    // Stored jobs are valid. If an older version accepted a schedule that this one can't read, the list is empty.
+    JobFires::of(job).map_or(Vec::new(), |fires| fires.between(now, UnixMs::MAX).take(count).collect())
+}
+
+/// The response to the deletion of a job, if some of its runs may still start.
+#[derive(Serialize, Deserialize)]
+pub struct Deleted {
+    pub pending_revocations: u32,
+}
+
+/// The next runs of a schedule.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Next {
+    /// The schedule in words. null: the job has none.
+    pub in_words: Option<String>,
+    /// The time zone of the schedule.
+    pub time_zone: Box<str>,
+    /// The times of the next runs.
+    pub next: Vec<UnixMs>,
+    /// The next two clock changes (daylight saving time) that affect the schedule.
+    pub clock_changes: Vec<ClockChange>,
+}
+
+/// A schedule to test.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(example = json!({"schedule": "0 9 * * MON", "time_zone": "Europe/Berlin"}))]
+pub struct Preview {
+    /// The schedule, as in a job.
+    #[schemars(length(min = 1), extend("x-max-bytes" = limits::SCHEDULE_BYTES_MAX))]
+    pub schedule: String,
+    /// The time zone.
+    #[serde(default)]
+    #[schemars(length(min = 1, max = limits::NAME_CHARS_MAX))]
+    pub time_zone: Option<String>,
+    /// The name of the job. The value of `H` depends on it.
+    #[serde(default)]
+    #[schemars(length(max = limits::NAME_CHARS_MAX))]
+    pub name: String,
+    /// List runs after this time. `@every` counts from it. null: now.
+    #[serde(default)]
+    pub from: Option<UnixMs>,
+    /// The maximum number of runs.
+    #[serde(default = "preview_count")]
+    #[schemars(range(min = 1, max = limits::PREVIEW_FIRES_MAX))]
+    pub count: u32,
+}
+
+fn preview_count() -> u32 {
+    limits::PREVIEW_FIRES_DEFAULT
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: UnixMs = UnixMs::from_secs(1_790_000_000);
+
+    fn job(spec: JobSpec) -> Job {
+        Job { id: JobId(7), revision: 3, created_at: NOW, updated_at: NOW, effective_from: NOW, spec }
+    }
+
+    #[test]
+    fn the_next_fire_lies_within_the_jobs_span_and_after_its_revision() {
+        let mut spec = JobSpec::new("n", "0 * * * *", "true");
+        let hour = UnixMs::from_secs(1_790_002_800);
+        let next = |spec: &JobSpec, now| next_fires(&job(spec.clone()), now, 1).first().copied();
+        assert_eq!(next(&spec, NOW), Some(hour));
+        assert_eq!(next(&spec, UnixMs(0)), Some(hour), "this revision has no fires before its time");
+        spec.starts_at = Some(hour.plus_secs(3_600));
+        assert_eq!(next(&spec, NOW), spec.starts_at, "the first instant is part of the span");
+        spec.ends_at = spec.starts_at.map(|start| start + 1);
+        assert_eq!(next_fires(&job(spec.clone()), NOW, 5).len(), 1, "the last is not");
+        spec.is_enabled = false;
+        assert_eq!(next(&spec, NOW), None);
+    }
+}
