@@ -437,7 +437,7 @@ pub enum WorkerCommand {
         #[arg(long = "folder", value_name = "FOLDER")]
         folders: Vec<String>,
         /// Allow the worker to have this label (repeatable).
-        #[arg(long = "label", value_name = "NAME=VALUE", value_parser = super::label)]
+        #[arg(long = "label", value_name = "NAME=VALUE", value_parser = label)]
         labels: Vec<(String, String)>,
         /// How many workers may use the invitation.
         #[arg(long, value_name = "N", default_value_t = 1)]
@@ -530,6 +530,13 @@ pub fn is_asked_for(args: impl IntoIterator<Item = OsString>) -> bool {
         }
     }
     false
+}
+
+pub(super) fn label(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
+        _ => Err("write the label as name=value, such as zone=eu".into()),
+    }
 }
 
 #[cfg(test)]

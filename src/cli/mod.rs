@@ -82,7 +82,7 @@ pub enum HealthcheckCommand {
 
 #[derive(clap::Args, Debug)]
 pub struct Healthcheck {
-    /// Also check that the server is ready: a controller has a leader, a database and workers, or a worker is connected and takes runs.
+    /// Also check that the server is ready: a controller has a leader and workers, or a worker is connected and takes runs.
     #[arg(long)]
     pub ready: bool,
 
@@ -239,7 +239,7 @@ pub struct Flags {
     slots: Option<u32>,
 
     /// A label of this worker, as name=value (repeatable).
-    #[arg(long = "label", env = "CHRONO_FLOW_LABEL", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = label)]
+    #[arg(long = "label", env = "CHRONO_FLOW_LABEL", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = client::label)]
     labels: Vec<(String, String)>,
 
     /// Run the jobs of a folder as another user, as folder=user (repeatable). `/` is for all jobs. The longest matching folder applies. If
@@ -319,13 +319,6 @@ pub struct DatabaseFlags {
     /// Controller: the file with the CA certificates (PEM) to trust for the database. It turns TLS on.
     #[arg(long, env = "CHRONO_FLOW_DATABASE_CA_FILE", value_name = "FILE", help_heading = "Database")]
     database_ca_file: Option<PathBuf>,
-}
-
-fn label(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err("write the label as name=value, such as zone=eu".into()),
-    }
 }
 
 /// An empty folder stands for all jobs.

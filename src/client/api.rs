@@ -7,6 +7,8 @@ use std::sync::Once;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use ureq::http::{HeaderMap, Request, Response};
 use ureq::tls::TlsConfig;
@@ -16,9 +18,8 @@ use crate::cli::client::SERVER_DEFAULT;
 use crate::tls::trusted_by_clients;
 
 use super::credentials;
-use super::failure::{Failure, Problem};
-use super::many::AT_ONCE;
-use super::screen::note;
+use super::failure::{Failure, Outcome, Problem};
+use super::screen::{Screen, note};
 
 /// How long an idempotent request is retried after its first failure.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -35,6 +36,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(45);
 const ANSWER_BYTES_MAX: u64 = 256 << 20;
 /// How many rows a page has.
 const PAGE_ROWS: u64 = 1_000;
+/// Maximum number of concurrent requests, each on its own connection.
+pub const AT_ONCE: usize = 64;
 
 pub struct Api {
     agent: Agent,
@@ -93,9 +96,30 @@ impl ApiResponse {
         self.headers.get(name)?.to_str().ok()
     }
 
-    pub fn json(&self) -> Result<Value, Failure> {
-        serde_json::from_str(&self.text).map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))
+    pub fn read<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+        parse(&self.text)
     }
+
+    /// Prints the response unchanged for programs, or by `for_people`.
+    pub fn show<T: DeserializeOwned>(&self, screen: &Screen, for_people: impl FnOnce(T) -> Result<(), Failure>) -> Outcome {
+        if screen.is_json() { screen.json(&self.text) } else { for_people(self.read()?) }.map(|()| 0)
+    }
+
+    /// Prints a list unchanged for programs, or as a table.
+    pub fn show_table<T: DeserializeOwned>(&self, screen: &Screen, heading: &[&str], row: impl Fn(T) -> Vec<String>) -> Outcome {
+        self.show(screen, |rows: Vec<T>| screen.table(heading, rows.into_iter().map(row).collect()))
+    }
+
+    /// The text of a list without its brackets.
+    pub fn rows(&self) -> Result<&str, Failure> {
+        let rows = self.text.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+        rows.map(str::trim).ok_or_else(|| Failure::Failed("the server's response is not a list".to_owned()))
+    }
+}
+
+/// Parses JSON from the server.
+pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Failure> {
+    serde_json::from_str(text).map_err(Failure::of_response)
 }
 
 /// The reason why there is no response.
@@ -172,16 +196,13 @@ impl Api {
     }
 
     /// Deletes an object. If an earlier attempt may have deleted it, the error `gone` counts as success. Returns the body of the response,
-    /// if there is one.
-    pub fn delete(&self, path: String, gone: &str) -> Result<Value, Failure> {
+    /// which may be empty.
+    pub fn delete(&self, path: String, gone: &str) -> Result<String, Failure> {
         let ask = Ask { method: "DELETE", ..Ask::get(path) };
         let mut is_repeated = false;
         match self.open_noting(&ask, &mut is_repeated) {
-            Err(failure) if is_repeated && failure.is(gone) => Ok(Value::Null),
-            outcome => {
-                let text = outcome?.into_body().into_with_config().limit(ANSWER_BYTES_MAX).read_to_string().unwrap_or_default();
-                Ok(serde_json::from_str(&text).unwrap_or_default())
-            }
+            Err(failure) if is_repeated && failure.is(gone) => Ok(String::new()),
+            outcome => Ok(outcome?.into_body().into_with_config().limit(ANSWER_BYTES_MAX).read_to_string().unwrap_or_default()),
         }
     }
 
@@ -260,14 +281,14 @@ impl Api {
         outcome.map_err(|error| lost(server, error))
     }
 
-    /// Reads all pages of a list. Passes on each page as the text of its array without brackets. `count` limits the rows, and 0 means all.
+    /// Reads all pages of a list. `count` limits the rows, and 0 means all.
     /// Returns whether the database was down, because then older runs are missing.
     pub fn pages(
         &self,
         path: &str,
         query: &[(&str, String)],
         count: u64,
-        mut take: impl FnMut(&str) -> Result<(), Failure>,
+        mut take: impl FnMut(&ApiResponse) -> Result<(), Failure>,
     ) -> Result<bool, Failure> {
         self.pages_while(path, query, count, |page| take(page).map(|()| true))
     }
@@ -278,7 +299,7 @@ impl Api {
         path: &str,
         query: &[(&str, String)],
         count: u64,
-        mut take: impl FnMut(&str) -> Result<bool, Failure>,
+        mut take: impl FnMut(&ApiResponse) -> Result<bool, Failure>,
     ) -> Result<bool, Failure> {
         let mut cursor = None;
         let mut is_from_ledger = false;
@@ -289,8 +310,7 @@ impl Api {
             pairs.push(format!("limit={limit}"));
             pairs.extend(cursor.map(|cursor| format!("cursor={cursor}")));
             let answer = self.get(format!("{path}?{}", pairs.join("&")))?;
-            let rows = answer.text.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-            let wants_more = take(rows.ok_or_else(|| Failure::Failed("the server's response is not a list".to_owned()))?.trim())?;
+            let wants_more = take(&answer)?;
             is_from_ledger |= answer.header("x-chrono-flow-source") == Some("ledger");
             left -= limit;
             cursor = answer.header("link").and_then(next_cursor);
@@ -298,6 +318,34 @@ impl Api {
                 return Ok(is_from_ledger);
             }
         }
+    }
+
+    /// Like `pages`, but prints them, as one JSON array or one table.
+    pub fn show_pages<T: DeserializeOwned>(
+        &self,
+        screen: &Screen,
+        path: &str,
+        query: &[(&str, String)],
+        count: u64,
+        heading: &[&str],
+        row: impl Fn(T) -> Vec<String>,
+    ) -> Result<bool, Failure> {
+        let (mut rows, mut is_first) = (Vec::new(), true);
+        let is_from_ledger = self.pages(path, query, count, |page| {
+            if !screen.is_json() {
+                rows.extend(page.read::<Vec<T>>()?.into_iter().map(&row));
+                return Ok(());
+            }
+            let text = page.rows()?;
+            let before = match std::mem::take(&mut is_first) {
+                true => "[",
+                false if text.is_empty() => "",
+                false => ",",
+            };
+            screen.write(before.as_bytes())?;
+            screen.write(text.as_bytes())
+        })?;
+        if screen.is_json() { screen.json("]") } else { screen.table(heading, rows) }.map(|()| is_from_ledger)
     }
 }
 
@@ -350,16 +398,9 @@ fn next_cursor(link: &str) -> Option<String> {
 }
 
 /// Escapes all characters except the unreserved ones of RFC 3986.
-pub fn encode(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
+pub fn encode(text: &str) -> PercentEncode<'_> {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ESCAPED)
 }
 
 #[cfg(test)]
@@ -371,6 +412,11 @@ mod tests {
         assert_eq!(next_cursor("</jobs?limit=2&cursor=j2>; rel=\"next\"").as_deref(), Some("j2"));
         assert_eq!(next_cursor("</runs?cursor=a%2Cb&limit=2>; rel=\"next\"").as_deref(), Some("a%2Cb"));
         assert_eq!(next_cursor("</runs?cursor=a>; rel=\"prev\""), None);
+    }
+
+    #[test]
+    fn only_unreserved_characters_are_not_escaped() {
+        assert_eq!(encode("aZ9-._~ /%+*?#ä").to_string(), "aZ9-._~%20%2F%25%2B%2A%3F%23%C3%A4");
     }
 
     #[test]

@@ -7,15 +7,15 @@ use clap::{Command, CommandFactory};
 use clap_complete::CompleteEnv;
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 use clap_complete::env::{Bash, EnvCompleter, Fish, Zsh};
-use serde_json::Value;
 
 use crate::cli::Cli;
 use crate::cli::client::{SERVER_DEFAULT, Shell};
+use crate::views::summaries::{FolderSummary, JobSummary, WorkerSummary};
 
-use super::api::{Api, Ask, encode};
-use super::failure::Failure;
-use super::screen::{Screen, note, text};
-use super::{Outcome, credentials};
+use super::api::{Api, ApiResponse, Ask, encode};
+use super::credentials;
+use super::failure::{Failure, Outcome};
+use super::screen::{Screen, note};
 
 /// Set by a shell that asks for completions. Contains the name of the shell.
 const VARIABLE: &str = "CHRONO_FLOW_COMPLETE";
@@ -23,9 +23,18 @@ const PROGRAM: &str = "chrono-flow";
 /// Maximum number of suggested names.
 const NAMES_MAX: usize = 200;
 
-/// Values that the server can complete, by their name in the help: the list in the API, and the field with the name.
-const LISTS: &[(&str, &str, &str)] =
-    &[("JOB", "/jobs?limit=200", "name"), ("RUN", "/jobs?limit=200", "name"), ("FOLDER", "/folders", "path"), ("WORKER", "/workers", "id")];
+/// Reads the names in a list.
+type Names = fn(&ApiResponse) -> Result<Vec<String>, Failure>;
+
+const JOB_NAMES: Names = |list| Ok(list.read::<Vec<JobSummary>>()?.into_iter().map(|job| job.spec.name).collect());
+
+/// Values that the server can complete, by their name in the help, with the list in the API.
+const LISTS: &[(&str, &str, Names)] = &[
+    ("JOB", "/jobs?limit=200", JOB_NAMES),
+    ("RUN", "/jobs?limit=200", JOB_NAMES),
+    ("FOLDER", "/folders", |list| Ok(list.read::<Vec<FolderSummary>>()?.into_iter().map(|folder| folder.path).collect())),
+    ("WORKER", "/workers", |list| Ok(list.read::<Vec<WorkerSummary>>()?.into_iter().map(|worker| worker.id.0).collect())),
+];
 
 /// Prints completions if a shell asks for them.
 pub fn answer() -> Result<bool, String> {
@@ -38,7 +47,7 @@ fn with_names(command: Command) -> Command {
     let command = command.mut_args(|arg| {
         let called = arg.get_value_names().and_then(|names| names.first()).map(|name| name.to_string());
         match LISTS.iter().find(|(name, ..)| called.as_deref() == Some(*name)) {
-            Some((_, list, field)) => arg.add(ArgValueCompleter::new(move |typed: &OsStr| names(list, field, typed))),
+            Some(&(_, list, read)) => arg.add(ArgValueCompleter::new(move |typed: &OsStr| names(list, read, typed))),
             None => arg,
         }
     });
@@ -46,7 +55,7 @@ fn with_names(command: Command) -> Command {
 }
 
 /// The names with this beginning. Without a server, there are none, because a completion can't show errors.
-fn names(list: &str, field: &str, typed: &OsStr) -> Vec<CompletionCandidate> {
+fn names(list: &str, read: Names, typed: &OsStr) -> Vec<CompletionCandidate> {
     let typed = typed.to_string_lossy().replace('\\', "");
     // The shell passes on the typed words. One of them may name the server.
     let words: Vec<String> = std::env::args().collect();
@@ -55,13 +64,12 @@ fn names(list: &str, field: &str, typed: &OsStr) -> Vec<CompletionCandidate> {
     let servers: Vec<String> = servers.split(',').map(str::to_owned).collect();
     let file = |variable: &str| std::env::var_os(variable).filter(|path| !path.is_empty());
     let query = if list.starts_with("/jobs") && !typed.is_empty() { format!("&name={}", encode(&typed)) } else { String::new() };
-    let ask = || -> Result<Value, Failure> {
+    let ask = || {
         let token = credentials::read(file("CHRONO_FLOW_TOKEN_FILE").as_deref().map(Path::new))?;
         let api = Api::new(&servers, file("CHRONO_FLOW_CA_FILE").as_deref().map(Path::new), token)?;
-        api.call(&Ask::get(format!("{list}{query}")).impatient())?.json()
+        read(&api.call(&Ask::get(format!("{list}{query}")).impatient())?)
     };
-    let things = ask().unwrap_or_default();
-    let names = things.as_array().into_iter().flatten().map(|thing| text(&thing[field])).filter(|name| name.starts_with(&typed));
+    let names = ask().unwrap_or_default().into_iter().filter(|name| name.starts_with(&typed));
     // Only Bash sets this. It inserts the words without escaping them.
     let is_bash = std::env::var_os("_CLAP_COMPLETE_COMP_TYPE").is_some();
     names.take(NAMES_MAX).map(|name| CompletionCandidate::new(if is_bash { escaped(&name) } else { name })).collect()

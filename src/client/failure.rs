@@ -5,10 +5,15 @@ use std::io;
 
 use serde_json::Value;
 
+use crate::model::JobId;
 use crate::model::text::{is_deceptive, visible};
+use crate::views::problem::ProblemView;
 
 /// How much of a schedule is shown above the marker for an error.
 const SHOWN_CHARS_MAX: usize = 1_100;
+
+/// The exit code of a command without an error: 0, or 1 if the run that it waited for has failed.
+pub type Outcome = Result<u8, Failure>;
 
 #[derive(Clone, PartialEq, Debug, thiserror::Error)]
 pub enum Failure {
@@ -33,6 +38,16 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// A response that can't be read.
+    pub fn of_response(error: serde_json::Error) -> Failure {
+        Failure::Failed(match error.is_data() {
+            true => {
+                format!("the server's response has an unexpected form: {error}. Check --server, or use the client of that server's version")
+            }
+            false => format!("the server's response is not valid JSON: {error}"),
+        })
+    }
+
     pub fn exit_code(&self) -> u8 {
         match self {
             Failure::Closed => 0,
@@ -78,7 +93,7 @@ pub struct Problem {
     detail: String,
     /// The wrong field or parameter.
     place: Option<String>,
-    job_id: Option<i64>,
+    job_id: Option<JobId>,
     pointer: Option<Pointer>,
     /// The existing name that is most similar to a name that was not found.
     pub nearest: Option<String>,
@@ -96,23 +111,19 @@ pub struct Pointer {
 impl Problem {
     /// Parses an error response. `sent` is the body of the request, which contains the wrong field.
     pub fn read(status: u16, body: &str, sent: Option<&Value>) -> Problem {
-        let document: Value = serde_json::from_str(body).unwrap_or(Value::Null);
-        let text = |name: &str| document[name].as_str().map(|text| visible(text).into_owned());
-        let number = |name: &str| document[name].as_u64().and_then(|number| usize::try_from(number).ok());
-        let place = text("field").or_else(|| text("parameter"));
+        let ProblemView { code, detail, members, .. } = serde_json::from_str(body).unwrap_or_default();
+        let text = |text: &str| (!text.is_empty()).then(|| visible(text).into_owned());
+        let place = members.field.or(members.parameter).map(|place| visible(&place).into_owned());
         let source = place.as_ref().and_then(|place| sent?[place.as_str()].as_str());
-        let pointer = source.zip(number("column")).map(|(text, column)| Pointer {
-            text: text.to_owned(),
-            column,
-            length: number("length").unwrap_or(1),
-        });
+        let length = members.length.unwrap_or(1);
+        let pointer = source.zip(members.column).map(|(text, column)| Pointer { text: text.to_owned(), column, length });
         let shown: String = body.trim().chars().take(200).collect();
         Problem {
             status,
-            code: text("code").unwrap_or_else(|| format!("HTTP {status}")),
-            detail: text("detail").unwrap_or(if shown.is_empty() { "the server gave no reason".to_owned() } else { shown }),
+            code: text(&code).unwrap_or_else(|| format!("HTTP {status}")),
+            detail: text(&detail).unwrap_or(if shown.is_empty() { "the server gave no reason".to_owned() } else { shown }),
             place,
-            job_id: document["job_id"].as_i64(),
+            job_id: members.job_id,
             pointer,
             nearest: None,
         }

@@ -5,11 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::thread;
 
-use super::api::Api;
+use super::api::{AT_ONCE, Api};
 use super::failure::Failure;
-
-/// Maximum number of concurrent requests, each on its own connection.
-pub const AT_ONCE: usize = 64;
 
 /// Calls a function for each item, in any order, and passes the results to `hear`. If no server is reachable, skips the remaining items.
 pub fn each<T: Sync, R: Send>(

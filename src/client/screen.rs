@@ -1,12 +1,14 @@
 //! Prints results on standard output, as tables or as the JSON of the API. Everything else goes to standard error.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Stdout, Write};
 
 use comfy_table::{CellAlignment, ContentArrangement, Table};
 use jiff::tz::TimeZone;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::cli::client::Format;
@@ -87,8 +89,7 @@ impl Screen {
     pub fn flush(&self) -> Result<(), Failure> {
         let held = self.held.take();
         if !held.is_empty() {
-            let value: Value = serde_json::from_slice(&held)
-                .map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))?;
+            let value: Value = serde_json::from_slice(&held).map_err(Failure::of_response)?;
             let text =
                 serde_saphyr::to_string(&value).map_err(|error| Failure::Failed(format!("can't convert the response to YAML: {error}")))?;
             self.out.borrow_mut().write_all(text.as_bytes())?;
@@ -197,17 +198,14 @@ impl Screen {
         Ok(())
     }
 
-    /// Formats an instant in local time: `2026-01-31 13:00:00 CET`.
-    pub fn local(&self, value: &Value) -> String {
-        value.as_str().and_then(|text| text.parse().ok()).map_or_else(|| text(value), |at| times::local(at, &self.zone))
+    /// Formats an instant in local time and relative to now: `2026-01-31 13:00:00 CET (in 5 s)`. None is empty.
+    pub fn when(&self, at: impl Into<Option<UnixMs>>) -> String {
+        or_empty(at.into().map(|at| format!("{} ({})", times::local(at, &self.zone), times::distance(at, self.now))))
     }
 
-    /// Formats an instant in local time and relative to now: `2026-01-31 13:00:00 CET (in 5 s)`.
-    pub fn when(&self, value: &Value) -> String {
-        match value.as_str().and_then(|text| text.parse::<UnixMs>().ok()) {
-            Some(at) => format!("{} ({})", times::local(at, &self.zone), times::distance(at, self.now)),
-            None => text(value),
-        }
+    /// Like `when`. Other values than instants are formatted by [`text`].
+    pub fn when_or_text(&self, value: &Value) -> String {
+        UnixMs::deserialize(value).map_or_else(|_| text(value), |at| self.when(at))
     }
 }
 
@@ -223,14 +221,28 @@ pub fn note(text: impl Display) {
     let _ = writeln!(io::stderr(), "{}", visible(&text.to_string()));
 }
 
-/// Formats a value of the API for people. Null is empty.
+pub fn or_empty(value: Option<impl Display>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+/// For example `a, b`.
+pub fn listed(values: impl IntoIterator<Item = impl Display>) -> String {
+    values.into_iter().map(|value| value.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+/// For example `team=ops, zone=eu`.
+pub fn pairs(values: &BTreeMap<String, String>) -> String {
+    listed(values.iter().map(|(name, value)| format!("{name}={value}")))
+}
+
+/// Formats any value of the API for people. Null is empty.
 pub fn text(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
         Value::Object(pairs) => {
             let shown = |value: &Value| if value.is_object() { value.to_string() } else { text(value) };
-            pairs.iter().map(|(name, value)| format!("{name}={}", shown(value))).collect::<Vec<_>>().join(", ")
+            listed(pairs.iter().map(|(name, value)| format!("{name}={}", shown(value))))
         }
         other => other.to_string(),
     }

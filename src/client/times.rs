@@ -51,6 +51,13 @@ pub fn local(at: UnixMs, zone: &TimeZone) -> String {
     }
 }
 
+/// The time in this zone in a short form, such as `Mon 2026-12-21 06:00`. Has seconds only if they are not 0.
+pub fn short(at: UnixMs, zone: &str) -> String {
+    let local = Timestamp::from_millisecond(at.0).and_then(|at| at.in_tz(zone));
+    let form = if at.0 % 60_000 == 0 { "%a %Y-%m-%d %H:%M" } else { "%a %Y-%m-%d %H:%M:%S" };
+    local.map_or_else(|_| at.to_string(), |local| local.strftime(form).to_string())
+}
+
 /// Parses a time in the past: RFC 3339, a span before now such as `90s` or `1h30m`, or a local time such as `yesterday`, `2026-12-17`,
 /// `monday 08:00` or `14:00`.
 pub fn instant(text: &str, now: UnixMs) -> Result<UnixMs, Failure> {

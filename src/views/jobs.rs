@@ -30,12 +30,16 @@ pub struct JobView<Spec> {
     /// The number of the current version. Each change raises it.
     pub revision: Revision,
     /// This version applies to runs that are due after this time. Earlier runs use the previous version.
+    #[serde(default)] // Release 1 does not send it.
+    #[schemars(!default)]
     pub effective_from: UnixMs,
     /// When the job runs next. null: no run is due.
     pub next_fire_at: Option<UnixMs>,
     /// The folder pause that applies to the job.
     pub paused_by: Option<PausedBy>,
     /// Whether the job has had its last run, because `at` or `ends_at` has passed.
+    #[serde(default)] // Release 1 does not send it.
+    #[schemars(!default)]
     pub is_done: bool,
     /// The newest run that was not skipped.
     pub last_run: Option<LastRun>,
@@ -117,7 +121,7 @@ pub fn next_fires(job: &Job, now: UnixMs, count: usize) -> Vec<UnixMs> {
     if !job.spec.is_enabled {
         return Vec::new();
     }
-    // Stored jobs are valid. If an older version accepted a schedule that this one can't read, the list is empty.
+    // A stored schedule that this program can't read has no runs.
     JobFires::of(job).map_or(Vec::new(), |fires| fires.between(now, UnixMs::MAX).take(count).collect())
 }
 
@@ -133,10 +137,14 @@ pub struct Next {
     /// The schedule in words. null: the job has none.
     pub in_words: Option<String>,
     /// The time zone of the schedule.
+    #[serde(default)] // Release 1 does not send it.
+    #[schemars(!default)]
     pub time_zone: Box<str>,
     /// The times of the next runs.
     pub next: Vec<UnixMs>,
     /// The next two clock changes (daylight saving time) that affect the schedule.
+    #[serde(default)] // Release 1 does not send it.
+    #[schemars(!default)]
     pub clock_changes: Vec<ClockChange>,
 }
 

@@ -1,20 +1,24 @@
 //! The JSON bodies that both the server and the client use, so that they can't disagree about a field. Pure.
 //!
 //! - `jobs`, `runs`, `cluster`, `rights`, `targets`: requests and responses, by noun. `problem`: errors. `events`: followed output.
-//! - `open`: a value of an enum that only a newer server may know.
+//! - `summaries`: the parts of `Run`, `ClusterInfo` and other public types that the client reads.
+//! - `open`: a value of an enum that only a newer server may know. `fields`: checked names of fields.
 //!
 //! The comments on fields are the descriptions in `/openapi.json`.
 //!
 //! The client also talks to older and newer servers:
-//! - A new field of a response needs a default. A new field of a request must be left out while it is not used.
-//! - Enums of `model` refuse unknown values. So a response takes a type that contains one as a parameter, and the client chooses a more
-//!   tolerant type.
+//! - A new field of a response needs a default. `#[schemars(!default)]` keeps it required in `/openapi.json`.
+//! - A new field of a request must be left out while it is not used.
+//! - Enums of `model` refuse unknown values. So a response takes a type that contains one as a parameter, and the client puts in its
+//!   summary.
 
 pub mod cluster;
 pub mod events;
+pub mod fields;
 pub mod jobs;
 pub mod open;
 pub mod problem;
 pub mod rights;
 pub mod runs;
+pub mod summaries;
 pub mod targets;

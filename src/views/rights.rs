@@ -37,8 +37,7 @@ pub struct TokenView<G = Grant> {
     /// Who created the token.
     pub made_by: Box<str>,
     /// Everybody through whom the token was created, the first one first: the name of an identity, and the ids of tokens and sessions.
-    // Release 2 does not send it.
-    #[serde(default)]
+    #[serde(default)] // Release 2 does not send it.
     #[schemars(!default)]
     pub makers: Vec<Box<str>>,
     /// For a browser session: the token that was used to sign in. The session ends with this token.

@@ -12,6 +12,7 @@ mod inbox;
 #[path = "../standalone/server.rs"]
 mod server;
 mod shell;
+mod simulated;
 mod teams;
 #[allow(dead_code, reason = "shared with the tests of the server")]
 #[path = "../support/wait.rs"]
@@ -38,3 +39,4 @@ mod servers;
 mod service;
 mod targets;
 mod tokens;
+mod versions;

@@ -4,17 +4,18 @@ use serde_json::{Map, Value};
 
 use crate::cli::client::Format;
 use crate::client::api::Api;
-use crate::client::failure::Failure;
+use crate::client::failure::{Failure, Outcome};
+use crate::client::job_fields;
 use crate::client::screen::{Screen, note};
-use crate::client::{Outcome, job_fields};
-use crate::model::{Role, UnixMs};
+use crate::model::{JobSpec, UnixMs};
+use crate::views::fields::field;
 
+use super::existing::{list, sees_secrets};
 use super::kinds::KINDS;
-use super::list;
 
 pub fn export(api: &Api, screen: &Screen, folder: Option<&str>) -> Outcome {
     let folder = folder.filter(|folder| *folder != "/");
-    let may_see_secrets = sees_secrets(&api.get("/whoami")?.json()?);
+    let may_see_secrets = sees_secrets(&api.get("/whoami")?.read()?);
     let is_yaml = screen.format != Format::Json;
     let mut texts: Vec<(usize, String, String)> = Vec::new();
     let (mut over, mut hidden, mut failure) = (0, Vec::new(), None);
@@ -66,13 +67,7 @@ pub fn export(api: &Api, screen: &Screen, folder: Option<&str>) -> Outcome {
 
 /// A job with `at` in the past can't be created again.
 fn is_over(job: &Value, now: UnixMs) -> bool {
-    job["at"].as_str().and_then(|at| at.parse::<UnixMs>().ok()).is_some_and(|at| at <= now)
-}
-
-/// Whether the caller is an editor on all folders that it can see.
-pub(super) fn sees_secrets(who: &Value) -> bool {
-    let is_editor = |grant: &Value| Role::ALL.into_iter().any(|role| role >= Role::Editor && grant["role"] == role.name());
-    who["grants"].as_array().is_some_and(|grants| grants.iter().all(is_editor))
+    job[field!(JobSpec, at)].as_str().and_then(|at| at.parse::<UnixMs>().ok()).is_some_and(|at| at <= now)
 }
 
 /// Whether a secret is hidden as `***`.
@@ -106,7 +101,6 @@ mod tests {
 
     use super::super::documents::Documents;
     use super::*;
-    use crate::model::JobSpec;
 
     /// Texts that YAML could take for other types.
     const ODD: &[&str] = &[
@@ -186,7 +180,9 @@ mod tests {
                 && hides(json!({"stdin": "***"}))
         );
         assert!(!hides(json!({"description": "***", "env": {"A": {"secret": "a"}}})));
-        assert!(sees_secrets(&json!({"grants": [{"role": "admin", "folder": null}]})));
-        assert!(!sees_secrets(&json!({"grants": [{"role": "editor", "folder": "a"}, {"role": "viewer", "folder": null}]})));
+        let sees = |grants: Value| sees_secrets(&serde_json::from_value(json!({"name": "a", "grants": grants})).unwrap());
+        assert!(sees(json!([{"role": "admin", "folder": null}])));
+        assert!(!sees(json!([{"role": "editor", "folder": "a"}, {"role": "viewer", "folder": null}])));
+        assert!(!sees(json!([{"role": "newer", "folder": null}])));
     }
 }

@@ -7,12 +7,16 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use crate::client::api::encode;
-use crate::client::commands::schedules;
-use crate::client::job_fields;
+use crate::client::{job_fields, times};
 use crate::model::jobs::{rules, spec};
 use crate::model::notifications::target::HIDDEN;
-use crate::model::{AccessRule, Announcements, Folder, Job, JobId, JobSpec, Misfit, Target, UnixMs, form};
+use crate::model::{
+    AccessRule, Announcements, DeliveryState, Folder, FolderInfo, Job, JobId, JobSpec, Misfit, Target, TargetKind, UnixMs, form,
+};
 use crate::schedule::{self, JobFires, Schedule};
+use crate::views::fields::{field, fields};
+use crate::views::summaries::JobSummary;
+use crate::views::targets::TargetView;
 
 /// The name of an object that exists only once: `notifications: all`.
 const ALL: &str = "all";
@@ -76,10 +80,10 @@ pub static KINDS: &[Kind] = &[
         is_in_folders: false,
         is_setting: false,
         key: "target",
-        listed_as: "name",
+        listed_as: field!(TargetView, name),
         list: "/targets",
         item: "/targets/",
-        given: &["waiting", "failing_since", "trouble", "given_up"],
+        given: &fields!(DeliveryState, waiting, failing_since, trouble, given_up),
         schema: || {
             static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Target>);
             &SCHEMA
@@ -110,7 +114,7 @@ pub static KINDS: &[Kind] = &[
         is_in_folders: false,
         is_setting: false,
         key: "access",
-        listed_as: "name",
+        listed_as: field!(AccessRule, name),
         list: "/access",
         item: "/access/",
         given: &[],
@@ -127,10 +131,10 @@ pub static KINDS: &[Kind] = &[
         is_in_folders: true,
         is_setting: true,
         key: "folder",
-        listed_as: "path",
+        listed_as: field!(FolderInfo, path),
         list: "/folders",
         item: "/folders/",
-        given: &["jobs"],
+        given: &fields!(FolderInfo, jobs),
         schema: || {
             static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Folder>);
             &SCHEMA
@@ -144,7 +148,7 @@ pub static KINDS: &[Kind] = &[
         is_in_folders: true,
         is_setting: false,
         key: "name",
-        listed_as: "name",
+        listed_as: field!(JobSpec, name),
         list: "/jobs",
         item: "/jobs/by-name/",
         given: spec::GIVEN,
@@ -253,8 +257,9 @@ fn write(thing: &impl Serialize) -> Result<Value, Wrong> {
 
 /// A webhook keeps the key that the server has created for it.
 fn settle_target(_: &str, mut fields: Map<String, Value>, there: &Value, _: &World) -> Result<Value, Wrong> {
-    if there["kind"] == "webhook" && fields.get("kind") == there.get("kind") {
-        fields.entry("key").or_insert_with(|| there["key"].clone());
+    let [kind, key] = fields!(Target, kind, key);
+    if there[kind] == TargetKind::Webhook.name() && fields.get(kind) == there.get(kind) {
+        fields.entry(key).or_insert_with(|| there[key].clone());
     }
     write(&read::<Target>(fields, Kind::of_key("target").schema())?)
 }
@@ -286,13 +291,13 @@ fn runs_of_job(whole: &Value, there: &Value, now: UnixMs) -> String {
     if !spec.is_enabled {
         return "none, because it is paused".to_owned();
     }
-    let created_at = there["created_at"].as_str().and_then(|text| text.parse().ok()).unwrap_or(now);
+    let created_at = there[field!(JobSummary, created_at)].as_str().and_then(|text| text.parse().ok()).unwrap_or(now);
     let job = Job { id: JobId(0), revision: 0, created_at, updated_at: now, effective_from: now, spec };
     let fires = JobFires::of(&job).map_or(Vec::new(), |fires| fires.between(now, UnixMs::MAX).take(RUNS_SHOWN).collect());
     if fires.is_empty() {
         return if job.spec.schedule.is_some() || job.spec.at.is_some() { "none" } else { "none, because it has no schedule" }.to_owned();
     }
-    let fires: Vec<String> = fires.into_iter().map(|fire| schedules::short(fire, &job.spec.time_zone)).collect();
+    let fires: Vec<String> = fires.into_iter().map(|fire| times::short(fire, &job.spec.time_zone)).collect();
     format!("{} ({})", fires.join(", "), job.spec.time_zone)
 }
 

@@ -4,42 +4,37 @@ use serde_json::{Map, Value, json};
 
 use crate::cli::client::AccessCommand;
 use crate::client::api::{Api, Ask, encode};
-use crate::client::failure::Failure;
-use crate::client::screen::{Screen, text};
-use crate::client::{Outcome, job_fields};
+use crate::client::failure::{Failure, Outcome};
+use crate::client::job_fields;
+use crate::client::screen::{Screen, listed, or_empty};
+use crate::model::AccessRule;
+use crate::views::fields::{field, fields};
+use crate::views::summaries::AccessRuleSummary;
 
 use super::tokens;
 
 pub fn run(api: &Api, screen: &Screen, command: AccessCommand) -> Outcome {
     match command {
         AccessCommand::List => {
-            let answer = api.get("/access")?;
-            if screen.is_json() {
-                screen.json(&answer.text)?;
-                return Ok(0);
-            }
-            let row = |rule: &Value| vec![text(&rule["name"]), about(rule), tokens::grants(&rule["grants"])];
-            let rules = answer.json()?;
-            screen.table(&["NAME", "WHO", "ROLES"], rules.as_array().into_iter().flatten().map(row).collect())?;
-            Ok(0)
+            let row = |rule: AccessRuleSummary| vec![rule.name.clone(), about(&rule), tokens::grants(&rule.grants)];
+            api.get("/access")?.show_table(screen, &["NAME", "WHO", "ROLES"], row)
         }
         AccessCommand::Set { name, group, person, claims, issuer, role, folders, file } => {
             let mut rule = file.map(|file| job_fields::read_file(&file)).transpose()?.unwrap_or_default();
-            let texts = [("group", group), ("person", person), ("issuer", issuer)];
-            rule.extend(texts.into_iter().filter_map(|(field, text)| Some((field.to_owned(), json!(text?)))));
+            let texts = fields!(AccessRule, group, person, issuer).into_iter().zip([group, person, issuer]);
+            rule.extend(texts.filter_map(|(field, text)| Some((field.to_owned(), json!(text?)))));
             if !claims.is_empty() {
-                rule.insert("claims".to_owned(), Value::Object(claims.iter().map(|claim| pair(claim)).collect::<Result<Map<_, _>, _>>()?));
+                rule.insert(
+                    field!(AccessRule, claims).to_owned(),
+                    Value::Object(claims.iter().map(|claim| pair(claim)).collect::<Result<Map<_, _>, _>>()?),
+                );
             }
-            rule.extend(role.map(|role| ("grants".to_owned(), json!(tokens::granted(role, &folders)))));
-            rule.insert("name".to_owned(), json!(name));
+            rule.extend(role.map(|role| (field!(AccessRule, grants).to_owned(), json!(tokens::granted(role, &folders)))));
+            rule.insert(field!(AccessRule, name).to_owned(), json!(name));
             let answer = api.call(&Ask::send("PUT", format!("/access/{}", encode(&name)), Some(Value::Object(rule))).repeatable())?;
-            if screen.is_json() {
-                screen.json(&answer.text)?;
-                return Ok(0);
-            }
-            let rule = answer.json()?;
-            screen.line(format_args!("access rule {name}: {} gets {}", about(&rule), tokens::grants(&rule["grants"])))?;
-            Ok(0)
+            answer.show(screen, |rule: AccessRuleSummary| {
+                screen.line(format_args!("access rule {name}: {} gets {}", about(&rule), tokens::grants(&rule.grants)))
+            })
         }
         AccessCommand::Delete { rules } => {
             for name in rules {
@@ -59,10 +54,9 @@ fn pair(claim: &str) -> Result<(String, Value), Failure> {
 }
 
 /// For example `group billing, repository=kranich/billing from https://…`.
-fn about(rule: &Value) -> String {
-    let field = |name: &str| rule[name].as_str().map(|value| format!("{name} {value}"));
-    let claims = rule["claims"].as_object().into_iter().flatten().map(|(claim, value)| format!("{claim}={}", text(value)));
-    let all: Vec<String> = field("group").into_iter().chain(field("person")).chain(claims).collect();
-    let issuer = rule["issuer"].as_str().map(|issuer| format!(" from {issuer}")).unwrap_or_default();
-    all.join(", ") + &issuer
+fn about(rule: &AccessRuleSummary) -> String {
+    let named = |word: &str, value: &Option<String>| value.as_ref().map(|value| format!("{word} {value}"));
+    let claims = rule.claims.iter().map(|(claim, value)| format!("{claim}={value}"));
+    let conditions = named("group", &rule.group).into_iter().chain(named("person", &rule.person)).chain(claims);
+    listed(conditions) + &or_empty(named(" from", &rule.issuer))
 }

@@ -1,11 +1,8 @@
 //! `chrono-flow audit …`
 
-use serde_json::Value;
-
 use crate::cli::client::AuditCommand;
-use crate::client::Outcome;
 use crate::client::api::Api;
-use crate::client::failure::Failure;
+use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::Screen;
 use crate::model::AuditRecord;
 
@@ -18,15 +15,11 @@ pub fn run(api: &Api, screen: &Screen, command: AuditCommand) -> Outcome {
     }
 }
 
-fn read(rows: &str) -> Result<Vec<AuditRecord>, Failure> {
-    serde_json::from_str(&format!("[{rows}]")).map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))
-}
-
 fn list(api: &Api, screen: &Screen, count: u64) -> Outcome {
     if screen.is_json() {
         let mut rows = Vec::new();
         api.pages("/audit", &[], count, |page| {
-            rows.extend(Some(page.to_owned()).filter(|page| !page.is_empty()));
+            rows.extend(Some(page.rows()?.to_owned()).filter(|page| !page.is_empty()));
             Ok(())
         })?;
         screen.json(&format!("[{}]", rows.join(",")))?;
@@ -34,8 +27,8 @@ fn list(api: &Api, screen: &Screen, count: u64) -> Outcome {
     }
     let mut rows = Vec::new();
     let is_from_ledger = api.pages("/audit", &[], count, |page| {
-        rows.extend(read(page)?.into_iter().map(|record| {
-            let when = screen.when(&Value::from(record.at.to_string()));
+        rows.extend(page.read::<Vec<AuditRecord>>()?.into_iter().map(|record| {
+            let when = screen.when(record.at);
             // For example, `run_job` of `job 7` becomes "run job 7".
             let (verb, noun) = record.action.split_once('_').unwrap_or((&record.action, ""));
             let noun =
@@ -119,7 +112,7 @@ fn verify(api: &Api, screen: &Screen) -> Outcome {
     let unknown = || Failure::Failed("the server's response does not name the newest record".into());
     let mut chain = newest.header(NEWEST).and_then(Chain::begin).ok_or_else(unknown)?;
     let is_from_ledger = api.pages("/audit", &[], 0, |page| {
-        read(page)?.iter().for_each(|record| chain.take(record));
+        page.read::<Vec<AuditRecord>>()?.iter().for_each(|record| chain.take(record));
         Ok(())
     })?;
     if !is_from_ledger {

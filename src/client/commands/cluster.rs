@@ -1,26 +1,26 @@
-//! `chrono-flow cluster …` and `chrono-flow worker …`
+//! `chrono-flow cluster …`
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, sleep};
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde::de::IgnoredAny;
+use serde_json::json;
+use uuid::Uuid;
 
-use crate::cli::client::{ClusterCommand, Format, WorkerCommand};
-use crate::client::api::{Api, ApiResponse, Ask, encode};
-use crate::client::failure::Failure;
-use crate::client::screen::{Screen, note, text};
-use crate::client::{Outcome, times};
-
-use super::clock;
+use crate::cli::client::{ClusterCommand, Format};
+use crate::client::api::{Api, ApiResponse, Ask};
+use crate::client::failure::{Failure, Outcome};
+use crate::client::screen::{Screen, note, or_empty};
+use crate::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Transfer};
+use crate::views::summaries::{ClusterSummary, MemberSummary, RunSummary, TroubleSummary};
 
 /// The pause between checks of a new member, and between repeated requests.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 pub fn run(api: &Api, screen: &Screen, command: ClusterCommand) -> Outcome {
     match command {
-        ClusterCommand::Status => show(screen, &api.get("/cluster")?),
+        ClusterCommand::Status => api.get("/cluster")?.show(screen, |cluster| show(screen, cluster)),
         ClusterCommand::Add { id, address } => add(api, screen, id, &address),
         ClusterCommand::Remove { id } => {
             remove(api, id)?;
@@ -30,190 +30,50 @@ pub fn run(api: &Api, screen: &Screen, command: ClusterCommand) -> Outcome {
             Ok(0)
         }
         ClusterCommand::Replace { id, address } => replace(api, screen, id, address),
-        ClusterCommand::ForgiveClock { dry_run, yes } => clock::forgive(api, screen, dry_run, yes),
+        ClusterCommand::ForgiveClock { dry_run, yes } => forgive_clock(api, screen, dry_run, yes),
         ClusterCommand::Transfer { id } => {
-            let ask = Ask::send("POST", "/cluster/transfer", Some(id.map_or(json!({}), |id| json!({"to": id}))));
+            let ask = Ask::send("POST", "/cluster/transfer", Some(json!(Transfer { to: id })));
             // With an id, the request is idempotent.
             let answer = api.call(&if id.is_some() { ask.repeatable() } else { ask })?;
-            if screen.is_json() {
-                screen.json(&answer.text)?;
-            } else {
-                let leader = answer.json()?["leader"].clone();
-                let leader = if leader.is_null() { "not elected yet".to_owned() } else { format!("controller {leader}") };
-                screen.line(format_args!("the new leader is {leader}"))?;
-            }
-            Ok(0)
+            answer.show(screen, |cluster: ClusterSummary| match cluster.leader {
+                Some(leader) => screen.line(format_args!("the new leader is controller {leader}")),
+                None => screen.line("the new leader is not elected yet"),
+            })
         }
     }
 }
 
-pub fn worker(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
-    let (name, said) = match command {
-        WorkerCommand::List => return workers(api, screen),
-        WorkerCommand::Drain { name, undo: false, no_wait } => {
-            api.call(&Ask::send("POST", format!("/workers/{}/drain", encode(&name)), None).repeatable())?;
-            if no_wait {
-                (name, "takes no new runs. Its running commands continue")
-            } else {
-                wait_until_idle(api, &name)?;
-                (name, "has no runs left, and takes no new ones")
-            }
-        }
-        WorkerCommand::Drain { name, undo: true, .. } => {
-            api.delete(format!("/workers/{}/drain", encode(&name)), "no_such_worker")?;
-            (name, "takes new runs again")
-        }
-        WorkerCommand::Invite { name, folders, labels, uses, expires } => {
-            let expires_at = expires.map(|text| times::ahead(&text, screen.now)).transpose()?;
-            let labels: BTreeMap<String, String> = labels.into_iter().collect();
-            let wish = json!({"folders": folders, "labels": labels, "uses": uses, "expires_at": expires_at});
-            let answer = api.call(&Ask::send("POST", format!("/workers/{}/invitation", encode(&name)), Some(wish)))?;
-            return invited(screen, &answer, &name, &labels);
-        }
-        WorkerCommand::Invitations => return invitations(api, screen),
-        WorkerCommand::Revoke { name } => {
-            api.delete(format!("/workers/{}/invitation", encode(&name)), "no_such_worker")?;
-            (name, "is removed from the cluster")
-        }
-        WorkerCommand::Forget { name, yes } => {
-            let question = format!("Is the machine of worker {name} gone for good? Its open runs will count as lost.");
-            if !yes && screen.can_ask() && !screen.ask(&question) {
-                return Ok(0);
-            }
-            api.delete(format!("/workers/{}", encode(&name)), "no_such_worker")?;
-            (name, "is forgotten")
-        }
-    };
-    if !screen.is_json() {
-        screen.line(format_args!("worker {name} {said}"))?;
-    }
-    Ok(0)
-}
-
-/// Prints only the invitation on standard output, so that scripts can use it. The instructions go to standard error.
-fn invited(screen: &Screen, answer: &ApiResponse, name: &str, labels: &BTreeMap<String, String>) -> Outcome {
-    if screen.is_json() {
-        screen.json(&answer.text)?;
-        return Ok(0);
-    }
-    let invitation = answer.json()?;
-    screen.line(text(&invitation["invitation"]))?;
-    screen.flush()?;
-    let controllers: Vec<String> = invitation["controllers"].as_array().into_iter().flatten().map(text).collect();
-    let labels: String = labels.iter().map(|(name, value)| format!(" --label {name}={value}")).collect();
-    note(format_args!("This invitation is shown only once. It expires at {}.", screen.when(&invitation["expires_at"])));
-    note("On the worker, put it into CHRONO_FLOW_INVITATION, and run:");
-    note(format_args!(
-        "chrono-flow --role worker --node-id {name} --controllers {} --rpc-listen 0.0.0.0:50051 --rpc-advertise HOST:50051{labels}",
-        controllers.join(",")
-    ));
-    Ok(0)
-}
-
-fn invitations(api: &Api, screen: &Screen) -> Outcome {
-    let answer = api.get("/invitations")?;
-    if screen.is_json() {
-        screen.json(&answer.text)?;
-        return Ok(0);
-    }
-    let invitations = answer.json()?;
-    let all = |names: &Value| names.as_array().into_iter().flatten().map(text).collect::<Vec<_>>().join(", ");
-    let row = |invitation: &Value| {
-        let [worker, state, uses_left, labels] = ["worker", "state", "uses_left", "labels"].map(|name| text(&invitation[name]));
-        let (folders, expires) = (all(&invitation["folders"]), screen.when(&invitation["expires_at"]));
-        vec![worker, state, uses_left, expires, folders, labels, all(&invitation["joined"])]
-    };
-    let heading = ["WORKER", "STATE", "#USES LEFT", "EXPIRES", "FOLDERS", "LABELS", "JOINED"];
-    screen.table(&heading, invitations.as_array().into_iter().flatten().map(row).collect())?;
-    Ok(0)
-}
-
-/// Waits until a worker has no runs, and shows how many are left.
-fn wait_until_idle(api: &Api, name: &str) -> Result<(), Failure> {
-    let mut told = String::new();
-    loop {
-        let workers = api.get("/workers")?.json()?;
-        let worker = workers.as_array().into_iter().flatten().find(|worker| worker["id"] == name);
-        let count = |field: &str| worker.and_then(|worker| worker[field].as_u64()).unwrap_or(0);
-        let (running, staged) = (count("running"), count("staged"));
-        if running + staged == 0 {
-            return Ok(());
-        }
-        let now = format!("waiting: {running} running, {staged} to return");
-        if now != told {
-            note(&now);
-            told = now;
-        }
-        sleep(LOOK_AGAIN);
-    }
-}
-
-fn workers(api: &Api, screen: &Screen) -> Outcome {
-    let answer = api.get("/workers")?;
-    if screen.is_json() {
-        screen.json(&answer.text)?;
-        return Ok(0);
-    }
-    let workers = answer.json()?;
-    let row = |worker: &Value| {
-        let mut row: Vec<String> =
-            ["id", "address", "state", "running", "staged", "slots", "labels"].iter().map(|name| text(&worker[*name])).collect();
-        row.push(screen.when(&worker["lease_expires_at"]));
-        row
-    };
-    let heading = ["ID", "ADDRESS", "STATE", "#RUNNING", "#STAGED", "#SLOTS", "LABELS", "LEASE ENDS"];
-    screen.table(&heading, workers.as_array().into_iter().flatten().map(row).collect())?;
-    Ok(0)
-}
-
-fn show(screen: &Screen, answer: &ApiResponse) -> Outcome {
-    if screen.is_json() {
-        screen.json(&answer.text)?;
-        return Ok(0);
-    }
-    let cluster = answer.json()?;
-    // Controllers of the previous version don't have this field.
-    if let Some(troubles) = cluster["troubles"].as_array().filter(|_| screen.format != Format::Name) {
-        verdict(screen, troubles)?;
-    }
-    let leader = if cluster["leader"].is_null() { "unknown".to_owned() } else { text(&cluster["leader"]) };
-    let details = [
-        ("cluster", text(&cluster["cluster_id"])),
-        ("leader", leader),
-        ("term", text(&cluster["term"])),
-        ("committed", text(&cluster["commit"])),
-        ("applied", text(&cluster["applied"])),
-        ("level", text(&cluster["level"])),
-    ];
+fn show(screen: &Screen, cluster: ClusterSummary) -> Result<(), Failure> {
     if screen.format != Format::Name {
-        screen.details(&details)?;
+        if let Some(troubles) = cluster.troubles {
+            verdict(screen, troubles)?;
+        }
+        screen.details(&[
+            ("cluster", cluster.cluster_id),
+            ("leader", cluster.leader.map_or("unknown".to_owned(), |leader| leader.to_string())),
+            ("term", cluster.term.to_string()),
+            ("committed", cluster.commit.to_string()),
+            ("applied", cluster.applied.to_string()),
+            ("level", or_empty(cluster.level)),
+        ])?;
         screen.line("")?;
     }
-    let row = |member: &Value| {
-        let reachable = if member["reachable"] == true { "yes" } else { "no" };
-        let [id, address, role, applied, level] = ["id", "address", "role", "applied", "level"].map(|name| text(&member[name]));
-        vec![id, address, role, reachable.to_owned(), applied, level]
+    let row = |MemberSummary { id, address, role, reachable, applied, level }| {
+        vec![id.to_string(), address, role, if reachable { "yes" } else { "no" }.to_owned(), or_empty(applied), or_empty(level)]
     };
-    let rows = cluster["members"].as_array().into_iter().flatten().map(row).collect();
-    screen.table(&["#ID", "ADDRESS", "ROLE", "REACHABLE", "#APPLIED", "#LEVEL"], rows)?;
-    Ok(0)
+    screen.table(&["#ID", "ADDRESS", "ROLE", "REACHABLE", "#APPLIED", "#LEVEL"], cluster.members.into_iter().map(row).collect())
 }
 
 /// Prints the troubles with their time, effect and advice.
-fn verdict(screen: &Screen, troubles: &[Value]) -> Result<(), Failure> {
+fn verdict(screen: &Screen, troubles: Vec<TroubleSummary>) -> Result<(), Failure> {
     match troubles.len() {
         0 => screen.line("All is well.")?,
         1 => screen.line("One thing needs attention:")?,
         count => screen.line(format_args!("{count} things need attention:"))?,
     }
-    for trouble in troubles {
+    for TroubleSummary { summary, since, impact, action } in troubles {
         screen.line("")?;
-        screen.details(&[
-            ("wrong", text(&trouble["summary"])),
-            ("since", screen.when(&trouble["since"])),
-            ("means", text(&trouble["impact"])),
-            ("do", text(&trouble["action"])),
-        ])?;
+        screen.details(&[("wrong", summary), ("since", screen.when(since)), ("means", impact), ("do", action)])?;
     }
     screen.line("")
 }
@@ -224,17 +84,12 @@ fn remove(api: &Api, id: u64) -> Result<(), Failure> {
 
 fn add(api: &Api, screen: &Screen, id: u64, address: &str) -> Outcome {
     let answer = add_until_it_votes(api, id, address)?;
-    if screen.is_json() {
-        screen.json(&answer.text)?;
-    } else {
-        screen.line(format_args!("controller {id} at {address} is a voting member now"))?;
-    }
-    Ok(0)
+    answer.show(screen, |_: IgnoredAny| screen.line(format_args!("controller {id} at {address} is a voting member now")))
 }
 
 /// Adds a member, waits until it is a voter, and shows the progress. A repeated call continues.
 fn add_until_it_votes(api: &Api, id: u64, address: &str) -> Result<ApiResponse, Failure> {
-    let ask = Ask::send("POST", "/cluster/members", Some(json!({"id": id, "address": address}))).repeatable();
+    let ask = Ask::send("POST", "/cluster/members", Some(json!(NewMember { id, address: address.to_owned() }))).repeatable();
     let is_done = AtomicBool::new(false);
     let watching = api.another();
     thread::scope(|scope| {
@@ -263,16 +118,11 @@ fn tell_progress(api: &Api, id: u64, is_done: &AtomicBool) {
         if is_done.load(Ordering::Relaxed) {
             return;
         }
-        let Ok(cluster) = api.call(&Ask::get("/cluster").impatient()).and_then(|answer| answer.json()) else { continue };
+        let Ok(cluster) = api.call(&Ask::get("/cluster").impatient()).and_then(|answer| answer.read::<ClusterSummary>()) else { continue };
         let now = match member(&cluster, id) {
-            Some(member) => {
-                let applied = if member["applied"].is_null() { "0".to_owned() } else { text(&member["applied"]) };
-                let silent = if member["reachable"] == true { "" } else { "; it is unreachable" };
-                format!(
-                    "waiting: controller {id} is a {}, and has {applied} of {} entries{silent}",
-                    text(&member["role"]),
-                    text(&cluster["commit"])
-                )
+            Some(MemberSummary { role, applied, reachable, .. }) => {
+                let (applied, silent) = (applied.unwrap_or(0), if *reachable { "" } else { "; it is unreachable" });
+                format!("waiting: controller {id} is a {role}, and has {applied} of {} entries{silent}", cluster.commit)
             }
             None => format!("waiting: controller {id} is not a member yet"),
         };
@@ -283,28 +133,27 @@ fn tell_progress(api: &Api, id: u64, is_done: &AtomicBool) {
     }
 }
 
-fn member(cluster: &Value, id: u64) -> Option<&Value> {
-    cluster["members"].as_array()?.iter().find(|member| member["id"] == id)
+fn member(cluster: &ClusterSummary, id: u64) -> Option<&MemberSummary> {
+    cluster.members.iter().find(|member| member.id == id)
 }
 
 /// Removes the old member, alive or not, and adds the new one. If an earlier attempt was interrupted, the list of members shows where to
 /// continue.
 fn replace(api: &Api, screen: &Screen, id: u64, address: Option<String>) -> Outcome {
-    let cluster = api.get("/cluster")?.json()?;
+    let cluster = api.get("/cluster")?.read()?;
     let known = member(&cluster, id);
-    let address = address.or_else(|| known.map(|member| text(&member["address"])));
+    let address = address.or_else(|| known.map(|member| member.address.clone()));
     let address = address.ok_or_else(|| {
         Failure::Usage(format!(
             "controller {id} is not a member now. Add the address of the new one: chrono-flow cluster replace {id} HOST:PORT"
         ))
     })?;
     match known {
-        Some(member) if member["role"] == "learner" && text(&member["address"]) == address => {
+        Some(member) if member.role == "learner" && member.address == address => {
             note(format_args!("controller {id} is already a new one; continuing"));
         }
         Some(member) => {
-            let is_alive = member["reachable"] == true;
-            if is_alive && screen.can_ask() && !screen.ask(&format!("Controller {id} still responds. Replace it anyway?")) {
+            if member.reachable && screen.can_ask() && !screen.ask(&format!("Controller {id} still responds. Replace it anyway?")) {
                 return Ok(0);
             }
             remove(api, id)?;
@@ -317,4 +166,42 @@ fn replace(api: &Api, screen: &Screen, id: u64, address: Option<String>) -> Outc
     note(format_args!("  2. Start the new one with the same flags (--node-id {id}) and an empty --data-dir, reachable at {address}"));
     note(format_args!("  3. Wait until it has caught up. You can repeat this command: chrono-flow cluster replace {id} {address}"));
     add(api, screen, id, &address)
+}
+
+fn forgive_clock(api: &Api, screen: &Screen, is_dry_run: bool, yes: bool) -> Outcome {
+    let answer = api.get("/cluster/clock-wait")?;
+    let wait: ClockWaitView<RunSummary> = answer.read()?;
+    if screen.is_json() {
+        screen.json(&answer.text)?;
+    } else {
+        show_wait(screen, &wait)?;
+    }
+    screen.flush()?;
+    let Some(until) = wait.until.filter(|_| !is_dry_run) else { return Ok(0) };
+    if !yes && !screen.can_ask() {
+        return Err(Failure::Usage("nothing was changed. To lift the wait without a question, add --yes".to_owned()));
+    }
+    if !yes && !screen.ask("Lift the wait?") {
+        return Err(Failure::Failed("nothing was changed".to_owned()));
+    }
+    let ask = Ask::send("POST", "/cluster/forgive-clock", Some(json!(ForgiveClock { until })));
+    api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable())?;
+    note("the wait is lifted; the jobs run again by their schedules");
+    Ok(0)
+}
+
+fn show_wait(screen: &Screen, wait: &ClockWaitView<RunSummary>) -> Result<(), Failure> {
+    let Some(until) = wait.until else { return screen.line("No job waits because of a clock.") };
+    screen.line(format_args!("The clock was ahead. Jobs that wait until {}: {}.", screen.when(until), wait.jobs))?;
+    screen.line("Their times from now until then are already decided. If you lift the wait, each of them runs again, with a new id.")?;
+    if !wait.runs.is_empty() {
+        screen.line("These have run, or may have, and will run a second time:")?;
+        let row = |run: &RunSummary| vec![run.job_name.clone(), screen.when(run.scheduled_at), run.state.to_string(), run.id.to_string()];
+        screen.table(&["JOB", "SCHEDULED", "STATE", "RUN"], wait.runs.iter().map(row).collect())?;
+    }
+    screen.line(match (wait.is_complete, wait.runs.is_empty()) {
+        (false, _) => "The list is not complete: there are more runs, or the database is down.",
+        (true, true) => "None of them has run: all were skipped.",
+        (true, false) => "All others were skipped.",
+    })
 }

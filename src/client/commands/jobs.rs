@@ -1,22 +1,25 @@
 //! `chrono-flow job …`
 
+use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use crate::cli::client::{Format, JobCommand, JobList};
-use crate::client::api::{Api, ApiResponse, Ask, encode};
+use crate::client::api::{Api, ApiResponse, Ask, encode, parse};
 use crate::client::editor::Draft;
-use crate::client::failure::Failure;
-use crate::client::screen::{Screen, note, text};
-use crate::client::{Outcome, job_fields, times};
-use crate::model::form;
+use crate::client::failure::{Failure, Outcome};
+use crate::client::screen::{Screen, note, or_empty, pairs, text};
+use crate::client::{job_fields, times};
+use crate::model::JobSpec;
 use crate::model::jobs::folder;
+use crate::views::fields::{field, fields};
+use crate::views::jobs::{Deleted, LastRun, Next};
+use crate::views::runs::Explanation;
+use crate::views::summaries::{JobSummary, RunSummary};
 
+use super::find_job::Found;
 use super::runs::start::{self, Shows};
 use super::schedules;
-
-/// How many jobs are compared with a name that was not found.
-const COMPARED_JOBS_MAX: u32 = 1_000;
 
 pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
     match command {
@@ -26,7 +29,7 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             let mut body = file.map(|file| job_fields::read_file(&file)).transpose()?.unwrap_or_default();
             body.retain(|_, value| !value.is_null()); // In YAML, null is a field without a value.
             job_fields::overlay(&mut body, fields.0);
-            body.extend(name.map(|name| ("name".to_owned(), json!(name))));
+            body.extend(name.map(|name| (field!(JobSpec, name).to_owned(), json!(name))));
             if body.is_empty() {
                 return Err(Failure::Usage("a new job needs a name, --schedule and --command, or a file (-f FILE)".to_owned()));
             }
@@ -37,90 +40,29 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
         JobCommand::Edit { job, name, fields, unset, file } => {
             let mut patch = file.as_deref().map(job_fields::read_file).transpose()?.unwrap_or_default();
             let mut flags = fields.0;
-            flags.extend(name.map(|name| ("name".to_owned(), json!(name))));
+            flags.extend(name.map(|name| (field!(JobSpec, name).to_owned(), json!(name))));
             job_fields::overlay(&mut patch, flags);
             unset.iter().try_for_each(|path| job_fields::unset(&mut patch, path))?;
             let found = Found::look_up(api, &job)?;
             if file.is_none() && patch.is_empty() {
                 edit(api, screen, &found)
             } else {
-                written(screen, "changed", &found.patch(api, patch)?)
+                written(screen, "changed", &api.call(&found.guard(Ask::send("PATCH", found.path(), Some(Value::Object(patch)))))?)
             }
         }
         JobCommand::Delete { jobs, yes } => each(screen, &jobs, |job| delete(api, screen, job, yes)),
         JobCommand::Run { job, idempotency_key, parameters, wait, quiet } => {
-            let body = start::parameters_body(&parameters)?;
-            start::start(api, screen, &job, idempotency_key, body, Shows::of(wait, quiet))
+            let parameters = start::read_parameters(&parameters)?;
+            start::start(api, screen, &job, idempotency_key, parameters, Shows::of(wait, quiet))
         }
         JobCommand::Pause { jobs } => set_enabled(api, screen, &jobs, false),
         JobCommand::Resume { jobs } => set_enabled(api, screen, &jobs, true),
         JobCommand::Next { job, count } => {
             let found = Found::look_up(api, &job)?;
-            let answer = api.get(format!("/jobs/{}/next?count={count}", found.id))?;
-            schedules::show_fires(screen, &answer.text, found.job["time_zone"].as_str())
+            let answer = api.get(format!("{}/next?count={count}", found.path()))?;
+            answer.show(screen, |next: Next| schedules::show_fires(screen, &next.next, &next.clock_changes, &found.job.spec.time_zone))
         }
     }
-}
-
-/// A job that was found by the user's input.
-pub struct Found {
-    pub id: i64,
-    pub job: Value,
-    answer: ApiResponse,
-}
-
-impl Found {
-    /// Finds a job. Digits are an id, or a name if there is no such id. `name:…` is always a name.
-    pub fn look_up(api: &Api, typed: &str) -> Result<Found, Failure> {
-        let by_name = |name: &str| match api.get(format!("/jobs/by-name/{}", encode(name))) {
-            Err(Failure::Refused(mut problem)) if problem.code == "no_such_job" && !is_digits(name) => {
-                problem.nearest = nearest_name(api, name);
-                Err(Failure::Refused(problem))
-            }
-            outcome => outcome,
-        };
-        let answer = match typed.strip_prefix("name:") {
-            Some("") => Err(Failure::Usage("the name after `name:` is missing".to_owned())),
-            Some(name) => by_name(name),
-            None if typed.is_empty() => Err(Failure::Usage("the name or id of the job is empty".to_owned())),
-            None if is_digits(typed) => match api.get(format!("/jobs/{typed}")) {
-                Err(failure) if failure.is("no_such_job") => by_name(typed),
-                outcome => outcome,
-            },
-            None => by_name(typed),
-        }?;
-        let job = answer.json()?;
-        let id = job["id"].as_i64().ok_or_else(|| Failure::Failed("the server's response has no job id".to_owned()))?;
-        Ok(Found { id, job, answer })
-    }
-
-    /// Changes the job. Refused if somebody else has changed it since it was read.
-    fn patch(&self, api: &Api, patch: Map<String, Value>) -> Result<ApiResponse, Failure> {
-        api.call(&self.guard(Ask::send("PATCH", format!("/jobs/{}", self.id), Some(Value::Object(patch)))))
-    }
-
-    fn guard(&self, ask: Ask) -> Ask {
-        match self.answer.header("etag") {
-            Some(tag) => ask.header("if-match", tag),
-            None => ask,
-        }
-    }
-
-    pub fn shown(&self) -> String {
-        format!("job {} `{}`", self.id, text(&self.job["name"]))
-    }
-}
-
-/// The job that the user may have meant: one with this name in a folder, or one with a similar name.
-fn nearest_name(api: &Api, typed: &str) -> Option<String> {
-    let jobs = api.get(format!("/jobs?limit={COMPARED_JOBS_MAX}")).ok()?.json().ok()?;
-    let names: Vec<&str> = jobs.as_array()?.iter().filter_map(|job| job["name"].as_str()).collect();
-    let in_folder = names.iter().copied().find(|name| name.strip_suffix(typed).is_some_and(|folder| folder.ends_with('/')));
-    in_folder.or_else(|| form::nearest(typed, &names)).map(str::to_owned)
-}
-
-pub fn is_digits(typed: &str) -> bool {
-    !typed.is_empty() && typed.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 fn list(api: &Api, screen: &Screen, filter: &JobList) -> Outcome {
@@ -128,86 +70,44 @@ fn list(api: &Api, screen: &Screen, filter: &JobList) -> Outcome {
     query.extend(filter.enabled.map(|enabled| ("enabled", enabled.to_string())));
     query.extend(filter.name.clone().map(|name| ("name", name)));
     query.extend(filter.folder.clone().map(|folder| ("folder", folder)));
-    let row = |job: &Value| {
+    let row = |job: JobSummary| {
         vec![
-            text(&job["id"]),
-            text(&job["name"]),
-            text(&job["schedule"]),
-            text(&job["time_zone"]),
-            if job["is_enabled"] == true { "yes" } else { "no" }.to_owned(),
-            screen.when(&job["next_fire_at"]),
-            text(&job["last_run"]["state"]),
-            text(&job["labels"]),
-            text(&job["in_words"]),
+            job.id.to_string(),
+            job.spec.name,
+            or_empty(job.spec.schedule),
+            job.spec.time_zone,
+            if job.spec.is_enabled { "yes" } else { "no" }.to_owned(),
+            screen.when(job.next_fire_at),
+            or_empty(job.last_run.map(|run| run.state)),
+            pairs(&job.spec.labels),
+            or_empty(job.in_words),
         ]
     };
     let heading = ["#ID", "@NAME", "SCHEDULE", "TIME ZONE", "ENABLED", "NEXT RUN", "LAST RUN", "+LABELS", "+IN WORDS"];
-    if show_list(api, screen, "/jobs", &query, 0, &heading, row)? {
+    if api.show_pages(screen, "/jobs", &query, 0, &heading, row)? {
         note("note: the database is unreachable. The list has all jobs, but older runs are missing");
     }
     Ok(0)
 }
 
-/// Prints all pages of a list, as one JSON array or one table. Returns whether the database was down, like [`Api::pages`].
-pub fn show_list(
-    api: &Api,
-    screen: &Screen,
-    path: &str,
-    query: &[(&str, String)],
-    count: u64,
-    heading: &[&str],
-    row: impl Fn(&Value) -> Vec<String>,
-) -> Result<bool, Failure> {
-    let mut rows = Vec::new();
-    let mut is_first = true;
-    let is_from_ledger = api.pages(path, query, count, |page| {
-        if screen.is_json() {
-            let before = if is_first {
-                "["
-            } else if page.is_empty() {
-                ""
-            } else {
-                ","
-            };
-            is_first = false;
-            screen.write(before.as_bytes())?;
-            return screen.write(page.as_bytes());
-        }
-        let jobs: Vec<Value> = serde_json::from_str(&format!("[{page}]"))
-            .map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))?;
-        rows.extend(jobs.iter().map(&row));
-        Ok(())
-    })?;
-    if screen.is_json() {
-        screen.json("]")?
-    } else {
-        screen.table(heading, rows)?
-    }
-    Ok(is_from_ledger)
-}
-
+/// Prints all fields, including those of a newer server.
 fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
-    if screen.is_json() {
-        screen.json(&found.answer.text)?;
-        return Ok(0);
-    }
-    let job = &found.job;
-    let next = api.get(format!("/jobs/{}/next?count=1", found.id))?.json()?;
-    let names = job.as_object().into_iter().flat_map(Map::keys).map(String::as_str);
-    let shown = |name: &str| match name {
-        "next_fire_at" | "effective_from" | "created_at" | "updated_at" | "starts_at" | "ends_at" => screen.when(&job[name]),
-        "last_run" if job[name].is_object() => {
-            let run = &job[name];
-            format!("{} {} {}", text(&run["id"]), text(&run["state"]), screen.when(&run["scheduled_at"]))
-        }
-        "labels" | "env" | "worker_selector" => text(&job[name]).replace(", ", "\n"),
-        "notify" | "http" => text(&only_set(&job[name])),
-        _ => text(&job[name]),
+    let instants =
+        [&fields!(JobSummary, next_fire_at, effective_from, created_at, updated_at)[..], &fields!(JobSpec, starts_at, ends_at)].concat();
+    let last_run = |run: &LastRun| format!("{} {} {}", run.id, run.state, screen.when(run.scheduled_at));
+    let shown = |name: &str, value: &Value| match () {
+        () if instants.contains(&name) => screen.when_or_text(value),
+        () if name == field!(JobSummary, last_run) => or_empty(found.job.last_run.as_ref().map(last_run)),
+        () if fields!(JobSpec, labels, env, worker_selector).contains(&name) => text(value).replace(", ", "\n"),
+        () if fields!(JobSpec, notify, http).contains(&name) => text(&only_set(value)),
+        () => text(value),
     };
-    let changes = ("clock changes", schedules::clock_changes(&next).join("\n"));
-    let pairs: Vec<(&str, String)> = names.map(|name| (name, shown(name))).chain([changes]).collect();
-    screen.details(&pairs)?;
-    Ok(0)
+    found.answer.show(screen, |job: Map<String, Value>| {
+        let next: Next = api.get(format!("{}/next?count=1", found.path()))?.read()?;
+        let changes: Vec<String> = next.clock_changes.into_iter().map(|change| change.in_words).collect();
+        let details = job.iter().map(|(name, value)| (name.as_str(), shown(name, value)));
+        screen.details(&details.chain([("clock changes", changes.join("\n"))]).collect::<Vec<_>>())
+    })
 }
 
 /// An object without the fields that are null.
@@ -220,60 +120,49 @@ fn only_set(value: &Value) -> Value {
 pub fn why(api: &Api, screen: &Screen, job: &str, time: Option<&str>) -> Outcome {
     let found = Found::look_up(api, job)?;
     let at = match time {
-        Some(time) => times::instant(time, screen.now)?.to_string(),
+        Some(time) => times::instant(time, screen.now)?,
         None => {
             // This list also has skipped runs.
-            let runs = api.get(format!("/jobs/{}/runs?limit=1&until={}", found.id, screen.now))?.json()?;
-            let newest = &runs[0]["scheduled_at"];
-            newest.as_str().map_or_else(|| screen.now.to_string(), str::to_owned)
+            let runs: Vec<RunSummary> = api.get(format!("{}/runs?limit=1&until={}", found.path(), screen.now))?.read()?;
+            runs.first().map_or(screen.now, |run| run.scheduled_at)
         }
     };
-    let answer = api.get(format!("/jobs/{}/explain?at={}", found.id, encode(&at)))?;
-    if screen.is_json() {
-        screen.json(&answer.text)?;
-        return Ok(0);
-    }
-    let told = answer.json()?;
-    screen.line(format_args!("{}: {}", screen.local(&told["at"]), text(&told["answer"])))?;
-    for part in ["evidence", "advice"] {
-        let lines: Vec<String> = told[part].as_array().into_iter().flatten().map(|line| format!("  {}", text(line))).collect();
-        if !lines.is_empty() {
+    let answer = api.get(format!("{}/explain?at={}", found.path(), encode(&at.to_string())))?;
+    answer.show(screen, |told: Explanation<IgnoredAny>| {
+        screen.line(format_args!("{}: {}", times::local(told.at, &screen.zone), told.answer))?;
+        for lines in [told.evidence, told.advice].iter().filter(|lines| !lines.is_empty()) {
             screen.line("")?;
+            lines.iter().try_for_each(|line| screen.line(format_args!("  {line}")))?;
         }
-        lines.iter().try_for_each(|line| screen.line(line))?;
-    }
-    Ok(0)
+        Ok(())
+    })
 }
 
 /// Prints the result of a change.
 fn written(screen: &Screen, verb: &str, answer: &ApiResponse) -> Outcome {
-    if screen.is_json() {
-        screen.json(&answer.text)?;
-        return Ok(0);
-    }
-    let job = answer.json()?;
-    if screen.format == Format::Name {
-        screen.line(text(&job["name"]))?;
-        return Ok(0);
-    }
-    if verb == "created" && !folder::is_path(&text(&job["name"])) {
-        note("a part of the name is empty, so the job is in no folder");
-    }
-    let next = match &job["next_fire_at"] {
-        Value::Null if job["is_enabled"] == false => "its schedule starts no runs".to_owned(),
-        Value::Null if !job["paused_by"].is_null() => format!("its folder `{}` is paused", text(&job["paused_by"]["folder"])),
-        Value::Null if job["is_done"] == true => "it has no more runs".to_owned(),
-        Value::Null => "it has no schedule".to_owned(),
-        at => format!("next run {}", screen.when(at)),
-    };
-    screen.line(format_args!("job {} `{}` {verb}; {next}", text(&job["id"]), text(&job["name"])))?;
-    warn_of_pending(&job);
-    Ok(0)
+    answer.show(screen, |job: JobSummary| {
+        if screen.format == Format::Name {
+            return screen.line(job.spec.name);
+        }
+        if verb == "created" && !folder::is_path(&job.spec.name) {
+            note("a part of the name is empty, so the job is in no folder");
+        }
+        let next = match (job.next_fire_at, job.paused_by) {
+            (Some(at), _) => format!("next run {}", screen.when(at)),
+            _ if !job.spec.is_enabled => "its schedule starts no runs".to_owned(),
+            (_, Some(pause)) => format!("its folder `{}` is paused", pause.folder),
+            _ if job.is_done => "it has no more runs".to_owned(),
+            _ => "it has no schedule".to_owned(),
+        };
+        screen.line(format_args!("job {} `{}` {verb}; {next}", job.id, job.spec.name))?;
+        warn_of_pending(job.pending_revocations);
+        Ok(())
+    })
 }
 
 /// Warns about runs that may still start although the job is paused or deleted.
-fn warn_of_pending(answer: &Value) {
-    if let Some(pending @ 1..) = answer["pending_revocations"].as_u64() {
+fn warn_of_pending(pending: u32) {
+    if pending > 0 {
         let runs = if pending == 1 { "1 run".to_owned() } else { format!("{pending} runs") };
         note(format_args!("note: {runs} may still start, because the worker has not responded yet"));
     }
@@ -281,7 +170,7 @@ fn warn_of_pending(answer: &Value) {
 
 /// Opens the job in the user's editor, and sends the result to the server.
 fn edit(api: &Api, screen: &Screen, found: &Found) -> Outcome {
-    let before = job_fields::document(&found.job)?;
+    let before = job_fields::document(&found.answer.read()?)?;
     let mut draft = Draft::new(&before)?;
     loop {
         let edited = draft.edit()?;
@@ -295,7 +184,7 @@ fn edit(api: &Api, screen: &Screen, found: &Found) -> Outcome {
         let outcome = job_fields::parse(&edited).map_err(Failure::Failed).and_then(|mut job| {
             job.retain(|_, value| !value.is_null());
             // Fields that are missing in the document get their defaults.
-            api.call(&found.guard(Ask::send("PUT", format!("/jobs/{}", found.id), Some(Value::Object(job)))))
+            api.call(&found.guard(Ask::send("PUT", found.path(), Some(Value::Object(job)))))
         });
         match outcome {
             Ok(answer) => return written(screen, "changed", &answer),
@@ -338,10 +227,10 @@ fn delete(api: &Api, screen: &Screen, job: &str, is_sure: bool) -> Result<(), Fa
         note("kept");
         return Ok(());
     }
-    let answer = api.delete(format!("/jobs/{}", found.id), "no_such_job")?;
+    let answer = api.delete(found.path(), "no_such_job")?;
     if !screen.is_json() {
         screen.line(format_args!("{} deleted", found.shown()))?;
-        warn_of_pending(&answer);
+        warn_of_pending(parse(&answer).map_or(0, |deleted: Deleted| deleted.pending_revocations));
     }
     Ok(())
 }
@@ -350,7 +239,7 @@ fn set_enabled(api: &Api, screen: &Screen, jobs: &[String], is_enabled: bool) ->
     let mut documents = Vec::new();
     let code = each(screen, jobs, |job| {
         let found = Found::look_up(api, job)?;
-        let change = Ask::send("PATCH", format!("/jobs/{}", found.id), Some(json!({"is_enabled": is_enabled})));
+        let change = Ask::send("PATCH", found.path(), Some(json!({field!(JobSpec, is_enabled): is_enabled})));
         // Pausing is idempotent.
         let answer = api.call(&change.repeatable())?;
         if screen.is_json() {

@@ -1,9 +1,9 @@
-//! The commands, in one file for each noun.
+//! The commands, in one file for each noun. `find_job` finds the job that the user means, for all of them.
 
 pub mod access;
 pub mod audit;
-pub mod clock;
 pub mod cluster;
+mod find_job;
 pub mod folders;
 pub mod jobs;
 pub mod runs;
@@ -11,3 +11,4 @@ pub mod schedules;
 pub mod service;
 pub mod targets;
 pub mod tokens;
+pub mod workers;

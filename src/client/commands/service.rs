@@ -13,8 +13,7 @@ use std::time::Duration;
 use rustix::process::geteuid;
 
 use crate::cli::client::ServiceCommand;
-use crate::client::Outcome;
-use crate::client::failure::Failure;
+use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note};
 
 const SERVICE: &str = "chrono-flow";
@@ -48,7 +47,7 @@ fn install() -> Result<(), Failure> {
         call("systemctl", &["daemon-reload"])?;
     }
     call("systemctl", &["--quiet", "enable", SERVICE])?;
-    // If the version before runs, its commands may end first.
+    // If the service is running, its commands may end first.
     call("systemctl", &["restart", SERVICE])?;
     sleep(Duration::from_secs(START_S));
     call("systemctl", &["--quiet", "is-active", SERVICE])

@@ -6,48 +6,35 @@ use serde_json::{Map, Value, json};
 
 use crate::cli::client::TargetCommand;
 use crate::client::api::{Api, Ask, encode};
-use crate::client::failure::Failure;
-use crate::client::screen::{Screen, note, text};
-use crate::client::{Outcome, job_fields};
-use crate::model::{Target, form};
+use crate::client::failure::{Failure, Outcome};
+use crate::client::job_fields;
+use crate::client::screen::{Screen, note};
+use crate::model::{DeliveryState, Target, form};
+use crate::views::summaries::TargetSummary;
+use crate::views::targets::TargetView;
 
 pub fn run(api: &Api, screen: &Screen, command: TargetCommand) -> Outcome {
     match command {
         TargetCommand::List => {
-            let answer = api.get("/targets")?;
-            if screen.is_json() {
-                screen.json(&answer.text)?;
-                return Ok(0);
-            }
-            let row = |target: &Value| {
-                let folders: Vec<String> = target["folders"].as_array().into_iter().flatten().map(text).collect();
-                vec![text(&target["name"]), text(&target["kind"]), text(&target["waiting"]), trouble(screen, target), folders.join(", ")]
+            let row = |TargetView::<TargetSummary> { name, target, delivery, .. }| {
+                vec![name, target.kind.to_string(), delivery.waiting.to_string(), trouble(screen, &delivery), target.folders.join(", ")]
             };
-            let targets = answer.json()?;
-            screen.table(
-                &["TARGET", "KIND", "#WAITING", "TROUBLE", "ONLY FOR"],
-                targets.as_array().into_iter().flatten().map(row).collect(),
-            )?;
-            Ok(0)
+            api.get("/targets")?.show_table(screen, &["TARGET", "KIND", "#WAITING", "TROUBLE", "ONLY FOR"], row)
         }
         TargetCommand::Set { name, fields, file } => {
             let mut target = file.as_deref().map(job_fields::read_file).transpose()?.unwrap_or_default();
             target.extend(read(&form::schema_of::<Target>(), &fields)?);
             let ask = Ask::send("PUT", format!("/targets/{}", encode(&name)), Some(Value::Object(target))).repeatable();
-            let answer = api.call(&ask)?;
-            if screen.is_json() {
-                screen.json(&answer.text)?;
-                return Ok(0);
-            }
-            let key = text(&answer.json()?["signing_key"]);
-            if !key.is_empty() {
-                // The only text on standard output, so that scripts can use it.
-                screen.line(key)?;
-                screen.flush()?;
-                note("This key signs the messages to the target. It is shown only once.");
-            }
-            note(format_args!("The target {name} is saved. To test it: chrono-flow target test {name}"));
-            Ok(0)
+            api.call(&ask)?.show(screen, |saved: TargetView<TargetSummary>| {
+                if let Some(key) = saved.signing_key {
+                    // The only text on standard output, so that scripts can use it.
+                    screen.line(key)?;
+                    screen.flush()?;
+                    note("This key signs the messages to the target. It is shown only once.");
+                }
+                note(format_args!("The target {name} is saved. To test it: chrono-flow target test {name}"));
+                Ok(())
+            })
         }
         TargetCommand::Delete { targets, force } => {
             for name in targets {
@@ -68,12 +55,9 @@ pub fn run(api: &Api, screen: &Screen, command: TargetCommand) -> Outcome {
     }
 }
 
-fn trouble(screen: &Screen, target: &Value) -> String {
-    if target["failing_since"].is_null() {
-        return String::new();
-    }
-    let why = if target["trouble"].is_null() { "only admins see the reason".to_owned() } else { text(&target["trouble"]) };
-    format!("since {}: {why}", screen.when(&target["failing_since"]))
+fn trouble(screen: &Screen, delivery: &DeliveryState) -> String {
+    let Some(since) = delivery.failing_since else { return String::new() };
+    format!("since {}: {}", screen.when(since), delivery.trouble.as_deref().unwrap_or("only admins see the reason"))
 }
 
 /// Parses `FIELD=VALUE` by the schema of an object. `@FILE` as the value reads it from a file, so that secrets are not visible in the

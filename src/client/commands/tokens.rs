@@ -1,54 +1,40 @@
 //! `chrono-flow token …` and `chrono-flow whoami`
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::cli::client::TokenCommand;
 use crate::client::api::{Api, Ask, encode};
-use crate::client::failure::Failure;
-use crate::client::screen::{Screen, note, text};
-use crate::client::{Outcome, times};
-use crate::model::Role;
+use crate::client::failure::{Failure, Outcome};
+use crate::client::screen::{Screen, listed, note, or_empty};
+use crate::client::times;
+use crate::model::{Grant, Role};
+use crate::views::rights::{NewToken, TokenView, WhoAmI};
+use crate::views::summaries::GrantSummary;
+
+type Token = TokenView<GrantSummary>;
 
 pub fn run(api: &Api, screen: &Screen, command: TokenCommand) -> Outcome {
     match command {
         TokenCommand::List => {
-            let answer = api.get("/tokens")?;
-            if screen.is_json() {
-                screen.json(&answer.text)?;
-                return Ok(0);
-            }
-            let row = |token: &Value| {
-                let name = if token["session_of"].is_null() && token["subject"].is_null() {
-                    text(&token["name"])
-                } else {
-                    format!("{} (browser)", text(&token["name"]))
-                };
-                vec![text(&token["id"]), name, grants(&token["grants"]), screen.when(&token["expires_at"]), text(&token["made_by"])]
+            let row = |token: Token| {
+                let name = format!("{}{}", token.name, if is_session(&token) { " (browser)" } else { "" });
+                vec![token.id, name, grants(&token.grants), screen.when(token.expires_at), token.made_by.into()]
             };
-            let tokens = answer.json()?;
-            screen.table(&["ID", "NAME", "ROLES", "EXPIRES", "CREATED BY"], tokens.as_array().into_iter().flatten().map(row).collect())?;
-            Ok(0)
+            api.get("/tokens")?.show_table(screen, &["ID", "NAME", "ROLES", "EXPIRES", "CREATED BY"], row)
         }
         TokenCommand::Create { name, role, folders, expires } => {
             let expires_at = expires.map(|text| times::ahead(&text, screen.now)).transpose()?;
-            let answer = api.call(&Ask::send(
-                "POST",
-                "/tokens",
-                Some(json!({"name": name, "grants": granted(role, &folders), "expires_at": expires_at})),
-            ))?;
-            if screen.is_json() {
-                screen.json(&answer.text)?;
-                return Ok(0);
-            }
-            let token = answer.json()?;
-            // The only text on standard output, so that scripts can use it.
-            screen.line(text(&token["token"]))?;
-            screen.flush()?;
-            note(format_args!("This token is shown only once. It expires at {}.", screen.when(&token["expires_at"])));
-            if role == Role::Admin && token["makers"].as_array().is_some_and(|makers| !makers.is_empty()) {
-                note("A token with the role `admin` expires no later than the token that has created it.");
-            }
-            Ok(0)
+            let wish = NewToken { name: name.into(), grants: granted(role, &folders), expires_at };
+            api.call(&Ask::send("POST", "/tokens", Some(json!(wish))))?.show(screen, |token: Token| {
+                // The only text on standard output, so that scripts can use it.
+                screen.line(or_empty(token.token))?;
+                screen.flush()?;
+                note(format_args!("This token is shown only once. It expires at {}.", screen.when(token.expires_at)));
+                if role == Role::Admin && !token.makers.is_empty() {
+                    note("A token with the role `admin` expires no later than the token that has created it.");
+                }
+                Ok(())
+            })
         }
         TokenCommand::Revoke { tokens, person, cascade } => {
             if let Some(person) = person {
@@ -77,18 +63,17 @@ pub fn run(api: &Api, screen: &Screen, command: TokenCommand) -> Outcome {
 /// Revokes a token or the sessions of a person, and offers to revoke the tokens that they have created. Returns the ids of those, if they
 /// are revoked too.
 fn revoke(api: &Api, screen: &Screen, (list, gone): (&str, &str), key: &str, cascade: bool, done: &str) -> Result<Vec<String>, Failure> {
-    let made = match api.get(format!("/tokens?made_by={}", encode(key))) {
-        // An earlier version of the server does not know the parameter.
-        Err(failure) if failure.is("unknown_parameter") && !cascade => Value::Null,
-        answer => answer?.json()?,
+    let made: Vec<Token> = match api.get(format!("/tokens?made_by={}", encode(key))) {
+        // Release 2 does not know the parameter.
+        Err(failure) if failure.is("unknown_parameter") && !cascade => Vec::new(),
+        answer => answer?.read()?,
     };
-    let made = made.as_array().map_or(&[][..], Vec::as_slice);
-    let ids: Vec<String> = made.iter().map(|token| text(&token["id"])).collect();
+    let ids: Vec<String> = made.iter().map(|token| token.id.clone()).collect();
     let is_offered = !cascade && !made.is_empty();
     if is_offered {
         note(format_args!("note: {key} has created these tokens, directly or through each other:"));
         for token in made {
-            note(format_args!("  {} {}: {}", text(&token["id"]), text(&token["name"]), grants(&token["grants"])));
+            note(format_args!("  {} {}: {}", token.id, token.name, grants(&token.grants)));
         }
     }
     let cascade = cascade || is_offered && screen.asks_terminal() && screen.ask_terminal("Revoke them too?");
@@ -106,45 +91,39 @@ fn revoke(api: &Api, screen: &Screen, (list, gone): (&str, &str), key: &str, cas
 
 /// Finds a token by its id or by its name. Browser sessions have only ids.
 fn id_of(api: &Api, typed: &str) -> Result<String, Failure> {
-    let tokens = api.get("/tokens")?.json()?;
-    let tokens = || tokens.as_array().into_iter().flatten();
-    let has_name = |token: &&Value| token["name"] == typed && token["session_of"].is_null() && token["subject"].is_null();
-    let ids: Vec<String> = tokens().filter(has_name).map(|token| text(&token["id"])).collect();
+    let tokens: Vec<Token> = api.get("/tokens")?.read()?;
+    let named = tokens.iter().filter(|token| *token.name == *typed && !is_session(token));
+    let ids: Vec<String> = named.map(|token| token.id.clone()).collect();
     match &ids[..] {
-        _ if tokens().any(|token| token["id"] == typed) => Ok(typed.to_owned()),
+        _ if tokens.iter().any(|token| token.id == typed) => Ok(typed.to_owned()),
         [] => Ok(typed.to_owned()),
         [id] => Ok(id.clone()),
         _ => Err(Failure::Failed(format!("several tokens have the name `{typed}`. Use one of their ids: {}", ids.join(", ")))),
     }
 }
 
+fn is_session(token: &Token) -> bool {
+    token.session_of.is_some() || token.subject.is_some()
+}
+
 pub fn whoami(api: &Api, screen: &Screen) -> Outcome {
-    let answer = api.get("/whoami")?;
-    if screen.is_json() {
-        screen.json(&answer.text)?;
-        return Ok(0);
-    }
-    let who = answer.json()?;
-    screen.details(&[
-        ("name", text(&who["name"])),
-        ("roles", grants(&who["grants"])),
-        ("token", text(&who["token_id"])),
-        ("expires", screen.when(&who["expires_at"])),
-    ])?;
-    Ok(0)
+    api.get("/whoami")?.show(screen, |who: WhoAmI<GrantSummary>| {
+        screen.details(&[
+            ("name", who.name.into()),
+            ("roles", grants(&who.grants)),
+            ("token", or_empty(who.token_id)),
+            ("expires", screen.when(who.expires_at)),
+        ])
+    })
 }
 
 /// The role on each of these folders, or on everything.
-pub fn granted(role: Role, folders: &[String]) -> Vec<Value> {
-    let on = |folder: Option<&String>| json!({"role": role.name(), "folder": folder});
+pub fn granted(role: Role, folders: &[String]) -> Vec<Grant> {
+    let on = |folder: Option<&str>| Grant { role, folder: folder.map(Into::into) };
     if folders.is_empty() { vec![on(None)] } else { folders.iter().map(|folder| on(Some(folder))).collect() }
 }
 
 /// For example `editor on billing, viewer on everything`.
-pub fn grants(grants: &Value) -> String {
-    let one = |grant: &Value| {
-        let folder = text(&grant["folder"]);
-        format!("{} on {}", text(&grant["role"]), if folder.is_empty() { "everything" } else { &folder })
-    };
-    grants.as_array().into_iter().flatten().map(one).collect::<Vec<_>>().join(", ")
+pub fn grants(grants: &[GrantSummary]) -> String {
+    listed(grants.iter().map(|grant| format!("{} on {}", grant.role, grant.folder.as_deref().unwrap_or("everything"))))
 }

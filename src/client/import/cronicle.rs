@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
+use super::carried::{Carried, Import};
 use super::fields::Times;
-use super::{Carried, Import};
 use crate::model::limits;
 
 /// Unsupported fields, with the alternatives.

@@ -4,7 +4,8 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
-use super::{Carried, Import, Source, names};
+use super::carried::{Carried, Import, Source};
+use super::names;
 use crate::model::limits;
 
 /// Crontabs with a column for the user.

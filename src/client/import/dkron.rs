@@ -2,9 +2,10 @@
 
 use serde_json::{Map, Value, json};
 
+use super::carried::{Carried, Import};
+use super::go;
 use super::shell_words::words;
 use super::units::binary_bytes;
-use super::{Carried, Import, go};
 
 /// Unsupported parts of a job, with the alternatives.
 const LOST: &[(&str, &str)] = &[

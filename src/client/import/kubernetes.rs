@@ -2,8 +2,9 @@
 
 use serde_json::{Map, Value, json};
 
+use super::carried::{Carried, Import};
+use super::go;
 use super::units::{bytes, cores};
-use super::{Carried, Import, go};
 use crate::client::apply::Documents;
 use crate::model::limits::ENV_BYTES_MAX;
 

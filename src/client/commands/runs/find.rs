@@ -1,15 +1,15 @@
 //! Finds a run by its id, by the beginning of its id, or by its job.
 
-use serde_json::Value;
 use uuid::Uuid;
 
 use crate::client::api::Api;
-use crate::client::commands::jobs::Found;
+use crate::client::commands::find_job::Found;
 use crate::client::failure::Failure;
-use crate::client::screen::{Screen, note, text};
-use crate::model::{RunState, UnixMs};
+use crate::client::screen::{Screen, note, or_empty};
+use crate::model::{RunState, Trigger, UnixMs};
+use crate::views::summaries::RunSummary;
 
-use super::ending;
+use super::describe::ending;
 
 /// How many of the latest runs are searched for the beginning of an id.
 const RECENT_RUNS_MAX: u64 = 10_000;
@@ -55,23 +55,22 @@ pub fn look_up(api: &Api, screen: &Screen, typed: &str, which: Which) -> Result<
 fn of_job(api: &Api, screen: &Screen, found: &Found, which: Which) -> Result<String, Failure> {
     let states = RunState::launched().into_iter().map(RunState::name).collect::<Vec<_>>();
     // The server knows which run is the last. Above it, the list may have runs that a wrong clock dated ahead.
-    let last = text(&found.job["last_run"]["scheduled_at"]).parse::<UnixMs>().ok();
-    let until = last.map(|at| format!("&until={}", at + 1)).unwrap_or_default();
-    let runs = api.get(format!("/jobs/{}/runs?limit={NEWEST_RUNS}&state={}{until}", found.id, states.join(",")))?.json()?;
+    let until = or_empty(found.job.last_run.as_ref().map(|last| format!("&until={}", last.scheduled_at + 1)));
+    let runs: Vec<RunSummary> = api.get(format!("{}/runs?limit={NEWEST_RUNS}&state={}{until}", found.path(), states.join(",")))?.read()?;
     let (index, missing) = match which {
         Which::Newest => (0, "has not run yet"),
         Which::Previous => (1, "has no earlier run"),
     };
     let now = UnixMs(jiff::Timestamp::now().as_millisecond());
-    let run = runs.as_array().into_iter().flatten().filter(|run| !is_coming(run, now)).nth(index);
+    let run = runs.iter().filter(|run| !is_coming(run, now)).nth(index);
     let run = run.ok_or_else(|| Failure::Failed(format!("{} {missing}", found.shown())))?;
-    note(format_args!("run {} of {}, {}: {}", text(&run["id"]), found.shown(), screen.when(&run["scheduled_at"]), ending(run)));
-    Ok(text(&run["id"]))
+    note(format_args!("run {} of {}, {}: {}", run.id, found.shown(), screen.when(run.scheduled_at), ending(run)));
+    Ok(run.id.to_string())
 }
 
 /// Whether a run only waits for its time. The list has such runs, because the leader decides ahead.
-fn is_coming(run: &Value, now: UnixMs) -> bool {
-    run["trigger"] == "schedule" && run["started_at"].is_null() && text(&run["scheduled_at"]).parse::<UnixMs>().is_ok_and(|at| at > now)
+fn is_coming(run: &RunSummary, now: UnixMs) -> bool {
+    run.trigger == Trigger::Schedule && run.started_at.is_none() && run.scheduled_at > now
 }
 
 /// The only recent run whose id begins with this text.
@@ -79,9 +78,7 @@ fn beginning_with(api: &Api, typed: &str) -> Result<Option<String>, Failure> {
     let beginning = typed.to_lowercase();
     let mut found: Vec<String> = Vec::new();
     let is_from_ledger = api.pages("/runs", &[], RECENT_RUNS_MAX, |page| {
-        let runs: Vec<Value> = serde_json::from_str(&format!("[{page}]"))
-            .map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))?;
-        found.extend(runs.iter().map(|run| text(&run["id"])).filter(|id| id.starts_with(&beginning)));
+        found.extend(page.read::<Vec<RunSummary>>()?.iter().map(|run| run.id.to_string()).filter(|id| id.starts_with(&beginning)));
         Ok(())
     })?;
     match found.as_slice() {

@@ -4,16 +4,16 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
-
 use crate::cli::client::StreamName;
-use crate::client::api::{Api, Ask};
-use crate::client::failure::Failure;
-use crate::client::screen::{Screen, note, text};
-use crate::client::{Outcome, times};
-use crate::model::UnixMs;
+use crate::client::api::{Api, Ask, parse};
+use crate::client::failure::{Failure, Outcome};
+use crate::client::screen::{Screen, note};
+use crate::client::times;
+use crate::model::{RunId, RunState};
+use crate::views::events;
+use crate::views::summaries::RunSummary;
 
-use super::{ending, is_final, query, took};
+use super::describe::{ending, is_final, took};
 
 /// How long to continue without an event.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -36,35 +36,47 @@ pub fn to_the_end(api: &Api, screen: &Screen, id: &str) -> Outcome {
         Err(Failure::Closed) => None,
         Err(failure) => return Err(failure),
     };
-    let end = match end.filter(|text| serde_json::from_str(text).is_ok_and(|run: Value| is_final(&run))) {
+    let end = match end.filter(|text| parse(text).is_ok_and(|run| is_final(&run))) {
         Some(end) => end,
         None => poll(api, id)?,
     };
-    let run: Value =
-        serde_json::from_str(&end).map_err(|error| Failure::Failed(format!("the server's response is not valid JSON: {error}")))?;
+    let run: RunSummary = parse(&end)?;
     if screen.is_json() {
         screen.json(&end)?;
     } else {
         let span = took(&run).map(|ms| format!(" after {}", times::span(ms))).unwrap_or_default();
-        note(format_args!("run {}: {}{span}", text(&run["id"]), ending(&run)));
+        note(format_args!("run {}: {}{span}", run.id, ending(&run)));
+    }
+    if run.state == RunState::Succeeded {
+        return Ok(0);
     }
     if let Some(retry) = retry_of(api, &run) {
         note(format_args!("a retry follows, and this command does not wait for it: chrono-flow run logs -f {retry}"));
     }
-    Ok(if run["state"] == "succeeded" { 0 } else { 1 })
+    Ok(1)
 }
 
 /// The id of the next attempt, if the server has one.
-fn retry_of(api: &Api, run: &Value) -> Option<String> {
-    let due = text(&run["scheduled_at"]).parse::<UnixMs>().ok().filter(|_| run["state"] != "succeeded")?;
-    let runs = api.get(format!("/jobs/{}/runs?since={due}&until={}", run["job_id"], due + 1)).ok()?.json().ok()?;
-    runs.as_array()?.iter().find(|other| other["retry_of"] == run["id"]).map(|retry| text(&retry["id"]))
+fn retry_of(api: &Api, run: &RunSummary) -> Option<RunId> {
+    let due = run.scheduled_at;
+    let runs: Vec<RunSummary> = api.get(format!("/jobs/{}/runs?since={due}&until={}", run.job_id, due + 1)).ok()?.read().ok()?;
+    runs.iter().find(|other| other.retry_of == Some(run.id)).map(|retry| retry.id)
+}
+
+/// The query parameter for one stream.
+pub fn query(stream: StreamName, separator: char) -> &'static str {
+    match (stream, separator) {
+        (StreamName::Stdout, '?') => "?stream=stdout",
+        (StreamName::Stderr, '?') => "?stream=stderr",
+        (StreamName::Stdout, _) => "&stream=stdout",
+        (StreamName::Stderr, _) => "&stream=stderr",
+    }
 }
 
 fn poll(api: &Api, id: &str) -> Result<String, Failure> {
     loop {
         let answer = api.get(format!("/runs/{id}"))?;
-        if is_final(&answer.json()?) {
+        if is_final(&answer.read()?) {
             return Ok(answer.text);
         }
         sleep(PAUSE);
@@ -98,7 +110,7 @@ impl<'a> Follower<'a> {
             // After an error, or after the end of the stream without an `end` event, the next connection continues.
             while let Ok(Some(event)) = next_event(&mut reader) {
                 silent_since = Instant::now();
-                if event.kind == "end" {
+                if event.kind == events::END {
                     return Ok(Some(event.data));
                 }
                 self.show(&event)?;
@@ -119,17 +131,17 @@ impl<'a> Follower<'a> {
             return Ok(());
         }
         match event.kind.as_str() {
-            "stderr" if !self.is_one_stream => {
+            events::STDERR if !self.is_one_stream => {
                 // Keeps the order of the two streams.
                 self.screen.flush()?;
                 let _ = io::stderr().write_all(event.data.as_bytes());
                 Ok(())
             }
-            "stdout" | "stderr" => {
+            events::STDOUT | events::STDERR => {
                 self.screen.write(event.data.as_bytes())?;
                 self.screen.flush()
             }
-            "dropped" => {
+            events::DROPPED => {
                 note(format_args!("[chrono-flow: {} bytes of output dropped here]", event.data));
                 Ok(())
             }

@@ -1,6 +1,6 @@
 //! Converts `ExecStart` of systemd to `exec` or `command`. See "Command lines" in systemd.service(5).
 
-use crate::client::import::Carried;
+use crate::client::import::carried::Carried;
 
 use super::syntax;
 

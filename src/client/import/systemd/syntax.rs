@@ -1,6 +1,6 @@
 //! Quotes, escapes and specifiers in the values of systemd units. See systemd.syntax(7) and systemd.unit(5).
 
-use crate::client::import::Carried;
+use crate::client::import::carried::Carried;
 
 const ESCAPES: &[(char, u8)] = &[
     ('a', 0x07),

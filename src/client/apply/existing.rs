@@ -1,0 +1,81 @@
+//! Reads the existing objects and the settings from the server.
+
+use serde_json::{Value, json};
+
+use crate::client::api::{Api, Ask, encode};
+use crate::client::failure::Failure;
+use crate::client::many;
+use crate::model::{JobSpec, Role};
+use crate::views::fields::field;
+use crate::views::jobs::{Next, Preview};
+use crate::views::open::Open;
+use crate::views::rights::WhoAmI;
+use crate::views::summaries::GrantSummary;
+
+use super::documents::Document;
+use super::kinds::{KINDS, Kind};
+use super::plan::There;
+
+/// Up to this number, jobs are looked up by name. If there are more, all jobs are listed.
+const LOOK_UPS_MAX: usize = 200;
+
+/// Reads the existing objects for the documents. With pruning, reads all jobs.
+pub fn look_up(api: &Api, documents: &[Document], is_pruning: bool) -> Result<There, Failure> {
+    let mut there = There::new();
+    for kind in KINDS {
+        let own = documents.iter().filter(|document| std::ptr::eq(Kind::of(&document.fields), kind));
+        let names: Vec<&str> = own.filter_map(|document| document.fields.get(kind.key)?.as_str()).collect();
+        if names.is_empty() && !(is_pruning && kind.is_job()) {
+            continue;
+        }
+        let mut add = |thing: Value| drop(there.insert((kind.key, kind.name_of(&thing).to_owned()), thing));
+        if kind.is_job() && !is_pruning && names.len() <= LOOK_UPS_MAX {
+            let mut failure = None;
+            let read = |api: &Api, name: &&str| api.get(kind.path(name))?.read();
+            many::each(api, &names, read, |_, outcome| match outcome {
+                Ok(job) => add(job),
+                Err(absent) if absent.is("no_such_job") => {}
+                Err(other) => failure = Some(other),
+            });
+            failure.map_or(Ok(()), Err)?;
+        } else {
+            list(api, kind, None, &mut add)?;
+        }
+    }
+    Ok(there)
+}
+
+/// Reads all objects of a kind, or those in a folder.
+pub fn list(api: &Api, kind: &Kind, folder: Option<&str>, mut take: impl FnMut(Value)) -> Result<(), Failure> {
+    let query: Vec<(&str, String)> = folder.map(|folder| ("folder", folder.to_owned())).into_iter().collect();
+    if !kind.is_job() {
+        let path = query.first().map_or(kind.list.to_owned(), |(name, value)| format!("{}?{name}={}", kind.list, encode(value)));
+        let things = api.get(path)?.read()?;
+        match things {
+            Value::Array(things) => things.into_iter().for_each(take),
+            only => take(only),
+        }
+        return Ok(());
+    }
+    api.pages(kind.list, &query, 0, |page| {
+        page.read::<Vec<Value>>()?.into_iter().for_each(&mut take);
+        Ok(())
+    })?;
+    Ok(())
+}
+
+/// The server's default time zone. Only requested if a job needs it.
+pub fn default_time_zone(api: &Api, documents: &[Document]) -> Result<String, Failure> {
+    let lacks_zone = |document: &Document| Kind::of(&document.fields).is_job() && !document.fields.contains_key(field!(JobSpec, time_zone));
+    if !documents.iter().any(lacks_zone) {
+        return Ok("UTC".to_owned());
+    }
+    let preview = Preview { schedule: "@daily".to_owned(), time_zone: None, name: String::new(), from: None, count: 1 };
+    let next: Next = api.call(&Ask::send("POST", "/schedules/preview", Some(json!(preview))).repeatable())?.read()?;
+    Ok(next.time_zone.into())
+}
+
+/// Whether the caller is an editor on all folders that it can see.
+pub fn sees_secrets(who: &WhoAmI<GrantSummary>) -> bool {
+    who.grants.iter().all(|grant| matches!(grant.role, Open::Known(role) if role >= Role::Editor))
+}

@@ -1,0 +1,84 @@
+//! Chooses the subcommand of `chrono-flow run`, and has `show`, `logs` and `cancel`.
+
+use std::io::Read;
+use std::time::{Duration, Instant};
+
+use serde_json::{Map, Value};
+
+use crate::cli::client::{RunCommand, StreamName};
+use crate::client::api::{Api, ApiResponse, Ask};
+use crate::client::failure::{Failure, Outcome};
+use crate::client::screen::{Screen, or_empty, text};
+use crate::client::times;
+use crate::model::Run;
+use crate::views::fields::{field, fields};
+use crate::views::summaries::RunSummary;
+
+use super::describe::{ending, is_final, pending, took};
+use super::find::{Which, look_up};
+use super::follow::{self, query};
+use super::list;
+use super::start::{self, Shows};
+
+/// How long a cancellation waits for the worker, and the pause between two checks.
+const CANCEL_WAIT: Duration = Duration::from_secs(1);
+const CANCEL_LOOK: Duration = Duration::from_millis(50);
+/// How many bytes are copied at once.
+const CHUNK_BYTES: usize = 64 * 1024;
+
+pub fn run(api: &Api, screen: &Screen, command: RunCommand) -> Outcome {
+    let newest = |typed: &str| look_up(api, screen, typed, Which::Newest);
+    match command {
+        RunCommand::List(command) => list::list(api, screen, &command),
+        RunCommand::Show { run } => show(screen, &api.get(format!("/runs/{}", newest(&run)?))?),
+        RunCommand::Logs { run, follow, previous, stream } => {
+            let id = look_up(api, screen, &run, if previous { Which::Previous } else { Which::Newest })?;
+            if follow { follow::logs(api, screen, &id, stream) } else { logs(api, screen, &id, stream) }
+        }
+        RunCommand::Again { run, wait, quiet } => start::again(api, screen, &newest(&run)?, Shows::of(wait, quiet)),
+        RunCommand::Cancel { run } => cancel(api, screen, &newest(&run)?),
+    }
+}
+
+/// Waits briefly for the end of the run, to say whether it may still start.
+fn cancel(api: &Api, screen: &Screen, id: &str) -> Outcome {
+    // Cancelling is idempotent.
+    let mut answer = api.call(&Ask::send("POST", format!("/runs/{id}/cancel"), None).repeatable())?;
+    let until = Instant::now() + CANCEL_WAIT;
+    while !is_final(&answer.read()?) && Instant::now() < until {
+        std::thread::sleep(CANCEL_LOOK);
+        let Ok(newer) = api.get(format!("/runs/{id}")) else { break };
+        answer = newer;
+    }
+    answer.show(screen, |run: RunSummary| screen.line(format_args!("run {id}: {}{}", ending(&run), pending(&run))))
+}
+
+/// Prints all fields, including those of a newer server.
+fn show(screen: &Screen, answer: &ApiResponse) -> Outcome {
+    let first = fields!(Run, id, job_id, job_name, state, reason, exit_code, signal, error, trigger, parameters, scheduled_at);
+    let is_instant = |name: &str| name.ends_with("_at") || name == field!(Run, skipped_from);
+    answer.show(screen, |run: Map<String, Value>| {
+        let names = first.into_iter().chain(run.keys().map(String::as_str).filter(|name| !first.contains(name)));
+        let shown =
+            |name: &str| or_empty(run.get(name).map(|value| if is_instant(name) { screen.when_or_text(value) } else { text(value) }));
+        let mut pairs: Vec<(&str, String)> = names.map(|name| (name, shown(name))).collect();
+        pairs.push(("took", or_empty(took(&answer.read()?).map(times::span))));
+        screen.details(&pairs)
+    })
+}
+
+/// The current output of a run, unchanged.
+fn logs(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Outcome {
+    let response = api.open(&Ask::get(format!("/runs/{id}/output{}", stream.map_or("", |stream| query(stream, '?')))))?;
+    let mut reader = response.into_body().into_reader();
+    let mut chunk = vec![0; CHUNK_BYTES];
+    loop {
+        let bytes = reader
+            .read(&mut chunk)
+            .map_err(|error| Failure::Unreachable(format!("the connection was lost while reading the output: {error}")))?;
+        if bytes == 0 {
+            return Ok(0);
+        }
+        screen.write(&chunk[..bytes])?;
+    }
+}

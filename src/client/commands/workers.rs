@@ -1,0 +1,121 @@
+//! `chrono-flow worker …`
+
+use std::collections::BTreeMap;
+use std::thread::sleep;
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::cli::client::WorkerCommand;
+use crate::client::api::{Api, Ask, encode};
+use crate::client::failure::{Failure, Outcome};
+use crate::client::screen::{Screen, listed, note, pairs};
+use crate::client::times;
+use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
+use crate::views::summaries::WorkerSummary;
+
+/// The pause between checks of a worker that drains.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
+
+pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
+    let (name, said) = match command {
+        WorkerCommand::List => return list(api, screen),
+        WorkerCommand::Drain { name, undo: false, no_wait } => {
+            api.call(&Ask::send("POST", format!("/workers/{}/drain", encode(&name)), None).repeatable())?;
+            if no_wait {
+                (name, "takes no new runs. Its running commands continue")
+            } else {
+                wait_until_idle(api, &name)?;
+                (name, "has no runs left, and takes no new ones")
+            }
+        }
+        WorkerCommand::Drain { name, undo: true, .. } => {
+            api.delete(format!("/workers/{}/drain", encode(&name)), "no_such_worker")?;
+            (name, "takes new runs again")
+        }
+        WorkerCommand::Invite { name, folders, labels, uses, expires } => {
+            let expires_at = expires.map(|text| times::ahead(&text, screen.now)).transpose()?;
+            let wish = NewInvitation {
+                folders: folders.into_iter().map(Into::into).collect(),
+                labels: labels.into_iter().collect(),
+                uses: Some(uses),
+                expires_at,
+            };
+            let answer = api.call(&Ask::send("POST", format!("/workers/{}/invitation", encode(&name)), Some(json!(wish))))?;
+            return answer.show(screen, |invitation| invited(screen, &invitation, &wish.labels));
+        }
+        WorkerCommand::Invitations => return invitations(api, screen),
+        WorkerCommand::Revoke { name } => {
+            api.delete(format!("/workers/{}/invitation", encode(&name)), "no_such_worker")?;
+            (name, "is removed from the cluster")
+        }
+        WorkerCommand::Forget { name, yes } => {
+            let question = format!("Is the machine of worker {name} gone for good? Its open runs will count as lost.");
+            if !yes && screen.can_ask() && !screen.ask(&question) {
+                return Ok(0);
+            }
+            api.delete(format!("/workers/{}", encode(&name)), "no_such_worker")?;
+            (name, "is forgotten")
+        }
+    };
+    if !screen.is_json() {
+        screen.line(format_args!("worker {name} {said}"))?;
+    }
+    Ok(0)
+}
+
+/// Prints only the invitation on standard output, so that scripts can use it. The instructions go to standard error.
+fn invited(screen: &Screen, invitation: &InvitationView, labels: &BTreeMap<String, String>) -> Result<(), Failure> {
+    screen.line(&invitation.invitation)?;
+    screen.flush()?;
+    let labels: String = labels.iter().map(|(name, value)| format!(" --label {name}={value}")).collect();
+    note(format_args!("This invitation is shown only once. It expires at {}.", screen.when(invitation.expires_at)));
+    note("On the worker, put it into CHRONO_FLOW_INVITATION, and run:");
+    note(format_args!(
+        "chrono-flow --role worker --node-id {} --controllers {} --rpc-listen 0.0.0.0:50051 --rpc-advertise HOST:50051{labels}",
+        invitation.worker,
+        invitation.controllers.join(",")
+    ));
+    Ok(())
+}
+
+fn invitations(api: &Api, screen: &Screen) -> Outcome {
+    let row = |ListedInvitation { worker, state, uses_left, expires_at, folders, labels, joined }| {
+        vec![
+            worker.into(),
+            state.to_string(),
+            uses_left.to_string(),
+            screen.when(expires_at),
+            listed(folders),
+            pairs(&labels),
+            listed(joined),
+        ]
+    };
+    api.get("/invitations")?.show_table(screen, &["WORKER", "STATE", "#USES LEFT", "EXPIRES", "FOLDERS", "LABELS", "JOINED"], row)
+}
+
+/// Waits until a worker has no runs, and shows how many are left.
+fn wait_until_idle(api: &Api, name: &str) -> Result<(), Failure> {
+    let mut told = String::new();
+    loop {
+        let workers: Vec<WorkerSummary> = api.get("/workers")?.read()?;
+        let (running, staged) = workers.iter().find(|worker| worker.id.0 == name).map_or((0, 0), |worker| (worker.running, worker.staged));
+        if running + staged == 0 {
+            return Ok(());
+        }
+        let now = format!("waiting: {running} running, {staged} to return");
+        if now != told {
+            note(&now);
+            told = now;
+        }
+        sleep(LOOK_AGAIN);
+    }
+}
+
+fn list(api: &Api, screen: &Screen) -> Outcome {
+    let row = |WorkerSummary { id, address, state, running, staged, slots, labels, lease_expires_at }| {
+        let [running, staged, slots] = [running, staged, slots].map(|count| count.to_string());
+        vec![id.0, address, state.to_string(), running, staged, slots, pairs(&labels), screen.when(lease_expires_at)]
+    };
+    api.get("/workers")?.show_table(screen, &["ID", "ADDRESS", "STATE", "#RUNNING", "#STAGED", "#SLOTS", "LABELS", "LEASE ENDS"], row)
+}

@@ -1,0 +1,81 @@
+//! The input and the result of a conversion.
+
+use std::path::PathBuf;
+
+use serde_json::{Map, Value};
+
+use crate::model::limits;
+
+/// A job from another program.
+#[derive(Clone)]
+pub struct Carried {
+    /// Its position in the source.
+    pub source: String,
+    pub name: String,
+    pub fields: Map<String, Value>,
+    /// The differences to the other program.
+    pub notes: Vec<String>,
+}
+
+impl Carried {
+    pub fn new(source: impl Into<String>, name: impl Into<String>) -> Carried {
+        Carried { source: source.into(), name: name.into(), fields: Map::new(), notes: Vec::new() }
+    }
+
+    pub fn set(&mut self, field: &str, value: impl Into<Value>) {
+        self.fields.insert(field.to_owned(), value.into());
+    }
+
+    pub fn note(&mut self, text: impl Into<String>) {
+        let text = text.into();
+        if !self.notes.contains(&text) {
+            self.notes.push(text);
+        }
+    }
+
+    /// Limits the value for a field, with a note if that changes it.
+    pub fn at_most(&mut self, field: &str, value: u64, max: u32) -> u64 {
+        if value > u64::from(max) {
+            self.note(format!("`{field}` is reduced from {value} to its maximum, {max}."));
+        }
+        value.min(max.into())
+    }
+
+    pub fn set_at_most(&mut self, field: &str, value: u64, max: u32) {
+        let value = self.at_most(field, value, max);
+        self.set(field, value);
+    }
+
+    /// The value of `retry.max_attempts` for a number of retries.
+    pub fn attempts(&mut self, retries: u64) -> u64 {
+        self.at_most("max_attempts", retries.saturating_add(1), limits::RETRY_MAX_ATTEMPTS_MAX)
+    }
+}
+
+/// The result of an import.
+#[derive(Default)]
+pub struct Import {
+    pub jobs: Vec<Carried>,
+    /// Warnings with their positions: settings that can't be converted, and entries that are not jobs.
+    pub lost: Vec<(String, String)>,
+    /// Jobs and whole files that can't be converted. They make the command fail, because `apply --prune` would delete these jobs.
+    pub failed: Vec<(String, String)>,
+}
+
+impl Import {
+    pub fn lose(&mut self, place: impl Into<String>, what: impl Into<String>) {
+        self.lost.push((place.into(), what.into()));
+    }
+
+    pub fn fail(&mut self, place: impl Into<String>, why: impl Into<String>) {
+        self.failed.push((place.into(), why.into()));
+    }
+}
+
+/// A text with its path.
+pub struct Source {
+    pub path: String,
+    /// The absolute path. Empty for standard input.
+    pub full_path: PathBuf,
+    pub text: String,
+}
