@@ -9,13 +9,14 @@
 //! | `main` | The executable. | all below |
 //! | `program` | Runs the command or the role in the arguments. | all below |
 //! | `released` | The public names of earlier releases. | all below |
-//! | `client` | The commands that call the API. | `cli` |
+//! | `client` | The commands that call the API. | `cli` `views` |
 //! | `node` | Starts a role from its parts. | all below |
 //! | `cli` | The command line. | `config` `http` `oidc` `engine::driver` `agent` `notify` `rpc` `engine` `store` |
 //! | `config` | The settings of the roles. | `http` `oidc` `engine::driver` `agent` `rpc` `store` |
 //! | `upgrade` | Opens the data of release 1. | `agent` `consensus` `store` `ledger` |
-//! | `http` | Serves the API and the pages. | `ui` `oidc` `engine::api` `engine::query` `store` |
+//! | `http` | Serves the API and the pages. | `ui` `views` `oidc` `engine::api` `engine::query` `store` |
 //! | `ui` | The HTML of the pages. Pure. | `engine::api` `engine::query` |
+//! | `views` | The JSON bodies of the API. Pure. | `engine::api` |
 //! | `oidc` | Sign-in at identity providers. | |
 //! | `engine::driver` | Carries out decisions. | `notify` `consensus` `rpc` `engine::api` `engine::query` `engine` `store` `ledger` |
 //! | `agent` | Runs commands on a worker. | `rpc` |

@@ -1,7 +1,8 @@
 //! The command line. Every flag is also an environment variable: `CHRONO_FLOW_` and its name.
 //!
-//! `settings` decides which flags a role accepts. clap can't do that, because values from the environment would also affect client
-//! commands.
+//! - `client`: the client commands, with `cluster`, `rights` and `service` for some of them, and `job_flags` for the fields of a job.
+//! - `settings` decides which flags a role accepts. clap can't do that, because values from the environment would also affect client
+//!   commands.
 
 pub mod client;
 mod cluster;

@@ -1,4 +1,8 @@
-//! The commands, in one file for each noun. `find_job` finds the job that the user means, for all of them.
+//! The commands, in one file for each noun.
+//!
+//! - `jobs`, `folders`, `runs`, `schedules`. `find_job` finds the job that the user means.
+//! - `cluster`, `workers`, `targets`. `service` installs the program on this machine.
+//! - `tokens`, `access`, `audit`.
 
 pub mod access;
 pub mod audit;
