@@ -16,7 +16,7 @@ use crate::oidc;
 use crate::rpc::auth::credentials::CredentialFiles;
 use crate::store::postgres::PostgresConfig;
 
-use super::{DatabaseFlags, Flags, LogFormat};
+use super::flags::{DatabaseFlags, Flags, LogFormat};
 
 const ELECTION_TIMEOUT_MS_DEFAULT: u64 = 500;
 const DRAIN_S_DEFAULT: u64 = 10;

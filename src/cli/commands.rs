@@ -1,0 +1,101 @@
+//! The whole command line, and the commands that are not client commands.
+
+use std::path::PathBuf;
+
+use clap::Parser;
+
+use super::client;
+use super::flags::{DatabaseFlags, Flags};
+
+/// A distributed job scheduler: cron for many machines.
+///
+/// Without a command, it starts a server. Without --role, one process does everything: API, scheduler, worker and an embedded database.
+#[derive(Parser, Debug)]
+#[command(name = "chrono-flow", version, about, max_term_width = 120, args_conflicts_with_subcommands = true)]
+pub struct Cli {
+    #[command(flatten)]
+    pub flags: Flags,
+
+    /// These have parsers of their own (`client::ClientCli`, `MigrateCli`, `HealthcheckCli`, `CaCli`); here they are for the help.
+    #[command(subcommand)]
+    pub command: Option<CliCommand>,
+}
+
+#[derive(clap::Subcommand, Debug)]
+pub enum CliCommand {
+    #[command(flatten)]
+    Client(client::ClientCommand),
+    #[command(flatten)]
+    Migrate(MigrateCommand),
+    #[command(flatten)]
+    Healthcheck(HealthcheckCommand),
+    #[command(flatten)]
+    Ca(CaCommand),
+}
+
+/// Commands that need the cluster secret, but no server.
+#[derive(Parser, Debug)]
+#[command(name = "chrono-flow", version, max_term_width = 120)]
+pub struct CaCli {
+    #[command(subcommand)]
+    pub command: CaCommand,
+}
+
+#[derive(clap::Subcommand, Debug)]
+pub enum CaCommand {
+    /// Print the CA certificate of the cluster. Clients and browsers that trust it can call the API of every controller. Needs no server.
+    Ca {
+        /// The file with the cluster secret. CHRONO_FLOW_CLUSTER_SECRET can contain the secret itself.
+        #[arg(long, env = "CHRONO_FLOW_CLUSTER_SECRET_FILE", value_name = "FILE")]
+        cluster_secret_file: Option<PathBuf>,
+    },
+}
+
+/// Commands that need the database, but no server.
+#[derive(Parser, Debug)]
+#[command(name = "chrono-flow", version, max_term_width = 120)]
+pub struct MigrateCli {
+    #[command(subcommand)]
+    pub command: MigrateCommand,
+}
+
+/// Commands that check the local server. They take the flags and the environment of that server.
+#[derive(Parser, Debug)]
+#[command(name = "chrono-flow", version, max_term_width = 120)]
+pub struct HealthcheckCli {
+    #[command(subcommand)]
+    pub command: HealthcheckCommand,
+}
+
+#[derive(clap::Subcommand, Debug)]
+pub enum HealthcheckCommand {
+    /// Check the health of the local server. Use the flags or the environment of that server. Exit code: 0 if it is healthy, otherwise 1.
+    Healthcheck(Box<Healthcheck>),
+}
+
+#[derive(clap::Args, Debug)]
+pub struct Healthcheck {
+    /// Also check that the server is ready: a controller has a leader and workers, or a worker is connected and takes runs.
+    #[arg(long)]
+    pub ready: bool,
+
+    #[command(flatten)]
+    pub flags: Flags,
+}
+
+#[derive(clap::Subcommand, Debug)]
+pub enum MigrateCommand {
+    /// Create or update the tables in the database. Otherwise the first controller does this when it starts.
+    Migrate(DatabaseFlags),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_definition_is_sound() {
+        use clap::CommandFactory;
+        Cli::command().debug_assert();
+    }
+}
