@@ -5,7 +5,6 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 
 use crate::http::Context;
-use crate::http::api::jobs::plan;
 use crate::http::api::jobs::schedules;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
