@@ -1,5 +1,8 @@
 //! Deliberate bugs. Each breaks one rule of the protocol, and the simulation must find it. A test turns a bug on for its own thread. There
 //! is no flag or variable for it.
+//!
+//! `UnguardedRow`, `StaleLedgerWrites` and `PositionNotCompared` change no code of the product, only the simulation's own store. They show
+//! that the simulation notices a database without these guards. `tests/store/suite` tests the guards of SQLite and PostgreSQL.
 
 use super::hooks;
 
@@ -75,13 +78,13 @@ pub enum Mutation {
     SpoolDeletedEarly,
     /// PROTOCOL E5: the leader acknowledges an end when it is proposed.
     AcknowledgesProposals,
-    /// PROTOCOL F1: an older row replaces a newer one. (In the store of the simulation.)
+    /// PROTOCOL F1: an older row replaces a newer one.
     UnguardedRow,
-    /// PROTOCOL F1: a ledger writes to a database that a later one has claimed. (In the store of the simulation.)
+    /// PROTOCOL F1: a ledger writes to a database that a later one has claimed.
     StaleLedgerWrites,
     /// PROTOCOL F2: `Recorded` covers one entry too many.
     RecordedBeyond,
-    /// PROTOCOL F6: the recorder does not compare the position in the database. (In the store of the simulation.)
+    /// PROTOCOL F6: the recorder does not compare the position in the database.
     PositionNotCompared,
     /// PROTOCOL G1: the others listen to a voter with a wiped disk.
     WipedVoterVotes,

@@ -42,14 +42,18 @@ impl Sim {
     /// A worker has accepted an order from a leader of this ledger and term.
     pub fn obeyed(&mut self, index: usize, leader: (u64, u64)) {
         let highest = self.terms.entry(index).or_default();
-        assert!(*highest <= leader, "worker {index} obeys a leader of ledger and term {leader:?}, and has heard one of {highest:?}");
+        check!(
+            NewestLeaderObeyed,
+            *highest <= leader,
+            "worker {index} obeys a leader of ledger and term {leader:?}, and has heard one of {highest:?}"
+        );
         *highest = leader;
     }
 
     /// After a pause or a deletion with no pending runs, nothing of the job starts (PROTOCOL B5), except manual runs of a paused job.
     pub fn check_is_on(&self, launch: &Launch) {
         let is_cancelled = self.users.answers.lock().unwrap().cancelled.contains(&launch.run);
-        assert!(!is_cancelled, "run {} starts, and it was said to be cancelled", launch.run);
+        check!(NoStartAfterStop, !is_cancelled, "run {} starts, and it was said to be cancelled", launch.run);
         let job = launch.origin.job;
         let off = self.users.answers.lock().unwrap().off.get(&job).copied();
         let is_off = match off {
@@ -60,7 +64,12 @@ impl Sim {
             }
             None => false,
         };
-        assert!(!is_off, "run {} of job {job} starts, and it was said that nothing of it will (revision {off:?})", launch.run);
+        check!(
+            NoStartAfterStop,
+            !is_off,
+            "run {} of job {job} starts, and it was said that nothing of it will (revision {off:?})",
+            launch.run
+        );
     }
 
     /// When a session opens, the lease of every other process with the same name must have lapsed on its own clock (PROTOCOL C1).
@@ -68,7 +77,11 @@ impl Sim {
         for (name, data_dir) in std::mem::take(&mut self.witness.opened) {
             for rival in self.workers.iter().filter(|it| it.name == name && it.data_dir != data_dir && it.agent.is_some()) {
                 let is_out = rival.guardian.lease_end_ms() < rival.boot_us(self.now_ms) / 1_000;
-                assert!(is_out || rival.has_left(), "worker {name} has a session, and another one of its name has not lost its own");
+                check!(
+                    OneSessionForEachName,
+                    is_out || rival.has_left(),
+                    "worker {name} has a session, and another one of its name has not lost its own"
+                );
             }
         }
     }
@@ -80,7 +93,7 @@ impl Sim {
         }
         let store = self.store.lock().unwrap();
         let is_there = store.kept.rows.contains_key(&ended.run) || store.undone.contains(&ended.run);
-        assert!(is_there, "run {}: its worker has let go of its output, and the store doesn't have it", ended.run);
+        check!(ResultKept, is_there, "run {}: its worker has let go of its output, and the store doesn't have it", ended.run);
     }
 
     /// The database has exactly the rows that the ledger created, except those that a restored backup has removed.
@@ -88,18 +101,20 @@ impl Sim {
         let store = self.store.lock().unwrap();
         for (id, (index, row)) in self.witness.history.rows.iter().filter(|(id, _)| !store.undone.contains(id)) {
             match store.kept.rows.get(id) {
-                None => panic!("run {id} is not in the store: {row:?}"),
-                Some((_, stored)) => assert!(plain(stored) == plain(row), "of index {index} is {row:?}, and the store has {stored:?}"),
+                None => violated!(HistoryRecorded, "run {id} is not in the store: {row:?}"),
+                Some((_, stored)) => {
+                    check!(HistoryRecorded, plain(stored) == plain(row), "of index {index} is {row:?}, and the store has {stored:?}")
+                }
             }
         }
         for (id, (_, run)) in &store.kept.rows {
             let is_known = self.witness.history.rows.contains_key(id) || self.witness.earlier.contains(id);
-            assert!(is_known, "the store has run {id}, which nobody has heard of");
-            assert!(run.state.is_final(), "the store has a run that has not ended: {run:?}");
+            check!(HistoryRecorded, is_known, "the store has run {id}, which nobody has heard of");
+            check!(HistoryRecorded, run.state.is_final(), "the store has a run that has not ended: {run:?}");
         }
         for run in self.users.answers.lock().unwrap().asked_for.keys() {
             let is_there = store.kept.rows.contains_key(run) || store.undone.contains(run);
-            assert!(is_there, "run {run} was asked for, the answer was yes, and nothing came of it");
+            check!(ManualRunHappens, is_there, "run {run} was asked for, the answer was yes, and nothing came of it");
         }
     }
 
@@ -110,6 +125,6 @@ impl Sim {
         let store = self.store.lock().unwrap();
         let of_store = store.kept.jobs().map(|job| (job.id, job.revision, job.spec.clone().expect("it was not deleted")));
         let (of_ledger, of_store): (Vec<_>, Vec<_>) = (of_ledger.collect(), of_store.collect());
-        assert_eq!(of_ledger, of_store, "the ledger's jobs, and the store's");
+        check_eq!(JobsRecorded, of_ledger, of_store, "the ledger's jobs, and the store's");
     }
 }

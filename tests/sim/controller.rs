@@ -218,7 +218,7 @@ impl Controller {
         let reading = self.reading(now_ms);
         let Some(life) = &mut self.life else { return Ok(()) };
         for round in 0.. {
-            assert!(round < 10_000, "controller {} never comes to rest", self.id);
+            check!(ControllerRests, round < 10_000, "controller {} never comes to rest", self.id);
             let has_polled = life.tasks.poll();
             let has_turned = life.step_node(now_ms)?;
             if !life.step_loop(reading) && !has_polled && !has_turned {
@@ -227,7 +227,7 @@ impl Controller {
         }
         let ahead_ms = self.clock.ahead_ms(now_ms);
         if life.engine.now().is_ok() && ahead_ms.abs() > AHEAD_MS_MAX && !self.is_clock_excused {
-            panic!("controller {} trusts its clock, which is {ahead_ms} ms ahead (PROTOCOL A3, H2)", self.id);
+            violated!(WrongClockNoticed, "controller {} trusts its clock, which is {ahead_ms} ms ahead", self.id);
         }
         Ok(())
     }

@@ -96,7 +96,7 @@ impl History {
         }
         // The true outcome of a lost run may be reported twice before it is recorded (PROTOCOL F3). Output may follow later.
         let is_allowed = older.as_ref().is_none_or(|(_, older)| older.state == RunState::Lost || plain(older) == plain(row));
-        assert!(is_allowed, "a run that has ended leaves another row: {older:?}, then {row:?}");
+        check!(EndIsFinal, is_allowed, "a run that has ended leaves another row: {older:?}, then {row:?}");
     }
 
     /// The fires of all jobs with their revisions, calculated from the revisions alone.
@@ -147,7 +147,8 @@ impl History {
             };
             let from = run.skipped_from.unwrap_or(run.scheduled_at);
             let covered: Vec<_> = expected.range((run.job_id, from)..=key).copied().collect();
-            assert!(
+            check!(
+                OneFate,
                 covered.len() as u64 == count,
                 "a row for {count} fires covers {}: {run:?}\n{}",
                 covered.len(),
@@ -157,10 +158,10 @@ impl History {
         }
         for key in &expected {
             let count = fates.get(key).copied().unwrap_or(0);
-            assert!(count == 1, "job {} at {} has {count} fates\n{}", key.0, key.1.since(DAY), self.story(key.0, key.1));
+            check!(OneFate, count == 1, "job {} at {} has {count} fates\n{}", key.0, key.1.since(DAY), self.story(key.0, key.1));
         }
         if let Some((job, at)) = fates.keys().find(|key| !expected.contains(key)) {
-            panic!("job {job} has a fate at {}, and does not fire then\n{}", at.since(DAY), self.story(*job, *at));
+            violated!(OneFate, "job {job} has a fate at {}, and does not fire then\n{}", at.since(DAY), self.story(*job, *at));
         }
         expected.len()
     }

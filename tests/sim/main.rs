@@ -10,6 +10,9 @@ mod disk;
 #[path = "../support/random.rs"]
 mod random;
 
+#[macro_use]
+mod violation;
+
 mod checks;
 mod clocks;
 mod controller;

@@ -1,7 +1,5 @@
-//! Tests that the simulation finds each deliberate bug within a number of histories. If a fault is named, every fourth fault is of this
-//! kind.
-
-#![cfg(debug_assertions)]
+//! Tests that the simulation finds each deliberate bug within a number of histories, by a check that belongs to the broken rule. If a fault
+//! is named, every fourth fault is of this kind.
 
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,24 +8,25 @@ use chrono_flow::mutation::{Mutation, switch};
 
 use crate::faults::Trouble;
 use crate::suite::live_with;
+use crate::violation::Check;
 
 /// Too rare here: an order must arrive after the next session has begun, over the newest connection. `src/agent/runs/tests.rs` tests it.
 const CAUGHT_ELSEWHERE: Mutation = Mutation::SessionNotChecked;
 
-fn is_caught(mutation: Mutation, seed: u64, focus: Option<Trouble>) -> bool {
+/// The check that fails in this history with this bug, if any.
+fn failed_check(mutation: Mutation, seed: u64, focus: Option<Trouble>) -> Option<Check> {
     switch(&[mutation]);
     let lived = catch_unwind(AssertUnwindSafe(|| live_with(seed, focus)));
     switch(&[]);
-    lived.is_err()
+    let check = Check::of_panic(lived.err()?.as_ref());
+    Some(check.unwrap_or_else(|| panic!("{mutation:?} causes a panic with seed {seed}, and no check has noticed it")))
 }
 
-fn within(seeds: RangeInclusive<u64>, mutation: Mutation, focus: Option<Trouble>) {
-    // Bugs are found by panics, whose messages are not needed here.
-    std::panic::set_hook(Box::new(|_| {}));
-    let caught = seeds.clone().find(|seed| is_caught(mutation, *seed, focus));
-    drop(std::panic::take_hook());
-    println!("{mutation:?} (with {focus:?}): caught by seed {caught:?} of {seeds:?}");
-    let seed = caught.unwrap_or_else(|| panic!("{mutation:?} was not noticed in the histories {seeds:?}"));
+fn is_caught(mutation: Mutation, by: &[Check], seeds: RangeInclusive<u64>, focus: Option<Trouble>) {
+    let caught = seeds.clone().find_map(|seed| Some((seed, failed_check(mutation, seed, focus)?)));
+    let (seed, check) = caught.unwrap_or_else(|| panic!("{mutation:?} was not noticed in the histories {seeds:?}"));
+    println!("{mutation:?} (with {focus:?}): caught by {check:?} with seed {seed} of {seeds:?}");
+    assert!(by.contains(&check), "{mutation:?} must be caught by one of {by:?}, but {check:?} fails with seed {seed}");
     live_with(seed, focus); // Without the bug, this must succeed.
 }
 
@@ -57,12 +56,12 @@ fn every_mutation_is_caught() {
 }
 
 macro_rules! caught {
-    ($($name:ident $mutation:ident within $seeds:tt $(with $trouble:ident)?;)*) => {
+    ($($name:ident $mutation:ident by $($check:ident)|+ within $seeds:tt $(with $trouble:ident)?;)*) => {
         const CAUGHT: &[Mutation] = &[$(Mutation::$mutation),*];
         $(
             #[test]
             fn $name() {
-                within(caught!(@seeds $seeds), Mutation::$mutation, caught!(@focus $($trouble)?));
+                is_caught(Mutation::$mutation, &[$(Check::$check),+], caught!(@seeds $seeds), caught!(@focus $($trouble)?));
             }
         )*
     };
@@ -73,52 +72,52 @@ macro_rules! caught {
 }
 
 caught! {
-    b1_licence_at_election LicenceAtElection within 12 with CutsLeaderAtARefusal;
-    b2_no_compare_and_set NoCompareAndSet within 12 with LosesLargeFrames;
-    b2_half_not_noted HalfNotNoted within (5 to 8) with TogglesMuch;
-    b2_stages_proposals StagesProposals within 12 with IsolatesController;
-    b2_watermark_too_far WatermarkTooFar within 6;
-    a3_forgets_requests ForgetsRequests within 12 with CrashesController;
-    a4_reads_stale ReadsStale within 6 with IsolatesController;
-    a5_decides_while_importing DecidesWhileImporting within 6 with LosesLedger;
-    a5_begins_now BeginsNow within 12 with LosesLedger;
-    b3_changes_at_once ChangesAtOnce within 3;
-    b3_one_watermark_for_all OneWatermarkForAll within (5 to 8) with TogglesMuch;
-    b3_change_not_refused ChangeNotRefused within 12 with LosesLargeFrames;
-    b5_skips_without_proof SkipsWithoutProof within 6 with EditsBack;
-    b5_leaves_waiting LeavesWaiting within 6;
-    b5_relaunches_recalled RelaunchesRecalled within 6 with EditsBack;
-    b5_retries_paused RetriesPaused within 12;
-    b7_overlap_not_checked OverlapNotChecked within 6;
-    b8_replaces_at_once ReplacesAtOnce within 6;
-    b10_no_bound NoBound within 12 with StopsStore;
-    c1_stale_session_opens StaleSessionOpens within 12 with DelaysAnOpening;
-    c2_term_not_checked TermNotChecked within 12 with CutsWorkerFromLeader;
-    c2_ledger_not_checked LedgerNotChecked within 6 with LosesLedger;
-    c3_grants_without_quorum GrantsWithoutQuorum within 12 with LeaderWakesLate;
-    c3_lease_from_receipt LeaseFromReceipt within (29 to 60) with WorkerSleepsAtItsBeat;
-    c4_new_leader_does_not_wait NewLeaderDoesNotWait within 20 with HearsOnlyTheOldLeader;
-    c5_runs_outlive_lease RunsOutliveLease within 16 with IsolatesWorker;
-    c6_starts_by_wall StartsByWall within (3 to 20) with WorkersClock;
-    d1_silence_is_proof SilenceIsProof within 12 with CutsWorkerFromLeader;
-    d2_retries_at_once RetriesAtOnce within 16 with IsolatesWorker;
-    e1_no_tombstone NoTombstone within 6 with CutsLeaderAtAnEdit;
-    e1_forgets_lost_records ForgetsLostRecords within 16 with RebootsTwice;
-    e2_starting_is_unstarted StartingIsUnstarted within 12 with KillsWorker;
-    e4_spool_deleted_early SpoolDeletedEarly within 6 with StopsStore;
-    e5_acknowledges_proposals AcknowledgesProposals within 12 with CrashesController;
-    f1_unguarded_row UnguardedRow within 6 with RecorderStalls;
-    f1_stale_ledger_writes StaleLedgerWrites within 12 with LosesLedger;
-    f2_recorded_beyond RecordedBeyond within 6;
-    f6_position_not_compared PositionNotCompared within (16 to 40) with RestoresStore;
-    g1_wiped_voter_votes WipedVoterVotes within 12 with WipesController;
-    h2_clock_not_compared ClockNotCompared within 12 with ControllersClock;
-    h2_unproved_is_good UnprovedIsGood within 12 with StartsByAnotherTime;
-    h3_compares_as_asked ComparesAsAsked within 4 with SetsClockWhileAsking;
-    h3_jump_not_noticed JumpNotNoticed within 12 with ControllersClock;
-    h4_no_rewind NoRewind within 4 with SetsAllClocks;
-    h4_no_floor NoFloor within 4 with SetsAllClocks;
-    h5_forgives_with_old_ids ForgivesWithOldIds within 8 with ForgivesClocks;
-    h5_forgives_only_timers ForgivesOnlyTimers within 12 with ForgivesClocks;
-    snapshot_without_waiting SnapshotWithoutWaiting within 6;
+    b1_licence_at_election LicenceAtElection by ReadIsCurrent within 12 with CutsLeaderAtARefusal;
+    b2_no_compare_and_set NoCompareAndSet by OneFate within 12 with LosesLargeFrames;
+    b2_half_not_noted HalfNotNoted by OneFate within (5 to 8) with TogglesMuch;
+    b2_stages_proposals StagesProposals by RunStartsOnce within 12 with IsolatesController;
+    b2_watermark_too_far WatermarkTooFar by OneFate within 6;
+    a3_forgets_requests ForgetsRequests by RequestAppliedOnce within 12 with CrashesController;
+    a4_reads_stale ReadsStale by ReadIsCurrent within 6 with IsolatesController;
+    a5_decides_while_importing DecidesWhileImporting by OneFate within 6 with LosesLedger;
+    a5_begins_now BeginsNow by FireStartsOnce within 12 with LosesLedger;
+    b3_changes_at_once ChangesAtOnce by OneFate within 3;
+    b3_one_watermark_for_all OneWatermarkForAll by OneFate within (5 to 8) with TogglesMuch;
+    b3_change_not_refused ChangeNotRefused by NoFireInThePast within 12 with LosesLargeFrames;
+    b5_skips_without_proof SkipsWithoutProof by ProofIsTrue within 6 with EditsBack;
+    b5_leaves_waiting LeavesWaiting by PauseTakesBack within 6;
+    b5_relaunches_recalled RelaunchesRecalled by NoStartAfterStop within 6 with EditsBack;
+    b5_retries_paused RetriesPaused by NoRetryWhilePaused within 12;
+    b7_overlap_not_checked OverlapNotChecked by OneOpenRun within 6;
+    b8_replaces_at_once ReplacesAtOnce by OneOpenRun within 6;
+    b10_no_bound NoBound by LimitStopsDeciding within 12 with StopsStore;
+    c1_stale_session_opens StaleSessionOpens by ProofIsTrue within 12 with DelaysAnOpening;
+    c2_term_not_checked TermNotChecked by NewestLeaderObeyed within 12 with CutsWorkerFromLeader;
+    c2_ledger_not_checked LedgerNotChecked by NewestLeaderObeyed within 6 with LosesLedger;
+    c3_grants_without_quorum GrantsWithoutQuorum by OneAttemptAlive within 12 with LeaderWakesLate;
+    c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive within (29 to 60) with WorkerSleepsAtItsBeat;
+    c4_new_leader_does_not_wait NewLeaderDoesNotWait by ProofIsTrue within 20 with HearsOnlyTheOldLeader;
+    c5_runs_outlive_lease RunsOutliveLease by OneAttemptAlive within 16 with IsolatesWorker;
+    c6_starts_by_wall StartsByWall by NoEarlyStart within (3 to 20) with WorkersClock;
+    d1_silence_is_proof SilenceIsProof by ProofIsTrue within 12 with CutsWorkerFromLeader;
+    d2_retries_at_once RetriesAtOnce by OneAttemptAlive within 16 with IsolatesWorker;
+    e1_no_tombstone NoTombstone by ProofIsTrue within 6 with CutsLeaderAtAnEdit;
+    e1_forgets_lost_records ForgetsLostRecords by ProofIsTrue within 16 with RebootsTwice;
+    e2_starting_is_unstarted StartingIsUnstarted by ProofIsTrue within 12 with KillsWorker;
+    e4_spool_deleted_early SpoolDeletedEarly by ResultKept within 6 with StopsStore;
+    e5_acknowledges_proposals AcknowledgesProposals by ResultKept within 12 with CrashesController;
+    f1_unguarded_row UnguardedRow by HistoryRecorded within 6 with RecorderStalls;
+    f1_stale_ledger_writes StaleLedgerWrites by JobsRecorded within 12 with LosesLedger;
+    f2_recorded_beyond RecordedBeyond by HistoryRecorded within 6;
+    f6_position_not_compared PositionNotCompared by JobsRecorded within (16 to 40) with RestoresStore;
+    g1_wiped_voter_votes WipedVoterVotes by SameLog within 12 with WipesController;
+    h2_clock_not_compared ClockNotCompared by WrongClockNoticed within 12 with ControllersClock;
+    h2_unproved_is_good UnprovedIsGood by WrongClockNoticed within 12 with StartsByAnotherTime;
+    h3_compares_as_asked ComparesAsAsked by WrongClockNoticed within 4 with SetsClockWhileAsking;
+    h3_jump_not_noticed JumpNotNoticed by WrongClockNoticed within 12 with ControllersClock;
+    h4_no_rewind NoRewind by NewJobFires within 4 with SetsAllClocks;
+    h4_no_floor NoFloor by FireStartsOnce within 4 with SetsAllClocks;
+    h5_forgives_with_old_ids ForgivesWithOldIds by EndIsFinal within 8 with ForgivesClocks;
+    h5_forgives_only_timers ForgivesOnlyTimers by ForgivingTakesBack within 12 with ForgivesClocks;
+    snapshot_without_waiting SnapshotWithoutWaiting by SameLedger within 6;
 }

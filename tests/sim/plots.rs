@@ -326,7 +326,7 @@ impl Sim {
             self.wish(leader, MembersWish::Remove { id: wiped });
             self.run_until(self.now_ms + 500).await;
         }
-        assert!(!self.members().contains(&wiped), "the wiped member {wiped} could not be removed");
+        check!(WipedMemberRemoved, !self.members().contains(&wiped), "the wiped member {wiped} could not be removed");
     }
 
     /// A controller restarts with a changed clock.

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use crate::checks::Outcome;
 use crate::faults::{Trouble, kinds};
 use crate::suite::live_in;
+use crate::violation::Check;
 
 /// How long faults occur.
 const STORM_MS: u64 = 90_000;
@@ -16,7 +17,7 @@ const STORM_MS: u64 = 90_000;
 const SHORTER_MS: [u64; 6] = [10_000, 20_000, 30_000, 40_000, 55_000, 70_000];
 /// How long to simplify. Nextest stops a test after 180 s.
 const PATIENCE: Duration = Duration::from_secs(110);
-/// Two failures are the same if the first words of their messages are equal. Words with digits are ignored.
+/// Two panics without a check are the same if the first words of their messages are equal. Words with digits are ignored.
 const WORDS_COMPARED: usize = 8;
 
 /// The time and the kinds of faults.
@@ -74,19 +75,16 @@ pub fn live(seed: u64, storm: &Storm) -> Outcome {
         Ok(outcome) => return outcome,
         Err(failure) => failure,
     };
-    let words = words(&failure);
+    let cause = |failure: &Box<dyn Any + Send>| (Check::of_panic(failure.as_ref()), words(failure));
     println!("seed {seed} fails; looking for what it needs");
     let until = Instant::now() + PATIENCE;
-    let hook = std::panic::take_hook();
-    std::panic::set_hook(Box::new(|_| {}));
     smallest(storm.clone(), |less| {
-        let fails = Instant::now() < until && how(less).is_err_and(|other| self::words(&other) == words);
+        let fails = Instant::now() < until && how(less).is_err_and(|other| cause(&other) == cause(&failure));
         if fails {
             println!("enough: {}", less.command(seed));
         }
         fails
     });
-    std::panic::set_hook(hook);
     resume_unwind(failure)
 }
 

@@ -209,7 +209,7 @@ impl Sim {
         let is_cut = controller.disk.is_cut();
         // A new disk must lead to this error (PROTOCOL G1).
         let is_told_so = self.wiped == Some(id) && matches!(failure, Failure::Refused { .. } | Failure::RolledBack { .. });
-        assert!(is_cut || is_told_so || matches!(failure, Failure::Storage(_)), "node {id} failed: {failure}");
+        check!(ControllerSurvives, is_cut || is_told_so || matches!(failure, Failure::Storage(_)), "node {id} failed: {failure}");
         let loss = if self.random.chance(50) { Loss::Everything } else { Loss::Some };
         self.crash(id, loss, restarts_at_ms);
         if is_told_so && self.is_calm {

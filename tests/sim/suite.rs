@@ -50,20 +50,20 @@ impl Sim {
         self.trace("heal", 0, 0);
         while self.leader().is_none() {
             self.run_until(self.now_ms + 20).await;
-            assert!(self.now_ms < healed_ms + 10_000, "no leader within 10 s");
+            check!(LeaderElected, self.now_ms < healed_ms + 10_000, "no leader within 10 s");
         }
         let leader_ms = self.now_ms - healed_ms;
         self.remove_wiped().await;
         // Deciding stops while too much is unrecorded (PROTOCOL B10), and the limit is low here.
         while self.witness.ledger.unrecorded_len() > FEW_UNRECORDED / 2 {
             self.run_until(self.now_ms + 100).await;
-            assert!(self.now_ms < healed_ms + 120_000, "what waits is not recorded within 120 s");
+            check!(RecorderCatchesUp, self.now_ms < healed_ms + 120_000, "what waits is not recorded within 120 s");
         }
         let recorded_ms = self.now_ms - healed_ms;
         // A worker that is gone for good or has lost its disk keeps its runs until its session ends.
         while self.witness.ledger.sessions().any(|session| !self.lives(session.data_dir)) {
             self.run_until(self.now_ms + 100).await;
-            assert!(self.now_ms < healed_ms + 120_000, "the session of a process that is gone does not end");
+            check!(DeadSessionsEnd, self.now_ms < healed_ms + 120_000, "the session of a process that is gone does not end");
         }
         if self.users.jobs_max > JOBS_MAX {
             // These jobs use all slots.
@@ -72,22 +72,22 @@ impl Sim {
         }
         let (taken_ms, silence_ms) = self.probe().await;
         self.run_until(self.now_ms + 3_000).await;
-        assert_eq!(self.witness.ledger.changes().count(), 0, "changes are never recorded");
+        check_eq!(RecorderCatchesUp, self.witness.ledger.changes().count(), 0, "changes are never recorded");
         self.check_jobs();
         self.delete_all();
         self.run_until(self.now_ms + 10_000).await;
         self.rest().await;
         self.check_jobs();
         let ledger = &self.witness.ledger;
-        assert_eq!(ledger.job_count(), 0, "the ledger still has jobs");
-        assert_eq!(ledger.open_runs().count(), 0, "a run never ends: {:#?}", ledger.open_runs().next());
-        assert_eq!(ledger.waiting().count(), 0, "a fire waits for ever");
-        assert_eq!(self.outputs_to_fetch(), 0, "an output is neither fetched nor given up");
-        assert_eq!(ledger.unrecorded_len(), 0, "something is never recorded");
+        check_eq!(ChangesAccepted, ledger.job_count(), 0, "the ledger still has jobs");
+        check_eq!(RunsEnd, ledger.open_runs().count(), 0, "a run never ends: {:#?}", ledger.open_runs().next());
+        check_eq!(RunsEnd, ledger.waiting().count(), 0, "a fire waits for ever");
+        check_eq!(RecorderCatchesUp, self.outputs_to_fetch(), 0, "an output is neither fetched nor given up");
+        check_eq!(RecorderCatchesUp, ledger.unrecorded_len(), 0, "something is never recorded");
         let members = self.members();
         for controller in self.controllers.values().filter(|it| members.contains(&it.id)) {
             let replica = controller.ledger().expect("all are up");
-            assert_eq!(replica.applied(), ledger.applied(), "node {} lags behind", controller.id);
+            check_eq!(ControllersCatchUp, replica.applied(), ledger.applied(), "node {} lags behind", controller.id);
             self.witness.compare(controller.id, &replica);
         }
         self.check_history();
@@ -174,7 +174,7 @@ impl Sim {
                 self.change(leader, JobChange::Create(spec.clone()));
             }
             self.run_until(self.now_ms + 500).await;
-            assert!(self.now_ms < made_ms + 5_000, "the probe does not come into the ledger: {}", self.how_it_is());
+            check!(ChangesAccepted, self.now_ms < made_ms + 5_000, "the probe does not come into the ledger: {}", self.how_it_is());
         }
         let job = self.job_named("probe").expect("just seen");
         let (job, from_ms) = (job.id, job.effective_from.since(DAY) as u64);
@@ -186,7 +186,7 @@ impl Sim {
             silence_ms = silence_ms.max(self.now_ms.saturating_sub(last_ms));
             last_ms = last_ms.max(started_ms);
         }
-        assert!(last_ms + 3_000 > self.now_ms, "the probe does not fire any more: {}", self.how_it_is());
+        check!(NewJobFires, last_ms + 3_000 > self.now_ms, "the probe does not fire any more: {}", self.how_it_is());
         (began_ms - made_ms, silence_ms)
     }
 }

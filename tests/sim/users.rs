@@ -164,7 +164,7 @@ impl Sim {
             }
             for (job, revision) in written {
                 let is_old = engine.job(job).map_or(!engine.job_existed(job), |job| job.revision < revision);
-                assert!(!is_old, "controller {id} has caught up, and does not know revision {revision} of job {job}");
+                check!(ReadIsCurrent, !is_old, "controller {id} has caught up, and does not know revision {revision} of job {job}");
             }
         });
     }
@@ -236,7 +236,11 @@ impl Sim {
             let (run, mut answers) = (triggered.run.id, answers.lock().unwrap());
             answers.asked_for.insert(run, job);
             let before = answers.by_key.insert((job, key), run);
-            assert!(before.is_none_or(|before| before == run), "run {run} is a second one for one key, beside {before:?}");
+            check!(
+                RequestAppliedOnce,
+                before.is_none_or(|before| before == run),
+                "run {run} is a second one for one key, beside {before:?}"
+            );
         });
     }
 

@@ -73,11 +73,11 @@ impl Witness {
         let Seen::Applied { index, term, entry } = seen else { return };
         let checksum = crc32fast::hash(entry);
         if let Some(known) = self.entries.get(index) {
-            assert_eq!(*known, (*term, checksum), "node {node} applies another entry {index} than the others");
+            check_eq!(SameLog, *known, (*term, checksum), "node {node} applies another entry {index} than the others");
             return;
         }
         let last = self.entries.last_key_value().map_or(0, |(index, _)| *index);
-        assert!(*index > last, "node {node} applies entry {index}, which nobody else has seen before {last}");
+        check!(SameLog, *index > last, "node {node} applies entry {index}, which nobody else has seen before {last}");
         self.entries.insert(*index, (*term, checksum));
         self.apply(*index, entry);
     }
@@ -99,7 +99,8 @@ impl Witness {
                 self.check_taken_back(write, written.job);
                 let is_past = write.change.may_fire() && written.is_changed && written.effective_from < write.at;
                 // The reply to a repeated request describes the earlier result.
-                assert!(
+                check!(
+                    NoFireInThePast,
                     !is_past || self.requests.contains_key(&write.request.id),
                     "a change fires into the past: {written:?}, at {:?}",
                     write.at
@@ -108,7 +109,7 @@ impl Witness {
             self.check_repeated(command, reply);
             let is_decision = matches!(command, Command::Decide(decide) if *reply == Reply::Done && !decide.fires.is_empty());
             let is_full = self.unrecorded_max.is_some_and(|max| before.unrecorded_len() >= max);
-            assert!(!is_decision || !is_full, "decided with {} runs to be recorded", before.unrecorded_len());
+            check!(LimitStopsDeciding, !is_decision || !is_full, "decided with {} runs to be recorded", before.unrecorded_len());
         }
         if let Some(forgiven) = self.ledger.forgiven().filter(|forgiven| forgiven.index == index) {
             self.forgiven(forgiven.from);
@@ -129,9 +130,9 @@ impl Witness {
     /// The instants after `from` may get a second fate, and nothing that was decided for them waits any longer (PROTOCOL H5).
     fn forgiven(&mut self, from: UnixMs) {
         let ledger = &self.ledger;
-        assert!(ledger.waiting().all(|fire| fire.scheduled_at <= from), "a fire still waits for the wrong clock");
+        check!(ForgivingTakesBack, ledger.waiting().all(|fire| fire.scheduled_at <= from), "a fire still waits for the wrong clock");
         let is_left = |run: &&Arc<OpenRun>| run.scheduled_at > from && run.recalled.is_none();
-        assert_eq!(ledger.open_runs().find(is_left), None, "a run still waits for the wrong clock");
+        check_eq!(ForgivingTakesBack, ledger.open_runs().find(is_left), None, "a run still waits for the wrong clock");
         let open = ledger.open_runs().map(|run| run.to_run(ledger));
         self.history.forgiven(from, open.chain(ledger.unrecorded().map(|(_, run)| Run::clone(run))));
         ledger.jobs_after(JobId(0)).for_each(|job| self.history.created(job.head().id, job.head().created_at));
@@ -146,7 +147,9 @@ impl Witness {
             _ => return,
         };
         match self.requests.get(&request.id) {
-            Some(before) => assert_eq!(done, *before, "request {} was done, and comes to something else now", request.id),
+            Some(before) => {
+                check_eq!(RequestAppliedOnce, done, *before, "request {} was done, and comes to something else now", request.id)
+            }
             None if matches!(done, Reply::Written(_) | Reply::Triggered { .. }) => drop(self.requests.insert(request.id, done)),
             None => {}
         }
@@ -159,9 +162,9 @@ impl Witness {
             return;
         }
         let mut waiting = self.ledger.waiting_of(job).filter(|fire| is_deleted || fire.trigger != Trigger::Manual);
-        assert!(waiting.next().is_none(), "a fire of job {job} waits, and the job is paused or deleted");
+        check!(PauseTakesBack, waiting.next().is_none(), "a fire of job {job} waits, and the job is paused or deleted");
         let mut left = self.ledger.open_runs_of(job).filter(|run| (is_deleted || !run.is_by_hand) && run.recalled.is_none());
-        assert!(left.next().is_none(), "a run of job {job} is left alone, and the job is paused or deleted");
+        check!(PauseTakesBack, left.next().is_none(), "a run of job {job} is left alone, and the job is paused or deleted");
     }
 
     fn check_ledger(&self, effects: &[Effect]) {
@@ -169,11 +172,11 @@ impl Witness {
             effects.iter().filter_map(|effect| if let Effect::Run(run) = effect { Some(*run) } else { None }).collect();
         for run in runs.iter().filter_map(|run| self.ledger.open_run(*run)) {
             let is_known = run.assigned.as_ref().is_none_or(|assigned| self.ledger.any_session(assigned.session).is_some());
-            assert!(is_known, "a session was forgotten while run {} refers to it", run.id);
+            check!(SessionKept, is_known, "a session was forgotten while run {} refers to it", run.id);
             // Runs of an earlier ledger are taken over unchanged.
             let open: Vec<_> = self.ledger.open_runs_of(run.job).filter(|run| !self.earlier.contains(&run.id)).collect();
             let overlap = run.job(&self.ledger).map_or(Overlap::Allow, |job| job.head().overlap);
-            assert!(open.len() <= 1 || overlap == Overlap::Allow, "open at once: {open:#?}");
+            check!(OneOpenRun, open.len() <= 1 || overlap == Overlap::Allow, "open at once: {open:#?}");
         }
     }
 
@@ -190,7 +193,11 @@ impl Witness {
                     if row.as_ref().is_some_and(is_given_up) {
                         // If a session is open or its worker has closed it, none of its runs is lost.
                         let is_over = before.any_session(had.session).is_none_or(|session| session.ended_at.is_some());
-                        assert!(is_over && !self.closed.contains(&had.session), "run {id} is given up, and its session is not lost");
+                        check!(
+                            LostOnlyWithSession,
+                            is_over && !self.closed.contains(&had.session),
+                            "run {id} is given up, and its session is not lost"
+                        );
                     }
                     row.is_some_and(|row| row.state == RunState::Skipped)
                 }
@@ -208,19 +215,34 @@ impl Witness {
             self.earlier.insert(id);
         }
         let is_on = self.ledger.packed_job(run.job).is_some_and(|job| job.head().is_enabled);
-        assert!(is_on || run.is_by_hand || self.earlier.contains(&id), "job {} is paused, and gets a retry: {run:?}", run.job);
+        check!(
+            NoRetryWhilePaused,
+            is_on || run.is_by_hand || self.earlier.contains(&id),
+            "job {} is paused, and gets a retry: {run:?}",
+            run.job
+        );
     }
 
     /// The ledger of a node equals that of the witness at this index.
     pub fn compare(&self, node: NodeId, ledger: &Ledger) {
         if let Some(past) = self.past.get(&ledger.applied()) {
-            assert!(past == ledger, "the ledger of node {node} differs at index {}: {}", ledger.applied(), difference(past, ledger));
+            check!(
+                SameLedger,
+                past == ledger,
+                "the ledger of node {node} differs at index {}: {}",
+                ledger.applied(),
+                difference(past, ledger)
+            );
         }
     }
 
     /// The worker or the ledger says that a run has not started under this epoch, and never will.
     pub fn not_started(&mut self, run: RunId, epoch: Epoch) {
-        assert!(self.started.get(&run) != Some(&epoch), "run {run} has started under epoch {epoch}, and it is said that it has not");
+        check!(
+            ProofIsTrue,
+            self.started.get(&run) != Some(&epoch),
+            "run {run} has started under epoch {epoch}, and it is said that it has not"
+        );
         self.refused.insert((run, epoch));
     }
 
@@ -231,27 +253,37 @@ impl Witness {
         self.starts += 1;
         self.last_starts.insert(job, now_ms);
         let before = self.started.insert(run, epoch);
-        assert!(before.is_none(), "run {run} of job {job} starts under epochs {before:?} and {epoch}");
-        assert!(
+        check!(RunStartsOnce, before.is_none(), "run {run} of job {job} starts under epochs {before:?} and {epoch}");
+        check!(
+            ProofIsTrue,
             !self.refused.contains(&(run, epoch)),
             "run {run} of job {job} starts after it was proved that it does not (epoch {epoch})"
         );
         if !origin.is_by_hand && origin.attempt == 1 && !self.history.is_forgiven(run) {
             let before = self.fires.insert((job, origin.scheduled_at), run);
-            assert!(before.is_none(), "job {job} starts {before:?} and {run} for one fire, {}", origin.scheduled_at.since(DAY));
+            check!(
+                FireStartsOnce,
+                before.is_none(),
+                "job {job} starts {before:?} and {run} for one fire, {}",
+                origin.scheduled_at.since(DAY)
+            );
         }
         // The instant of a manual run is the time of its request.
         let early_ms = origin.scheduled_at.since(DAY + now_ms as i64);
         let is_early = early_ms > EARLY_MS_MAX && !origin.is_by_hand && !self.were_clocks_wrong;
-        assert!(!is_early, "run {run} of job {job} starts {early_ms} ms before its instant");
+        check!(NoEarlyStart, !is_early, "run {run} of job {job} starts {early_ms} ms before its instant");
         let Some(open) = self.ledger.open_run(run) else { return };
         let overlap = open.job(&self.ledger).map_or(Overlap::Allow, |job| job.head().overlap);
         for (other, of, is_excused) in alive.iter().filter(|(other, _, _)| *other != run) {
-            assert!(open.retry_of != Some(*other) || *is_excused, "run {run} starts while {other}, which it repeats, is alive");
+            check!(
+                OneAttemptAlive,
+                open.retry_of != Some(*other) || *is_excused,
+                "run {run} starts while {other}, which it repeats, is alive"
+            );
             // A run that was given up as lost may still be alive. It does not block the next run of its job.
             let is_beside = *of == job && overlap != Overlap::Allow && self.ledger.open_run(*other).is_some();
             let is_earlier = self.earlier.contains(other) || self.earlier.contains(&run);
-            assert!(!is_beside || is_earlier, "runs {run} and {other} of job {job} at once");
+            check!(OneRunAlive, !is_beside || is_earlier, "runs {run} and {other} of job {job} at once");
         }
     }
 }

@@ -146,7 +146,12 @@ impl Worker {
             Record::Started { pid, start_time_ticks, .. } => self.leftovers.contains_key(&(*pid, *start_time_ticks)),
             _ => false,
         };
-        assert!(!before.iter().any(is_known), "a new life of worker {} leaves something alive that its journal knows of", self.name);
+        check!(
+            LeftoversKilled,
+            !before.iter().any(is_known),
+            "a new life of worker {} leaves something alive that its journal knows of",
+            self.name
+        );
         let caller = Caller {
             worker: self.name.clone(),
             data_dir: self.data_dir,

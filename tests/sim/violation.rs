@@ -1,0 +1,133 @@
+//! The names of the checks of the simulation. A check that fails ends the history with its name, so a test can tell it from any other
+//! failure.
+
+use std::any::Any;
+use std::fmt::Arguments;
+
+/// What must hold in every history. The rules are those of docs/protocol.md.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Check {
+    // ---- controllers
+    /// All controllers apply the same entries, in the same order (G1).
+    SameLog,
+    /// All controllers have the same ledger at the same index, also after a snapshot (A1).
+    SameLedger,
+    /// A controller stops only if its disk fails or was wiped (G1).
+    ControllerSurvives,
+    /// A controller does not work forever without new input.
+    ControllerRests,
+    /// A controller does not trust a clock that differs from the others (H2, H3).
+    WrongClockNoticed,
+
+    // ---- answers to users
+    /// A repeated request has no new effect, and gets the same reply (A3, B12).
+    RequestAppliedOnce,
+    /// A read includes every write that was answered before it (A4).
+    ReadIsCurrent,
+    /// Nothing starts after the answer to a pause, a deletion or a cancellation says so (B5).
+    NoStartAfterStop,
+    /// An accepted manual run gets a row (B12).
+    ManualRunHappens,
+
+    // ---- the ledger
+    /// Each fire has exactly one fate, and no other instant has one (B2, B3, B4).
+    OneFate,
+    /// A change takes effect after it was made (B3).
+    NoFireInThePast,
+    /// A pause or a deletion takes back what has not started (B5).
+    PauseTakesBack,
+    /// A paused job gets no retry (B5).
+    NoRetryWhilePaused,
+    /// A job that forbids overlap has at most one open run (B7).
+    OneOpenRun,
+    /// Nothing is decided at the limit of unrecorded runs (B10).
+    LimitStopsDeciding,
+    /// The ledger knows the session of each assigned run (C1).
+    SessionKept,
+    /// A run is given up only if its session was lost (D2).
+    LostOnlyWithSession,
+    /// A run that has ended gets no other row, unless it was lost (F3).
+    EndIsFinal,
+    /// After a clock is forgiven, nothing waits for its time (H5).
+    ForgivingTakesBack,
+
+    // ---- workers
+    /// No run starts twice (D1).
+    RunStartsOnce,
+    /// No two runs start for one fire (A5, B4).
+    FireStartsOnce,
+    /// A run never starts under an assignment that a worker or the ledger calls not started (B5, D1, E1, E2).
+    ProofIsTrue,
+    /// No run starts before its instant, by the true time (C6).
+    NoEarlyStart,
+    /// A job that forbids overlap has at most one running command (B7, B8).
+    OneRunAlive,
+    /// A new attempt starts only when the last one is dead (C5, D2).
+    OneAttemptAlive,
+    /// Two processes with one name never have a lease at the same time (C1).
+    OneSessionForEachName,
+    /// A worker obeys no leader of a lower ledger or term than it has obeyed before (C2).
+    NewestLeaderObeyed,
+    /// A worker that restarts kills the processes that its journal names (E2).
+    LeftoversKilled,
+    /// A worker deletes output only if the database has the run (E4, E5).
+    ResultKept,
+
+    // ---- the database, at the end
+    /// It has exactly the rows that the ledger has made (F1, F2).
+    HistoryRecorded,
+    /// It has the same jobs as the ledger (F1, F6).
+    JobsRecorded,
+
+    // ---- progress, after all faults are repaired
+    LeaderElected,
+    WipedMemberRemoved,
+    ControllersCatchUp,
+    RecorderCatchesUp,
+    DeadSessionsEnd,
+    /// Jobs can be created and deleted.
+    ChangesAccepted,
+    NewJobFires,
+    /// No run stays open, and no fire waits.
+    RunsEnd,
+}
+
+impl Check {
+    /// The check that has caused a panic. None for any other panic.
+    pub fn of_panic(payload: &(dyn Any + Send)) -> Option<Check> {
+        payload.downcast_ref().copied()
+    }
+
+    #[track_caller]
+    pub fn fail(self, why: Arguments) -> ! {
+        // A panic prints its payload only if that is a string.
+        eprintln!("the check {self:?} failed: {why}");
+        std::panic::panic_any(self)
+    }
+}
+
+/// Like `panic!`, in the name of a [`Check`].
+macro_rules! violated {
+    ($check:ident, $($why:tt)+) => {
+        $crate::violation::Check::$check.fail(format_args!($($why)+))
+    };
+}
+
+/// Like `assert!`, in the name of a [`Check`].
+macro_rules! check {
+    ($check:ident, $holds:expr, $($why:tt)+) => {{
+        let holds: bool = $holds;
+        if !holds {
+            violated!($check, $($why)+)
+        }
+    }};
+}
+
+/// Like `assert_eq!`, in the name of a [`Check`].
+macro_rules! check_eq {
+    ($check:ident, $left:expr, $right:expr, $($why:tt)+) => {
+        match (&$left, &$right) {
+            (left, right) => check!($check, left == right, "{}\n  left: {left:?}\n right: {right:?}", format_args!($($why)+)),
+        }
+    };
+}
