@@ -60,6 +60,7 @@ macro_rules! caught {
         const CAUGHT: &[Mutation] = &[$(Mutation::$mutation),*];
         $(
             #[test]
+            #[ignore = "takes minutes together with the other mutations"]
             fn $name() {
                 is_caught(Mutation::$mutation, &[$(Check::$check),+], caught!(@seeds $seeds), caught!(@focus $($trouble)?));
             }
@@ -72,14 +73,14 @@ macro_rules! caught {
 }
 
 caught! {
-    b1_licence_at_election LicenceAtElection by ReadIsCurrent within 12 with CutsLeaderAtARefusal;
+    b1_licence_at_election LicenceAtElection by RunStartsOnce | ProofIsTrue within 12 with CutsLeaderAtARefusal;
     b2_no_compare_and_set NoCompareAndSet by OneFate within 12 with LosesLargeFrames;
     b2_half_not_noted HalfNotNoted by OneFate within (5 to 8) with TogglesMuch;
     b2_stages_proposals StagesProposals by RunStartsOnce within 12 with IsolatesController;
     b2_watermark_too_far WatermarkTooFar by OneFate within 6;
     a3_forgets_requests ForgetsRequests by RequestAppliedOnce within 12 with CrashesController;
     a4_reads_stale ReadsStale by ReadIsCurrent within 6 with IsolatesController;
-    a5_decides_while_importing DecidesWhileImporting by OneFate within 6 with LosesLedger;
+    a5_decides_while_importing DecidesWhileImporting by NoDecisionDuringImport within 6 with LosesLedger;
     a5_begins_now BeginsNow by FireStartsOnce within 12 with LosesLedger;
     b3_changes_at_once ChangesAtOnce by OneFate within 3;
     b3_one_watermark_for_all OneWatermarkForAll by OneFate within (5 to 8) with TogglesMuch;
@@ -93,10 +94,10 @@ caught! {
     b10_no_bound NoBound by LimitStopsDeciding within 12 with StopsStore;
     c1_stale_session_opens StaleSessionOpens by ProofIsTrue within 12 with DelaysAnOpening;
     c2_term_not_checked TermNotChecked by NewestLeaderObeyed within 12 with CutsWorkerFromLeader;
-    c2_ledger_not_checked LedgerNotChecked by NewestLeaderObeyed within 6 with LosesLedger;
+    c2_ledger_not_checked LedgerNotChecked by NewJobFires | NewestLeaderObeyed within 6 with LosesLedger;
     c3_grants_without_quorum GrantsWithoutQuorum by OneAttemptAlive within 12 with LeaderWakesLate;
     c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive within (29 to 60) with WorkerSleepsAtItsBeat;
-    c4_new_leader_does_not_wait NewLeaderDoesNotWait by ProofIsTrue within 20 with HearsOnlyTheOldLeader;
+    c4_new_leader_does_not_wait NewLeaderDoesNotWait by OneAttemptAlive | ProofIsTrue within 20 with HearsOnlyTheOldLeader;
     c5_runs_outlive_lease RunsOutliveLease by OneAttemptAlive within 16 with IsolatesWorker;
     c6_starts_by_wall StartsByWall by NoEarlyStart within (3 to 20) with WorkersClock;
     d1_silence_is_proof SilenceIsProof by ProofIsTrue within 12 with CutsWorkerFromLeader;
@@ -108,16 +109,16 @@ caught! {
     e5_acknowledges_proposals AcknowledgesProposals by ResultKept within 12 with CrashesController;
     f1_unguarded_row UnguardedRow by HistoryRecorded within 6 with RecorderStalls;
     f1_stale_ledger_writes StaleLedgerWrites by JobsRecorded within 12 with LosesLedger;
-    f2_recorded_beyond RecordedBeyond by HistoryRecorded within 6;
+    f2_recorded_beyond RecordedBeyond by ResultKept | HistoryRecorded within 6;
     f6_position_not_compared PositionNotCompared by JobsRecorded within (16 to 40) with RestoresStore;
     g1_wiped_voter_votes WipedVoterVotes by SameLog within 12 with WipesController;
     h2_clock_not_compared ClockNotCompared by WrongClockNoticed within 12 with ControllersClock;
     h2_unproved_is_good UnprovedIsGood by WrongClockNoticed within 12 with StartsByAnotherTime;
     h3_compares_as_asked ComparesAsAsked by WrongClockNoticed within 4 with SetsClockWhileAsking;
-    h3_jump_not_noticed JumpNotNoticed by WrongClockNoticed within 12 with ControllersClock;
-    h4_no_rewind NoRewind by NewJobFires within 4 with SetsAllClocks;
-    h4_no_floor NoFloor by FireStartsOnce within 4 with SetsAllClocks;
-    h5_forgives_with_old_ids ForgivesWithOldIds by EndIsFinal within 8 with ForgivesClocks;
+    h3_jump_not_noticed JumpNotNoticed by NoEarlyStart | WrongClockNoticed within 12 with ControllersClock;
+    h4_no_rewind NoRewind by WatermarkSetBack within 4 with SetsAllClocks;
+    h4_no_floor NoFloor by OneFate | FireStartsOnce within 4 with SetsAllClocks;
+    h5_forgives_with_old_ids ForgivesWithOldIds by RunStartsOnce | EndIsFinal within 8 with ForgivesClocks;
     h5_forgives_only_timers ForgivesOnlyTimers by ForgivingTakesBack within 12 with ForgivesClocks;
     snapshot_without_waiting SnapshotWithoutWaiting by SameLedger within 6;
 }

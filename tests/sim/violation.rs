@@ -30,6 +30,8 @@ pub enum Check {
     ManualRunHappens,
 
     // ---- the ledger
+    /// Nothing is decided before the last chunk of the import (A5).
+    NoDecisionDuringImport,
     /// Each fire has exactly one fate, and no other instant has one (B2, B3, B4).
     OneFate,
     /// A change takes effect after it was made (B3).
@@ -48,6 +50,8 @@ pub enum Check {
     LostOnlyWithSession,
     /// A run that has ended gets no other row, unless it was lost (F3).
     EndIsFinal,
+    /// A watermark that is far ahead is set back before a change that could fire is accepted (H4).
+    WatermarkSetBack,
     /// After a clock is forgiven, nothing waits for its time (H5).
     ForgivingTakesBack,
 
@@ -58,11 +62,11 @@ pub enum Check {
     FireStartsOnce,
     /// A run never starts under an assignment that a worker or the ledger calls not started (B5, D1, E1, E2).
     ProofIsTrue,
-    /// No run starts before its instant, by the true time (C6).
+    /// No run starts before its instant, by the true time (C6, H3).
     NoEarlyStart,
     /// A job that forbids overlap has at most one running command (B7, B8).
     OneRunAlive,
-    /// A new attempt starts only when the last one is dead (C5, D2).
+    /// A new attempt starts only when the last one is dead (C3, C4, C5, D2).
     OneAttemptAlive,
     /// Two processes with one name never have a lease at the same time (C1).
     OneSessionForEachName,
@@ -70,7 +74,7 @@ pub enum Check {
     NewestLeaderObeyed,
     /// A worker that restarts kills the processes that its journal names (E2).
     LeftoversKilled,
-    /// A worker deletes output only if the database has the run (E4, E5).
+    /// A worker deletes output only if the database has the run (E4, E5, F2).
     ResultKept,
 
     // ---- the database, at the end

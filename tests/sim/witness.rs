@@ -16,6 +16,8 @@ use crate::history::History;
 const PAST_KEPT: usize = 2_000;
 /// How early before its instant a run may start, by the true time: three clocks can each differ by the clock limit.
 const EARLY_MS_MAX: i64 = 1_600;
+/// A watermark that is further ahead comes from a wrong clock. Look-ahead and all margins together are less.
+const WATERMARK_AHEAD_MS_MAX: i64 = 30_000;
 
 #[derive(Default)]
 pub struct Witness {
@@ -23,6 +25,8 @@ pub struct Witness {
     entries: BTreeMap<u64, (u64, u32)>,
     past: BTreeMap<u64, Ledger>,
     pub history: History,
+    /// The last chunk of the import is applied.
+    is_imported: bool,
     /// The result of each request.
     requests: BTreeMap<Uuid, Reply>,
     /// The epoch under which each run has started.
@@ -107,6 +111,7 @@ impl Witness {
                 );
             }
             self.check_repeated(command, reply);
+            self.check_is_due(&before, command, reply);
             let is_decision = matches!(command, Command::Decide(decide) if *reply == Reply::Done && !decide.fires.is_empty());
             let is_full = self.unrecorded_max.is_some_and(|max| before.unrecorded_len() >= max);
             check!(LimitStopsDeciding, !is_decision || !is_full, "decided with {} runs to be recorded", before.unrecorded_len());
@@ -137,6 +142,19 @@ impl Witness {
         self.history.forgiven(from, open.chain(ledger.unrecorded().map(|(_, run)| Run::clone(run))));
         ledger.jobs_after(JobId(0)).for_each(|job| self.history.created(job.head().id, job.head().created_at));
         self.fires.retain(|(_, at), _| *at <= from);
+    }
+
+    /// Decisions wait for the import (PROTOCOL A5), and changes wait until the watermark of a wrong clock is set back (H4).
+    fn check_is_due(&mut self, before: &Ledger, command: &Command, reply: &Reply) {
+        match (command, reply) {
+            (Command::Import(import), Reply::Done) => self.is_imported |= import.begin.is_some(),
+            (Command::Decide(_), Reply::Done) => check!(NoDecisionDuringImport, self.is_imported, "decided before all jobs are imported"),
+            (Command::Write(write), Reply::Written(_)) if write.change.may_fire() => {
+                let ahead_ms = before.watermark().since(write.at);
+                check!(WatermarkSetBack, ahead_ms <= WATERMARK_AHEAD_MS_MAX, "a change is accepted with the watermark {ahead_ms} ms ahead");
+            }
+            _ => {}
+        }
     }
 
     /// A repeated request has no new effect, and gets the same reply (PROTOCOL A3).
