@@ -6,6 +6,9 @@
 //!  engine ──PeerCalls──propose, change_members, pulse──────► (Service::Peer)
 //! ```
 //!
+//! - `links` sends frames, and `snapshots` carries snapshots. `calls` sends requests. `server` receives all of them.
+//! - `node`: what they need from consensus. `founding`: the check of an empty directory.
+//!
 //! Guarantees:
 //! - The frames of one connection reach the node in the order in which they were sent. Frames that are lost with a connection are reported,
 //!   but not repeated.

@@ -52,7 +52,7 @@ pub enum Mutation {
     SessionNotChecked,
     /// PROTOCOL C2: a worker accepts orders of a lower term.
     TermNotChecked,
-    /// PROTOCOL C2, C7: a worker accepts orders of an earlier ledger.
+    /// PROTOCOL C2, C7: a worker ignores the number of the ledger. It accepts orders of any, and never joins a newer one.
     LedgerNotChecked,
     /// PROTOCOL C3: a controller sends grants without a confirmation that it leads.
     GrantsWithoutQuorum,

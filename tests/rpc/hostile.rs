@@ -110,6 +110,7 @@ async fn strangers_get_a_greeting_and_a_few_kilobytes_whatever_they_say() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root, to count the descriptors of the server"]
 async fn silent_connections_do_not_block_members() {
     let mut process = Process::start().await;
     is_served(&process).await;

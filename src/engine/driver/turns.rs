@@ -1,8 +1,6 @@
 //! The decisions of the main loop: whether this node may decide (PROTOCOL B1), what goes into the next entry, and which orders go to which
 //! worker. It gets events and clock readings, and returns a list of things to do. The main loop does them, and so does the simulation.
 
-mod deliberate_bugs;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -513,6 +511,24 @@ fn lost_worker(ledger: &Ledger, session: &Session) -> Option<String> {
         "worker {worker} does not respond, so the state of its runs is unknown: {}{waits}. If its machine is gone for good: chrono-flow worker forget {worker}",
         list(held)
     ))
+}
+
+// ---- deliberate bugs, which only the simulation turns on
+
+impl Turns {
+    /// Breaks PROTOCOL D1: moves the runs whose `stage` got no answer.
+    fn take_silence_as_proof(&mut self, event: &LinkEvent) {
+        for run in event.failed.stage.iter().filter_map(|id| self.ledger.open_run(*id)) {
+            self.core.not_started(run.id, run.epoch);
+        }
+    }
+
+    /// Breaks PROTOCOL B2: treats a proposal as applied, so that its runs are staged.
+    fn stage_unapplied(&mut self, commands: &[Command]) {
+        let mut effects = Vec::new();
+        self.ledger.apply(self.ledger.applied() + 1, commands.to_vec(), &mut effects);
+        self.core.absorb(&self.ledger, &effects);
+    }
 }
 
 #[cfg(test)]
