@@ -5,7 +5,8 @@ use maud::{Markup, html};
 use crate::model::fates::{start_of, step_of};
 use crate::model::{Fates, Run, RunState, UnixMs};
 
-use super::{Clock, note, plural, word};
+use super::time::Clock;
+use super::widgets::{note, plural, word};
 
 /// The number of five-minute steps in 24 hours.
 pub const DAY: i32 = 288;

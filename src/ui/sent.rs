@@ -5,7 +5,7 @@
 
 use maud::{Markup, html};
 
-use super::{icon, prose};
+use super::widgets::{icon, prose};
 
 /// The hidden field with the page of a form. After an error, the address of the browser no longer tells it.
 pub const BACK: &str = "back";

@@ -4,6 +4,8 @@
 //! A new form fails this test until it is used here: all buttons that a page shows must be pressed, and `FORMS` counts the forms in the
 //! source, for those that only appear in some states.
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 
 use crate::api::Api;
@@ -15,17 +17,18 @@ use crate::wait::eventually;
 
 /// How many forms each file of `src/ui` has. `kept` tests that of `sent.rs`.
 const FORMS: &[(&str, usize)] = &[
-    ("access.rs", 7),
-    ("cluster.rs", 2),
-    ("confirm.rs", 1),
-    ("edit.rs", 1),
-    ("job.rs", 1),
-    ("jobs.rs", 3),
-    ("mod.rs", 4),
-    ("run.rs", 1),
+    ("frame.rs", 3),
+    ("pages/access.rs", 7),
+    ("pages/cluster.rs", 2),
+    ("pages/confirm.rs", 1),
+    ("pages/edit.rs", 1),
+    ("pages/job.rs", 1),
+    ("pages/jobs.rs", 3),
+    ("pages/run.rs", 1),
+    ("pages/targets.rs", 3),
+    ("pages/why.rs", 1),
     ("sent.rs", 1),
-    ("targets.rs", 3),
-    ("why.rs", 1),
+    ("widgets.rs", 1),
 ];
 /// The button of a question.
 const YES: &str = "main .empty button.primary";
@@ -51,10 +54,15 @@ fn every_form_makes_one_change_or_none_without_scripts() {
 #[test]
 fn every_form_of_the_source_is_known_here() {
     let is_form = |line: &&str| line.contains(" action=") && line.split([' ', '.']).any(|word| word == "form");
-    let mut found = Vec::new();
-    for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/ui")).unwrap().map(Result::unwrap) {
-        let text = std::fs::read_to_string(file.path()).unwrap_or_default();
-        found.push((file.file_name().into_string().unwrap(), text.lines().filter(is_form).count()));
+    let root = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/src/ui"));
+    let (mut found, mut paths) = (Vec::new(), vec![root.to_owned()]);
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+        } else {
+            let count = std::fs::read_to_string(&path).unwrap().lines().filter(is_form).count();
+            found.push((path.strip_prefix(root).unwrap().display().to_string(), count));
+        }
     }
     found.sort();
     let found: Vec<(&str, usize)> = found.iter().filter(|(_, count)| *count > 0).map(|(file, count)| (&**file, *count)).collect();

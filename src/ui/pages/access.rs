@@ -5,25 +5,8 @@ use maud::{Markup, html};
 use crate::model::rights::identity::host;
 use crate::model::rights::token;
 use crate::model::{AccessRule, Grant, Rights, Role, Token, UnixMs};
-use crate::ui::{Clock, icon, plural, prose};
-
-pub(crate) fn input(name: &str, label: &str, value: &str, hint: &str) -> Markup {
-    html! {
-        div.field {
-            label { (label) input name=(name) value=(value) aria-describedby={ (name) "-hint" } spellcheck="false" autocomplete="off"; }
-            small id={ (name) "-hint" } { (prose(hint)) }
-        }
-    }
-}
-
-/// `options` has the value and the text of each choice.
-pub(crate) fn select(name: &str, label: &str, chosen: &str, options: &[(&str, &str)]) -> Markup {
-    html! {
-        div.field {
-            label { (label) select name=(name) { @for (value, text) in options { option value=(value) selected[*value == chosen] { (text) } } } }
-        }
-    }
-}
+use crate::ui::time::Clock;
+use crate::ui::widgets::{icon, input, plural, prose, select};
 
 fn role_on_folder(folder: Option<&str>) -> Markup {
     html! {

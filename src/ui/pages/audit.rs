@@ -3,7 +3,8 @@
 use maud::{Markup, html};
 
 use crate::model::AuditRecord;
-use crate::ui::{Clock, icon};
+use crate::ui::time::Clock;
+use crate::ui::widgets::icon;
 
 pub fn audit(records: &[AuditRecord], is_from_ledger: bool, clock: &Clock) -> Markup {
     html! {

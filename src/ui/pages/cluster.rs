@@ -4,7 +4,8 @@ use maud::{Markup, html};
 
 use crate::engine::api::{ClusterInfo, MemberInfo};
 use crate::model::{WorkerInfo, WorkerState};
-use crate::ui::{Clock, mark, percent, plural, trouble};
+use crate::ui::time::Clock;
+use crate::ui::widgets::{mark, plural, query_value, trouble};
 
 pub fn cluster(cluster: &ClusterInfo, workers: &[WorkerInfo], clock: &Clock) -> Markup {
     html! {
@@ -124,7 +125,7 @@ fn row(worker: &WorkerInfo, clock: &Clock) -> Markup {
             td.wide.muted { (worker.address) }
             td.end {
                 @match worker.state {
-                    WorkerState::Unreachable => { a.quiet href={ "/ui/cluster/forget?worker=" (percent(&worker.id.0)) } { "Forget…" } }
+                    WorkerState::Unreachable => { a.quiet href={ "/ui/cluster/forget?worker=" (query_value(&worker.id.0)) } { "Forget…" } }
                     WorkerState::Draining => { (button("undrain", "worker", &worker.id.0, "End the drain")) }
                     _ => { (button("drain", "worker", &worker.id.0, "Drain")) }
                 }

@@ -3,6 +3,8 @@
 
 use maud::{Markup, html};
 
+use crate::ui::widgets::prose;
+
 pub struct Question<'a> {
     pub title: &'a str,
     /// The explanation of the action.
@@ -41,7 +43,7 @@ pub fn partly_done(title: &str, failed: &[(String, &str)], back: &str) -> Markup
         main #main.prose {
             div.empty {
                 h1 { (title) }
-                ul { @for (name, why) in failed { li { b { bdi { (name) } } ": " bdi { (crate::ui::prose(why)) } } } }
+                ul { @for (name, why) in failed { li { b { bdi { (name) } } ": " bdi { (prose(why)) } } } }
                 p { "It worked for all jobs that are not listed." }
                 p.actions { a.button href=(back) { "Back to the jobs" } }
             }

@@ -7,7 +7,8 @@ use serde_json::{Map, Value};
 
 use crate::engine::api::Plan;
 use crate::model::{JobSpec, UnixMs, form};
-use crate::ui::{Clock, plural};
+use crate::ui::time::Clock;
+use crate::ui::widgets::{icon, plural, prose};
 
 /// The groups of fields. Rarely used ones are collapsed. Fields without a group come last, so a new field needs no edit here.
 const GROUPS: &[(&str, &[&str])] = &[
@@ -65,7 +66,7 @@ pub fn edit(draft: &Draft) -> Markup {
             form.edit method="post" action={ "/ui/save" @if let Some(id) = draft.id { "?id=" (id) } } {
                 @if let Some(revision) = draft.revision { input type="hidden" name="revision" value=(revision); }
                 div.fields {
-                    @if let Some(wrong) = &draft.wrong { div.notice.failed role="alert" { (crate::ui::icon("failed")) p { @if !wrong.field.is_empty() { b { (label(wrong.field)) } ": " } (crate::ui::prose(wrong.why)) } } }
+                    @if let Some(wrong) = &draft.wrong { div.notice.failed role="alert" { (icon("failed")) p { @if !wrong.field.is_empty() { b { (label(wrong.field)) } ": " } (prose(wrong.why)) } } }
                     @for name in FIRST { (fields(draft, name)) }
                     @for (title, names) in GROUPS { (group(draft, title, names)) }
                     @if !others.is_empty() { (group(draft, "More", &others)) }
@@ -104,7 +105,7 @@ fn ahead(draft: &Draft) -> Markup {
                     }
                     @if let Some(load) = load(ahead) { (load) }
                 }
-                (None, Some(wrong)) => { p.lead { (crate::ui::prose(wrong.why)) } }
+                (None, Some(wrong)) => { p.lead { (prose(wrong.why)) } }
                 (None, None) if draft.fields.contains_key("schedule") => { p.lead { "This schedule is not valid." } }
                 (None, None) => {
                     p.lead { "Without a schedule, the job runs only when somebody starts it." }
@@ -186,7 +187,7 @@ fn field(draft: &Draft, path: &str, schema: &Value, value: &Value) -> Markup {
                     @if is_previewed { span.typed { (input) @if let Some(place) = place { (underlined(&text(value), place)) } } } @else { (input) }
                 }
             }
-            small id=(hint_id) { @if let Some(wrong) = wrong { (crate::ui::prose(wrong.why)) } @else { (crate::ui::prose(schema["description"].as_str().unwrap_or_default())) @if form::takes(schema, "object") { " One per line: NAME=VALUE." } @if form::takes(schema, "array") { " One per line." } } }
+            small id=(hint_id) { @if let Some(wrong) = wrong { (prose(wrong.why)) } @else { (prose(schema["description"].as_str().unwrap_or_default())) @if form::takes(schema, "object") { " One per line: NAME=VALUE." } @if form::takes(schema, "array") { " One per line." } } }
         }
     }
 }

@@ -1,11 +1,13 @@
 //! The page of a job: its runs, its definition, and its changes.
 
+use std::collections::HashSet;
+
 use maud::{Markup, html};
 use serde_json::Value;
 
-use crate::model::{Job, JobRecord, JobSpec, PausedBy, Run, RunState, UnixMs};
-use crate::ui::time::span;
-use crate::ui::{Clock, button, icon, last_attempts, mark, newest, percent, state};
+use crate::model::{Job, JobRecord, JobSpec, PausedBy, Run, RunId, RunState, UnixMs};
+use crate::ui::time::{Clock, span};
+use crate::ui::widgets::{button, icon, mark, note, query_value, state, word};
 
 use super::runs;
 
@@ -51,7 +53,7 @@ fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
     html! {
         nav.crumbs aria-label="Folder" {
             a href="/ui/jobs" { "Jobs" } " /"
-            @if !folder.is_empty() { " " a href={ "/ui/jobs?folder=" (percent(folder)) } { bdi { (folder) } } " /" }
+            @if !folder.is_empty() { " " a href={ "/ui/jobs?folder=" (query_value(folder)) } { bdi { (folder) } } " /" }
         }
         header.title {
             h1 { bdi { (own) } }
@@ -151,7 +153,7 @@ fn day(runs: &[&Run], from: UnixMs) -> Markup {
                 @let x = format!("{:.2}%", minute(run.skipped_from.unwrap_or(run.scheduled_at)) / DAY_MINUTES * 100.0);
                 a class=(run.state.name()) href={ "/ui/runs/" (run.id) } {
                     rect x=(x) y="4" width="4" height="13" {}
-                    foreignObject x=(x) y="22" width="1" height="1" { p { (crate::ui::word(run.state)) " " (crate::ui::note(run)) } }
+                    foreignObject x=(x) y="22" width="1" height="1" { p { (word(run.state)) " " (note(run)) } }
                 }
             }
         }
@@ -167,7 +169,7 @@ fn summary(runs: &[&Run]) -> String {
     let parts: Vec<String> = others
         .map(|state| (state, count(state)))
         .filter(|(_, count)| *count > 0)
-        .map(|(state, count)| format!("{count} {}", crate::ui::word(state).to_lowercase()))
+        .map(|(state, count)| format!("{count} {}", word(state).to_lowercase()))
         .collect();
     match (all, parts.is_empty()) {
         (0, _) => "No runs".to_owned(),
@@ -229,4 +231,15 @@ pub fn changes(page: &JobPage, records: &[JobRecord], clock: &Clock) -> Markup {
 
 fn shown(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// The latest run that has started or ended. Ignores waiting ones.
+fn newest(runs: &[Run]) -> Option<&Run> {
+    runs.iter().find(|run| !matches!(run.state, RunState::Staged | RunState::Queued))
+}
+
+/// Leaves out the attempts that a later one has replaced. Only the last attempt that has started decides how a run ended.
+fn last_attempts(runs: &[Run]) -> Vec<&Run> {
+    let retried: HashSet<RunId> = runs.iter().filter(|run| run.started_at.is_some()).filter_map(|run| run.retry_of).collect();
+    runs.iter().filter(|run| !retried.contains(&run.id)).collect()
 }

@@ -4,7 +4,8 @@ use maud::{Markup, html};
 
 use crate::model::{FolderInfo, Job, Run, UnixMs};
 use crate::ui::charts::{Day, strip};
-use crate::ui::{Clock, icon, mark, name, percent, state};
+use crate::ui::time::Clock;
+use crate::ui::widgets::{button, icon, mark, name, query_value, state};
 
 pub struct JobRow<'a> {
     pub job: &'a Job,
@@ -41,8 +42,8 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                     h1 { @if page.folder.is_empty() { "Jobs" } @else { bdi { (page.folder) } } }
                     div.actions {
                         (folder_pause(page, clock))
-                        @if !page.folder.is_empty() { a.button href={ "/ui/access?folder=" (percent(page.folder)) } { "Access" } }
-                        a.button.primary href={ "/ui/new?folder=" (percent(page.folder)) } { (icon("plus")) "New job" }
+                        @if !page.folder.is_empty() { a.button href={ "/ui/access?folder=" (query_value(page.folder)) } { "Access" } }
+                        a.button.primary href={ "/ui/new?folder=" (query_value(page.folder)) } { (icon("plus")) "New job" }
                     }
                 }
                 form.filters action="/ui/jobs" role="search" aria-label="Filter jobs" {
@@ -104,7 +105,7 @@ fn tree(page: &JobsPage) -> Markup {
                 li { a href="/ui/jobs" aria-current=[page.folder.is_empty().then_some("page")] { "All jobs" span {} } }
                 @for folder in page.folders.iter().filter(is_shown) {
                     li {
-                        a href={ "/ui/jobs?folder=" (percent(&folder.path)) } aria-current=[(folder.path == page.folder).then_some("page")] {
+                        a href={ "/ui/jobs?folder=" (query_value(&folder.path)) } aria-current=[(folder.path == page.folder).then_some("page")] {
                             bdi { (folder.path) }
                             @if folder.pause.is_some() { span.paused { (icon("paused")) span.hidden { "paused" } } }
                             span { (folder.jobs) }
@@ -141,7 +142,7 @@ fn folder_pause(page: &JobsPage, clock: &Clock) -> Markup {
                     @if let Some(until) = pause.until { "until " (clock.when(until)) " " }
                     @if let Some(reason) = &pause.reason { (reason) }
                 }
-                (crate::ui::button("resume", "folder", page.folder, "", &html! { "Resume the folder" }))
+                (button("resume", "folder", page.folder, "", &html! { "Resume the folder" }))
             }
         }
     }

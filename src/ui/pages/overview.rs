@@ -5,8 +5,8 @@ use maud::{Markup, html};
 use crate::engine::api::{ClusterInfo, Coming, Plan};
 use crate::model::{JobId, Run, WorkerInfo, WorkerState};
 use crate::ui::charts::{Day, density, number};
-use crate::ui::time::{rough, span};
-use crate::ui::{Clock, button, mark, name, note, plural, state};
+use crate::ui::time::{Clock, rough, span};
+use crate::ui::widgets::{self, button, icon, mark, name, note, plural, state};
 
 pub struct Overview<'a> {
     pub has_jobs: bool,
@@ -83,7 +83,7 @@ fn first_job() -> Markup {
         div.empty {
             h1 { "Create your first job" }
             p { "A job has a command and a schedule. This page then shows its runs and their results." }
-            p.actions { a.button.primary href="/ui/new" { (crate::ui::icon("plus")) "New job" } }
+            p.actions { a.button.primary href="/ui/new" { (icon("plus")) "New job" } }
             p { "Or in a terminal:" }
             pre { "chrono-flow job create date-printer \\\n  --schedule '*/10 * * * * *' --command date" }
         }
@@ -95,7 +95,7 @@ fn health(page: &Overview, clock: &Clock) -> Markup {
     let (busy, slots) = page.workers.iter().fold((0, 0), |(busy, slots), worker| (busy + worker.running, slots + worker.slots));
     html! {
         div data-live="health" {
-            @for trouble in &page.cluster.troubles { (crate::ui::trouble(trouble, clock)) }
+            @for trouble in &page.cluster.troubles { (widgets::trouble(trouble, clock)) }
             p.health {
                 @match page.cluster.leader {
                     Some(leader) => { (mark("ready", &format!("Controller {leader} is the leader"))) }

@@ -5,7 +5,8 @@ use maud::{Markup, html};
 use crate::engine::api::{Peak, Plan};
 use crate::model::UnixMs;
 use crate::ui::charts::{FILLED, number, skyline};
-use crate::ui::{Clock, icon, percent, plural};
+use crate::ui::time::Clock;
+use crate::ui::widgets::{icon, plural, query_value};
 
 const MINUTE_MS: i64 = 60_000;
 
@@ -105,7 +106,7 @@ fn said(peak: &Peak, slots: u32) -> Markup {
             (peak.jobs) @if peak.jobs == 1 { " job starts: " } @else { " jobs start: " }
             @for (place, name) in peak.names[..shown].iter().enumerate() {
                 @if place > 0 { ", " }
-                a href={ "/ui/jobs?name=" (percent(name)) } { bdi { (name) } }
+                a href={ "/ui/jobs?name=" (query_value(name)) } { bdi { (name) } }
             }
             @if peak.jobs as usize > shown { ", …" }
             @if let Some(spread) = &peak.spread {

@@ -4,8 +4,8 @@ use maud::{Markup, html};
 
 use crate::model::{AuditRecord, JobSpec, Run, RunState, Trigger, UnixMs};
 use crate::ui::output::{Sheet, lines};
-use crate::ui::time::span;
-use crate::ui::{Clock, button, icon, note, state, word};
+use crate::ui::time::{Clock, span};
+use crate::ui::widgets::{button, icon, note, state, word};
 
 pub struct RunPage<'a> {
     pub run: &'a Run,

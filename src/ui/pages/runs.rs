@@ -3,8 +3,8 @@
 use maud::{Markup, html};
 
 use crate::model::Run;
-use crate::ui::time::span;
-use crate::ui::{Clock, name, note, state};
+use crate::ui::time::{Clock, span};
+use crate::ui::widgets::{icon, name, note, state};
 
 /// How much of a parameter a row shows.
 const VALUE_CHARS_SHOWN: usize = 40;
@@ -31,10 +31,10 @@ pub fn runs(page: &RunsPage, clock: &Clock) -> Markup {
                 }
             }
             div data-live="runs" {
-                @if page.is_from_ledger { div.notice.skipped { (crate::ui::icon("skipped")) p { "The database is unreachable, so older runs are missing." } } }
+                @if page.is_from_ledger { div.notice.skipped { (icon("skipped")) p { "The database is unreachable, so older runs are missing." } } }
                 (table(page.runs, clock, true))
                 @if page.runs.is_empty() { p.muted { "No runs match." } }
-                @if let Some(next) = &page.next { nav.pages aria-label="More runs" { a.button href={ "/ui/runs?" (next) } { "Older" (crate::ui::icon("arrow")) } } }
+                @if let Some(next) = &page.next { nav.pages aria-label="More runs" { a.button href={ "/ui/runs?" (next) } { "Older" (icon("arrow")) } } }
             }
         }
     }

@@ -3,9 +3,8 @@
 use maud::{Markup, html};
 
 use crate::model::{Announcements, DeliveryState, EnvValue, Target, TargetKind};
-use crate::ui::{Clock, icon, plural, prose};
-
-use super::access::{input, select};
+use crate::ui::time::Clock;
+use crate::ui::widgets::{icon, input, plural, prose, select};
 
 pub struct TargetsPage<'a> {
     /// By name, without their secrets.

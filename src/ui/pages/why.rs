@@ -3,7 +3,8 @@
 use maud::{Markup, html};
 
 use crate::model::Run;
-use crate::ui::{Clock, icon, prose, state};
+use crate::ui::time::Clock;
+use crate::ui::widgets::{icon, prose, state};
 
 /// An explanation from the API.
 pub struct Explained<'a> {
