@@ -14,7 +14,8 @@
 //! | `cli` | The command line. | `config` `http` `oidc` `engine::driver` `agent` `notify` `rpc` `engine` `store` |
 //! | `config` | The settings of the roles. | `http` `oidc` `engine::driver` `agent` `rpc` `store` |
 //! | `upgrade` | Opens the data of release 1. | `agent` `consensus` `store` `ledger` |
-//! | `http` | Serves the API and the pages. | `ui` `views` `oidc` `engine::api` `engine::query` `store` |
+//! | `http` | Serves the API and the pages. | `ui` `why` `views` `oidc` `engine::api` `engine::query` `store` |
+//! | `why` | Explains why a job ran, or did not. Pure. | `views` `store` |
 //! | `ui` | The HTML of the pages. Pure. | `engine::api` `engine::query` |
 //! | `views` | The JSON bodies of the API. Pure. | `engine::api` |
 //! | `oidc` | Sign-in at identity providers. | |
@@ -68,6 +69,7 @@ pub mod tls;
 pub mod ui;
 mod upgrade;
 mod views;
+mod why;
 
 #[doc(hidden)]
 pub use program::main;

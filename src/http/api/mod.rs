@@ -5,5 +5,3 @@ pub mod jobs;
 pub mod rights;
 pub mod runs;
 pub mod targets;
-pub mod why;
-pub mod why_folder;

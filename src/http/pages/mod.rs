@@ -32,9 +32,9 @@ use crate::ui::{self, Clock, Draft, Frame, JobPage, JobRow, JobsPage, Overview, 
 use crate::views::jobs::{after_pause, in_words, next_fires};
 
 use super::Context;
+use super::api::jobs::why;
 use super::api::jobs::{self, folders, revisions, schedules};
 use super::api::runs::{fates, history};
-use super::api::why;
 use super::message::problem::Problem;
 use super::message::query::{self, Query};
 use super::message::request::Request;

@@ -4,6 +4,7 @@ pub mod folders;
 pub mod plan;
 pub mod revisions;
 pub mod schedules;
+pub mod why;
 
 use std::collections::HashMap;
 use std::sync::Arc;

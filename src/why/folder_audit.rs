@@ -1,4 +1,4 @@
-//! The part of "Why?" that describes pauses of folders, from their audit records. Pure.
+//! Describes the pauses of folders, from their audit records.
 
 use crate::model::rights::folder_change::FolderState;
 use crate::model::{AuditRecord, Pause, UnixMs};
@@ -18,7 +18,7 @@ struct Period<'a> {
 ///
 /// The leader decides about a run before it is due, and a pause takes back late runs. So if no folder was paused at `at`, this describes
 /// the first pause between `from` and `to`.
-pub fn tell(records: &[AuditRecord], at: UnixMs, (from, to): (UnixMs, UnixMs)) -> Vec<String> {
+pub fn describe(records: &[AuditRecord], at: UnixMs, (from, to): (UnixMs, UnixMs)) -> Vec<String> {
     // A new ledger starts without pauses.
     let ledger = records.iter().filter(|record| record.at <= at).map(|record| record.ledger).max().unwrap_or(0);
     let mut records: Vec<&AuditRecord> = records.iter().filter(|record| record.ledger >= ledger).collect();
@@ -96,9 +96,9 @@ mod tests {
     }
 
     /// Times are seconds.
-    fn told(records: &[AuditRecord], second: i64) -> String {
+    fn described(records: &[AuditRecord], second: i64) -> String {
         let at = UnixMs::from_secs(second);
-        tell(records, at, (at - 2_000, at + 2_000)).join(" ").replace("1970-01-01T00:00:", "").replace('Z', "")
+        describe(records, at, (at - 2_000, at + 2_000)).join(" ").replace("1970-01-01T00:00:", "").replace('Z', "")
     }
 
     #[test]
@@ -110,30 +110,30 @@ mod tests {
             change(40, "carl", "a // paused"),
             change(50, "dora", "a // not paused"),
         ];
-        assert_eq!(told(&records, 19), "The folder `a` was paused by ann at 10: closed. This pause was replaced by bob at 20.");
-        assert_eq!(told(&records, 20), "The folder `a` was paused by bob at 20, until 30.");
+        assert_eq!(described(&records, 19), "The folder `a` was paused by ann at 10: closed. This pause was replaced by bob at 20.");
+        assert_eq!(described(&records, 20), "The folder `a` was paused by bob at 20, until 30.");
         // The pause took back the run at 39. The run at 51 was decided during the pause.
         for second in [39, 45, 51] {
-            assert_eq!(told(&records, second), "The folder `a` was paused by carl at 40. The folder was resumed by dora at 50.");
+            assert_eq!(described(&records, second), "The folder `a` was paused by carl at 40. The folder was resumed by dora at 50.");
         }
         for second in [5, 30, 55] {
-            assert_eq!(told(&records, second), "");
+            assert_eq!(described(&records, second), "");
         }
     }
 
     #[test]
     fn all_paused_folders_are_named_except_those_of_a_lost_ledger() {
         let mut records = [change(20, "bob", "a/b // paused"), change(10, "ann", "a // paused")];
-        assert_eq!(told(&records, 30), "The folder `a` was paused by ann at 10. The folder `a/b` was paused by bob at 20.");
+        assert_eq!(described(&records, 30), "The folder `a` was paused by ann at 10. The folder `a/b` was paused by bob at 20.");
         records[0].ledger = 1;
-        assert_eq!(told(&records, 30), "The folder `a/b` was paused by bob at 20.");
+        assert_eq!(described(&records, 30), "The folder `a/b` was paused by bob at 20.");
     }
 
     #[test]
     fn nobody_is_named_if_the_pause_may_be_older_than_the_records() {
         let unknown = "The folder `a` was paused at 10 or earlier.";
-        assert_eq!(told(&[change(5, "ann", "a"), change(10, "editor", "a // paused")], 30), unknown);
+        assert_eq!(described(&[change(5, "ann", "a"), change(10, "editor", "a // paused")], 30), unknown);
         let many: Vec<AuditRecord> = (0..AUDIT_OF_FOLDER_MAX).map(|place| change(10 + place, "editor", "a // paused")).collect();
-        assert_eq!(told(&many, 9_000), unknown);
+        assert_eq!(described(&many, 9_000), unknown);
     }
 }

@@ -1,0 +1,136 @@
+//! The facts about a job around an instant, and which of them concern this instant.
+
+use crate::model::jobs::folder::folders_of;
+use crate::model::{AuditRecord, Job, JobRecord, PausedBy, Reason, Run, Trigger, UnixMs, WorkerInfo};
+use crate::schedule::JobFires;
+
+/// An instant without seconds stands for its whole minute.
+pub const MINUTE_MS: i64 = 60_000;
+
+/// The caller begins with [`Facts::new`], and adds the other facts where they matter.
+#[derive(Default)]
+pub struct Facts {
+    /// The revisions of the job, newest first.
+    pub records: Vec<JobRecord>,
+    /// The instant to explain.
+    pub at: UnixMs,
+    pub now: UnixMs,
+    /// The current pause of a folder of the job.
+    pub paused_by: Option<PausedBy>,
+    /// The runs of the job at the instant, and before it.
+    pub runs: Vec<Run>,
+    /// The first attempts for the instant, if it counts again after a clock that was ahead.
+    pub repeated: Vec<Run>,
+    /// The last start of any job before an outage.
+    pub last_start: Option<UnixMs>,
+    /// The audit records of the folders of the job, around the instant.
+    pub folder_changes: Vec<AuditRecord>,
+    /// None if the job is deleted, or if the engine does not know the time.
+    pub present: Option<Present>,
+}
+
+/// The job and the workers as they are now.
+pub struct Present {
+    pub job: Job,
+    /// The time of the engine.
+    pub now: UnixMs,
+    pub workers: Vec<WorkerInfo>,
+}
+
+impl Facts {
+    /// If a run was due within the minute `at`, the facts are about that run.
+    pub fn new(records: Vec<JobRecord>, at: UnixMs, now: UnixMs, paused_by: Option<PausedBy>) -> Facts {
+        let facts = Facts { records, at, now, paused_by, ..Facts::default() };
+        Facts { at: facts.due().unwrap_or(at), ..facts }
+    }
+
+    /// The revision that was in force for a run at `at`.
+    pub fn in_force(&self, at: UnixMs) -> Option<&JobRecord> {
+        self.records.iter().find(|record| record.effective_from < at)
+    }
+
+    /// The run that was due at this instant. If the instant is a whole minute, any run within it.
+    fn due(&self) -> Option<UnixMs> {
+        let end = if self.at.0 % MINUTE_MS == 0 { self.at + (MINUTE_MS - 1) } else { self.at };
+        // Each revision applies from its own instant up to that of the next one.
+        let untils = [end].into_iter().chain(self.records.iter().map(|record| record.effective_from.min(end)));
+        let mut in_order = self.records.iter().zip(untils).collect::<Vec<_>>().into_iter().rev();
+        in_order.find_map(|(record, until)| {
+            let job = job_of(record).filter(|_| record.effective_from < until && self.at <= until)?;
+            JobFires::of(&job).ok()?.next_after(record.effective_from.max(self.at - 1)).filter(|due| *due <= until)
+        })
+    }
+
+    /// Whether a row represents the run at this instant. A row for several runs stands only for the instants at which the job was due.
+    pub fn is_about(&self, run: &Run) -> bool {
+        let is_within = run.skipped_from.is_some_and(|from| (from..run.scheduled_at).contains(&self.at));
+        let is_due = || self.due() == Some(self.at);
+        match run.trigger {
+            // If a scheduled run has the same instant, the question is about that one.
+            Trigger::Manual => run.scheduled_at == self.at && !is_due(),
+            _ => run.scheduled_at == self.at || (is_within && is_due()),
+        }
+    }
+
+    /// The last attempt.
+    pub fn run(&self) -> Option<&Run> {
+        self.runs.iter().filter(|run| self.is_about(run)).max_by_key(|run| run.attempt)
+    }
+
+    /// The folders whose pauses can explain this instant. The job may have moved since.
+    pub fn folders_to_read(&self) -> Vec<String> {
+        let may_be_paused = match self.run() {
+            Some(run) => run.reason == Some(Reason::Paused),
+            None => self.at > self.now && self.paused_by.is_some(),
+        };
+        let spec = self.in_force(self.at).filter(|_| may_be_paused).and_then(JobRecord::read_spec);
+        spec.iter().flat_map(|spec| folders_of(&spec.name)).map(str::to_owned).collect()
+    }
+
+    /// Drops the rows that a wrong clock has left, for a job that no longer waits (PROTOCOL H5). Notes if the instant has two fates.
+    pub fn drop_forgiven(&mut self, horizon: UnixMs) {
+        let is_fate = |run: &&Run| self.is_about(run) && run.trigger != Trigger::Manual && run.attempt == 1;
+        let is_ahead = |run: &Run| run.finished_at.is_some_and(|at| at > horizon);
+        let mut fates: Vec<Run> = self.runs.iter().filter(is_fate).cloned().collect();
+        let has_one_ahead = fates.iter().any(is_ahead);
+        fates.dedup_by_key(|run| (run.id, run.state));
+        if fates.len() > 1 || has_one_ahead {
+            self.repeated = fates;
+        }
+        self.runs.retain(|run| !is_ahead(run));
+    }
+}
+
+/// The job in this revision. None if the revision has deleted it.
+pub fn job_of(record: &JobRecord) -> Option<Job> {
+    let spec = record.read_spec()?;
+    let JobRecord { id, revision, created_at, updated_at, effective_from, .. } = *record;
+    Some(Job { id, revision, created_at, updated_at, effective_from, spec })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{JobId, JobSpec, SpecText};
+
+    #[test]
+    fn a_minute_selects_its_first_run_by_the_job_version_of_that_time() {
+        let minute = UnixMs(1_790_000_040_000);
+        let record = |revision, from_ms: i64, schedule: &str, is_enabled| {
+            let at = minute + from_ms;
+            let spec = JobSpec { is_enabled, ..JobSpec::new("a", schedule, "true") };
+            let spec = Some(SpecText::of(&spec).unwrap());
+            JobRecord { id: JobId(1), revision, created_at: at, updated_at: at, effective_from: at, author: "x".into(), spec }
+        };
+        let due = |records: &[JobRecord], at_ms: i64| {
+            let facts = Facts { records: records.to_vec(), at: minute + at_ms, now: minute, ..Facts::default() };
+            facts.due().map(|due| due.since(minute))
+        };
+        let each_second = record(1, -9_500, "* * * * * *", true);
+        let paused_later = [record(2, 26_500, "* * * * * *", false), each_second.clone()];
+        assert_eq!([due(&paused_later, 0), due(&paused_later, 30_000), due(&paused_later, 100)], [Some(0), Some(30_000), None]);
+        let moved = [record(2, 10_500, "40 * * * * *", true), record(1, -9_500, "30 * * * * *", true)];
+        assert_eq!([due(&moved, 0), due(&moved, 30_000)], [Some(40_000), None], "the run at 30 s was not due any more");
+        assert_eq!(due(&[each_second], -60_000), Some(-9_000), "the minute in which the job was created");
+    }
+}

@@ -1,0 +1,13 @@
+//! "Why?": explains why a job ran, or did not run, at an instant, with the evidence and advice. Pure: facts in, explanation out.
+//!
+//! - `facts`: the input. `explain`: the answer, and the cases without a run.
+//! - `run`: the cases with a run. `pause`: who paused the job or its folder, with `folder_audit` for the history of folders.
+
+mod explain;
+mod facts;
+mod folder_audit;
+mod pause;
+mod run;
+
+pub use explain::explain;
+pub use facts::{Facts, MINUTE_MS, Present};
