@@ -15,11 +15,11 @@ use super::Settings;
 use super::auth::caller::Caller;
 use super::auth::guard::{EngineGuard, StoreGuard};
 use super::auth::refusals::Refusals;
+use super::cache::refreshes::Refreshes;
 use super::limits::budget::Budget;
 use super::limits::connections::Places;
 use super::message::job_json::Reading;
-use super::pages::forms::Recent;
-use super::pages::refreshes::Refreshes;
+use super::router::forms::Recent;
 
 /// Everything that a handler needs, restricted to one caller.
 pub(crate) struct Context {

@@ -4,7 +4,7 @@ use crate::model::{Job, JobSpec, UnixMs};
 use crate::views::jobs::JobView;
 
 use super::api::jobs::schedules;
-use super::api::runs::history;
+use super::api::lookup::history;
 use super::message::job_json::{self, Reading};
 use super::message::json;
 use super::message::query::{self, Query};

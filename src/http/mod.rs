@@ -14,14 +14,14 @@
 
 mod api;
 mod auth;
+mod cache;
 mod context;
 #[doc(hidden)]
 pub mod fuzz;
 mod limits;
 mod message;
-mod openapi;
 mod pages;
-mod router;
+pub(crate) mod router;
 mod routes;
 mod server;
 
@@ -36,7 +36,7 @@ released_paths!(http);
 
 /// All routes and pages: method, path, and the required role.
 pub fn routes() -> impl Iterator<Item = (&'static str, &'static str, Option<Role>)> {
-    routes::all().map(|route| (route.method, route.pattern, route.role))
+    routes::api::all().map(|route| (route.method, route.pattern, route.role))
 }
 
 /// Maximum number of connections. To accept another one, the server closes one on which it waits for the client. If there is none, only

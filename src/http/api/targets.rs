@@ -10,7 +10,7 @@ use crate::http::Context;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::notifications::target;
 use crate::model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind, limits};
 use crate::views::targets::TargetView;

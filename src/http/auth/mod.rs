@@ -8,4 +8,3 @@ pub mod guard;
 pub mod origin;
 pub mod peer;
 pub mod refusals;
-pub mod revocation;

@@ -9,7 +9,7 @@ use crate::http::api::cluster::clock;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::{NodeId, WorkerId};
 use crate::ui::{self, Question};
 use crate::views::cluster::NewMember;

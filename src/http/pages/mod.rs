@@ -1,16 +1,11 @@
 //! The web UI at `/ui/`: fetches the data for the pages, and handles their forms. `crate::ui` creates the HTML.
 
-pub(crate) mod buttons;
 pub(crate) mod cluster;
-pub(crate) mod draft;
-pub(crate) mod forms;
-pub(crate) mod job_list;
-pub(crate) mod refreshes;
+mod jobs;
+mod preferences;
+mod rights;
 pub(crate) mod run;
-pub(crate) mod sign_in;
 pub(crate) mod targets;
-pub(crate) mod tokens;
-pub(crate) mod zone;
 
 use std::collections::HashSet;
 use std::sync::{Arc, LazyLock};
@@ -32,16 +27,15 @@ use crate::ui::{self, Clock, Draft, Frame, JobPage, JobRow, JobsPage, Overview, 
 use crate::views::jobs::{after_pause, in_words, next_fires};
 
 use super::Context;
-use super::api::jobs::why;
-use super::api::jobs::{self, folders, revisions, schedules};
-use super::api::runs::{fates, history};
+use super::api::jobs::{self, folders, revisions, schedules, why};
+use super::api::lookup::history;
+use super::api::runs::fates;
+use super::cache::refreshes::Key;
 use super::message::problem::Problem;
 use super::message::query::{self, Query};
 use super::message::request::Request;
 use super::message::{job_json, reply};
-use super::router::{self, Answer};
-
-use refreshes::Key;
+use super::router::dispatch::{self, Answer};
 
 const HOUR_MS: i64 = 3_600_000;
 /// How many jobs a page shows.
@@ -117,8 +111,8 @@ impl<'a> Visit<'a> {
         let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
         let theme = text(COOKIE).into_iter().flat_map(|cookies| cookies.split(';')).find_map(|cookie| cookie.trim().strip_prefix("theme="));
         let theme = theme.filter(|theme| ["light", "dark"].contains(theme)).map(str::to_owned);
-        let chosen = zone::chosen(headers);
-        let wants_zone_of_job = chosen.as_deref() == Some(zone::OF_JOB);
+        let chosen = preferences::chosen(headers);
+        let wants_zone_of_job = chosen.as_deref() == Some(preferences::OF_JOB);
         let (clock, role) = (context.clock(chosen.as_deref().filter(|_| !wants_zone_of_job)), context.caller.rights.somewhere());
         Visit { context, theme, clock, wants_zone_of_job, known: text(IF_NONE_MATCH).map(str::to_owned), role }
     }
@@ -144,7 +138,7 @@ impl<'a> Visit<'a> {
     /// Shows an error as a page.
     pub fn refuse(&self, headers: &HeaderMap, problem: &Problem) -> Answer {
         if problem.status == StatusCode::UNAUTHORIZED {
-            return sign_in::show_form(self.context, headers, problem.status, None);
+            return rights::sign_in::show_form(self.context, headers, problem.status, None);
         }
         let title = if problem.status == StatusCode::NOT_FOUND { "Not found" } else { "This did not work" };
         self.answer(problem.status, "none", title, &ui::empty(title, &problem.detail))
@@ -304,7 +298,7 @@ async fn list_main(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> 
         within: None,
     };
     let after = query.one("cursor")?.map(jobs::read_cursor).transpose()?;
-    let (page, next) = job_list::find(context, &filter, query, after, JOBS_SHOWN).await?;
+    let (page, next) = jobs::list::find(context, &filter, query, after, JOBS_SHOWN).await?;
     let scopes: Vec<Scope> = page.jobs.iter().map(|job| Scope::Job(job.id)).collect();
     let mut newest = jobs::last_runs(context, &page.jobs).await?.newest;
     let mut rows = Vec::new();
@@ -459,7 +453,7 @@ pub async fn edit(context: Arc<Context>, request: Request) -> Answer {
     let (job, _) = jobs::load(&context, request.job_id()?).await?;
     visit.offer_zone(&job.spec.time_zone);
     let fields = written(&job.spec)?;
-    let ahead = draft::ahead(&context, &fields).ok().flatten();
+    let ahead = jobs::edit::ahead(&context, &fields).ok().flatten();
     let draft = Draft { id: Some(job.id.0), revision: Some(job.revision), fields: &fields, wrong: None, ahead: ahead.as_ref() };
     visit.show("jobs", &job.spec.name, &ui::edit(&draft))
 }
@@ -467,7 +461,7 @@ pub async fn edit(context: Arc<Context>, request: Request) -> Answer {
 /// `GET /ui/jobs/{id}/delete`
 pub async fn confirm_deletion(context: Arc<Context>, request: Request) -> Answer {
     let id = jobs::load(&context, request.job_id()?).await?.0.id;
-    job_list::ask(&Visit::of(&context, &request.headers), "delete", &[id], &format!("/ui/jobs/{id}"))
+    jobs::list::ask(&Visit::of(&context, &request.headers), "delete", &[id], &format!("/ui/jobs/{id}"))
 }
 
 /// The fields of a form. Browsers send the page of the form as `Referer`. Without it, the form does not come from this UI.
@@ -501,7 +495,7 @@ pub fn back_of_form(request: &Request, fields: &[(String, String)]) -> String {
 }
 
 fn may_return_to(path: &str) -> bool {
-    router::is_page(path) && !path.starts_with("/ui/sign-") && !path.contains(['\r', '\n'])
+    dispatch::is_page(path) && !path.starts_with("/ui/sign-") && !path.contains(['\r', '\n'])
 }
 
 /// `POST /ui/theme`
@@ -528,13 +522,13 @@ pub async fn save(context: Arc<Context>, mut request: Request) -> Answer {
     if let Some((_, of_job)) = pairs.iter().find(|(name, value)| name == "time_zone" && !value.is_empty()) {
         visit.offer_zone(of_job);
     }
-    draft::read_times(&mut fields, &visit.clock);
+    jobs::edit::read_times(&mut fields, &visit.clock);
     let revision = pairs.iter().find(|(name, _)| name == "revision").and_then(|(_, revision)| revision.parse().ok());
     match save_job(&context, current.as_ref(), revision, fields.clone()).await {
         Ok(job) => Ok(redirect(&format!("/ui/jobs/{job}"))),
         Err(problem) => {
-            let (ahead, mut revision) = (draft::ahead(&context, &fields).ok().flatten(), revision);
-            let mut wrong = draft::wrong(&problem);
+            let (ahead, mut revision) = (jobs::edit::ahead(&context, &fields).ok().flatten(), revision);
+            let mut wrong = jobs::edit::wrong(&problem);
             if problem.status == StatusCode::PRECONDITION_FAILED {
                 wrong.why = "Somebody changed the job while you edited it. Save again to replace their version.";
                 revision = context.engine.job(JobId(id.unwrap_or_default())).map(|job| job.revision);

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use crate::http::Context;
 use crate::http::api::jobs::revisions;
-use crate::http::api::runs::history;
+use crate::http::api::lookup::history;
 use crate::http::api::runs::output::Reader;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::{Query, not_allowed};
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::{Overlap, Run, RunId, RunState};
 use crate::store::RunFilter;
 use crate::ui::{self, Goal, Place, RunPage, Search, Sheet};

@@ -12,7 +12,7 @@ use crate::http::api::targets;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::{Announcements, Notify, Target};
 use crate::ui::{self, Question, TargetsPage};
 

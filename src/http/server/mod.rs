@@ -36,7 +36,8 @@ use super::auth::peer::Peer;
 use super::limits::activity::Activity;
 use super::limits::connections::{Place, Places};
 use super::message::problem::Problem;
-use super::{Context, Settings, router};
+use super::router::dispatch;
+use super::{Context, Settings};
 
 use bodies::RequestBody;
 
@@ -128,7 +129,7 @@ impl Server {
 
 async fn accept_loop(listener: TcpListener, tls: Option<TlsAcceptor>, context: &Arc<Context>, connections: &mut JoinSet<()>) {
     let probes = Places::new(PROBES_MAX);
-    let api = router::filter(context.clone());
+    let api = dispatch::filter(context.clone());
     let mut said_at: Option<Instant> = None;
     loop {
         let (stream, from) = match listener.accept().await {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use hyper::StatusCode;
 
 use crate::http::Context;
-use crate::http::api::runs::history;
+use crate::http::api::lookup::history;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::{RunState, Trigger};
 use crate::store::RunFilter;
 use crate::views::cluster::{ClockWaitView, ForgiveClock};

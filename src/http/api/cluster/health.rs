@@ -11,7 +11,7 @@ use crate::http::Context;
 use crate::http::message::problem::Problem;
 use crate::http::message::reply;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 
 /// The error code of a node that is not ready.
 pub const NOT_READY: &str = "not_ready";

@@ -9,7 +9,7 @@ use crate::http::api::jobs::folders;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::{Invitation, Misfit, WorkerId, WorkerLimits};
 use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 

@@ -10,7 +10,7 @@ use crate::http::Context;
 use crate::http::message::problem::Problem;
 use crate::http::message::reply;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::{UnixMs, WorkerInfo, WorkerState};
 use crate::telemetry::metrics;
 

@@ -9,7 +9,7 @@ use crate::http::Context;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::jobs::folder::{self, lies_in};
 use crate::model::{Folder, FolderInfo, Misfit, Notify, limits};
 

@@ -16,17 +16,16 @@ use warp::reply::Response;
 
 use crate::engine::api::{Changed, EngineError, JobChange, Requester};
 use crate::http::Context;
-use crate::http::message::job_json;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::{Query, not_allowed};
-use crate::http::message::reply;
 use crate::http::message::request::{Request, Tags, check_match};
-use crate::http::router::Answer;
+use crate::http::message::{job_json, reply};
+use crate::http::router::dispatch::Answer;
 use crate::model::{Job, JobId, JobSpec, Misfit, Revision, Run, UnixMs};
 use crate::store::{JobFilter, RunCursor, StoreError};
 use crate::views::jobs::{Deleted, JobView};
 
-use super::runs::history;
+use super::lookup::history;
 
 const TOTAL_COUNT: HeaderName = HeaderName::from_static("x-total-count");
 /// How often a patch is retried if somebody else changes the job at the same time.

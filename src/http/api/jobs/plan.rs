@@ -8,7 +8,7 @@ use crate::http::Context;
 use crate::http::message::reply;
 use crate::http::message::request::Request;
 use crate::http::pages::Visit;
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::ui;
 
 /// `GET /plan`

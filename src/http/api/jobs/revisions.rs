@@ -12,7 +12,7 @@ use crate::http::api::jobs;
 use crate::http::message::problem::Problem;
 use crate::http::message::reply;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::{JobId, JobRecord, JobSpec, Revision, UnixMs};
 
 /// A version of a job.

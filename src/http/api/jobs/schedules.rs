@@ -10,7 +10,7 @@ use crate::http::message::job_json::Reading;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::{Job, limits};
 use crate::schedule::{self, JobFires, Schedule};
 use crate::views::jobs::{Next, Preview, after_pause, in_words, next_fires};

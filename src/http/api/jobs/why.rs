@@ -5,12 +5,12 @@ use std::sync::Arc;
 use hyper::StatusCode;
 
 use crate::http::api::jobs;
-use crate::http::api::runs::history;
+use crate::http::api::lookup::history;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::not_allowed;
 use crate::http::message::reply;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::runs::ending;
 use crate::model::{AuditRecord, JobId, JobRecord, Run, RunState, UnixMs};
 use crate::store::{RunFilter, StoreError};

@@ -11,7 +11,7 @@ use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
 use crate::http::pages::{Visit, form, redirect};
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::{AccessRule, Grant, Misfit, limits};
 use crate::ui::{self, AccessPage};
 

@@ -11,7 +11,7 @@ use crate::http::message::query::not_allowed;
 use crate::http::message::reply;
 use crate::http::message::request::Request;
 use crate::http::pages::Visit;
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::AuditRecord;
 use crate::store::StoreError;
 use crate::ui;

@@ -13,7 +13,7 @@ use crate::http::auth::caller::{Caller, forbidden};
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::rights::{actor, token};
 use crate::model::{Grant, Misfit, Role, Token, UnixMs, limits};
 use crate::views::rights::{NewToken, TokenView, WhoAmI};

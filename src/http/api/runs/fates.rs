@@ -9,17 +9,16 @@ use serde::Serialize;
 
 use crate::http::Context;
 use crate::http::api::jobs::folders;
+use crate::http::api::lookup::history;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::{Query, not_allowed};
 use crate::http::message::reply;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::fates::{STEP_MS, start_of, step_of};
 use crate::model::{Fates, JobId, Scope, Unexplained, UnixMs};
 use crate::store::StoreError;
 use crate::ui::{Day, last_day};
-
-use super::history;
 
 const DAY_MS: i64 = 86_400_000;
 const STEP_S: u32 = (STEP_MS / 1_000) as u32;

@@ -1,7 +1,6 @@
 //! `/runs`, and the runs of one job.
 
 pub mod fates;
-pub mod history;
 pub mod output;
 
 use std::collections::BTreeMap;
@@ -15,7 +14,7 @@ use crate::http::message::problem::Problem;
 use crate::http::message::query::{Query, not_allowed};
 use crate::http::message::request::Request;
 use crate::http::message::{json, reply};
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::model::{Job, JobId, RunState, form};
 use crate::store::RunFilter;
 use crate::views::runs::RunNow;
@@ -64,7 +63,7 @@ pub async fn list_of_job(context: Arc<Context>, request: Request) -> Answer {
 
 /// `GET /runs/{id}`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    let run = history::run(&context.store, &context.engine, request.run_id()?).await?;
+    let run = super::lookup::history::run(&context.store, &context.engine, request.run_id()?).await?;
     reply::json(StatusCode::OK, &run.ok_or_else(Problem::no_such_run)?)
 }
 
@@ -77,9 +76,9 @@ pub async fn cancel(context: Arc<Context>, mut request: Request) -> Answer {
 
 async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path: &str) -> Answer {
     let filter = filter(query, job)?;
-    let cursor = query.one("cursor")?.map(history::read_cursor).transpose()?;
+    let cursor = query.one("cursor")?.map(super::lookup::history::read_cursor).transpose()?;
     let is_current = context.engine.catch_up().await;
-    let (page, next) = history::page_at(&context.store, &context.engine, &filter, cursor, query.limit()?).await?;
+    let (page, next) = super::lookup::history::page_at(&context.store, &context.engine, &filter, cursor, query.limit()?).await?;
     // If the history is empty, checks whether the job exists or has existed.
     if job.is_some_and(|job| page.runs.is_empty() && !context.engine.job_existed(job)) {
         return Err(jobs::absent(is_current));
@@ -102,7 +101,7 @@ fn filter(query: &Query, job: Option<JobId>) -> Result<RunFilter, Problem> {
             states.push(state);
         }
     }
-    let (since, until) = (history::read_instant(query, "since")?, history::read_instant(query, "until")?);
+    let (since, until) = (super::lookup::history::read_instant(query, "since")?, super::lookup::history::read_instant(query, "until")?);
     Ok(RunFilter { job, states, since, until })
 }
 

@@ -5,13 +5,13 @@ use std::sync::{Arc, LazyLock};
 use hyper::StatusCode;
 use serde_json::{Map, Value, json};
 
+use crate::http::Context;
+use crate::http::message::reply;
+use crate::http::message::request::Request;
+use crate::http::router::dispatch::Answer;
 use crate::model::{RunState, limits};
 
-use super::Context;
-use super::message::reply;
-use super::message::request::Request;
-use super::router::Answer;
-use super::routes::{Content, ROUTES, Route};
+use super::api::{Content, ROUTES, Route};
 
 /// The statuses that every route can return, with their meanings.
 const ERRORS: &[(u16, &str)] = &[

@@ -17,11 +17,10 @@ use crate::http::api::rights::tokens::{self, SESSION_MS};
 use crate::http::auth::caller::{Caller, SESSION_COOKIES, cookies, forbidden};
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::pages::{Visit, back, form, redirect};
+use crate::http::router::dispatch::Answer;
 use crate::oidc::{ATTEMPT_S_MAX, Attempt, Trouble};
 use crate::ui::{self, SignIn};
-
-use super::{Visit, back, form, redirect};
 
 const ATTEMPT_COOKIES: [&str; 2] = ["__Host-cflow-sign-in", "cflow-sign-in"];
 

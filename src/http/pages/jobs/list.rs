@@ -7,13 +7,12 @@ use crate::http::Context;
 use crate::http::api::jobs;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::{Query, not_allowed};
-use crate::http::router::Answer;
+use crate::http::pages::Visit;
+use crate::http::router::dispatch::Answer;
 use crate::model::runs::ending;
 use crate::model::{JobId, Run, RunState};
 use crate::store::{JobFilter, RunFilter, StoreError};
 use crate::ui::{self, Question};
-
-use super::Visit;
 
 /// How many jobs are read at once.
 const JOBS_AT_ONCE: u32 = 500;

@@ -9,12 +9,11 @@ use crate::http::api::jobs::folders;
 use crate::http::api::rights::tokens::{self, DAY_MS, Holder};
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::pages::{Visit, form, redirect};
+use crate::http::router::dispatch::Answer;
 use crate::model::rights::token;
 use crate::model::{Grant, Misfit};
 use crate::ui::{self, TokensPage};
-
-use super::{Visit, form, redirect};
 
 const NOTHING: TokensPage = TokensPage { tokens: &[], made: None, wrong: None, revoking: ("", ""), offered: &[] };
 

@@ -22,23 +22,24 @@ use warp::host::Authority;
 use warp::reply::Response;
 use warp::{Filter, Rejection, Reply};
 
+use crate::http::Context;
+use crate::http::api::cluster::health;
+use crate::http::api::runs::output;
+use crate::http::auth::caller::{Caller, forbidden};
+use crate::http::auth::origin;
+use crate::http::auth::peer::Peer;
+use crate::http::limits::budget::Share;
+use crate::http::message::problem::Problem;
+use crate::http::message::query::{self, Query};
+use crate::http::message::reply;
+use crate::http::message::request::{BodyStream, Request};
+use crate::http::pages::Visit;
+use crate::http::routes::api::{self, Route};
 use crate::model::{JobId, limits};
 use crate::telemetry::metrics;
 
-use super::Context;
-use super::api::cluster::health;
-use super::api::runs::output;
-use super::auth::caller::{Caller, forbidden};
-use super::auth::origin;
-use super::auth::peer::Peer;
-use super::auth::revocation::until_revoked;
-use super::limits::budget::Share;
-use super::message::problem::Problem;
-use super::message::query::{self, Query};
-use super::message::reply;
-use super::message::request::{BodyStream, Request};
-use super::pages::{Visit, forms};
-use super::routes::{self, Route};
+use super::forms;
+use super::revocation::until_revoked;
 
 /// The maximum memory for creating a list: its rows and its text.
 const LIST_BYTES: u32 = 2 * limits::PAGE_BYTES_MAX as u32;
@@ -275,10 +276,10 @@ enum Found {
 }
 
 fn find(method: &str, path: &str) -> Result<Found, Problem> {
-    let Some((pattern, raw_values)) = routes::all().find_map(|route| Some((route.pattern, matched(route.pattern, path)?))) else {
+    let Some((pattern, raw_values)) = api::all().find_map(|route| Some((route.pattern, matched(route.pattern, path)?))) else {
         return Err(Problem::no_such_path(path));
     };
-    let of_path = || routes::all().filter(|route| route.pattern == pattern);
+    let of_path = || api::all().filter(|route| route.pattern == pattern);
     let wanted = if method == "HEAD" { "GET" } else { method };
     if let Some(route) = of_path().find(|route| route.method == wanted) {
         let values: Option<Vec<String>> = raw_values.into_iter().map(|value| query::decode(value, false)).collect();
@@ -367,7 +368,7 @@ mod tests {
 
     #[test]
     fn no_route_is_defined_twice() {
-        let all: Vec<&Route> = routes::all().collect();
+        let all: Vec<&Route> = api::all().collect();
         for (index, route) in all.iter().enumerate() {
             assert!(!all[..index].iter().any(|other| (other.method, other.pattern) == (route.method, route.pattern)), "{}", route.pattern);
         }

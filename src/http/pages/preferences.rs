@@ -7,7 +7,7 @@ use hyper::header::{HeaderMap, SET_COOKIE};
 use crate::http::auth::caller;
 use crate::http::message::reply;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::router::dispatch::Answer;
 use crate::http::{Context, pages};
 use crate::ui::Clock;
 

@@ -8,11 +8,10 @@ use crate::http::Context;
 use crate::http::api::jobs::schedules;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::pages::Visit;
+use crate::http::router::dispatch::Answer;
 use crate::ui::{self, Ahead, Clock, Draft, Wrong};
 use crate::views::jobs::Preview;
-
-use super::Visit;
 
 /// How many runs the form shows.
 const RUNS_SHOWN: u32 = 5;

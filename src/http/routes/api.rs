@@ -6,6 +6,20 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use crate::engine::api::{ClusterInfo, Coming, Plan};
+use crate::http::Context;
+use crate::http::api::cluster::{self, clock, health, invitations, metrics};
+use crate::http::api::jobs::revisions::{self, RevisionView};
+use crate::http::api::jobs::{self, folders, plan, schedules, why};
+use crate::http::api::rights::{access, audit, tokens};
+use crate::http::api::runs::fates::{self, FatesView};
+use crate::http::api::runs::{self, output};
+use crate::http::api::targets;
+use crate::http::message::query;
+use crate::http::message::request::Request;
+use crate::http::pages::jobs::{buttons, edit};
+use crate::http::pages::rights::sign_in;
+use crate::http::pages::{self, preferences, run};
+use crate::http::router::dispatch::Answer;
 use crate::model::{AccessRule, Announcements, AuditRecord, Folder, FolderInfo, JobSpec, Role, Run, Target, WorkerInfo, form};
 use crate::views::cluster::{ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Transfer};
 use crate::views::jobs::{JobView, Next, Preview};
@@ -13,23 +27,7 @@ use crate::views::rights::{NewToken, TokenView, WhoAmI};
 use crate::views::runs::{Explanation, RunNow};
 use crate::views::targets::TargetView;
 
-use super::api::cluster::clock;
-use super::api::cluster::invitations;
-use super::api::cluster::{self, health, metrics};
-use super::api::jobs::revisions::{self, RevisionView};
-use super::api::jobs::schedules;
-use super::api::jobs::why;
-use super::api::jobs::{self, folders, plan};
-use super::api::rights::tokens;
-use super::api::rights::{access, audit};
-use super::api::runs::fates::{self, FatesView};
-use super::api::runs::{self, output};
-use super::api::targets;
-use super::message::query;
-use super::message::request::Request;
-use super::pages::{self, buttons, draft, run, sign_in, zone};
-use super::router::Answer;
-use super::{Context, openapi};
+use super::openapi;
 
 pub type Handler = fn(Arc<Context>, Request) -> BoxFuture<'static, Answer>;
 /// Creates the schema of a body.
@@ -417,7 +415,7 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/assets/{version}/{file}", ANYONE, &[], by!(pages::asset)),
     page("GET", "/ui/jobs", VIEWER, &["folder", "name", "label", "last", "paused", "cursor"], by!(pages::list)),
     page("GET", "/ui/new", EDITOR, &["folder"], by!(pages::new)),
-    page("GET", "/ui/preview", VIEWER, &["name", "schedule", "time_zone"], by!(draft::preview)),
+    page("GET", "/ui/preview", VIEWER, &["name", "schedule", "time_zone"], by!(edit::preview)),
     page("GET", "/ui/jobs/{id}", VIEWER, &[], by!(pages::job)),
     page("GET", "/ui/jobs/{id}/definition", VIEWER, &[], by!(pages::definition)),
     page("GET", "/ui/jobs/{id}/changes", VIEWER, &[], by!(pages::changes)),
@@ -434,7 +432,7 @@ pub const PAGES: &[Route] = &[
     page("POST", "/ui/save", EDITOR, &["id"], by!(pages::save)),
     page("POST", "/ui/do", OPERATOR, &[], by!(buttons::act)),
     page("POST", "/ui/theme", ANYONE, &[], by!(pages::theme)),
-    page("POST", "/ui/zone", ANYONE, &[], by!(zone::choose)),
+    page("POST", "/ui/zone", ANYONE, &[], by!(preferences::choose)),
     page("GET", "/ui/targets", ADMIN, &["target"], by!(pages::targets::read)),
     page("POST", "/ui/targets", ADMIN, &[], by!(pages::targets::change)),
     page("GET", "/ui/audit", ADMIN, &[], by!(audit::show)),

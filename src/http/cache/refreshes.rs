@@ -14,9 +14,8 @@ use tokio::time::Instant;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::Query;
 use crate::http::message::request::Request;
+use crate::http::pages::preferences;
 use crate::model::Rights;
-
-use super::zone;
 
 /// Tabs share content for this long.
 const AGE_MAX: Duration = Duration::from_secs(1);
@@ -41,7 +40,7 @@ impl Key {
             route: request.name.clone(),
             query: request.query.clone(),
             rights: request.caller.rights.clone(),
-            zone: zone::chosen(&request.headers),
+            zone: preferences::chosen(&request.headers),
         };
         (request.headers.get(CACHE_CONTROL)? == ACCEPTS_AGE).then(key)
     }

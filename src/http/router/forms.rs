@@ -16,16 +16,15 @@ use hyper::body::Body;
 use hyper::header::{CACHE_CONTROL, ETAG, HeaderMap};
 use warp::reply::Response;
 
+use crate::http::Context;
 use crate::http::auth::caller::Caller;
 use crate::http::message::problem::Problem;
 use crate::http::message::reply;
 use crate::http::message::request::Request;
-use crate::http::router::{self, Answer};
-use crate::http::routes::Route;
-use crate::http::{Context, pages};
+use crate::http::pages::{self, Visit};
+use crate::http::router::dispatch::{self, Answer};
+use crate::http::routes::api::Route;
 use crate::ui::{self, Sent};
-
-use super::Visit;
 
 /// If a browser sends the same form again within this time after the response, that is the second half of a double click.
 const REPEATED_MS_MAX: u64 = 1_000;
@@ -86,7 +85,7 @@ async fn answer(context: Arc<Context>, route: &'static Route, request: Request, 
         Ok(response) => return Ok(Whole::of(response).await),
         Err(problem) => problem,
     };
-    if let Ok(response) = router::page(&context, &headers, &form.back).await
+    if let Ok(response) = dispatch::page(&context, &headers, &form.back).await
         && let Some(page) = Whole::of(response).await.refilled(&form, Some(&problem.detail))
     {
         return Ok(Whole { status: problem.status, ..page });

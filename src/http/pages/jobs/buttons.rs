@@ -8,14 +8,15 @@ use serde_json::{Map, json};
 use crate::engine::api::JobChange;
 use crate::http::Context;
 use crate::http::api::jobs::{self, folders, revisions};
-use crate::http::api::runs::history;
+use crate::http::api::lookup::history;
 use crate::http::auth::caller::forbidden;
 use crate::http::message::problem::Problem;
 use crate::http::message::request::Request;
-use crate::http::router::Answer;
+use crate::http::pages::{Visit, back_of_form, form, redirect};
+use crate::http::router::dispatch::Answer;
 use crate::model::{Folder, JobId, JobSpec, Pause, Revision, Role, Run, RunId, RunState};
 
-use super::{Visit, back_of_form, form, job_list, redirect};
+use super::list;
 
 /// How many revisions of a job are searched for one.
 const VERSIONS_MAX: u32 = 1_000;
@@ -40,7 +41,7 @@ pub async fn act(context: Arc<Context>, mut request: Request) -> Answer {
                 return Err(Problem::malformed("no job is selected. Select at least one"));
             }
             if (jobs.len() > 1 || action == "delete") && one("sure").is_none() {
-                return job_list::ask(&visit, action, &jobs, &back);
+                return list::ask(&visit, action, &jobs, &back);
             }
             let version = one("version").and_then(|version| version.parse().ok()).unwrap_or_default();
             return act_on_all(&context, &visit, &jobs, action, version, &back).await;
@@ -95,7 +96,7 @@ async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], action
     }
     started.retain(|run| run.state == RunState::Skipped || run.state == RunState::Queued && run.error.is_some());
     if !failed.is_empty() || !started.is_empty() {
-        return job_list::report(visit, &failed, &started, jobs.len(), back);
+        return list::report(visit, &failed, &started, jobs.len(), back);
     }
     Ok(redirect(if action == "delete" { "/ui/jobs" } else { back }))
 }

@@ -1,0 +1,3 @@
+//! Lookups.
+
+pub mod history;

@@ -1,0 +1,4 @@
+//! The pages about rights.
+
+pub mod sign_in;
+pub mod tokens;

@@ -1,0 +1,4 @@
+//! The routes.
+
+pub(crate) mod api;
+pub(crate) mod openapi;
