@@ -11,15 +11,15 @@ use crate::model::UnixMs;
 use crate::oidc::Providers;
 use crate::ui::Clock;
 
-use super::Settings;
 use super::auth::caller::Caller;
 use super::auth::guard::{EngineGuard, StoreGuard};
 use super::auth::refusals::Refusals;
+use super::cache::forms::RecentForms;
 use super::cache::refreshes::Refreshes;
 use super::limits::budget::Budget;
 use super::limits::connections::Places;
 use super::message::job_json::Reading;
-use super::router::forms::Recent;
+use super::settings::Settings;
 
 /// Everything that a handler needs, restricted to one caller.
 pub(crate) struct Context {
@@ -40,7 +40,7 @@ impl Deref for Context {
 /// State that all callers share.
 pub(crate) struct ServerState {
     pub refreshes: Refreshes,
-    pub recent_forms: Recent,
+    pub recent_forms: RecentForms,
     pub settings: Settings,
     pub providers: Providers,
     /// The server can't be reached from other machines.
@@ -70,7 +70,7 @@ impl Context {
             bodies,
             answers,
             refreshes: Refreshes::default(),
-            recent_forms: Recent::default(),
+            recent_forms: RecentForms::default(),
             stopping,
         };
         Context { store: StoreGuard::of(engine.clone()), engine, caller: Arc::new(Caller::nobody()), shared: Arc::new(shared) }

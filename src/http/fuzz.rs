@@ -38,7 +38,7 @@ pub fn read_query(text: &str) {
     let _ = query::decode(text, false);
     let known = ["name", "enabled", "label", "state", "since", "until", "cursor", "limit", "count"];
     let Ok(query) = Query::parse(text, &known) else { return };
-    let _ = (query.limit(), history::read_instant(&query, "since"), query.value::<bool>("enabled", ""));
+    let _ = (query.limit(), query.instant("since"), query.value::<bool>("enabled", ""));
     if let Ok(Some(cursor)) = query.one("cursor") {
         let _ = history::read_cursor(cursor);
     }

@@ -1,7 +1,17 @@
-//! The HTTP API (docs/api.md): JSON over warp. Every controller serves all of it.
+//! The HTTP server: the JSON API (docs/api.md) and the pages at `/ui/`. Every controller serves all of it.
 //!
-//! `server` accepts connections and limits them. `router` finds the handler of a request and converts its result to a response. The
-//! handlers are in one file for each topic. All errors are a [`problem::Problem`].
+//! Each part imports only from those below it:
+//! - `server` accepts connections. `fuzz` has the entry points of the fuzz targets.
+//! - `router` checks a request, calls its handler, and sends the response.
+//! - `routes` has the tables of all routes, with the role that each one needs.
+//! - `pages` has the handlers of the pages.
+//! - `api` has the handlers of the JSON API.
+//! - `identify` finds out who calls.
+//! - `context` is what a handler gets: engine and database, restricted to its caller.
+//! - `cache` is what the server remembers for a short time.
+//! - `auth` has callers and their rights.
+//! - `message` has requests, responses and errors.
+//! - `limits` and `settings` bound connections and memory.
 //!
 //! Invariants:
 //! - Everything that a client sends is limited in size and time before it is processed. So is every wait for a client.
@@ -9,8 +19,6 @@
 //!   that keep it waiting.
 //! - Every request gets a response. If a handler panics, the response is 500, and the process continues.
 //! - Jobs can be read and written while the database is down. Older runs are missing then, and the response says so.
-//!
-//! `caller` identifies the caller of each request. `routes` has the role that each route needs.
 
 mod api;
 mod auth;
@@ -18,85 +26,23 @@ mod cache;
 mod context;
 #[doc(hidden)]
 pub mod fuzz;
+mod identify;
 mod limits;
 mod message;
 mod pages;
-pub(crate) mod router;
+mod router;
 mod routes;
 mod server;
+mod settings;
 
 use crate::model::Role;
-use crate::oidc;
-
-use context::Context;
 
 pub use server::Server;
+pub use settings::*;
 
 released_paths!(http);
 
 /// All routes and pages: method, path, and the required role.
 pub fn routes() -> impl Iterator<Item = (&'static str, &'static str, Option<Role>)> {
-    routes::api::all().map(|route| (route.method, route.pattern, route.role))
-}
-
-/// Maximum number of connections. To accept another one, the server closes one on which it waits for the client. If there is none, only
-/// health checks are answered.
-pub const CONNECTIONS_MAX_DEFAULT: usize = 512;
-/// Maximum number of clients that follow output. Lower than the number of connections, so that others can still connect.
-pub const FOLLOWERS_MAX_DEFAULT: usize = 256;
-/// Maximum size of all request bodies together, without small ones.
-pub const BODIES_BYTES_MAX_DEFAULT: usize = 32 * 1024 * 1024;
-/// Maximum memory for all lists and outputs, until they are sent.
-pub const ANSWERS_BYTES_MAX_DEFAULT: usize = 128 * 1024 * 1024;
-/// The timeout for a client that sends no request or does not read its response. Also the timeout for the head of a request.
-pub const IDLE_MS_DEFAULT: u64 = 30_000;
-/// The timeout for the body of a request, after its head.
-pub const BODY_MS_DEFAULT: u64 = 30_000;
-/// How long a stopping server waits for responses in progress.
-pub const DRAIN_MS_DEFAULT: u64 = 5_000;
-/// How often a followed output sends a comment if there is nothing new, so that proxies don't close the connection.
-pub const FOLLOW_COMMENT_MS_DEFAULT: u64 = 15_000;
-
-/// The settings of the server.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Settings {
-    pub connections_max: usize,
-    pub followers_max: usize,
-    pub bodies_bytes_max: usize,
-    pub answers_bytes_max: usize,
-    pub idle_ms: u64,
-    pub body_ms: u64,
-    pub drain_ms: u64,
-    pub follow_comment_ms: u64,
-    /// Names (without port) that are allowed in the `Host` header, in addition to `localhost`, IP addresses and the name that the server
-    /// listens on.
-    pub allowed_hosts: Vec<String>,
-    /// The time zone of jobs that don't name one.
-    pub time_zone: String,
-    /// Everybody who can reach the server may do everything.
-    pub is_open: bool,
-    /// The identity providers for people and programs.
-    pub oidc: oidc::Settings,
-    /// How many jobs have their own metrics.
-    pub metrics_jobs_max: usize,
-}
-
-impl Default for Settings {
-    fn default() -> Settings {
-        Settings {
-            connections_max: CONNECTIONS_MAX_DEFAULT,
-            followers_max: FOLLOWERS_MAX_DEFAULT,
-            bodies_bytes_max: BODIES_BYTES_MAX_DEFAULT,
-            answers_bytes_max: ANSWERS_BYTES_MAX_DEFAULT,
-            idle_ms: IDLE_MS_DEFAULT,
-            body_ms: BODY_MS_DEFAULT,
-            drain_ms: DRAIN_MS_DEFAULT,
-            follow_comment_ms: FOLLOW_COMMENT_MS_DEFAULT,
-            allowed_hosts: Vec::new(),
-            time_zone: "UTC".into(),
-            is_open: false,
-            oidc: oidc::Settings::default(),
-            metrics_jobs_max: crate::model::limits::METRICS_JOBS_MAX_DEFAULT,
-        }
-    }
+    routes::find::all().map(|route| (route.method, route.pattern, route.role))
 }

@@ -125,6 +125,14 @@ fn buttons_work_and_only_from_our_own_pages() {
 }
 
 #[test]
+fn the_theme_is_found_in_any_cookie_header() {
+    let server = TestServer::start();
+    // With HTTP/2, browsers send each cookie in a header of its own.
+    let page = server.send("GET", "/ui/", &["cookie: zone=UTC", "cookie: theme=dark"], "").text();
+    assert!(page.contains("data-theme=\"dark\""), "{page}");
+}
+
+#[test]
 fn the_cluster_page_makes_changes_and_confirms_irreversible_ones_first() {
     let server = TestServer::start();
     let question = server.get("/ui/cluster/forget?worker=a%20%3Cb%3E").text();

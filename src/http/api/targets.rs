@@ -6,16 +6,15 @@ use hyper::StatusCode;
 use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::engine::api::{EngineError, NotificationsChange};
-use crate::http::Context;
+use crate::http::context::Context;
+use crate::http::message::json;
 use crate::http::message::problem::Problem;
+use crate::http::message::query::folder_path;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::message::{json, reply};
-use crate::http::router::dispatch::Answer;
 use crate::model::notifications::target;
 use crate::model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind, limits};
 use crate::views::targets::TargetView;
-
-use super::jobs::folders;
 
 /// All targets, by name.
 pub fn views(context: &Context) -> Vec<TargetView> {
@@ -83,7 +82,7 @@ pub async fn set(context: &Context, name: &str, target: Target) -> Result<(bool,
     target.check()?;
     for folder in &mut target.folders {
         let refusal = Misfit::value("folders", format!("`{folder}`"), "paths of folders, such as `billing` or `billing/invoices`");
-        *folder = folders::path(folder, "folders").map_err(|_| refusal)?.into();
+        *folder = folder_path(folder, "folders").map_err(|_| refusal)?.into();
     }
     let change = NotificationsChange::Target { name: name.to_owned(), target: Some(target) };
     context.engine.change_notifications(change, context.caller.requester(None)).await?;

@@ -1,7 +1,7 @@
-//! Finds out who calls, and what they may do.
+//! Callers, and what they may do.
 //!
-//! - `caller` identifies them, with `peer` for users of this machine. `origin` keeps other sites out.
-//! - `guard` restricts engine and database to their rights. `revocation` ends their streams, and `refusals` logs the refused ones.
+//! - `caller`: a caller with its rights. `peer` recognizes users of this machine. `origin` keeps other sites out.
+//! - `guard` restricts engine and database to the rights of a caller. `refusals` logs refused requests.
 
 pub mod caller;
 pub mod guard;

@@ -14,7 +14,6 @@ use tokio::time::Instant;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::Query;
 use crate::http::message::request::Request;
-use crate::http::pages::preferences;
 use crate::model::Rights;
 
 /// Tabs share content for this long.
@@ -35,13 +34,9 @@ pub struct Key {
 
 impl Key {
     /// None if the request needs new content.
-    pub fn of(request: &Request) -> Option<Key> {
-        let key = || Key {
-            route: request.name.clone(),
-            query: request.query.clone(),
-            rights: request.caller.rights.clone(),
-            zone: preferences::chosen(&request.headers),
-        };
+    pub fn of(request: &Request, rights: &Rights, zone: Option<&str>) -> Option<Key> {
+        let key =
+            || Key { route: request.name.clone(), query: request.query.clone(), rights: rights.clone(), zone: zone.map(str::to_owned) };
         (request.headers.get(CACHE_CONTROL)? == ACCEPTS_AGE).then(key)
     }
 }

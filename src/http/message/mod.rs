@@ -1,8 +1,12 @@
 //! Requests and responses, as handlers see them.
 //!
-//! - `request`, with `query`, `json` and `job_json` for its parts.
-//! - `reply`: responses. `problem`: errors. `sse`: streams of events.
+//! - `request`, with `query`, `form`, `json` and `job_json` for its parts.
+//! - `reply`: responses. `problem`: errors. `sse`: streams of events. `buffered`: a response that can be sent twice.
+//! - `cookies`: in both directions.
 
+pub mod buffered;
+pub mod cookies;
+pub mod form;
 pub mod job_json;
 pub mod json;
 pub mod problem;

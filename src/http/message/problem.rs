@@ -4,16 +4,12 @@ use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderName, HeaderValue, RETRY_AFTER};
 use log::error;
 use serde_json::json;
-use warp::reply::Response;
 
 use crate::engine::api::EngineError;
-use crate::http::auth::caller::forbidden;
 use crate::model::Misfit;
 use crate::schedule::ScheduleError;
 use crate::store::StoreError;
 use crate::views::problem::{Members, ProblemView};
-
-use super::reply;
 
 /// After how many seconds a client may retry if there is no leader, or if a limit is reached.
 const RETRY_SOON_S: u32 = 1;
@@ -27,7 +23,7 @@ pub struct Problem {
     pub code: &'static str,
     pub detail: String,
     pub members: Box<Members>,
-    headers: Vec<(HeaderName, HeaderValue)>,
+    pub headers: Vec<(HeaderName, HeaderValue)>,
 }
 
 impl Problem {
@@ -71,6 +67,10 @@ impl Problem {
         Problem::new(StatusCode::UNPROCESSABLE_ENTITY, code, detail)
     }
 
+    pub fn forbidden(detail: impl Into<String>) -> Problem {
+        Problem::new(StatusCode::FORBIDDEN, "forbidden", detail)
+    }
+
     pub fn no_such_job() -> Problem {
         Problem::new(StatusCode::NOT_FOUND, "no_such_job", "there is no such job")
     }
@@ -81,7 +81,7 @@ impl Problem {
 
     pub fn no_such_path(path: &str) -> Problem {
         let shown: String = path.chars().take(200).collect();
-        Problem::new(StatusCode::NOT_FOUND, "no_such_path", format!("there is no route `{shown}`. `GET /` lists all routes"))
+        Problem::new(StatusCode::NOT_FOUND, "no_such_path", format!("there is no route `{shown}`. `GET /openapi.json` lists all routes"))
     }
 
     /// The path does not support this method. `allowed` is for the `Allow` header.
@@ -128,12 +128,6 @@ impl Problem {
         };
         format!("{}\n", json!(view))
     }
-
-    pub fn into_response(self) -> Response {
-        let mut response = reply::bytes(self.status, "application/problem+json", self.body());
-        response.headers_mut().extend(self.headers);
-        response
-    }
 }
 
 impl From<Misfit> for Problem {
@@ -167,7 +161,7 @@ impl From<EngineError> for Problem {
         let code = match error {
             EngineError::NoSuchJob => return Problem::no_such_job(),
             EngineError::NoSuchRun => return Problem::no_such_run(),
-            EngineError::Forbidden(why) => return forbidden(why),
+            EngineError::Forbidden(why) => return Problem::forbidden(why),
             EngineError::NoSuchWorker => return Problem::new(StatusCode::NOT_FOUND, "no_such_worker", error.to_string()),
             EngineError::Stale { current } => return Problem::stale(error.to_string()).with(|members| members.revision = Some(current)),
             EngineError::NameTaken { by, .. } => {
@@ -200,10 +194,11 @@ impl From<ScheduleError> for Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::message::reply;
     use crate::model::JobId;
 
     fn outcome(problem: Problem) -> (u16, &'static str, bool) {
-        let response = problem.clone().into_response();
+        let response = reply::problem(problem.clone());
         assert_eq!(response.headers()["content-type"], "application/problem+json");
         (response.status().as_u16(), problem.code, response.headers().contains_key("retry-after"))
     }
@@ -230,7 +225,7 @@ mod tests {
 
     #[test]
     fn a_refused_method_names_those_that_work() {
-        let response = Problem::method_not_allowed("POST", "GET, HEAD").into_response();
+        let response = reply::problem(Problem::method_not_allowed("POST", "GET, HEAD"));
         assert_eq!(response.headers()["allow"], "GET, HEAD");
     }
 }

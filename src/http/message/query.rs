@@ -2,7 +2,10 @@
 
 use std::str::FromStr;
 
-use crate::model::limits;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+use crate::model::jobs::folder;
+use crate::model::{UnixMs, limits};
 
 use super::problem::Problem;
 
@@ -22,10 +25,8 @@ impl Query {
     /// Parses the text after `?`.
     pub fn parse(text: &str, allowed: &[&str]) -> Result<Query, Problem> {
         let mut pairs = Vec::new();
-        for pair in text.split('&').filter(|pair| !pair.is_empty()) {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            let decoded = decode(name, true).zip(decode(value, true));
-            let (name, value) = decoded.ok_or_else(|| Problem::malformed("the query is not percent-encoded UTF-8"))?;
+        for pair in decode_pairs(text) {
+            let (name, value) = pair.ok_or_else(|| Problem::malformed("the query is not percent-encoded UTF-8"))?;
             if allowed != ANY && !allowed.contains(&name.as_str()) {
                 return Err(unknown(&name, allowed));
             }
@@ -68,6 +69,15 @@ impl Query {
         }
     }
 
+    /// An instant. If the client has not escaped `+01:00`, the plus arrives as a blank, which is accepted.
+    pub fn instant(&self, name: &str) -> Result<Option<UnixMs>, Problem> {
+        let read = |text: &str| {
+            let instant = text.replace(' ', "+").parse();
+            instant.map_err(|_| not_allowed(name, text, "an RFC 3339 timestamp such as 2026-01-31T12:00:00Z"))
+        };
+        self.one(name)?.map(read).transpose()
+    }
+
     /// The number of rows on a page.
     pub fn limit(&self) -> Result<u32, Problem> {
         self.count("limit", limits::PAGE_ROWS_DEFAULT, limits::PAGE_ROWS_MAX)
@@ -94,38 +104,39 @@ fn unknown(name: &str, allowed: &[&str]) -> Problem {
         .with(|members| members.parameter = Some(shown))
 }
 
+/// The path of a folder. May end with one slash.
+pub fn folder_path(text: &str, parameter: &str) -> Result<String, Problem> {
+    let path = text.strip_suffix('/').unwrap_or(text);
+    let is_path = folder::is_path(path) && !path.chars().any(char::is_control);
+    match is_path && path.chars().count() < limits::NAME_CHARS_MAX {
+        true => Ok(path.to_owned()),
+        false => Err(not_allowed(parameter, text, "the path of a folder, such as `billing` or `billing/invoices`")),
+    }
+}
+
+/// The names and values of a query or a form. None for a pair that can't be decoded.
+pub fn decode_pairs(text: &str) -> impl Iterator<Item = Option<(String, String)>> {
+    text.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        decode(name, true).zip(decode(value, true))
+    })
+}
+
 /// Decodes percent escapes. None if an escape is invalid, or if the result is not UTF-8.
 pub fn decode(text: &str, plus_is_space: bool) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, tail)) = rest.split_first() {
-        rest = tail;
-        match first {
-            b'%' => {
-                let (digits, tail) = rest.split_at_checked(2)?;
-                let high = char::from(digits[0]).to_digit(16)?;
-                let low = char::from(digits[1]).to_digit(16)?;
-                bytes.push((high * 16 + low) as u8);
-                rest = tail;
-            }
-            b'+' if plus_is_space => bytes.push(b' '),
-            other => bytes.push(*other),
-        }
+    // The crate would keep an invalid escape as text.
+    let is_escape = |rest: &str| rest.as_bytes().get(..2).is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit));
+    if !text.split('%').skip(1).all(is_escape) {
+        return None;
     }
-    String::from_utf8(bytes).ok()
+    let text = if plus_is_space { &text.replace('+', " ") } else { text };
+    percent_decode_str(text).decode_utf8().ok().map(String::from)
 }
 
 /// Escapes all characters except the unreserved ones of RFC 3986.
-pub fn encode(text: &str) -> String {
-    let mut encoded = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            encoded.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    encoded
+fn encode(text: &str) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 #[cfg(test)]
@@ -136,7 +147,7 @@ mod tests {
     fn escapes_are_decoded_and_broken_ones_refused() {
         assert_eq!(decode("a%20b+c", true).as_deref(), Some("a b c"));
         assert_eq!(decode("a+b%2F%c3%A9", false).as_deref(), Some("a+b/é"));
-        for bad in ["%", "%4", "%zz", "%ff", "%+1", "%c3"] {
+        for bad in ["%", "%4", "%zz", "%ff", "%+1", "%c3", "%%41", "%4é"] {
             assert_eq!(decode(bad, true), None, "{bad}");
         }
         let odd = "a b&c=d/é%+";
@@ -176,5 +187,22 @@ mod tests {
         assert!(Query::parse(&most.with_cursor("j7"), &["state", "cursor"]).is_ok(), "and it has a next page");
         let many = "state=lost&".repeat(PARAMETERS_MAX + 1);
         assert_eq!(Query::parse(&many, &["state"]).unwrap_err().code, "malformed");
+    }
+
+    #[test]
+    fn a_plus_that_was_decoded_as_a_space_still_works_in_an_offset() {
+        let query = Query::parse("since=2026-01-01T01:00:00+01:00", &["since"]).unwrap();
+        assert_eq!(query.instant("since").unwrap().unwrap().to_string(), "2026-01-01T00:00:00Z");
+        let bad = Query::parse("since=yesterday", &["since"]).unwrap();
+        assert_eq!(bad.instant("since").unwrap_err().code, "invalid_parameter");
+    }
+
+    #[test]
+    fn a_folder_is_a_path_without_empty_parts() {
+        assert_eq!(folder_path("billing/", "folder"), Ok("billing".into()));
+        assert_eq!(folder_path("a/b c", "folder"), Ok("a/b c".into()));
+        for bad in ["", "/", "/a", "a//b", "a//", " /a", "a\n"] {
+            assert_eq!(folder_path(bad, "folder").unwrap_err().code, "invalid_parameter", "{bad}");
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use hyper::StatusCode;
-use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue, LOCATION, X_CONTENT_TYPE_OPTIONS};
 use serde::Serialize;
 use warp::Reply;
 use warp::reply::Response;
@@ -14,6 +14,9 @@ const SOURCE: HeaderName = HeaderName::from_static("x-chrono-flow-source");
 /// Says that the response may be outdated, because there was no leader to ask.
 const STALE: HeaderName = HeaderName::from_static("x-chrono-flow-stale");
 
+/// The result of a handler.
+pub type Answer = Result<Response, Problem>;
+
 pub fn bytes(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response {
     let mut response = Response::new(body.into().into());
     *response.status_mut() = status;
@@ -21,11 +24,23 @@ pub fn bytes(status: StatusCode, content_type: &'static str, body: impl Into<Byt
     response
 }
 
-pub fn json(status: StatusCode, body: &impl Serialize) -> Result<Response, Problem> {
+pub fn json(status: StatusCode, body: &impl Serialize) -> Answer {
     let mut text = serde_json::to_vec(body).map_err(Problem::internal)?;
     // For terminals.
     text.push(b'\n');
     Ok(bytes(status, "application/json", text))
+}
+
+pub fn problem(problem: Problem) -> Response {
+    let mut response = bytes(problem.status, "application/problem+json", problem.body());
+    response.headers_mut().extend(problem.headers);
+    response
+}
+
+pub fn redirect(to: &str) -> Response {
+    let mut response = empty(StatusCode::SEE_OTHER);
+    set(&mut response, LOCATION, to);
+    response
 }
 
 pub fn empty(status: StatusCode) -> Response {

@@ -1,21 +1,19 @@
 //! A request, as handlers see it: the values of its path and query, and its body, which is read only when a handler needs it.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use hyper::StatusCode;
-use hyper::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HeaderMap, HeaderName, IF_MATCH, IF_NONE_MATCH};
+use hyper::header::{ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT, HeaderMap, HeaderName, IF_MATCH, IF_NONE_MATCH};
 use serde_json::{Map, Value};
 use tokio::time::{Instant, timeout_at};
 
-use crate::engine::api::Requester;
-use crate::http::auth::caller::Caller;
 use crate::http::limits::budget::Share;
 use crate::model::{JobId, Revision, RunId, form, limits};
 
+use super::form::Form;
 use super::json;
 use super::problem::Problem;
 use super::query::Query;
@@ -41,7 +39,8 @@ pub struct Request {
     pub body_ms: u64,
     /// The memory of the body, until the request is done.
     pub share: Share,
-    pub caller: Arc<Caller>,
+    /// The router reads the forms of pages before it calls their handlers.
+    pub form: Option<Form>,
 }
 
 impl Request {
@@ -109,9 +108,19 @@ impl Request {
         Ok(Some(key.to_owned()))
     }
 
-    /// The sender for the engine. The same key with another method or path means another request.
-    pub fn requester(&self) -> Result<Requester, Problem> {
-        Ok(self.caller.requester(self.idempotency_key()?.map(|key| format!("{} {key}", self.name))))
+    /// Identifies the request when it is repeated. The same `Idempotency-Key` with another method or path means another request.
+    pub fn key(&self) -> Result<Option<String>, Problem> {
+        Ok(self.idempotency_key()?.map(|key| format!("{} {key}", self.name)))
+    }
+
+    /// The form of a page. Browsers send `Origin` with each form, and the router reads no form without it.
+    pub fn form(&self) -> Result<&Form, Problem> {
+        self.form.as_ref().ok_or_else(|| Problem::new(StatusCode::FORBIDDEN, "cross_origin", "a form needs the header `Origin`"))
+    }
+
+    /// Whether a browser will show the response as a page. Not true for the requests of scripts.
+    pub fn wants_page(&self) -> bool {
+        self.headers.get(ACCEPT).is_some_and(|accept| accept.to_str().is_ok_and(|accept| accept.contains("text/html")))
     }
 
     pub fn if_match(&self) -> Result<Option<Tags>, Problem> {
@@ -254,7 +263,7 @@ mod tests {
             body: futures::stream::iter(chunks).boxed(),
             body_ms: 10_000,
             share: Budget::new(2 * limits::BODY_BYTES_MAX).share(),
-            caller: Arc::new(Caller::nobody()),
+            form: None,
         }
     }
 

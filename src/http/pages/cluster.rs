@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use serde_json::json;
 
-use crate::http::Context;
 use crate::http::api::cluster::clock;
+use crate::http::context::Context;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::router::dispatch::Answer;
 use crate::model::{NodeId, WorkerId};
 use crate::ui::{self, Question};
 use crate::views::cluster::NewMember;
 
-use super::{Visit, form, redirect};
+use super::visit::Visit;
 
 const PAGE: &str = "/ui/cluster";
 
@@ -62,7 +62,7 @@ pub async fn confirm_removal(context: Arc<Context>, request: Request) -> Answer 
 /// `GET /ui/cluster/forgive-clock`
 pub async fn confirm_forgiving(context: Arc<Context>, request: Request) -> Answer {
     let wait = clock::wait(&context).await?;
-    let Some(until) = wait.until else { return Ok(redirect(PAGE)) };
+    let Some(until) = wait.until else { return Ok(reply::redirect(PAGE)) };
     let runs: Vec<String> =
         wait.runs.iter().map(|run| format!("{} at {} ({})", run.job_name, run.scheduled_at, run.state.name())).collect();
     let ran = match (wait.is_complete, runs.is_empty()) {
@@ -84,35 +84,34 @@ pub async fn confirm_forgiving(context: Arc<Context>, request: Request) -> Answe
 }
 
 /// `POST /ui/cluster`
-pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
-    let pairs = form(&mut request).await?;
-    let given = |wanted: &str| pairs.iter().find(|(name, _)| name == wanted).map_or("", |(_, value)| value.trim());
-    let worker = || WorkerId(given("worker").to_owned());
+pub async fn change(context: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
+    let worker = || WorkerId(form.text("worker").to_owned());
     let member = || {
-        given("member")
+        form.text("member")
             .parse::<NodeId>()
             .ok()
             .filter(|id| *id > 0)
             .ok_or_else(|| Problem::malformed("the id of a controller must be a whole number from 1"))
     };
     let (engine, requester) = (&context.engine, context.caller.requester(None));
-    match given("do") {
+    match form.text("do") {
         "drain" => engine.drain_worker(worker(), true, requester).await?,
         "undrain" => engine.drain_worker(worker(), false, requester).await?,
         "forget" => engine.forget_worker(worker(), requester).await?,
         "add" => {
-            let wish = json!({"id": member()?, "address": given("address")});
+            let wish = json!({"id": member()?, "address": form.text("address")});
             let NewMember { id, address } = json::read(wish.as_object().cloned().unwrap_or_default())?;
             engine.add_member(id, address, requester).await?;
         }
         "remove" => engine.remove_member(member()?, requester).await?,
         "lead" => engine.transfer_leadership(Some(member()?), requester).await?,
         "forgive_clock" => {
-            let until = given("until").parse().map_err(|_| Problem::malformed("the end of the wait is missing. Reload the page"))?;
+            let until = form.text("until").parse().map_err(|_| Problem::malformed("the end of the wait is missing. Reload the page"))?;
             engine.forgive_clock(until, requester).await?;
         }
         "hand_over" => engine.transfer_leadership(None, requester).await?,
         _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
     }
-    Ok(redirect(PAGE))
+    Ok(reply::redirect(PAGE))
 }

@@ -1,33 +1,54 @@
-//! The time zone that a reader has chosen for the pages. A cookie keeps it.
+//! The theme and the time zone that a reader has chosen. Cookies keep them.
 
 use std::sync::Arc;
 
-use hyper::header::{HeaderMap, SET_COOKIE};
+use hyper::header::HeaderMap;
+use warp::reply::Response;
 
-use crate::http::auth::caller;
-use crate::http::message::reply;
+use crate::http::context::Context;
+use crate::http::message::cookies::{self, Cookie};
+use crate::http::message::form::Form;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::router::dispatch::Answer;
-use crate::http::{Context, pages};
 use crate::ui::Clock;
 
 /// With this choice, pages about one job use its zone. Other pages use the zone of the server.
-pub const OF_JOB: &str = "job";
+pub const ZONE_OF_JOB: &str = "job";
+const COOKIE_AGE_S: i64 = 365 * 86_400;
 
-/// The name of a zone, or [`OF_JOB`]. None for the zone of the server.
-pub fn chosen(headers: &HeaderMap) -> Option<String> {
-    caller::cookies(headers, &["zone"]).into_iter().find_map(checked)
+/// None for the setting of the system.
+pub fn theme(headers: &HeaderMap) -> Option<&'static str> {
+    cookies::read(headers, &["theme"]).into_iter().find_map(known_theme)
 }
 
-fn checked(choice: &str) -> Option<String> {
-    if choice == OF_JOB { Some(OF_JOB.to_owned()) } else { Clock::known_zone(choice) }
+/// The name of a zone, or [`ZONE_OF_JOB`]. None for the zone of the server.
+pub fn zone(headers: &HeaderMap) -> Option<String> {
+    cookies::read(headers, &["zone"]).into_iter().find_map(known_zone)
+}
+
+/// `POST /ui/theme`
+pub async fn choose_theme(_: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
+    Ok(remember(form, "theme", form.get("theme").and_then(known_theme).unwrap_or_default()))
 }
 
 /// `POST /ui/zone`
-pub async fn choose(_: Arc<Context>, mut request: Request) -> Answer {
-    let pairs = pages::form(&mut request).await?;
-    let zone = pairs.iter().find(|(name, _)| name == "zone").and_then(|(_, zone)| checked(zone)).unwrap_or_default();
-    let mut response = pages::redirect(&pages::back(&request));
-    reply::set(&mut response, SET_COOKIE, &format!("zone={zone}; Path=/ui; Max-Age=31536000; SameSite=Strict; HttpOnly"));
-    Ok(response)
+pub async fn choose_zone(_: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
+    Ok(remember(form, "zone", &form.get("zone").and_then(known_zone).unwrap_or_default()))
+}
+
+fn known_theme(choice: &str) -> Option<&'static str> {
+    ["light", "dark"].into_iter().find(|known| *known == choice)
+}
+
+fn known_zone(choice: &str) -> Option<String> {
+    if choice == ZONE_OF_JOB { Some(ZONE_OF_JOB.to_owned()) } else { Clock::known_zone(choice) }
+}
+
+/// Sets the cookie, and returns to the page of the form.
+fn remember(form: &Form, name: &str, value: &str) -> Response {
+    let mut response = reply::redirect(&form.referer);
+    cookies::set(&mut response, &Cookie { name, value, path: "/ui", age_s: COOKIE_AGE_S, same_site: "Strict", is_secure: false });
+    response
 }

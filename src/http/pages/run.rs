@@ -3,19 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::http::Context;
-use crate::http::api::jobs::revisions;
-use crate::http::api::lookup::history;
+use crate::http::api::lookup::{self, history};
 use crate::http::api::runs::output::Reader;
+use crate::http::context::Context;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::{Query, not_allowed};
+use crate::http::message::reply::Answer;
 use crate::http::message::request::Request;
-use crate::http::router::dispatch::Answer;
-use crate::model::{Overlap, Run, RunId, RunState};
+use crate::model::{JobRecord, Overlap, Run, RunId, RunState};
 use crate::store::RunFilter;
 use crate::ui::{self, Goal, Place, RunPage, Search, Sheet};
 
-use super::Visit;
+use super::visit::Visit;
 
 /// How many revisions of a job are searched for that of the run.
 const VERSIONS_MAX: u32 = 1_000;
@@ -27,13 +26,13 @@ const OPEN_RUNS_MAX: usize = 100;
 pub const PARAMETERS: &[&str] = &["at", "line", "before", "find", "after"];
 
 /// `GET /ui/runs/{run}`
-pub async fn run(context: Arc<Context>, request: Request) -> Answer {
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let mut visit = Visit::of(&context, &request.headers);
     let id = request.run_id()?;
     let (from, goal) = wanted(&request.query)?;
     let run = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
-    let records = revisions::records(&context, run.job_id, VERSIONS_MAX).await.unwrap_or_default();
-    let spec = records.iter().find(|record| record.revision == run.job_revision).and_then(revisions::spec);
+    let records = lookup::revisions(&context, run.job_id, VERSIONS_MAX).await.unwrap_or_default();
+    let spec = records.iter().find(|record| record.revision == run.job_revision).and_then(JobRecord::read_spec);
     if let Some(spec) = &spec {
         visit.offer_zone(&spec.time_zone);
     }

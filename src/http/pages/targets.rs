@@ -7,16 +7,17 @@ use hyper::header::HeaderMap;
 use serde_json::{Map, Value, json};
 
 use crate::engine::api::{EngineError, NotificationsChange};
-use crate::http::Context;
 use crate::http::api::targets;
+use crate::http::context::Context;
+use crate::http::message::form::Form;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::router::dispatch::Answer;
 use crate::model::{Announcements, Notify, Target};
 use crate::ui::{self, Question, TargetsPage};
 
-use super::{Visit, form, redirect};
+use super::visit::Visit;
 
 const PAGE: &str = "/ui/targets";
 
@@ -53,20 +54,19 @@ fn show(context: &Arc<Context>, request: &Request, status: StatusCode, shown: &S
 }
 
 /// `POST /ui/targets`: tests, deletes or saves a target, or saves the rules for all jobs.
-pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
-    let pairs = form(&mut request).await?;
-    let given = |wanted: &str| pairs.iter().find(|(name, _)| name == wanted).map_or("", |(_, value)| value.trim());
+pub async fn change(context: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
     context.engine.catch_up().await;
-    if !given("delete").is_empty() {
-        return delete(&context, &request.headers, given("delete"), given("force") == "yes").await;
+    if !form.text("delete").is_empty() {
+        return delete(&context, &request.headers, form.text("delete"), form.text("force") == "yes").await;
     }
-    let outcome = match (given("test"), given("announce")) {
-        ("", "") if is_taken(&context, &pairs, given("name")) => {
-            let why = format!("there is already a target `{}`. Choose another name, or edit that target", given("name"));
+    let outcome = match (form.text("test"), form.text("announce")) {
+        ("", "") if is_taken(&context, form) => {
+            let why = format!("there is already a target `{}`. Choose another name, or edit that target", form.text("name"));
             Err(EngineError::Conflict(why).into())
         }
-        ("", "") => save(&context, &given).await,
-        ("", _) => announce(&context, &given).await.map(|()| None),
+        ("", "") => save(&context, form).await,
+        ("", _) => announce(&context, form).await.map(|()| None),
         (name, _) => {
             let news = match context.engine.test_target(name, context.caller.requester(None)).await {
                 Ok(()) => (true, format!("The target `{name}` has accepted the message.")),
@@ -76,29 +76,29 @@ pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
         }
     };
     match outcome {
-        Ok(None) => Ok(redirect(PAGE)),
+        Ok(None) => Ok(reply::redirect(PAGE)),
         // Shown directly in the response, because the key must not appear in an address or in the history of the browser.
         Ok(Some(key)) => {
-            let news = format!("The target `{}` is saved. This key signs its messages, and is shown only once: `{key}`", given("name"));
+            let news = format!("The target `{}` is saved. This key signs its messages, and is shown only once: `{key}`", form.text("name"));
             show(&context, &request, StatusCode::OK, &Shown { news: Some((true, news)), has_key: true, ..Shown::default() })
         }
         Err(problem) => {
-            let shown = Shown { name: given("edits").to_owned(), news: Some((false, problem.detail)), ..Shown::default() };
+            let shown = Shown { name: form.text("edits").to_owned(), news: Some((false, problem.detail)), ..Shown::default() };
             show(&context, &request, problem.status, &shown)
         }
     }
 }
 
 /// Whether the form would replace another target than the one that it shows.
-fn is_taken(context: &Context, pairs: &[(String, String)], name: &str) -> bool {
-    pairs.iter().any(|(field, edited)| field == "edits" && edited != name)
-        && context.engine.notifications().targets.iter().any(|(known, ..)| known == name)
+fn is_taken(context: &Context, form: &Form) -> bool {
+    let name = form.text("name");
+    form.all("edits").any(|edited| edited != name) && context.engine.notifications().targets.iter().any(|(known, ..)| known == name)
 }
 
 /// Asks first if something names the target.
 async fn delete(context: &Arc<Context>, headers: &HeaderMap, name: &str, is_forced: bool) -> Answer {
     let by = match targets::remove(context, name.to_owned(), is_forced).await {
-        Ok(()) => return Ok(redirect(PAGE)),
+        Ok(()) => return Ok(reply::redirect(PAGE)),
         Err(EngineError::TargetNamed { by, .. }) => by,
         Err(error) => return Err(error.into()),
     };
@@ -117,34 +117,34 @@ async fn delete(context: &Arc<Context>, headers: &HeaderMap, name: &str, is_forc
 }
 
 /// Returns the key of a new webhook.
-async fn save<'a>(context: &Context, given: &impl Fn(&str) -> &'a str) -> Result<Option<String>, Problem> {
-    Ok(targets::set(context, given("name"), read_target(given)?).await?.1)
+async fn save(context: &Context, form: &Form) -> Result<Option<String>, Problem> {
+    Ok(targets::set(context, form.text("name"), read_target(form)?).await?.1)
 }
 
-fn read_target<'a>(given: &impl Fn(&str) -> &'a str) -> Result<Target, Problem> {
+fn read_target(form: &Form) -> Result<Target, Problem> {
     let mut fields = Map::new();
-    for name in ["kind", "from", "job"].into_iter().filter(|name| !given(name).is_empty()) {
-        fields.insert(name.to_owned(), given(name).into());
+    for name in ["kind", "from", "job"].into_iter().filter(|name| !form.text(name).is_empty()) {
+        fields.insert(name.to_owned(), form.text(name).into());
     }
-    for name in ["url", "key"].into_iter().filter(|name| !given(name).is_empty()) {
-        fields.insert(name.to_owned(), secret(given(name)));
+    for name in ["url", "key"].into_iter().filter(|name| !form.text(name).is_empty()) {
+        fields.insert(name.to_owned(), secret(form.text(name)));
     }
     for name in ["to", "folders"] {
-        fields.insert(name.into(), json!(list(given(name))));
+        fields.insert(name.into(), json!(list(form.text(name))));
     }
-    if let Some(lines) = Some(given("output_lines")).filter(|lines| !lines.is_empty()) {
+    if let Some(lines) = Some(form.text("output_lines")).filter(|lines| !lines.is_empty()) {
         fields.insert("output_lines".into(), lines.parse::<i64>().map_or_else(|_| lines.into(), Value::from));
     }
     json::read(fields)
 }
 
-async fn announce<'a>(context: &Context, given: &impl Fn(&str) -> &'a str) -> Result<(), Problem> {
+async fn announce(context: &Context, form: &Form) -> Result<(), Problem> {
     let old = context.engine.notifications().announcements;
-    let to = Some(list(given("all_to"))).filter(|to| !to.is_empty());
+    let to = Some(list(form.text("all_to"))).filter(|to| !to.is_empty());
     let mut fields = Map::new();
-    fields.insert("cluster_to".into(), json!(list(given("cluster_to"))));
-    if !given("heartbeat_url").is_empty() {
-        fields.insert("heartbeat_url".into(), secret(given("heartbeat_url")));
+    fields.insert("cluster_to".into(), json!(list(form.text("cluster_to"))));
+    if !form.text("heartbeat_url").is_empty() {
+        fields.insert("heartbeat_url".into(), secret(form.text("heartbeat_url")));
     }
     let new: Announcements = json::read(fields)?;
     let new = Announcements { notify: Notify { to, ..old.notify.clone() }, ..new }.with_secrets_of(&old);

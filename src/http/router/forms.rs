@@ -3,164 +3,100 @@
 //! - After an error, the response has everything that the user has typed.
 //! - A double click makes one change.
 
-use std::future::poll_fn;
-use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
 
-use bytes::Bytes;
-use futures::future::{self, BoxFuture};
 use futures::{FutureExt, StreamExt};
 use hyper::StatusCode;
-use hyper::body::Body;
-use hyper::header::{CACHE_CONTROL, ETAG, HeaderMap};
-use warp::reply::Response;
+use hyper::header::{HeaderMap, REFERER};
 
-use crate::http::Context;
 use crate::http::auth::caller::Caller;
+use crate::http::context::Context;
+use crate::http::message::buffered::Buffered;
+use crate::http::message::form::Form;
 use crate::http::message::problem::Problem;
-use crate::http::message::reply;
+use crate::http::message::query;
+use crate::http::message::reply::Answer;
 use crate::http::message::request::Request;
-use crate::http::pages::{self, Visit};
-use crate::http::router::dispatch::{self, Answer};
-use crate::http::routes::api::Route;
+use crate::http::pages::visit::Visit;
+use crate::http::routes::find::{Found, find, is_page};
+use crate::http::routes::route::Route;
 use crate::ui::{self, Sent};
 
-/// If a browser sends the same form again within this time after the response, that is the second half of a double click.
-const REPEATED_MS_MAX: u64 = 1_000;
+use super::admit::{admit, request};
 
-/// A form with its page.
-#[derive(Clone, PartialEq)]
-struct Form {
-    action: String,
-    fields: Vec<(String, String)>,
-    back: String,
-}
-
-impl Form {
-    /// Leaves the body in the request, for the handler.
-    async fn read(request: &mut Request, action: String) -> Result<Form, Problem> {
-        let body = request.text_of_type(pages::FORM).await?;
-        let fields = pages::fields(&body)?;
-        request.body = futures::stream::iter([Ok(Bytes::from(body))]).boxed();
-        Ok(Form { action, back: pages::back_of_form(request, &fields), fields })
-    }
-
-    fn sent(&self) -> Sent<'_> {
-        Sent { action: &self.action, fields: &self.fields, back: &self.back }
-    }
-
-    fn refuse(&self, context: &Arc<Context>, headers: &HeaderMap, problem: &Problem) -> Answer {
-        let main = ui::refused(&self.sent(), &problem.detail, problem.status == StatusCode::UNAUTHORIZED);
-        Visit::of(context, headers).answer(problem.status, "none", "This did not work", &main)
-    }
-}
+const FORM: &str = "application/x-www-form-urlencoded";
 
 /// Answers a form that does not reach its handler, for example because the session has ended.
 pub async fn turn_away(context: Arc<Context>, mut request: Request, action: String, problem: Problem) -> Answer {
-    match Form::read(&mut request, action).await {
-        Ok(form) => Ok(Whole::of(form.refuse(&context, &request.headers, &problem)?).await.into_response()),
+    match read(&mut request, action).await {
+        Ok(form) => Ok(Buffered::of(refuse(&form, &context, &request.headers, &problem)?).await.into_response()),
         Err(_) => Err(problem),
     }
 }
 
 /// Calls the handler of a form.
 pub async fn receive(context: Arc<Context>, route: &'static Route, mut request: Request, action: String) -> Answer {
-    let form = Form::read(&mut request, action).await?;
+    let form = read(&mut request, action).await?;
     // `send.js` sends each form once. Callers without a role can't be told apart, so they must not share a response.
-    let may_repeat = pages::wants_page(&request.headers) && route.role.is_some();
+    let may_repeat = request.wants_page() && route.role.is_some();
+    request.form = Some(form.clone());
     let answering = answer(context.clone(), route, request, form.clone());
-    let whole = if may_repeat { once(&context, form, answering.boxed()).await } else { answering.await };
-    whole.map(Whole::into_response)
+    let response = if may_repeat { context.recent_forms.once(&context.caller, form, answering.boxed()).await } else { answering.await };
+    response.map(Buffered::into_response)
 }
 
-async fn answer(context: Arc<Context>, route: &'static Route, request: Request, form: Form) -> Result<Whole, Problem> {
+async fn answer(context: Arc<Context>, route: &'static Route, request: Request, form: Form) -> Result<Buffered, Problem> {
     let headers = request.headers.clone();
     let problem = match (route.handler)(context.clone(), request).await {
         // The handler has shown the error in the page.
         Ok(response) if response.status().as_u16() >= 400 => {
-            let page = Whole::of(response).await;
-            return Ok(page.refilled(&form, None).unwrap_or(page));
+            let page = Buffered::of(response).await;
+            return Ok(refilled(&page, &form, None).unwrap_or(page));
         }
-        Ok(response) => return Ok(Whole::of(response).await),
+        Ok(response) => return Ok(Buffered::of(response).await),
         Err(problem) => problem,
     };
-    if let Ok(response) = dispatch::page(&context, &headers, &form.back).await
-        && let Some(page) = Whole::of(response).await.refilled(&form, Some(&problem.detail))
+    if let Ok(response) = page(&context, &headers, &form.back).await
+        && let Some(page) = refilled(&Buffered::of(response).await, &form, Some(&problem.detail))
     {
-        return Ok(Whole { status: problem.status, ..page });
+        return Ok(Buffered { status: problem.status, ..page });
     }
-    Ok(Whole::of(form.refuse(&context, &headers, &problem)?).await)
+    Ok(Buffered::of(refuse(&form, &context, &headers, &problem)?).await)
 }
 
-/// A response that can be changed, and sent twice.
-#[derive(Clone)]
-struct Whole {
-    status: StatusCode,
-    headers: HeaderMap,
-    text: String,
+async fn read(request: &mut Request, action: String) -> Result<Form, Problem> {
+    let fields: Option<Vec<_>> = query::decode_pairs(&request.text_of_type(FORM).await?).collect();
+    let fields = fields.ok_or_else(|| Problem::malformed("the form is not percent-encoded UTF-8"))?;
+    let referer = request.headers.get(REFERER).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let referer = referer.split_once("://").and_then(|(_, rest)| rest.find('/').map(|at| &rest[at..]));
+    let referer = referer.filter(|path| may_return_to(path)).unwrap_or("/ui/").to_owned();
+    let named = fields.iter().find(|(name, path)| name == ui::BACK && may_return_to(path));
+    let back = named.map_or(&referer, |(_, path)| path).clone();
+    Ok(Form { action, fields, referer, back })
 }
 
-impl Whole {
-    async fn of(response: Response) -> Whole {
-        let (head, mut body) = response.into_parts();
-        let mut bytes = Vec::new();
-        while let Some(Ok(frame)) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
-            bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
-        }
-        Whole { status: head.status, headers: head.headers, text: String::from_utf8_lossy(&bytes).into_owned() }
-    }
-
-    fn refilled(&self, form: &Form, why: Option<&str>) -> Option<Whole> {
-        Some(Whole { status: self.status, headers: self.headers.clone(), text: ui::refill(&self.text, &form.sent(), why)? })
-    }
-
-    fn into_response(self) -> Response {
-        let mut response = Response::new(Bytes::from(self.text).into());
-        (*response.status_mut(), *response.headers_mut()) = (self.status, self.headers);
-        // The page may contain a secret.
-        response.headers_mut().remove(ETAG);
-        reply::set(&mut response, CACHE_CONTROL, "no-store");
-        response
-    }
+fn may_return_to(path: &str) -> bool {
+    is_page(path) && !path.starts_with("/ui/sign-") && !path.contains(['\r', '\n'])
 }
 
-// ---- double clicks
-
-type Answering = BoxFuture<'static, Result<Whole, Problem>>;
-
-struct Entry {
-    caller: Arc<Caller>,
-    form: Form,
-    response: future::Shared<Answering>,
+/// The page at this address, for the caller of another request.
+async fn page(context: &Context, headers: &HeaderMap, address: &str) -> Answer {
+    let (path, query) = address.split_once('?').unwrap_or((address, ""));
+    let Found::Handler(route, path_values) = find("GET", path)? else { return Err(Problem::no_such_path(path)) };
+    let (context, query) = admit(context, Caller::clone(&context.caller), route, &path_values, query)?;
+    let request = request(&context, format!("GET {path}"), headers.clone(), query, path_values, futures::stream::empty().boxed());
+    (route.handler)(context, request).await
 }
 
-/// The last form of each caller, while it is handled and shortly after.
-#[derive(Default)]
-pub struct Recent(Mutex<Vec<Entry>>);
-
-impl Recent {
-    fn entries(&self) -> MutexGuard<'_, Vec<Entry>> {
-        // No code that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+fn refilled(page: &Buffered, form: &Form, why: Option<&str>) -> Option<Buffered> {
+    Some(Buffered { status: page.status, headers: page.headers.clone(), text: ui::refill(&page.text, &sent(form), why)? })
 }
 
-/// At the second click, a browser drops its first request. So the first one continues in its own task, and the second one gets its
-/// response, which may have a key that is shown only once.
-fn once(context: &Arc<Context>, form: Form, answering: Answering) -> future::Shared<Answering> {
-    let mut entries = context.recent_forms.entries();
-    if let Some(entry) = entries.iter().find(|entry| entry.caller == context.caller && entry.form == form) {
-        return entry.response.clone();
-    }
-    let response = tokio::spawn(answering).map(|ended| ended.unwrap_or_else(|panic| Err(Problem::internal(panic)))).boxed().shared();
-    entries.retain(|entry| entry.caller != context.caller);
-    entries.push(Entry { caller: context.caller.clone(), form, response: response.clone() });
-    let (context, own) = (context.clone(), response.clone());
-    tokio::spawn(async move {
-        let _ = own.clone().await;
-        tokio::time::sleep(Duration::from_millis(REPEATED_MS_MAX)).await;
-        context.recent_forms.entries().retain(|entry| !entry.response.ptr_eq(&own));
-    });
-    response
+fn refuse(form: &Form, context: &Arc<Context>, headers: &HeaderMap, problem: &Problem) -> Answer {
+    let main = ui::refused(&sent(form), &problem.detail, problem.status == StatusCode::UNAUTHORIZED);
+    Visit::of(context, headers).answer(problem.status, "none", "This did not work", &main)
+}
+
+fn sent(form: &Form) -> Sent<'_> {
+    Sent { action: &form.action, fields: &form.fields, back: &form.back }
 }

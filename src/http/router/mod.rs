@@ -1,5 +1,14 @@
-//! The router.
+//! Takes a request to its handler, and the response back.
+//!
+//! - `filter` takes the request from warp. `dispatch` has its steps. `admit` checks the role of the caller.
+//! - `forms` reads the forms of pages, and shows them again after an error.
+//! - `memory` limits large responses. `revocation` ends long ones when their token is revoked.
 
-pub(crate) mod dispatch;
-pub(crate) mod forms;
-pub(crate) mod revocation;
+mod admit;
+mod dispatch;
+mod filter;
+mod forms;
+mod memory;
+mod revocation;
+
+pub use filter::filter;

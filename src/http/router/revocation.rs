@@ -13,7 +13,8 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 use warp::reply::Response;
 
-use crate::http::Context;
+use crate::http::context::Context;
+use crate::http::identify;
 use crate::http::message::reply;
 
 /// How often to check. A stream must end within a second.
@@ -58,7 +59,7 @@ async fn revoked(context: &Context) {
     let mut unknown = 0;
     while unknown < UNKNOWN_MAX {
         sleep(LOOK).await;
-        match context.caller.is_still_welcome(context).await {
+        match identify::is_still_valid(context).await {
             Ok(true) => unknown = 0,
             Ok(false) => return,
             Err(_) => unknown += 1,

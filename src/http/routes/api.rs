@@ -1,12 +1,11 @@
-//! The table of all routes, with their descriptions for `/openapi.json` and docs/api.md.
+//! The table of the JSON API, with the descriptions for `/openapi.json` and docs/api.md.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use futures::future::BoxFuture;
+use hyper::StatusCode;
 use serde_json::{Value, json};
 
 use crate::engine::api::{ClusterInfo, Coming, Plan};
-use crate::http::Context;
 use crate::http::api::cluster::{self, clock, health, invitations, metrics};
 use crate::http::api::jobs::revisions::{self, RevisionView};
 use crate::http::api::jobs::{self, folders, plan, schedules, why};
@@ -14,13 +13,10 @@ use crate::http::api::rights::{access, audit, tokens};
 use crate::http::api::runs::fates::{self, FatesView};
 use crate::http::api::runs::{self, output};
 use crate::http::api::targets;
-use crate::http::message::query;
+use crate::http::context::Context;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::pages::jobs::{buttons, edit};
-use crate::http::pages::rights::sign_in;
-use crate::http::pages::{self, preferences, run};
-use crate::http::router::dispatch::Answer;
-use crate::model::{AccessRule, Announcements, AuditRecord, Folder, FolderInfo, JobSpec, Role, Run, Target, WorkerInfo, form};
+use crate::model::{AccessRule, Announcements, AuditRecord, Folder, FolderInfo, JobSpec, Run, Target, WorkerInfo, form};
 use crate::views::cluster::{ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Transfer};
 use crate::views::jobs::{JobView, Next, Preview};
 use crate::views::rights::{NewToken, TokenView, WhoAmI};
@@ -28,87 +24,8 @@ use crate::views::runs::{Explanation, RunNow};
 use crate::views::targets::TargetView;
 
 use super::openapi;
-
-pub type Handler = fn(Arc<Context>, Request) -> BoxFuture<'static, Answer>;
-/// Creates the schema of a body.
-type Schema = fn() -> Value;
-
-pub struct Route {
-    pub method: &'static str,
-    /// Segments in braces match any value.
-    pub pattern: &'static str,
-    /// The required role on the folder of the request. None if everybody may use the route.
-    pub role: Option<Role>,
-    /// A description in one sentence.
-    pub about: &'static str,
-    /// The supported query parameters.
-    pub parameters: &'static [&'static str],
-    /// The supported headers.
-    pub headers: &'static [&'static str],
-    pub body: Option<Schema>,
-    /// The statuses of successful responses, with their bodies.
-    pub answers: &'static [(u16, Content)],
-    /// The statuses of errors, in addition to those of all routes.
-    pub errors: &'static [u16],
-    pub handler: Handler,
-}
-
-/// The body of a response.
-#[derive(Clone, Copy)]
-pub enum Content {
-    None,
-    Json(Schema),
-    /// An array, in pages.
-    Page(Schema),
-    Text,
-}
-
+use super::route::{ADMIN, ANYONE, Content, EDITOR, OPERATOR, Route, VIEWER, by, route};
 use Content::{Json, Page};
-
-const ANYONE: Option<Role> = None;
-const VIEWER: Option<Role> = Some(Role::Viewer);
-const OPERATOR: Option<Role> = Some(Role::Operator);
-const EDITOR: Option<Role> = Some(Role::Editor);
-const ADMIN: Option<Role> = Some(Role::Admin);
-
-const fn route(method: &'static str, pattern: &'static str, role: Option<Role>, about: &'static str, handler: Handler) -> Route {
-    Route {
-        method,
-        pattern,
-        role,
-        about,
-        parameters: &[],
-        headers: &[],
-        body: None,
-        answers: &[(200, Content::None)],
-        errors: &[],
-        handler,
-    }
-}
-
-impl Route {
-    const fn takes(self, parameters: &'static [&'static str]) -> Route {
-        Route { parameters, ..self }
-    }
-    const fn heeds(self, headers: &'static [&'static str]) -> Route {
-        Route { headers, ..self }
-    }
-    const fn reads(self, body: Schema) -> Route {
-        Route { body: Some(body), ..self }
-    }
-    const fn answers(self, answers: &'static [(u16, Content)]) -> Route {
-        Route { answers, ..self }
-    }
-    const fn fails(self, errors: &'static [u16]) -> Route {
-        Route { errors, ..self }
-    }
-}
-
-macro_rules! by {
-    ($handler:path) => {
-        |context, request| Box::pin($handler(context, request))
-    };
-}
 
 const JOB_FILTERS: &[&str] = &["name", "enabled", "label", "folder", "limit", "cursor"];
 const RUN_FILTERS: &[&str] = &["state", "since", "until", "limit", "cursor"];
@@ -394,59 +311,13 @@ pub const ROUTES: &[Route] = &[
     route("GET", "/healthz", ANYONE, "Returns 200 while the process runs.", by!(health::alive)).answers(&[(200, Json(object))]),
     route("GET", "/readyz", ANYONE, "Returns 200 if this controller is ready, otherwise 503 with the reasons.", by!(health::ready))
         .answers(&[(200, Json(object))]),
-    route("GET", "/openapi.json", ANYONE, "Returns this description of the API.", by!(openapi::read)).answers(&[(200, Json(object))]),
-    route("GET", "/", ANYONE, "Lists all routes. Browsers are redirected to `/ui/`.", by!(pages::front)).answers(&[(200, Json(object))]),
+    route("GET", "/openapi.json", ANYONE, "Returns this description of the API.", by!(describe)).answers(&[(200, Json(object))]),
+    route("GET", "/", ANYONE, "Lists the main paths. Browsers are redirected to `/ui/`.", by!(health::index))
+        .answers(&[(200, Json(object))]),
 ];
 
-const fn page(
-    method: &'static str,
-    pattern: &'static str,
-    role: Option<Role>,
-    parameters: &'static [&'static str],
-    handler: Handler,
-) -> Route {
-    route(method, pattern, role, "", handler).takes(parameters)
-}
-
-/// The pages of the web UI. They are not a part of the API.
-pub const PAGES: &[Route] = &[
-    page("GET", "/ui/", VIEWER, &[], by!(pages::overview)),
-    page("GET", "/ui/plan", VIEWER, &[], by!(plan::page)),
-    page("GET", "/ui/assets/{version}/{file}", ANYONE, &[], by!(pages::asset)),
-    page("GET", "/ui/jobs", VIEWER, &["folder", "name", "label", "last", "paused", "cursor"], by!(pages::list)),
-    page("GET", "/ui/new", EDITOR, &["folder"], by!(pages::new)),
-    page("GET", "/ui/preview", VIEWER, &["name", "schedule", "time_zone"], by!(edit::preview)),
-    page("GET", "/ui/jobs/{id}", VIEWER, &[], by!(pages::job)),
-    page("GET", "/ui/jobs/{id}/definition", VIEWER, &[], by!(pages::definition)),
-    page("GET", "/ui/jobs/{id}/changes", VIEWER, &[], by!(pages::changes)),
-    page("GET", "/ui/jobs/{id}/edit", EDITOR, &[], by!(pages::edit)),
-    page("GET", "/ui/jobs/{id}/delete", EDITOR, &[], by!(pages::confirm_deletion)),
-    page("GET", "/ui/runs", VIEWER, &["show", "cursor"], by!(pages::runs)),
-    page("GET", "/ui/runs/{run}", VIEWER, run::PARAMETERS, by!(run::run)),
-    page("GET", "/ui/why", VIEWER, &["job", "at"], by!(pages::ask)),
-    page("GET", "/ui/cluster", VIEWER, &[], by!(pages::cluster::read)),
-    page("GET", "/ui/cluster/forget", ADMIN, &["worker"], by!(pages::cluster::confirm_forgetting)),
-    page("GET", "/ui/cluster/remove", ADMIN, &["member"], by!(pages::cluster::confirm_removal)),
-    page("GET", "/ui/cluster/forgive-clock", ADMIN, &[], by!(pages::cluster::confirm_forgiving)),
-    page("POST", "/ui/cluster", ADMIN, &[], by!(pages::cluster::change)),
-    page("POST", "/ui/save", EDITOR, &["id"], by!(pages::save)),
-    page("POST", "/ui/do", OPERATOR, &[], by!(buttons::act)),
-    page("POST", "/ui/theme", ANYONE, &[], by!(pages::theme)),
-    page("POST", "/ui/zone", ANYONE, &[], by!(preferences::choose)),
-    page("GET", "/ui/targets", ADMIN, &["target"], by!(pages::targets::read)),
-    page("POST", "/ui/targets", ADMIN, &[], by!(pages::targets::change)),
-    page("GET", "/ui/audit", ADMIN, &[], by!(audit::show)),
-    page("GET", "/ui/sign-in", ANYONE, &[], by!(sign_in::ask)),
-    page("POST", "/ui/sign-in", ANYONE, &[], by!(sign_in::begin)),
-    page("POST", "/ui/sign-in/provider", ANYONE, &[], by!(sign_in::leave)),
-    page("GET", "/ui/sign-in/back", ANYONE, query::ANY, by!(sign_in::come_back)),
-    page("POST", "/ui/sign-out", ANYONE, &[], by!(sign_in::end)),
-    page("GET", "/ui/access", ADMIN, &["folder"], by!(access::page)),
-    page("POST", "/ui/access", ADMIN, &[], by!(access::change)),
-    page("GET", "/ui/tokens", ADMIN, &[], by!(pages::tokens::read)),
-    page("POST", "/ui/tokens", ADMIN, &[], by!(pages::tokens::change)),
-];
-
-pub fn all() -> impl Iterator<Item = &'static Route> + Clone {
-    ROUTES.iter().chain(PAGES)
+/// `GET /openapi.json`
+async fn describe(_: Arc<Context>, _: Request) -> Answer {
+    static DOCUMENT: LazyLock<Value> = LazyLock::new(|| openapi::document(ROUTES));
+    reply::json(StatusCode::OK, &*DOCUMENT)
 }

@@ -1,17 +1,10 @@
 //! `/openapi.json`: describes the routes as OpenAPI 3.1, with the schemas of the Rust types.
 
-use std::sync::{Arc, LazyLock};
-
-use hyper::StatusCode;
 use serde_json::{Map, Value, json};
 
-use crate::http::Context;
-use crate::http::message::reply;
-use crate::http::message::request::Request;
-use crate::http::router::dispatch::Answer;
 use crate::model::{RunState, limits};
 
-use super::api::{Content, ROUTES, Route};
+use super::route::{Content, Route};
 
 /// The statuses that every route can return, with their meanings.
 const ERRORS: &[(u16, &str)] = &[
@@ -33,16 +26,10 @@ const OF_ALL: &[u16] = &[400, 401, 403, 421, 500, 503];
 /// Also for routes without a body, because they refuse one.
 const OF_CHANGES: &[u16] = &[408, 413, 415, 422];
 
-/// `GET /openapi.json`
-pub async fn read(_: Arc<Context>, _: Request) -> Answer {
-    static DOCUMENT: LazyLock<Value> = LazyLock::new(document);
-    reply::json(StatusCode::OK, &*DOCUMENT)
-}
-
 /// The complete document.
-pub fn document() -> Value {
+pub fn document(routes: &[Route]) -> Value {
     let mut paths: Map<String, Value> = Map::new();
-    for route in ROUTES {
+    for route in routes {
         let path = paths.entry(route.pattern).or_insert_with(|| json!({}));
         path[route.method.to_lowercase()] = operation(route);
     }
@@ -231,6 +218,7 @@ mod tests {
     use super::*;
     use crate::cli::client::{ClientCli, ClientCommand, JobCommand};
     use crate::http::message::job_json::{self, Reading};
+    use crate::http::routes::api::ROUTES;
     use crate::model::{Job, JobId, SpecText, UnixMs};
     use crate::views::jobs::JobView;
 
@@ -255,7 +243,7 @@ mod tests {
         let job = Job { id: JobId(1), revision: 1, created_at: UnixMs(0), updated_at: UnixMs(0), effective_from: UnixMs(0), spec };
         assert_eq!(serde_json::to_value(JobView::new(&job, None, UnixMs(0), None)).unwrap()[NAME], 7);
 
-        let document = document();
+        let document = document(ROUTES);
         let body = &document["paths"]["/jobs"]["post"]["requestBody"]["content"]["application/json"]["schema"];
         assert_eq!((&body["properties"][NAME]["maximum"], &body["properties"][NAME]["default"]), (&json!(9), &json!(0)));
         let line = ["chrono-flow", "job", "create", "n", "--probe-count", "7"];
@@ -265,7 +253,7 @@ mod tests {
 
     #[test]
     fn every_route_documents_its_request_and_response() {
-        let document = document();
+        let document = document(ROUTES);
         for route in ROUTES {
             let operation = &document["paths"][route.pattern][route.method.to_lowercase()];
             assert!(operation["summary"].as_str().unwrap().ends_with('.'), "{}", route.pattern);

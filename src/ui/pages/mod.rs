@@ -1,4 +1,7 @@
-//! The markup of each page, in a file with its name. `confirm` asks before an action, and `edit` is the form of a job.
+//! The content of each page.
+//!
+//! - `overview`, `jobs`, `job`, `runs`, `run`, `plan`, `why`, `cluster`, `targets` and `audit`: the pages with these names.
+//! - `edit`: the form of a job. `access`: signing in, tokens and access rules. `confirm`: asks before an action.
 
 pub mod access;
 pub mod audit;

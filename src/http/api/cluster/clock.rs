@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::Context;
 use crate::http::api::lookup::history;
+use crate::http::context::Context;
+use crate::http::message::json;
 use crate::http::message::problem::Problem;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::message::{json, reply};
-use crate::http::router::dispatch::Answer;
 use crate::model::{RunState, Trigger};
 use crate::store::RunFilter;
 use crate::views::cluster::{ClockWaitView, ForgiveClock};
@@ -40,6 +40,6 @@ pub async fn read(context: Arc<Context>, _: Request) -> Answer {
 /// `POST /cluster/forgive-clock`
 pub async fn forgive(context: Arc<Context>, mut request: Request) -> Answer {
     let ForgiveClock { until } = json::read(request.object().await?)?;
-    context.engine.forgive_clock(until, request.requester()?).await?;
+    context.engine.forgive_clock(until, context.caller.requester(request.key()?)).await?;
     reply::json(StatusCode::OK, &context.engine.cluster())
 }

@@ -7,11 +7,10 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::json;
 
-use crate::http::Context;
+use crate::http::context::Context;
 use crate::http::message::problem::Problem;
-use crate::http::message::reply;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::router::dispatch::Answer;
 
 /// The error code of a node that is not ready.
 pub const NOT_READY: &str = "not_ready";
@@ -23,8 +22,11 @@ pub fn is_probe(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz")
 }
 
-/// `GET /`
-pub async fn index(_: Arc<Context>, _: Request) -> Answer {
+/// `GET /`: lists the main paths. Redirects browsers to the pages.
+pub async fn index(_: Arc<Context>, request: Request) -> Answer {
+    if request.wants_page() {
+        return Ok(reply::redirect("/ui/"));
+    }
     let paths = ["/jobs", "/runs", "/schedules/preview", "/workers", "/cluster", "/healthz", "/readyz"];
     reply::json(StatusCode::OK, &json!({"name": "chrono-flow", "version": env!("CARGO_PKG_VERSION"), "paths": paths}))
 }

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::Context;
-use crate::http::api::jobs::folders;
+use crate::http::context::Context;
+use crate::http::message::json;
 use crate::http::message::problem::Problem;
+use crate::http::message::query::folder_path;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::message::{json, reply};
-use crate::http::router::dispatch::Answer;
 use crate::model::{Invitation, Misfit, WorkerId, WorkerLimits};
 use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 
@@ -41,7 +41,7 @@ pub async fn invite(context: Arc<Context>, mut request: Request) -> Answer {
     if expires_at <= now || expires_at > now + EXPIRES_MS_MAX {
         return Err(Misfit::value("expires_at", format!("`{expires_at}`"), "a time within the next ten years").into());
     }
-    let folders = folders.iter().map(|folder| Ok(folders::path(folder, "folders")?.into())).collect::<Result<_, Problem>>()?;
+    let folders = folders.iter().map(|folder| Ok(folder_path(folder, "folders")?.into())).collect::<Result<_, Problem>>()?;
     let (uses_left, limits) = (uses.unwrap_or(1), WorkerLimits { folders, labels });
     let invitation = Invitation { worker: worker.as_str().into(), limits, uses_left, expires_at };
     let invitation = context.engine.invite_worker(invitation, context.caller.requester(None)).await?;

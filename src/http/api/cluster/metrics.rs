@@ -6,11 +6,10 @@ use hyper::StatusCode;
 use prometheus::{Encoder, Gauge, GaugeVec, Opts, Registry, TextEncoder};
 
 use crate::engine::api::{ClusterInfo, JobMeasures, Measures};
-use crate::http::Context;
+use crate::http::context::Context;
 use crate::http::message::problem::Problem;
-use crate::http::message::reply;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::router::dispatch::Answer;
 use crate::model::{UnixMs, WorkerInfo, WorkerState};
 use crate::telemetry::metrics;
 

@@ -1,81 +1,12 @@
-//! `/workers` and `/cluster`: the nodes of the cluster, and changes of its members.
+//! The cluster.
+//!
+//! - `nodes`: workers and controllers. `invitations`: for new workers. `clock`: the wait after a clock that was ahead.
+//! - `health`, `metrics`: for monitoring.
 
 pub mod clock;
 pub mod health;
 pub mod invitations;
 pub mod metrics;
+mod nodes;
 
-use std::sync::Arc;
-
-use hyper::StatusCode;
-use hyper::header::LOCATION;
-
-use crate::http::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::request::Request;
-use crate::http::message::{json, reply};
-use crate::http::router::dispatch::Answer;
-use crate::model::WorkerId;
-use crate::views::cluster::{NewMember, Transfer};
-
-/// `GET /workers`
-pub async fn workers(context: Arc<Context>, _: Request) -> Answer {
-    let mut response = reply::json(StatusCode::OK, &context.engine.workers())?;
-    // Only a leader renews leases, and ends the sessions of silent workers.
-    reply::mark(&mut response, context.engine.cluster().leader.is_some(), false);
-    Ok(response)
-}
-
-/// `POST /workers/{worker}/drain`: the worker gets no new runs, and returns those that it has not started.
-pub async fn drain_worker(context: Arc<Context>, request: Request) -> Answer {
-    set_drained(context, request, true).await
-}
-
-/// `DELETE /workers/{worker}/drain`
-pub async fn undrain_worker(context: Arc<Context>, request: Request) -> Answer {
-    set_drained(context, request, false).await
-}
-
-async fn set_drained(context: Arc<Context>, mut request: Request, is_drained: bool) -> Answer {
-    request.no_body().await?;
-    context.engine.drain_worker(WorkerId(request.path_value().to_owned()), is_drained, request.requester()?).await?;
-    Ok(reply::empty(StatusCode::NO_CONTENT))
-}
-
-/// `DELETE /workers/{name}`: declares the worker as lost for good. Refused while it may be alive.
-pub async fn forget_worker(context: Arc<Context>, mut request: Request) -> Answer {
-    request.no_body().await?;
-    context.engine.forget_worker(WorkerId(request.path_value().to_owned()), request.requester()?).await?;
-    Ok(reply::empty(StatusCode::NO_CONTENT))
-}
-
-/// `GET /cluster`
-pub async fn cluster(context: Arc<Context>, _: Request) -> Answer {
-    reply::json(StatusCode::OK, &context.engine.cluster())
-}
-
-/// `POST /cluster/members`: returns when the new member is a voter. Returns 503 if it has not caught up in time, and the client may retry.
-pub async fn add_member(context: Arc<Context>, mut request: Request) -> Answer {
-    let NewMember { id, address } = json::read(request.object().await?)?;
-    context.engine.add_member(id, address, request.requester()?).await?;
-    let mut response = reply::json(StatusCode::CREATED, &context.engine.cluster())?;
-    reply::set(&mut response, LOCATION, "/cluster");
-    Ok(response)
-}
-
-/// `DELETE /cluster/members/{id}`
-pub async fn remove_member(context: Arc<Context>, mut request: Request) -> Answer {
-    let id = request.path_value().parse().ok().filter(|id| *id >= 1);
-    let id =
-        id.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_member", "the id of a controller must be a whole number from 1"))?;
-    request.no_body().await?;
-    context.engine.remove_member(id, request.requester()?).await?;
-    Ok(reply::empty(StatusCode::NO_CONTENT))
-}
-
-/// `POST /cluster/transfer`: transfers the leadership to the member `to`, or to the most up-to-date voter.
-pub async fn transfer(context: Arc<Context>, mut request: Request) -> Answer {
-    let Transfer { to } = json::read(request.object_or_none().await?)?;
-    context.engine.transfer_leadership(to, request.requester()?).await?;
-    reply::json(StatusCode::OK, &context.engine.cluster())
-}
+pub use nodes::{add_member, cluster, drain_worker, forget_worker, remove_member, transfer, undrain_worker, workers};

@@ -5,17 +5,18 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::{Map, Value};
 
-use crate::http::Context;
+use crate::http::context::Context;
+use crate::http::message::json;
 use crate::http::message::problem::Problem;
+use crate::http::message::query::folder_path;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::message::{json, reply};
-use crate::http::router::dispatch::Answer;
-use crate::model::jobs::folder::{self, lies_in};
-use crate::model::{Folder, FolderInfo, Misfit, Notify, limits};
+use crate::model::jobs::folder::lies_in;
+use crate::model::{Folder, FolderInfo, Misfit, Notify};
 
 /// `GET /folders`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
-    let within = request.query.one("folder")?.map(|folder| path(folder, "folder")).transpose()?;
+    let within = request.query.one("folder")?.map(|folder| folder_path(folder, "folder")).transpose()?;
     let is_current = context.engine.catch_up().await;
     let mut folders = context.engine.folders().await?;
     if let Some(within) = within {
@@ -28,29 +29,29 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
 
 /// `GET /folders/{path}`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    let path = path(request.path_value(), "path")?;
+    let path = folder_path(request.path_value(), "path")?;
     context.engine.catch_up().await;
     reply::json(StatusCode::OK, &find(&context, path).await?)
 }
 
 /// `PUT /folders/{path}`
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
-    let path = path(request.path_value(), "path")?;
+    let path = folder_path(request.path_value(), "path")?;
     let folder = checked(&context, request.object().await?)?;
-    context.engine.set_folder(path.clone(), folder, request.requester()?).await?;
+    context.engine.set_folder(path.clone(), folder, context.caller.requester(request.key()?)).await?;
     reply::json(StatusCode::OK, &find(&context, path).await?)
 }
 
 /// `PATCH /folders/{path}`: fields that are not in the patch don't change.
 pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
-    let path = path(request.path_value(), "path")?;
+    let path = folder_path(request.path_value(), "path")?;
     let patch = request.object().await?;
     context.engine.catch_up().await;
     let set = serde_json::to_value(set_on(&context, &path).await?).map_err(Problem::internal)?;
     let mut fields = set.as_object().cloned().unwrap_or_default();
     json::merge(&mut fields, patch);
     let folder = checked(&context, fields)?;
-    context.engine.set_folder(path.clone(), folder, request.requester()?).await?;
+    context.engine.set_folder(path.clone(), folder, context.caller.requester(request.key()?)).await?;
     reply::json(StatusCode::OK, &find(&context, path).await?)
 }
 
@@ -72,8 +73,8 @@ pub async fn set_on(context: &Context, path: &str) -> Result<Folder, Problem> {
 /// `DELETE /folders/{path}`: deletes the settings. The jobs stay.
 pub async fn clear(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
-    let path = path(request.path_value(), "path")?;
-    context.engine.set_folder(path, Folder::default(), request.requester()?).await?;
+    let path = folder_path(request.path_value(), "path")?;
+    context.engine.set_folder(path, Folder::default(), context.caller.requester(request.key()?)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
 }
 
@@ -81,30 +82,4 @@ pub async fn clear(context: Arc<Context>, mut request: Request) -> Answer {
 async fn find(context: &Context, path: String) -> Result<FolderInfo, Problem> {
     let known = context.engine.folders().await?.into_iter().find(|folder| folder.path == path);
     Ok(known.unwrap_or(FolderInfo { path, jobs: 0, pause: None, notify: Notify::default() }))
-}
-
-/// The path of a folder. May end with one slash.
-pub fn path(text: &str, parameter: &str) -> Result<String, Problem> {
-    let path = text.strip_suffix('/').unwrap_or(text);
-    let is_path = folder::is_path(path) && !path.chars().any(char::is_control);
-    match is_path && path.chars().count() < limits::NAME_CHARS_MAX {
-        true => Ok(path.to_owned()),
-        false => {
-            Err(crate::http::message::query::not_allowed(parameter, text, "the path of a folder, such as `billing` or `billing/invoices`"))
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_folder_is_a_path_without_empty_parts() {
-        assert_eq!(path("billing/", "folder"), Ok("billing".into()));
-        assert_eq!(path("a/b c", "folder"), Ok("a/b c".into()));
-        for bad in ["", "/", "/a", "a//b", "a//", " /a", "a\n"] {
-            assert_eq!(path(bad, "folder").unwrap_err().code, "invalid_parameter", "{bad}");
-        }
-    }
 }

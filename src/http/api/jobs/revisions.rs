@@ -7,13 +7,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::http::Context;
-use crate::http::api::jobs;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply;
+use crate::http::api::lookup;
+use crate::http::context::Context;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::router::dispatch::Answer;
-use crate::model::{JobId, JobRecord, JobSpec, Revision, UnixMs};
+use crate::model::{JobRecord, JobSpec, Revision, UnixMs};
 
 /// A version of a job.
 #[derive(Serialize, JsonSchema)]
@@ -37,41 +35,26 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let (id, limit) = (request.job_id()?, request.query.limit()?);
     let is_current = context.engine.catch_up().await;
     // Reads one more than requested. The oldest one on the page is compared with it.
-    let records = records(&context, id, limit + 1).await?;
+    let records = lookup::revisions(&context, id, limit + 1).await?;
     if records.is_empty() && !context.engine.job_existed(id) {
-        return Err(jobs::absent(is_current));
+        return Err(lookup::absent(is_current));
     }
     let mut response = reply::json(StatusCode::OK, &views(&records, limit as usize))?;
     reply::mark(&mut response, is_current, false);
     Ok(response)
 }
 
-/// The revisions of a job, newest first, from the ledger and the database.
-pub async fn records(context: &Context, id: JobId, limit: u32) -> Result<Vec<JobRecord>, Problem> {
-    // Reads the ledger first. A revision that is recorded in between is then in the database.
-    let mut records = context.engine.unrecorded_changes(id);
-    let oldest = records.last().map(|record| record.revision);
-    records.extend(context.store.revisions(id, oldest, limit).await?);
-    records.truncate(limit as usize);
-    Ok(records)
-}
-
 pub fn views(records: &[JobRecord], limit: usize) -> Vec<RevisionView> {
-    let fields = |record: Option<&JobRecord>| record.and_then(spec).and_then(|spec| serde_json::to_value(spec).ok());
+    let fields = |record: Option<&JobRecord>| record.and_then(JobRecord::read_spec).and_then(|spec| serde_json::to_value(spec).ok());
     let view = |(index, record): (usize, &JobRecord)| RevisionView {
         revision: record.revision,
         author: record.author.to_string(),
         written_at: record.updated_at,
         effective_from: record.effective_from,
         changed: changed(fields(Some(record)), fields(records.get(index + 1))),
-        job: spec(record),
+        job: record.read_spec(),
     };
     records.iter().enumerate().take(limit).map(view).collect()
-}
-
-/// None if a later version of the program wrote it and this one can't read it.
-pub fn spec(record: &JobRecord) -> Option<JobSpec> {
-    record.spec.as_ref()?.read().ok()
 }
 
 fn changed(new: Option<Value>, old: Option<Value>) -> Vec<String> {

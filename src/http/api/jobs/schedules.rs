@@ -4,18 +4,17 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::Context;
-use crate::http::api::jobs;
+use crate::http::api::lookup;
+use crate::http::context::Context;
 use crate::http::message::job_json::Reading;
+use crate::http::message::json;
 use crate::http::message::problem::Problem;
+use crate::http::message::query::folder_path;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::message::{json, reply};
-use crate::http::router::dispatch::Answer;
 use crate::model::{Job, limits};
 use crate::schedule::{self, JobFires, Schedule};
 use crate::views::jobs::{Next, Preview, after_pause, in_words, next_fires};
-
-use super::folders;
 
 /// How many clock changes are described.
 const CLOCK_CHANGES: usize = 2;
@@ -23,7 +22,7 @@ const CLOCK_CHANGES: usize = 2;
 /// `GET /next`: each job once.
 pub async fn next(context: Arc<Context>, request: Request) -> Answer {
     let count = request.query.count("count", limits::PREVIEW_FIRES_DEFAULT, limits::PREVIEW_FIRES_MAX)?;
-    let folder = request.query.one("folder")?.map(|folder| folders::path(folder, "folder")).transpose()?;
+    let folder = request.query.one("folder")?.map(|folder| folder_path(folder, "folder")).transpose()?;
     let is_current = context.engine.catch_up().await;
     let mut response = reply::json(StatusCode::OK, &context.engine.coming(folder, context.now_to_show(), count as usize).await?)?;
     reply::mark(&mut response, is_current, false);
@@ -33,7 +32,7 @@ pub async fn next(context: Arc<Context>, request: Request) -> Answer {
 /// `GET /jobs/{id}/next`
 pub async fn next_of_job(context: Arc<Context>, request: Request) -> Answer {
     let count = request.query.count("count", limits::PREVIEW_FIRES_DEFAULT, limits::PREVIEW_FIRES_MAX)?;
-    let (job, is_current) = jobs::load(&context, request.job_id()?).await?;
+    let (job, is_current) = lookup::load(&context, request.job_id()?).await?;
     let mut response = reply::json(StatusCode::OK, &of_job(&context, &job, count))?;
     reply::mark(&mut response, is_current, false);
     Ok(response)

@@ -4,20 +4,17 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::api::jobs;
-use crate::http::api::lookup::history;
+use crate::http::api::lookup::{self, history};
+use crate::http::context::Context;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::not_allowed;
-use crate::http::message::reply;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::router::dispatch::Answer;
 use crate::model::runs::ending;
 use crate::model::{AuditRecord, JobId, JobRecord, Run, RunState, UnixMs};
 use crate::store::{RunFilter, StoreError};
 use crate::views::runs::Explanation;
 use crate::why::{self, Facts, MINUTE_MS, Present};
-
-use super::revisions;
 
 /// How many runs around an instant are read.
 const RUNS_MAX: u32 = 1_000;
@@ -28,9 +25,9 @@ const LONG_RUN_MS: i64 = 7 * 86_400_000;
 /// `GET /jobs/{id}/explain?at=`
 pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
     let id = request.job_id()?;
-    let at = history::read_instant(&request.query, "at")?.ok_or_else(|| not_allowed("at", "", "a time, such as 2026-01-31T12:00:00Z"))?;
+    let at = request.query.instant("at")?.ok_or_else(|| not_allowed("at", "", "a time, such as 2026-01-31T12:00:00Z"))?;
     let is_current = context.engine.catch_up().await;
-    let explanation = of(&context, id, at).await?.ok_or_else(|| jobs::absent(is_current))?;
+    let explanation = of(&context, id, at).await?.ok_or_else(|| lookup::absent(is_current))?;
     let mut response = reply::json(StatusCode::OK, &explanation)?;
     reply::mark(&mut response, is_current, false);
     Ok(response)
@@ -38,9 +35,9 @@ pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
 
 /// Reads only the facts that matter for this instant. None if the job has never existed.
 pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Explanation>, Problem> {
-    let records = revisions::records(context, id, REVISIONS_MAX).await?;
+    let records = lookup::revisions(context, id, REVISIONS_MAX).await?;
     let Some(newest) = records.first() else { return Ok(None) };
-    let paused_by = revisions::spec(newest).and_then(|spec| context.engine.paused_by(&spec.name));
+    let paused_by = newest.read_spec().and_then(|spec| context.engine.paused_by(&spec.name));
     let records = back_to(context, records, at).await?;
     let mut facts = Facts::new(records, at, context.now_to_show(), paused_by);
     let exact = RunFilter { job: Some(id), since: Some(facts.at), until: Some(facts.at + 1), states: Vec::new() };

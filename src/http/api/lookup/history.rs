@@ -6,7 +6,7 @@ use std::fmt;
 
 use crate::http::auth::guard::{EngineGuard, StoreGuard};
 use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, not_allowed};
+use crate::http::message::query::not_allowed;
 use crate::model::{Run, RunId, UnixMs};
 use crate::store::{RunCursor, RunFilter, StoreError};
 
@@ -158,15 +158,6 @@ pub fn read_cursor(text: &str) -> Result<Cursor, Problem> {
     read().ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
 }
 
-/// Reads an instant from a query. If the client has not escaped `+01:00`, the plus arrives as a blank, which is accepted.
-pub fn read_instant(query: &Query, name: &str) -> Result<Option<UnixMs>, Problem> {
-    let read = |text: &str| {
-        let instant = text.replace(' ', "+").parse();
-        instant.map_err(|_| not_allowed(name, text, "an RFC 3339 timestamp such as 2026-01-31T12:00:00Z"))
-    };
-    query.one(name)?.map(read).transpose()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -264,13 +255,5 @@ mod tests {
         for bad in ["", "r", "r1", "r1.", "rx.0", "j7", "1.0", "r1.zz", "r1.2.", "r1.x.00000000000000000000000000000001"] {
             assert_eq!(read_cursor(bad).unwrap_err().code, "invalid_parameter", "{bad}");
         }
-    }
-
-    #[test]
-    fn a_plus_that_was_decoded_as_a_space_still_works_in_an_offset() {
-        let query = Query::parse("since=2026-01-01T01:00:00+01:00", &["since"]).unwrap();
-        assert_eq!(read_instant(&query, "since").unwrap().unwrap().to_string(), "2026-01-01T00:00:00Z");
-        let bad = Query::parse("since=yesterday", &["since"]).unwrap();
-        assert_eq!(read_instant(&bad, "since").unwrap_err().code, "invalid_parameter");
     }
 }

@@ -5,28 +5,23 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use hyper::header::{HeaderName, LINK};
 
-use crate::http::Context;
+use crate::http::context::Context;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::not_allowed;
-use crate::http::message::reply;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::pages::Visit;
-use crate::http::router::dispatch::Answer;
 use crate::model::AuditRecord;
 use crate::store::StoreError;
-use crate::ui;
 
 /// The newest record according to the ledger, as `LEDGER.NUMBER.HASH`. The chain of records must lead to it.
 const NEWEST: HeaderName = HeaderName::from_static("x-chrono-flow-audit-newest");
-/// How many records the page shows.
-const SHOWN: u32 = 200;
 
 /// The position of a record: its ledger and number.
 type Place = (u64, u64);
 
-struct Page {
-    records: Vec<AuditRecord>,
-    is_from_ledger: bool,
+pub struct Page {
+    pub records: Vec<AuditRecord>,
+    pub is_from_ledger: bool,
 }
 
 /// `GET /audit`
@@ -45,7 +40,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     Ok(response)
 }
 
-async fn page(context: &Context, before: Option<Place>, limit: u32) -> Result<Page, Problem> {
+pub async fn page(context: &Context, before: Option<Place>, limit: u32) -> Result<Page, Problem> {
     // Reads the ledger first. A record that is written in between is then in the database.
     let mut records = context.engine.audit().waiting;
     records.retain(|record| before.is_none_or(|before| place(record) < before));
@@ -75,13 +70,6 @@ fn read_cursor(text: &str) -> Result<Place, Problem> {
         Some((number_of(ledger)?, number_of(number)?))
     };
     read().ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
-}
-
-/// `GET /ui/audit`
-pub async fn show(context: Arc<Context>, request: Request) -> Answer {
-    let visit = Visit::of(&context, &request.headers);
-    let page = page(&context, None, SHOWN).await?;
-    visit.answer(StatusCode::OK, "audit", "Audit", &ui::audit(&page.records, page.is_from_ledger, &visit.clock))
 }
 
 #[cfg(test)]

@@ -7,13 +7,13 @@ use hyper::header::LOCATION;
 use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::engine::api::{EngineError, Requester};
-use crate::http::Context;
-use crate::http::api::jobs::folders;
-use crate::http::auth::caller::{Caller, forbidden};
+use crate::http::auth::caller::{Caller, SESSION_MS};
+use crate::http::context::Context;
+use crate::http::message::json;
 use crate::http::message::problem::Problem;
+use crate::http::message::query::folder_path;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::message::{json, reply};
-use crate::http::router::dispatch::Answer;
 use crate::model::rights::{actor, token};
 use crate::model::{Grant, Misfit, Role, Token, UnixMs, limits};
 use crate::views::rights::{NewToken, TokenView, WhoAmI};
@@ -24,8 +24,6 @@ const EXPIRES_MS_DEFAULT: i64 = 90 * DAY_MS;
 const EXPIRES_MS_MAX: i64 = 3_660 * DAY_MS;
 /// Maximum length of a chain of tokens that have created each other.
 const MAKERS_MAX: usize = 64;
-/// How long a browser stays signed in.
-pub const SESSION_MS: i64 = 12 * 3_600_000;
 
 /// `GET /whoami`
 pub async fn whoami(context: Arc<Context>, _: Request) -> Answer {
@@ -85,7 +83,7 @@ pub async fn make_named(
 async fn makers(context: &Context) -> Result<(Vec<Box<str>>, UnixMs), Problem> {
     let caller = &context.caller;
     let Some(id) = &caller.token else { return Ok((caller.identity.iter().map(|_| caller.name.clone()).collect(), UnixMs::MAX)) };
-    let revoked = || forbidden("your token was revoked just now");
+    let revoked = || Problem::forbidden("your token was revoked just now");
     let own = context.engine.token(id).await?.ok_or_else(revoked)?;
     let (mut makers, expires_at) = match own.session_of {
         Some(of) => {
@@ -126,7 +124,7 @@ pub fn checked(mut grants: Vec<Grant>) -> Result<Vec<Grant>, Problem> {
             let found = format!("`{folder}`");
             return Err(Misfit::value(format!("grants.{index}.folder"), found, "null, because the role `admin` is for everything").into());
         }
-        grant.folder = Some(folders::path(folder, "folder")?.into());
+        grant.folder = Some(folder_path(folder, "folder")?.into());
     }
     Ok(grants)
 }

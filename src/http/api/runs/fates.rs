@@ -7,18 +7,13 @@ use hyper::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::http::Context;
-use crate::http::api::jobs::folders;
-use crate::http::api::lookup::history;
+use crate::http::context::Context;
 use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, not_allowed};
-use crate::http::message::reply;
+use crate::http::message::query::{Query, folder_path, not_allowed};
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::router::dispatch::Answer;
 use crate::model::fates::{STEP_MS, start_of, step_of};
 use crate::model::{Fates, JobId, Scope, Unexplained, UnixMs};
-use crate::store::StoreError;
-use crate::ui::{Day, last_day};
 
 const DAY_MS: i64 = 86_400_000;
 const STEP_S: u32 = (STEP_MS / 1_000) as u32;
@@ -27,7 +22,7 @@ const STEPS_MAX: i32 = 10_000;
 /// The longest step.
 const STEP_S_MAX: u32 = STEP_S * STEPS_MAX as u32;
 /// How many runs without a record are named.
-const UNEXPLAINED_MAX: u32 = 100;
+pub const UNEXPLAINED_MAX: u32 = 100;
 
 /// Counts of scheduled runs.
 #[derive(Serialize, JsonSchema)]
@@ -53,8 +48,8 @@ pub struct StepView {
 /// `GET /fates`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let query = &request.query;
-    let to = history::read_instant(query, "to")?.unwrap_or_else(|| context.now_to_show());
-    let from = history::read_instant(query, "from")?.unwrap_or(to - DAY_MS);
+    let to = query.instant("to")?.unwrap_or_else(|| context.now_to_show());
+    let from = query.instant("from")?.unwrap_or(to - DAY_MS);
     let width = width(query)?;
     let (first, end) = (step_of(from), step_of(to - 1).saturating_add(1));
     if end.saturating_sub(first) > STEPS_MAX {
@@ -88,29 +83,9 @@ fn scope(query: &Query) -> Result<Scope, Problem> {
     match (job, query.one("folder")?) {
         (Some(_), Some(folder)) => Err(not_allowed("folder", folder, "no `folder` together with `job`")),
         (Some(job), None) => Ok(Scope::Job(JobId(job))),
-        (None, Some(folder)) => Ok(Scope::Folder(folders::path(folder, "folder")?)),
+        (None, Some(folder)) => Ok(Scope::Folder(folder_path(folder, "folder")?)),
         (None, None) => Ok(Scope::All),
     }
-}
-
-/// The last 24 hours of each scope, for the pages. Empty while the database is down.
-pub async fn last_days(context: &Context, scopes: &[Scope]) -> Result<Vec<Day>, Problem> {
-    let (first, end) = last_day(context.now_to_show());
-    let rows = match context.store.fates(scopes, first, end).await {
-        Err(StoreError::Unavailable(_)) => Vec::new(),
-        rows => rows?,
-    };
-    let mut days: Vec<Day> = scopes.iter().map(|_| Day { from: first, steps: Vec::new() }).collect();
-    for (place, step, fates) in rows {
-        days[place].steps.push((step, fates.after_retries()));
-    }
-    Ok(days)
-}
-
-/// How many runs were due in the last 24 hours and have no record.
-pub async fn unexplained(context: &Context) -> usize {
-    let (first, end) = last_day(context.now_to_show());
-    context.store.unexplained(start_of(first), start_of(end), UNEXPLAINED_MAX).await.map_or(0, |runs| runs.len())
 }
 
 #[cfg(test)]

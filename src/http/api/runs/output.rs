@@ -13,14 +13,13 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::http::Context;
 use crate::http::api::lookup::history;
+use crate::http::context::Context;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::not_allowed;
-use crate::http::message::reply;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::http::message::sse::{self, PartEvents};
-use crate::http::router::dispatch::Answer;
 use crate::model::runs::output;
 use crate::model::{OutputPart, Run, RunId, RunState, Stream};
 use crate::views::events;

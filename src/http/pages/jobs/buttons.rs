@@ -6,48 +6,47 @@ use std::sync::Arc;
 use serde_json::{Map, json};
 
 use crate::engine::api::JobChange;
-use crate::http::Context;
-use crate::http::api::jobs::{self, folders, revisions};
-use crate::http::api::lookup::history;
-use crate::http::auth::caller::forbidden;
+use crate::http::api::jobs::folders;
+use crate::http::api::lookup::{self, history};
+use crate::http::context::Context;
 use crate::http::message::problem::Problem;
+use crate::http::message::query::folder_path;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::pages::{Visit, back_of_form, form, redirect};
-use crate::http::router::dispatch::Answer;
-use crate::model::{Folder, JobId, JobSpec, Pause, Revision, Role, Run, RunId, RunState};
+use crate::http::pages::visit::Visit;
+use crate::model::{Folder, JobId, JobRecord, JobSpec, Pause, Revision, Role, Run, RunId, RunState};
 
-use super::list;
+use super::confirm;
 
 /// How many revisions of a job are searched for one.
 const VERSIONS_MAX: u32 = 1_000;
 
 /// `POST /ui/do`
-pub async fn act(context: Arc<Context>, mut request: Request) -> Answer {
-    let pairs = form(&mut request).await?;
-    let all = |wanted: &'static str| pairs.iter().filter(move |(name, _)| name == wanted).map(|(_, value)| value.trim());
-    let one = |wanted: &'static str| all(wanted).next().filter(|value| !value.is_empty());
+pub async fn act(context: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
+    let one = |name: &str| Some(form.text(name)).filter(|value| !value.is_empty());
     let run = || one("run").and_then(|id| uuid::Uuid::parse_str(id).ok()).map(RunId).ok_or_else(Problem::no_such_run);
-    let (visit, back) = (Visit::of(&context, &request.headers), back_of_form(&request, &pairs));
+    let (visit, back) = (Visit::of(&context, &request.headers), &form.back);
     // The name of a folder may end with a space.
-    let folder = pairs.iter().find(|(name, _)| name == "folder").map(|(_, path)| path.as_str());
+    let folder = form.get("folder");
     match (one("do").unwrap_or_default(), folder) {
         ("pause", Some(path)) => pause_folder(&context, path, pause(&context, one("reason"), one("until"), one("zone"))?).await?,
         ("resume", Some(path)) => pause_folder(&context, path, None).await?,
         ("cancel", None) => drop(context.engine.cancel(run()?, context.caller.requester(None)).await?),
-        ("again", None) => return Ok(redirect(&format!("/ui/runs/{}", run_again(&context, run()?).await?))),
+        ("again", None) => return Ok(reply::redirect(&format!("/ui/runs/{}", run_again(&context, run()?).await?))),
         (action, _) => {
-            let jobs: Vec<JobId> = all("job").filter_map(|id| id.parse().ok().map(JobId)).collect();
+            let jobs: Vec<JobId> = form.all("job").filter_map(|id| id.trim().parse().ok().map(JobId)).collect();
             if jobs.is_empty() {
                 return Err(Problem::malformed("no job is selected. Select at least one"));
             }
             if (jobs.len() > 1 || action == "delete") && one("sure").is_none() {
-                return list::ask(&visit, action, &jobs, &back);
+                return confirm::ask(&visit, action, &jobs, back);
             }
             let version = one("version").and_then(|version| version.parse().ok()).unwrap_or_default();
-            return act_on_all(&context, &visit, &jobs, action, version, &back).await;
+            return act_on_all(&context, &visit, &jobs, action, version, back).await;
         }
     }
-    Ok(redirect(&back))
+    Ok(reply::redirect(back))
 }
 
 /// `zone` is the one that the form has shown, because another tab may have changed the cookie since.
@@ -58,7 +57,7 @@ fn pause(context: &Context, reason: Option<&str>, until: Option<&str>, zone: Opt
 }
 
 async fn pause_folder(context: &Context, path: &str, pause: Option<Pause>) -> Result<(), Problem> {
-    let path = folders::path(path, "folder")?;
+    let path = folder_path(path, "folder")?;
     let folder = Folder { pause, ..folders::set_on(context, &path).await? };
     Ok(context.engine.set_folder(path, folder, context.caller.requester(None)).await?)
 }
@@ -66,7 +65,7 @@ async fn pause_folder(context: &Context, path: &str, pause: Option<Pause>) -> Re
 /// Runs the job of a run with the parameters of that run. Returns the new run.
 async fn run_again(context: &Context, id: RunId) -> Result<RunId, Problem> {
     let run = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
-    let (job, _) = jobs::load(context, run.job_id).await?;
+    let (job, _) = lookup::load(context, run.job_id).await?;
     if let Some(name) = run.parameters.keys().find(|name| !job.spec.parameters.contains_key(*name)) {
         let why = format!(
             "this run had the parameter `{name}`, which the job no longer declares. Declare it again, or use “Run now” on the page of the job"
@@ -92,13 +91,13 @@ async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], action
     }
     // The page of a single run says if it is skipped or waits.
     if let ([_], [run]) = (jobs, started.as_slice()) {
-        return Ok(redirect(&format!("/ui/runs/{}", run.id)));
+        return Ok(reply::redirect(&format!("/ui/runs/{}", run.id)));
     }
     started.retain(|run| run.state == RunState::Skipped || run.state == RunState::Queued && run.error.is_some());
     if !failed.is_empty() || !started.is_empty() {
-        return list::report(visit, &failed, &started, jobs.len(), back);
+        return confirm::report(visit, &failed, &started, jobs.len(), back);
     }
-    Ok(redirect(if action == "delete" { "/ui/jobs" } else { back }))
+    Ok(reply::redirect(if action == "delete" { "/ui/jobs" } else { back }))
 }
 
 /// Returns the started run, if there is one.
@@ -108,7 +107,7 @@ async fn act_on(context: &Context, id: JobId, action: &str, version: Revision) -
         "run" => return Ok(Some(engine.trigger(id, BTreeMap::new(), requester).await?.run)),
         "delete" => JobChange::Delete { id, expected: None },
         "pause" | "resume" => {
-            let (job, _) = jobs::load(context, id).await?;
+            let (job, _) = lookup::load(context, id).await?;
             JobChange::Replace { id, expected: Some(job.revision), spec: JobSpec { is_enabled: action == "resume", ..job.spec } }
         }
         "restore" => restoration(context, id, version).await?,
@@ -120,13 +119,13 @@ async fn act_on(context: &Context, id: JobId, action: &str, version: Revision) -
 
 /// Writes the old revision as a new one. Whether the job is paused does not change.
 async fn restoration(context: &Context, id: JobId, version: Revision) -> Result<JobChange, Problem> {
-    let (job, _) = jobs::load(context, id).await?;
+    let (job, _) = lookup::load(context, id).await?;
     // The guard lets operators write what looks unchanged to them, so its answer would depend on the versions.
     if context.caller.rights.on_job(&job.spec.name) < Some(Role::Editor) {
-        return Err(forbidden(format!("this needs the role `editor` on the job `{}`", job.spec.name)));
+        return Err(Problem::forbidden(format!("this needs the role `editor` on the job `{}`", job.spec.name)));
     }
-    let records = revisions::records(context, id, VERSIONS_MAX).await?;
-    let old = records.iter().find(|record| record.revision == version).and_then(revisions::spec);
+    let records = lookup::revisions(context, id, VERSIONS_MAX).await?;
+    let old = records.iter().find(|record| record.revision == version).and_then(JobRecord::read_spec);
     let old = old.ok_or_else(|| Problem::malformed("this version of the job is no longer available"))?;
     Ok(JobChange::Replace { id, expected: Some(job.revision), spec: JobSpec { is_enabled: job.spec.is_enabled, ..old } })
 }

@@ -1,33 +1,87 @@
-//! The list at `/ui/jobs`: finds jobs by the filters of the page, and confirms and reports actions on several jobs.
+//! `/ui/jobs`: finds jobs by the filters of the page.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use maud::Markup;
 
 use crate::engine::api::JobList;
-use crate::http::Context;
-use crate::http::api::jobs;
+use crate::http::api::{jobs, lookup};
+use crate::http::context::Context;
 use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, not_allowed};
-use crate::http::pages::Visit;
-use crate::http::router::dispatch::Answer;
-use crate::model::runs::ending;
-use crate::model::{JobId, Run, RunState};
+use crate::http::message::query::{Query, folder_path, not_allowed};
+use crate::http::message::reply::Answer;
+use crate::http::message::request::Request;
+use crate::http::pages::visit::Visit;
+use crate::model::{JobId, RunState, Scope};
 use crate::store::{JobFilter, RunFilter, StoreError};
-use crate::ui::{self, Question};
+use crate::ui::{self, JobRow, JobsPage};
+use crate::views::jobs::{after_pause, in_words, next_fires};
 
+/// How many jobs a page shows.
+const JOBS_SHOWN: u32 = 25;
 /// How many jobs are read at once.
 const JOBS_AT_ONCE: u32 = 500;
 /// One page checks the last runs of at most this many jobs.
 const LOOKED_AT_MAX: usize = 5_000;
 /// If the ledger has this many runs with a state, the state is common.
 const LIVE_RUNS_MAX: usize = 2_000;
-/// How many names a confirmation lists.
-const NAMES_SHOWN: usize = 20;
-/// How many failures a report lists. This is more than the jobs of one page.
-const FAILURES_SHOWN: usize = 100;
+
+/// `GET /ui/jobs`
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    let visit = Visit::of(&context, &request.headers);
+    visit.show("jobs", "Jobs", &context.refreshes.share(visit.refresh_key(&request), content(&visit, &request.query)).await?)
+}
+
+async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
+    let context = visit.context;
+    let given = |name: &str| query.one(name).map(|text| text.unwrap_or_default().trim().to_owned());
+    let (folder, name, label) = (given("folder")?, given("name")?, given("label")?);
+    let (last, paused) = (given("last")?, given("paused")?);
+    let folder = if folder.is_empty() { folder } else { folder_path(&folder, "folder")? };
+    let labels = label.split(',').map(str::trim).filter(|label| !label.is_empty());
+    let labels = labels
+        .map(|label| label.split_once('=').map_or((label.to_owned(), None), |(name, value)| (name.to_owned(), Some(value.to_owned()))));
+    let optional = |text: &String| (!text.is_empty()).then(|| text.clone());
+    let filter = JobFilter {
+        name: optional(&name),
+        is_enabled: (!paused.is_empty()).then(|| paused == "no"),
+        labels: labels.collect(),
+        folder: optional(&folder),
+        within: None,
+    };
+    let after = query.one("cursor")?.map(jobs::read_cursor).transpose()?;
+    let (page, next) = find(context, &filter, query, after, JOBS_SHOWN).await?;
+    let scopes: Vec<Scope> = page.jobs.iter().map(|job| Scope::Job(job.id)).collect();
+    let mut newest = lookup::last_runs(context, &page.jobs).await?.newest;
+    let mut rows = Vec::new();
+    for (job, day) in page.jobs.iter().zip(visit.last_days(&scopes).await?) {
+        let paused_by = context.engine.paused_by(&job.spec.name);
+        let next = next_fires(job, after_pause(visit.now(), paused_by.as_ref()), 1).first().copied();
+        let is_paused = !job.spec.is_enabled || paused_by.is_some();
+        rows.push(JobRow { job, in_words: in_words(&job.spec), next, is_paused, last: newest.remove(&job.id), day });
+    }
+    let next = next.map(|after| query.with_cursor(&format!("j{after}")));
+    let all = context.engine.folders().await?;
+    Ok(ui::jobs(
+        &JobsPage {
+            folders: &all,
+            folder: &folder,
+            name: &name,
+            label: &label,
+            last: &last,
+            paused: &paused,
+            rows,
+            total: page.total,
+            next,
+        },
+        &visit.clock,
+    ))
+}
 
 /// A page of matching jobs, and the job after which the next page begins. The filter by last run checks possible jobs one after the other.
 /// If that takes too many, the page ends early, even if it is empty.
-pub async fn find(
+async fn find(
     context: &Context,
     filter: &JobFilter,
     query: &Query,
@@ -51,7 +105,7 @@ pub async fn find(
             None => context.engine.jobs(filter, after, JOBS_AT_ONCE).await?,
         };
         for some in page.jobs.chunks(limit as usize + 1) {
-            let last = jobs::last_runs(context, some).await?.newest;
+            let last = lookup::last_runs(context, some).await?.newest;
             for job in some {
                 if last.get(&job.id).is_some_and(|run| states.contains(&run.state)) {
                     if found.jobs.len() == limit as usize {
@@ -106,53 +160,4 @@ async fn candidates(
             _ => return Ok(JobList { jobs, has_more: last.is_some(), ..JobList::default() }),
         }
     }
-}
-
-/// Asks for confirmation, with the number of affected jobs.
-pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str) -> Answer {
-    let (verb, text) = match action {
-        "run" => ("Run", "Each job starts once, now."),
-        "pause" => ("Pause", "Their schedules start no runs until you resume them. Running commands continue."),
-        "resume" => ("Resume", "Their schedules start runs again."),
-        "delete" => ("Delete", "They start no more runs. Running commands continue, and the history stays."),
-        _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
-    };
-    let mut names: Vec<String> = ids.iter().filter_map(|id| Some(visit.job(*id)?.spec.name.into())).take(NAMES_SHOWN).collect();
-    if ids.len() > names.len() {
-        names.push(format!("and {} more", ids.len() - names.len()));
-    }
-    let what = if ids.len() == 1 { "this job".to_owned() } else { format!("these {} jobs", ids.len()) };
-    let given = [("do", action.to_owned()), ("sure", "yes".to_owned()), (ui::BACK, back.to_owned())];
-    let question = Question {
-        title: &format!("{verb} {what}?"),
-        text,
-        names: &names,
-        action: "/ui/do",
-        fields: &ids.iter().map(|id| ("job", id.to_string())).chain(given).collect::<Vec<_>>(),
-        yes: &format!("{verb} {what}"),
-        no: "Cancel",
-        back,
-    };
-    visit.show("jobs", verb, &ui::confirm(&question))
-}
-
-/// Names the jobs for which an action failed, and the `held` runs, which are skipped or wait. If the action failed for all `total` jobs,
-/// returns the first error.
-pub fn report(visit: &Visit, failed: &[(JobId, Problem)], held: &[Run], total: usize, back: &str) -> Answer {
-    if let Some((_, first)) = failed.first().filter(|_| failed.len() == total) {
-        return Err(first.clone());
-    }
-    let name = |id: JobId| visit.job(id).map_or_else(|| format!("Job {id}"), |job| job.spec.name.to_string());
-    let why = |run: &Run| match (run.state, &run.error) {
-        (RunState::Queued, Some(wait)) => format!("Its run waits: {wait}."),
-        _ => ending::sentence(run),
-    };
-    let all = failed.iter().map(|(id, problem)| (*id, problem.detail.clone())).chain(held.iter().map(|run| (run.job_id, why(run))));
-    let all: Vec<(JobId, String)> = all.take(FAILURES_SHOWN).collect();
-    let reasons: Vec<(String, &str)> = all.iter().map(|(id, why)| (name(*id), why.as_str())).collect();
-    let title = match held {
-        [] => format!("This did not work for {} of {total} jobs", failed.len()),
-        _ => format!("{} of {total} jobs did not start now", failed.len() + held.len()),
-    };
-    visit.show("jobs", &title, &ui::partly_done(&title, &reasons, back))
 }

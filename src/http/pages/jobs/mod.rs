@@ -1,5 +1,10 @@
 //! The pages about jobs.
+//!
+//! - `list`: all jobs. `job`: one job. `edit`: its form.
+//! - `buttons`: actions on jobs, runs and folders. `confirm`: asks before them, and reports failures.
 
 pub mod buttons;
+pub mod confirm;
 pub mod edit;
+pub mod job;
 pub mod list;

@@ -8,38 +8,34 @@
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use hyper::header::{HeaderMap, HeaderValue, ORIGIN, REFRESH, SET_COOKIE};
+use hyper::header::{ORIGIN, REFRESH};
 use warp::reply::Response;
 
 use crate::engine::api::Requester;
-use crate::http::Context;
-use crate::http::api::rights::tokens::{self, SESSION_MS};
-use crate::http::auth::caller::{Caller, SESSION_COOKIES, cookies, forbidden};
+use crate::http::api::rights::tokens;
+use crate::http::auth::caller::{Caller, SESSION_MS};
+use crate::http::context::Context;
+use crate::http::identify::{self, SESSION_COOKIES};
+use crate::http::message::cookies::{self, Cookie};
 use crate::http::message::problem::Problem;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::pages::{Visit, back, form, redirect};
-use crate::http::router::dispatch::Answer;
+use crate::http::pages::visit::Visit;
 use crate::oidc::{ATTEMPT_S_MAX, Attempt, Trouble};
-use crate::ui::{self, SignIn};
+use crate::ui;
 
 const ATTEMPT_COOKIES: [&str; 2] = ["__Host-cflow-sign-in", "cflow-sign-in"];
 
 /// `GET /ui/sign-in`
 pub async fn ask(context: Arc<Context>, request: Request) -> Answer {
-    show_form(&context, &request.headers, StatusCode::OK, None)
-}
-
-/// The page to sign in. `wrong` is the reason why the last attempt failed.
-pub fn show_form(context: &Arc<Context>, headers: &HeaderMap, status: StatusCode, wrong: Option<&str>) -> Answer {
-    let page = SignIn { wrong, provider: context.providers.name(), is_away: context.providers.is_away() };
-    Visit::of(context, headers).answer(status, "none", "Sign in", &ui::sign_in(&page))
+    Visit::of(&context, &request.headers).ask_to_sign_in(StatusCode::OK, None)
 }
 
 /// `POST /ui/sign-in`
-pub async fn begin(context: Arc<Context>, mut request: Request) -> Answer {
-    let pairs = form(&mut request).await?;
-    let text = pairs.iter().find(|(name, _)| name == "token").map_or("", |(_, text)| text.trim());
-    let session = match Caller::by_token(&context, text, context.caller.address).await {
+pub async fn begin(context: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
+    let text = form.text("token");
+    let session = match identify::by_token(&context, text, context.caller.address).await {
         Ok(caller) if !caller.is_session => {
             let requester = caller.requester(None);
             tokens::begin_session(&context.of(caller), requester).await
@@ -49,18 +45,18 @@ pub async fn begin(context: Arc<Context>, mut request: Request) -> Answer {
     };
     match session {
         Ok(session) => {
-            let mut response = redirect(&back(&request));
+            let mut response = reply::redirect(&form.referer);
             set_cookie(&mut response, SESSION_COOKIES, origin(&request), "Strict", &session, SESSION_MS / 1_000);
             Ok(response)
         }
-        Err(problem) => show_form(&context, &request.headers, problem.status, Some(&problem.detail)),
+        Err(problem) => Visit::of(&context, &request.headers).ask_to_sign_in(problem.status, Some(&problem.detail)),
     }
 }
 
 /// `POST /ui/sign-in/provider`: redirects the browser to the identity provider.
-pub async fn leave(context: Arc<Context>, mut request: Request) -> Answer {
-    form(&mut request).await?;
-    let attempt = Attempt::new(tokens::random()?, origin(&request), &back(&request));
+pub async fn leave(context: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
+    let attempt = Attempt::new(tokens::random()?, origin(&request), &form.referer);
     match context.providers.begin(&attempt).await {
         Ok(address) => {
             let mut response = send_on(&context, &request, &address)?;
@@ -69,7 +65,7 @@ pub async fn leave(context: Arc<Context>, mut request: Request) -> Answer {
         }
         Err(trouble) => {
             let problem = problem(trouble);
-            show_form(&context, &request.headers, problem.status, Some(&problem.detail))
+            Visit::of(&context, &request.headers).ask_to_sign_in(problem.status, Some(&problem.detail))
         }
     }
 }
@@ -77,10 +73,10 @@ pub async fn leave(context: Arc<Context>, mut request: Request) -> Answer {
 /// `GET /ui/sign-in/back`: the browser returns from the provider.
 pub async fn come_back(context: Arc<Context>, request: Request) -> Answer {
     let given = |name| request.query.one(name).ok().flatten().unwrap_or_default();
-    let mut attempts = cookies(&request.headers, &ATTEMPT_COOKIES).into_iter().filter_map(Attempt::read);
+    let mut attempts = cookies::read(&request.headers, &ATTEMPT_COOKIES).into_iter().filter_map(Attempt::read);
     let Some(attempt) = attempts.find(|attempt| attempt.state() == given("state")) else {
         let why = "this sign-in started in another browser, or more than ten minutes ago. Try again";
-        return show_form(&context, &request.headers, StatusCode::BAD_REQUEST, Some(why));
+        return Visit::of(&context, &request.headers).ask_to_sign_in(StatusCode::BAD_REQUEST, Some(why));
     };
     let mut response = match come_in(&context, &attempt, given("code"), given("error")).await {
         Ok(session) => {
@@ -88,7 +84,7 @@ pub async fn come_back(context: Arc<Context>, request: Request) -> Answer {
             set_cookie(&mut response, SESSION_COOKIES, &attempt.origin, "Strict", &session, SESSION_MS / 1_000);
             response
         }
-        Err(problem) => show_form(&context, &request.headers, problem.status, Some(&problem.detail))?,
+        Err(problem) => Visit::of(&context, &request.headers).ask_to_sign_in(problem.status, Some(&problem.detail))?,
     };
     set_cookie(&mut response, ATTEMPT_COOKIES, &attempt.origin, "Lax", "", 0);
     Ok(response)
@@ -98,11 +94,11 @@ pub async fn come_back(context: Arc<Context>, request: Request) -> Answer {
 async fn come_in(context: &Context, attempt: &Attempt, code: &str, error: &str) -> Result<String, Problem> {
     if !error.is_empty() {
         let said: String = error.chars().filter(|c| c.is_ascii_graphic()).take(50).collect();
-        return Err(forbidden(format!("the identity provider has refused your sign-in: {said}")));
+        return Err(Problem::forbidden(format!("the identity provider has refused your sign-in: {said}")));
     }
     let key = Some(format!("sign-in {}", attempt.state()));
     if context.engine.is_repeated(&Requester { key: key.clone(), ..Requester::default() }) {
-        return Err(forbidden("this sign-in has already been used. Try again"));
+        return Err(Problem::forbidden("this sign-in has already been used. Try again"));
     }
     let identity = context.providers.finish(attempt, code).await.map_err(problem)?;
     let caller = Caller::of_identity(context.engine.grants_of(&identity).await?, identity, context.caller.address)?;
@@ -112,7 +108,7 @@ async fn come_in(context: &Context, attempt: &Attempt, code: &str, error: &str) 
 
 fn problem(trouble: Trouble) -> Problem {
     match trouble {
-        Trouble::Refused(why) => forbidden(why),
+        Trouble::Refused(why) => Problem::forbidden(why),
         Trouble::Away(why) => {
             log::warn!("nobody can sign in, because the identity provider fails: {why}");
             Problem::unavailable(
@@ -125,7 +121,7 @@ fn problem(trouble: Trouble) -> Problem {
 /// A page that leads on automatically. A redirect would count as a part of the previous form, or of the other site.
 fn send_on(context: &Arc<Context>, request: &Request, address: &str) -> Answer {
     let mut response = Visit::of(context, &request.headers).answer(StatusCode::OK, "none", "Sign in", &ui::going_on(address))?;
-    crate::http::message::reply::set(&mut response, REFRESH, &format!("0;url={address}"));
+    reply::set(&mut response, REFRESH, &format!("0;url={address}"));
     Ok(response)
 }
 
@@ -135,23 +131,21 @@ fn origin(request: &Request) -> &str {
 }
 
 /// `POST /ui/sign-out`
-pub async fn end(context: Arc<Context>, mut request: Request) -> Answer {
-    form(&mut request).await?;
+pub async fn end(context: Arc<Context>, request: Request) -> Answer {
+    request.form()?;
     if let Some(id) = context.caller.token.as_deref().filter(|_| context.caller.is_session) {
         context.engine.put_token(id, None, context.caller.requester(None)).await?;
     }
-    let mut response = redirect("/ui/");
+    let mut response = reply::redirect("/ui/");
     for origin in ["https://", "http://"] {
         set_cookie(&mut response, SESSION_COOKIES, origin, "Strict", "", 0);
     }
     Ok(response)
 }
 
-/// Sets a cookie that scripts can't read. The first of the two names is for TLS: browsers never send it over plain text.
+/// The first of the two names is for TLS: browsers never send it over plain text.
 fn set_cookie(response: &mut Response, names: [&str; 2], origin: &str, same_site: &str, value: &str, age_s: i64) {
-    let (name, secure) = if origin.starts_with("https://") { (names[0], "; Secure") } else { (names[1], "") };
-    let cookie = format!("{name}={value}; Path=/; Max-Age={age_s}; HttpOnly; SameSite={same_site}{secure}");
-    if let Ok(cookie) = HeaderValue::from_str(&cookie) {
-        response.headers_mut().append(SET_COOKIE, cookie);
-    }
+    let is_secure = origin.starts_with("https://");
+    let name = if is_secure { names[0] } else { names[1] };
+    cookies::set(response, &Cookie { name, value, path: "/", age_s, same_site, is_secure });
 }

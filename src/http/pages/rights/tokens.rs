@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::Context;
-use crate::http::api::jobs::folders;
 use crate::http::api::rights::tokens::{self, DAY_MS, Holder};
+use crate::http::context::Context;
 use crate::http::message::problem::Problem;
+use crate::http::message::query::folder_path;
+use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::http::pages::{Visit, form, redirect};
-use crate::http::router::dispatch::Answer;
+use crate::http::pages::visit::Visit;
 use crate::model::rights::token;
 use crate::model::{Grant, Misfit};
 use crate::ui::{self, TokensPage};
@@ -31,21 +31,20 @@ fn show(context: &Arc<Context>, request: &Request, status: StatusCode, page: &To
 }
 
 /// `POST /ui/tokens`: creates or revokes a token.
-pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
-    let pairs = form(&mut request).await?;
-    let given = |wanted: &str| pairs.iter().find(|(name, _)| name == wanted).map_or("", |(_, value)| value.trim());
+pub async fn change(context: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
     let holders = [(Holder::Token, "revoke"), (Holder::Person, "person")];
-    if let Some((holder, button)) = holders.into_iter().find(|(_, button)| !given(button).is_empty()) {
-        let key = given(button);
+    if let Some((holder, button)) = holders.into_iter().find(|(_, button)| !form.text(button).is_empty()) {
+        let key = form.text(button);
         context.engine.catch_up().await;
         let offered = token::made_through(key, &context.engine.tokens());
-        if !offered.is_empty() && given("cascade").is_empty() {
+        if !offered.is_empty() && form.text("cascade").is_empty() {
             return show(&context, &request, StatusCode::OK, &TokensPage { revoking: (button, key), offered: &offered, ..NOTHING });
         }
-        tokens::end(&context, holder, key, given("cascade") == "yes").await?;
-        return Ok(redirect("/ui/tokens"));
+        tokens::end(&context, holder, key, form.text("cascade") == "yes").await?;
+        return Ok(reply::redirect("/ui/tokens"));
     }
-    match make(&context, given("name"), given("role"), given("folder"), given("days")).await {
+    match make(&context, form.text("name"), form.text("role"), form.text("folder"), form.text("days")).await {
         // Shown directly in the response, because the token must not appear in an address or in the history of the browser.
         Ok(text) => show(&context, &request, StatusCode::OK, &TokensPage { made: Some(&text), ..NOTHING }),
         Err(problem) => show(&context, &request, problem.status, &TokensPage { wrong: Some(&problem.detail), ..NOTHING }),
@@ -54,7 +53,7 @@ pub async fn change(context: Arc<Context>, mut request: Request) -> Answer {
 
 async fn make(context: &Context, name: &str, role: &str, folder: &str, days: &str) -> Result<String, Problem> {
     let role = tokens::role(role)?;
-    let folder = if folder.is_empty() { None } else { Some(folders::path(folder, "folder")?.into()) };
+    let folder = if folder.is_empty() { None } else { Some(folder_path(folder, "folder")?.into()) };
     let wrong = |_| Misfit::value("days", format!("`{days}`"), "a number of days");
     let days: Option<u16> = (!days.is_empty()).then(|| days.parse().map_err(wrong)).transpose()?;
     let now = context.engine.checked_now().await?;

@@ -1,0 +1,228 @@
+//! `/jobs`: reads and writes jobs. They come from the ledger. The last runs come from the database, if it is available.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use hyper::header::{ETAG, HeaderName, LINK, LOCATION};
+use serde_json::{Map, Value};
+use warp::reply::Response;
+
+use crate::engine::api::{Changed, EngineError, JobChange, Requester};
+use crate::http::api::lookup;
+use crate::http::context::Context;
+use crate::http::message::job_json;
+use crate::http::message::problem::Problem;
+use crate::http::message::query::{Query, folder_path, not_allowed};
+use crate::http::message::reply::{self, Answer};
+use crate::http::message::request::{Request, Tags, check_match};
+use crate::model::{Job, JobId, JobSpec, Misfit, Revision, Run, UnixMs};
+use crate::store::JobFilter;
+use crate::views::jobs::{Deleted, JobView};
+
+const TOTAL_COUNT: HeaderName = HeaderName::from_static("x-total-count");
+/// How often a patch is retried if somebody else changes the job at the same time.
+const PATCH_ATTEMPTS_MAX: u32 = 5;
+
+/// `GET /jobs`
+pub async fn list(context: Arc<Context>, request: Request) -> Answer {
+    let query = &request.query;
+    let filter = filter(query)?;
+    let after = query.one("cursor")?.map(read_cursor).transpose()?;
+    let limit = query.limit()?;
+    let is_current = context.engine.catch_up().await;
+    let page = context.engine.jobs(&filter, after, limit).await?;
+    let last_runs = lookup::last_runs(&context, &page.jobs).await?;
+    let now = context.now_to_show();
+    let views: Vec<_> = page.jobs.iter().map(|job| view(&context, job, last_runs.newest.get(&job.id), now)).collect();
+    let mut response = reply::json(StatusCode::OK, &views)?;
+    response.headers_mut().insert(TOTAL_COUNT, page.total.into());
+    if let Some(last) = page.jobs.last().filter(|_| page.has_more) {
+        let next = query.with_cursor(&format!("j{}", last.id));
+        reply::set(&mut response, LINK, &format!("</jobs?{next}>; rel=\"next\""));
+    }
+    reply::mark(&mut response, is_current, last_runs.is_from_ledger);
+    Ok(response)
+}
+
+/// `POST /jobs`
+pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
+    let object = request.object().await?;
+    let spec = job_json::parse(&object, None, context.reading())?;
+    change(&context, context.caller.requester(request.key()?), JobChange::Create(spec)).await
+}
+
+/// `GET /jobs/{id}`
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    let (job, is_current) = lookup::load(&context, request.job_id()?).await?;
+    answer_read(&context, job, is_current).await
+}
+
+/// `GET /jobs/by-name/{name}`
+pub async fn read_by_name(context: Arc<Context>, request: Request) -> Answer {
+    let is_current = context.engine.catch_up().await;
+    let job = context.engine.job_named(request.path_value()).ok_or_else(|| lookup::absent(is_current))?;
+    answer_read(&context, job, is_current).await
+}
+
+async fn answer_read(context: &Context, job: Job, is_current: bool) -> Answer {
+    let last_runs = lookup::last_runs(context, std::slice::from_ref(&job)).await?;
+    let mut view = view(context, &job, last_runs.newest.get(&job.id), context.now_to_show());
+    view.pending_revocations = context.engine.pending(job.id);
+    let mut response = reply::json(StatusCode::OK, &view)?;
+    tag(&mut response, job.revision);
+    reply::mark(&mut response, is_current, last_runs.is_from_ledger);
+    Ok(response)
+}
+
+/// `PUT /jobs/{id}`
+pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
+    let (id, tags) = (request.job_id()?, request.if_match()?);
+    let object = request.object().await?;
+    let (requester, (current, is_current)) = (context.caller.requester(request.key()?), lookup::load(&context, id).await?);
+    check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
+    let spec = job_json::parse(&object, Some(&current), context.reading())?;
+    let expected = expected(tags.as_ref(), &object, &current);
+    change(&context, requester, JobChange::Replace { id, expected, spec }).await
+}
+
+/// `PATCH /jobs/{id}`
+pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
+    let (id, tags) = (request.job_id()?, request.if_match()?);
+    let patch = request.patch().await?;
+    for attempt in 1..=PATCH_ATTEMPTS_MAX {
+        let mut requester = context.caller.requester(request.key()?);
+        // Each attempt is a separate request. If the client repeats the whole request, the attempts have the same names.
+        requester.key = requester.key.map(|key| format!("{key} {attempt}"));
+        let (current, is_current) = lookup::load(&context, id).await?;
+        check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
+        let spec = job_json::parse_patch(patch.clone(), &current, context.reading())?;
+        let change = JobChange::Replace { id, expected: Some(current.revision), spec };
+        match context.engine.change(change, requester).await {
+            // A patch applies to the current job, so it is retried. If it names a revision, the next attempt notices that it is outdated.
+            Err(EngineError::Stale { .. }) => {}
+            outcome => return answer_changed(&context, outcome?).await,
+        }
+    }
+    Err(Problem::unavailable("other clients keep changing this job. Try again"))
+}
+
+/// `PUT /jobs/by-name/{name}`
+pub async fn put_by_name(context: Arc<Context>, mut request: Request) -> Answer {
+    let name = request.path_value().to_owned();
+    let (tags, is_create_only) = (request.if_match()?, request.if_none_match()? == Some(Tags::Any));
+    let mut object = request.object().await?;
+    let given = object.entry("name").or_insert_with(|| Value::String(name.clone()));
+    if given.as_str() != Some(&name) {
+        return Err(Misfit::value("name", "another name than in the path", "the name in the path, or no `name`").into());
+    }
+    let is_current = context.engine.catch_up().await;
+    let (requester, current) = (context.caller.requester(request.key()?), context.engine.job_named(&name));
+    check(&context, &requester, tags.as_ref(), current.as_ref(), is_current)?;
+    let spec = job_json::parse(&object, current.as_ref(), context.reading())?;
+    if is_create_only {
+        let created = context.engine.change(JobChange::Create(spec), requester).await;
+        return match created {
+            Err(EngineError::NameTaken { .. }) => Err(Problem::stale("a job with this name already exists")),
+            outcome => answer_changed(&context, outcome?).await,
+        };
+    }
+    let expected = current.as_ref().and_then(|job| expected(tags.as_ref(), &object, job));
+    change(&context, requester, JobChange::PutByName { expected, spec }).await
+}
+
+/// `DELETE /jobs/{id}`
+pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
+    let (id, tags) = (request.job_id()?, request.if_match()?);
+    request.no_body().await?;
+    let (requester, mut revision) = (context.caller.requester(request.key()?), None);
+    if tags.is_some() && !context.engine.is_repeated(&requester) {
+        let (current, is_current) = lookup::load(&context, id).await?;
+        check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
+        revision = expected(tags.as_ref(), &Map::new(), &current);
+    }
+    let changed = context.engine.change(JobChange::Delete { id, expected: revision }, requester).await?;
+    match changed.pending {
+        0 => Ok(reply::empty(StatusCode::NO_CONTENT)),
+        pending_revocations => reply::json(StatusCode::ACCEPTED, &Deleted { pending_revocations }),
+    }
+}
+
+/// Checks the conditions of the client against the current job. A repeated request has already passed this check.
+fn check(context: &Context, requester: &Requester, tags: Option<&Tags>, current: Option<&Job>, is_current: bool) -> Result<(), Problem> {
+    match check_match(tags, current.map(|job| job.revision)) {
+        Err(_) if context.engine.is_repeated(requester) => Ok(()),
+        // The client may know a newer revision than this controller.
+        Err(_) if !is_current => Err(EngineError::NoLeader("this controller can't tell which revision the job has".into()).into()),
+        checked => checked,
+    }
+}
+
+/// The revision that the client expects, from a header or from the body.
+fn expected(tags: Option<&Tags>, object: &Map<String, Value>, current: &Job) -> Option<Revision> {
+    let is_named = matches!(tags, Some(Tags::Revisions(_))) || object.contains_key("revision");
+    is_named.then_some(current.revision)
+}
+
+async fn change(context: &Context, requester: Requester, change: JobChange) -> Answer {
+    answer_changed(context, context.engine.change(change, requester).await?).await
+}
+
+async fn answer_changed(context: &Context, changed: Changed) -> Answer {
+    // The job may have been deleted in the meantime.
+    let job = changed.job.ok_or_else(Problem::no_such_job)?;
+    // A new job has no runs, so the database is not asked.
+    let last_runs = lookup::last_runs(context, if changed.is_new { &[] } else { std::slice::from_ref(&job) }).await?;
+    let mut view = view(context, &job, last_runs.newest.get(&job.id), context.now_to_show());
+    view.pending_revocations = changed.pending;
+    let mut response = reply::json(if changed.is_new { StatusCode::CREATED } else { StatusCode::OK }, &view)?;
+    tag(&mut response, job.revision);
+    if changed.is_new {
+        reply::set(&mut response, LOCATION, &format!("/jobs/{}", job.id));
+    }
+    Ok(response)
+}
+
+fn view<'a>(context: &Context, job: &'a Job, last_run: Option<&Run>, now: UnixMs) -> JobView<&'a JobSpec> {
+    JobView::new(job, last_run, now, context.engine.paused_by(&job.spec.name))
+}
+
+fn tag(response: &mut Response, revision: Revision) {
+    reply::set(response, ETAG, &format!("\"{revision}\""));
+}
+
+fn filter(query: &Query) -> Result<JobFilter, Problem> {
+    let label = |text: &str| match text.split_once('=') {
+        Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
+        None => (text.to_owned(), None),
+    };
+    let labels: Vec<_> = query.all("label").map(label).collect();
+    if labels.iter().any(|(name, _)| name.is_empty()) {
+        return Err(not_allowed("label", "", "`name` or `name=value`"));
+    }
+    let folder = query.one("folder")?.map(|folder| folder_path(folder, "folder")).transpose()?;
+    Ok(JobFilter {
+        name: query.one("name")?.map(str::to_owned),
+        is_enabled: query.value("enabled", "true or false")?,
+        labels,
+        folder,
+        within: None,
+    })
+}
+
+pub fn read_cursor(text: &str) -> Result<JobId, Problem> {
+    let id = text.strip_prefix('j').and_then(|id| id.parse().ok());
+    id.map(JobId).ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_cursor_from_a_page_is_accepted() {
+        assert_eq!(read_cursor("j7"), Ok(JobId(7)));
+        for bad in ["", "7", "jx", "r7", "j7.5", "j99999999999999999999"] {
+            assert_eq!(read_cursor(bad).unwrap_err().code, "invalid_parameter", "{bad}");
+        }
+    }
+}

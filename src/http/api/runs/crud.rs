@@ -1,0 +1,117 @@
+//! `/runs`, and the runs of one job.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use hyper::header::{HeaderName, HeaderValue, LINK, LOCATION};
+
+use crate::http::api::lookup::{self, history};
+use crate::http::context::Context;
+use crate::http::message::json;
+use crate::http::message::problem::Problem;
+use crate::http::message::query::{Query, not_allowed};
+use crate::http::message::reply::{self, Answer};
+use crate::http::message::request::Request;
+use crate::model::{Job, JobId, RunState, form};
+use crate::store::RunFilter;
+use crate::views::runs::RunNow;
+
+/// Says that an earlier request with this Idempotency-Key created the run.
+const REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");
+
+/// Refuses parameters that the job does not declare.
+fn check_declared(given: &BTreeMap<String, String>, job: &Job) -> Result<(), Problem> {
+    let known: Vec<&str> = job.spec.parameters.keys().map(String::as_str).collect();
+    match given.keys().find(|name| !known.contains(&name.as_str())) {
+        Some(name) => Err(form::unknown("parameters", name, &known).into()),
+        None => Ok(()),
+    }
+}
+
+/// `POST /jobs/{id}/run`
+pub async fn run_now(context: Arc<Context>, mut request: Request) -> Answer {
+    let (id, requester) = (request.job_id()?, context.caller.requester(request.key()?));
+    let RunNow { parameters } = json::read(request.object_or_none().await?)?;
+    if !parameters.is_empty() {
+        let (job, _) = lookup::load(&context, id).await?;
+        check_declared(&parameters, &job)?;
+    }
+    let triggered = context.engine.trigger(id, parameters, requester).await?;
+    let mut response = reply::json(StatusCode::ACCEPTED, &triggered.run)?;
+    reply::set(&mut response, LOCATION, &format!("/runs/{}", triggered.run.id));
+    if !triggered.is_new {
+        response.headers_mut().insert(REPLAYED, HeaderValue::from_static("true"));
+    }
+    Ok(response)
+}
+
+/// `GET /runs`
+pub async fn list(context: Arc<Context>, request: Request) -> Answer {
+    answer_page(&context, &request.query, None, "/runs").await
+}
+
+/// `GET /jobs/{id}/runs`: also works for deleted jobs.
+pub async fn list_of_job(context: Arc<Context>, request: Request) -> Answer {
+    let id = request.job_id()?;
+    answer_page(&context, &request.query, Some(id), &format!("/jobs/{id}/runs")).await
+}
+
+/// `GET /runs/{id}`
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    let run = history::run(&context.store, &context.engine, request.run_id()?).await?;
+    reply::json(StatusCode::OK, &run.ok_or_else(Problem::no_such_run)?)
+}
+
+/// `POST /runs/{id}/cancel`: does not change a run that has ended.
+pub async fn cancel(context: Arc<Context>, mut request: Request) -> Answer {
+    let id = request.run_id()?;
+    request.no_body().await?;
+    reply::json(StatusCode::ACCEPTED, &context.engine.cancel(id, context.caller.requester(request.key()?)).await?)
+}
+
+async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path: &str) -> Answer {
+    let filter = filter(query, job)?;
+    let cursor = query.one("cursor")?.map(history::read_cursor).transpose()?;
+    let is_current = context.engine.catch_up().await;
+    let (page, next) = history::page_at(&context.store, &context.engine, &filter, cursor, query.limit()?).await?;
+    // If the history is empty, checks whether the job exists or has existed.
+    if job.is_some_and(|job| page.runs.is_empty() && !context.engine.job_existed(job)) {
+        return Err(lookup::absent(is_current));
+    }
+    let mut response = reply::json(StatusCode::OK, &page.runs)?;
+    if let Some(next) = next {
+        let next = query.with_cursor(&next.to_string());
+        reply::set(&mut response, LINK, &format!("<{path}?{next}>; rel=\"next\""));
+    }
+    reply::mark(&mut response, is_current, page.is_from_ledger);
+    Ok(response)
+}
+
+fn filter(query: &Query, job: Option<JobId>) -> Result<RunFilter, Problem> {
+    let mut states = Vec::new();
+    for name in query.all("state").flat_map(|names| names.split(',')) {
+        let known = || RunState::ALL.map(RunState::name).join(", ");
+        let state = RunState::from_name(name).ok_or_else(|| not_allowed("state", name, &known()))?;
+        if !states.contains(&state) {
+            states.push(state);
+        }
+    }
+    let (since, until) = (query.instant("since")?, query.instant("until")?);
+    Ok(RunFilter { job, states, since, until })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn states_may_be_repeated_or_listed() {
+        let states = |text: &str| filter(&Query::parse(text, &["state"]).unwrap(), None).map(|filter| filter.states);
+        assert_eq!(states(""), Ok(vec![]));
+        assert_eq!(states("state=failed,lost&state=failed&state=running"), Ok(vec![RunState::Failed, RunState::Lost, RunState::Running]));
+        for bad in ["state=", "state=Failed", "state=failed,", "state=done"] {
+            assert_eq!(states(bad).unwrap_err().code, "invalid_parameter", "{bad}");
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! The pages before and after an action on jobs: the question, and the report of what has failed.
+
+use std::sync::Arc;
+
+use crate::http::api::lookup;
+use crate::http::context::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::reply::Answer;
+use crate::http::message::request::Request;
+use crate::http::pages::visit::Visit;
+use crate::model::runs::ending;
+use crate::model::{JobId, Run, RunState};
+use crate::ui::{self, Question};
+
+/// How many names a confirmation lists.
+const NAMES_SHOWN: usize = 20;
+/// How many failures a report lists. This is more than the jobs of one page.
+const FAILURES_SHOWN: usize = 100;
+
+/// `GET /ui/jobs/{id}/delete`
+pub async fn deletion(context: Arc<Context>, request: Request) -> Answer {
+    let id = lookup::load(&context, request.job_id()?).await?.0.id;
+    ask(&Visit::of(&context, &request.headers), "delete", &[id], &format!("/ui/jobs/{id}"))
+}
+
+/// Asks for confirmation, with the number of affected jobs.
+pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str) -> Answer {
+    let (verb, text) = match action {
+        "run" => ("Run", "Each job starts once, now."),
+        "pause" => ("Pause", "Their schedules start no runs until you resume them. Running commands continue."),
+        "resume" => ("Resume", "Their schedules start runs again."),
+        "delete" => ("Delete", "They start no more runs. Running commands continue, and the history stays."),
+        _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
+    };
+    let mut names: Vec<String> = ids.iter().filter_map(|id| Some(visit.job(*id)?.spec.name.into())).take(NAMES_SHOWN).collect();
+    if ids.len() > names.len() {
+        names.push(format!("and {} more", ids.len() - names.len()));
+    }
+    let what = if ids.len() == 1 { "this job".to_owned() } else { format!("these {} jobs", ids.len()) };
+    let given = [("do", action.to_owned()), ("sure", "yes".to_owned()), (ui::BACK, back.to_owned())];
+    let question = Question {
+        title: &format!("{verb} {what}?"),
+        text,
+        names: &names,
+        action: "/ui/do",
+        fields: &ids.iter().map(|id| ("job", id.to_string())).chain(given).collect::<Vec<_>>(),
+        yes: &format!("{verb} {what}"),
+        no: "Cancel",
+        back,
+    };
+    visit.show("jobs", verb, &ui::confirm(&question))
+}
+
+/// Names the jobs for which an action failed, and the `held` runs, which are skipped or wait. If the action failed for all `total` jobs,
+/// returns the first error.
+pub fn report(visit: &Visit, failed: &[(JobId, Problem)], held: &[Run], total: usize, back: &str) -> Answer {
+    if let Some((_, first)) = failed.first().filter(|_| failed.len() == total) {
+        return Err(first.clone());
+    }
+    let name = |id: JobId| visit.job(id).map_or_else(|| format!("Job {id}"), |job| job.spec.name.to_string());
+    let why = |run: &Run| match (run.state, &run.error) {
+        (RunState::Queued, Some(wait)) => format!("Its run waits: {wait}."),
+        _ => ending::sentence(run),
+    };
+    let all = failed.iter().map(|(id, problem)| (*id, problem.detail.clone())).chain(held.iter().map(|run| (run.job_id, why(run))));
+    let all: Vec<(JobId, String)> = all.take(FAILURES_SHOWN).collect();
+    let reasons: Vec<(String, &str)> = all.iter().map(|(id, why)| (name(*id), why.as_str())).collect();
+    let title = match held {
+        [] => format!("This did not work for {} of {total} jobs", failed.len()),
+        _ => format!("{} of {total} jobs did not start now", failed.len() + held.len()),
+    };
+    visit.show("jobs", &title, &ui::partly_done(&title, &reasons, back))
+}

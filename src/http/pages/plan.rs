@@ -1,0 +1,16 @@
+//! `/ui/plan`: how many commands run at once in the next 24 hours.
+
+use std::sync::Arc;
+
+use crate::http::context::Context;
+use crate::http::message::reply::Answer;
+use crate::http::message::request::Request;
+use crate::ui;
+
+use super::visit::Visit;
+
+/// `GET /ui/plan`
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    let visit = Visit::of(&context, &request.headers);
+    visit.show("plan", "Plan", &ui::plan(&*context.engine.plan(context.now_to_show()).await?, &visit.clock))
+}

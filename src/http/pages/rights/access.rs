@@ -1,0 +1,73 @@
+//! `/ui/access`: lists, grants and deletes the rights of groups and people.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use hyper::header::HeaderMap;
+
+use crate::http::api::rights::{access, tokens};
+use crate::http::context::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::query::folder_path;
+use crate::http::message::reply::{self, Answer};
+use crate::http::message::request::Request;
+use crate::http::pages::visit::Visit;
+use crate::model::{AccessRule, Grant, Misfit, limits};
+use crate::ui::{self, AccessPage};
+
+/// `GET /ui/access`
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    let folder = request.query.one("folder")?.map(|folder| folder_path(folder, "folder")).transpose()?;
+    show(&context, &request.headers, folder, StatusCode::OK, None).await
+}
+
+async fn show(context: &Arc<Context>, headers: &HeaderMap, folder: Option<String>, status: StatusCode, wrong: Option<&str>) -> Answer {
+    context.engine.catch_up().await;
+    let (rules, tokens) = (context.engine.access_rules().await?, context.engine.tokens());
+    let visit = Visit::of(context, headers);
+    let provider = context.providers.name();
+    let page = AccessPage { rules: &rules, tokens: &tokens, folder: folder.as_deref(), provider, wrong, now: visit.clock.now() };
+    visit.answer(status, "access", "Access", &ui::access(&page))
+}
+
+/// `POST /ui/access`: gives a right to a group or a person, or deletes a rule.
+pub async fn change(context: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
+    let outcome = match form.text("delete") {
+        "" => grant(&context, form.text("kind"), form.text("who"), form.text("role"), form.text("folder")).await,
+        name => context.engine.set_access_rule(name, None, context.caller.requester(None)).await.map_err(Problem::from),
+    };
+    match outcome {
+        Ok(()) => Ok(reply::redirect(&form.referer)),
+        Err(problem) => show(&context, &request.headers, None, problem.status, Some(&problem.detail)).await,
+    }
+}
+
+/// Adds the right to the existing rule for exactly this group or person, if there is one.
+async fn grant(context: &Context, kind: &str, who: &str, role: &str, folder: &str) -> Result<(), Problem> {
+    let folder = if folder.is_empty() { None } else { Some(folder_path(folder, "folder")?.into()) };
+    let grant = Grant { role: tokens::role(role)?, folder };
+    if !(1..=limits::CLAIM_CHARS_MAX).contains(&who.chars().count()) {
+        let allowed = format!("the name of a group or an email address, with 1 to {} characters", limits::CLAIM_CHARS_MAX);
+        return Err(Misfit::value("who", format!("{} characters", who.chars().count()), allowed).into());
+    }
+    let about = Some(who.into());
+    let fresh = match kind {
+        "person" => AccessRule { person: about, ..AccessRule::default() },
+        _ => AccessRule { group: about, ..AccessRule::default() },
+    };
+    let is_same = |rule: &&AccessRule| AccessRule { name: "".into(), grants: Vec::new(), ..(*rule).clone() } == fresh;
+    let known = context.engine.access_rules().await?;
+    let name: String = format!("{kind} {who}").chars().take(limits::TOKEN_NAME_CHARS_MAX).collect();
+    let mut rule = match known.iter().find(is_same) {
+        Some(rule) => rule.clone(),
+        None if known.iter().any(|rule| *rule.name == *name) => {
+            return Err(Problem::new(StatusCode::CONFLICT, "conflict", format!("another access rule is named `{name}`")));
+        }
+        None => AccessRule { name: name.into(), ..fresh },
+    };
+    if !rule.grants.contains(&grant) {
+        rule.grants.push(grant);
+    }
+    access::keep(context, rule).await.map(drop)
+}

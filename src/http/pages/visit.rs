@@ -1,0 +1,132 @@
+//! What all handlers of pages share: the reader, the document around a page, and the reads for its charts and lists.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use hyper::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, ETAG, HeaderMap, HeaderName, IF_NONE_MATCH};
+use maud::Markup;
+
+use crate::http::api::lookup::history;
+use crate::http::cache::refreshes::Key;
+use crate::http::context::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::reply::{self, Answer};
+use crate::http::message::request::Request;
+use crate::model::{Job, JobId, JobSpec, Role, Run, Scope, UnixMs};
+use crate::store::{RunFilter, StoreError};
+use crate::ui::{self, Clock, Day, Frame, SignIn, last_day};
+
+use super::assets::{VERSION, hash};
+use super::preferences::{self, ZONE_OF_JOB};
+
+/// Pages load nothing from other sites, and contain no inline scripts.
+const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; \
+                      base-uri 'none'; frame-ancestors 'none'";
+
+/// The data of a request that all pages need.
+pub struct Visit<'a> {
+    pub context: &'a Arc<Context>,
+    theme: Option<&'static str>,
+    /// The time zone that the reader has chosen.
+    zone: Option<String>,
+    pub clock: Clock,
+    /// The tag of the page that the browser already has.
+    known: Option<String>,
+    /// The reader's role on the object of the page.
+    role: Option<Role>,
+}
+
+impl<'a> Visit<'a> {
+    pub fn of(context: &'a Arc<Context>, headers: &HeaderMap) -> Visit<'a> {
+        let (theme, zone) = (preferences::theme(headers), preferences::zone(headers));
+        let clock = context.clock(zone.as_deref().filter(|zone| *zone != ZONE_OF_JOB));
+        let known = headers.get(IF_NONE_MATCH).and_then(|tag| tag.to_str().ok()).map(str::to_owned);
+        Visit { context, theme, zone, clock, known, role: context.caller.rights.somewhere() }
+    }
+
+    /// The key under which this page is shared with other tabs. None if the request needs new content.
+    pub fn refresh_key(&self, request: &Request) -> Option<Key> {
+        Key::of(request, &self.context.caller.rights, self.zone.as_deref())
+    }
+
+    /// Sets the role and the time zone for a page about this job.
+    pub fn about(mut self, job: &JobSpec) -> Visit<'a> {
+        self.role = self.context.caller.rights.on_job(&job.name);
+        self.offer_zone(&job.time_zone);
+        self
+    }
+
+    /// Switches to the time zone of the page's job, if the reader has chosen that.
+    pub fn offer_zone(&mut self, of_job: &str) {
+        if self.zone.as_deref() == Some(ZONE_OF_JOB) {
+            self.clock = Clock::new(self.now(), of_job);
+        }
+    }
+
+    pub fn show(&self, page: &str, title: &str, main: &Markup) -> Answer {
+        self.answer(StatusCode::OK, page, title, main)
+    }
+
+    /// Shows an error as a page.
+    pub fn refuse(&self, problem: &Problem) -> Answer {
+        if problem.status == StatusCode::UNAUTHORIZED {
+            return self.ask_to_sign_in(problem.status, None);
+        }
+        let title = if problem.status == StatusCode::NOT_FOUND { "Not found" } else { "This did not work" };
+        self.answer(problem.status, "none", title, &ui::empty(title, &problem.detail))
+    }
+
+    /// Shows the page to sign in. `wrong` is the reason why the last attempt failed.
+    pub fn ask_to_sign_in(&self, status: StatusCode, wrong: Option<&str>) -> Answer {
+        let providers = &self.context.providers;
+        let page = SignIn { wrong, provider: providers.name(), is_away: providers.is_away() };
+        self.answer(status, "none", "Sign in", &ui::sign_in(&page))
+    }
+
+    pub fn answer(&self, status: StatusCode, page: &str, title: &str, main: &Markup) -> Answer {
+        let caller = &self.context.caller;
+        let who = caller.is_session.then_some(&*caller.name);
+        let (theme, clock, sees_all) = (self.theme, &self.clock, caller.rights.everywhere().is_some());
+        let frame = Frame { title, page, theme, clock, version: &VERSION, role: self.role, sees_all, who };
+        let text = ui::document(&frame, main).into_string();
+        let tag = format!("\"{}\"", hash(&text));
+        let is_known = status == StatusCode::OK && self.known.as_ref() == Some(&tag);
+        let mut response = match is_known {
+            true => reply::empty(StatusCode::NOT_MODIFIED),
+            false => reply::bytes(status, "text/html; charset=utf-8", text),
+        };
+        reply::set(&mut response, ETAG, &tag);
+        reply::set(&mut response, CACHE_CONTROL, "private, no-cache");
+        reply::set(&mut response, CONTENT_SECURITY_POLICY, POLICY);
+        reply::set(&mut response, HeaderName::from_static("referrer-policy"), "same-origin");
+        Ok(response)
+    }
+
+    pub fn job(&self, id: JobId) -> Option<Job> {
+        self.context.engine.job(id)
+    }
+
+    pub fn now(&self) -> UnixMs {
+        self.clock.now()
+    }
+
+    /// The newest runs. Leaves out those that a wrong clock dated ahead, because they would hide the present.
+    pub async fn runs(&self, filter: &RunFilter, limit: u32) -> Result<Vec<Run>, Problem> {
+        let filter = RunFilter { until: filter.until.or(history::horizon(&self.context.engine, self.now())), ..filter.clone() };
+        Ok(history::page(&self.context.store, &self.context.engine, &filter, None, limit).await?.runs)
+    }
+
+    /// The last 24 hours of each scope. Empty while the database is down.
+    pub async fn last_days(&self, scopes: &[Scope]) -> Result<Vec<Day>, Problem> {
+        let (first, end) = last_day(self.context.now_to_show());
+        let rows = match self.context.store.fates(scopes, first, end).await {
+            Err(StoreError::Unavailable(_)) => Vec::new(),
+            rows => rows?,
+        };
+        let mut days: Vec<Day> = scopes.iter().map(|_| Day { from: first, steps: Vec::new() }).collect();
+        for (place, step, fates) in rows {
+            days[place].steps.push((step, fates.after_retries()));
+        }
+        Ok(days)
+    }
+}

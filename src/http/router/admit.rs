@@ -1,0 +1,56 @@
+//! Checks that a caller may use a route, and creates the request for its handler.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use hyper::header::HeaderMap;
+
+use crate::http::auth::caller::Caller;
+use crate::http::context::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::query::Query;
+use crate::http::message::request::{BodyStream, Request};
+use crate::http::routes::route::Route;
+use crate::model::JobId;
+
+/// Checks that the caller may use the route. Returns the context for this caller, and the query.
+pub fn admit(
+    context: &Context,
+    caller: Caller,
+    route: &Route,
+    path_values: &[String],
+    query: &str,
+) -> Result<(Arc<Context>, Query), Problem> {
+    route.role.map_or(Ok(()), |role| caller.check(role))?;
+    let context = Arc::new(context.of(caller));
+    check_path(&context, route, path_values)?;
+    Ok((context, Query::parse(query, route.parameters)?))
+}
+
+/// Refuses the request if the route needs a higher role on the job or folder in its path. If the caller may not see the job, the
+/// handler answers that it does not exist.
+fn check_path(context: &Context, route: &Route, path_values: &[String]) -> Result<(), Problem> {
+    let (Some(needed), Some(value)) = (route.role, path_values.first()) else { return Ok(()) };
+    if route.pattern.starts_with("/folders/") {
+        return match context.caller.rights.on_folder(value.trim_end_matches('/')) {
+            None => Err(Problem::new(StatusCode::NOT_FOUND, "no_such_folder", "there is no such folder")),
+            Some(own) if own < needed => {
+                Err(Problem::forbidden(format!("this needs the role `{}` on the folder `{value}`", needed.name())))
+            }
+            Some(_) => Ok(()),
+        };
+    }
+    let job = match route.pattern {
+        pattern if pattern.contains("/by-name/{name}") => context.engine.job_named(value),
+        pattern if pattern.contains("/jobs/{id}") => value.parse().ok().and_then(|id| context.engine.job(JobId(id))),
+        _ => None,
+    };
+    match job.map(|job| job.spec.name).filter(|name| context.caller.rights.on_job(name) < Some(needed)) {
+        Some(name) => Err(Problem::forbidden(format!("this needs the role `{}` on the job `{name}`", needed.name()))),
+        None => Ok(()),
+    }
+}
+
+pub fn request(context: &Context, name: String, headers: HeaderMap, query: Query, path_values: Vec<String>, body: BodyStream) -> Request {
+    Request { name, headers, query, path_values, body, body_ms: context.settings.body_ms, share: context.bodies.share(), form: None }
+}

@@ -1,0 +1,65 @@
+//! Limits the memory of all responses together.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use hyper::body::Body;
+use tokio::time::timeout;
+
+use crate::http::api::runs::output;
+use crate::http::context::Context;
+use crate::http::limits::budget::Share;
+use crate::http::message::problem::Problem;
+use crate::http::message::query::Query;
+use crate::http::message::reply::Answer;
+use crate::http::routes::route::Route;
+use crate::model::limits;
+
+use super::revocation::until_revoked;
+
+/// The maximum memory for creating a list: its rows and its text.
+const LIST_BYTES: u32 = 2 * limits::PAGE_BYTES_MAX as u32;
+/// How long a large response waits for memory.
+const ANSWER_WAIT_MS_MAX: u64 = 10_000;
+/// While it waits, clients that have not read their responses for this long are disconnected, one at a time at this interval.
+const STALL_MS_MAX: u64 = 1_000;
+const FREE_MEMORY_EVERY_MS: u64 = 50;
+
+/// Creates the response when there is enough memory for it.
+pub async fn answer(context: Arc<Context>, bytes: u32, create: BoxFuture<'static, Answer>) -> Answer {
+    let mut share = context.answers.share();
+    if !grow(&context, &mut share, bytes).await {
+        return Err(Problem::crowded("busy", "the server is sending too many large responses"));
+    }
+    let mut response = until_revoked(context.clone(), create.await?);
+    if let Some(bytes) = response.body().size_hint().exact() {
+        share.shrink_to(bytes as usize);
+    }
+    // The memory is released when the response is sent.
+    response.extensions_mut().insert(Arc::new(share));
+    Ok(response)
+}
+
+/// Waits for memory. Disconnects clients that don't read their responses, one after the other.
+async fn grow(context: &Context, share: &mut Share, bytes: u32) -> bool {
+    let mut growing = pin!(share.grow_in_turn(bytes, Duration::from_millis(ANSWER_WAIT_MS_MAX)));
+    loop {
+        match timeout(Duration::from_millis(FREE_MEMORY_EVERY_MS), growing.as_mut()).await {
+            Ok(is_there) => return is_there,
+            Err(_) => context.places.free_memory(Duration::from_millis(STALL_MS_MAX)),
+        }
+    }
+}
+
+/// The memory that a response needs until it is sent, if it is large. Streams of output don't count here, because their number is limited.
+pub fn bytes_held(route: &Route, query: &Query) -> u32 {
+    let takes = |parameter| route.parameters.contains(&parameter);
+    match query.one("follow") {
+        _ if takes("limit") || route.pattern.starts_with("/ui/") => LIST_BYTES,
+        Ok(Some("true")) => 0,
+        _ if takes("follow") => output::TEXT_BYTES,
+        _ => 0,
+    }
+}

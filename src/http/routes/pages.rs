@@ -1,0 +1,58 @@
+//! The table of the pages at `/ui/`, and of their forms.
+
+use crate::http::message::query;
+use crate::http::pages::jobs::{buttons, confirm, edit, job, list};
+use crate::http::pages::rights::{access, audit, sign_in, tokens};
+use crate::http::pages::{assets, cluster, overview, plan, preferences, run, runs, targets, why};
+use crate::model::Role;
+
+use super::route::{ADMIN, ANYONE, EDITOR, Handler, OPERATOR, Route, VIEWER, by, route};
+
+const fn page(
+    method: &'static str,
+    pattern: &'static str,
+    role: Option<Role>,
+    parameters: &'static [&'static str],
+    handler: Handler,
+) -> Route {
+    route(method, pattern, role, "", handler).takes(parameters)
+}
+
+/// The pages of the web UI. They are not a part of the API.
+pub const PAGES: &[Route] = &[
+    page("GET", "/ui/", VIEWER, &[], by!(overview::read)),
+    page("GET", "/ui/plan", VIEWER, &[], by!(plan::read)),
+    page("GET", "/ui/assets/{version}/{file}", ANYONE, &[], by!(assets::read)),
+    page("GET", "/ui/jobs", VIEWER, &["folder", "name", "label", "last", "paused", "cursor"], by!(list::read)),
+    page("GET", "/ui/new", EDITOR, &["folder"], by!(edit::new)),
+    page("GET", "/ui/preview", VIEWER, &["name", "schedule", "time_zone"], by!(edit::preview)),
+    page("GET", "/ui/jobs/{id}", VIEWER, &[], by!(job::runs)),
+    page("GET", "/ui/jobs/{id}/definition", VIEWER, &[], by!(job::definition)),
+    page("GET", "/ui/jobs/{id}/changes", VIEWER, &[], by!(job::changes)),
+    page("GET", "/ui/jobs/{id}/edit", EDITOR, &[], by!(edit::existing)),
+    page("GET", "/ui/jobs/{id}/delete", EDITOR, &[], by!(confirm::deletion)),
+    page("GET", "/ui/runs", VIEWER, &["show", "cursor"], by!(runs::read)),
+    page("GET", "/ui/runs/{run}", VIEWER, run::PARAMETERS, by!(run::read)),
+    page("GET", "/ui/why", VIEWER, &["job", "at"], by!(why::read)),
+    page("GET", "/ui/cluster", VIEWER, &[], by!(cluster::read)),
+    page("GET", "/ui/cluster/forget", ADMIN, &["worker"], by!(cluster::confirm_forgetting)),
+    page("GET", "/ui/cluster/remove", ADMIN, &["member"], by!(cluster::confirm_removal)),
+    page("GET", "/ui/cluster/forgive-clock", ADMIN, &[], by!(cluster::confirm_forgiving)),
+    page("POST", "/ui/cluster", ADMIN, &[], by!(cluster::change)),
+    page("POST", "/ui/save", EDITOR, &["id"], by!(edit::save)),
+    page("POST", "/ui/do", OPERATOR, &[], by!(buttons::act)),
+    page("POST", "/ui/theme", ANYONE, &[], by!(preferences::choose_theme)),
+    page("POST", "/ui/zone", ANYONE, &[], by!(preferences::choose_zone)),
+    page("GET", "/ui/targets", ADMIN, &["target"], by!(targets::read)),
+    page("POST", "/ui/targets", ADMIN, &[], by!(targets::change)),
+    page("GET", "/ui/audit", ADMIN, &[], by!(audit::read)),
+    page("GET", "/ui/sign-in", ANYONE, &[], by!(sign_in::ask)),
+    page("POST", "/ui/sign-in", ANYONE, &[], by!(sign_in::begin)),
+    page("POST", "/ui/sign-in/provider", ANYONE, &[], by!(sign_in::leave)),
+    page("GET", "/ui/sign-in/back", ANYONE, query::ANY, by!(sign_in::come_back)),
+    page("POST", "/ui/sign-out", ANYONE, &[], by!(sign_in::end)),
+    page("GET", "/ui/access", ADMIN, &["folder"], by!(access::read)),
+    page("POST", "/ui/access", ADMIN, &[], by!(access::change)),
+    page("GET", "/ui/tokens", ADMIN, &[], by!(tokens::read)),
+    page("POST", "/ui/tokens", ADMIN, &[], by!(tokens::change)),
+];

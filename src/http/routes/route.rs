@@ -1,0 +1,92 @@
+//! A line in the tables of routes: method, path, role and handler, and the description for `/openapi.json`.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use serde_json::Value;
+
+use crate::http::context::Context;
+use crate::http::message::reply::Answer;
+use crate::http::message::request::Request;
+use crate::model::Role;
+
+pub type Handler = fn(Arc<Context>, Request) -> BoxFuture<'static, Answer>;
+/// Creates the schema of a body.
+pub type Schema = fn() -> Value;
+
+pub struct Route {
+    pub method: &'static str,
+    /// Segments in braces match any value.
+    pub pattern: &'static str,
+    /// The required role on the folder of the request. None if everybody may use the route.
+    pub role: Option<Role>,
+    /// A description in one sentence.
+    pub about: &'static str,
+    /// The supported query parameters.
+    pub parameters: &'static [&'static str],
+    /// The supported headers.
+    pub headers: &'static [&'static str],
+    pub body: Option<Schema>,
+    /// The statuses of successful responses, with their bodies.
+    pub answers: &'static [(u16, Content)],
+    /// The statuses of errors, in addition to those of all routes.
+    pub errors: &'static [u16],
+    pub handler: Handler,
+}
+
+/// The body of a response.
+#[derive(Clone, Copy)]
+pub enum Content {
+    None,
+    Json(Schema),
+    /// An array, in pages.
+    Page(Schema),
+    Text,
+}
+
+pub const ANYONE: Option<Role> = None;
+pub const VIEWER: Option<Role> = Some(Role::Viewer);
+pub const OPERATOR: Option<Role> = Some(Role::Operator);
+pub const EDITOR: Option<Role> = Some(Role::Editor);
+pub const ADMIN: Option<Role> = Some(Role::Admin);
+
+pub const fn route(method: &'static str, pattern: &'static str, role: Option<Role>, about: &'static str, handler: Handler) -> Route {
+    Route {
+        method,
+        pattern,
+        role,
+        about,
+        parameters: &[],
+        headers: &[],
+        body: None,
+        answers: &[(200, Content::None)],
+        errors: &[],
+        handler,
+    }
+}
+
+impl Route {
+    pub const fn takes(self, parameters: &'static [&'static str]) -> Route {
+        Route { parameters, ..self }
+    }
+    pub const fn heeds(self, headers: &'static [&'static str]) -> Route {
+        Route { headers, ..self }
+    }
+    pub const fn reads(self, body: Schema) -> Route {
+        Route { body: Some(body), ..self }
+    }
+    pub const fn answers(self, answers: &'static [(u16, Content)]) -> Route {
+        Route { answers, ..self }
+    }
+    pub const fn fails(self, errors: &'static [u16]) -> Route {
+        Route { errors, ..self }
+    }
+}
+
+macro_rules! by {
+    ($handler:path) => {
+        |context, request| Box::pin($handler(context, request))
+    };
+}
+
+pub(super) use by;
