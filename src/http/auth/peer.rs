@@ -117,8 +117,9 @@ mod tests {
 
     #[test]
     fn the_kernel_reports_the_user_of_a_local_client() {
-        for address in ["127.0.0.1:0", "[::1]:0", "[::]:0"] {
-            let Ok(listener) = TcpListener::bind(address) else { continue };
+        let has_ipv6 = TcpListener::bind("[::1]:0").is_ok();
+        for address in ["127.0.0.1:0", "[::1]:0", "[::]:0"].into_iter().filter(|address| has_ipv6 || !address.starts_with('[')) {
+            let listener = TcpListener::bind(address).unwrap();
             let (_client, served) = connect(&listener);
             assert_eq!(owner_of(&served), Some(rustix::process::geteuid().as_raw()), "{address}");
         }
