@@ -2,12 +2,13 @@
 //! important. But Raft waits for news about snapshots, so the connection reports whether they have arrived.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::{Notify, watch};
 
 use super::status::Member;
 use crate::model::NodeId;
+use crate::os::lock::Locked;
 
 /// Maximum number of frames that wait for one peer.
 const PEER_QUEUE_FRAMES_MAX: usize = 1_024;
@@ -108,7 +109,7 @@ impl PeerQueues {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Queue>> {
         // No code that can panic runs under this lock.
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.locked()
     }
 }
 

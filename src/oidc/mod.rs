@@ -17,12 +17,13 @@ mod trouble;
 
 use std::collections::HashMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use serde_json::{Map, Value};
 
 use crate::model::Identity;
 use crate::model::rights::identity::{host, is_same_issuer};
+use crate::os::lock::Locked;
 
 pub use attempt::{ATTEMPT_S_MAX, Attempt};
 use id_token::IdToken;
@@ -59,7 +60,7 @@ impl Providers {
     }
 
     fn provider(&self, issuer: &str) -> Arc<Provider> {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.locked();
         if known.len() >= PROVIDERS_MAX && !known.contains_key(issuer) {
             known.clear();
         }

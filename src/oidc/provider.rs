@@ -1,6 +1,6 @@
 //! An identity provider: its configuration, its keys, and the exchange of codes for ID tokens.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use base64::Engine;
@@ -13,6 +13,7 @@ use ureq::tls::TlsConfig;
 
 use crate::model::form::is_private_url;
 use crate::model::rights::identity::is_same_issuer;
+use crate::os::lock::Locked;
 use crate::tls::trusted_by_clients;
 
 use super::attempt::Attempt;
@@ -72,7 +73,7 @@ impl Provider {
     }
 
     fn look(&self) -> Look {
-        self.look.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.look.locked().clone()
     }
 
     /// Whether the last request has failed.
@@ -96,7 +97,7 @@ impl Provider {
     }
 
     fn keep(&self, found: Result<About, Trouble>) {
-        let mut look = self.look.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut look = self.look.locked();
         look.at = Some(Instant::now());
         match found {
             Ok(about) => (look.about, look.trouble) = (Some(Arc::new(about)), None),

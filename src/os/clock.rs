@@ -9,12 +9,13 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
 use crate::model::UnixMs;
+use crate::os::lock::Locked;
 
 const MICROS_PER_MS: i64 = 1_000;
 const NANOS_PER_MS: u64 = 1_000_000;
@@ -49,7 +50,7 @@ impl Clock {
     pub fn now(&self) -> Moment {
         match &self.0 {
             None => Moment::now(),
-            Some(shown) => *shown.lock().unwrap_or_else(PoisonError::into_inner),
+            Some(shown) => *shown.locked(),
         }
     }
 

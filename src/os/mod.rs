@@ -2,9 +2,10 @@
 //!
 //! - `clock`: the wall clock and BOOTTIME. `shutdown`: the request to stop.
 //! - `privacy`: keeps files and memory from other users. `secrets`: reads the files of `--secrets-dir`.
-//! - `readiness`: lets the runtime watch raw file descriptors.
+//! - `readiness`: lets the runtime watch raw file descriptors. `lock`: takes locks after a panic, too.
 
 pub mod clock;
+pub mod lock;
 pub mod privacy;
 pub mod readiness;
 pub mod secrets;

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use serde_bytes::ByteBuf;
@@ -11,6 +11,7 @@ use tarpc::context::Context;
 use tokio::sync::watch;
 
 use crate::model::NodeId;
+use crate::os::lock::Locked;
 use crate::rpc::PeerClient;
 use crate::rpc::client::{Connected, Reconnecting};
 use crate::rpc::link::Dial;
@@ -81,7 +82,7 @@ impl PeerCalls {
         let address = peers.get(&peer).ok_or(CallError::Unknown(peer))?;
         let reconnecting = {
             // No code that can panic runs under this lock.
-            let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut clients = self.clients.locked();
             clients.retain(|(id, address), _| peers.get(id) == Some(address));
             clients.entry((peer, address.clone())).or_default().clone()
         };

@@ -1,6 +1,6 @@
 //! The service for other controllers.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 
 use crate::consensus::{MemberRole, Status};
 use crate::model::NodeId;
+use crate::os::lock::Locked;
 use crate::rpc::Peer;
 use crate::rpc::codec::serving;
 use crate::rpc::link::Io;
@@ -105,12 +106,12 @@ struct Transfer {
 impl PeerService {
     fn is_receiving(&self) -> bool {
         // After a panic under this lock, the next chunk ends the transfer.
-        self.transfer.lock().unwrap_or_else(PoisonError::into_inner).place.is_some()
+        self.transfer.locked().place.is_some()
     }
 
     fn take_chunk(&self, chunk: SnapshotChunk) -> Result<(), Refusal> {
         let open = self.server.opened()?;
-        let mut transfer = self.transfer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut transfer = self.transfer.locked();
         if transfer.place.is_none() {
             let place = self.server.transfers.clone().try_acquire_owned();
             transfer.place = Some(place.map_err(|_| Refusal::Busy { what: "other snapshots are coming in".into() })?);

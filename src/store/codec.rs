@@ -1,12 +1,13 @@
 //! The formats that all databases share: specifications as JSON, pages of output as postcard.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use serde_json::{Map, Value};
 
 use super::{OutputRecord, Result, StoreError, StoredOutput};
 use crate::model::{AuditRecord, JobId, JobRecord, OutputPart, RunId, SpecText};
+use crate::os::lock::Locked;
 
 /// The maximum size of an encoded page of output. Pages have about 1 MiB.
 pub(super) const PAGE_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -71,7 +72,7 @@ pub(super) fn reason(error: StoreError) -> String {
 /// Logs once for each job that lists leave it out.
 pub(super) fn note_unreadable(job: JobId, why: &str) {
     static NOTED: Mutex<BTreeSet<JobId>> = Mutex::new(BTreeSet::new());
-    let mut noted = NOTED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut noted = NOTED.locked();
     if noted.len() < UNREADABLE_LOGGED_MAX && noted.insert(job) {
         log::error!("lists don't contain job {job}, because its row in the database is not valid: {why}");
     }

@@ -2,7 +2,7 @@
 //! authority signs a new certificate for the API every day. Existing connections keep the old one.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
@@ -18,6 +18,7 @@ use tokio_rustls::rustls::{ServerConfig, SignatureScheme};
 use x509_cert::der::Decode as _;
 
 use crate::model::UnixMs;
+use crate::os::lock::RwLocked;
 use crate::tls::authority::{Authority, Certified};
 
 use super::provider;
@@ -86,7 +87,7 @@ impl Shown {
 
     fn get(&self) -> Option<Arc<CertifiedKey>> {
         // Nothing that can panic happens under this lock.
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read_locked().clone()
     }
 }
 
@@ -181,7 +182,7 @@ impl ShownCertificate {
     }
 
     fn show(&self, certified: CertifiedKey) {
-        *self.shown.0.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(certified));
+        *self.shown.0.write_locked() = Some(Arc::new(certified));
     }
 }
 

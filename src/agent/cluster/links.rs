@@ -1,13 +1,14 @@
 //! The controllers that a worker knows, and which of them it takes for the leader.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 use async_trait::async_trait;
 use tarpc::client::RpcError;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::os::lock::RwLocked;
 use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, Refusal, Report, ReportAck, SessionOpened};
 
 /// Maximum number of controllers to connect to.
@@ -71,7 +72,7 @@ impl Links {
     }
 
     fn add(&self, address: String) {
-        let mut all = self.all.write().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.all.write_locked();
         if all.len() >= LINKS_MAX || all.iter().any(|link| link.address() == address) {
             return;
         }
@@ -123,7 +124,7 @@ impl Links {
 
     fn read(&self) -> RwLockReadGuard<'_, Vec<Arc<dyn Link>>> {
         // No code panics while it holds the write lock.
-        self.all.read().unwrap_or_else(PoisonError::into_inner)
+        self.all.read_locked()
     }
 
     fn now_ms(&self) -> u64 {

@@ -4,7 +4,7 @@
 //! within this time, and need no report. A controller that reconnects gets all running runs.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::agent::runs::Ended;
 use crate::model::{Epoch, RunId, SessionId, UnixMs};
+use crate::os::lock::Locked;
 use crate::rpc::link::Backoff;
 use crate::rpc::services::wire::{REPORT_BATCH_RUNS_MAX, Refusal, ReportAck, RunEvent, RunReport};
 
@@ -55,7 +56,7 @@ struct Running {
 impl ReportQueue {
     /// No code panics while it holds the lock.
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 
     pub fn started(&self, run: RunId, epoch: Epoch, at: UnixMs) {

@@ -1,13 +1,14 @@
 //! The place in which the HTTP server finds the engine. A controller serves the API before it has an engine, for example while it waits for
 //! its peers. The API then answers with the reason.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use uuid::Uuid;
 
 use crate::engine::query::troubles::{Facts, troubles};
 use crate::model::{ClusterId, NodeId};
 use crate::os::clock::wall_now;
+use crate::os::lock::Locked;
 
 use super::clock::ClockApi;
 use super::cluster::{ClusterApi, ClusterInfo, MemberInfo};
@@ -48,7 +49,7 @@ impl EngineSlot {
 
     /// Sets the reason why there is no engine yet.
     pub fn waits_for(&self, what: String) {
-        *self.waits_for.lock().unwrap_or_else(PoisonError::into_inner) = what;
+        *self.waits_for.locked() = what;
     }
 
     /// The engine, for a call that can fail.
@@ -85,6 +86,6 @@ impl EngineSlot {
     }
 
     fn reason(&self) -> String {
-        self.waits_for.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.waits_for.locked().clone()
     }
 }

@@ -1,10 +1,12 @@
 //! Logs refused callers (target `audit`). An attacker can't flood the log: in each period, only the first ones are logged individually.
 
 use std::fmt::Display;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use log::warn;
+
+use crate::os::lock::Locked;
 
 const WHILE: Duration = Duration::from_secs(10);
 const TOLD_MAX: u32 = 20;
@@ -28,7 +30,7 @@ impl Refusals {
 
     /// Whether to log this one, and how many were not logged in the last period.
     fn count(&self, now: Instant) -> (bool, u32) {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.locked();
         let (began, count) = current.unwrap_or((now, 0));
         let (began, count, left_out) =
             if now.duration_since(began) >= WHILE { (now, 0, count.saturating_sub(TOLD_MAX)) } else { (began, count, 0) };

@@ -1,6 +1,6 @@
 //! Recognizes a form that a double click sends twice.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -10,6 +10,7 @@ use crate::http::auth::caller::Caller;
 use crate::http::message::buffered::Buffered;
 use crate::http::message::form::Form;
 use crate::http::message::problem::Problem;
+use crate::os::lock::Locked;
 
 /// If a browser sends the same form again within this time after the response, that is the second half of a double click.
 const REPEATED_MS_MAX: u64 = 1_000;
@@ -48,6 +49,6 @@ impl RecentForms {
 
     fn entries(&self) -> MutexGuard<'_, Vec<Entry>> {
         // No code that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 }

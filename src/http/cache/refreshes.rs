@@ -3,7 +3,7 @@
 //! Only the timer of `live.js` asks for shared content. It waits longer than content is kept, so a tab never goes back in time. People who
 //! open a page or press a button always get new content.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hyper::header::CACHE_CONTROL;
@@ -15,6 +15,7 @@ use crate::http::message::problem::Problem;
 use crate::http::message::query::Query;
 use crate::http::message::request::Request;
 use crate::model::Rights;
+use crate::os::lock::Locked;
 
 /// Tabs share content for this long.
 const AGE_MAX: Duration = Duration::from_secs(1);
@@ -59,7 +60,7 @@ impl Refreshes {
 
     fn content(&self, key: Key) -> Arc<OnceCell<Markup>> {
         // No code that can panic runs under this lock.
-        let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.0.locked();
         entries.retain(|entry| entry.since.elapsed() < AGE_MAX);
         if let Some(entry) = entries.iter().find(|entry| entry.key == key) {
             return entry.content.clone();

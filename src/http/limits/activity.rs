@@ -2,11 +2,13 @@
 //! long, and earlier if it needs their places.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 use tokio::time::timeout_at;
+
+use crate::os::lock::Locked;
 
 pub struct Activity {
     state: Mutex<State>,
@@ -93,7 +95,7 @@ impl Activity {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         // No code that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 }
 

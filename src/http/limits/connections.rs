@@ -4,10 +4,12 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
+
+use crate::os::lock::Locked;
 
 use super::activity::Activity;
 
@@ -74,7 +76,7 @@ impl Places {
 
 fn lock(taken: &Mutex<Taken>) -> MutexGuard<'_, Taken> {
     // No code that can panic runs under this lock.
-    taken.lock().unwrap_or_else(PoisonError::into_inner)
+    taken.locked()
 }
 
 impl Taken {

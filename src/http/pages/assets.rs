@@ -16,7 +16,7 @@ use crate::ui;
 pub static VERSION: LazyLock<String> = LazyLock::new(|| hash(&ui::ASSETS.map(|(_, text)| text).concat()));
 
 pub fn hash(text: &str) -> String {
-    Sha256::digest(text).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&Sha256::digest(text)[..8])
 }
 
 /// `GET /ui/assets/{version}/{file}`: styles and scripts. Browsers cache them, because the address contains their version. During an

@@ -61,7 +61,7 @@ impl AuditRecord {
     fn digest(&self) -> String {
         // Serializing can't fail, because a record has only numbers, texts and lists of them.
         let text = serde_json::to_vec(self).unwrap_or_default();
-        Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(Sha256::digest(text))
     }
 }
 

@@ -106,7 +106,7 @@ pub fn is_of_provider(text: &str) -> bool {
 }
 
 pub fn hash(secret: &str) -> String {
-    Sha256::digest(secret).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(secret))
 }
 
 pub(crate) fn check(named: &str) -> String {

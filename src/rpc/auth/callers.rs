@@ -1,7 +1,9 @@
 //! Counts the open connections of each caller. `/readyz` names the callers that still use the old cluster secret.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use crate::os::lock::Locked;
 
 use super::handshake::Name;
 
@@ -35,7 +37,7 @@ impl Callers {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, usize>> {
         // No code that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 }
 

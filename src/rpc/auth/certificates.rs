@@ -186,7 +186,7 @@ pub fn key_uri(key: &NodeKey) -> String {
 }
 
 pub fn key_text(key: &NodeKey) -> String {
-    key.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(key)
 }
 
 /// The key that is named in a certificate.

@@ -10,7 +10,7 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 use std::time::SystemTime;
 
 use anyhow::{Context, Result};
@@ -20,6 +20,7 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 use crate::model::{ClusterId, UnixMs, WorkerId};
+use crate::os::lock::RwLocked;
 use crate::rpc::link::Connection;
 use crate::rpc::services::admission::{Admitted, life};
 use crate::tls::authorities;
@@ -109,13 +110,13 @@ impl Credentials {
 
     fn proof(&self) -> Arc<Proof> {
         // No code that can panic runs under this lock.
-        self.proof.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.proof.read_locked().clone()
     }
 
     /// Uses the credentials of `other` from now on, and trusts the same authorities.
     pub fn renew(&self, other: &Credentials) {
         let (old, new) = (self.proof(), other.proof());
-        *self.proof.write().unwrap_or_else(PoisonError::into_inner) = new.clone();
+        *self.proof.write_locked() = new.clone();
         let believes = |proof: &Proof| proof.tls.as_ref().map(|tls| tls.authorities.clone());
         if believes(&old) != believes(&new) {
             self.trust.send_replace(());

@@ -1,8 +1,10 @@
 //! Limits repeated warnings about a peer, because a misconfigured one retries several times a second.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
+
+use crate::os::lock::Locked;
 
 /// The same warning is repeated after this time.
 const AGAIN_AFTER: Duration = Duration::from_secs(60);
@@ -24,7 +26,7 @@ impl Complaints {
 
     fn is_news(&self, peer: &str, problem: &str, now: Instant) -> bool {
         // No code that can panic runs under this lock.
-        let mut said = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut said = self.0.locked();
         said.retain(|_, at| now.duration_since(*at) < AGAIN_AFTER);
         let key = (peer.to_owned(), problem.to_owned());
         if said.len() >= REMEMBERED_MAX || said.contains_key(&key) {

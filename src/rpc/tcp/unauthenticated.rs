@@ -4,9 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::oneshot;
+
+use crate::os::lock::Locked;
 
 /// The origin of a caller: an IPv4 address, or an IPv6 network of 64 bits, because one machine can have all addresses in it.
 type Origin = u128;
@@ -63,7 +65,7 @@ impl UnknownCallers {
 
     fn lock(&self) -> MutexGuard<'_, Present> {
         // No code that can panic runs under this lock.
-        self.present.lock().unwrap_or_else(PoisonError::into_inner)
+        self.present.locked()
     }
 }
 

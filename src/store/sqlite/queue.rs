@@ -7,7 +7,7 @@
 //! Threads stop after the queued tasks when they are told to, or when the last handle of their queue is dropped. If a caller gives up, its
 //! write is done anyway.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use rusqlite::Connection;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
+use crate::os::lock::Locked;
 use crate::store::{Result, StoreError};
 
 /// Maximum number of tasks in a queue.
@@ -154,7 +155,7 @@ fn read_all(connection: &Connection, queue: &Mutex<mpsc::Receiver<Message>>) {
     loop {
         // This thread holds the lock while it waits for a task. The other readers wait for the lock. If a reader panics, the queue is still
         // valid.
-        let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = queue.locked();
         match queue.blocking_recv() {
             Some(Message::Do(mut task)) => {
                 drop(queue);

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use tokio::io::Interest;
@@ -19,6 +19,7 @@ use crate::agent::guardian::frames::{self, FRAME_BYTES_MAX, Outbox};
 use crate::agent::guardian::messages::{End, Hang, Limit, Order, Refusal, SpawnOrder};
 use crate::model::JobSpec;
 use crate::os::clock::Moment;
+use crate::os::lock::Locked;
 
 /// Maximum number of spawn orders without a reply, not counting starts that hang. Each has two descriptors. This many fit into one message,
 /// and into the low limits for open files on some machines.
@@ -278,7 +279,7 @@ impl GuardianLink {
 
     /// No code panics while it holds the lock. Even then, the state would be consistent.
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 
     fn order(&self, order: &Order<'_>) {

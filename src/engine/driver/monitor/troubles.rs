@@ -1,7 +1,7 @@
 //! The state of the cluster: collects the facts about members and troubles. `engine::query::troubles` judges them.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use crate::consensus::{Member, MemberRole, Status};
@@ -12,6 +12,7 @@ use crate::engine::query::troubles::{Facts, HostFacts, Queue, troubles};
 use crate::ledger::Ledger;
 use crate::level::level_max;
 use crate::model::Trouble;
+use crate::os::lock::Locked;
 use crate::os::shutdown::Shutdown;
 
 /// How often to check for troubles, so that each gets the time when it began.
@@ -24,7 +25,7 @@ const DAY_MS: i64 = 86_400_000;
 impl EngineHandle {
     /// Sets the facts from other parts of the process.
     pub fn set_premises(&self, premises: HostFacts) {
-        *self.inner.trouble_facts.host.lock().unwrap_or_else(PoisonError::into_inner) = premises;
+        *self.inner.trouble_facts.host.locked() = premises;
     }
 }
 
@@ -85,10 +86,10 @@ impl EngineState {
             waits_until: ledger.waits_until(now),
             left_out: known.left_out,
             unexplained: self.trouble_facts.unexplained.load(Ordering::Relaxed),
-            unreached: self.trouble_facts.unreached.lock().unwrap_or_else(PoisonError::into_inner).clone(),
-            premises: self.trouble_facts.host.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+            unreached: self.trouble_facts.unreached.locked().clone(),
+            premises: self.trouble_facts.host.locked().clone(),
         });
-        self.trouble_facts.since.lock().unwrap_or_else(PoisonError::into_inner).date(&mut found);
+        self.trouble_facts.since.locked().date(&mut found);
         found
     }
 }

@@ -1,7 +1,6 @@
 //! Changes and lists jobs and folders: the only way for clients to write and read them.
 
 use std::collections::HashMap;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -16,6 +15,7 @@ use crate::model::jobs::namer::Namer;
 use crate::model::limits::PAGE_BYTES_MAX;
 use crate::model::rights::folder_change;
 use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, PausedBy, UnixMs};
+use crate::os::lock::Locked;
 use crate::store::{JobFilter, JobPage};
 
 use super::reads::in_turn;
@@ -134,7 +134,7 @@ impl JobsApi for EngineHandle {
         let inner = self.inner.clone();
         let look = move |ledger: &Ledger| match folder {
             Some(folder) => search::coming(ledger, Some(&folder), now, count),
-            None => inner.reads.upcoming.lock().unwrap_or_else(PoisonError::into_inner).earliest(ledger, now, count),
+            None => inner.reads.upcoming.locked().earliest(ledger, now, count),
         };
         Ok(self.inner.look_aside(self.inner.shared.ledger(), look).await)
     }
@@ -157,7 +157,7 @@ impl JobsApi for EngineHandle {
         let inner = self.inner.clone();
         let look = move |ledger: &Ledger| {
             // No code that can panic runs under this lock.
-            let mut counts = inner.reads.folder_counts.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut counts = inner.reads.folder_counts.locked();
             counts.update(ledger);
             search::folders(ledger, &counts)
         };

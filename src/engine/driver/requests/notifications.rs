@@ -1,6 +1,5 @@
 //! Stores and tests notification targets, and checks the names of targets in jobs, folders and rules.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -15,6 +14,7 @@ use crate::model::jobs::namer::{self, Namer};
 use crate::model::notifications::target;
 use crate::model::{Target, limits};
 use crate::notify;
+use crate::os::lock::Locked;
 
 /// The pause between checks for names that reach no target. If a check takes long, the pause is this many times longer, up to a limit.
 const LOOK: Duration = Duration::from_secs(1);
@@ -120,7 +120,7 @@ pub async fn watch(inner: &EngineState) {
         let look = move |ledger: &Ledger| (index.unreached(ledger), index);
         let (unreached, updated) = inner.look_aside(inner.shared.ledger(), look).await;
         index = updated;
-        *inner.trouble_facts.unreached.lock().unwrap_or_else(PoisonError::into_inner) = unreached;
+        *inner.trouble_facts.unreached.locked() = unreached;
         tokio::time::sleep((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
     }
 }

@@ -2,11 +2,12 @@
 //! the leader. Only the leader counts.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::engine::driver::volatile::timeline::Timeline;
 use crate::ledger::{Effect, Ledger};
 use crate::model::{JobId, Reason, Run, RunState, Trigger, UnixMs};
+use crate::os::lock::Locked;
 use crate::telemetry::metrics;
 
 use super::machine::Update;
@@ -79,7 +80,7 @@ impl JobHealth {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         // No code that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 
     /// Counts the runs that ended between two states of the ledger.

@@ -1,12 +1,13 @@
 //! The state machine that consensus drives, and the copy of the ledger that the rest of the node reads.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures::future::BoxFuture;
 use tokio::sync::Notify;
 
 use crate::consensus::{StateMachine, Status};
 use crate::ledger::{Begin, Effect, Ledger, Reply, SnapshotError, decode_entry};
+use crate::os::lock::Locked;
 
 /// Maximum number of effects to keep for the driver. If there are more, it must rebuild its index.
 const EFFECTS_KEPT_MAX: usize = 500_000;
@@ -42,7 +43,7 @@ pub struct Update {
 impl SharedLedger {
     fn lock(&self) -> MutexGuard<'_, Published> {
         // No code that can panic runs under this lock.
-        self.published.lock().unwrap_or_else(PoisonError::into_inner)
+        self.published.locked()
     }
 
     pub fn ledger(&self) -> Ledger {

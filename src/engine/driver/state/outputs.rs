@@ -2,7 +2,7 @@
 //! the worker.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,6 +12,7 @@ use crate::engine::driver::orders::link::connect;
 use crate::engine::driver::volatile::VolatileState;
 use crate::ledger::{Ledger, Session};
 use crate::model::{ClusterId, RunId, SessionId, WorkerId};
+use crate::os::lock::Locked;
 use crate::rpc::client::Reconnecting;
 use crate::rpc::link::Dial;
 use crate::rpc::services::wire::{OutputPage, ReadOutput, Refusal, WorkerClient};
@@ -124,7 +125,7 @@ impl Spools for Connections {
         let away = |error: &dyn std::fmt::Display| Refusal::Failed(format!("can't reach worker {}: {error}", session.worker));
         let client = {
             let ledger = self.shared.ledger();
-            let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut clients = self.clients.locked();
             clients.retain(|id, _| ledger.session(*id).is_some());
             clients.entry(session.id).or_default().clone()
         };

@@ -2,11 +2,12 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use async_trait::async_trait;
 
 use crate::model::NodeId;
+use crate::os::lock::Locked;
 use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::services::wire::Refusal;
 
@@ -61,7 +62,7 @@ pub struct Heard {
 impl Pulses {
     pub fn lock(&self) -> MutexGuard<'_, HashMap<NodeId, Heard>> {
         // No code that can panic runs under this lock.
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+        self.heard.locked()
     }
 
     /// None if there is no recent pulse.

@@ -2,12 +2,13 @@
 //! are best effort: if the collector is too slow, runs are dropped, and the log says so.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use crate::engine::driver::volatile::timeline::Timeline;
 use crate::model::Run;
 use crate::notify::{self, Failure, Mailer};
+use crate::os::lock::Locked;
 use crate::os::shutdown::Shutdown;
 
 /// Maximum number of runs that wait for the collector. If there are more, the oldest are dropped.
@@ -42,7 +43,7 @@ impl Traces {
 
     fn waiting(&self) -> Option<MutexGuard<'_, Waiting>> {
         // No code that can panic runs under this lock.
-        Some(self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner))
+        Some(self.0.as_ref()?.locked())
     }
 
     /// The oldest runs, and the number of runs dropped before them.

@@ -1,6 +1,6 @@
 //! The clock of this node, compared with the clocks of the other nodes. `engine::clock` judges it.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 
@@ -8,6 +8,7 @@ use crate::engine::clock::{ClockJudge, Reading, Source};
 use crate::engine::steady::Steady;
 use crate::model::{NodeId, SessionId, UnixMs};
 use crate::os::clock::Clock;
+use crate::os::lock::Locked;
 
 pub fn reading(clock: &Clock) -> Reading {
     let now = clock.now();
@@ -36,7 +37,7 @@ impl Clocks {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         // No code that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 
     /// Adds a sample of another clock: how far it is ahead of this one, and the round trip, or 0 for a heartbeat (PROTOCOL H2).

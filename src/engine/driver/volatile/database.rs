@@ -1,7 +1,8 @@
 //! The state of the database as this controller knows it: whether it works, and which ledger has claimed it.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
+use crate::os::lock::Locked;
 use crate::store::{Recorded, StoreError};
 
 #[derive(Default)]
@@ -23,7 +24,7 @@ pub struct State {
 impl Database {
     fn lock(&self) -> MutexGuard<'_, State> {
         // No code that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 
     pub fn state(&self) -> State {

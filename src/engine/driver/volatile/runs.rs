@@ -1,10 +1,11 @@
 //! Reports of workers about their runs: which ones have started or can't start, and small outputs for the database.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use crate::ledger::Ledger;
 use crate::model::{OutputPart, Run, RunId, RunState, UnixMs};
+use crate::os::lock::Locked;
 
 /// Maximum size of output kept in memory for the database. The rest is fetched from the workers.
 const OUTPUT_KEPT_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -30,7 +31,7 @@ struct State {
 impl Runs {
     fn lock(&self) -> MutexGuard<'_, State> {
         // No code that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 
     pub fn started(&self, run: RunId, at: UnixMs) {

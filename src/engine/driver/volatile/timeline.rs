@@ -2,10 +2,11 @@
 //! not replicated. A controller that has not seen a step leaves its time out.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use crate::ledger::{Effect, Ledger};
 use crate::model::{Epoch, Run, RunId, UnixMs};
+use crate::os::lock::Locked;
 
 /// Maximum number of runs with times. Further runs have none.
 const RUNS_MAX: usize = 1_000_000;
@@ -28,7 +29,7 @@ fn times_of(all: &mut HashMap<RunId, Times>, run: RunId) -> Option<&mut Times> {
 impl Timeline {
     fn lock(&self) -> MutexGuard<'_, HashMap<RunId, Times>> {
         // No code that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.locked()
     }
 
     /// Notes the decisions among these effects.

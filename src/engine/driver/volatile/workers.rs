@@ -1,7 +1,7 @@
 //! The sessions of the workers as this controller hears them: their heartbeats, leases and permits.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::engine::clock::{Reading, Source};
 use crate::engine::leases::{Leases, lease_ms};
@@ -9,6 +9,7 @@ use crate::engine::placement::{Fleet, Health};
 use crate::engine::staging::Staging;
 use crate::ledger::{Command, Ledger, Session};
 use crate::model::{SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState};
+use crate::os::lock::Locked;
 use crate::rpc::services::wire::Heartbeat;
 
 use super::clocks::Clocks;
@@ -39,7 +40,7 @@ impl Workers {
 
     fn lock(&self) -> MutexGuard<'_, State> {
         // No code that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.locked()
     }
 
     // ---- sessions

@@ -1,9 +1,10 @@
 //! Keeps the plan for the next 24 hours. Calculating it reads every job, so all callers within some minutes get the same plan.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use crate::engine::api::{EngineError, EngineSlot, Plan};
 use crate::model::UnixMs;
+use crate::os::lock::Locked;
 
 /// The maximum age of a plan. An older one is still shown while a new one is calculated.
 const FRESH_MS: i64 = 300_000;
@@ -45,13 +46,13 @@ impl PlanCache {
     }
 
     fn get(&self, now: UnixMs, age_ms_max: i64) -> Option<Arc<Plan>> {
-        let kept = self.plan.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = self.plan.locked();
         kept.as_ref().filter(|(at, _)| now.since(*at).abs() <= age_ms_max).map(|(_, plan)| plan.clone())
     }
 
     async fn make(&self, engine: &EngineSlot, now: UnixMs) -> Result<Arc<Plan>, EngineError> {
         let plan = Arc::new(engine.get()?.plan(now).await?);
-        *self.plan.lock().unwrap_or_else(PoisonError::into_inner) = Some((now, plan.clone()));
+        *self.plan.locked() = Some((now, plan.clone()));
         Ok(plan)
     }
 }
