@@ -5,16 +5,18 @@ use std::collections::HashMap;
 use serde_json::{Map, Value};
 
 use crate::client::job_fields;
-use crate::model::UnixMs;
 use crate::model::jobs::folder::lies_in;
 use crate::model::jobs::spec::url_without_secrets;
 use crate::model::notifications::target::HIDDEN;
+use crate::model::{Folder, JobSpec, UnixMs};
+use crate::views::fields::field;
 
 use super::documents::{Document, Place};
 use super::kinds::{Kind, World};
 
 /// How much of a value a plan shows.
 const SHOWN_CHARS_MAX: usize = 120;
+const PAUSE: &str = field!(Folder, pause);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Action {
@@ -97,7 +99,7 @@ impl Changes {
     fn add(&mut self, document: &Document, kind: &'static Kind, name: &str, there: &Value, world: &World) {
         let fields = kind.fields(&document.fields);
         let is_over = |fields: &Map<String, Value>| {
-            let at = fields.get("at").and_then(Value::as_str).and_then(|at| at.parse::<UnixMs>().ok());
+            let at = fields.get(field!(JobSpec, at)).and_then(Value::as_str).and_then(|at| at.parse::<UnixMs>().ok());
             kind.is_job() && there.is_null() && at.is_some_and(|at| at <= world.now)
         };
         if is_over(&fields) {
@@ -150,7 +152,7 @@ impl Changes {
 
 /// Whether these fields pause a folder that is not paused.
 pub fn begins_pause(fields: &Map<String, Value>, there: &Value) -> bool {
-    fields.get("pause").is_some_and(|pause| !pause.is_null()) && there["pause"].is_null()
+    fields.get(PAUSE).is_some_and(|pause| !pause.is_null()) && there[PAUSE].is_null()
 }
 
 impl Step {
@@ -173,7 +175,7 @@ impl Step {
     pub fn turn(&self) -> u8 {
         match self.action {
             Action::Delete => 4,
-            _ if self.changes.iter().any(|change| change.path.starts_with("pause") && change.after.is_null()) => 3,
+            _ if self.changes.iter().any(|change| change.path.starts_with(PAUSE) && change.after.is_null()) => 3,
             _ => self.kind.turn,
         }
     }
