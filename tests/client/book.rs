@@ -148,11 +148,10 @@ fn a_copy_of_the_database_restores_the_jobs() {
 }
 
 #[test]
-fn the_index_and_the_book_have_every_page() {
-    let (index, summary) = (include_str!("../../docs/README.md"), include_str!("../../book/SUMMARY.md"));
+fn the_readme_and_the_book_have_every_page() {
+    let (readme, summary) = (include_str!("../../README.md"), include_str!("../../book/SUMMARY.md"));
     for page in pages() {
         assert!(summary.contains(&format!("({page})")), "add {page} to book/SUMMARY.md");
-        let name = page.trim_start_matches("docs/");
-        assert!(name == "README.md" || index.contains(&format!("({name})")), "add {page} to docs/README.md");
+        assert!(page == "README.md" || readme.contains(&format!("({page})")), "add {page} to README.md");
     }
 }
