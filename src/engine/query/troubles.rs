@@ -424,7 +424,7 @@ mod tests {
     #[test]
     fn each_trouble_has_a_code_and_says_whether_the_controller_is_ready() {
         type Case = (&'static str, Option<&'static str>, fn(&mut Facts));
-        let cases: [Case; 24] = [
+        let cases: [Case; 23] = [
             ("starting", Some("leader"), |facts| facts.starting = Some("waiting for the database".into())),
             ("no_leader", Some("leader"), |facts| facts.leader = None),
             ("controller_away", None, |facts| facts.voters[0].1 = false),
