@@ -108,7 +108,7 @@ pub enum HandshakeError {
          or a certificate. If it has one, upgrade it"
     )]
     Plain,
-    #[error("both nodes support TLS, but something between them prevents it. This may be an attack")]
+    #[error("both nodes support TLS, but the handshake was cut off. If this repeats, something between them blocks it")]
     BrokenOff,
     #[error("another node has this address: {found}")]
     SomebodyElse { found: String },
