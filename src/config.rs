@@ -108,13 +108,19 @@ impl std::fmt::Debug for SecretConfig {
 }
 
 /// The settings for connections between nodes.
-#[derive(Clone, Debug, PartialEq, Default)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct RpcConfig {
     /// Has no effect. Programs that were written against a release may set it.
     #[doc(hidden)]
     pub takes_plain: bool,
     /// Certificates from a company's authority. None if the cluster secret is used.
     pub files: Option<CredentialFiles>,
+}
+
+impl Default for RpcConfig {
+    fn default() -> RpcConfig {
+        RpcConfig { takes_plain: true, files: None }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
