@@ -217,7 +217,7 @@ fn jobs_come_from_files_and_from_an_editor() {
     assert!(err.contains("invalid_schedule") && err.contains("^"), "{err}");
 
     // Another user changes the job first.
-    let other = format!("{} job edit f --command other", env!("CARGO_BIN_EXE_chrono-flow"));
+    let other = format!("'{}' job edit f --command other", env!("CARGO_BIN_EXE_chrono-flow"));
     let race = editor(&place.path("race"), &format!("{other}; sed -i s/@hourly/@weekly/ \"$1\""));
     let err = Shell::new(&server).env("EDITOR", &race).fails(1, &["job", "edit", "f"]);
     assert!(err.contains("[stale]"), "{err}");
