@@ -13,9 +13,11 @@ use crate::os::{clock, readiness};
 
 const MICROS_PER_SEC: i64 = 1_000_000;
 
-/// Reads both clocks at the same time.
+/// Reads both clocks. The wall clock comes first: if the thread is paused between them, a start time that is converted with this pair is
+/// late by that pause, and never early (PROTOCOL C6).
 pub fn now() -> Now {
-    Now { boot_us: boottime_us(), wall_us: clock::wall_us() }
+    let wall_us = clock::wall_us();
+    Now { boot_us: boottime_us(), wall_us }
 }
 
 /// CLOCK_BOOTTIME in microseconds.
