@@ -18,8 +18,12 @@ use crate::model::UnixMs;
 use crate::os::lock::Locked;
 
 const MICROS_PER_MS: i64 = 1_000;
+const NANOS_PER_MICRO: u64 = 1_000;
 const NANOS_PER_MS: u64 = 1_000_000;
 const NANOS_PER_SEC: u64 = 1_000_000_000;
+/// If reading both clocks takes longer, the thread was paused.
+const READING_US_MAX: i64 = 1_000;
+const READINGS_MAX: u32 = 5;
 
 /// The current time on both clocks.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -33,7 +37,8 @@ pub struct Moment {
 impl Moment {
     /// Reads both clocks.
     pub fn now() -> Moment {
-        Moment { boot_ms: boottime_ms(), wall: wall_now() }
+        let (boot_us, wall_us) = boottime_and_wall_us();
+        Moment { boot_ms: (boot_us / MICROS_PER_MS) as u64, wall: UnixMs(wall_us / MICROS_PER_MS) }
     }
 }
 
@@ -61,6 +66,30 @@ impl Clock {
     pub fn boot_ms(&self) -> i64 {
         self.now().boot_ms as i64
     }
+}
+
+/// BOOTTIME and the wall-clock time of the same moment, in microseconds.
+pub(crate) fn boottime_and_wall_us() -> (i64, i64) {
+    read_together(boottime_us, wall_us)
+}
+
+/// A pause between the two readings would look like a jump of the wall clock, and would move the start of a run (PROTOCOL C6, H3). So
+/// this reads again after a pause. If all readings are paused, the wall clock is the older one, which makes a start late and not early.
+fn read_together(boottime_us: impl Fn() -> i64, wall_us: impl Fn() -> i64) -> (i64, i64) {
+    let mut pair = (boottime_us(), 0);
+    for _ in 0..READINGS_MAX {
+        let (before_us, wall_us) = (pair.0, wall_us());
+        pair = (boottime_us(), wall_us);
+        if pair.0 - before_us <= READING_US_MAX {
+            break;
+        }
+    }
+    pair
+}
+
+/// Microseconds since boot, including suspension (CLOCK_BOOTTIME).
+pub(crate) fn boottime_us() -> i64 {
+    (boottime_ns() / NANOS_PER_MICRO) as i64
 }
 
 /// Milliseconds since boot, including suspension (CLOCK_BOOTTIME).
@@ -91,7 +120,33 @@ fn nanos(clock: ClockId) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
+
+    /// How far the wall clock seems ahead of BOOTTIME, if both show the same, and the thread is paused before some of its readings.
+    fn error_us(is_paused: impl Fn(u32) -> bool) -> i64 {
+        let (now_us, readings) = (Cell::new(0), Cell::new(0));
+        let read = || {
+            now_us.update(|us| us + if is_paused(readings.get()) { 200_000 } else { 0 });
+            readings.update(|count| count + 1);
+            now_us.get()
+        };
+        let (boot_us, wall_us) = read_together(read, read);
+        wall_us - boot_us
+    }
+
+    #[test]
+    fn a_pause_does_not_separate_the_two_clocks() {
+        for paused in 0..4 {
+            assert_eq!(error_us(|reading| reading == paused), 0, "a pause before reading {paused}");
+        }
+    }
+
+    #[test]
+    fn endless_pauses_never_put_the_wall_clock_ahead() {
+        assert_eq!(error_us(|_| true), -200_000);
+    }
 
     #[test]
     fn boottime_never_goes_back_and_the_wall_agrees_with_the_standard_library() {

@@ -33,6 +33,7 @@ use crate::agent::output::joblog::JobLog;
 use crate::agent::output::spool::Spool;
 use crate::agent::runs::{Action, Ending, Launch, OutputPlace, Record, Runs, Token};
 use crate::model::{OutputPart, RunState};
+use crate::os::clock;
 use crate::rpc::services::wire::{ReadOutput, Refusal};
 
 use live::LiveRun;
@@ -91,7 +92,7 @@ impl Driver {
             live: HashMap::new(),
             spawns: FuturesUnordered::new(),
             answers: Vec::new(),
-            flushed_at_us: timer::boottime_us(),
+            flushed_at_us: clock::boottime_us(),
             is_guardian_silent: false,
             is_limit_warned: false,
         })
@@ -228,7 +229,7 @@ impl Driver {
 
     fn read_pipes(&mut self) -> Result<()> {
         let Driver { capture, live, parts, .. } = self;
-        let now_us = timer::boottime_us();
+        let now_us = clock::boottime_us();
         let mut closed = Vec::new();
         capture
             .read_ready(|event| match event {
@@ -248,14 +249,14 @@ impl Driver {
 
     fn finish_output(&mut self, token: Token) {
         if let Some(live) = self.live.remove(&token) {
-            let captured = live.finish(&mut self.parts.spool, timer::boottime_us());
+            let captured = live.finish(&mut self.parts.spool, clock::boottime_us());
             self.parts.runs.captured(token, captured);
         }
     }
 
     /// Periodically writes the output of running commands to the spool.
     fn flush_outputs(&mut self) {
-        let now_us = timer::boottime_us();
+        let now_us = clock::boottime_us();
         if now_us - self.flushed_at_us < FLUSH_US {
             return;
         }
@@ -345,7 +346,7 @@ impl Driver {
                 }
             }
             Action::CloseOutput { token } => {
-                let (live, now_us) = (&mut self.live, timer::boottime_us());
+                let (live, now_us) = (&mut self.live, clock::boottime_us());
                 let read = self.capture.read_rest(token, |event| {
                     if let Event::Data(token, stream, bytes) = event
                         && let Some(run) = live.get_mut(&token)

@@ -3,9 +3,7 @@
 use std::io;
 use std::os::fd::OwnedFd;
 
-use rustix::time::{
-    ClockId, Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, clock_gettime, timerfd_create, timerfd_settime,
-};
+use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime};
 use tokio::io::unix::AsyncFd;
 
 use crate::agent::runs::Now;
@@ -13,17 +11,10 @@ use crate::os::{clock, readiness};
 
 const MICROS_PER_SEC: i64 = 1_000_000;
 
-/// Reads both clocks. The wall clock comes first: if the thread is paused between them, a start time that is converted with this pair is
-/// late by that pause, and never early (PROTOCOL C6).
+/// Reads both clocks.
 pub fn now() -> Now {
-    let wall_us = clock::wall_us();
-    Now { boot_us: boottime_us(), wall_us }
-}
-
-/// CLOCK_BOOTTIME in microseconds.
-pub fn boottime_us() -> i64 {
-    let time = clock_gettime(ClockId::Boottime);
-    time.tv_sec * MICROS_PER_SEC + time.tv_nsec / 1000
+    let (boot_us, wall_us) = clock::boottime_and_wall_us();
+    Now { boot_us, wall_us }
 }
 
 pub struct Alarm {
@@ -74,6 +65,7 @@ impl Alarm {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::os::clock::boottime_us;
 
     #[tokio::test]
     async fn the_alarm_rings_at_its_time_and_not_before_and_can_be_moved() {
