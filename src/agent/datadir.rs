@@ -18,7 +18,16 @@ const LOCK_FILE: &str = "worker.lock";
 pub struct DataDir {
     pub path: PathBuf,
     pub id: Uuid,
-    _lock: File,
+    _lock: Lock,
+}
+
+/// Closing the file would not release the lock while a child process has a copy of the descriptor.
+struct Lock(File);
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
 }
 
 impl DataDir {
@@ -37,6 +46,7 @@ impl DataDir {
             }
             Err(error) => return Err(error).with_context(|| format!("can't lock {}", lock_path.display())),
         }
+        let lock = Lock(lock);
         let id = read_or_make_id(path)?;
         Ok(DataDir { path: path.to_path_buf(), id, _lock: lock })
     }
@@ -106,6 +116,15 @@ mod tests {
         assert!(error.contains("another worker uses the data directory"), "{error}");
         drop(first);
         assert_eq!(DataDir::open(dir.path()).unwrap().id, id);
+    }
+
+    #[test]
+    fn an_inherited_descriptor_does_not_keep_the_lock() {
+        let dir = tempfile::tempdir().unwrap();
+        let first = DataDir::open(dir.path()).unwrap();
+        let _inherited = first._lock.0.try_clone().unwrap();
+        drop(first);
+        DataDir::open(dir.path()).unwrap();
     }
 
     #[test]
