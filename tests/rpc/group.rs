@@ -32,6 +32,7 @@ pub const NOW: UnixMs = UnixMs(1_234);
 pub struct Group {
     dir: tempfile::TempDir,
     secret: Option<Arc<ClusterSecret>>,
+    election_timeout_ms: u64,
     /// By sender and receiver.
     pub proxies: BTreeMap<(NodeId, NodeId), Proxy>,
     /// The real addresses of the listeners.
@@ -100,7 +101,7 @@ impl Group {
             proxies.insert((from, to), Proxy::new(listening[&to].clone()).await);
         }
         let secret = Some(secret("a secret of the cluster"));
-        Group { dir: tempfile::tempdir().unwrap(), secret, proxies, listening, controllers: BTreeMap::new() }
+        Group { dir: tempfile::tempdir().unwrap(), secret, election_timeout_ms: 500, proxies, listening, controllers: BTreeMap::new() }
     }
 
     /// A running cluster of three.
@@ -111,6 +112,11 @@ impl Group {
     /// Like `of_three`, but in plain text.
     pub async fn of_three_without_secret() -> Group {
         Group { secret: None, ..Group::new(3).await }.started().await
+    }
+
+    /// Like `of_three`, but a large write on a busy machine causes no election.
+    pub async fn of_three_with_a_steady_leader() -> Group {
+        Group { election_timeout_ms: 4_000, ..Group::new(3).await }.started().await
     }
 
     async fn started(self) -> Group {
@@ -167,6 +173,7 @@ impl Group {
             seed.remove(&id);
         }
         let mut config = NodeConfig::new(id, dir, CLUSTER, seed);
+        config.election_timeout_ms = self.election_timeout_ms;
         config.limits.snapshot_entries = 20;
         config.limits.log_keep_entries = 5;
         config.limits.log_cache_bytes = 1 << 20;

@@ -98,22 +98,18 @@ async fn a_snapshot_that_is_cut_off_half_way_is_sent_again() {
     group.until_even(index).await;
     let away = another(leader);
     group.stop(away).await;
-    // A slow disk can cause an election during these writes.
-    let (mut leader, mut last) = (leader, 0);
+    let mut last = 0;
     for _ in 0..LARGE_COUNT {
-        (leader, last) = group.commit(&LARGE).await;
+        (_, last) = group.commit(&LARGE).await;
     }
-    let proxy = &group.proxies[&(leader, away)];
-    proxy.slow_down(8 << 20);
+    // Either of the others can be the leader by now.
+    let links = [1, 2, 3].into_iter().filter(|id| *id != away).map(|id| (id, away)).collect::<Vec<_>>();
+    links.iter().for_each(|link| group.proxies[link].cut_after((LARGE.len() * LARGE_COUNT / 2) as u64));
     group.listen(away).await;
     group.open(away, Founding::Found { cluster: None });
-    group.until(away, "hearing of the leader", |status| status.leader == Some(leader)).await;
-    let proxy = &group.proxies[&(leader, away)];
-    tokio::time::sleep(Duration::from_millis(400)).await;
-    assert!(group.status(away).applied < last, "it was too fast to be cut off");
-    proxy.cut();
-    proxy.slow_down(0);
-    proxy.heal();
+    until("half of the snapshot", async || links.iter().any(|link| group.proxies[link].is_cut())).await;
+    assert!(group.status(away).applied < last, "the snapshot was not cut off");
+    group.heal();
     // Much earlier than the sender's own timeout of a minute.
     tokio::time::timeout(Duration::from_secs(20), group.until(away, "the snapshot", |status| status.applied >= last)).await.unwrap();
     group.stop_all().await;
@@ -157,7 +153,7 @@ async fn a_wiped_controller_is_told_so_and_joins_once_it_was_replaced() {
 #[tokio::test(flavor = "multi_thread")]
 async fn peers_propose_through_the_leader_and_read_each_others_clocks() {
     const LIMIT: Duration = Duration::from_secs(5);
-    let mut group = Group::of_three().await;
+    let mut group = Group::of_three_with_a_steady_leader().await;
     let (leader, _) = group.commit(b"hello").await;
     let follower = another(leader);
     let calls = &group.controllers[&follower].calls;
@@ -166,7 +162,6 @@ async fn peers_propose_through_the_leader_and_read_each_others_clocks() {
     assert_eq!(calls.pulse(leader, LIMIT).await.unwrap().now, NOW);
     let refused = group.controllers[&leader].calls.propose(follower, LIMIT, b"to a follower".to_vec()).await.unwrap_err();
     assert!(matches!(refused, CallError::Refused { refusal: Refusal::NotLeader { .. }, .. }), "{refused}");
-    // Writing this command can take long enough to cause an election, so nothing after it depends on the roles.
     let large = calls.propose(leader, Duration::from_secs(20), vec![1; 8 << 20]).await;
     assert!(large.is_ok(), "the largest command that the ledger takes: {large:?}");
     assert!(matches!(calls.pulse(9, LIMIT).await, Err(CallError::Unknown(9))));

@@ -16,12 +16,15 @@ pub struct Proxy {
     state: Arc<State>,
 }
 
+#[derive(Default)]
 struct State {
     target: String,
     /// Connections stay open as long as this value is even and does not change.
     cuts: watch::Sender<u64>,
     /// The limit for each connection. 0 means no limit.
     bytes_per_s_max: AtomicU64,
+    /// The proxy is cut when one connection has carried this much. 0 means never.
+    cut_after_bytes: AtomicU64,
     recording: Mutex<Option<Recording>>,
 }
 
@@ -29,8 +32,7 @@ impl Proxy {
     pub async fn new(target: String) -> Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let state =
-            Arc::new(State { target, cuts: watch::Sender::new(0), bytes_per_s_max: AtomicU64::new(0), recording: Mutex::new(None) });
+        let state = Arc::new(State { target, ..State::default() });
         let serving = state.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -42,10 +44,19 @@ impl Proxy {
 
     /// Closes all connections, and refuses new ones until `heal`.
     pub fn cut(&self) {
-        self.state.cuts.send_modify(|cuts| *cuts = (*cuts + 1) | 1);
+        self.state.cut();
+    }
+
+    pub fn cut_after(&self, bytes: u64) {
+        self.state.cut_after_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    pub fn is_cut(&self) -> bool {
+        *self.state.cuts.borrow() % 2 == 1
     }
 
     pub fn heal(&self) {
+        self.cut_after(0);
         self.state.cuts.send_modify(|cuts| *cuts = (*cuts + 1) & !1);
     }
 
@@ -62,6 +73,10 @@ impl Proxy {
 }
 
 impl State {
+    fn cut(&self) {
+        self.cuts.send_modify(|cuts| *cuts = (*cuts + 1) | 1);
+    }
+
     async fn carry(self: Arc<State>, mut from: TcpStream) {
         let mut cuts = self.cuts.subscribe();
         let life = *cuts.borrow_and_update();
@@ -85,7 +100,12 @@ impl State {
 
     async fn pass(&self, from: &mut (impl AsyncRead + Unpin), to: &mut (impl AsyncWrite + Unpin), recording: Option<(Recording, usize)>) {
         let mut bytes = vec![0; 64 * 1024];
+        let mut carried = 0;
         while let Ok(count @ 1..) = from.read(&mut bytes).await {
+            carried += count as u64;
+            if (1..carried).contains(&self.cut_after_bytes.load(Ordering::Relaxed)) {
+                return self.cut();
+            }
             if let Some((recording, place)) = &recording {
                 recording.lock().unwrap()[*place].extend_from_slice(&bytes[..count]);
             }
