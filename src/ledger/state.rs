@@ -507,30 +507,5 @@ impl Waiting {
 /// The row of a run that is decided, without further data.
 pub(super) fn blank(id: RunId, job: JobId, head: Option<Head>, trigger: Trigger, scheduled_at: UnixMs, state: RunState) -> Run {
     let (job_name, job_revision): (String, Revision) = head.map_or((String::new(), 0), |head| (head.name.to_owned(), head.revision));
-    Run {
-        id,
-        job_id: job,
-        job_name,
-        job_revision,
-        trigger,
-        retry_of: None,
-        scheduled_at,
-        attempt: 1,
-        state,
-        reason: None,
-        worker_id: None,
-        decided_at: None,
-        staged_at: None,
-        started_at: None,
-        finished_at: None,
-        exit_code: None,
-        signal: None,
-        error: None,
-        output_bytes: 0,
-        output_truncated: false,
-        output_missing: None,
-        skipped_from: None,
-        skipped_count: None,
-        parameters: Default::default(),
-    }
+    Run { job_name, job_revision, ..Run::blank(id, job, trigger, scheduled_at, state) }
 }

@@ -177,30 +177,9 @@ mod tests {
 
     fn row(at: i64, from: Option<i64>, count: Option<u64>, trigger: Trigger) -> Run {
         Run {
-            id: RunId(uuid::Uuid::nil()),
-            job_id: JobId(1),
-            job_name: "a".into(),
-            job_revision: 1,
-            trigger,
-            retry_of: None,
-            scheduled_at: UnixMs(at),
-            attempt: 1,
-            state: RunState::Skipped,
-            reason: None,
-            worker_id: None,
-            decided_at: None,
-            staged_at: None,
-            started_at: None,
-            finished_at: None,
-            exit_code: None,
-            signal: None,
-            error: None,
-            output_bytes: 0,
-            output_truncated: false,
-            output_missing: None,
             skipped_from: from.map(UnixMs),
             skipped_count: count,
-            parameters: Default::default(),
+            ..Run::blank(RunId(uuid::Uuid::nil()), JobId(1), trigger, UnixMs(at), RunState::Skipped)
         }
     }
 

@@ -207,30 +207,11 @@ mod tests {
     /// A run that started and ended this many seconds after it was due.
     fn run(state: RunState, started_s: i64, finished_s: i64) -> Run {
         Run {
-            id: RunId(uuid::Uuid::from_u128(1)),
-            job_id: JobId(1),
             job_name: "a/b".into(),
-            job_revision: 1,
-            trigger: Trigger::Schedule,
-            retry_of: None,
-            scheduled_at: DUE,
-            attempt: 1,
-            state,
             reason: (state == RunState::Skipped).then_some(Reason::Missed),
-            worker_id: None,
-            decided_at: None,
-            staged_at: None,
             started_at: (state != RunState::Skipped).then_some(DUE + started_s * 1_000),
             finished_at: Some(DUE + finished_s * 1_000),
-            exit_code: None,
-            signal: None,
-            error: None,
-            output_bytes: 0,
-            output_truncated: false,
-            output_missing: None,
-            skipped_from: None,
-            skipped_count: None,
-            parameters: Default::default(),
+            ..Run::blank(RunId(uuid::Uuid::from_u128(1)), JobId(1), Trigger::Schedule, DUE, state)
         }
     }
 

@@ -311,6 +311,36 @@ pub struct Run {
 }
 
 impl Run {
+    /// A first attempt, without further data.
+    pub(crate) fn blank(id: RunId, job_id: JobId, trigger: Trigger, scheduled_at: UnixMs, state: RunState) -> Run {
+        Run {
+            id,
+            job_id,
+            job_name: String::new(),
+            job_revision: 0,
+            trigger,
+            retry_of: None,
+            scheduled_at,
+            attempt: 1,
+            parameters: BTreeMap::new(),
+            state,
+            reason: None,
+            worker_id: None,
+            decided_at: None,
+            staged_at: None,
+            started_at: None,
+            finished_at: None,
+            exit_code: None,
+            signal: None,
+            error: None,
+            output_bytes: 0,
+            output_truncated: false,
+            output_missing: None,
+            skipped_from: None,
+            skipped_count: None,
+        }
+    }
+
     /// Applies an outcome to the run.
     pub fn close(&mut self, outcome: &Outcome) {
         self.state = outcome.state;

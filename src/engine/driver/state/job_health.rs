@@ -179,30 +179,10 @@ mod tests {
         let at = UnixMs::from_secs(1_790_000_000 + minute * 60);
         let has_started = state != RunState::Skipped;
         Run {
-            id: RunId(uuid::Uuid::nil()),
-            job_id: JobId(1),
-            job_name: String::new(),
-            job_revision: 1,
-            trigger: Trigger::Schedule,
-            retry_of: None,
-            scheduled_at: at,
-            attempt: 1,
-            state,
             reason,
-            worker_id: None,
-            decided_at: None,
-            staged_at: None,
             started_at: has_started.then_some(at),
             finished_at: Some(at),
-            exit_code: None,
-            signal: None,
-            error: None,
-            output_bytes: 0,
-            output_truncated: false,
-            output_missing: None,
-            skipped_from: None,
-            skipped_count: None,
-            parameters: Default::default(),
+            ..Run::blank(RunId(uuid::Uuid::nil()), JobId(1), Trigger::Schedule, at, state)
         }
     }
 

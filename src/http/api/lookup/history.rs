@@ -164,32 +164,7 @@ mod tests {
     use crate::model::{JobId, RunState, Trigger};
 
     fn run(at: i64, id: u128, state: RunState) -> Run {
-        Run {
-            id: RunId(uuid::Uuid::from_u128(id)),
-            job_id: JobId(1),
-            job_name: "n".into(),
-            job_revision: 1,
-            trigger: Trigger::Schedule,
-            retry_of: None,
-            scheduled_at: UnixMs(at),
-            attempt: 1,
-            state,
-            reason: None,
-            worker_id: None,
-            decided_at: None,
-            staged_at: None,
-            started_at: None,
-            finished_at: None,
-            exit_code: None,
-            signal: None,
-            error: None,
-            output_bytes: 0,
-            output_truncated: false,
-            output_missing: None,
-            skipped_from: None,
-            skipped_count: None,
-            parameters: Default::default(),
-        }
+        Run::blank(RunId(uuid::Uuid::from_u128(id)), JobId(1), Trigger::Schedule, UnixMs(at), state)
     }
 
     /// Reads all pages of both lists, with `limit` rows each.
