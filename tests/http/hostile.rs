@@ -1,6 +1,7 @@
 //! Hostile clients: slow, half-open, endless, invalid, and many at the same time. Each is disconnected in limited time and uses little
 //! memory, and other clients are still served.
 
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -24,6 +25,18 @@ fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();
     line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() * 1024
+}
+
+/// For tests that use `resident`. `cargo test` runs other tests in the same process, and their memory would count, too.
+fn in_own_process(test: impl FnOnce()) {
+    const MARK: &str = "TEST_HAS_ITS_OWN_PROCESS";
+    if std::env::var_os(MARK).is_some() {
+        return test();
+    }
+    let name = std::thread::current().name().expect("the name of the test").to_owned();
+    let output = Command::new(std::env::current_exe().unwrap()).args(["--exact", &name]).env(MARK, "1").output().unwrap();
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success() && said.contains(" 1 passed;"), "{said}{}", String::from_utf8_lossy(&output.stderr));
 }
 
 /// Runs `others` while a normal client is served repeatedly, on an existing connection and on new ones.
@@ -96,30 +109,32 @@ fn a_body_that_comes_byte_by_byte_is_given_up_in_time() {
 
 #[test]
 fn a_body_without_end_is_refused_before_it_fills_anything() {
-    let server = TestServer::with(Settings { body_ms: 1_000, ..Settings::default() });
-    let before = resident();
-    while_others_are_served(&server, || {
-        std::thread::scope(|scope| {
-            // Large chunks, chunks of one byte, and an endless extension and trailer.
-            let chunk = format!("10000\r\n{}\r\n", " ".repeat(0x1_0000));
-            let endless = ["", "1;x=", "0\r\nx: "];
-            for (start, piece) in
-                endless.into_iter().zip([chunk, "y".repeat(4096), "y".repeat(4096)]).chain([("", "1\r\n \r\n".repeat(512))])
-            {
-                let mut connection = server.connect();
-                scope.spawn(move || {
-                    connection.send(format!("{POST}transfer-encoding: chunked\r\n\r\n{start}"));
-                    let mut sent = 0usize;
-                    while connection.try_send(&piece) {
-                        sent += piece.len();
-                        assert!(sent < 256 * 1024 * 1024, "{start:?} is read for ever");
-                    }
-                });
-            }
+    in_own_process(|| {
+        let server = TestServer::with(Settings { body_ms: 1_000, ..Settings::default() });
+        let before = resident();
+        while_others_are_served(&server, || {
+            std::thread::scope(|scope| {
+                // Large chunks, chunks of one byte, and an endless extension and trailer.
+                let chunk = format!("10000\r\n{}\r\n", " ".repeat(0x1_0000));
+                let endless = ["", "1;x=", "0\r\nx: "];
+                for (start, piece) in
+                    endless.into_iter().zip([chunk, "y".repeat(4096), "y".repeat(4096)]).chain([("", "1\r\n \r\n".repeat(512))])
+                {
+                    let mut connection = server.connect();
+                    scope.spawn(move || {
+                        connection.send(format!("{POST}transfer-encoding: chunked\r\n\r\n{start}"));
+                        let mut sent = 0usize;
+                        while connection.try_send(&piece) {
+                            sent += piece.len();
+                            assert!(sent < 256 * 1024 * 1024, "{start:?} is read for ever");
+                        }
+                    });
+                }
+            });
         });
+        let grown = resident().saturating_sub(before);
+        assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes");
     });
-    let grown = resident().saturating_sub(before);
-    assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes");
 }
 
 #[test]
@@ -143,30 +158,32 @@ fn half_open_connections_above_the_limit_time_out() {
 
 #[test]
 fn endless_request_heads_use_no_more_than_their_limit() {
-    let server = TestServer::start();
-    let before = resident();
-    while_others_are_served(&server, || {
-        std::thread::scope(|scope| {
-            for start in ["GET /", "GET / HTTP/1.1\r\nx: ", "GET / HTTP/1.1\r\n", "GET / HTTP/1.1\r\nx: y\r\n ", "\r\n"] {
-                let server = &server;
-                scope.spawn(move || {
-                    let piece = if start.ends_with('\n') && start.len() > 2 { "x: y\r\n" } else { "yyyyyyyy" }.repeat(1024);
-                    let piece = if start == "\r\n" { "\r\n".repeat(4096) } else { piece };
-                    for _ in 0..20 {
-                        let mut connection = server.connect();
-                        connection.try_send(start);
-                        let mut sent = 0;
-                        while sent < 16 * 1024 * 1024 && connection.try_send(&piece) {
-                            sent += piece.len();
+    in_own_process(|| {
+        let server = TestServer::start();
+        let before = resident();
+        while_others_are_served(&server, || {
+            std::thread::scope(|scope| {
+                for start in ["GET /", "GET / HTTP/1.1\r\nx: ", "GET / HTTP/1.1\r\n", "GET / HTTP/1.1\r\nx: y\r\n ", "\r\n"] {
+                    let server = &server;
+                    scope.spawn(move || {
+                        let piece = if start.ends_with('\n') && start.len() > 2 { "x: y\r\n" } else { "yyyyyyyy" }.repeat(1024);
+                        let piece = if start == "\r\n" { "\r\n".repeat(4096) } else { piece };
+                        for _ in 0..20 {
+                            let mut connection = server.connect();
+                            connection.try_send(start);
+                            let mut sent = 0;
+                            while sent < 16 * 1024 * 1024 && connection.try_send(&piece) {
+                                sent += piece.len();
+                            }
+                            assert!(sent < 16 * 1024 * 1024, "{start:?} is read for ever");
                         }
-                        assert!(sent < 16 * 1024 * 1024, "{start:?} is read for ever");
-                    }
-                });
-            }
+                    });
+                }
+            });
         });
+        let grown = resident().saturating_sub(before);
+        assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes");
     });
-    let grown = resident().saturating_sub(before);
-    assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes");
 }
 
 #[test]
@@ -229,19 +246,21 @@ fn paths_of_any_bytes_get_a_response() {
 
 #[test]
 fn a_client_that_sends_endless_requests_and_reads_nothing_is_disconnected() {
-    let server = TestServer::with(Settings { idle_ms: IDLE_MS, ..Settings::default() });
-    let before = resident();
-    while_others_are_served(&server, || {
-        let mut deaf = server.connect();
-        let requests = ALIVE.repeat(1_000);
-        let mut sent = 0;
-        while deaf.try_send(&requests) {
-            sent += requests.len();
-            assert!(sent < 1024 * 1024 * 1024, "they are taken for ever");
-        }
+    in_own_process(|| {
+        let server = TestServer::with(Settings { idle_ms: IDLE_MS, ..Settings::default() });
+        let before = resident();
+        while_others_are_served(&server, || {
+            let mut deaf = server.connect();
+            let requests = ALIVE.repeat(1_000);
+            let mut sent = 0;
+            while deaf.try_send(&requests) {
+                sent += requests.len();
+                assert!(sent < 1024 * 1024 * 1024, "they are taken for ever");
+            }
+        });
+        let grown = resident().saturating_sub(before);
+        assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes");
     });
-    let grown = resident().saturating_sub(before);
-    assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes");
 }
 
 fn frame(kind: u8, flags: u8, stream: u32, body: &[u8]) -> Vec<u8> {
@@ -251,27 +270,29 @@ fn frame(kind: u8, flags: u8, stream: u32, body: &[u8]) -> Vec<u8> {
 
 #[test]
 fn large_bodies_in_transit_stay_within_their_budget() {
-    const MIB: usize = 1024 * 1024;
-    let server = TestServer::with(Settings { bodies_bytes_max: 4 * MIB, drain_ms: 100, ..Settings::default() });
-    let before = resident();
-    let body = vec![b' '; MIB - 1];
-    let mut connections: Vec<Connection> = (0..100).map(|_| server.connect()).collect();
-    for connection in &mut connections {
-        connection.send(format!("{POST}content-length: {MIB}\r\n\r\n"));
-        connection.try_send(&body);
-    }
-    let mut refused = 0;
-    while refused < 95 {
-        refused = connections.iter_mut().map(|connection| usize::from(connection.is_answered_or_closed())).sum();
-        assert_eq!(server.send("POST", "/jobs", &[JSON], "{}").problem().1, "missing_field", "small ones are read all the same");
-    }
-    connections.retain_mut(|connection| connection.is_answered_or_closed());
-    for (status, headers, body) in connections.iter_mut().map(Connection::answer) {
-        assert!(status == 503 && headers.contains(&("retry-after".into(), "1".into())), "{status}");
-        assert!(String::from_utf8(body).unwrap().contains("\"code\":\"busy\""));
-    }
-    let grown = resident().saturating_sub(before);
-    assert!(grown < 48 * MIB as u64, "{grown} bytes");
+    in_own_process(|| {
+        const MIB: usize = 1024 * 1024;
+        let server = TestServer::with(Settings { bodies_bytes_max: 4 * MIB, drain_ms: 100, ..Settings::default() });
+        let before = resident();
+        let body = vec![b' '; MIB - 1];
+        let mut connections: Vec<Connection> = (0..100).map(|_| server.connect()).collect();
+        for connection in &mut connections {
+            connection.send(format!("{POST}content-length: {MIB}\r\n\r\n"));
+            connection.try_send(&body);
+        }
+        let mut refused = 0;
+        while refused < 95 {
+            refused = connections.iter_mut().map(|connection| usize::from(connection.is_answered_or_closed())).sum();
+            assert_eq!(server.send("POST", "/jobs", &[JSON], "{}").problem().1, "missing_field", "small ones are read all the same");
+        }
+        connections.retain_mut(|connection| connection.is_answered_or_closed());
+        for (status, headers, body) in connections.iter_mut().map(Connection::answer) {
+            assert!(status == 503 && headers.contains(&("retry-after".into(), "1".into())), "{status}");
+            assert!(String::from_utf8(body).unwrap().contains("\"code\":\"busy\""));
+        }
+        let grown = resident().saturating_sub(before);
+        assert!(grown < 48 * MIB as u64, "{grown} bytes");
+    });
 }
 
 #[test]
@@ -315,45 +336,48 @@ fn an_http2_client_that_never_extends_its_window_is_disconnected() {
 
 #[test]
 fn http2_that_breaks_its_rules_ends_its_connection() {
-    const HEADERS: u8 = 1;
-    const RESET: u8 = 3;
-    const SETTINGS: u8 = 4;
-    const PING: u8 = 6;
-    const CONTINUATION: u8 = 9;
-    const END_HEADERS: u8 = 4;
-    let server = TestServer::with(Settings { idle_ms: IDLE_MS, ..Settings::default() });
-    // GET / from the static table.
-    let request = |stream: u32| frame(HEADERS, END_HEADERS | 1, stream, &[0x82, 0x84, 0x86, 0x41, 1, b'x']);
-    let resets: Vec<u8> = (0..2_000u32).flat_map(|n| [request(2 * n + 1), frame(RESET, 0, 2 * n + 1, &[0, 0, 0, 8])].concat()).collect();
-    let before = resident();
-    while_others_are_served(&server, || {
-        std::thread::scope(|scope| {
-            // Repeated frames, each with a different beginning.
-            let floods: [(Vec<u8>, Vec<u8>); 7] = [
-                (Vec::new(), vec![0xFF; 8192]),
-                (vec![0xFF, 0xFF, 0xFF, 0, 0, 0, 0, 0, 1], vec![0; 8192]),
-                (frame(HEADERS, 0, 1, &[0x82]), frame(CONTINUATION, 0, 1, &[0; 8192])),
-                (frame(HEADERS, 0, 1, &[0x82]), frame(CONTINUATION, 0, 1, &[]).repeat(512)),
-                (Vec::new(), frame(PING, 0, 0, &[7; 8]).repeat(512)),
-                (Vec::new(), frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 1]).repeat(512)),
-                (Vec::new(), resets),
-            ];
-            for (number, (once, again)) in floods.into_iter().enumerate() {
-                let server = &server;
-                scope.spawn(move || {
-                    let mut connection = server.connect();
-                    connection.send(PREFACE).send(frame(SETTINGS, 0, 0, &[]));
-                    connection.try_send(&once);
-                    let mut sent = 0;
-                    while connection.try_send(&again) {
-                        sent += again.len();
-                        assert!(sent < 512 * 1024 * 1024, "flood {number} is taken for ever");
-                    }
-                });
-            }
+    in_own_process(|| {
+        const HEADERS: u8 = 1;
+        const RESET: u8 = 3;
+        const SETTINGS: u8 = 4;
+        const PING: u8 = 6;
+        const CONTINUATION: u8 = 9;
+        const END_HEADERS: u8 = 4;
+        let server = TestServer::with(Settings { idle_ms: IDLE_MS, ..Settings::default() });
+        // GET / from the static table.
+        let request = |stream: u32| frame(HEADERS, END_HEADERS | 1, stream, &[0x82, 0x84, 0x86, 0x41, 1, b'x']);
+        let resets: Vec<u8> =
+            (0..2_000u32).flat_map(|n| [request(2 * n + 1), frame(RESET, 0, 2 * n + 1, &[0, 0, 0, 8])].concat()).collect();
+        let before = resident();
+        while_others_are_served(&server, || {
+            std::thread::scope(|scope| {
+                // Repeated frames, each with a different beginning.
+                let floods: [(Vec<u8>, Vec<u8>); 7] = [
+                    (Vec::new(), vec![0xFF; 8192]),
+                    (vec![0xFF, 0xFF, 0xFF, 0, 0, 0, 0, 0, 1], vec![0; 8192]),
+                    (frame(HEADERS, 0, 1, &[0x82]), frame(CONTINUATION, 0, 1, &[0; 8192])),
+                    (frame(HEADERS, 0, 1, &[0x82]), frame(CONTINUATION, 0, 1, &[]).repeat(512)),
+                    (Vec::new(), frame(PING, 0, 0, &[7; 8]).repeat(512)),
+                    (Vec::new(), frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 1]).repeat(512)),
+                    (Vec::new(), resets),
+                ];
+                for (number, (once, again)) in floods.into_iter().enumerate() {
+                    let server = &server;
+                    scope.spawn(move || {
+                        let mut connection = server.connect();
+                        connection.send(PREFACE).send(frame(SETTINGS, 0, 0, &[]));
+                        connection.try_send(&once);
+                        let mut sent = 0;
+                        while connection.try_send(&again) {
+                            sent += again.len();
+                            assert!(sent < 512 * 1024 * 1024, "flood {number} is taken for ever");
+                        }
+                    });
+                }
+            });
         });
+        let grown = resident().saturating_sub(before);
+        assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes");
+        assert_eq!(server.send("POST", "/jobs", &[JSON], r#"{"name":"n","schedule":"@daily","command":"true"}"#).status, 201);
     });
-    let grown = resident().saturating_sub(before);
-    assert!(grown < GROWTH_BYTES_MAX, "{grown} bytes");
-    assert_eq!(server.send("POST", "/jobs", &[JSON], r#"{"name":"n","schedule":"@daily","command":"true"}"#).status, 201);
 }
