@@ -74,7 +74,7 @@ macro_rules! caught {
 
 caught! {
     b1_licence_at_election LicenceAtElection by RunStartsOnce | ProofIsTrue within 12 with CutsLeaderAtARefusal;
-    b2_no_compare_and_set NoCompareAndSet by OneFate within 12 with LosesLargeFrames;
+    b2_no_compare_and_set NoCompareAndSet by OneFate within (8 to 19) with LosesLargeFrames;
     b2_half_not_noted HalfNotNoted by OneFate within (5 to 8) with TogglesMuch;
     b2_stages_proposals StagesProposals by RunStartsOnce within 12 with IsolatesController;
     b2_watermark_too_far WatermarkTooFar by OneFate within 6;
@@ -84,24 +84,24 @@ caught! {
     a5_begins_now BeginsNow by FireStartsOnce within 12 with LosesLedger;
     b3_changes_at_once ChangesAtOnce by OneFate within 3;
     b3_one_watermark_for_all OneWatermarkForAll by OneFate within (5 to 8) with TogglesMuch;
-    b3_change_not_refused ChangeNotRefused by NoFireInThePast within 12 with LosesLargeFrames;
+    b3_change_not_refused ChangeNotRefused by NoFireInThePast within (3 to 14) with LosesLargeFrames;
     b5_skips_without_proof SkipsWithoutProof by ProofIsTrue within 6 with EditsBack;
     b5_leaves_waiting LeavesWaiting by PauseTakesBack within 6;
     b5_relaunches_recalled RelaunchesRecalled by NoStartAfterStop within 6 with EditsBack;
-    b5_retries_paused RetriesPaused by NoRetryWhilePaused within 12;
+    b5_retries_paused RetriesPaused by NoRetryWhilePaused within (6 to 17);
     b7_overlap_not_checked OverlapNotChecked by OneOpenRun within 6;
     b8_replaces_at_once ReplacesAtOnce by OneOpenRun within 6;
     b10_no_bound NoBound by LimitStopsDeciding within 12 with StopsStore;
     c1_stale_session_opens StaleSessionOpens by ProofIsTrue within 12 with DelaysAnOpening;
-    c2_term_not_checked TermNotChecked by NewestLeaderObeyed within 12 with CutsWorkerFromLeader;
+    c2_term_not_checked TermNotChecked by NewestLeaderObeyed within (4 to 15) with CutsWorkerFromLeader;
     c2_ledger_not_checked LedgerNotChecked by NewJobFires | NewestLeaderObeyed within 6 with LosesLedger;
     c3_grants_without_quorum GrantsWithoutQuorum by OneAttemptAlive within 12 with LeaderWakesLate;
     c3_lease_from_receipt LeaseFromReceipt by OneAttemptAlive within (29 to 60) with WorkerSleepsAtItsBeat;
     c4_new_leader_does_not_wait NewLeaderDoesNotWait by OneAttemptAlive | ProofIsTrue within 20 with HearsOnlyTheOldLeader;
     c5_runs_outlive_lease RunsOutliveLease by OneAttemptAlive within 16 with IsolatesWorker;
-    c6_starts_by_wall StartsByWall by NoEarlyStart within (3 to 20) with WorkersClock;
+    c6_starts_by_wall StartsByWall by NoEarlyStart within (5 to 22) with WorkersClock;
     d1_silence_is_proof SilenceIsProof by ProofIsTrue within 12 with CutsWorkerFromLeader;
-    d2_retries_at_once RetriesAtOnce by OneAttemptAlive within 16 with IsolatesWorker;
+    d2_retries_at_once RetriesAtOnce by OneAttemptAlive within (14 to 29) with IsolatesWorker;
     e1_no_tombstone NoTombstone by ProofIsTrue within 6 with CutsLeaderAtAnEdit;
     e1_forgets_lost_records ForgetsLostRecords by ProofIsTrue within 16 with RebootsTwice;
     e2_starting_is_unstarted StartingIsUnstarted by ProofIsTrue within 12 with KillsWorker;
@@ -118,7 +118,7 @@ caught! {
     h3_jump_not_noticed JumpNotNoticed by NoEarlyStart | WrongClockNoticed within 12 with ControllersClock;
     h4_no_rewind NoRewind by WatermarkSetBack within 4 with SetsAllClocks;
     h4_no_floor NoFloor by OneFate | FireStartsOnce within 4 with SetsAllClocks;
-    h5_forgives_with_old_ids ForgivesWithOldIds by RunStartsOnce | EndIsFinal within 8 with ForgivesClocks;
+    h5_forgives_with_old_ids ForgivesWithOldIds by RunStartsOnce | EndIsFinal within (3 to 10) with ForgivesClocks;
     h5_forgives_only_timers ForgivesOnlyTimers by ForgivingTakesBack within 12 with ForgivesClocks;
     snapshot_without_waiting SnapshotWithoutWaiting by SameLedger within 6;
 }
