@@ -17,7 +17,7 @@ COPY packaging/systemd/chrono-flow.service packaging/systemd/
 COPY src src
 # The sources may have older timestamps than the layer above. Without `touch`, cargo would not rebuild them.
 RUN touch src/main.rs src/lib.rs \
- && cargo build --profile dist --locked --bin chrono-flow \
+ && cargo build --profile dist --locked --bin chrono-flow --config "profile.dist.package.chrono-flow.opt-level=$OPT_LEVEL" \
  && strip target/dist/chrono-flow
 
 FROM debian:bookworm-slim
