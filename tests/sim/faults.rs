@@ -124,10 +124,10 @@ pub fn kinds() -> BTreeSet<Trouble> {
 }
 
 impl Trouble {
-    /// How often a fault occurs if a test asks for it. Long faults need undisturbed times in between.
+    /// How often a fault occurs if a test asks for it. Long faults need undisturbed times in between, and toggling is slow.
     fn percent(self) -> u64 {
         match self {
-            LeaderSleeps => 10,
+            LeaderSleeps | TogglesMuch => 10,
             IsolatesWorker => 25,
             _ => 50,
         }
