@@ -7,9 +7,8 @@
 //! The wall clock is read through the C library. So a test can change it for a single process with faketime. BOOTTIME comes directly from
 //! the kernel.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use std::sync::{Arc, Mutex};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
@@ -124,7 +123,7 @@ mod tests {
 
     use super::*;
 
-    /// How far the wall clock seems ahead of BOOTTIME, if both show the same, and the thread is paused before some of its readings.
+    /// Reads two clocks that show the same time, with a pause before the chosen readings. Returns the wall-clock time minus BOOTTIME.
     fn error_us(is_paused: impl Fn(u32) -> bool) -> i64 {
         let (now_us, readings) = (Cell::new(0), Cell::new(0));
         let read = || {
