@@ -7,7 +7,6 @@ use std::sync::Once;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use ureq::http::{HeaderMap, Request, Response};
@@ -16,6 +15,7 @@ use ureq::{Agent, Body, Error, Timeout};
 
 use crate::cli::client::SERVER_DEFAULT;
 use crate::tls::trusted_by_clients;
+use crate::views::escape::encode;
 
 use super::credentials;
 use super::failure::{Failure, Outcome, Problem};
@@ -397,12 +397,6 @@ fn next_cursor(link: &str) -> Option<String> {
     pairs.filter_map(|pair| pair.strip_prefix("cursor=")).next().map(str::to_owned)
 }
 
-/// Escapes all characters except the unreserved ones of RFC 3986.
-pub fn encode(text: &str) -> PercentEncode<'_> {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-    utf8_percent_encode(text, ESCAPED)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -412,11 +406,6 @@ mod tests {
         assert_eq!(next_cursor("</jobs?limit=2&cursor=j2>; rel=\"next\"").as_deref(), Some("j2"));
         assert_eq!(next_cursor("</runs?cursor=a%2Cb&limit=2>; rel=\"next\"").as_deref(), Some("a%2Cb"));
         assert_eq!(next_cursor("</runs?cursor=a>; rel=\"prev\""), None);
-    }
-
-    #[test]
-    fn only_unreserved_characters_are_not_escaped() {
-        assert_eq!(encode("aZ9-._~ /%+*?#ä").to_string(), "aZ9-._~%20%2F%25%2B%2A%3F%23%C3%A4");
     }
 
     #[test]

@@ -10,9 +10,10 @@ use clap_complete::env::{Bash, EnvCompleter, Fish, Zsh};
 
 use crate::cli::Cli;
 use crate::cli::client::{SERVER_DEFAULT, Shell};
+use crate::views::escape::encode;
 use crate::views::summaries::{FolderSummary, JobSummary, WorkerSummary};
 
-use super::api::{Api, ApiResponse, Ask, encode};
+use super::api::{Api, ApiResponse, Ask};
 use super::credentials;
 use super::failure::{Failure, Outcome};
 use super::screen::{Screen, note};

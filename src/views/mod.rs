@@ -2,7 +2,7 @@
 //!
 //! - `jobs`, `runs`, `cluster`, `rights`, `targets`: requests and responses, by noun. `problem`: errors. `events`: followed output.
 //! - `summaries`: the parts of `Run`, `ClusterInfo` and other public types that the client reads.
-//! - `open`: a value of an enum that only a newer server may know. `fields`: checked names of fields.
+//! - `open`: a value of an enum that only a newer server may know. `fields`: checked names of fields. `escape`: text in URLs.
 //!
 //! The comments on fields are the descriptions in `/openapi.json`.
 //!
@@ -13,6 +13,7 @@
 //!   summary.
 
 pub mod cluster;
+pub mod escape;
 pub mod events;
 pub mod fields;
 pub mod jobs;

@@ -2,10 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::client::api::{Api, Ask, encode};
+use crate::client::api::{Api, Ask};
 use crate::client::failure::Failure;
 use crate::client::many;
 use crate::model::{JobSpec, Role};
+use crate::views::escape::encode;
 use crate::views::fields::field;
 use crate::views::jobs::{Next, Preview};
 use crate::views::open::Open;

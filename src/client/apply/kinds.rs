@@ -6,7 +6,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use crate::client::api::encode;
 use crate::client::{job_fields, times};
 use crate::model::jobs::{rules, spec};
 use crate::model::notifications::target::HIDDEN;
@@ -14,6 +13,7 @@ use crate::model::{
     AccessRule, Announcements, DeliveryState, Folder, FolderInfo, Job, JobId, JobSpec, Misfit, Target, TargetKind, UnixMs, form,
 };
 use crate::schedule::{self, JobFires, Schedule};
+use crate::views::escape::encode;
 use crate::views::fields::{field, fields};
 use crate::views::summaries::JobSummary;
 use crate::views::targets::TargetView;

@@ -3,11 +3,12 @@
 use serde_json::{Map, Value, json};
 
 use crate::cli::client::AccessCommand;
-use crate::client::api::{Api, Ask, encode};
+use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::job_fields;
 use crate::client::screen::{Screen, listed, or_empty};
 use crate::model::AccessRule;
+use crate::views::escape::encode;
 use crate::views::fields::{field, fields};
 use crate::views::summaries::AccessRuleSummary;
 

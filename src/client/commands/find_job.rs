@@ -1,8 +1,9 @@
 //! Finds a job by its id or its name.
 
-use crate::client::api::{Api, ApiResponse, Ask, encode};
+use crate::client::api::{Api, ApiResponse, Ask};
 use crate::client::failure::Failure;
 use crate::model::form;
+use crate::views::escape::encode;
 use crate::views::summaries::JobSummary;
 
 /// How many jobs are compared with a name that was not found.

@@ -3,11 +3,12 @@
 use serde_json::{Map, Value, json};
 
 use crate::cli::client::FolderCommand;
-use crate::client::api::{Api, Ask, encode};
+use crate::client::api::{Api, Ask};
 use crate::client::failure::Outcome;
 use crate::client::screen::{Screen, or_empty};
 use crate::client::times;
 use crate::model::{Folder, Notify, Pause, form};
+use crate::views::escape::encode;
 use crate::views::fields::field;
 use crate::views::summaries::FolderSummary;
 

@@ -5,13 +5,14 @@ use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use crate::cli::client::{Format, JobCommand, JobList};
-use crate::client::api::{Api, ApiResponse, Ask, encode, parse};
+use crate::client::api::{Api, ApiResponse, Ask, parse};
 use crate::client::editor::Draft;
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note, or_empty, pairs, text};
 use crate::client::{job_fields, times};
 use crate::model::JobSpec;
 use crate::model::jobs::folder;
+use crate::views::escape::encode;
 use crate::views::fields::{field, fields};
 use crate::views::jobs::{Deleted, LastRun, Next};
 use crate::views::runs::Explanation;

@@ -5,11 +5,12 @@ use std::path::Path;
 use serde_json::{Map, Value, json};
 
 use crate::cli::client::TargetCommand;
-use crate::client::api::{Api, Ask, encode};
+use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::job_fields;
 use crate::client::screen::{Screen, note};
 use crate::model::{DeliveryState, Target, form};
+use crate::views::escape::encode;
 use crate::views::summaries::TargetSummary;
 use crate::views::targets::TargetView;
 

@@ -3,11 +3,12 @@
 use serde_json::json;
 
 use crate::cli::client::TokenCommand;
-use crate::client::api::{Api, Ask, encode};
+use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, listed, note, or_empty};
 use crate::client::times;
 use crate::model::{Grant, Role};
+use crate::views::escape::encode;
 use crate::views::rights::{NewToken, TokenView, WhoAmI};
 use crate::views::summaries::GrantSummary;
 

@@ -7,11 +7,12 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::cli::client::WorkerCommand;
-use crate::client::api::{Api, Ask, encode};
+use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, listed, note, pairs};
 use crate::client::times;
 use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
+use crate::views::escape::encode;
 use crate::views::summaries::WorkerSummary;
 
 /// The pause between checks of a worker that drains.

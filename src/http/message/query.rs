@@ -2,10 +2,11 @@
 
 use std::str::FromStr;
 
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::percent_decode_str;
 
 use crate::model::jobs::folder;
 use crate::model::{UnixMs, limits};
+use crate::views::escape::encode;
 
 use super::problem::Problem;
 
@@ -133,12 +134,6 @@ pub fn decode(text: &str, plus_is_space: bool) -> Option<String> {
     percent_decode_str(text).decode_utf8().ok().map(String::from)
 }
 
-/// Escapes all characters except the unreserved ones of RFC 3986.
-fn encode(text: &str) -> String {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-    utf8_percent_encode(text, ESCAPED).to_string()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -151,7 +146,7 @@ mod tests {
             assert_eq!(decode(bad, true), None, "{bad}");
         }
         let odd = "a b&c=d/é%+";
-        assert_eq!(decode(&encode(odd), true).as_deref(), Some(odd));
+        assert_eq!(decode(&encode(odd).to_string(), true).as_deref(), Some(odd));
     }
 
     #[test]
