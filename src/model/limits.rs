@@ -38,6 +38,10 @@ pub const LABEL_NAME_CHARS_MAX: usize = 63;
 pub const LABEL_VALUE_CHARS_MAX: usize = 255;
 /// Maximum size of a request's body.
 pub const BODY_BYTES_MAX: usize = 1024 * 1024;
+/// Maximum size of a file with a token, an invitation, a password or certificates.
+pub const SMALL_FILE_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Maximum size of all files of one `apply` or `import`.
+pub const FILES_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Maximum length of an Idempotency-Key.
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
 /// How long the ledger remembers the result of a request with an Idempotency-Key (PROTOCOL A3).

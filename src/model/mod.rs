@@ -2,12 +2,13 @@
 //!
 //! - `jobs`, `runs`, `worker`: what runs, and where. `env_value`: a variable of a job. `fates`: counts of runs by their result.
 //! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
-//! - `ids`, `time`, `limits`, `text`: the basics. `form`: checks JSON against the schema of a type.
+//! - `ids`, `time`, `limits`, `text`: the basics. `form`: checks JSON against the schema of a type. `input`: reads text from people.
 
 pub mod env_value;
 pub mod fates;
 pub mod form;
 pub mod ids;
+pub(crate) mod input;
 pub(crate) mod jobs;
 pub mod limits;
 pub(crate) mod notifications;

@@ -2,9 +2,11 @@
 //!
 //! - `clock`: the wall clock and BOOTTIME. `shutdown`: the request to stop.
 //! - `privacy`: keeps files and memory from other users. `secrets`: reads the files of `--secrets-dir`.
+//! - `files`: reads the files that users name.
 //! - `readiness`: lets the runtime watch raw file descriptors. `lock`: takes locks after a panic, too.
 
 pub mod clock;
+pub mod files;
 pub mod lock;
 pub mod privacy;
 pub mod readiness;

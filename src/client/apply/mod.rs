@@ -18,6 +18,6 @@ mod kinds;
 mod plan;
 
 pub use command::apply;
-pub use documents::{Documents, name_of, text_of};
+pub use documents::Documents;
 pub use export::{export, yaml};
 pub use kinds::{Kind, World};

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::{Map, Value};
 
+use crate::model::input::encoding::Text;
 use crate::model::limits;
 
 /// A job from another program.
@@ -77,5 +78,5 @@ pub struct Source {
     pub path: String,
     /// The absolute path. Empty for standard input.
     pub full_path: PathBuf,
-    pub text: String,
+    pub text: Text,
 }

@@ -2,10 +2,10 @@
 
 use serde_json::{Map, Value, json};
 
-use super::carried::{Carried, Import};
 use super::go;
-use super::shell_words::words;
-use super::units::binary_bytes;
+use crate::client::import::carried::{Carried, Import};
+use crate::client::import::shell_words::words;
+use crate::client::import::units::binary_bytes;
 
 /// Unsupported parts of a job, with the alternatives.
 const LOST: &[(&str, &str)] = &[
@@ -17,7 +17,7 @@ const LOST: &[(&str, &str)] = &[
 const OF_SHELL: &[&str] = &["command", "shell", "env", "cwd", "su", "timeout", "mem_limit", "mem_limit_kb"];
 const OF_HTTP: &[&str] = &["url", "method", "headers", "body", "expectCode", "expectBody", "timeout"];
 
-pub fn read(path: &str, text: &str, zone: &str, import: &mut Import) {
+pub fn read(path: &str, text: &crate::model::input::encoding::Text, zone: &str, import: &mut Import) {
     let jobs = match serde_json::from_str::<Value>(text) {
         Ok(Value::Array(jobs)) => jobs,
         Ok(job @ Value::Object(_)) => vec![job],
@@ -190,7 +190,7 @@ mod tests {
 
     fn one(job: Value) -> (Value, Vec<String>) {
         let mut import = Import::default();
-        read("f", &json!([job]).to_string(), "Europe/Rome", &mut import);
+        read("f", &json!([job]).to_string().as_str().into(), "Europe/Rome", &mut import);
         let job = import.jobs.pop().unwrap_or_else(|| panic!("{:?}", import.failed));
         (Value::Object(job.fields), job.notes.into_iter().chain(import.lost.into_iter().map(|(_, what)| what)).collect())
     }

@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
-use super::carried::{Carried, Import};
-use super::fields::Times;
+use crate::client::import::carried::{Carried, Import};
+use crate::client::import::fields::Times;
 use crate::model::limits;
 
 /// Unsupported fields, with the alternatives.
@@ -19,7 +19,7 @@ const LOST: &[(&str, &str)] = &[
 /// The prefix of events in an export.
 const SCHEDULE: &str = "global/schedule/";
 
-pub fn read(path: &str, text: &str, zone: &str, import: &mut Import) {
+pub fn read(path: &str, text: &crate::model::input::encoding::Text, zone: &str, import: &mut Import) {
     let events = match serde_json::from_str::<Value>(text) {
         Ok(Value::Array(events)) => events,
         Ok(answer) => match answer["rows"].as_array() {
@@ -185,7 +185,7 @@ mod tests {
             [json!({"code": 0, "rows": [event()]}).to_string(), format!("# export\nglobal/schedule/0 - {}\n", json!({"items": [event()]}))]
         {
             let mut import = Import::default();
-            read("f", &text, "UTC", &mut import);
+            read("f", &text.as_str().into(), "UTC", &mut import);
             let job = &import.jobs[0];
             let expected = json!({
                 "schedule": "15,45 6 */31,15 * MON-FRI", "time_zone": "America/New_York", "shell": "/bin/bash", "command": "report | mail\n",
@@ -203,9 +203,9 @@ mod tests {
         let (mut plugin, mut years) = (event(), event());
         plugin["plugin"] = "p1".into();
         years["timing"]["years"] = json!([2027]);
-        read("f", &json!([plugin, years]).to_string(), "UTC", &mut import);
+        read("f", &json!([plugin, years]).to_string().as_str().into(), "UTC", &mut import);
         assert_eq!((import.jobs.len(), import.failed.len()), (0, 2));
-        read("f", "nonsense", "UTC", &mut import);
+        read("f", &"nonsense".into(), "UTC", &mut import);
         assert_eq!(import.failed.len(), 3);
     }
 

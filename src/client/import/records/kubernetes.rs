@@ -2,10 +2,10 @@
 
 use serde_json::{Map, Value, json};
 
-use super::carried::{Carried, Import};
 use super::go;
-use super::units::{bytes, cores};
 use crate::client::apply::Documents;
+use crate::client::import::carried::{Carried, Import};
+use crate::client::import::units::{bytes, cores};
 use crate::model::limits::ENV_BYTES_MAX;
 
 /// In Kubernetes, a missed run starts even after a long time, unless there is a deadline.
@@ -27,7 +27,7 @@ const OF_CONTAINER: &[(&str, &str)] = &[
     ("securityContext", "the security context of the container is not supported"),
 ];
 
-pub fn read(path: &str, text: &str, zone: &str, import: &mut Import) {
+pub fn read(path: &str, text: &crate::model::input::encoding::Text, zone: &str, import: &mut Import) {
     let mut documents = Documents::default();
     documents.add(path, text);
     for (place, why) in &documents.broken {
@@ -244,7 +244,7 @@ spec:
     #[test]
     fn a_cron_job_keeps_its_rules() {
         let mut import = Import::default();
-        read("f", CRON_JOB, "UTC", &mut import);
+        read("f", &CRON_JOB.into(), "UTC", &mut import);
         let job = &import.jobs[0];
         assert_eq!(job.name, "shop/report");
         let expected = json!({
@@ -266,7 +266,7 @@ spec:
         };
         let list = json!({"kind": "List", "items": [item("a"), {"kind": "Pod"}, item("b")]});
         let mut import = Import::default();
-        read("f", &list.to_string(), "Asia/Tokyo", &mut import);
+        read("f", &list.to_string().as_str().into(), "Asia/Tokyo", &mut import);
         assert_eq!((import.jobs.len(), import.lost.len()), (2, 1));
         assert_eq!(
             (&import.jobs[0].fields["exec"], &import.jobs[0].fields["time_zone"]),
@@ -278,7 +278,7 @@ spec:
     fn with_container(container: &Value) -> Carried {
         let spec = json!({"schedule": "@daily", "jobTemplate": {"spec": {"template": {"spec": {"containers": [container]}}}}});
         let mut import = Import::default();
-        read("f", &json!({"kind": "CronJob", "spec": spec}).to_string(), "UTC", &mut import);
+        read("f", &json!({"kind": "CronJob", "spec": spec}).to_string().as_str().into(), "UTC", &mut import);
         import.jobs.remove(0)
     }
 

@@ -1,0 +1,1 @@
+//! Files for `apply` as people bring them, and the safety of `--prune`.

@@ -1,0 +1,1 @@
+//! Names that look the same, and text that must not reach a terminal raw.

@@ -1,0 +1,1 @@
+//! Times, durations, sizes, words, pairs and small files, as people type them.
