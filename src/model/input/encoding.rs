@@ -73,6 +73,11 @@ pub fn trim(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || matches!(c, BOM | '\u{200b}' | '\u{2060}'))
 }
 
+/// A token or an invitation, without the blanks and line ends that a mail or a terminal has put into it.
+pub fn unwrapped(text: &str) -> String {
+    trim(text).split_whitespace().collect()
+}
+
 /// None if the bytes are not UTF-16. Without a BOM, the zero bytes of the first two characters give it away.
 fn from_utf_16(bytes: &[u8]) -> Result<Option<String>, NotText> {
     if let Some((_, why)) = SIGNATURES.iter().find(|(signature, _)| bytes.starts_with(signature)) {

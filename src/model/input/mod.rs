@@ -2,6 +2,13 @@
 //!
 //! - `encoding`: turns bytes into text.
 //! - `tree`: reads YAML and JSON.
+//! - `times`, `numbers`, `words`, `pairs`: one kind of value each. They understand all of a text, or refuse it.
+//! - `fields`: applies them to a whole document, by its schema.
 
 pub mod encoding;
+pub mod fields;
+pub mod numbers;
+pub mod pairs;
+pub mod times;
 pub mod tree;
+pub mod words;

@@ -1,0 +1,51 @@
+//! Reads `NAME=VALUE`, from a flag or from a line of a form. Errors never repeat a value, because it may be a secret.
+
+/// One name with its value, which is None without `=`. The value stays as typed, except for the blanks in `A = 1`.
+pub fn split(text: &str) -> Result<(&str, Option<&str>), String> {
+    let (typed, value) = text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value)));
+    let name = super::encoding::trim(typed);
+    let value = if typed.ends_with(char::is_whitespace) { value.map(str::trim_start) } else { value };
+    match name.split_once(char::is_whitespace) {
+        _ if name.is_empty() => Err("a value without a name".to_owned()),
+        Some(("export", rest)) if value.is_some() => Err(format!("`export` before `{}`, which only a shell reads", rest.trim())),
+        _ if name.starts_with('#') => Err("a comment (`#`), which can't be stored".to_owned()),
+        _ => Ok((name, value)),
+    }
+}
+
+/// A name that needs a value.
+pub fn pair(text: &str) -> Result<(&str, &str), String> {
+    match split(text)? {
+        (name, Some(value)) => Ok((name, value)),
+        (_, None) => Err("text without `=`".to_owned()),
+    }
+}
+
+/// Labels, without blanks around their values. `a=b,c=d` has two. `hosts=a,b` has one, because not each part is a pair.
+pub fn labels(text: &str) -> Result<Vec<(&str, &str)>, String> {
+    let is_list = text.split(',').all(|part| part.matches('=').count() == 1);
+    let parts: Vec<&str> = if is_list { text.split(',').collect() } else { vec![text] };
+    parts.into_iter().map(|part| pair(part).map(|(name, value)| (name, value.trim()))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_loses_its_blanks_and_a_value_stays() {
+        for (text, value) in [("A=1=2", "1=2"), (" A = 1", "1"), ("A= 1 ", " 1 "), ("A=a,b=c", "a,b=c"), ("A=\"1\"", "\"1\""), ("A=", "")] {
+            assert_eq!(pair(text), Ok(("A", value)), "{text}");
+        }
+        for text in ["export A=hunter2", "#A=hunter2", "=hunter2", "hunter2"] {
+            assert!(!pair(text).unwrap_err().contains("hunter2"), "{text}");
+        }
+    }
+
+    #[test]
+    fn labels_are_split_at_commas_only_between_pairs() {
+        assert_eq!(labels("a=b, c = d "), Ok(vec![("a", "b"), ("c", "d")]));
+        assert_eq!(labels("hosts=a,b"), Ok(vec![("hosts", "a,b")]));
+        assert_eq!(labels("dn=cn=a,ou=b"), Ok(vec![("dn", "cn=a,ou=b")]));
+    }
+}
