@@ -4,7 +4,9 @@ use std::path::Path;
 
 use crate::cli::client::TOKEN_VARIABLE;
 use crate::model::form::is_private_url;
+use crate::model::input::encoding;
 use crate::model::rights::token;
+use crate::os::files;
 
 use super::failure::Failure;
 
@@ -12,7 +14,7 @@ use super::failure::Failure;
 pub fn read(file: Option<&Path>) -> Result<Option<String>, Failure> {
     let (text, source) = match file {
         Some(path) => {
-            let text = std::fs::read_to_string(path);
+            let text = files::word(path);
             (text.map_err(|error| Failure::Usage(format!("can't read the token in {}: {error}", path.display())))?, "the file")
         }
         None => match std::env::var_os(TOKEN_VARIABLE) {
@@ -20,7 +22,7 @@ pub fn read(file: Option<&Path>) -> Result<Option<String>, Failure> {
             None => return Ok(None),
         },
     };
-    match text.trim() {
+    match encoding::unwrapped(&text).as_str() {
         // A script whose token is missing must not go on with all rights of the server's user.
         "" if file.is_none() => Err(Failure::Usage(format!("{source} is empty. Put a token into it, or unset it"))),
         text if token::read(text).is_some() || token::is_of_provider(text) => Ok(Some(text.to_owned())),

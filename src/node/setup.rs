@@ -64,7 +64,12 @@ pub fn cluster_secret(config: &SecretConfig) -> Result<Option<Arc<ClusterSecret>
     if bytes < SECRET_BYTES_GOOD {
         log::warn!("the cluster secret has only {bytes} bytes, so that an attacker could guess it. Use 32 random bytes");
     }
+    oddity(&secret).inspect(|warning| log::warn!("{warning}"));
     Ok(Some(Arc::new(secret)))
+}
+
+fn oddity(secret: &ClusterSecret) -> Option<String> {
+    secret.oddity().map(|what| format!("the cluster secret {what}. This is part of the secret, so all nodes need exactly the same bytes"))
 }
 
 /// The credentials of this node for others. The returned future keeps them up to date, and must run as long as the node.
@@ -167,6 +172,7 @@ pub fn print_authority(file: Option<PathBuf>, text: Option<String>) -> Result<St
             "the cluster secret is missing, and the CA certificate is made from it. Set --cluster-secret-file or {CLUSTER_SECRET_VARIABLE}"
         )
     };
+    oddity(&secret).inspect(|warning| eprintln!("warning: {warning}"));
     // While the secret is being replaced, clients need both authorities, because the API still uses the old one.
     let both = [secret.bytes()].into_iter().chain(secret.old());
     Ok(both.map(|secret| Authority::of_api(secret).pem().trim_end().to_owned()).collect::<Vec<_>>().join("\n"))

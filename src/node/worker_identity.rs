@@ -20,7 +20,9 @@ use tokio::time::{sleep, timeout};
 
 use crate::config::{INVITATION_VARIABLE, SecretConfig, WorkerConfig};
 use crate::model::WorkerId;
+use crate::model::input::encoding;
 use crate::model::rights::invitation;
+use crate::os::files;
 use crate::os::privacy;
 use crate::rpc::auth::credentials::Credentials;
 use crate::rpc::auth::handshake::Service;
@@ -252,10 +254,10 @@ fn invitation_text(config: &SecretConfig) -> Result<Option<String>> {
         SecretConfig::None => return Ok(None),
         SecretConfig::Text(text) => (text.clone(), INVITATION_VARIABLE.to_owned()),
         SecretConfig::File(path) => {
-            let text = fs::read_to_string(path).with_context(|| format!("can't read the invitation {}", path.display()))?;
+            let text = files::word(path).with_context(|| format!("can't read the invitation {}", path.display()))?;
             (text, path.display().to_string())
         }
     };
     ensure!(text.len() <= INVITATION_BYTES_MAX, "{place} is too long for an invitation");
-    Ok(Some(text.trim().to_owned()).filter(|text| !text.is_empty()))
+    Ok(Some(encoding::unwrapped(&text)).filter(|text| !text.is_empty()))
 }

@@ -23,6 +23,7 @@ use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use tokio_rustls::rustls::ClientConfig;
 
+use crate::model::input::encoding;
 use crate::model::text::visible;
 use crate::model::{EnvValue, Target, TargetKind, UnixMs};
 use crate::os::secrets;
@@ -80,7 +81,7 @@ impl Mailer {
 
     /// Sends a message to any target except a job. Returns when it is delivered.
     pub async fn send(&self, target: &Target, letter: &Letter, now: UnixMs) -> Result<(), Failure> {
-        let read = Secrets { url: self.read(target.url.as_ref()).await?, key: self.read(target.key.as_ref()).await? };
+        let read = Secrets { url: self.read_url(target.url.as_ref()).await?, key: self.read(target.key.as_ref()).await? };
         let sending = async {
             if target.kind == TargetKind::Email {
                 return self.mail(target, read.url.as_deref().unwrap_or_default(), letter).await;
@@ -95,7 +96,7 @@ impl Mailer {
 
     /// Calls an address.
     pub async fn call(&self, url: &EnvValue) -> Result<(), Failure> {
-        let read = Secrets { url: self.read(Some(url)).await?, key: None };
+        let read = Secrets { url: self.read_url(Some(url)).await?, key: None };
         let post = forms::Post { url: read.url.clone().unwrap_or_default(), headers: Vec::new(), body: String::new() };
         within(self.post(post)).await.map_err(|failure| read.taken_out_of(failure))
     }
@@ -104,6 +105,10 @@ impl Mailer {
     pub async fn post_json(&self, url: &str, body: String) -> Result<(), Failure> {
         let headers = vec![("content-type", "application/json".to_owned())];
         within(self.post(forms::Post { url: url.to_owned(), headers, body })).await
+    }
+
+    async fn read_url(&self, url: Option<&EnvValue>) -> Result<Option<String>, Failure> {
+        Ok(self.read(url).await?.map(|url| encoding::trim(&url).to_owned()))
     }
 
     async fn read(&self, secret: Option<&EnvValue>) -> Result<Option<String>, Failure> {

@@ -23,6 +23,7 @@ use serde_json::{Map, Value};
 
 use crate::model::Identity;
 use crate::model::rights::identity::{host, is_same_issuer};
+use crate::os::files;
 use crate::os::lock::Locked;
 
 pub use attempt::{ATTEMPT_S_MAX, Attempt};
@@ -125,12 +126,13 @@ impl Providers {
         let (provider, client_id) = self.of_people().ok_or_else(not_set)?;
         let secret = match &self.settings.client_secret_file {
             Some(file) => {
-                let text = tokio::fs::read_to_string(file).await;
+                let path = file.clone();
+                let text = tokio::task::spawn_blocking(move || files::word(&path)).await.unwrap_or_else(|error| Err(error.into()));
                 Some(text.map_err(|error| Trouble::Away(format!("can't read the client secret in {}: {error}", file.display())))?)
             }
             None => None,
         };
-        let token = provider.exchange(attempt, code, client_id, secret.as_deref().map(str::trim)).await?;
+        let token = provider.exchange(attempt, code, client_id, secret.as_deref()).await?;
         let claims = provider.verify(&token, client_id).await?;
         let is = |claim: &str, wanted: &str| claims.get(claim).is_some_and(|value| value == wanted);
         if !is("nonce", &attempt.nonce()) {

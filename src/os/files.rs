@@ -45,3 +45,13 @@ pub fn value(path: &Path) -> io::Result<String> {
 pub fn word(path: &Path) -> io::Result<String> {
     value(path).map(|text| encoding::trim(&text).to_owned())
 }
+
+/// A file with certificates or a key. Lines lose their indentation, which they get in YAML.
+pub fn pem(path: &Path) -> io::Result<Vec<u8>> {
+    let bytes = bytes(path, SMALL_FILE_BYTES_MAX)?;
+    if bytes.starts_with(b"\x30\x82") {
+        return Err(io::Error::other("it is DER or PKCS #12. Convert it to PEM with openssl"));
+    }
+    let text = encoding::document(&bytes).map_err(io::Error::other)?;
+    Ok(text.lines().flat_map(|line| [encoding::trim(line), "\n"]).collect::<String>().into_bytes())
+}

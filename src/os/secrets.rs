@@ -6,14 +6,17 @@
 //! them. Kubernetes uses them.
 
 use std::fs::OpenOptions;
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::model::EnvValue;
+use crate::model::input::encoding;
 use crate::model::jobs::folder::folders_of;
 use crate::model::limits::ENV_BYTES_MAX;
+
+use super::files;
 
 /// The timeout for reading, because the file system may not respond.
 const READ_WAIT: Duration = Duration::from_secs(5);
@@ -87,7 +90,7 @@ fn find(dir: &Path, job_name: &str, secret: &str) -> Result<Option<String>, Stri
     Ok(None)
 }
 
-/// The content of a file without the final line end. None if there is no such file.
+/// The content of a file without a BOM and its last line ends. None if there is no such file.
 fn read(path: &Path) -> io::Result<Option<String>> {
     // With these flags, opening a pipe or a device neither waits nor has an effect.
     let file = match OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK | libc::O_NOCTTY).open(path) {
@@ -101,19 +104,7 @@ fn read(path: &Path) -> io::Result<Option<String>> {
     if !is.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
-    let mut bytes = Vec::new();
-    file.take(ENV_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
-    if bytes.len() > ENV_BYTES_MAX {
-        return Err(io::Error::other(format!("it has more than {ENV_BYTES_MAX} bytes")));
-    }
-    let mut text = String::from_utf8(bytes)
-        .ok()
-        .filter(|text| !text.contains('\0'))
-        .ok_or_else(|| io::Error::other("it is not valid text (UTF-8 without NUL bytes)"))?;
-    if text.ends_with('\n') {
-        text.truncate(text.trim_end_matches('\n').trim_end_matches('\r').len());
-    }
-    Ok(Some(text))
+    encoding::value(&files::bytes_from(file, ENV_BYTES_MAX)?).map(Some).map_err(io::Error::other)
 }
 
 #[cfg(test)]

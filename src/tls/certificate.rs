@@ -18,6 +18,7 @@ use tokio_rustls::rustls::{ServerConfig, SignatureScheme};
 use x509_cert::der::Decode as _;
 
 use crate::model::UnixMs;
+use crate::os::files;
 use crate::os::lock::RwLocked;
 use crate::tls::authority::{Authority, Certified};
 
@@ -188,21 +189,26 @@ impl ShownCertificate {
 
 impl Pair {
     fn read(certificate: &Path, key: &Path) -> Result<Pair> {
-        let read = |file: &Path| std::fs::read(file).with_context(|| format!("can't read {}", file.display()));
+        let read = |file: &Path| files::pem(file).with_context(|| format!("can't read {}", file.display()));
         Ok(Pair { certificate: read(certificate)?, key: read(key)? })
     }
 
     /// Reads the files. A file that can't be read counts as empty.
     async fn read_again(certificate: &Path, key: &Path) -> Pair {
-        let read = async |file: &Path| tokio::fs::read(file).await.unwrap_or_default();
-        Pair { certificate: read(certificate).await, key: read(key).await }
+        let read = |file: PathBuf| tokio::task::spawn_blocking(move || files::pem(&file).unwrap_or_default());
+        Pair { certificate: read(certificate.into()).await.unwrap_or_default(), key: read(key.into()).await.unwrap_or_default() }
     }
 
     fn certified(&self) -> Result<CertifiedKey> {
         anyhow::ensure!(!self.certificate.is_empty() && !self.key.is_empty(), "a file is empty, or can't be read");
         let chain: Vec<_> = CertificateDer::pem_slice_iter(&self.certificate).collect::<Result<_, _>>().context("the certificate")?;
         anyhow::ensure!(!chain.is_empty(), "the certificate is not valid; allowed: PEM with BEGIN CERTIFICATE");
-        let key = PrivateKeyDer::from_pem_slice(&self.key).context("the key is not valid; allowed: PEM with BEGIN PRIVATE KEY")?;
+        let is_encrypted = ["BEGIN ENCRYPTED", "4,ENCRYPTED"].iter().any(|mark| String::from_utf8_lossy(&self.key).contains(mark));
+        let key = match PrivateKeyDer::from_pem_slice(&self.key) {
+            Ok(key) => key,
+            Err(_) if is_encrypted => anyhow::bail!("the key is encrypted. Remove its passphrase: openssl pkey -in FILE -out NEW"),
+            Err(_) => anyhow::bail!("the key is not valid; allowed: PEM with BEGIN PRIVATE KEY"),
+        };
         CertifiedKey::from_der(chain, key, &provider()).context("the key does not belong to the certificate, or is of an unknown kind")
     }
 }

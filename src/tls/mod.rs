@@ -14,6 +14,8 @@ use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 use ureq::tls::{Certificate, RootCerts};
 
+use crate::os::files;
+
 /// The places where systems keep their trusted authorities: Debian and Alpine, Fedora and RHEL, openSUSE, BSD and macOS.
 const SYSTEM_BUNDLES: [&str; 5] = [
     "/etc/ssl/certs/ca-certificates.crt",
@@ -82,7 +84,7 @@ fn system_bundle() -> Option<PathBuf> {
 
 /// The readable certificates in a file. A system's bundle may have invalid ones, which are ignored.
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>> {
-    let pem = std::fs::read(file).with_context(|| format!("can't read the CA file {}", file.display()))?;
+    let pem = files::pem(file).with_context(|| format!("can't read the CA file {}", file.display()))?;
     Ok(CertificateDer::pem_slice_iter(&pem).filter_map(Result::ok).collect())
 }
 

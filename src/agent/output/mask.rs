@@ -16,10 +16,13 @@ pub type Secrets = Arc<OnceLock<Vec<Vec<u8>>>>;
 
 /// Sorts the texts to mask into the order of the search.
 pub fn in_order(secrets: &[String]) -> Vec<Vec<u8>> {
-    let lines = secrets.iter().flat_map(|secret| secret.lines()).filter(|line| line.len() >= LINE_BYTES_MIN);
-    let all = secrets.iter().map(String::as_str).chain(lines).filter(|text| !text.is_empty());
-    let mut all: Vec<Vec<u8>> = all.map(|text| text.as_bytes().to_vec()).collect();
-    all.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+    let lines = secrets.iter().flat_map(|secret| secret.lines()).map(str::trim).filter(|line| line.len() >= LINE_BYTES_MIN);
+    let whole = secrets.iter().map(String::as_str).chain(lines);
+    // Without quotes, a shell drops the blanks around a value, and joins its words by one blank.
+    let forms =
+        whole.flat_map(|text| [text.to_owned(), text.trim().to_owned(), text.split_ascii_whitespace().collect::<Vec<_>>().join(" ")]);
+    let mut all: Vec<Vec<u8>> = forms.filter(|text| !text.is_empty()).map(String::into_bytes).collect();
+    all.sort_by(|one, other| other.len().cmp(&one.len()).then(one.cmp(other)));
     all.dedup();
     all
 }
@@ -101,6 +104,12 @@ mod tests {
         assert_eq!(mask.push(Stream::Stdout, b"x sec"), b"x ");
         assert_eq!(mask.push(Stream::Stderr, b"ret y"), b"ret y");
         assert_eq!(mask.push(Stream::Stdout, b"ret"), b"***");
+    }
+
+    #[test]
+    fn a_secret_is_masked_with_and_without_its_blanks() {
+        let mut mask = mask(&[" open  sesame "]);
+        assert_eq!(mask.push(Stream::Stdout, b"[ open  sesame ][open  sesame][open sesame]"), b"[***][***][***]");
     }
 
     #[test]

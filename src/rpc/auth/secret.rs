@@ -7,6 +7,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use crate::model::input::encoding;
+
 /// The minimum length. A shorter secret could be guessed from one recorded handshake.
 pub const SECRET_BYTES_MIN: usize = 16;
 /// The maximum length.
@@ -34,7 +36,7 @@ pub enum SecretError {
 }
 
 impl ClusterSecret {
-    /// Reads the secret from a file, without the line ends.
+    /// Reads the secret from a file, without one last line end. All other bytes count.
     pub fn read(path: &Path) -> Result<ClusterSecret, SecretError> {
         let unreadable = |error| SecretError::Unreadable { path: path.to_owned(), error };
         let mut bytes = Vec::new();
@@ -63,6 +65,19 @@ impl ClusterSecret {
         };
         let current = bytes[..at].strip_suffix(b"\r").unwrap_or(&bytes[..at]);
         Ok(ClusterSecret { current: check(current)?, old: Some(check(&bytes[at + OLD.len()..])?) })
+    }
+
+    /// What an editor has probably added to the secret. It counts for the key, so that a cluster that has it on all nodes keeps working.
+    pub(crate) fn oddity(&self) -> Option<&'static str> {
+        let bytes = self.bytes();
+        let text = encoding::value(bytes).ok()?;
+        match () {
+            () if bytes.contains(&0) => Some("is saved as UTF-16"),
+            () if bytes.starts_with("\u{feff}".as_bytes()) => Some("begins with a BOM"),
+            () if text.len() < bytes.len() => Some("ends with an extra line end"),
+            () if encoding::trim(&text) != text => Some("begins or ends with white space"),
+            () => None,
+        }
     }
 
     /// The secret that this node uses.

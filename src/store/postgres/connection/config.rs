@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio_postgres::config::{Host, SslMode, TargetSessionAttrs};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use crate::os::files;
 use crate::store::{Result, StoreError};
 use crate::tls;
 
@@ -155,7 +156,7 @@ fn complete(config: &mut tokio_postgres::Config) {
 fn password(settings: &PostgresConfig) -> Result<Option<String>> {
     let Some(file) = &settings.password_file else { return Ok(settings.password.clone()) };
     let refused = |why: &dyn fmt::Display| StoreError::Refused(format!("the password file {} {why}", file.display()));
-    let text = std::fs::read_to_string(file).map_err(|error| refused(&format!("can't be read: {error}")))?;
+    let text = files::value(file).map_err(|error| refused(&format!("can't be read: {error}")))?;
     match text.lines().next() {
         Some(line) if !line.is_empty() && line.len() <= PASSWORD_BYTES_MAX => Ok(Some(line.to_owned())),
         _ => Err(refused(&"has no password in its first line")),
