@@ -20,6 +20,10 @@ pub fn main() -> ExitCode {
     if std::env::args_os().nth(1).is_some_and(|arg| arg == http_request::SUBCOMMAND) {
         return http_request::run_process();
     }
+    for (name, value) in cli::mended_variables() {
+        // SAFETY: the process has only one thread so far.
+        unsafe { std::env::set_var(name, value) };
+    }
     match client::completion::answer() {
         Ok(false) => {}
         Ok(true) => return ExitCode::SUCCESS,

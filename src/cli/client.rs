@@ -11,7 +11,9 @@ pub use super::cluster::ClusterCommand;
 pub use super::job_flags::JobFields;
 pub use super::rights::{AccessCommand, AuditCommand, TokenCommand};
 pub use super::service::ServiceCommand;
+use super::values;
 use crate::model::Trigger;
+use crate::model::input::words;
 
 /// The default server.
 pub const SERVER_DEFAULT: &str = "http://127.0.0.1:8080";
@@ -50,7 +52,7 @@ pub struct ClientOptions {
     pub token_file: Option<PathBuf>,
 
     /// The output format. `table` and `wide` are for people, `json` and `yaml` have all fields, `name` has only names or ids.
-    #[arg(short, long, value_name = "FORMAT", global = true, default_value = "table", help_heading = "Client options")]
+    #[arg(short, long, value_name = "FORMAT", global = true, default_value = "table", ignore_case = true, help_heading = "Client options")]
     pub output: Format,
 }
 
@@ -82,7 +84,7 @@ pub enum ClientCommand {
     Why {
         #[arg(value_name = "JOB", help = JOB_HELP)]
         job: String,
-        /// The time to explain: RFC 3339, or how long ago (90s, 15m, 1h30m). Default: the last time at which the job was due.
+        /// The time to explain, such as `14:00`, `'yesterday 08:00'`, `'15m ago'` or RFC 3339. Default: the last time at which the job was due.
         time: Option<String>,
     },
     /// List folders, pause them, and set their notifications.
@@ -166,7 +168,7 @@ pub enum ImportCommand {
         #[command(flatten)]
         from: ImportFrom,
         /// Whether the lines have a column for the user, as in /etc/crontab. By default, this depends on the path.
-        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        #[arg(long, value_name = "BOOL", value_parser = values::boolean, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         system: Option<bool>,
     },
     /// Convert systemd timers with their services: `systemctl cat a.timer a.service | chrono-flow import systemd`, or unit files.
@@ -292,7 +294,7 @@ pub struct JobList {
     /// Only jobs in this folder and its subfolders.
     pub folder: Option<String>,
     /// Only enabled jobs (true), or only paused jobs (false).
-    #[arg(long, value_name = "BOOL", action = clap::ArgAction::Set)]
+    #[arg(long, value_name = "BOOL", value_parser = values::boolean, action = clap::ArgAction::Set)]
     pub enabled: Option<bool>,
     /// Only jobs with this label, as name=value or just name (repeatable).
     #[arg(long = "label", value_name = "NAME=VALUE")]
@@ -351,7 +353,7 @@ pub enum RunCommand {
         #[arg(short, long)]
         previous: bool,
         /// Print only this stream.
-        #[arg(long, value_name = "STREAM")]
+        #[arg(long, value_name = "STREAM", ignore_case = true)]
         stream: Option<StreamName>,
     },
     /// Run the job of a run again, with the same parameters. The job's current version runs.
@@ -402,7 +404,7 @@ pub struct RunList {
 }
 
 fn trigger(text: &str) -> Result<Trigger, String> {
-    Trigger::ALL.into_iter().find(|trigger| trigger.name() == text).ok_or("allowed: schedule, manual, retry, catch_up".into())
+    words::choose(text, Trigger::ALL, Trigger::name).ok_or("allowed: schedule, manual, retry, catch_up".into())
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
@@ -437,7 +439,7 @@ pub enum WorkerCommand {
         #[arg(long = "folder", value_name = "FOLDER")]
         folders: Vec<String>,
         /// Allow the worker to have this label (repeatable).
-        #[arg(long = "label", value_name = "NAME=VALUE", value_parser = label)]
+        #[arg(long = "label", value_name = "NAME=VALUE", value_parser = values::label)]
         labels: Vec<(String, String)>,
         /// How many workers may use the invitation.
         #[arg(long, value_name = "N", default_value_t = 1)]
@@ -508,7 +510,7 @@ pub enum ScheduleCommand {
         /// How many times to show.
         #[arg(short = 'n', long, value_name = "N", default_value_t = 10)]
         count: u32,
-        /// Show times after this one (RFC 3339). `@every` counts from it. Default: now.
+        /// Show times after this one, such as `tomorrow`, `'2026-12-24 08:00'` or RFC 3339. `@every` counts from it. Default: now.
         #[arg(long, value_name = "TIME")]
         from: Option<String>,
         /// The name of the job. The value of `H` in a schedule depends on it.
@@ -530,13 +532,6 @@ pub fn is_asked_for(args: impl IntoIterator<Item = OsString>) -> bool {
         }
     }
     false
-}
-
-pub(super) fn label(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err("write the label as name=value, such as zone=eu".into()),
-    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::client;
+use super::values;
 
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) enum LogFormat {
@@ -23,7 +23,7 @@ pub struct Flags {
     pub(super) data_dir: Option<PathBuf>,
 
     /// The format of the log. `json` writes one object per line.
-    #[arg(long, env = "CHRONO_FLOW_LOG_FORMAT", value_name = "FORMAT", value_enum, default_value_t)]
+    #[arg(long, env = "CHRONO_FLOW_LOG_FORMAT", value_name = "FORMAT", value_enum, ignore_case = true, default_value_t)]
     pub(super) log_format: LogFormat,
 
     /// The address of the API. Callers from other machines need a token.
@@ -46,7 +46,7 @@ pub struct Flags {
     pub(super) http_key_file: Option<PathBuf>,
 
     /// Use plain HTTP on all addresses. For a server behind a proxy that does TLS.
-    #[arg(long, env = "CHRONO_FLOW_HTTP_INSECURE", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(long, env = "CHRONO_FLOW_HTTP_INSECURE", value_name = "BOOL", value_parser = values::boolean, num_args = 0..=1, default_missing_value = "true")]
     pub(super) http_insecure: Option<bool>,
 
     /// Allow everything to everybody who reaches the API, without a token. For trials, and behind a proxy that checks its callers.
@@ -117,7 +117,7 @@ pub struct Flags {
     pub(super) invitation_file: Option<PathBuf>,
 
     /// Has no effect. Nodes with a cluster secret always use TLS.
-    #[arg(long, env = "CHRONO_FLOW_RPC_PLAIN", value_name = "BOOL", help_heading = "Cluster")]
+    #[arg(long, env = "CHRONO_FLOW_RPC_PLAIN", value_name = "BOOL", value_parser = values::boolean, help_heading = "Cluster")]
     pub(super) rpc_plain: Option<bool>,
 
     /// The file with the CA certificates (PEM) that sign the certificates of all nodes. By default, nodes make their own certificates from
@@ -136,7 +136,7 @@ pub struct Flags {
 
     /// Controller: after this silence of the leader, up to twice as long, the others elect a new one, in milliseconds.
     /// [default: 500]
-    #[arg(long, env = "CHRONO_FLOW_ELECTION_TIMEOUT_MS", value_name = "MS", help_heading = "Cluster")]
+    #[arg(long, env = "CHRONO_FLOW_ELECTION_TIMEOUT_MS", value_name = "MS", value_parser = values::milliseconds::<u64>, help_heading = "Cluster")]
     pub(super) election_timeout_ms: Option<u64>,
 
     #[command(flatten)]
@@ -147,7 +147,7 @@ pub struct Flags {
     pub(super) slots: Option<u32>,
 
     /// A label of this worker, as name=value (repeatable).
-    #[arg(long = "label", env = "CHRONO_FLOW_LABEL", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = client::label)]
+    #[arg(long = "label", env = "CHRONO_FLOW_LABEL", value_name = "NAME=VALUE", value_delimiter = ',', value_parser = values::label)]
     pub(super) labels: Vec<(String, String)>,
 
     /// Run the jobs of a folder as another user, as folder=user (repeatable). `/` is for all jobs. The longest matching folder applies. If
@@ -161,11 +161,11 @@ pub struct Flags {
     pub(super) user: Option<String>,
 
     /// Commands can't gain rights: sudo, sendmail and other setuid programs don't work. With --run-as, this is the default.
-    #[arg(long, env = "CHRONO_FLOW_NO_NEW_PRIVILEGES", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(long, env = "CHRONO_FLOW_NO_NEW_PRIVILEGES", value_name = "BOOL", value_parser = values::boolean, num_args = 0..=1, default_missing_value = "true")]
     pub(super) no_new_privileges: Option<bool>,
 
     /// With --run-as: let sudo, sendmail and other setuid programs work in commands. Without --run-as, this is the default.
-    #[arg(long, env = "CHRONO_FLOW_ALLOW_SETUID", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(long, env = "CHRONO_FLOW_ALLOW_SETUID", value_name = "BOOL", value_parser = values::boolean, num_args = 0..=1, default_missing_value = "true")]
     pub(super) allow_setuid: Option<bool>,
 
     /// The folder with secrets, one per file. Worker: the secrets that jobs use in `env`, DIR/FOLDER/NAME, or DIR/NAME for all jobs.
@@ -179,7 +179,7 @@ pub struct Flags {
 
     /// Allow notifications to private addresses, and to this machine. By default they are refused, so that nobody can use a notification
     /// target to reach internal services.
-    #[arg(long, env = "CHRONO_FLOW_PRIVATE_TARGETS", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(long, env = "CHRONO_FLOW_PRIVATE_TARGETS", value_name = "BOOL", value_parser = values::boolean, num_args = 0..=1, default_missing_value = "true")]
     pub(super) private_targets: Option<bool>,
 
     /// The URL of an OpenTelemetry collector for traces of runs (OTLP over HTTP), such as http://collector:4318.
@@ -187,19 +187,19 @@ pub struct Flags {
     pub(super) traces_url: Option<String>,
 
     /// How early runs are sent to workers, before their scheduled time, in milliseconds. [default: 2000]
-    #[arg(long, env = "CHRONO_FLOW_LOOKAHEAD_MS", value_name = "MS")]
+    #[arg(long, env = "CHRONO_FLOW_LOOKAHEAD_MS", value_name = "MS", value_parser = values::milliseconds::<i64>)]
     pub(super) lookahead_ms: Option<i64>,
 
     /// How much the clock of a node may be wrong, in milliseconds. [default: 500]
-    #[arg(long, env = "CHRONO_FLOW_MAX_CLOCK_SKEW_MS", value_name = "MS")]
+    #[arg(long, env = "CHRONO_FLOW_MAX_CLOCK_SKEW_MS", value_name = "MS", value_parser = values::milliseconds::<i64>)]
     pub(super) max_clock_skew_ms: Option<i64>,
 
     /// How long running commands may continue after SIGTERM or Ctrl-C, in seconds. Then they are stopped. [default: 10]
-    #[arg(long, env = "CHRONO_FLOW_DRAIN_S", value_name = "S")]
+    #[arg(long, env = "CHRONO_FLOW_DRAIN_S", value_name = "S", value_parser = values::seconds)]
     pub(super) drain_s: Option<u64>,
 
     /// How many days the history keeps. [default: 30]
-    #[arg(long, env = "CHRONO_FLOW_HISTORY_DAYS", value_name = "DAYS")]
+    #[arg(long, env = "CHRONO_FLOW_HISTORY_DAYS", value_name = "DAYS", value_parser = values::days)]
     pub(super) history_days: Option<u32>,
 
     /// How many runs the history keeps. [default: 10000000]
@@ -231,7 +231,7 @@ pub struct DatabaseFlags {
 
 /// An empty folder stands for all jobs.
 fn run_as(text: &str) -> Result<(String, String), String> {
-    match text.rsplit_once('=') {
+    match text.rsplit_once('=').map(|(folder, user)| (folder.trim(), user.trim())) {
         Some((folder, user)) if !folder.is_empty() && !user.is_empty() => {
             Ok((folder.strip_suffix('/').unwrap_or(folder).to_owned(), user.to_owned()))
         }

@@ -5,9 +5,11 @@ use std::sync::LazyLock;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
+use jiff::Zoned;
 use serde_json::{Map, Value, json};
 
-use crate::model::{JobSpec, form};
+use crate::model::input::{fields, words};
+use crate::model::{JobSpec, Misfit, form};
 
 /// The fields of a job from the flags, as JSON.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -91,8 +93,8 @@ fn argument(flag: &'static Flag) -> Arg {
     let value = match shape {
         Shape::Pairs => "NAME=VALUE",
         Shape::Boolean => "BOOL",
-        Shape::Number if last.ends_with("_s") => "SECONDS",
-        Shape::Number if last.ends_with("_bytes") => "BYTES",
+        Shape::Number if last.ends_with("_s") => "DURATION",
+        Shape::Number if last.ends_with("_bytes") => "SIZE",
         Shape::Number => "N",
         Shape::List => "VALUE",
         Shape::Text if flag.schema["format"] == "date-time" => "TIME",
@@ -103,16 +105,6 @@ fn argument(flag: &'static Flag) -> Arg {
         Shape::Pairs | Shape::List => argument.action(ArgAction::Append),
         Shape::Boolean => argument.num_args(0..=1).require_equals(true).default_missing_value("true"),
         Shape::Text | Shape::Number => argument,
-    }
-}
-
-/// Converts a value to JSON. A value of the wrong type stays a text, and the server reports it.
-fn value(schema: &Value, text: &str) -> Value {
-    let number = || text.parse::<i64>().ok().map(Value::from).or_else(|| text.parse::<f64>().ok().map(Value::from));
-    match shape(schema) {
-        Shape::Number => number().unwrap_or_else(|| text.into()),
-        Shape::Boolean => text.parse::<bool>().map_or_else(|_| text.into(), Value::from),
-        _ => text.into(),
     }
 }
 
@@ -141,17 +133,20 @@ impl FromArgMatches for JobFields {
         for flag in FLAGS.iter().filter(|flag| matches.value_source(&flag.name) == Some(ValueSource::CommandLine)) {
             let texts: Vec<&String> = matches.get_many(&flag.name).into_iter().flatten().collect();
             let given = match (shape(flag.schema), texts.as_slice()) {
-                (Shape::Pairs, pairs) => Value::Object(pairs.iter().map(|text| pair(flag.schema, text)).collect::<Result<_, _>>()?),
-                (Shape::List, texts) => texts.iter().map(|text| value(&flag.schema["items"], text)).collect(),
-                (_, [text, ..]) => value(flag.schema, text),
+                (Shape::Pairs, texts) => {
+                    let pairs: Result<Vec<_>, _> = texts.iter().map(|text| fields::pairs_of(flag.schema, text)).collect();
+                    Value::Object(pairs.map_err(|found| refused(&flag.name, &found, "NAME=VALUE"))?.into_iter().flatten().collect())
+                }
+                (Shape::List, texts) if flag.name == "exec" || texts.iter().any(|text| text.is_empty()) => {
+                    texts.iter().map(|text| text.as_str()).collect()
+                }
+                (Shape::List, texts) => texts.iter().flat_map(|text| words::list(text)).collect(),
+                (_, [text, ..]) => text.as_str().into(),
                 (_, []) => continue,
             };
-            if !form::has_type(flag.schema, &given) {
-                let why = format!("--{}: found {}; allowed: {}\n", flag.name, form::shown(&given), form::allowed(flag.schema));
-                return Err(Error::raw(clap::error::ErrorKind::ValueValidation, why));
-            }
             put(&mut fields, &flag.path, given);
         }
+        normalize(&mut fields)?;
         if let Some(kind) = matches.get_one::<String>(KIND) {
             fields.insert(KIND.into(), json!(kind));
         }
@@ -182,12 +177,23 @@ fn put(fields: &mut Map<String, Value>, path: &[&str], value: Value) {
     }
 }
 
-/// Parses `NAME=VALUE`.
-fn pair(schema: &Value, text: &str) -> Result<(String, Value), Error> {
-    match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), form::value_of_pair(schema, value))),
-        _ => Err(Error::raw(clap::error::ErrorKind::ValueValidation, format!("`{text}` is not written as NAME=VALUE\n"))),
+fn refused(flag: &str, found: &str, allowed: &str) -> Error {
+    Error::raw(clap::error::ErrorKind::ValueValidation, format!("--{flag}: found {found}; allowed: {allowed}\n"))
+}
+
+/// Converts durations, times and so on here, because only the client knows the time zone of its user, and older servers can't.
+fn normalize(typed: &mut Map<String, Value>) -> Result<(), Error> {
+    if let Err(Misfit::Value { path, found, allowed }) = fields::normalize(JobSpec::schema(), typed, &Zoned::now()) {
+        let flag = FLAGS.iter().find(|flag| flag.path.join(".") == path);
+        return Err(refused(flag.map_or(&path, |flag| &flag.name), &found, &allowed));
     }
+    for flag in FLAGS.iter() {
+        let value = flag.path[1..].iter().fold(typed.get(flag.path[0]), |value, name| value?.get(name));
+        if let Some(value) = value.filter(|value| !form::has_type(flag.schema, value)) {
+            return Err(refused(&flag.name, &form::shown(value), &form::allowed(flag.schema)));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

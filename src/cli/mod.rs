@@ -1,6 +1,6 @@
 //! The command line. Every flag is also an environment variable: `CHRONO_FLOW_` and its name.
 //!
-//! - `commands`: the parsers of the program. `flags`: the flags of a server.
+//! - `commands`: the parsers of the program. `flags`: the flags of a server. `values`: the parsers of their values.
 //! - `client`: the client commands, with `cluster`, `rights` and `service` for some of them, and `job_flags` for the fields of a job.
 //! - `settings` decides which flags a role accepts. clap can't do that, because values from the environment would also affect client
 //!   commands.
@@ -13,6 +13,8 @@ mod job_flags;
 mod rights;
 mod service;
 mod settings;
+mod values;
 
 pub use commands::{CaCli, CaCommand, Cli, CliCommand, Healthcheck, HealthcheckCli, HealthcheckCommand, MigrateCli, MigrateCommand};
 pub use flags::{DatabaseFlags, Flags};
+pub(crate) use values::mended_variables;

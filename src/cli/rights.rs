@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 
 use crate::model::Role;
+use crate::model::input::words;
 
 #[derive(Subcommand, Debug)]
 pub enum TokenCommand {
@@ -76,7 +77,7 @@ pub enum AccessCommand {
 }
 
 fn role(text: &str) -> Result<Role, String> {
-    Role::ALL.into_iter().find(|role| role.name() == text).ok_or("allowed: viewer, operator, editor, admin".into())
+    words::choose(text, Role::ALL, Role::name).ok_or("allowed: viewer, operator, editor, admin".into())
 }
 
 #[derive(Subcommand, Debug)]

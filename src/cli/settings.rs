@@ -50,6 +50,7 @@ impl Flags {
 
     /// The validated settings of the role. The error names the flag.
     pub fn config(mut self, secrets: Secrets) -> Result<Config, String> {
+        self.role = self.role.map(|role| role.trim().to_lowercase());
         // Only a controller may have the URL, as a flag or as a variable.
         if self.role.as_deref() != Some("controller") {
             self.database.database_url = self.database.database_url.or_else(|| secrets.database_url.clone());

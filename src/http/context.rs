@@ -88,6 +88,11 @@ impl Context {
         Reading { now: self.now_to_show(), time_zone: &self.settings.time_zone }
     }
 
+    /// The present in the zone of the server, for reading times.
+    pub fn present(&self) -> jiff::Zoned {
+        self.reading().present()
+    }
+
     /// Formats times for people, in this zone or in the zone of the server.
     pub fn clock(&self, zone: Option<&str>) -> Clock {
         Clock::new(self.now_to_show(), zone.unwrap_or(self.settings.time_zone.as_str()))

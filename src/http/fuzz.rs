@@ -30,7 +30,9 @@ pub fn show_job(job: &Job, now: UnixMs) -> Vec<u8> {
 
 /// Reads the body of `POST /schedules/preview`. Returns the number of fires.
 pub fn read_preview(body: &[u8], now: UnixMs) -> Option<usize> {
-    schedules::of_text(json::read(json::parse_object(body).ok()?).ok()?, reading(now)).ok().map(|told| told.next.len())
+    schedules::of_text(json::read(json::parse_object(body).ok()?, &reading(now).present()).ok()?, reading(now))
+        .ok()
+        .map(|told| told.next.len())
 }
 
 /// Reads a query with the parameters of all lists, and a value from a path.
@@ -38,7 +40,7 @@ pub fn read_query(text: &str) {
     let _ = query::decode(text, false);
     let known = ["name", "enabled", "label", "state", "since", "until", "cursor", "limit", "count"];
     let Ok(query) = Query::parse(text, &known) else { return };
-    let _ = (query.limit(), query.instant("since"), query.value::<bool>("enabled", ""));
+    let _ = (query.limit(), query.instant("since", &Default::default()), query.value::<bool>("enabled", ""));
     if let Ok(Some(cursor)) = query.one("cursor") {
         let _ = history::read_cursor(cursor);
     }

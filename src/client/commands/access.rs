@@ -8,6 +8,7 @@ use crate::client::failure::{Failure, Outcome};
 use crate::client::job_fields;
 use crate::client::screen::{Screen, listed, or_empty};
 use crate::model::AccessRule;
+use crate::model::input::pairs;
 use crate::views::escape::encode;
 use crate::views::fields::{field, fields};
 use crate::views::summaries::AccessRuleSummary;
@@ -50,7 +51,7 @@ pub fn run(api: &Api, screen: &Screen, command: AccessCommand) -> Outcome {
 }
 
 fn pair(claim: &str) -> Result<(String, Value), Failure> {
-    let (name, value) = claim.split_once('=').ok_or_else(|| Failure::Usage(format!("--claim is `{claim}`; allowed: CLAIM=VALUE")))?;
+    let (name, value) = pairs::pair(claim).map_err(|found| Failure::Usage(format!("--claim: found {found}; allowed: CLAIM=VALUE")))?;
     Ok((name.to_owned(), json!(value)))
 }
 

@@ -10,8 +10,8 @@ use crate::client::editor::Draft;
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note, or_empty, pairs, text};
 use crate::client::{job_fields, times};
-use crate::model::JobSpec;
 use crate::model::jobs::folder;
+use crate::model::{JobSpec, form};
 use crate::views::escape::encode;
 use crate::views::fields::{field, fields};
 use crate::views::jobs::{Deleted, LastRun, Next};
@@ -45,6 +45,7 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             job_fields::overlay(&mut patch, flags);
             unset.iter().try_for_each(|path| job_fields::unset(&mut patch, path))?;
             let found = Found::look_up(api, &job)?;
+            check_unset(&unset, &found.answer.read()?)?;
             if file.is_none() && patch.is_empty() {
                 edit(api, screen, &found)
             } else {
@@ -64,6 +65,24 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             answer.show(screen, |next: Next| schedules::show_fires(screen, &next.next, &next.clock_changes, &found.job.spec.time_zone))
         }
     }
+}
+
+/// A merge patch would ignore a misspelt field. The job itself tells the fields, because the server may be newer.
+fn check_unset(paths: &[String], job: &Value) -> Result<(), Failure> {
+    for path in paths {
+        let (parent, name) = path.split_once('.').unwrap_or(("", path));
+        let (parent, name) = if parent.is_empty() || job.get(parent).is_some() { (parent, name) } else { ("", parent) };
+        let Some(known) = (if parent.is_empty() { job } else { &job[parent] }).as_object().filter(|known| !known.contains_key(name)) else {
+            continue;
+        };
+        if JobSpec::schema()["properties"][parent]["additionalProperties"].is_object() {
+            note(format_args!("note: the job has no `{path}`"));
+        } else {
+            let known: Vec<&str> = known.keys().map(String::as_str).collect();
+            return Err(Failure::Usage(format!("--unset: {}", form::unknown(parent, name, &known))));
+        }
+    }
+    Ok(())
 }
 
 fn list(api: &Api, screen: &Screen, filter: &JobList) -> Outcome {
@@ -147,6 +166,9 @@ fn written(screen: &Screen, verb: &str, answer: &ApiResponse) -> Outcome {
         }
         if verb == "created" && !folder::is_path(&job.spec.name) {
             note("a part of the name is empty, so the job is in no folder");
+        }
+        if verb == "created" && job.spec.name.split('/').any(|part| part != part.trim()) {
+            note("note: the name has a blank at the beginning or the end of a part. `job edit --name` changes it");
         }
         let next = match (job.next_fire_at, job.paused_by) {
             (Some(at), _) => format!("next run {}", screen.when(at)),

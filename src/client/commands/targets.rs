@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use jiff::Zoned;
 use serde_json::{Map, Value, json};
 
 use crate::cli::client::TargetCommand;
@@ -9,7 +10,10 @@ use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::job_fields;
 use crate::client::screen::{Screen, note};
+use crate::model::input::fields::normalize;
+use crate::model::input::{pairs, words};
 use crate::model::{DeliveryState, Target, form};
+use crate::os::files;
 use crate::views::escape::encode;
 use crate::views::summaries::TargetSummary;
 use crate::views::targets::TargetView;
@@ -66,30 +70,23 @@ fn trouble(screen: &Screen, delivery: &DeliveryState) -> String {
 pub fn read(schema: &Value, fields: &[String]) -> Result<Map<String, Value>, Failure> {
     let mut read = Map::new();
     for field in fields {
-        let usage = |why: &str| Failure::Usage(format!("`{field}` {why}"));
-        let (name, typed) = field.split_once('=').ok_or_else(|| usage("is not written as FIELD=VALUE"))?;
+        let (name, typed) = pairs::pair(field).map_err(|found| Failure::Usage(format!("found {found}; allowed: FIELD=VALUE")))?;
         let schema = &schema["properties"][name];
         let text = match typed.strip_prefix('@') {
-            Some(path) => of_file(Path::new(path))?,
+            Some(path) => files::word(Path::new(path)).map_err(|error| Failure::Failed(format!("can't read {path}: {error}")))?,
             None => typed.to_owned(),
         };
         let value = match () {
-            () if form::takes(schema, "array") => text.split(',').map(str::trim).filter(|part| !part.is_empty()).collect(),
-            () if form::takes(schema, "integer") => text.parse::<i64>().map_or_else(|_| text.into(), Value::from),
+            () if form::takes(schema, "array") => words::list(&text).collect(),
             () if form::takes(schema, "object") && text.starts_with('{') => {
-                serde_json::from_str(&text).map_err(|error| usage(&format!("is not valid JSON: {error}")))?
+                serde_json::from_str(&text).map_err(|error| Failure::Usage(format!("`{name}` is not valid JSON: {error}")))?
             }
             () => text.into(),
         };
         read.insert(name.to_owned(), value);
     }
+    normalize(schema, &mut read, &Zoned::now()).map_err(|misfit| Failure::Usage(misfit.to_string()))?;
     Ok(read)
-}
-
-fn of_file(path: &Path) -> Result<String, Failure> {
-    let text = std::fs::read_to_string(path);
-    let text = text.map_err(|error| Failure::Failed(format!("can't read {}: {error}", path.display())))?;
-    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 /// `PUT /targets/{target}`
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let name = request.path_value().to_owned();
-    let target: Target = json::read(request.object().await?)?;
+    let target: Target = json::read(request.object().await?, &context.present())?;
     let (is_new, signing_key) = set(&context, &name, target).await?;
     let view = TargetView { signing_key, ..find(&context, &name)? };
     reply::json(if is_new { StatusCode::CREATED } else { StatusCode::OK }, &view)
@@ -92,7 +92,7 @@ pub async fn set(context: &Context, name: &str, target: Target) -> Result<(bool,
 /// `DELETE /targets/{target}`
 pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
     request.no_body().await?;
-    let is_forced = request.query.value("force", "true or false")?.unwrap_or(false);
+    let is_forced = request.query.boolean("force")?.unwrap_or(false);
     context.engine.catch_up().await;
     remove(&context, find(&context, request.path_value())?.name, is_forced).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
@@ -121,7 +121,7 @@ pub async fn announcements(context: Arc<Context>, _: Request) -> Answer {
 
 /// `PUT /notifications`
 pub async fn announce(context: Arc<Context>, mut request: Request) -> Answer {
-    let all: Announcements = json::read(request.object().await?)?;
+    let all: Announcements = json::read(request.object().await?, &context.present())?;
     context.engine.catch_up().await;
     let all = all.with_secrets_of(&context.engine.notifications().announcements);
     all.check()?;

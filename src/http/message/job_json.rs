@@ -1,8 +1,11 @@
 //! Reads a job from the JSON of a client, by the schema of `JobSpec`.
 
+use jiff::Zoned;
+use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use crate::model::input::{fields, times};
 use crate::model::jobs::rules;
 use crate::model::{Job, JobSpec, UnixMs, form};
 use crate::schedule::{self, Schedule};
@@ -17,6 +20,12 @@ pub struct Reading<'a> {
     pub time_zone: &'a str,
 }
 
+impl Reading<'_> {
+    pub fn present(&self) -> Zoned {
+        times::present(self.now, TimeZone::get(self.time_zone).unwrap_or(TimeZone::UTC))
+    }
+}
+
 /// Reads a complete job. Missing fields get their defaults. `current` is the job that it replaces. Its read-only fields may be sent back
 /// unchanged.
 pub fn parse(object: &Map<String, Value>, current: Option<&Job>, reading: Reading) -> Result<JobSpec, Problem> {
@@ -29,6 +38,7 @@ pub fn parse(object: &Map<String, Value>, current: Option<&Job>, reading: Readin
     }
     let kind = given.shift_remove("kind");
     given.iter().try_for_each(|(name, value)| check_read_only(name, value, current))?;
+    fields::normalize(JobSpec::schema(), &mut written, &reading.present())?;
     let written = Value::Object(written);
     form::check(JobSpec::schema(), &written, "")?;
     let unreadable = |error: serde_json::Error| Problem::unprocessable("invalid_value", format!("the job is not valid: {error}"));
@@ -53,10 +63,12 @@ fn time_zone(spec: &JobSpec, is_given: bool, anchor: UnixMs, default: &str) -> R
 }
 
 /// Applies a merge patch (RFC 7396) to a job, and reads the result like a complete job.
-pub fn parse_patch(patch: Map<String, Value>, current: &Job, reading: Reading) -> Result<JobSpec, Problem> {
+pub fn parse_patch(mut patch: Map<String, Value>, current: &Job, reading: Reading) -> Result<JobSpec, Problem> {
     let Value::Object(mut object) = serde_json::to_value(&current.spec).map_err(Problem::internal)? else {
         return Err(Problem::internal("a job is not a JSON object"));
     };
+    let present = Reading { time_zone: &current.spec.time_zone, ..reading }.present();
+    fields::normalize(JobSpec::schema(), &mut patch, &present)?;
     rules::make_way(&current.spec, &mut object, &patch);
     // If the new expression has its own time zone, that replaces the old one, unless the patch has a time zone.
     if patch.get("schedule").and_then(Value::as_str).is_some_and(schedule::names_zone) {
@@ -190,7 +202,6 @@ mod tests {
         let long = |bytes: usize| "x".repeat(bytes);
         let many: Map<String, Value> = (0..=limits::LABELS_MAX).map(|n| (format!("l{n}"), json!(""))).collect();
         let cases = [
-            ("name", json!(1)),
             ("worker_selector", json!("zone=eu")),
             ("worker_selector", json!(many)),
             ("on_worker_lost", json!("give_up")),
@@ -206,7 +217,6 @@ mod tests {
             ("schedule", json!("")),
             ("schedule", json!(long(1025))),
             ("schedule", json!("* * * * *\u{0}")),
-            ("time_zone", json!(1)),
             ("time_zone", json!(null)),
             ("time_zone", json!("")),
             ("kind", json!("http")),
@@ -216,10 +226,8 @@ mod tests {
             ("command", json!(" \n")),
             ("command", json!(long(256 * 1024 + 1))),
             ("command", json!("a\u{0}")),
-            ("is_enabled", json!("true")),
-            ("is_enabled", json!(1)),
+            ("is_enabled", json!("maybe")),
             ("is_enabled", json!(null)),
-            ("description", json!(1)),
             ("description", json!(long(16 * 1024 + 1))),
             ("description", json!("\u{0}")),
             ("labels", json!([])),
@@ -227,14 +235,12 @@ mod tests {
             ("labels", Value::Object(many)),
             ("labels.", json!({"": "x"})),
             ("labels.a=b", json!({"a=b": "x"})),
-            ("labels.a", json!({"a": 1})),
             ("labels.a", json!({"a": long(256)})),
             ("labels.a", json!({"a": "\u{0}"})),
             ("env", json!("A=1")),
             ("env", json!({"A": long(64 * 1024)})),
             ("env.", json!({"": "x"})),
             ("env.A=B", json!({"A=B": "x"})),
-            ("env.A", json!({"A": 1})),
             ("env.A", json!({"A": "\u{0}"})),
             ("env.A\u{0}", json!({"A\u{0}": ""})),
             ("env.CHRONO_FLOW_RUN_ID", json!({"CHRONO_FLOW_RUN_ID": "x"})),
@@ -245,7 +251,7 @@ mod tests {
             ("timeout_s", json!(0)),
             ("timeout_s", json!(-1)),
             ("timeout_s", json!(1.5)),
-            ("timeout_s", json!("60")),
+            ("timeout_s", json!("1h30")),
             ("timeout_s", json!(4_294_967_297_u64)),
             ("kill_grace_s", json!(3_601)),
             ("kill_grace_s", json!(null)),
@@ -257,13 +263,11 @@ mod tests {
             ("retry.max_backoff_s", json!({"backoff_s": 9, "max_backoff_s": 8})),
             ("overlap", json!("never")),
             ("overlap", json!(null)),
-            ("catch_up", json!("ALL")),
             ("catch_up_window_s", json!(31 * 86_400 + 1)),
             ("catch_up_max", json!(0)),
             ("catch_up_max", json!(10_001)),
             ("start_deadline_s", json!(0)),
             ("start_deadline_s", json!(86_401)),
-            ("starts_at", json!("2026-01-01")),
             ("starts_at", json!(1_790_000_000)),
             ("ends_at", json!("soon")),
             ("max_output_bytes", json!(64 * 1024 * 1024 + 1)),
@@ -304,13 +308,12 @@ mod tests {
     fn an_error_says_what_was_found_and_what_is_allowed_but_never_a_secret() {
         let detail = |extra: Value| read(extra).unwrap_err().detail;
         assert_eq!(detail(json!({"timeout_s": 0})), "`timeout_s`: found the number `0`; allowed: a whole number from 1 to 31622400");
-        assert_eq!(detail(json!({"timeout_s": "60"})), "`timeout_s`: found the text `60`; allowed: a whole number from 1 to 31622400");
-        assert_eq!(detail(json!({"is_enabled": "true"})), "`is_enabled`: found the text `true`; allowed: true or false");
+        assert_eq!(detail(json!({"is_enabled": "maybe"})), "`is_enabled`: found the text `maybe`; allowed: true or false");
         assert_eq!(
             detail(json!({"overlap": "never"})),
             "`overlap`: found the text `never`; allowed: `allow`, `skip`, `queue_one`, `replace`, `queue_all`"
         );
-        for env in [json!({"PASSWORD": 31_337}), json!({"PASSWORD": "31337\u{0}"}), json!("31337"), json!({"PASSWORD": ["31337"]})] {
+        for env in [json!({"PASSWORD": "31337\u{0}"}), json!("31337"), json!({"PASSWORD": ["31337"]})] {
             assert!(!detail(json!({ "env": env })).contains("31337"));
         }
     }

@@ -8,6 +8,7 @@ use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, MapAccess
 use serde_json::{Map, Number, Value};
 
 use crate::model::form;
+use crate::model::input::fields;
 
 use super::problem::Problem;
 
@@ -50,9 +51,11 @@ pub fn merge(target: &mut Map<String, Value>, patch: Map<String, Value>) {
 }
 
 /// Reads an object by the schema of a type.
-pub fn read<T: DeserializeOwned + JsonSchema>(object: Map<String, Value>) -> Result<T, Problem> {
+pub fn read<T: DeserializeOwned + JsonSchema>(mut object: Map<String, Value>, now: &jiff::Zoned) -> Result<T, Problem> {
+    let schema = form::schema_of::<T>();
+    fields::normalize(&schema, &mut object, now)?;
     let value = Value::Object(object);
-    form::check(&form::schema_of::<T>(), &value, "")?;
+    form::check(&schema, &value, "")?;
     serde_json::from_value(value).map_err(|error| Problem::unprocessable("invalid_value", format!("the body is not valid: {error}")))
 }
 

@@ -2,8 +2,12 @@
 
 use std::str::FromStr;
 
+use jiff::Zoned;
 use percent_encoding::percent_decode_str;
 
+use crate::model::input::numbers::Unit;
+use crate::model::input::times::{self, Toward};
+use crate::model::input::words;
 use crate::model::jobs::folder;
 use crate::model::{UnixMs, limits};
 use crate::views::escape::encode;
@@ -62,21 +66,21 @@ impl Query {
 
     /// A number from 1 to `max`.
     pub fn count(&self, name: &str, default: u32, max: u32) -> Result<u32, Problem> {
-        let allowed = format!("a whole number from 1 to {max}");
-        match self.value::<u32>(name, &allowed)? {
-            None => Ok(default),
-            Some(count) if (1..=max).contains(&count) => Ok(count),
-            Some(count) => Err(not_allowed(name, &count.to_string(), &allowed)),
-        }
+        let unit = Unit::of_field(name);
+        let allowed = format!("a whole number from 1 to {max}{}", unit.alternative());
+        let Some(text) = self.one(name)? else { return Ok(default) };
+        let count = unit.read(text).and_then(|count| u32::try_from(count).ok());
+        count.filter(|count| (1..=max).contains(count)).ok_or_else(|| not_allowed(name, text, &allowed))
     }
 
-    /// An instant. If the client has not escaped `+01:00`, the plus arrives as a blank, which is accepted.
-    pub fn instant(&self, name: &str) -> Result<Option<UnixMs>, Problem> {
-        let read = |text: &str| {
-            let instant = text.replace(' ', "+").parse();
-            instant.map_err(|_| not_allowed(name, text, "an RFC 3339 timestamp such as 2026-01-31T12:00:00Z"))
-        };
-        self.one(name)?.map(read).transpose()
+    pub fn instant(&self, name: &str, now: &Zoned) -> Result<Option<UnixMs>, Problem> {
+        self.one(name)?
+            .map(|text| instant(text, now).map_err(|why| Problem::invalid_parameter(name, format!("`{name}`: {why}"))))
+            .transpose()
+    }
+
+    pub fn boolean(&self, name: &str) -> Result<Option<bool>, Problem> {
+        self.one(name)?.map(|text| words::boolean(text).ok_or_else(|| not_allowed(name, text, "true or false"))).transpose()
     }
 
     /// The number of rows on a page.
@@ -91,6 +95,11 @@ impl Query {
             kept.chain([("cursor", cursor)]).map(|(name, value)| format!("{}={}", encode(name), encode(value))).collect();
         pairs.join("&")
     }
+}
+
+/// Reads a time in the past. If the client has not escaped the `+01:00` of RFC 3339, the plus arrives as a blank, which is accepted.
+pub fn instant(text: &str, now: &Zoned) -> Result<UnixMs, String> {
+    times::instant(text, now, Toward::Past).or_else(|why| text.replace(' ', "+").parse().map_err(|_| why))
 }
 
 pub fn not_allowed(name: &str, found: &str, allowed: &str) -> Problem {
@@ -187,9 +196,9 @@ mod tests {
     #[test]
     fn a_plus_that_was_decoded_as_a_space_still_works_in_an_offset() {
         let query = Query::parse("since=2026-01-01T01:00:00+01:00", &["since"]).unwrap();
-        assert_eq!(query.instant("since").unwrap().unwrap().to_string(), "2026-01-01T00:00:00Z");
-        let bad = Query::parse("since=yesterday", &["since"]).unwrap();
-        assert_eq!(bad.instant("since").unwrap_err().code, "invalid_parameter");
+        assert_eq!(query.instant("since", &Zoned::default()).unwrap().unwrap().to_string(), "2026-01-01T00:00:00Z");
+        let bad = Query::parse("since=soon", &["since"]).unwrap();
+        assert_eq!(bad.instant("since", &Zoned::default()).unwrap_err().code, "invalid_parameter");
     }
 
     #[test]

@@ -11,6 +11,7 @@ use serde_json::{Map, Value};
 use tokio::time::{Instant, timeout_at};
 
 use crate::http::limits::budget::Share;
+use crate::model::input::words;
 use crate::model::{JobId, Revision, RunId, form, limits};
 
 use super::form::Form;
@@ -22,6 +23,8 @@ use super::query::Query;
 const SMALL_BODY_BYTES: usize = 16 * 1024;
 
 const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
+/// The bytes of a body tell which of these it has.
+const CHARSETS: [&str; 5] = ["utf-8", "us-ascii", "utf-16", "utf-16le", "utf-16be"];
 const JSON: &str = "application/json";
 const MERGE_PATCH: &str = "application/merge-patch+json";
 
@@ -142,13 +145,14 @@ impl Request {
         let text = single(&self.headers, &CONTENT_TYPE).map_err(|()| refuse())?.ok_or_else(refuse)?;
         let mut parts = text.split(';').map(str::trim);
         let essence = parts.next().unwrap_or_default();
-        let is_utf8 = |parameter: &str| match parameter.split_once('=') {
+        let is_readable = |parameter: &str| match parameter.split_once('=') {
             Some((name, value)) => {
-                !name.trim().eq_ignore_ascii_case("charset") || value.trim().trim_matches('"').eq_ignore_ascii_case("utf-8")
+                !name.trim().eq_ignore_ascii_case("charset")
+                    || words::choose(value.trim().trim_matches('"'), CHARSETS, |name| name).is_some()
             }
             None => parameter.is_empty(),
         };
-        if allowed.iter().any(|kind| kind.eq_ignore_ascii_case(essence)) && parts.all(is_utf8) { Ok(()) } else { Err(refuse()) }
+        if allowed.iter().any(|kind| kind.eq_ignore_ascii_case(essence)) && parts.all(is_readable) { Ok(()) } else { Err(refuse()) }
     }
 
     async fn read_body(&mut self) -> Result<Vec<u8>, Problem> {

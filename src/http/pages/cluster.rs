@@ -101,7 +101,7 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
         "forget" => engine.forget_worker(worker(), requester).await?,
         "add" => {
             let wish = json!({"id": member()?, "address": form.text("address")});
-            let NewMember { id, address } = json::read(wish.as_object().cloned().unwrap_or_default())?;
+            let NewMember { id, address } = json::read(wish.as_object().cloned().unwrap_or_default(), &context.present())?;
             engine.add_member(id, address, requester).await?;
         }
         "remove" => engine.remove_member(member()?, requester).await?,

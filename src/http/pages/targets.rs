@@ -14,6 +14,7 @@ use crate::http::message::json;
 use crate::http::message::problem::Problem;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
+use crate::model::input::words;
 use crate::model::{Announcements, Notify, Target};
 use crate::ui::{self, Question, TargetsPage};
 
@@ -118,12 +119,12 @@ async fn delete(context: &Arc<Context>, headers: &HeaderMap, name: &str, is_forc
 
 /// Returns the key of a new webhook.
 async fn save(context: &Context, form: &Form) -> Result<Option<String>, Problem> {
-    Ok(targets::set(context, form.text("name"), read_target(form)?).await?.1)
+    Ok(targets::set(context, form.text("name"), read_target(context, form)?).await?.1)
 }
 
-fn read_target(form: &Form) -> Result<Target, Problem> {
+fn read_target(context: &Context, form: &Form) -> Result<Target, Problem> {
     let mut fields = Map::new();
-    for name in ["kind", "from", "job"].into_iter().filter(|name| !form.text(name).is_empty()) {
+    for name in ["kind", "from", "job", "output_lines"].into_iter().filter(|name| !form.text(name).is_empty()) {
         fields.insert(name.to_owned(), form.text(name).into());
     }
     for name in ["url", "key"].into_iter().filter(|name| !form.text(name).is_empty()) {
@@ -132,10 +133,7 @@ fn read_target(form: &Form) -> Result<Target, Problem> {
     for name in ["to", "folders"] {
         fields.insert(name.into(), json!(list(form.text(name))));
     }
-    if let Some(lines) = Some(form.text("output_lines")).filter(|lines| !lines.is_empty()) {
-        fields.insert("output_lines".into(), lines.parse::<i64>().map_or_else(|_| lines.into(), Value::from));
-    }
-    json::read(fields)
+    json::read(fields, &context.present())
 }
 
 async fn announce(context: &Context, form: &Form) -> Result<(), Problem> {
@@ -146,7 +144,7 @@ async fn announce(context: &Context, form: &Form) -> Result<(), Problem> {
     if !form.text("heartbeat_url").is_empty() {
         fields.insert("heartbeat_url".into(), secret(form.text("heartbeat_url")));
     }
-    let new: Announcements = json::read(fields)?;
+    let new: Announcements = json::read(fields, &context.present())?;
     let new = Announcements { notify: Notify { to, ..old.notify.clone() }, ..new }.with_secrets_of(&old);
     new.check()?;
     context.engine.change_notifications(NotificationsChange::Announcements(new), context.caller.requester(None)).await?;
@@ -159,5 +157,5 @@ fn secret(text: &str) -> Value {
 }
 
 fn list(text: &str) -> Vec<Box<str>> {
-    text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(Into::into).collect()
+    words::list(text).map(Into::into).collect()
 }

@@ -7,10 +7,10 @@ use maud::Markup;
 use crate::http::api::jobs::why;
 use crate::http::context::Context;
 use crate::http::message::problem::Problem;
-use crate::http::message::query::Query;
+use crate::http::message::query::{self, Query};
 use crate::http::message::reply::Answer;
 use crate::http::message::request::Request;
-use crate::model::{JobId, UnixMs};
+use crate::model::JobId;
 use crate::store::RunFilter;
 use crate::ui;
 
@@ -37,11 +37,7 @@ async fn content(visit: &mut Visit<'_>, query: &Query) -> Result<Markup, Problem
     // Without a time, explains the latest run.
     let newest = RunFilter { job: Some(job.id), until: Some(visit.now() + 1), ..RunFilter::default() };
     let newest = if at.is_empty() { visit.runs(&newest, 1).await?.first().map(|run| run.scheduled_at) } else { None };
-    let instant = if at.is_empty() {
-        Ok(newest.unwrap_or(visit.now()))
-    } else {
-        visit.clock.read_typed(at).or_else(|error| at.replace(' ', "+").parse::<UnixMs>().map_err(|_| error))
-    };
+    let instant = if at.is_empty() { Ok(newest.unwrap_or(visit.now())) } else { query::instant(at, &visit.clock.present()) };
     let at = &newest.map_or(at.to_owned(), |at| at.to_string());
     let told = match instant {
         Ok(at) => why::of(visit.context, job.id, at).await?,

@@ -6,6 +6,8 @@ use maud::{Markup, html};
 use serde_json::{Map, Value};
 
 use crate::engine::api::Plan;
+use crate::model::input::encoding::trim;
+use crate::model::input::{fields, words};
 use crate::model::{JobSpec, UnixMs, form};
 use crate::ui::time::Clock;
 use crate::ui::widgets::{icon, plural, prose};
@@ -257,23 +259,21 @@ pub fn fields_of_form(pairs: &[(String, String)], known: &Map<String, Value>) ->
     fields
 }
 
+/// Leaves most values as text, for `fields::normalize`.
 fn read(schema: &Value, text: &str) -> Value {
-    let fraction = |text: &str| text.trim().parse::<f64>().map_or_else(|_| text.into(), Value::from);
-    let number = |text: &str| text.trim().parse::<i64>().map_or_else(|_| fraction(text), Value::from);
-    if form::takes(schema, "object") {
-        let pair = |line: &str| match line.split_once('=') {
-            Some((name, value)) => (name.trim().to_owned(), form::value_of_pair(schema, value)),
-            None => (line.trim().to_owned(), Value::Null),
-        };
-        return Value::Object(text.lines().filter(|line| !line.trim().is_empty()).map(pair).collect());
-    }
-    if form::takes(schema, "array") {
-        let is_number = form::takes(&schema["items"], "integer");
-        return text.lines().filter(|line| !line.is_empty()).map(|line| if is_number { number(line) } else { line.into() }).collect();
-    }
     match () {
-        () if form::takes(schema, "integer") => number(text),
-        () if form::takes(schema, "boolean") => (text == "true").into(),
+        () if form::takes(schema, "object") => fields::pairs_of_lines(schema, text).map_or_else(|_| text.into(), Value::Object),
+        () if form::takes(schema, "array") => {
+            let item = |line| read(&schema["items"], line);
+            match schema["items"]["x-max-bytes"].is_null() {
+                true => words::list(text).map(item).collect(),
+                false => text.lines().filter(|line| !line.is_empty()).map(item).collect(),
+            }
+        }
+        () if form::takes(schema, "integer") => serde_json::from_str(text).map_or_else(|_| text.into(), Value::Number),
+        () if form::takes(schema, "boolean") => words::boolean(text).map_or_else(|| text.into(), Value::from),
+        () if schema["format"] == "name" => text.split('/').map(trim).collect::<Vec<_>>().join("/").into(),
+        () if schema["format"] == "absolute-path" => trim(text).into(),
         () => text.into(),
     }
 }

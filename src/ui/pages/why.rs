@@ -23,7 +23,7 @@ pub fn why(job: &str, at: &str, told: Option<&Explained>, trouble: Option<&str>,
                 h1 { "Why did or didn’t" }
                 input name="job" value=(job) placeholder="a job" aria-label="Name or id of the job" required;
                 span { "run at" }
-                input name="at" value=(at) placeholder="2026-01-31T08:00" size="22" aria-label={ "Date and time, " (clock.zone_name()) " time" };
+                input name="at" value=(at) placeholder="yesterday 08:00" size="22" aria-label={ "Date and time, " (clock.zone_name()) " time" };
                 span { "?" }
                 button.primary { "Ask" }
             }

@@ -10,6 +10,7 @@ use crate::client::api::{Api, Ask};
 use crate::client::commands::find_job::Found;
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note, or_empty};
+use crate::model::input::pairs;
 use crate::model::{Reason, RunState};
 use crate::views::open::Open;
 use crate::views::runs::RunNow;
@@ -20,9 +21,9 @@ use super::follow;
 
 /// Parses the values of `--parameter`.
 pub fn read_parameters(parameters: &[String]) -> Result<BTreeMap<String, String>, Failure> {
-    let pair = |text: &String| match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err(Failure::Usage(format!("--parameter is `{text}`; allowed: NAME=VALUE"))),
+    let pair = |text: &String| match pairs::pair(text) {
+        Ok((name, value)) => Ok((name.to_owned(), value.to_owned())),
+        Err(found) => Err(Failure::Usage(format!("--parameter: found {found}; allowed: NAME=VALUE"))),
     };
     parameters.iter().map(pair).collect()
 }

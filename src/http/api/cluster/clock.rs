@@ -39,7 +39,7 @@ pub async fn read(context: Arc<Context>, _: Request) -> Answer {
 
 /// `POST /cluster/forgive-clock`
 pub async fn forgive(context: Arc<Context>, mut request: Request) -> Answer {
-    let ForgiveClock { until } = json::read(request.object().await?)?;
+    let ForgiveClock { until } = json::read(request.object().await?, &context.present())?;
     context.engine.forgive_clock(until, context.caller.requester(request.key()?)).await?;
     reply::json(StatusCode::OK, &context.engine.cluster())
 }

@@ -30,7 +30,7 @@ pub async fn list(context: Arc<Context>, _: Request) -> Answer {
 
 /// `POST /workers/{worker}/invitation`
 pub async fn invite(context: Arc<Context>, mut request: Request) -> Answer {
-    let NewInvitation { folders, labels, uses, expires_at } = json::read(request.object_or_none().await?)?;
+    let NewInvitation { folders, labels, uses, expires_at } = json::read(request.object_or_none().await?, &context.present())?;
     let worker = request.path_value().to_owned();
     if !WorkerId::is_name(&worker) || worker.strip_suffix('*').unwrap_or(&worker).contains('*') {
         let allowed = "the --node-id of a worker, or the start of it and `*`";

@@ -51,7 +51,7 @@ pub async fn cluster(context: Arc<Context>, _: Request) -> Answer {
 
 /// `POST /cluster/members`: returns when the new member is a voter. Returns 503 if it has not caught up in time, and the client may retry.
 pub async fn add_member(context: Arc<Context>, mut request: Request) -> Answer {
-    let NewMember { id, address } = json::read(request.object().await?)?;
+    let NewMember { id, address } = json::read(request.object().await?, &context.present())?;
     context.engine.add_member(id, address, context.caller.requester(request.key()?)).await?;
     let mut response = reply::json(StatusCode::CREATED, &context.engine.cluster())?;
     reply::set(&mut response, LOCATION, "/cluster");
@@ -70,7 +70,7 @@ pub async fn remove_member(context: Arc<Context>, mut request: Request) -> Answe
 
 /// `POST /cluster/transfer`: transfers the leadership to the member `to`, or to the most up-to-date voter.
 pub async fn transfer(context: Arc<Context>, mut request: Request) -> Answer {
-    let Transfer { to } = json::read(request.object_or_none().await?)?;
+    let Transfer { to } = json::read(request.object_or_none().await?, &context.present())?;
     context.engine.transfer_leadership(to, context.caller.requester(request.key()?)).await?;
     reply::json(StatusCode::OK, &context.engine.cluster())
 }

@@ -200,13 +200,7 @@ fn filter(query: &Query) -> Result<JobFilter, Problem> {
         return Err(not_allowed("label", "", "`name` or `name=value`"));
     }
     let folder = query.one("folder")?.map(|folder| folder_path(folder, "folder")).transpose()?;
-    Ok(JobFilter {
-        name: query.one("name")?.map(str::to_owned),
-        is_enabled: query.value("enabled", "true or false")?,
-        labels,
-        folder,
-        within: None,
-    })
+    Ok(JobFilter { name: query.one("name")?.map(str::to_owned), is_enabled: query.boolean("enabled")?, labels, folder, within: None })
 }
 
 pub fn read_cursor(text: &str) -> Result<JobId, Problem> {

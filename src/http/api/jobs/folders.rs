@@ -56,7 +56,7 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
 }
 
 pub fn checked(context: &Context, fields: Map<String, Value>) -> Result<Folder, Problem> {
-    let folder: Folder = json::read(fields)?;
+    let folder: Folder = json::read(fields, &context.present())?;
     let now = context.now_to_show();
     match folder.pause.as_ref().and_then(|pause| pause.until).filter(|until| *until <= now) {
         Some(until) => Err(Misfit::value("pause.until", format!("`{until}`; it is `{now}`"), "a time that is still to come").into()),

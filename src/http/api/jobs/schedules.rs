@@ -53,7 +53,7 @@ pub fn of_job(context: &Context, job: &Job, count: u32) -> Next {
 
 /// `POST /schedules/preview`
 pub async fn preview(context: Arc<Context>, mut request: Request) -> Answer {
-    reply::json(StatusCode::OK, &of_text(json::read(request.object().await?)?, context.reading())?)
+    reply::json(StatusCode::OK, &of_text(json::read(request.object().await?, &context.present())?, context.reading())?)
 }
 
 /// The next runs of an expression.
@@ -81,7 +81,7 @@ mod tests {
     fn fires(body: Value) -> Result<Vec<String>, (&'static str, Option<String>)> {
         let from = UnixMs::from_secs(1_790_000_000);
         let refused = |problem: Problem| (problem.code, problem.members.field);
-        json::read(body.as_object().unwrap().clone())
+        json::read(body.as_object().unwrap().clone(), &Default::default())
             .and_then(|preview| of_text(preview, Reading { now: from, time_zone: "UTC" }))
             .map(|told| told.next.iter().map(UnixMs::to_string).collect())
             .map_err(refused)
@@ -104,7 +104,7 @@ mod tests {
         assert_eq!(fires(json!({"schedule": "* * * * *", "time_zone": "Mars/Olympus"})), refused("invalid_schedule", "time_zone"));
         assert_eq!(fires(json!({"schedule": "* * * * *", "count": 1001})), refused("invalid_value", "count"));
         assert_eq!(fires(json!({"schedule": "* * * * *", "count": 0})), refused("invalid_value", "count"));
-        assert_eq!(fires(json!({"schedule": "* * * * *", "from": "now"})), refused("invalid_value", "from"));
+        assert_eq!(fires(json!({"schedule": "* * * * *", "from": "soon"})), refused("invalid_value", "from"));
         assert_eq!(fires(json!({"schedule": "* * * * *", "cuont": 1})), refused("unknown_field", "cuont"));
     }
 }

@@ -25,7 +25,8 @@ const LONG_RUN_MS: i64 = 7 * 86_400_000;
 /// `GET /jobs/{id}/explain?at=`
 pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
     let id = request.job_id()?;
-    let at = request.query.instant("at")?.ok_or_else(|| not_allowed("at", "", "a time, such as 2026-01-31T12:00:00Z"))?;
+    let at =
+        request.query.instant("at", &context.present())?.ok_or_else(|| not_allowed("at", "", "a time, such as 2026-01-31T12:00:00Z"))?;
     let is_current = context.engine.catch_up().await;
     let explanation = of(&context, id, at).await?.ok_or_else(|| lookup::absent(is_current))?;
     let mut response = reply::json(StatusCode::OK, &explanation)?;

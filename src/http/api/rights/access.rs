@@ -30,7 +30,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 
 /// `PUT /access/{rule}`
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
-    let rule: AccessRule = json::read(request.object().await?)?;
+    let rule: AccessRule = json::read(request.object().await?, &context.present())?;
     let name = request.path_value().to_owned();
     if !rule.name.is_empty() && *rule.name != *name {
         return Err(Misfit::value("name", format!("`{}`", rule.name), format!("`{name}`, as in the path")).into());

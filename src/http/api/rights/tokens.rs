@@ -45,7 +45,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
 
 /// `POST /tokens`
 pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
-    let NewToken { name, grants, expires_at } = json::read(request.object().await?)?;
+    let NewToken { name, grants, expires_at } = json::read(request.object().await?, &context.present())?;
     let (text, id, token) = make_named(&context, &name, grants, expires_at).await?;
     let view = TokenView { token: Some(text), ..TokenView::new(id.clone(), token) };
     let mut response = reply::json(StatusCode::CREATED, &view)?;
@@ -158,7 +158,7 @@ pub async fn sign_out(context: Arc<Context>, request: Request) -> Answer {
 
 async fn answer_end(context: &Context, mut request: Request, holder: Holder, code: &'static str, absent: &str) -> Answer {
     request.no_body().await?;
-    let cascades = request.query.value("cascade", "true or false")?.unwrap_or(false);
+    let cascades = request.query.boolean("cascade")?.unwrap_or(false);
     match end(context, holder, request.path_value(), cascades).await? {
         0 => Err(Problem::new(StatusCode::NOT_FOUND, code, absent)),
         _ => Ok(reply::empty(StatusCode::NO_CONTENT)),

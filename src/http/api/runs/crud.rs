@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use hyper::header::{HeaderName, HeaderValue, LINK, LOCATION};
+use jiff::Zoned;
 
 use crate::http::api::lookup::{self, history};
 use crate::http::context::Context;
@@ -13,6 +14,7 @@ use crate::http::message::problem::Problem;
 use crate::http::message::query::{Query, not_allowed};
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
+use crate::model::input::words;
 use crate::model::{Job, JobId, RunState, form};
 use crate::store::RunFilter;
 use crate::views::runs::RunNow;
@@ -32,7 +34,7 @@ fn check_declared(given: &BTreeMap<String, String>, job: &Job) -> Result<(), Pro
 /// `POST /jobs/{id}/run`
 pub async fn run_now(context: Arc<Context>, mut request: Request) -> Answer {
     let (id, requester) = (request.job_id()?, context.caller.requester(request.key()?));
-    let RunNow { parameters } = json::read(request.object_or_none().await?)?;
+    let RunNow { parameters } = json::read(request.object_or_none().await?, &context.present())?;
     if !parameters.is_empty() {
         let (job, _) = lookup::load(&context, id).await?;
         check_declared(&parameters, &job)?;
@@ -71,7 +73,7 @@ pub async fn cancel(context: Arc<Context>, mut request: Request) -> Answer {
 }
 
 async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path: &str) -> Answer {
-    let filter = filter(query, job)?;
+    let filter = filter(query, job, &context.present())?;
     let cursor = query.one("cursor")?.map(history::read_cursor).transpose()?;
     let is_current = context.engine.catch_up().await;
     let (page, next) = history::page_at(&context.store, &context.engine, &filter, cursor, query.limit()?).await?;
@@ -88,16 +90,16 @@ async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path:
     Ok(response)
 }
 
-fn filter(query: &Query, job: Option<JobId>) -> Result<RunFilter, Problem> {
+fn filter(query: &Query, job: Option<JobId>, now: &Zoned) -> Result<RunFilter, Problem> {
     let mut states = Vec::new();
     for name in query.all("state").flat_map(|names| names.split(',')) {
         let known = || RunState::ALL.map(RunState::name).join(", ");
-        let state = RunState::from_name(name).ok_or_else(|| not_allowed("state", name, &known()))?;
+        let state = words::choose(name, RunState::ALL, RunState::name).ok_or_else(|| not_allowed("state", name, &known()))?;
         if !states.contains(&state) {
             states.push(state);
         }
     }
-    let (since, until) = (query.instant("since")?, query.instant("until")?);
+    let (since, until) = (query.instant("since", now)?, query.instant("until", now)?);
     Ok(RunFilter { job, states, since, until })
 }
 
@@ -107,10 +109,10 @@ mod tests {
 
     #[test]
     fn states_may_be_repeated_or_listed() {
-        let states = |text: &str| filter(&Query::parse(text, &["state"]).unwrap(), None).map(|filter| filter.states);
+        let states = |text: &str| filter(&Query::parse(text, &["state"]).unwrap(), None, &Zoned::default()).map(|filter| filter.states);
         assert_eq!(states(""), Ok(vec![]));
-        assert_eq!(states("state=failed,lost&state=failed&state=running"), Ok(vec![RunState::Failed, RunState::Lost, RunState::Running]));
-        for bad in ["state=", "state=Failed", "state=failed,", "state=done"] {
+        assert_eq!(states("state=Failed,lost&state=failed&state=running"), Ok(vec![RunState::Failed, RunState::Lost, RunState::Running]));
+        for bad in ["state=", "state=failed,", "state=done"] {
             assert_eq!(states(bad).unwrap_err().code, "invalid_parameter", "{bad}");
         }
     }

@@ -48,8 +48,8 @@ pub struct StepView {
 /// `GET /fates`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let query = &request.query;
-    let to = query.instant("to")?.unwrap_or_else(|| context.now_to_show());
-    let from = query.instant("from")?.unwrap_or(to - DAY_MS);
+    let to = query.instant("to", &context.present())?.unwrap_or_else(|| context.now_to_show());
+    let from = query.instant("from", &context.present())?.unwrap_or(to - DAY_MS);
     let width = width(query)?;
     let (first, end) = (step_of(from), step_of(to - 1).saturating_add(1));
     if end.saturating_sub(first) > STEPS_MAX {

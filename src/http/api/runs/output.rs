@@ -20,6 +20,7 @@ use crate::http::message::query::not_allowed;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::http::message::sse::{self, PartEvents};
+use crate::model::input::words;
 use crate::model::runs::output;
 use crate::model::{OutputPart, Run, RunId, RunState, Stream};
 use crate::views::events;
@@ -52,11 +53,12 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let run = request.run_id()?;
     let stream = match query.one("stream")? {
         None => None,
-        Some("stdout") => Some(Stream::Stdout),
-        Some("stderr") => Some(Stream::Stderr),
-        Some(other) => return Err(not_allowed("stream", other, "stdout, stderr")),
+        Some(name) => {
+            let known = words::choose(name, [(Stream::Stdout, "stdout"), (Stream::Stderr, "stderr")], |(_, name)| name);
+            Some(known.ok_or_else(|| not_allowed("stream", name, "stdout, stderr"))?.0)
+        }
     };
-    let follow: bool = query.value("follow", "true or false")?.unwrap_or(false);
+    let follow: bool = query.boolean("follow")?.unwrap_or(false);
     let from: u64 = query.value("from", "an offset in bytes")?.unwrap_or(0);
     history::run(&context.store, &context.engine, run).await?.ok_or_else(Problem::no_such_run)?;
     if follow {

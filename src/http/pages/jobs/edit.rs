@@ -135,7 +135,7 @@ fn ahead(context: &Arc<Context>, fields: &Map<String, Value>) -> Result<Option<A
 /// Reads typed times in the zone of `clock`. Invalid ones stay, so that the check of the job reports them.
 fn read_times(fields: &mut Map<String, Value>, clock: &Clock) {
     for name in ["at", "starts_at", "ends_at"] {
-        let at = fields.get(name).and_then(Value::as_str).and_then(|typed| clock.read_typed(typed.trim()).ok());
+        let at = fields.get(name).and_then(Value::as_str).and_then(|typed| clock.read_typed(typed).ok());
         if let Some(at) = at {
             fields.insert(name.to_owned(), Value::String(at.to_string()));
         }
