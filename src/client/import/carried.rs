@@ -7,6 +7,9 @@ use serde_json::{Map, Value};
 use crate::model::input::encoding::Text;
 use crate::model::limits;
 
+/// How many notes a new one is compared with. Without a limit, a job with very many notes would take quadratic time.
+const NOTES_COMPARED_MAX: usize = 100;
+
 /// A job from another program.
 #[derive(Clone)]
 pub struct Carried {
@@ -29,7 +32,7 @@ impl Carried {
 
     pub fn note(&mut self, text: impl Into<String>) {
         let text = text.into();
-        if !self.notes.contains(&text) {
+        if !self.notes.iter().take(NOTES_COMPARED_MAX).any(|note| *note == text) {
             self.notes.push(text);
         }
     }

@@ -7,10 +7,12 @@ const UNITS: &[(&str, f64)] = &[
     ("Mi", 1_048_576.0),
     ("Gi", 1_073_741_824.0),
     ("Ti", 1_099_511_627_776.0),
+    ("Pi", 1_125_899_906_842_624.0),
     ("k", 1e3),
     ("M", 1e6),
     ("G", 1e9),
     ("T", 1e12),
+    ("P", 1e15),
     ("m", 1e-3),
 ];
 
@@ -32,7 +34,7 @@ pub fn bytes(value: &Value) -> Option<u64> {
 /// Bytes in systemd and Dkron, such as `512M` or `1.5GB`. There, K means 1,024, even without an `i`.
 pub fn binary_bytes(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_uppercase().replace(' ', "");
-    let text = text.strip_suffix('B').unwrap_or(&text);
+    let text = text.strip_suffix("BYTES").or_else(|| text.strip_suffix('B')).unwrap_or(&text);
     bytes(&Value::from(if text.ends_with(['K', 'M', 'G', 'T']) { format!("{text}i") } else { text.to_owned() }))
 }
 

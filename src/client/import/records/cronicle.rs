@@ -1,216 +1,368 @@
-//! Imports events of Cronicle, from the response of `get_schedule` or the output of `control.sh export`.
+//! Imports events of Cronicle, from the output of `control.sh export`, or from a response of `get_schedule` or `get_event`.
+//!
+//! An event also depends on its category and its plugin, which only an export contains.
 
-use serde_json::{Map, Value, json};
+use std::cell::Cell;
+use std::collections::HashMap;
 
+use serde_json::{Map, json};
+
+use super::cronicle_export::{self as export, Lists};
+use super::cronicle_plugin::{Plugin, Properties};
+use super::reader::{Node, Reader, Reading};
+use super::{cronicle_timing, job};
 use crate::client::import::carried::{Carried, Import};
-use crate::client::import::fields::Times;
+use crate::model::input::encoding::Text;
 use crate::model::limits;
 
-/// Unsupported fields, with the alternatives.
-const LOST: &[(&str, &str)] = &[
-    ("chain", "starting another event after a success is not supported (`chain`)"),
-    ("chain_error", "starting another event after a failure is not supported (`chain_error`)"),
-    ("multiplex", "multiplexing is not supported. The job runs on one worker, not on all servers of the group"),
-    ("notify_success", "emails to these addresses are not sent. To get a message after a success, use `notify`"),
-    ("notify_fail", "emails to these addresses are not sent. To get a message after a failure, use `notify`"),
-    ("web_hook", "the web hook is not called. Use `notify` instead"),
-    ("detached", "detached mode is not supported"),
+/// Who changed a record, and when.
+const BOOKKEEPING: &[&str] = &["created", "modified", "username", "api_key", "salt"];
+/// Settings that we don't have, with the alternatives. Categories have these too.
+const OF_BOTH: &[(&str, &str)] = &[
+    ("notify_success", "To get a message after a success, use `notify`"),
+    ("notify_fail", "To get a message after a failure, use `notify`"),
+    ("web_hook", "Use `notify`"),
+    ("memory_sustain", "A run is killed as soon as it exceeds `memory_max_bytes`"),
+    ("cpu_sustain", "`cpu_max` applies at all times"),
 ];
-/// The prefix of events in an export.
-const SCHEDULE: &str = "global/schedule/";
+const CHAIN: &str = "Jobs can't depend on each other. To start another job, call `chrono-flow job run` in the command";
+const OF_EVENT: &[(&str, &str)] = &[
+    ("chain", CHAIN),
+    ("chain_error", CHAIN),
+    ("multiplex", "The job runs on one worker, not on all servers of the group"),
+    ("detached", "A run ends when its worker stops"),
+];
 
-pub fn read(path: &str, text: &crate::model::input::encoding::Text, zone: &str, import: &mut Import) {
-    let events = match serde_json::from_str::<Value>(text) {
-        Ok(Value::Array(events)) => events,
-        Ok(answer) => match answer["rows"].as_array() {
-            Some(rows) => rows.clone(),
-            None => vec![answer],
-        },
-        Err(error) => match exported(text) {
-            Some(events) => events,
-            None => return import.fail(path, format!("it is neither valid JSON ({error}) nor an export of Cronicle")),
-        },
+#[derive(Default)]
+struct Category {
+    title: Option<String>,
+    is_disabled: bool,
+    runs_max: Option<u64>,
+    memory_bytes: Option<u64>,
+    cpu_percent: Option<u64>,
+}
+
+/// A category or a plugin. It is reported only if an event uses it.
+struct Shared<T> {
+    source: String,
+    reading: Reading<T>,
+    is_used: Cell<bool>,
+}
+
+/// The records of one list, by their ids. None if the input does not have the list.
+type Table<T> = Option<HashMap<String, Shared<T>>>;
+
+#[derive(Default)]
+struct Context<'a> {
+    zone: &'a str,
+    categories: Table<Category>,
+    plugins: Table<Plugin>,
+    misses_categories: Cell<bool>,
+}
+
+pub fn read(path: &str, text: &Text, zone: &str, import: &mut Import) {
+    let (reader, before) = (Reader::of(text), import.jobs.len() + import.failed.len());
+    let mut context = Context { zone, ..Context::default() };
+    if export::is_export(text) {
+        let lists = export::lists(path, text, import);
+        context.categories = table(&reader, &lists, "global/categories", "category", Category::read, import);
+        context.plugins = table(&reader, &lists, "global/plugins", "plugin", Plugin::read, import);
+        for_items(&reader, &lists, "global/schedule", import, |place, event, import| context.add(place, event, import));
+    } else {
+        job::for_documents(path, text, import, |place, document, import| {
+            let reading = reader.read(document, |response| context.add_response(place, response, import));
+            job::report(place, reading, import);
+        });
+    }
+    if import.jobs.len() + import.failed.len() == before {
+        import.fail(path, "it contains no events");
+    }
+    if context.misses_categories.get() {
+        import.lose(path, "it has no categories and plugins, which can disable or limit events. Import the output of `control.sh export`");
+    }
+    report_used(context.categories, import);
+    report_used(context.plugins, import);
+}
+
+fn for_items(reader: &Reader, lists: &Lists, key: &str, import: &mut Import, mut each: impl FnMut(&str, &Node, &mut Import)) {
+    for (place, page) in lists.get(key).into_iter().flatten() {
+        let reading = reader.read(page, |page| {
+            page.dismiss_keys(&["type"]);
+            page.get("items").items().iter().for_each(|item| each(place, item, import));
+        });
+        job::report(place, reading, import);
+    }
+}
+
+fn table<T>(reader: &Reader, lists: &Lists, key: &str, kind: &str, read: fn(&Node) -> T, import: &mut Import) -> Table<T> {
+    let mut table = HashMap::new();
+    for_items(reader, lists, key, import, |place, item, import| {
+        let Reading { value: (id, value), warnings, errors } = item.record(|record| {
+            record.dismiss_keys(BOOKKEEPING);
+            (record.get("id").required().text(), read(record))
+        });
+        let reading = Reading { value, warnings, errors };
+        match id {
+            // Cronicle finds the first record with an id.
+            Some(id) => {
+                let source = format!("{place}: {kind} {}", id.chars().take(limits::NAME_CHARS_MAX).collect::<String>());
+                table.entry(id).or_insert(Shared { source, reading, is_used: Cell::new(false) });
+            }
+            None => drop(job::report(&format!("{place}: {kind}"), reading, import)),
+        }
+    });
+    lists.contains_key(key).then_some(table)
+}
+
+fn report_used<T>(table: Table<T>, import: &mut Import) {
+    let mut used: Vec<Shared<T>> = table.into_iter().flat_map(HashMap::into_values).filter(|shared| shared.is_used.get()).collect();
+    used.sort_by(|a, b| a.source.cmp(&b.source));
+    for shared in used {
+        job::report(&shared.source, shared.reading, import);
+    }
+}
+
+/// The category or plugin that an event names. Cronicle starts no event that names one which does not exist.
+fn look_up<'a, T>(table: &'a Table<T>, id: Option<&str>, node: &Node, job: &mut Carried) -> Option<&'a T> {
+    let id = id?;
+    let Some(shared) = table.as_ref()?.get(id) else {
+        node.warn(format!("the job is paused, because `{id}` is not in the export"));
+        job.set("is_enabled", false);
+        return None;
     };
-    for event in events {
-        let title = event["title"].as_str().unwrap_or("event");
-        let mut job = Carried::new(format!("{path}: event {title}"), title.replace('/', "-"));
-        match job.set_event(&event, zone) {
-            Err(why) => import.fail(job.source, why),
-            Ok(()) => {
-                let is_set =
-                    |name: &str| !matches!(&event[name], Value::Null | Value::Bool(false)) && event[name] != 0 && event[name] != "";
-                LOST.iter().filter(|(name, _)| is_set(name)).for_each(|(_, what)| import.lose(&job.source, *what));
-                import.jobs.push(job);
-            }
+    shared.is_used.set(true);
+    if !shared.reading.errors.is_empty() {
+        node.refuse::<()>(format!("`{id}` has errors"));
+    }
+    Some(&shared.reading.value)
+}
+
+impl Category {
+    fn read(record: &Node) -> Category {
+        record.dismiss_keys(&["description", "color"]);
+        record.lose_keys(OF_BOTH);
+        record.get("log_max_size").lose("To limit the output that is kept, set `max_output_bytes`");
+        let runs_max = record.get("max_children").positive();
+        if let Some(count) = runs_max {
+            record.get("max_children").warn(format!("the limit of {count} does not apply across jobs. `overlap` limits only one job"));
+        }
+        Category {
+            title: job::name(&record.get("title")),
+            is_disabled: record.get("enabled").flag() != Some(true),
+            runs_max,
+            memory_bytes: record.get("memory_limit").positive(),
+            cpu_percent: record.get("cpu_limit").positive(),
         }
     }
 }
 
-/// Parses an export, which has one record in each line: `global/schedule/0 - {"items": […]}`.
-fn exported(text: &str) -> Option<Vec<Value>> {
-    let pages = text.lines().filter_map(|line| line.strip_prefix(SCHEDULE)?.split_once(" - "));
-    let pages: Vec<Value> = pages.filter_map(|(_, json)| serde_json::from_str(json).ok()).collect();
-    (!pages.is_empty()).then(|| pages.iter().filter_map(|page| page["items"].as_array()).flatten().cloned().collect())
-}
-
-fn is_on(value: &Value) -> bool {
-    *value == true || value.as_u64().is_some_and(|number| number > 0)
-}
-
-/// In Cronicle, both the date and the weekday must match. In a crontab, one of them is enough.
-fn times(timing: &Value) -> Result<Times, String> {
-    if timing["years"].as_array().is_some_and(|years| !years.is_empty()) {
-        return Err("it runs only in some years. Use `starts_at` and `ends_at`".to_owned());
-    }
-    let mask = |name: &str, all: u64| match timing[name].as_array() {
-        Some(values) if !values.is_empty() => {
-            values.iter().filter_map(Value::as_u64).filter(|value| *value < 64).fold(0, |mask, value| mask | 1 << value)
+impl Context<'_> {
+    /// Adds the events in a response of the API, or a single event.
+    fn add_response(&self, place: &str, response: &Node, import: &mut Import) {
+        let (code, rows, event) = (response.get("code"), response.get("rows"), response.get("event"));
+        if code.is_missing() && rows.is_missing() && !event.is_object() {
+            return self.add(place, response, import);
         }
-        _ => all,
-    };
-    let all = Times::ALL;
-    Ok(Times {
-        seconds: all.seconds,
-        minutes: mask("minutes", all.minutes),
-        hours: mask("hours", all.hours),
-        days: mask("days", all.days),
-        months: mask("months", all.months),
-        weekdays: mask("weekdays", all.weekdays),
-    })
-}
-
-impl Carried {
-    fn set_event(&mut self, event: &Value, zone: &str) -> Result<(), String> {
-        if event["timing"].is_object() {
-            self.set("schedule", times(&event["timing"])?.expression()?);
-            self.set("time_zone", event["timezone"].as_str().filter(|zone| !zone.is_empty()).unwrap_or(zone));
+        if !code.is_missing() && !code.dismiss_if("0") {
+            let description = response.get("description").cosmetic().text().unwrap_or_default();
+            response.refuse::<()>(format!("it is an error message of Cronicle: {description}"));
         }
-        self.set_plugin(event)?;
-        if event.get("enabled").is_some_and(|enabled| !is_on(enabled)) {
-            self.set("is_enabled", false);
+        let (rows, length) = (rows.items(), response.get("list").get("length").count());
+        if let Some(length) = length.filter(|length| *length > rows.len() as u64) {
+            response.refuse::<()>(format!("it has only {} of {length} events. Call `get_schedule` with `limit={length}`", rows.len()));
         }
-        let number = |name: &str| event[name].as_u64().filter(|number| *number > 0);
-        match (number("max_children"), is_on(&event["queue"])) {
-            (Some(1), false) => self.set("overlap", "skip"),
-            (Some(1), true) => {
-                self.set("overlap", "queue_all");
-                self.set_at_most("queue_max", number("queue_max").unwrap_or(100), limits::QUEUE_MAX_MAX);
-            }
-            (Some(several), _) => self.note(format!(
-                "Cronicle allows up to {several} of these runs at once. Chrono-Flow has no such limit, except by `overlap`."
-            )),
-            (None, _) => {}
-        }
-        self.set("catch_up", if is_on(&event["catch_up"]) { "all" } else { "none" });
-        if let Some(retries) = number("retries") {
-            let wait = number("retry_delay").unwrap_or(0);
-            let attempts = self.attempts(retries);
-            self.set("retry", json!({"max_attempts": attempts, "backoff_s": wait, "max_backoff_s": wait}));
-        }
-        for (field, here) in [("timeout", "timeout_s"), ("memory_limit", "memory_max_bytes")] {
-            if let Some(value) = number(field) {
-                self.set(here, value);
-            }
-        }
-        if let Some(bytes) = number("log_max_size") {
-            self.set_at_most("max_output_bytes", bytes, limits::MAX_OUTPUT_BYTES_MAX);
-        }
-        if let Some(percent) = number("cpu_limit") {
-            self.set("cpu_max", percent as f64 / 100.0);
-            self.note("At its CPU limit, Cronicle stops a command. `cpu_max` only slows it down.");
-        }
-        if let Some(notes) = event["notes"].as_str().filter(|notes| !notes.trim().is_empty()) {
-            self.set("description", notes);
-        }
-        if let Some(target) = event["target"].as_str().filter(|target| !["", "allgrp"].contains(target)) {
-            self.set("worker_selector", json!({"target": target}));
-            self.note(format!("Start the workers for this job with `--label target={target}`."));
-        }
-        Ok(())
+        response.dismiss_keys(&["list", "jobs", "queue"]);
+        rows.iter().chain(Some(&event).filter(|event| !event.is_empty())).for_each(|event| self.add(place, event, import));
     }
 
-    fn set_plugin(&mut self, event: &Value) -> Result<(), String> {
-        let parameters = &event["params"];
-        match event["plugin"].as_str().unwrap_or_default() {
-            "shellplug" => {
-                let script = parameters["script"].as_str().unwrap_or_default();
-                let (first, rest) = script.split_once('\n').unwrap_or((script, ""));
-                match first.strip_prefix("#!").map(str::trim) {
-                    Some(shell) => {
-                        if shell != "/bin/sh" {
-                            self.set("shell", shell);
-                        }
-                        self.set("command", rest);
-                    }
-                    None => self.set("command", script),
-                }
-            }
-            "urlplug" => {
-                let text = |name: &str| parameters[name].as_str().unwrap_or_default();
-                let pair = |line: &str| line.split_once(':').map(|(name, value)| (name.trim().to_owned(), json!(value.trim())));
-                let headers: Map<String, Value> = text("headers").lines().filter_map(pair).collect();
-                let mut request = json!({"url": text("url"), "method": text("method").to_uppercase(), "headers": headers});
-                if !text("data").is_empty() && !["GET", "HEAD"].contains(&text("method").to_uppercase().as_str()) {
-                    request["body"] = text("data").into();
-                }
-                if is_on(&parameters["follow"]) {
-                    request["follow_redirects"] = true.into();
-                }
-                if !text("success_match").is_empty() || !text("error_match").is_empty() {
-                    self.note("The text of the response is not checked, only its status.");
-                }
-                self.set("http", request);
-            }
-            other => return Err(format!("the plugin `{other}` is not supported. Use its command in `exec`")),
+    fn add(&self, place: &str, event: &Node, import: &mut Import) {
+        job::add(place, event.record(|event| Some(self.convert(place, event))), import);
+    }
+
+    fn convert(&self, place: &str, event: &Node) -> Carried {
+        let name = job::name(&event.get("title")).or_else(|| job::name(&event.get("id"))).unwrap_or_else(|| "event".to_owned());
+        let mut job = Carried::new(format!("{place}: event {name}"), name);
+        event.dismiss_keys(BOOKKEEPING);
+        // `algo` picks a server of the target. `stagger` belongs to `multiplex`.
+        event.dismiss_keys(&["algo", "stagger"]);
+        event.lose_keys(OF_BOTH);
+        event.lose_keys(OF_EVENT);
+        job::describe(&mut job, &event.get("notes"));
+        let [category_id, target, zone] = ["category", "target", "timezone"].map(|name| event.get(name).text());
+        let plugin_id = event.get("plugin").required().text();
+        cronicle_timing::set(&mut job, &event.get("timing"), zone.as_deref().unwrap_or(self.zone));
+        match event.get("enabled").flag() {
+            Some(false) => job.set("is_enabled", false),
+            None if job.fields.contains_key("schedule") => job::pause(&mut job, "Cronicle does not schedule an event without `enabled`"),
+            _ => {}
         }
-        Ok(())
+        if self.categories.is_none() && category_id.is_some() {
+            self.misses_categories.set(true);
+        }
+        let (no_category, no_plugin) = (Category::default(), Plugin::default());
+        let category = look_up(&self.categories, category_id.as_deref(), &event.get("category"), &mut job).unwrap_or(&no_category);
+        let plugin = look_up(&self.plugins, plugin_id.as_deref(), &event.get("plugin"), &mut job).unwrap_or(&no_plugin);
+        for (is_disabled, name) in [(category.is_disabled, "category"), (plugin.is_disabled, "plugin")] {
+            if is_disabled {
+                job::pause(&mut job, &format!("its {name} is disabled"));
+            }
+        }
+        if let Some(title) = category.title.as_ref() {
+            job.set("labels", json!({"category": title}));
+        }
+        set_rules(&mut job, event, category);
+        set_limits(&mut job, event, category);
+        if let Some(target) = target.as_deref().filter(|target| *target != "allgrp") {
+            job::select_workers(&mut job, Map::from_iter([("target".to_owned(), target.into())]));
+        }
+        let known = [
+            ("event", event.get("id").cosmetic().text()),
+            ("event_title", event.get("title").cosmetic().text()),
+            ("category", category_id),
+            ("category_title", category.title.clone()),
+            ("plugin", plugin_id.clone()),
+            ("plugin_title", plugin.title.clone()),
+            ("target", target),
+            ("timezone", zone),
+        ];
+        let known = known.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+        if let Some(id) = plugin_id {
+            plugin.set_action(&mut job, &id, &Properties { event, known });
+        }
+        job
+    }
+}
+
+fn set_rules(job: &mut Carried, event: &Node, category: &Category) {
+    let own = event.get("max_children").positive();
+    let (has_queue, queue_max) = (event.get("queue").flag() == Some(true), event.get("queue_max").positive());
+    match (own.into_iter().chain(category.runs_max).min(), own) {
+        (Some(1), _) if has_queue => {
+            job.set("overlap", "queue_all");
+            // In Cronicle, 0 means no limit.
+            job.set_at_most("queue_max", queue_max.unwrap_or(limits::QUEUE_MAX_MAX.into()), limits::QUEUE_MAX_MAX);
+        }
+        (Some(1), _) => job.set("overlap", "skip"),
+        (_, Some(count)) => event.get("max_children").warn(format!("the limit of {count} is not converted. `overlap` allows one or all")),
+        _ => {}
+    }
+    if event.get("catch_up").flag() == Some(true) {
+        // Cronicle has no limits for this.
+        job.set("catch_up", "all");
+        job.set("catch_up_window_s", limits::CATCH_UP_WINDOW_S_MAX);
+        job.set("catch_up_max", limits::CATCH_UP_MAX_MAX);
+    } else {
+        job.set("catch_up", "none");
+    }
+    let wait = event.get("retry_delay").count().unwrap_or(0);
+    if let Some(retries) = event.get("retries").positive() {
+        let (attempts, wait) = (job.attempts(retries), job.at_most("backoff_s", wait, limits::RETRY_BACKOFF_S_MAX));
+        job.set("retry", json!({"max_attempts": attempts, "backoff_s": wait, "max_backoff_s": wait}));
+    }
+}
+
+fn set_limits(job: &mut Carried, event: &Node, category: &Category) {
+    if let Some(seconds) = event.get("timeout").positive() {
+        job::limit_time(job, seconds);
+    }
+    if let Some(bytes) = event.get("memory_limit").positive().or(category.memory_bytes) {
+        job.set("memory_max_bytes", bytes);
+    }
+    if let Some(percent) = event.get("cpu_limit").positive().or(category.cpu_percent) {
+        job.set("cpu_max", percent as f64 / 100.0);
+        job.note("At its CPU limit, Cronicle stops a command. `cpu_max` only slows it down.");
+    }
+    if let Some(bytes) = event.get("log_max_size").positive() {
+        job.set_at_most("max_output_bytes", bytes, limits::MAX_OUTPUT_BYTES_MAX);
+        job.note("At its log limit, Cronicle stops a command. `max_output_bytes` only limits the output that is kept.");
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
+    use super::super::samples::{self, CRONICLE, CRONICLE_URL, changed, export, messages, only};
     use super::*;
 
-    fn event() -> Value {
-        json!({
-            "id": "e1", "title": "Night/Report", "enabled": 1, "plugin": "shellplug", "params": {"script": "#!/bin/bash\nreport | mail\n"},
-            "timing": {"days": [1, 15], "weekdays": [1, 2, 3, 4, 5], "hours": [6], "minutes": [15, 45]}, "timezone": "America/New_York",
-            "max_children": 1, "catch_up": 1, "retries": 2, "retry_delay": 30, "timeout": 3600, "target": "db", "chain": "e2", "notify_fail": "",
-        })
+    fn with(pointer: &str, value: impl Into<Value>) -> Import {
+        samples::import(read, &export(&changed(CRONICLE, pointer, value.into())))
     }
 
     #[test]
-    fn an_event_keeps_its_times_and_rules() {
-        for text in
-            [json!({"code": 0, "rows": [event()]}).to_string(), format!("# export\nglobal/schedule/0 - {}\n", json!({"items": [event()]}))]
-        {
-            let mut import = Import::default();
-            read("f", &text.as_str().into(), "UTC", &mut import);
-            let job = &import.jobs[0];
-            let expected = json!({
-                "schedule": "15,45 6 */31,15 * MON-FRI", "time_zone": "America/New_York", "shell": "/bin/bash", "command": "report | mail\n",
-                "overlap": "skip", "catch_up": "all", "retry": {"max_attempts": 3, "backoff_s": 30, "max_backoff_s": 30}, "timeout_s": 3600,
-                "worker_selector": {"target": "db"},
-            });
-            assert_eq!((job.name.as_str(), Value::Object(job.fields.clone())), ("Night-Report", expected));
-            assert_eq!(import.lost.len(), 1, "the chain: {:?}", import.lost);
+    fn an_export_keeps_its_rules_without_warnings() {
+        let import = with("/schedule/0/chain", "");
+        let expected = json!({
+            "schedule": "15,45 6 */31,15 * MON-FRI", "time_zone": "America/New_York", "shell": "/bin/bash", "command": "report | mail\n",
+            "overlap": "skip", "catch_up": "all", "catch_up_window_s": 2_678_400, "catch_up_max": 10_000, "timeout_s": 3600,
+            "retry": {"max_attempts": 3, "backoff_s": 30, "max_backoff_s": 30}, "worker_selector": {"target": "db"}, "user": "batch",
+            "working_dir": "/srv", "memory_max_bytes": 104_857_600, "labels": {"category": "General"}, "description": "For sales",
+        });
+        assert_eq!((import.jobs[0].name.as_str(), only(&import), messages(&import)), ("Night-Report", expected, String::new()));
+    }
+
+    #[test]
+    fn an_event_that_cronicle_does_not_start_is_paused() {
+        for pointer in ["/schedule/0/enabled", "/categories/0/enabled", "/plugins/0/enabled", "/schedule/0/category"] {
+            assert_eq!(only(&with(pointer, 0))["is_enabled"], false, "{pointer}");
         }
+        assert!(with("/categories/0/enabled", "perhaps").jobs.is_empty());
     }
 
     #[test]
-    fn other_plugins_and_years_are_reported() {
-        let mut import = Import::default();
-        let (mut plugin, mut years) = (event(), event());
-        plugin["plugin"] = "p1".into();
-        years["timing"]["years"] = json!([2027]);
-        read("f", &json!([plugin, years]).to_string().as_str().into(), "UTC", &mut import);
-        assert_eq!((import.jobs.len(), import.failed.len()), (0, 2));
-        read("f", &"nonsense".into(), "UTC", &mut import);
-        assert_eq!(import.failed.len(), 3);
+    fn the_settings_of_a_category_are_carried_over_or_reported() {
+        let mut lists = changed(CRONICLE, "/schedule/0/max_children", 0.into());
+        lists["categories"][0]["max_children"] = 1.into();
+        lists["categories"][0]["notify_fail"] = "ops@example.com".into();
+        let import = samples::import(read, &export(&lists));
+        assert_eq!((&only(&import)["overlap"], import.lost.len()), (&json!("skip"), 2));
+        assert!(import.lost[0].0.ends_with("category general"), "{:?}", import.lost);
     }
 
     #[test]
-    fn an_empty_list_of_years_means_every_year() {
-        assert_eq!(times(&json!({"years": []})), Ok(Times::ALL));
+    fn a_script_gets_the_variables_of_cronicle_or_a_warning() {
+        let import = with("/schedule/0/params/script", "#!/bin/sh\r\necho $JOB_ID ${JOB_EVENT_TITLE} $JOB_MINE\r\n");
+        assert_eq!(only(&import)["command"], "echo $JOB_ID ${JOB_EVENT_TITLE} $JOB_MINE\n");
+        assert_eq!(only(&import)["env"], json!({"JOB_EVENT_TITLE": "Night/Report"}));
+        assert!(import.lost.len() == 1 && messages(&import).contains("$CHRONO_FLOW_RUN_ID"), "{:?}", import.lost);
+        let import = with("/plugins/0/params/1", json!({"id": "region", "type": "hidden", "value": "eu"}));
+        assert_eq!(only(&import)["env"], json!({"REGION": "eu"}));
+    }
+
+    #[test]
+    fn a_request_keeps_its_statuses_its_timeout_and_its_placeholders() {
+        let import = samples::import(read, &changed(CRONICLE_URL, "/params/data", "[now] [1]".into()).to_string());
+        let (job, warnings) = (only(&import), messages(&import));
+        assert_eq!((&job["http"]["url"], &job["timeout_s"]), (&json!("https://a.example/?e=A%20ping&f[x]=1"), &json!(30)));
+        assert!(job["http"]["expect_status"].as_array().unwrap().contains(&json!(302)));
+        assert!(import.lost.len() == 1 && warnings.contains("`[now]` is not replaced"), "{warnings}");
+    }
+
+    #[test]
+    fn years_become_a_period() {
+        let job = only(&with("/schedule/0/timing/years", json!([2031, 2030])));
+        assert_eq!((&job["starts_at"], &job["ends_at"]), (&json!("2030-01-01T05:00:00Z"), &json!("2032-01-01T05:00:00Z")));
+        assert_eq!(with("/schedule/0/timing/years", json!([2030, 2032])).failed.len(), 1);
+        assert_eq!(only(&with("/schedule/0/timing", json!({})))["schedule"], "* * * * *");
+        assert!(only(&with("/schedule/0/timing", false))["schedule"].is_null());
+    }
+
+    #[test]
+    fn an_export_fails_wherever_it_is_cut_off() {
+        let whole = export(&changed(CRONICLE, "/schedule/0/chain", "".into()));
+        let ends = whole.trim_end().match_indices('\n').map(|(at, _)| at + 1).chain((1..whole.len() - 1).step_by(37));
+        for end in ends {
+            assert!(!samples::import(read, &whole[..end]).failed.is_empty(), "{}", &whole[..end]);
+        }
+        let import = samples::import(read, &whole.replace(r#""length":1"#, r#""length":2"#));
+        assert!(import.failed[0].0 == "f:2" && import.failed[0].1.contains("1 of 2 items"), "{:?}", import.failed);
+    }
+
+    #[test]
+    fn a_response_must_have_all_events() {
+        let response = |length: u32| format!(r#"{{"code": 0, "rows": [{CRONICLE_URL}], "list": {{"length": {length}, "type": "list"}}}}"#);
+        assert_eq!(messages(&samples::import(read, &response(1))), "");
+        assert!(messages(&samples::import(read, &response(51))).contains("limit=51"));
+        assert!(messages(&samples::import(read, r#"{"code": "api", "description": "No key"}"#)).contains("No key"));
     }
 }

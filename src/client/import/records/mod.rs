@@ -1,8 +1,21 @@
 //! Converts the jobs of programs that keep them as JSON or YAML. Pure.
 //!
-//! - `kubernetes`, `dkron`, `cronicle`: one for each program. `go`: the notations of programs in Go.
+//! - `reader`: the only way to a value of the input. It reports everything that an importer did not take.
+//! - `job`: the steps that all importers share. `go`: the notations of programs in Go.
+//! - `kubernetes` with `pod`, `dkron`, and `cronicle` with `cronicle_export`, `cronicle_plugin` and `cronicle_timing`: the importers.
+//! - `samples` and `properties`: complete records of each program, and the tests that change them at random.
 
 pub mod cronicle;
+mod cronicle_export;
+mod cronicle_plugin;
+mod cronicle_timing;
 pub mod dkron;
 mod go;
+mod job;
 pub mod kubernetes;
+mod pod;
+#[cfg(test)]
+mod properties;
+mod reader;
+#[cfg(test)]
+mod samples;
