@@ -108,7 +108,7 @@ fn table<T>(reader: &Reader, lists: &Lists, key: &str, kind: &str, read: fn(&Nod
                 let source = format!("{place}: {kind} {}", id.chars().take(limits::NAME_CHARS_MAX).collect::<String>());
                 table.entry(id).or_insert(Shared { source, reading, is_used: Cell::new(false) });
             }
-            None => drop(job::report(&format!("{place}: {kind}"), reading, import)),
+            None => _ = job::report(&format!("{place}: {kind}"), reading, import),
         }
     });
     lists.contains_key(key).then_some(table)
@@ -132,7 +132,7 @@ fn look_up<'a, T>(table: &'a Table<T>, id: Option<&str>, node: &Node, job: &mut 
     };
     shared.is_used.set(true);
     if !shared.reading.errors.is_empty() {
-        node.refuse::<()>(format!("`{id}` has errors"));
+        return node.refuse(format!("`{id}` has errors"));
     }
     Some(&shared.reading.value)
 }
@@ -282,7 +282,7 @@ fn set_limits(job: &mut Carried, event: &Node, category: &Category) {
 mod tests {
     use serde_json::Value;
 
-    use super::super::samples::{self, CRONICLE, CRONICLE_URL, changed, export, messages, only};
+    use super::super::tests::samples::{self, CRONICLE, CRONICLE_URL, changed, export, messages, only};
     use super::*;
 
     fn with(pointer: &str, value: impl Into<Value>) -> Import {

@@ -7,16 +7,12 @@ use serde_json::{Map, Value};
 use super::job;
 use super::reader::Node;
 use crate::client::import::carried::Carried;
+use crate::model::limits;
 
 /// Cronicle accepts 200 to 399. A job can't list them all, so these are the ones that HTTP defines.
 const STATUSES: &[u16] = &[200, 201, 202, 203, 204, 205, 206, 207, 208, 226, 300, 301, 302, 303, 304, 305, 307, 308];
 /// Settings that we don't have, with the alternatives.
 const OF_SHELL: &[(&str, &str)] = &[("annotate", "The output gets no time stamps"), ("json", "Only the exit code decides about success")];
-const OF_URL: &[(&str, &str)] = &[
-    ("success_match", "Only the status of the response is checked"),
-    ("error_match", "Only the status of the response is checked"),
-    ("ssl_cert_bypass", "The certificate is always checked. To skip that, call `curl --insecure` in a command"),
-];
 /// The properties of a run that are known only when it starts, with the alternatives.
 const OF_RUN: &[(&str, &str)] = &[
     ("id", "A command has `$CHRONO_FLOW_RUN_ID`"),
@@ -33,6 +29,7 @@ const OF_RUN: &[(&str, &str)] = &[
 ];
 /// The other properties that a run has in Cronicle, besides the fields of its event.
 const OF_EVENT: &[&str] = &["event", "event_title", "category_title", "plugin_title", "nice_target", "command"];
+const PROPERTY_BYTES_MAX: usize = 500;
 
 #[derive(Default)]
 pub struct Plugin {
@@ -62,7 +59,7 @@ impl Plugin {
             let is_hidden = parameter.get("type").text().as_deref() == Some("hidden");
             Some((parameter.get("id").required().text()?, (text(&parameter.get("value")), is_hidden)))
         };
-        Plugin {
+        let plugin = Plugin {
             title: job::name(&record.get("title")),
             is_disabled: record.get("enabled").flag() != Some(true),
             program: record.get("command").text(),
@@ -70,7 +67,14 @@ impl Plugin {
             folder: record.get("cwd").text(),
             env: record.get("env").entries().iter().map(|(name, value)| ((*name).to_owned(), text(value))).collect(),
             parameters: record.get("params").items().iter().filter_map(parameter).collect(),
+        };
+        // Each event gets a copy of these.
+        let values = plugin.env.iter().chain(plugin.parameters.iter().map(|(name, (value, _))| (name, value)));
+        let texts = [&plugin.user, &plugin.folder].into_iter().flatten().map(String::len);
+        if values.map(|(name, value)| name.len() + value.as_str().map_or(0, str::len)).chain(texts).sum::<usize>() > limits::ENV_BYTES_MAX {
+            record.refuse::<()>(format!("its variables and parameters are too large; allowed: {} bytes", limits::ENV_BYTES_MAX));
         }
+        plugin
     }
 
     /// Sets the action of an event whose plugin has this id. People copy the shell plugin to get another user, so the program decides.
@@ -130,9 +134,10 @@ impl Plugin {
 
     fn set_request(&self, job: &mut Carried, params: &Node, properties: &Properties) {
         let get = |name: &str| self.parameter(params, name);
-        for (name, advice) in OF_URL {
-            get(name).lose(advice);
+        for name in ["success_match", "error_match"] {
+            get(name).lose_text("Only the status of the response is checked");
         }
+        get("ssl_cert_bypass").lose("The certificate is always checked. To skip that, call `curl --insecure` in a command");
         let (method, headers) = (job::method(&get("method")), get("headers"));
         let url = properties.filled(get("url").required()).trim().replace(' ', "%20");
         let lines: Vec<String> = properties.filled(&headers).lines().map(str::to_owned).collect();
@@ -140,7 +145,7 @@ impl Plugin {
         match method {
             "POST" if !get("data").is_empty() => request["body"] = properties.filled(&get("data")).into(),
             "GET" | "HEAD" => get("data").dismiss(),
-            _ => drop(get("data").lose("Cronicle sends it only with POST")),
+            _ => get("data").lose_text("Cronicle sends it only with POST"),
         }
         request["expect_status"] = STATUSES.into();
         if get("follow").flag() == Some(true) {
@@ -162,7 +167,8 @@ impl Plugin {
 impl Properties<'_> {
     /// The value of a property. If Cronicle has one but we don't, `user` gets a warning that begins with `what`.
     fn get(&self, name: &str, user: &Node, what: &str) -> Option<String> {
-        if let Some(value) = self.known.get(name) {
+        // With long values, a few placeholders could fill the memory.
+        if let Some(value) = self.known.get(name).filter(|value| value.len() <= PROPERTY_BYTES_MAX) {
             return Some(value.clone());
         }
         let root = name.split(['/', '.']).next().unwrap_or(name);

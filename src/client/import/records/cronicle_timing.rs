@@ -46,7 +46,7 @@ fn values(list: &Node, range: RangeInclusive<u64>) -> Option<BTreeSet<u64>> {
     let (items, mut values) = (list.items(), BTreeSet::new());
     for item in &items {
         match item.required().count() {
-            Some(value) if range.contains(&value) => drop(values.insert(value)),
+            Some(value) if range.contains(&value) => _ = values.insert(value),
             Some(value) => item.warn(format!("it is not converted, because {value} never matches")),
             None => {}
         }

@@ -21,7 +21,6 @@ const OF_JOB: &[(&str, &str)] = &[
     ("ephemeral", "The job stays after its last run"),
 ];
 const OF_HTTP: &[(&str, &str)] = &[
-    ("expectBody", "Only the status of the response is checked"),
     ("tlsNoVerifyPeer", "The certificate is always checked. To skip that, call `curl --insecure` in a command"),
     ("tlsRootCAsFile", "Call `curl --cacert` in a command"),
     ("tlsCertificateFile", "Call `curl --cert` in a command"),
@@ -195,7 +194,7 @@ fn arguments(command: &str, node: &Node) -> Option<Vec<String>> {
     while let Some((at, c)) = chars.next() {
         match (c, quote) {
             (c, Some(open)) if c == open => quote = None,
-            ('\\', None | Some('"')) => drop(chars.next()),
+            ('\\', None | Some('"')) => _ = chars.next(),
             ('"' | '\'', None) => quote = Some(c),
             ('`' | '(' | ')', None) => return node.refuse(format!("`{c}` needs a shell. Set `shell` to true, or add quotes")),
             (';' | '&' | '|' | '<' | '>', None) => {
@@ -216,7 +215,7 @@ fn variables(node: &Node) -> Map<String, Value> {
     let mut env = Map::new();
     for (pair, number) in node.text().unwrap_or_default().split(',').zip(1..).filter(|(pair, _)| !pair.trim().is_empty()) {
         match pair.split_once('=') {
-            Some((name, value)) => drop(env.insert(name.trim().to_owned(), value.into())),
+            Some((name, value)) => _ = env.insert(name.trim().to_owned(), value.into()),
             None => node.warn(format!("part {number} is not converted, because it has no `=`. In Dkron, a comma always ends a value")),
         }
     }
@@ -237,6 +236,7 @@ fn set_limits(job: &mut Carried, config: &Node) {
 
 fn set_request(job: &mut Carried, config: &Node) {
     config.lose_keys(OF_HTTP);
+    config.get("expectBody").lose_text("Only the status of the response is checked");
     config.dismiss_keys(&["debug"]);
     let (url, headers) = (config.get("url").required().text().unwrap_or_default(), config.get("headers"));
     let mut request = job::request(url, job::method(&config.get("method")), &headers, &header_lines(&headers));
@@ -273,7 +273,7 @@ fn header_lines(headers: &Node) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::samples::{self, DKRON_HTTP, DKRON_SHELL, changed, messages, only};
+    use super::super::tests::samples::{self, DKRON_HTTP, DKRON_SHELL, changed, messages, only};
     use super::*;
 
     fn with(sample: &str, pointer: &str, value: impl Into<Value>) -> Import {
@@ -335,6 +335,7 @@ mod tests {
             (DKRON_SHELL, "env", "A=1,2"),
             (DKRON_SHELL, "su", "a:b"),
             (DKRON_SHELL, "payload", "?"),
+            (DKRON_HTTP, "expectBody", "0"),
             (DKRON_HTTP, "expectCode", ""),
             (DKRON_HTTP, "expectCode", "200,2xx"),
             (DKRON_HTTP, "headers", "A: 1"),

@@ -106,7 +106,7 @@ pub fn label(job: &mut Carried, name: &str, node: &Node) {
         Err(misfit) => node.warn(format!("it is not converted. {misfit}")),
         Ok(()) if labels.len() >= limits::LABELS_MAX => node.warn(format!("it is not converted. A job can have {} labels", labels.len())),
         Ok(()) if labels.contains_key(short) => node.warn("it is not converted. The job already has a label with this name"),
-        Ok(()) => drop(labels.insert(short.to_owned(), value.into())),
+        Ok(()) => _ = labels.insert(short.to_owned(), value.into()),
     }
     if labels.is_empty() {
         job.fields.remove("labels");

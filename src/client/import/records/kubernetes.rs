@@ -177,7 +177,7 @@ fn set_attempts(job: &mut Carried, work: &Node) {
 mod tests {
     use serde_json::Value;
 
-    use super::super::samples::{self, CRON_JOB, POD, changed, messages, only};
+    use super::super::tests::samples::{self, CRON_JOB, POD, changed, messages, only};
     use super::*;
 
     fn imported(document: &Value) -> Import {

@@ -3,7 +3,7 @@
 //! - `reader`: the only way to a value of the input. It reports everything that an importer did not take.
 //! - `job`: the steps that all importers share. `go`: the notations of programs in Go.
 //! - `kubernetes` with `pod`, `dkron`, and `cronicle` with `cronicle_export`, `cronicle_plugin` and `cronicle_timing`: the importers.
-//! - `samples` and `properties`: complete records of each program, and the tests that change them at random.
+//! - `tests`: the tests that apply to all importers.
 
 pub mod cronicle;
 mod cronicle_export;
@@ -14,8 +14,6 @@ mod go;
 mod job;
 pub mod kubernetes;
 mod pod;
-#[cfg(test)]
-mod properties;
 mod reader;
 #[cfg(test)]
-mod samples;
+mod tests;

@@ -210,6 +210,13 @@ impl Node<'_> {
         is_on
     }
 
+    /// Like `lose`, for a setting in which `0` and `false` are texts like any other, such as a pattern.
+    pub fn lose_text(&self, advice: &str) {
+        if !self.is_empty() {
+            self.warn(format!("it is not converted. {advice}"));
+        }
+    }
+
     pub fn lose_keys(&self, keys: &[(&str, &str)]) {
         for (key, advice) in keys {
             self.get(key).lose(advice);

@@ -1,4 +1,4 @@
-//! Seeded tests of all importers: no change of a record goes unnoticed, and random schedules keep the meaning that their dialect gives them.
+//! Seeded tests: no change of a record goes unnoticed, and random schedules keep the meaning that their dialect gives them.
 
 use jiff::civil::{Date, date};
 use proptest::prelude::*;
@@ -6,8 +6,8 @@ use proptest::sample::{Index, select};
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 
+use super::super::{cronicle, dkron, kubernetes};
 use super::samples::{self, Importer, changed, messages, parsed};
-use super::{cronicle, dkron, kubernetes};
 use crate::client::import::carried::Import;
 use crate::model::UnixMs;
 use crate::schedule::Schedule;
