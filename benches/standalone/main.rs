@@ -6,6 +6,7 @@
 //! Rounds with Chrono-Flow and with the simple loop alternate, so that other work on the machine affects both. The results are medians.
 
 mod guardian;
+mod input;
 mod jobs;
 mod lateness;
 mod server;
@@ -15,5 +16,11 @@ mod support;
 mod throughput;
 
 fn main() -> anyhow::Result<()> {
-    support::run(&[("guardian", guardian::run), ("throughput", throughput::run), ("lateness", lateness::run), ("jobs", jobs::run)])
+    support::run(&[
+        ("guardian", guardian::run),
+        ("throughput", throughput::run),
+        ("lateness", lateness::run),
+        ("jobs", jobs::run),
+        ("input", input::run),
+    ])
 }

@@ -3,6 +3,8 @@
 //! libFuzzer calls them through `fuzz_targets/`. `tests/fuzz` calls them with the corpus and with random changes of it.
 
 pub mod consensus_frame;
+pub mod documents;
+pub mod importers;
 pub mod job_json;
 pub mod ledger_entry;
 pub mod ledger_snapshot;
@@ -16,8 +18,10 @@ pub mod worker_orders;
 pub type Target = fn(&[u8]);
 
 /// By name. This is also the name of the folder with the corpus.
-pub const TARGETS: [(&str, Target); 9] = [
+pub const TARGETS: [(&str, Target); 11] = [
     ("consensus_frame", consensus_frame::run),
+    ("documents", documents::run),
+    ("importers", importers::run),
     ("job_json", job_json::run),
     ("ledger_entry", ledger_entry::run),
     ("ledger_snapshot", ledger_snapshot::run),

@@ -8,7 +8,11 @@ use std::process::Command;
 
 use uuid::Uuid;
 
+use crate::model::limits::FILES_BYTES_MAX;
+use crate::os::files;
+
 use super::failure::Failure;
+use super::job_fields;
 
 const EDITOR_DEFAULT: &str = "vi";
 
@@ -28,14 +32,18 @@ impl Draft {
         Ok(draft)
     }
 
-    /// Starts the editor. Returns the edited text.
+    /// Starts the editor. Returns the edited text, and prints its warnings.
     pub fn edit(&self) -> Result<Vec<u8>, Failure> {
         let set = |name: &str| std::env::var(name).ok().filter(|editor| !editor.trim().is_empty());
         let editor = set("VISUAL").or_else(|| set("EDITOR")).unwrap_or_else(|| EDITOR_DEFAULT.to_owned());
         // Uses a shell, because the variable may contain arguments.
         let status = Command::new("sh").arg("-c").arg(format!("{editor} \"$1\"")).arg(&editor).arg(&self.path).status();
         match status {
-            Ok(status) if status.success() => fs::read(&self.path).map_err(|error| self.failed(&error)),
+            Ok(status) if status.success() => {
+                let bytes = files::bytes(&self.path, FILES_BYTES_MAX).map_err(|error| self.failed(&error))?;
+                job_fields::warn_about(&bytes);
+                Ok(bytes)
+            }
             Ok(status) => Err(Failure::Failed(format!("the editor `{editor}` failed ({status}); nothing was changed"))),
             Err(error) => Err(Failure::Failed(format!("can't start the editor `{editor}`: {error}. Set $VISUAL or $EDITOR"))),
         }

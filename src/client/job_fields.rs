@@ -1,18 +1,22 @@
 //! Reads and writes the fields of a job as JSON or YAML.
 
-use std::fs;
-use std::io::Read;
 use std::path::Path;
 
 use serde_json::{Map, Value};
 
 use crate::model::JobSpec;
+use crate::model::input::encoding::{self, Text};
+use crate::model::input::tree::{Document, Documents, Place, write};
 use crate::model::jobs::spec;
+use crate::model::limits::FILES_BYTES_MAX;
+use crate::os::files::{self, name_of};
+use crate::views::fields::field;
 
 use super::failure::Failure;
+use super::screen::note;
 
-/// Maximum size of a job's file, as in the API.
-const FILE_BYTES_MAX: u64 = 1 << 20;
+/// The name of the editor's file in messages.
+const EDITED: &str = "the edited text";
 
 /// Sets a field (such as `retry` or `env.TOKEN`) to null. In a merge patch, this restores the default.
 pub fn unset(fields: &mut Map<String, Value>, path: &str) -> Result<(), Failure> {
@@ -36,42 +40,62 @@ pub fn overlay(fields: &mut Map<String, Value>, change: Map<String, Value>) {
     }
 }
 
-/// Reads one object from a JSON or YAML file. `-` stands for standard input.
-pub fn read_file(path: &Path) -> Result<Map<String, Value>, Failure> {
-    let failed = |error: std::io::Error| Failure::Failed(format!("can't read {}: {error}", path.display()));
-    let mut bytes = Vec::new();
-    if path.as_os_str() == "-" {
-        std::io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(failed)?;
-    } else {
-        fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)).map_err(failed)?;
-    }
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(Failure::Failed(format!("{} has more than {FILE_BYTES_MAX} bytes", path.display())));
-    }
-    parse(&bytes).map_err(|why| Failure::Failed(format!("{}: {why}", path.display())))
-}
-
-/// Parses one object. If the text begins with a brace, it is JSON, otherwise YAML.
-pub fn parse(bytes: &[u8]) -> Result<Map<String, Value>, String> {
-    let text = std::str::from_utf8(bytes).map_err(|_| "it is not UTF-8".to_owned())?;
-    let value = match text.trim_start().starts_with('{') {
-        true => serde_json::from_str(text).map_err(|error| format!("it is not valid JSON: {error}")),
-        false => yaml(text, 0).map_err(|(_, why)| why),
-    };
-    match value? {
-        Value::Object(object) => Ok(object),
-        _ => Err("it must be one object with the fields of a job".to_owned()),
-    }
-}
-
-/// Parses YAML that follows after `lines_before` lines. The error has its line, from 0.
-pub fn yaml(text: &str, lines_before: usize) -> Result<Value, (usize, String)> {
-    // `yes` and `no` are texts, as in YAML 1.2.
-    serde_saphyr::from_str_with_options(text, serde_saphyr::options! { strict_booleans: true }).map_err(|error| {
-        let line = error.location().map_or(0, |location| location.line().saturating_sub(1) as usize);
-        let shown = error.render_with_options(serde_saphyr::render_options! { line_offset: lines_before as u64 });
-        (line, format!("it is not valid YAML: {shown}"))
+/// Reads a file whose name the user has given. `-` stands for standard input.
+pub fn text_of(path: &Path, bytes_max: usize) -> Result<Text, Failure> {
+    files::document(path, bytes_max).map_err(|error| match error.kind() {
+        std::io::ErrorKind::FileTooLarge => {
+            Failure::Failed(format!("{}: the input is too large; allowed: {FILES_BYTES_MAX} bytes in all files together", name_of(path)))
+        }
+        _ => Failure::Failed(format!("can't read {}: {error}", name_of(path))),
     })
+}
+
+/// Reads the only document of a JSON or YAML file, and prints its warnings.
+pub fn read_file(path: &Path) -> Result<Map<String, Value>, Failure> {
+    let (fields, warnings) = only(&name_of(path), &text_of(path, FILES_BYTES_MAX)?).map_err(Failure::Failed)?;
+    warn(&warnings);
+    Ok(fields)
+}
+
+/// Parses the document from the editor.
+pub fn parse(bytes: &[u8]) -> Result<Map<String, Value>, String> {
+    edited(bytes).map(|(fields, _)| fields)
+}
+
+/// Prints the warnings about the document from the editor.
+pub fn warn_about(bytes: &[u8]) {
+    edited(bytes).iter().for_each(|(_, warnings)| warn(warnings));
+}
+
+type Warned = (Map<String, Value>, Vec<(Place, String)>);
+
+fn edited(bytes: &[u8]) -> Result<Warned, String> {
+    only(EDITED, &encoding::document(bytes).map_err(|why| format!("{EDITED}: {why}"))?)
+}
+
+fn only(file: &str, text: &Text) -> Result<Warned, String> {
+    let mut documents = Documents::default();
+    documents.add(file, text);
+    if let Some((place, why)) = documents.broken.first() {
+        return Err(format!("{place}: {why}"));
+    }
+    let [document] = <[Document; 1]>::try_from(documents.read).map_err(|all| {
+        format!("{file}: it has {} documents, but this command takes one. For several, use `chrono-flow apply -f`", all.len())
+    })?;
+    let mut warnings = documents.warnings;
+    warnings.extend(carriage_return(&document.fields).map(|(path, why)| (document.place_of(path), why)));
+    Ok((document.fields, warnings))
+}
+
+fn warn(warnings: &[(Place, String)]) {
+    warnings.iter().for_each(|(place, why)| note(format_args!("warning: {place}: {why}")));
+}
+
+/// A warning with its field, if the command has a CR. That is usually a line end from Windows.
+pub fn carriage_return(fields: &Map<String, Value>) -> Option<(&'static str, String)> {
+    let path = field!(JobSpec, command);
+    let why = "`command` has a carriage return (`\\r`). The shell takes it for a part of the word before it. End lines with `\\n` alone";
+    fields.get(path)?.as_str()?.contains('\r').then(|| (path, why.to_owned()))
 }
 
 /// Removes fields with their default value. Keeps required fields, and the time zone, because its default depends on the server.
@@ -87,6 +111,8 @@ pub fn shorten(fields: &mut Map<String, Value>, schema: &Value) {
         }
         false
     });
+    // Frees the room of the removed fields, because a plan keeps very many jobs.
+    *fields = std::mem::take(fields).into_iter().collect();
 }
 
 /// The document for the editor: the fields that users can set, including those of a newer server, without defaults.
@@ -95,8 +121,7 @@ pub fn document(job: &Value) -> Result<String, Failure> {
     document.retain(|name, _| !spec::GIVEN.contains(&name.as_str()));
     shorten(&mut document, JobSpec::schema());
     let hint = "# Missing fields have their defaults. `chrono-flow job create --help` lists all fields.\n";
-    let text = serde_saphyr::to_string(&document).map(|text| format!("{hint}{text}"));
-    text.map_err(|error| Failure::Failed(format!("can't convert the job to YAML: {error}")))
+    Ok(format!("{hint}{}", write::yaml(&document)))
 }
 
 #[cfg(test)]
@@ -121,8 +146,10 @@ mod tests {
 
     #[test]
     fn a_file_is_json_or_yaml() {
-        assert_eq!(parse(b" {\"name\": \"a\"}"), parse(b"name: a"));
-        for bad in ["{", "{}x", "[1]", "a", "a: [", "name: a\nname: b"] {
+        for good in [" {\"name\": \"a\"}", "name: a", "{name: a}", "---\nname: a\n---\n", "- name: a", "\u{feff}# c\rname: a\r"] {
+            assert_eq!(parse(good.as_bytes()).map(Value::Object), Ok(json!({"name": "a"})), "{good}");
+        }
+        for bad in ["", "{", "{}x", "[1]", "a", "a: [", "name: a\nname: b", "name: a\n---\nname: b"] {
             assert!(parse(bad.as_bytes()).is_err(), "{bad}");
         }
         assert!(parse(b"\xff").is_err());

@@ -32,6 +32,9 @@ use api::Api;
 use failure::{Failure, Outcome};
 use screen::Screen;
 
+#[doc(hidden)]
+pub use import::fuzz;
+
 /// Runs a client command. Returns the exit code of the program.
 pub fn run(options: ClientOptions, command: ClientCommand) -> ExitCode {
     let screen = Screen::new(options.output);

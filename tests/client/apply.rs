@@ -122,7 +122,9 @@ fn an_export_recreates_the_same_objects_on_an_empty_server() {
     assert_eq!((left.code, left.out.lines().last()), (0, Some("306 created, 2 changed")), "{}", left.err);
     let export = shell.ok(&["export"]);
     assert!(
-        export.starts_with("target: ops\nkind: job\njob: many/1\n---\nnotifications: all\nnotify:\n  to:\n  - ops\n---\naccess: team\n"),
+        export.contains(
+            ": start\ntarget: ops\nkind: job\njob: many/1\n---\nnotifications: all\nnotify:\n  to:\n  - ops\n---\naccess: team\n"
+        ),
         "{export}"
     );
     assert!(export.contains("---\nfolder: shop/old\npause:\n  reason: the bank is closed\n---\nname: later\n"), "{export}");

@@ -8,6 +8,7 @@ mod seeds;
 mod support;
 #[path = "../../fuzz/src/lib.rs"]
 mod targets;
+mod texts;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -97,6 +98,16 @@ fn consensus_frames_of_any_bytes_are_read_or_dropped() {
 #[test]
 fn bodies_and_queries_of_any_bytes_are_read_or_refused() {
     fuzz("job_json", 60_000);
+}
+
+#[test]
+fn documents_of_any_bytes_are_refused_or_read_back_after_an_export() {
+    fuzz("documents", 3_000);
+}
+
+#[test]
+fn imports_of_any_bytes_say_whether_they_are_complete() {
+    fuzz("importers", 3_000);
 }
 
 #[test]

@@ -57,7 +57,13 @@ pub struct Mutator<'a> {
 
 impl<'a> Mutator<'a> {
     pub fn new(target: &str, random: Random, corpus: &'a [(String, Vec<u8>)], bytes_max: usize) -> Mutator<'a> {
-        Mutator { random, corpus, bytes_max, is_text: matches!(target, "schedule" | "job_json"), current: Vec::new() }
+        Mutator {
+            random,
+            corpus,
+            bytes_max,
+            is_text: matches!(target, "schedule" | "job_json" | "documents" | "importers"),
+            current: Vec::new(),
+        }
     }
 
     /// The next input: one of the corpus with one to eight changes.

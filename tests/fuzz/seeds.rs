@@ -36,6 +36,8 @@ type Seeds = Vec<(&'static str, Vec<u8>)>;
 pub fn of(target: &str) -> Seeds {
     match target {
         "consensus_frame" => consensus_frames(),
+        "documents" => crate::texts::documents(),
+        "importers" => crate::texts::importers(),
         "job_json" => bodies(),
         "ledger_entry" => entries(),
         "ledger_snapshot" => snapshots(),

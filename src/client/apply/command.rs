@@ -11,16 +11,19 @@ use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::many;
 use crate::client::screen::{Screen, note};
-use crate::model::jobs::folder::lies_in;
+use crate::model::input::tree::{Documents, write};
 use crate::views::fields::field;
 use crate::views::jobs::Deleted;
 use crate::views::summaries::{JobSummary, TargetSummary};
 use crate::views::targets::TargetView;
 
-use super::documents::{self, Documents};
 use super::existing::{default_time_zone, look_up, sees_secrets};
+use super::files;
 use super::kinds::World;
+use super::names::lies_in_any_form;
 use super::plan::{Action, Changes, Step, begins_pause};
+use super::rehearsal::Rehearsal;
+use super::report::Screenful;
 
 /// How often the progress is updated in a terminal.
 const PROGRESS_EVERY: Duration = Duration::from_millis(100);
@@ -30,13 +33,13 @@ const CHANGES: u8 = 2;
 const NOT_ALL: u8 = 3;
 
 pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
-    let documents = documents::read(&command.files)?;
+    let documents = files::read(&command.files)?;
     let there = look_up(api, &documents.read, !command.prune.is_empty())?;
-    let sees_secrets = sees_secrets(&api.get("/whoami")?.read()?);
-    let world = World { now: screen.now, time_zone: default_time_zone(api, &documents.read)?, sees_secrets };
+    let who = api.get("/whoami")?.read()?;
+    let world = World { now: screen.now, time_zone: default_time_zone(api, &documents.read)?, sees_secrets: sees_secrets(&who) };
     let mut plan = Changes::new(&documents.read, &there, &command.prune, &world);
     let mut told = Summary { is_dry_run: command.dry_run, unchanged: plan.unchanged + plan.over.len(), ..Summary::default() };
-    refuse(screen, &documents, &mut plan, &mut told);
+    refuse(screen, documents, &mut plan, &mut told);
     if screen.format == Format::Name {
         plan.steps.iter().try_for_each(|step| screen.line(&step.name))?;
     } else if !screen.is_json() {
@@ -44,13 +47,20 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     }
     let has_changes = !plan.steps.is_empty();
     if command.dry_run {
-        plan.steps.iter().for_each(|step| told.add(step, &Ok(0)));
+        let mut rehearsal = Rehearsal::new(api, who, &plan.steps, &there)?;
+        carry_out(screen, plan, &mut told, |steps, hold, hear| {
+            (0..).zip(steps).for_each(|(index, step)| hear(index, hold(step).and_then(|()| rehearsal.take(step)).map(|()| 0)));
+        });
     } else if has_changes && !command.yes && screen.asks_terminal() && !screen.ask_terminal("Apply these changes?") {
+        told.errors.finish();
         note("nothing was changed");
         return Ok(0);
     } else {
-        carry_out(api, screen, plan, &mut told);
+        carry_out(screen, plan, &mut told, |steps, hold, hear| {
+            many::each(api, steps, |api, step| hold(step).and_then(|()| send(api, step)), hear);
+        });
     }
+    told.errors.finish();
     told.summary(screen)?;
     Ok(match (told.untried, told.failed) {
         (1.., _) => NOT_ALL,
@@ -60,18 +70,22 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     })
 }
 
-/// Reports errors in documents, and then removes all deletions from the plan.
-fn refuse(screen: &Screen, documents: &Documents, plan: &mut Changes, told: &mut Summary) {
+/// Reports warnings and errors in documents. After an error, it removes all deletions from the plan.
+fn refuse(screen: &Screen, documents: Documents, plan: &mut Changes, told: &mut Summary) {
     for name in &plan.over {
         note(format_args!("note: the job `{name}` is not created, because its only time has passed"));
     }
-    let wrong: Vec<_> = documents.broken.iter().chain(&plan.wrong).collect();
-    for (place, why) in &wrong {
+    let mut warnings = Screenful::of("warnings");
+    for (place, why) in documents.warnings.iter().chain(&plan.warnings).filter(|_| warnings.admits()) {
+        note(format_args!("warning: {place}: {why}"));
+    }
+    warnings.finish();
+    told.failed = documents.broken.len() + plan.wrong.len();
+    for (place, why) in documents.broken.iter().chain(&plan.wrong).filter(|_| told.errors.admits()) {
         screen.complain_about(&place.to_string(), &Failure::Failed(why.clone()));
         told.failures.push(json!({"place": place.to_string(), "error": why}));
     }
-    told.failed = wrong.len();
-    if !wrong.is_empty() {
+    if told.failed > 0 {
         keep(&mut plan.steps);
     }
 }
@@ -85,12 +99,17 @@ fn keep(steps: &mut Vec<Step>) {
     }
 }
 
-/// Sends the steps, several at a time.
-fn carry_out(api: &Api, screen: &Screen, plan: Changes, told: &mut Summary) {
+/// Fails if a step must not be taken.
+type Hold<'a> = &'a (dyn Fn(&Step) -> Result<(), Failure> + Sync);
+/// Gets the index and the result of a step.
+type Hear<'a> = &'a mut dyn FnMut(usize, Result<u64, Failure>);
+
+/// Passes the steps to `take`, turn by turn. A dry run goes the same way, so that it has the same result.
+fn carry_out(screen: &Screen, plan: Changes, told: &mut Summary, mut take: impl FnMut(&[Step], Hold, Hear)) {
     let Changes { mut steps, mut unpaused, .. } = plan;
     steps.sort_by_key(Step::turn);
     let (total, mut done, mut said_at) = (steps.len(), 0, Instant::now());
-    let has_progress = std::io::stderr().is_terminal();
+    let has_progress = std::io::stderr().is_terminal() && !told.is_dry_run;
     for part in steps.chunk_by(|one, other| one.turn() == other.turn()) {
         if part[0].action == Action::Delete && told.failed > 0 {
             note("note: nothing is deleted, because not all documents could be applied");
@@ -98,22 +117,22 @@ fn carry_out(api: &Api, screen: &Screen, plan: Changes, told: &mut Summary) {
         }
         let mut heard = 0;
         let held = unpaused.clone();
-        let send = |api: &Api, step: &Step| match held.iter().find(|folder| step.kind.is_job() && lies_in(&step.name, folder)) {
+        let hold = |step: &Step| match held.iter().find(|folder| step.kind.is_job() && lies_in_any_form(&step.name, folder)) {
             Some(folder) => Err(Failure::Failed(format!("not applied, because the folder `{folder}` could not be paused"))),
-            None => send(api, step),
+            None => Ok(()),
         };
-        many::each(api, part, send, |index, outcome| {
+        take(part, &hold, &mut |index, outcome| {
             (heard, done) = (heard + 1, done + 1);
             if has_progress && (said_at.elapsed() >= PROGRESS_EVERY) {
                 said_at = Instant::now();
                 let _ = write!(std::io::stderr(), "\r{done} of {total}\x1b[K");
             }
-            told.add(&part[index], &outcome);
-            if let Err(failure) = outcome {
-                unpaused.extend(begins_pause(&part[index].fields, &part[index].there).then(|| part[index].name.clone()));
+            let step = &part[index];
+            unpaused.extend((outcome.is_err() && begins_pause(&step.fields, step.there)).then(|| step.name.clone()));
+            if let (true, Err(failure)) = (told.add(step, &outcome), outcome) {
                 let _ = write!(std::io::stderr(), "{}", if has_progress { "\r\x1b[K" } else { "" });
-                let place = part[index].place.as_ref().map(|place| format!("{place}: ")).unwrap_or_default();
-                screen.complain_about(&format!("{place}{} `{}`", part[index].kind.noun, part[index].name), &failure);
+                let place = step.place.as_ref().map(|place| format!("{place}: ")).unwrap_or_default();
+                screen.complain_about(&format!("{place}{} `{}`", step.kind.noun, step.name), &failure);
             }
         });
         told.untried += part.len() - heard;
@@ -154,7 +173,9 @@ fn send(api: &Api, step: &Step) -> Result<u64, Failure> {
 struct Summary {
     is_dry_run: bool,
     steps: Vec<Value>,
+    /// Only those that `errors` has admitted.
     failures: Vec<Value>,
+    errors: Screenful,
     created: usize,
     changed: usize,
     deleted: usize,
@@ -166,7 +187,8 @@ struct Summary {
 }
 
 impl Summary {
-    fn add(&mut self, step: &Step, outcome: &Result<u64, Failure>) {
+    /// Returns whether the step has failed with an error that is to be shown.
+    fn add(&mut self, step: &Step, outcome: &Result<u64, Failure>) -> bool {
         let (count, word) = match step.action {
             Action::Create => (&mut self.created, "create"),
             Action::Change => (&mut self.changed, "change"),
@@ -179,11 +201,14 @@ impl Summary {
                 *count += 1;
                 self.pending += pending;
                 self.steps.push(row);
+                false
             }
             Err(failure) => {
                 row["error"] = failure.to_string().into();
                 self.failed += 1;
-                self.failures.push(row);
+                let is_shown = self.errors.admits();
+                self.failures.extend(is_shown.then_some(row));
+                is_shown
             }
         }
     }
@@ -192,8 +217,9 @@ impl Summary {
         if screen.is_json() {
             let counts = json!({
                 "dry_run": self.is_dry_run, "steps": self.steps, "failures": self.failures, "unchanged": self.unchanged, "untried": self.untried,
+                "failed": self.failed,
             });
-            return screen.json(&counts.to_string());
+            return screen.json(&write::json(&counts.to_string()));
         }
         if self.pending > 0 {
             note(format_args!("note: runs that may still start, because their workers have not responded yet: {}", self.pending));

@@ -1,10 +1,13 @@
 //! Reads the existing objects and the settings from the server.
 
+use std::borrow::Cow;
+
 use serde_json::{Value, json};
 
 use crate::client::api::{Api, Ask};
 use crate::client::failure::Failure;
-use crate::client::many;
+use crate::client::{job_fields, many};
+use crate::model::input::tree::Document;
 use crate::model::{JobSpec, Role};
 use crate::views::escape::encode;
 use crate::views::fields::field;
@@ -13,9 +16,8 @@ use crate::views::open::Open;
 use crate::views::rights::WhoAmI;
 use crate::views::summaries::GrantSummary;
 
-use super::documents::Document;
 use super::kinds::{KINDS, Kind};
-use super::plan::There;
+use super::names::There;
 
 /// Up to this number, jobs are looked up by name. If there are more, all jobs are listed.
 const LOOK_UPS_MAX: usize = 200;
@@ -25,14 +27,20 @@ pub fn look_up(api: &Api, documents: &[Document], is_pruning: bool) -> Result<Th
     let mut there = There::new();
     for kind in KINDS {
         let own = documents.iter().filter(|document| std::ptr::eq(Kind::of(&document.fields), kind));
-        let names: Vec<&str> = own.filter_map(|document| document.fields.get(kind.key)?.as_str()).collect();
+        let names: Vec<Cow<str>> = own.filter_map(|document| kind.name_in(&document.fields).ok()).collect();
         if names.is_empty() && !(is_pruning && kind.is_job()) {
             continue;
         }
-        let mut add = |thing: Value| drop(there.insert((kind.key, kind.name_of(&thing).to_owned()), thing));
-        if kind.is_job() && !is_pruning && names.len() <= LOOK_UPS_MAX {
+        let mut add = |mut thing: Value| {
+            if let Some(job) = thing.as_object_mut().filter(|_| kind.is_job()) {
+                job_fields::shorten(job, kind.schema());
+            }
+            there.insert((kind.key, kind.name_of(&thing).to_owned()), thing);
+        };
+        // Only the list shows whether a name exists in another Unicode form.
+        if kind.is_job() && !is_pruning && names.len() <= LOOK_UPS_MAX && names.iter().all(|name| name.is_ascii()) {
             let mut failure = None;
-            let read = |api: &Api, name: &&str| api.get(kind.path(name))?.read();
+            let read = |api: &Api, name: &Cow<str>| api.get(kind.path(name))?.read();
             many::each(api, &names, read, |_, outcome| match outcome {
                 Ok(job) => add(job),
                 Err(absent) if absent.is("no_such_job") => {}
@@ -67,7 +75,8 @@ pub fn list(api: &Api, kind: &Kind, folder: Option<&str>, mut take: impl FnMut(V
 
 /// The server's default time zone. Only requested if a job needs it.
 pub fn default_time_zone(api: &Api, documents: &[Document]) -> Result<String, Failure> {
-    let lacks_zone = |document: &Document| Kind::of(&document.fields).is_job() && !document.fields.contains_key(field!(JobSpec, time_zone));
+    let lacks_zone =
+        |Document { fields, .. }: &Document| Kind::of(fields).is_job() && fields.get(field!(JobSpec, time_zone)).is_none_or(Value::is_null);
     if !documents.iter().any(lacks_zone) {
         return Ok("UTC".to_owned());
     }

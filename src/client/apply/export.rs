@@ -5,8 +5,8 @@ use serde_json::{Map, Value};
 use crate::cli::client::Format;
 use crate::client::api::Api;
 use crate::client::failure::{Failure, Outcome};
-use crate::client::job_fields;
 use crate::client::screen::{Screen, note};
+use crate::model::input::tree::{frame, write};
 use crate::model::{JobSpec, UnixMs};
 use crate::views::fields::field;
 
@@ -33,7 +33,7 @@ pub fn export(api: &Api, screen: &Screen, folder: Option<&str>) -> Outcome {
                 )));
             }
             hidden.extend(kind.hidden_fields(&document).next().map(|_| format!("{} `{}`", kind.noun, kind.name_of(&thing))));
-            let text = if is_yaml { yaml(document) } else { Value::Object(document).to_string() };
+            let text = if is_yaml { write::yaml(&document) } else { write::json(&Value::Object(document).to_string()) };
             texts.push((place, kind.name_of(&thing).to_owned(), text));
         });
         match listed {
@@ -53,7 +53,7 @@ pub fn export(api: &Api, screen: &Screen, folder: Option<&str>) -> Outcome {
     texts.sort_unstable();
     let texts: Vec<String> = texts.into_iter().map(|(_, _, text)| text).collect();
     match is_yaml {
-        true => screen.raw(texts.join("---\n").as_bytes())?,
+        true => screen.raw(frame::around(&texts.join("---\n"), false).as_bytes())?,
         false => screen.json(&format!("[{}]", texts.join(",\n")))?,
     }
     if !hidden.is_empty() {
@@ -83,93 +83,11 @@ fn hides(fields: &Map<String, Value>, schema: &Value) -> bool {
     })
 }
 
-/// Formats a document as YAML. If the result could not be read correctly, uses JSON, which is also valid YAML.
-pub fn yaml(document: Map<String, Value>) -> String {
-    let document = Value::Object(document);
-    let text = serde_saphyr::to_string(&document).unwrap_or_default();
-    let text = if text.ends_with('\n') { text } else { text + "\n" };
-    let reads_back = !text.lines().any(|line| line.starts_with("---") || line.starts_with("...")) && !text.starts_with(['{', '[']);
-    match reads_back && job_fields::yaml(&text, 0).is_ok_and(|read| read == document) {
-        true => text,
-        false => format!("{document}\n"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
-    use super::super::documents::Documents;
     use super::*;
-
-    /// Texts that YAML could take for other types.
-    const ODD: &[&str] = &[
-        "",
-        " ",
-        "yes",
-        "no",
-        "null",
-        "~",
-        "1",
-        "1e3",
-        "0x1F",
-        "012",
-        "1_000",
-        ".inf",
-        "2026-12-18",
-        "2026-12-18T12:00:00Z",
-        "a: b",
-        "a #b",
-        "- a",
-        "[",
-        "{",
-        "*a",
-        "&a",
-        "!a",
-        "%a",
-        "@a",
-        "`a",
-        "'",
-        "\"",
-        "\\",
-        "---",
-        "...",
-        "a\n",
-        "a\n\n",
-        "\na",
-        " a\n  b\n",
-        "a\n---\nb",
-        "a\t",
-        "\ta",
-        "a \nb",
-        "a\rb",
-        "a\r\nb\r\n",
-        "\u{85}",
-        "\u{2028}",
-        "\u{feff}a",
-        "\u{7f}",
-        "\u{1b}[0m",
-        "<<",
-        "=",
-        "true",
-        "a  \n\n  b",
-        "# a",
-        "? a",
-    ];
-
-    #[test]
-    fn any_exported_text_reads_back_unchanged() {
-        let long = "word ".repeat(100);
-        for odd in ODD.iter().copied().chain([long.as_str()]) {
-            let document = json!({"name": "a", "command": odd, "env": {odd: odd}, "exec": [odd, "b"]});
-            let text = yaml(document.as_object().unwrap().clone());
-            let mut documents = Documents::default();
-            documents.add("f", &format!("name: first\n---\n{text}---\nname: last\n"));
-            assert_eq!((documents.read.len(), documents.broken.len()), (3, 0), "{odd:?}\n{text}");
-            assert_eq!(Value::Object(documents.read[1].fields.clone()), document, "{text}");
-        }
-        assert!(yaml(json!({"name": "a", "command": "x\ny\n"}).as_object().unwrap().clone()).contains("command: |\n  x\n  y\n"));
-    }
 
     #[test]
     fn hidden_secrets_are_noticed() {

@@ -1,5 +1,6 @@
 //! The kinds of objects in documents. To add a kind, add it to [`KINDS`].
 
+use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use serde::Serialize;
@@ -17,6 +18,8 @@ use crate::views::escape::encode;
 use crate::views::fields::{field, fields};
 use crate::views::summaries::JobSummary;
 use crate::views::targets::TargetView;
+
+use super::settings;
 
 /// The name of an object that exists only once: `notifications: all`.
 const ALL: &str = "all";
@@ -105,7 +108,7 @@ pub static KINDS: &[Kind] = &[
             static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Announcements>);
             &SCHEMA
         },
-        settle: |_, fields, _, _| write(&read::<Announcements>(fields, Kind::of_key("notifications").schema())?),
+        settle: |_, fields, _, _| write(&settings::announcements(read(fields, Kind::of_key("notifications").schema())?)?),
         runs: |_, _, _| String::new(),
     },
     Kind {
@@ -122,7 +125,7 @@ pub static KINDS: &[Kind] = &[
             static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<AccessRule>);
             &SCHEMA
         },
-        settle: |_, fields, _, _| write(&read::<AccessRule>(fields, Kind::of_key("access").schema())?),
+        settle: |name, fields, _, _| write(&settings::access_rule(name, read(fields, Kind::of_key("access").schema())?)?),
         runs: |_, _, _| String::new(),
     },
     Kind {
@@ -163,7 +166,7 @@ impl Kind {
         KINDS.iter().find(|kind| fields.contains_key(kind.key)).unwrap_or(Kind::job())
     }
 
-    fn of_key(key: &str) -> &'static Kind {
+    pub fn of_key(key: &str) -> &'static Kind {
         KINDS.iter().find(|kind| kind.key == key).unwrap_or(Kind::job())
     }
 
@@ -193,17 +196,24 @@ impl Kind {
     }
 
     /// The name in a document.
-    pub fn name_in<'a>(&self, fields: &'a Map<String, Value>) -> Result<&'a str, String> {
+    pub fn name_in<'a>(&self, fields: &'a Map<String, Value>) -> Result<Cow<'a, str>, String> {
         let key = self.key;
         match fields.get(key).filter(|name| !name.is_null() && *name != "") {
             None => Err(format!("the field `{key}` is missing")),
             Some(_) if key == "folder" && fields.contains_key("name") => {
                 Err("a job has no field `folder`. Put the folder into its name: `name: FOLDER/NAME`".to_owned())
             }
+            // A list of the API has a number there.
+            Some(_) if key == "folder" && fields.get(field!(FolderInfo, jobs)).is_some_and(|jobs| !jobs.is_number()) => {
+                Err("a folder has no field `jobs`. Write each job as its own document, with `name: FOLDER/NAME`".to_owned())
+            }
             Some(name) if !self.item.ends_with('/') && name != ALL => {
                 Err(format!("`{key}`: found {}; allowed: `{ALL}`. For a folder, write `folder: NAME`", form::shown(name)))
             }
-            Some(name) => name.as_str().ok_or_else(|| format!("`{key}`: found {}; allowed: a text. Put it in quotes", form::shown(name))),
+            Some(Value::String(path)) if key == "folder" => Ok(path.strip_suffix('/').unwrap_or(path).into()),
+            Some(Value::String(name)) => Ok(name.into()),
+            Some(name @ (Value::Number(_) | Value::Bool(_))) => Ok(name.to_string().into()),
+            Some(name) => Err(format!("`{key}`: found {}; allowed: a text. Put it in quotes", form::shown(name))),
         }
     }
 
@@ -256,16 +266,17 @@ fn write(thing: &impl Serialize) -> Result<Value, Wrong> {
 }
 
 /// A webhook keeps the key that the server has created for it.
-fn settle_target(_: &str, mut fields: Map<String, Value>, there: &Value, _: &World) -> Result<Value, Wrong> {
+fn settle_target(name: &str, mut fields: Map<String, Value>, there: &Value, _: &World) -> Result<Value, Wrong> {
     let [kind, key] = fields!(Target, kind, key);
     if there[kind] == TargetKind::Webhook.name() && fields.get(kind) == there.get(kind) {
         fields.entry(key).or_insert_with(|| there[key].clone());
     }
-    write(&read::<Target>(fields, Kind::of_key("target").schema())?)
+    write(&settings::target(name, read(fields, Kind::of_key("target").schema())?)?)
 }
 
 /// Removes a pause that has ended.
-fn settle_folder(_: &str, fields: Map<String, Value>, _: &Value, world: &World) -> Result<Value, Wrong> {
+fn settle_folder(path: &str, fields: Map<String, Value>, _: &Value, world: &World) -> Result<Value, Wrong> {
+    settings::folder_path(path, "folder")?;
     let mut folder: Folder = read(fields, Kind::of_key("folder").schema())?;
     folder.pause = folder.pause.filter(|pause| pause.until.is_none_or(|until| until > world.now));
     write(&folder)
@@ -279,10 +290,14 @@ fn settle_job(name: &str, mut fields: Map<String, Value>, there: &Value, world: 
     rules::check(&mut spec, &given, old.as_ref(), world.now)?;
     let expression = spec.schedule.as_deref().unwrap_or("@daily");
     let zone = schedule::zone_of(expression, given.contains_key("time_zone").then_some(&*spec.time_zone), &world.time_zone);
-    let schedule = Schedule::parse(expression, zone, schedule::seed(&spec.name), world.now)
+    let schedule = Schedule::parse(expression, zone, schedule::seed(&spec.name), spec.starts_at.unwrap_or(created_at(there, world.now)))
         .map_err(|error| Wrong { path: error.property().to_owned(), why: format!("`{}`: {error}", error.property()) })?;
     spec.time_zone = schedule.zone_name().into();
     write(&spec)
+}
+
+fn created_at(there: &Value, now: UnixMs) -> UnixMs {
+    there[field!(JobSummary, created_at)].as_str().and_then(|text| text.parse().ok()).unwrap_or(now)
 }
 
 /// For example `Mon 2026-12-21 06:00, Tue 2026-12-22 06:00 (Europe/Berlin)`.
@@ -291,8 +306,7 @@ fn runs_of_job(whole: &Value, there: &Value, now: UnixMs) -> String {
     if !spec.is_enabled {
         return "none, because it is paused".to_owned();
     }
-    let created_at = there[field!(JobSummary, created_at)].as_str().and_then(|text| text.parse().ok()).unwrap_or(now);
-    let job = Job { id: JobId(0), revision: 0, created_at, updated_at: now, effective_from: now, spec };
+    let job = Job { id: JobId(0), revision: 0, created_at: created_at(there, now), updated_at: now, effective_from: now, spec };
     let fires = JobFires::of(&job).map_or(Vec::new(), |fires| fires.between(now, UnixMs::MAX).take(RUNS_SHOWN).collect());
     if fires.is_empty() {
         return if job.spec.schedule.is_some() || job.spec.at.is_some() { "none" } else { "none, because it has no schedule" }.to_owned();

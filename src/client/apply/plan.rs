@@ -1,21 +1,20 @@
 //! Compares the documents with the server, and plans the necessary changes. Pure.
 
-use std::collections::HashMap;
-
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::client::job_fields;
-use crate::model::jobs::folder::lies_in;
-use crate::model::jobs::spec::url_without_secrets;
-use crate::model::notifications::target::HIDDEN;
+use crate::model::input::tree::{Document, Place};
 use crate::model::{Folder, JobSpec, UnixMs};
 use crate::views::fields::field;
 
-use super::documents::{Document, Place};
+use super::changes::{Change, action_lines, differences};
 use super::kinds::{Kind, World};
+use super::names::{Names, There, lies_in_any_form};
+use super::report::cut;
 
-/// How much of a value a plan shows.
-const SHOWN_CHARS_MAX: usize = 120;
+/// How much of a name a message repeats. Valid names are shorter.
+const NAME_CHARS_MAX: usize = 300;
 const PAUSE: &str = field!(Folder, pause);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -26,7 +25,7 @@ pub enum Action {
 }
 
 /// An object that is created, changed or deleted.
-pub struct Step {
+pub struct Step<'a> {
     pub action: Action,
     pub kind: &'static Kind,
     pub name: String,
@@ -35,68 +34,47 @@ pub struct Step {
     /// The fields to send.
     pub fields: Map<String, Value>,
     /// The existing object, or null.
-    pub there: Value,
+    pub there: &'a Value,
     /// The fields that change, with their old and new values.
     pub changes: Vec<Change>,
     pub runs_before: String,
     pub runs_after: String,
 }
 
-#[derive(Clone, PartialEq, Debug)]
-pub struct Change {
-    pub path: String,
-    pub before: Value,
-    pub after: Value,
-    /// The values must not be shown.
-    pub is_secret: bool,
-}
-
-/// The existing objects, by kind and name.
-pub type There = HashMap<(&'static str, String), Value>;
-
 #[derive(Default)]
-pub struct Changes {
-    pub steps: Vec<Step>,
+pub struct Changes<'a> {
+    pub steps: Vec<Step<'a>>,
     /// How many objects need no change.
     pub unchanged: usize,
     /// Documents that can't be applied, with their errors.
     pub wrong: Vec<(Place, String)>,
+    /// Documents that are applied, but probably don't do what their authors want.
+    pub warnings: Vec<(Place, String)>,
     /// Jobs with `at` in the past.
     pub over: Vec<String>,
     /// Folders that should be paused, but have an invalid document.
     pub unpaused: Vec<String>,
 }
 
-impl Changes {
-    pub fn new(documents: &[Document], there: &There, prune: &[String], world: &World) -> Changes {
-        let mut plan = Changes::default();
-        let mut named: HashMap<(&str, &str), &Place> = HashMap::new();
+impl<'a> Changes<'a> {
+    pub fn new(documents: &[Document], there: &'a There, prune: &[String], world: &World) -> Changes<'a> {
+        let (mut plan, mut names) = (Changes::default(), Names::of(there));
         for document in documents {
             let kind = Kind::of(&document.fields);
-            let name = match kind.name_in(&document.fields) {
-                Ok(name) => name,
-                Err(why) => {
-                    plan.wrong.push((document.place.clone(), why));
-                    continue;
-                }
-            };
-            if let Some(first) = named.insert((kind.key, name), &document.place) {
-                plan.wrong
-                    .push((document.place.clone(), format!("the {} `{name}` is defined twice. Its first document: {first}", kind.noun)));
-                continue;
+            match kind.name_in(&document.fields).and_then(|name| names.take(kind, &name, &document.place)) {
+                Ok((name, there)) => plan.add(document, kind, &name, there, world),
+                Err(why) => plan.wrong.push((document.place.clone(), why)),
             }
-            plan.add(document, kind, name, there.get(&(kind.key, name.to_owned())).unwrap_or(&Value::Null), world);
         }
+        let is_pruned = |name: &str| prune.iter().any(|folder| folder.is_empty() || lies_in_any_form(name, folder));
+        let mut left: Vec<_> = names.left(Kind::job()).filter(|(name, _)| is_pruned(name)).collect();
         // Sorted by name, so that the plan is always the same.
-        let is_pruned = |name: &str| prune.iter().any(|folder| folder.is_empty() || lies_in(name, folder));
-        let is_left = |name: &str| !named.contains_key(&(Kind::job().key, name)) && is_pruned(name);
-        let mut left: Vec<_> = there.iter().filter(|((key, name), _)| *key == Kind::job().key && is_left(name)).collect();
-        left.sort_by(|one, other| one.0.cmp(other.0));
-        plan.steps.extend(left.into_iter().map(|((_, name), there)| Step::delete(name, there)));
+        left.sort_by_key(|(name, _)| *name);
+        plan.steps.extend(left.into_iter().map(|(name, there)| Step::delete(name, there)));
         plan
     }
 
-    fn add(&mut self, document: &Document, kind: &'static Kind, name: &str, there: &Value, world: &World) {
+    fn add(&mut self, document: &Document, kind: &'static Kind, name: &str, there: &'a Value, world: &World) {
         let fields = kind.fields(&document.fields);
         let is_over = |fields: &Map<String, Value>| {
             let at = fields.get(field!(JobSpec, at)).and_then(Value::as_str).and_then(|at| at.parse::<UnixMs>().ok());
@@ -105,20 +83,31 @@ impl Changes {
         if is_over(&fields) {
             return self.over.push(name.to_owned());
         }
+        let about = |why: &str| format!("{} `{}`: {why}", kind.noun, cut(name, NAME_CHARS_MAX));
         let whole = match kind.settle(name, &fields, there, world) {
             Ok(whole) => whole,
             Err(wrong) => {
                 self.unpaused.extend(begins_pause(&fields, there).then(|| name.to_owned()));
-                return self.wrong.push((document.place_of(&wrong.path), format!("{} `{name}`: {}", kind.noun, wrong.why)));
+                return self.wrong.push((document.place_of(&wrong.path), about(&wrong.why)));
             }
         };
+        if let Some(job) = whole.as_object().filter(|_| kind.is_job()) {
+            self.warnings.extend(warnings(job).map(|(path, why)| (document.place_of(path), about(&why))));
+        }
         // Completes the existing object in the same way, so that both can be compared.
         let current = there.as_object().map(|there| kind.fields(there));
-        let before = current.map(|fields| kind.settle(name, &fields, there, world).unwrap_or(Value::Object(fields)));
+        let before = current.map(|fields| kind.settle(name, &fields, there, world).map_err(|_| fields));
+        let short = |whole: &Value| {
+            let mut fields = whole.as_object().map(|whole| kind.fields(whole)).unwrap_or_default();
+            job_fields::shorten(&mut fields, kind.schema());
+            fields
+        };
         let is_new = before.is_none() && !kind.is_setting;
         let mut changes = match &before {
             _ if is_new => Vec::new(),
-            Some(before) => differences(before, &whole, kind.schema()),
+            Some(Ok(before)) => differences(before, &whole, kind.schema()),
+            // A newer server has fields that this client can't complete.
+            Some(Err(_)) => differences(&short(there).into(), &short(&whole).into(), kind.schema()),
             // Settings always exist, with their defaults.
             None => {
                 let defaults = kind.settle(name, &Map::new(), &Value::Null, world);
@@ -134,20 +123,23 @@ impl Changes {
             return;
         }
         let runs = |whole: &Value| kind.runs(whole, there, world.now);
-        let mut fields = whole.as_object().map(|whole| kind.fields(whole)).unwrap_or_default();
-        job_fields::shorten(&mut fields, kind.schema());
         self.steps.push(Step {
             action: if is_new { Action::Create } else { Action::Change },
             kind,
             name: name.to_owned(),
             place: Some(document.place.clone()),
-            fields,
-            there: there.clone(),
+            fields: short(&whole),
+            there,
             changes,
-            runs_before: before.as_ref().map(runs).unwrap_or_default(),
+            runs_before: before.map(|before| runs(&before.unwrap_or_else(Value::Object))).unwrap_or_default(),
             runs_after: runs(&whole),
         });
     }
+}
+
+/// The warnings about a valid job, each with its field.
+fn warnings(job: &Map<String, Value>) -> impl Iterator<Item = (&'static str, String)> {
+    [job_fields::carriage_return(job)].into_iter().flatten()
 }
 
 /// Whether these fields pause a folder that is not paused.
@@ -155,15 +147,15 @@ pub fn begins_pause(fields: &Map<String, Value>, there: &Value) -> bool {
     fields.get(PAUSE).is_some_and(|pause| !pause.is_null()) && there[PAUSE].is_null()
 }
 
-impl Step {
-    fn delete(name: &str, there: &Value) -> Step {
+impl<'a> Step<'a> {
+    fn delete(name: &str, there: &'a Value) -> Step<'a> {
         Step {
             action: Action::Delete,
             kind: Kind::job(),
             name: name.to_owned(),
             place: None,
             fields: Map::new(),
-            there: there.clone(),
+            there,
             changes: Vec::new(),
             runs_before: String::new(),
             runs_after: String::new(),
@@ -180,6 +172,16 @@ impl Step {
         }
     }
 
+    /// The job that this step creates or changes.
+    pub fn job(&self) -> Option<JobSpec> {
+        if !self.kind.is_job() || self.action == Action::Delete {
+            return None;
+        }
+        let mut job = Value::Object(self.fields.clone());
+        job[self.kind.key] = self.name.as_str().into();
+        JobSpec::deserialize(job).ok()
+    }
+
     /// The lines of this step in a plan.
     pub fn lines(&self) -> Vec<String> {
         let sign = match self.action {
@@ -190,6 +192,7 @@ impl Step {
         let mut lines = vec![format!("{sign} {} {}", self.kind.noun, self.name)];
         if self.action == Action::Create {
             lines.extend(Some(&self.runs_after).filter(|runs| !runs.is_empty()).map(|runs| format!("    next runs: {runs}")));
+            lines.extend(self.job().iter().flat_map(action_lines));
             return lines;
         }
         for change in &self.changes {
@@ -203,104 +206,18 @@ impl Step {
     }
 }
 
-impl Change {
-    /// Whether the old value is hidden, so that the new one may be the same.
-    fn is_hidden(&self) -> bool {
-        let url = self.after.as_str().filter(|_| self.path == "http.url");
-        self.is_secret && self.before == HIDDEN || url.is_some_and(|url| self.before == url_without_secrets(url))
-    }
-
-    fn lines(&self) -> Vec<String> {
-        if self.is_secret {
-            return vec![format!("    {}: {}", self.path, self.what_happens())];
-        }
-        let texts = self.before.as_str().zip(self.after.as_str());
-        match texts.filter(|(before, after)| before.contains('\n') || after.contains('\n')) {
-            None => vec![format!("    {}: {} -> {}", self.path, shown(&self.before), shown(&self.after))],
-            Some((before, after)) => {
-                let mut lines = vec![format!("    {}:", self.path)];
-                lines.extend(changed_lines(before, after).into_iter().map(|line| format!("      {line}")));
-                lines
-            }
-        }
-    }
-
-    fn what_happens(&self) -> &'static str {
-        match (self.before.is_null(), self.after.is_null()) {
-            (true, _) => "a new value (not shown)",
-            (_, true) => "removed",
-            _ if self.before == HIDDEN => "sent again (the stored value can't be compared)",
-            _ => "another value (not shown)",
-        }
-    }
-}
-
-fn shown(value: &Value) -> String {
-    let text = if value.is_null() { "none".to_owned() } else { value.to_string() };
-    match text.char_indices().nth(SHOWN_CHARS_MAX) {
-        Some((end, _)) => format!("{}…", &text[..end]),
-        None => text,
-    }
-}
-
-/// The lines that differ, without the common beginning and end.
-fn changed_lines(before: &str, after: &str) -> Vec<String> {
-    let (before, after): (Vec<&str>, Vec<&str>) = (before.lines().collect(), after.lines().collect());
-    let first = before.iter().zip(&after).take_while(|(one, other)| one == other).count();
-    let rest = before.len().min(after.len()) - first;
-    let last = before.iter().rev().zip(after.iter().rev()).take(rest).take_while(|(one, other)| one == other).count();
-    let signed = |sign: char, lines: &[&str]| lines.iter().map(|line| format!("{sign} {line}")).collect::<Vec<_>>();
-    [signed('-', &before[first..before.len() - last]), signed('+', &after[first..after.len() - last])].concat()
-}
-
-/// The fields that differ between two objects, including nested ones.
-fn differences(before: &Value, after: &Value, schema: &Value) -> Vec<Change> {
-    let mut changes = Vec::new();
-    compare("", before, after, schema, false, &mut changes);
-    changes
-}
-
-fn compare(path: &str, before: &Value, after: &Value, schema: &Value, is_secret: bool, changes: &mut Vec<Change>) {
-    let is_secret = is_secret || schema["x-secret"] == true;
-    if before == after {
-        return;
-    }
-    // A parameter without a default has the value null, so only its name shows the change.
-    let has_more = |one: &Map<_, Value>, other: &Map<_, _>| one.iter().any(|(name, value)| value.is_null() && !other.contains_key(name));
-    let objects = before.as_object().zip(after.as_object());
-    let Some((one, other)) = objects.filter(|(one, other)| path.is_empty() || !(has_more(one, other) || has_more(other, one))) else {
-        return changes.push(Change { path: path.to_owned(), before: masked(before, schema), after: masked(after, schema), is_secret });
-    };
-    let names = one.keys().chain(other.keys().filter(|name| !one.contains_key(*name)));
-    for name in names {
-        let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
-        compare(&path, &before[name], &after[name], &schema["properties"][name], is_secret, changes);
-    }
-}
-
-/// Hides the secret fields of an object.
-fn masked(value: &Value, schema: &Value) -> Value {
-    let Value::Object(fields) = value else { return value.clone() };
-    let field = |(name, value): (&String, &Value)| {
-        let schema = &schema["properties"][name];
-        let is_secret = schema["x-secret"] == true && schema["default"] != *value;
-        (name.clone(), if is_secret { HIDDEN.into() } else { masked(value, schema) })
-    };
-    Value::Object(fields.iter().map(field).collect())
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
-    use super::super::documents::Documents;
     use super::*;
+    use crate::model::input::tree::Documents;
 
     fn world() -> World {
         World { now: "2026-12-18T12:00:00Z".parse().unwrap(), time_zone: "UTC".to_owned(), sees_secrets: false }
     }
 
-    fn plan(text: &str, there: &[Value], prune: &[&str]) -> Changes {
+    fn plan(text: &str, there: &[Value], prune: &[&str]) -> Changes<'static> {
         let mut documents = Documents::default();
         documents.add("f", text);
         let there = there.iter().map(|thing| {
@@ -308,7 +225,12 @@ mod tests {
                 if thing.get("path").is_some() { Kind::of(&json!({"folder": ""}).as_object().unwrap().clone()) } else { Kind::job() };
             ((kind.key, kind.name_of(thing).to_owned()), thing.clone())
         });
-        Changes::new(&documents.read, &there.collect(), &prune.iter().map(|folder| (*folder).to_owned()).collect::<Vec<_>>(), &world())
+        Changes::new(
+            &documents.read,
+            Box::leak(Box::new(there.collect())),
+            &prune.iter().map(|folder| (*folder).to_owned()).collect::<Vec<_>>(),
+            &world(),
+        )
     }
 
     fn lines(plan: &Changes) -> String {
@@ -349,7 +271,7 @@ mod tests {
         assert_eq!(new.wrong, []);
         let turns: Vec<(&str, u8)> = new.steps.iter().map(|step| (step.kind.noun, step.turn())).collect();
         assert_eq!(turns, [("job", 2), ("notifications", 1), ("target", 0)]);
-        let there = HashMap::from([(("target", "ops".to_owned()), json!({"name": "ops", "kind": "slack", "url": "***", "waiting": 3}))]);
+        let there = There::from([(("target", "ops".to_owned()), json!({"name": "ops", "kind": "slack", "url": "***", "waiting": 3}))]);
         let again = |text: &str| {
             let mut documents = Documents::default();
             documents.add("f", text);
@@ -381,7 +303,7 @@ mod tests {
         assert_eq!(wrong[0], "f:4: job `a`: `retry.max_attempts`: found the text `none`; allowed: a whole number from 1 to 100");
         assert_eq!(wrong[1], "f:6 (document 2): the field `name` is missing");
         assert_eq!(wrong[2], "f:11 (document 4): the job `b` is defined twice. Its first document: f:8 (document 3)");
-        assert_eq!(lines(&plan), "+ job b\n    next runs: none, because it has no schedule\n");
+        assert_eq!(lines(&plan), "+ job b\n    next runs: none, because it has no schedule\n    command: x\n");
     }
 
     #[test]
@@ -398,11 +320,41 @@ mod tests {
     fn a_document_with_a_wrong_name_changes_nothing_and_says_what_to_write() {
         for (text, said) in [
             ("{notifications: billing, notify: {to: [ops]}}", "allowed: `all`. For a folder, write `folder: NAME`"),
-            ("{name: 2024, command: x}", "Put it in quotes"),
+            ("{name: [a], command: x}", "Put it in quotes"),
+            ("{folder: a, jobs: [{name: b}]}", "with `name: FOLDER/NAME`"),
             ("{name: report, folder: billing, command: x}", "`name: FOLDER/NAME`"),
         ] {
             let plan = plan(text, &[], &[]);
             assert!(plan.steps.is_empty() && plan.wrong[0].1.ends_with(said), "{:?}", plan.wrong);
+        }
+    }
+
+    #[test]
+    fn a_new_job_shows_what_it_does_but_no_secret() {
+        let text = "- {name: a, command: \"x\\ny\", env: {A: s3cret}, stdin: s3cret}\n- {name: b, exec: [x, y z]}\n\
+                    - {name: 2024, http: {url: 'https://u:s3cret@a.example/x?key=s3cret', headers: {A: s3cret}}}";
+        let shown = lines(&plan(text, &[], &[])).replace("    next runs: none, because it has no schedule\n", "");
+        let expected = "+ job a\n    command:\n      x\n      y\n+ job b\n    exec: [\"x\",\"y z\"]\n\
+                        + job 2024\n    http: GET https://***@a.example/x?key=***\n";
+        assert_eq!(shown, expected);
+        let there = [json!({"name": "a", "time_zone": "UTC", "http": {"url": "https://a.example?key=old"}})];
+        let changed = plan("{name: a, http: {url: 'https://a.example?key=s3cret'}}", &there, &[]);
+        assert_eq!(lines(&changed), "~ job a\n    http.url: another value (not shown)\n");
+    }
+
+    #[test]
+    fn names_match_exactly_first_and_then_in_another_unicode_form() {
+        let (nfc, nfd) = ("caf\u{e9}", "cafe\u{301}");
+        let job = |folder: &str| json!({"name": format!("{folder}/a"), "time_zone": "UTC", "command": "x"});
+        for (one, other) in [(nfc, nfd), (nfd, nfc)] {
+            let same = plan(&job(one).to_string(), &[job(other)], &[""]);
+            assert_eq!((lines(&same), same.unchanged), (String::new(), 1));
+            let both = json!([job(one), job(other)]).to_string();
+            for there in [&[][..], &[job(one)], &[job(other)]] {
+                assert!(plan(&both, there, &[]).wrong[0].1.contains("is defined twice"));
+            }
+            assert_eq!(plan(&both, &[job(one), job(other)], &[""]).unchanged, 2, "an export of twins still applies");
+            assert_eq!(lines(&plan(&job(one).to_string(), &[job(one), job(other)], &[one])), format!("- job {other}/a\n"));
         }
     }
 

@@ -3,12 +3,14 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::cli::client::Format;
-use crate::client::apply::{Kind, World, yaml};
+use crate::client::apply::{Kind, Screenful, World, cut};
 use crate::client::failure::{Failure, Outcome};
+use crate::client::job_fields;
 use crate::client::screen::{Screen, note};
+use crate::model::input::tree::{frame, write};
 use crate::model::text::visible;
 use crate::model::{JobSpec, UnixMs, form};
 use crate::schedule::{self, Schedule};
@@ -18,6 +20,10 @@ use super::names;
 
 /// Clock changes within this number of days are mentioned.
 const CLOCK_CHANGE_DAYS: i64 = 366;
+/// How many warnings standard error shows. The others are comments in the YAML.
+const WARNINGS_MAX: usize = 100;
+/// How much of a message is shown. It can repeat a line of the input.
+const MESSAGE_CHARS_MAX: usize = 1_000;
 
 /// A valid document for `apply`, with its comments.
 struct Converted {
@@ -26,30 +32,37 @@ struct Converted {
     fields: Map<String, Value>,
 }
 
+/// The result of an import, before it is printed.
+pub struct Output {
+    /// For standard output.
+    pub text: String,
+    /// How many jobs it has.
+    pub count: usize,
+    pub failed: Vec<(String, String)>,
+    lost: Vec<(String, String)>,
+    /// The comments, if the text is JSON.
+    notes: Vec<String>,
+    users: BTreeSet<String>,
+}
+
 pub fn print(screen: &Screen, import: Import, folder: Option<&str>) -> Outcome {
-    let Import { jobs, lost, mut failed } = import;
-    let (mut documents, mut users, mut names) = (Vec::new(), BTreeSet::new(), names::Taken::default());
-    for mut job in jobs {
-        let folder = folder.map(|folder| format!("{}/", folder.trim_matches('/'))).unwrap_or_default();
-        job.name = names.unused(&format!("{folder}{}", job.name));
-        match document(&job, screen.now) {
-            Ok(document) => {
-                documents.push(document);
-                users.extend(job.fields.get("user").and_then(Value::as_str).map(str::to_owned));
-            }
-            Err(why) => failed.push((job.source, why)),
-        }
+    let is_json = screen.format == Format::Json;
+    let Output { text, count, failed, lost, notes, users } = convert(import, folder, is_json, screen.now);
+    notes.iter().for_each(note);
+    screen.raw(text.as_bytes())?;
+    for (place, what) in lost.iter().take(WARNINGS_MAX) {
+        note(cut(&format!("{place}: {what}"), MESSAGE_CHARS_MAX));
     }
-    let count = documents.len();
-    print_documents(screen, documents)?;
-    for (place, what) in &lost {
-        note(format_args!("{place}: {what}"));
+    if lost.len() > WARNINGS_MAX {
+        note(format_args!("note: more warnings: {}. They are comments at the end of the output as YAML", lost.len() - WARNINGS_MAX));
     }
-    for (place, why) in &failed {
-        screen.complain_about(place, &Failure::Failed(why.clone()));
+    let mut errors = Screenful::default();
+    for (place, why) in failed.iter().filter(|_| errors.admits()) {
+        screen.complain_about(&cut(place, MESSAGE_CHARS_MAX), &Failure::Failed(cut(why, MESSAGE_CHARS_MAX)));
     }
+    errors.finish();
     if !users.is_empty() {
-        let flags: Vec<String> = users.iter().map(|user| format!("--run-as /={user}")).collect();
+        let flags: Vec<String> = users.iter().map(|user| format!("--run-as {}", quoted(&format!("/={user}")))).collect();
         note(format_args!("These jobs run as other users. Start the server or its workers as root with: {}", flags.join(" ")));
     }
     let jobs = if count == 1 { "1 job".to_owned() } else { format!("{count} jobs") };
@@ -57,20 +70,49 @@ pub fn print(screen: &Screen, import: Import, folder: Option<&str>) -> Outcome {
     Ok(u8::from(!failed.is_empty()))
 }
 
-fn print_documents(screen: &Screen, documents: Vec<Converted>) -> Result<(), Failure> {
-    if screen.format == Format::Json {
-        // JSON has no comments, so they go to standard error.
-        for Converted { source, notes, .. } in &documents {
-            notes.iter().for_each(|text| note(format_args!("{source}: {text}")));
-        }
-        let all: Value = documents.into_iter().map(|document| Value::Object(document.fields)).collect();
-        return screen.json(&format!("{all:#}"));
+/// Checks the jobs, and formats the valid ones. If anything has failed, the text says so to `apply`.
+pub fn convert(import: Import, folder: Option<&str>, is_json: bool, now: UnixMs) -> Output {
+    let Import { jobs, mut lost, mut failed, .. } = import;
+    if jobs.is_empty() && lost.is_empty() && failed.is_empty() {
+        failed.push(("the input".to_owned(), "it contains no jobs".to_owned()));
     }
-    let text = |Converted { source, notes, fields }| {
-        let comments: String = std::iter::once(source).chain(notes).map(|comment| format!("# {}\n", visible(&comment))).collect();
-        format!("{comments}{}", yaml(fields))
+    let (mut texts, mut json_notes, mut users, mut names) = (Vec::new(), Vec::new(), BTreeSet::new(), names::Taken::default());
+    let folder = folder.map(|folder| format!("{}/", folder.trim_matches('/'))).unwrap_or_default();
+    let comment = |text: &str| format!("# {}\n", visible(text));
+    let pretty = |value: Value| format!("  {}", write::json(&format!("{value:#}")).replace('\n', "\n  "));
+    for mut job in jobs {
+        job.name = names.unused(&format!("{folder}{}", job.name));
+        let Converted { source, notes, fields } = match document(&job, now) {
+            Ok(document) => document,
+            Err(why) => {
+                failed.push((job.source, why));
+                continue;
+            }
+        };
+        users.extend(fields.get("user").and_then(Value::as_str).map(str::to_owned));
+        lost.extend(job_fields::carriage_return(&fields).map(|(_, why)| (source.clone(), why)));
+        if is_json {
+            json_notes.extend(notes.iter().map(|text| format!("{source}: {text}")));
+            texts.push(pretty(Value::Object(fields)));
+        } else {
+            texts.push(std::iter::once(&source).chain(&notes).map(|text| comment(text)).chain([write::yaml(&fields)]).collect());
+        }
+    }
+    let count = texts.len();
+    let text = if is_json {
+        texts.extend((!failed.is_empty()).then(|| pretty(json!({frame::FAILED_KEY: format!("Not converted: {}", failed.len())}))));
+        if texts.is_empty() { "[]\n".to_owned() } else { format!("[\n{}\n]\n", texts.join(",\n")) }
+    } else {
+        let more: String = lost.iter().skip(WARNINGS_MAX).map(|(place, what)| comment(&format!("{place}: {what}"))).collect();
+        frame::around(&(texts.join("---\n") + &more), !failed.is_empty())
     };
-    screen.raw(documents.into_iter().map(text).collect::<Vec<_>>().join("---\n").as_bytes())
+    Output { text, count, failed, lost, notes: json_notes, users }
+}
+
+/// A word for a shell.
+fn quoted(word: &str) -> String {
+    let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "/=._-@:".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
 }
 
 /// The document of a job with its comments. The error says why the job is not possible.

@@ -1,28 +1,25 @@
 //! Parses JSON from clients: one object, without duplicate keys. Errors name the position.
 
-use std::cell::Cell;
-use std::fmt;
-
 use schemars::JsonSchema;
-use serde::de::{self, DeserializeOwned, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
-use serde_json::{Map, Number, Value};
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
 
 use crate::model::form;
+use crate::model::input::{encoding, tree};
 
 use super::problem::Problem;
 
-/// Maximum number of values in one body. A short value needs about thirty times the memory of its text.
-const VALUES_MAX: u32 = 32 * 1024;
-
 /// Reads a body that must be one JSON object.
 pub fn parse_object(body: &[u8]) -> Result<Map<String, Value>, Problem> {
-    let (left, mut reader) = (Cell::new(VALUES_MAX), serde_json::Deserializer::from_slice(body));
-    let value = Strict { left: &left }.deserialize(&mut reader);
-    match value.and_then(|value| reader.end().map(|()| value)) {
+    let text = encoding::document(body).map_err(|why| Problem::malformed(format!("the body is not valid JSON: {why}")))?;
+    match tree::body(&text) {
         Ok(Value::Object(object)) => Ok(object),
         Ok(other) => Err(Problem::malformed(format!("the body must be a JSON object, not {}", form::kind(&other)))),
-        Err(error) => Err(Problem::malformed(format!("the body is not valid JSON: {error}"))
-            .with(|members| (members.line, members.column) = (Some(error.line()), Some(error.column())))),
+        Err(flaw) => {
+            let (line, column) = (flaw.at.line, flaw.at.column);
+            let problem = Problem::malformed(format!("the body is not valid JSON: line {line}, column {column}: {}", flaw.why));
+            Err(problem.with(|members| (members.line, members.column) = (Some(line), Some(column))))
+        }
     }
 }
 
@@ -56,69 +53,6 @@ pub fn read<T: DeserializeOwned + JsonSchema>(object: Map<String, Value>) -> Res
     serde_json::from_value(value).map_err(|error| Problem::unprocessable("invalid_value", format!("the body is not valid: {error}")))
 }
 
-/// Reads values, but refuses duplicate keys and too many values. serde_json would silently keep the last of duplicate keys.
-#[derive(Clone, Copy)]
-struct Strict<'a> {
-    left: &'a Cell<u32>,
-}
-
-impl<'de> DeserializeSeed<'de> for Strict<'_> {
-    type Value = Value;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
-        let left = self.left.get().checked_sub(1);
-        self.left.set(left.ok_or_else(|| de::Error::custom(format!("it has more than {VALUES_MAX} values")))?);
-        deserializer.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Strict<'_> {
-    type Value = Value;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a JSON value")
-    }
-    fn visit_unit<E>(self) -> Result<Value, E> {
-        Ok(Value::Null)
-    }
-    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
-        Ok(Value::Bool(value))
-    }
-    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-    fn visit_f64<E: de::Error>(self, value: f64) -> Result<Value, E> {
-        Number::from_f64(value).map(Value::Number).ok_or_else(|| E::custom("a number is out of range"))
-    }
-    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
-        Ok(value.into())
-    }
-    fn visit_string<E>(self, value: String) -> Result<Value, E> {
-        Ok(Value::String(value))
-    }
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Value, A::Error> {
-        let mut values = Vec::new();
-        while let Some(value) = seq.next_element_seed(self)? {
-            values.push(value);
-        }
-        Ok(Value::Array(values))
-    }
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
-        let mut object = Map::new();
-        while let Some(key) = map.next_key::<String>()? {
-            if object.contains_key(&key) {
-                let shown: String = key.chars().take(64).collect();
-                return Err(de::Error::custom(format!("the key `{shown}` occurs twice")));
-            }
-            object.insert(key, map.next_value_seed(self)?);
-        }
-        Ok(Value::Object(object))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -137,9 +71,7 @@ mod tests {
         assert_eq!((problem.status.as_u16(), problem.code), (400, "malformed"));
         assert_eq!((problem.members.line, problem.members.column), (Some(2), Some(11)));
         let deep = [b"[".repeat(100_000), b"]".repeat(100_000)].concat();
-        for bad in
-            [&b""[..], b"[]", b"null", b"{\"a\":1}x", b"{\"a\":\"\xff\"}", b"\xef\xbb\xbf{}", b"{\"a\":NaN}", b"{\"a\":1e999}", &deep]
-        {
+        for bad in [&b""[..], b"[]", b"null", b"{\"a\":1}x", b"{\"a\":\"\xff\"}", b"{a: 1}", b"{\"a\":NaN}", b"{} # c", &deep] {
             assert_eq!(parse_object(bad).unwrap_err().code, "malformed");
         }
     }
@@ -154,14 +86,22 @@ mod tests {
     #[test]
     fn a_body_of_very_many_values_is_refused() {
         let many = |count: usize| parse_object(format!("{{\"a\":[0{}]}}", ",0".repeat(count)).as_bytes());
-        assert!(many(VALUES_MAX as usize - 3).is_ok());
-        assert!(many(VALUES_MAX as usize - 2).unwrap_err().detail.contains("more than 32768 values"));
+        assert!(many(tree::BODY_VALUES_MAX - 3).is_ok());
+        assert!(many(tree::BODY_VALUES_MAX - 2).unwrap_err().detail.contains("more than 32768 values"));
     }
 
     #[test]
     fn values_come_through_as_they_are() {
         let text = r#"{"a":[1,-2,2.5,true,null,"x\u0000"],"b":{"c":{}}}"#;
         assert_eq!(Value::Object(parse_object(text.as_bytes()).unwrap()), serde_json::from_str::<Value>(text).unwrap());
+    }
+
+    #[test]
+    fn a_body_may_have_a_bom_or_be_utf_16() {
+        let text = "\u{feff}{\"name\": \"ü\"}\r\n";
+        for body in [text.as_bytes().to_vec(), text.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
+            assert_eq!(parse_object(&body).unwrap(), object(json!({"name": "ü"})));
+        }
     }
 
     #[test]
