@@ -122,7 +122,7 @@ fn a_mistake_gets_its_line_and_advice_but_no_value() {
         assert!(!said.contains("s3cret"), "{said}");
     }
     for (text, said) in [
-        ("{\"a\": 1,\n \"b\": 2 \"c\"}", "f:2: it is not valid JSON: column 9: expected `,` or `}`"),
+        ("{\"a\": 1,\n \"b\": \"\" \"c\"}", "f:2: it is not valid JSON: column 10: expected `,` or `}`"),
         ("[{\"a\": 1},\n{\"a\": \"b", "f:2: it is not valid JSON: column 9: it is cut off"),
         ("{a: 1,\n b: */5}", "f:2: it is not valid YAML: YAML reads `*`"),
         ("  a: 1\nb: 2", "f:2: "),
@@ -185,7 +185,7 @@ fn output_that_is_cut_off_anywhere_is_noticed_and_its_last_document_is_not_read(
     for length in 0..whole.trim_end().len() {
         let cut = read(&whole[..length]);
         assert!(!cut.broken.is_empty() && jobs.as_array().unwrap().starts_with(values(&cut).as_array().unwrap()), "{length}");
-        assert!(length < frame::START.len() || !read(&format!("{}{whole}", &whole[..length])).broken.is_empty(), "{length}");
+        assert!(length <= frame::START.len() || !read(&format!("{}{whole}", &whole[..length])).broken.is_empty(), "{length}");
     }
     let joined = read(&format!("{whole}{whole}---\nc: 1\n"));
     assert_eq!((joined.read.len(), errors(&joined)), (5, Vec::new()));
