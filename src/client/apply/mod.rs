@@ -9,8 +9,8 @@
 //! Invariants:
 //! - If a document is invalid or refused, the others are still applied. But if a folder could not be paused, its jobs are not applied,
 //!   because they would run.
-//! - Objects are deleted only if every file was read, and every document was valid and applied. Otherwise, an object could be deleted because its document is
-//!   invalid.
+//! - Objects are deleted only if every file was read, and every document was valid and applied. Otherwise, an object could be deleted
+//!   because its document is invalid.
 //! - Changes by others since the plan was made are not overwritten.
 
 mod changes;

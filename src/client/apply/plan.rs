@@ -4,8 +4,8 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::client::job_fields;
-use crate::model::input::tree::{Document, Place};
-use crate::model::{Folder, JobSpec, UnixMs};
+use crate::model::input::tree::{BODY_VALUES_MAX, Document, Place};
+use crate::model::{Folder, JobSpec, UnixMs, limits};
 use crate::views::fields::field;
 
 use super::changes::{Change, action_lines, differences};
@@ -15,6 +15,10 @@ use super::report::cut;
 
 /// How much of a name a message repeats. Valid names are shorter.
 const NAME_CHARS_MAX: usize = 300;
+/// A document of this size can't be valid, and is refused before it is copied. Below it, the error names the field that is too large.
+const DOCUMENT_BYTES_MAX: usize = 4 * limits::BODY_BYTES_MAX;
+/// How much each value adds to that size, besides its text.
+const VALUE_BYTES: usize = 16;
 const PAUSE: &str = field!(Folder, pause);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -60,6 +64,11 @@ impl<'a> Changes<'a> {
     pub fn new(documents: &[Document], there: &'a There, prune: &[String], world: &World) -> Changes<'a> {
         let (mut plan, mut names) = (Changes::default(), Names::of(there));
         for document in documents {
+            if size(&document.fields) > DOCUMENT_BYTES_MAX {
+                let why = format!("the document is too large; allowed: {} bytes and {BODY_VALUES_MAX} values", limits::BODY_BYTES_MAX);
+                plan.wrong.push((document.place.clone(), why));
+                continue;
+            }
             let kind = Kind::of(&document.fields);
             match kind.name_in(&document.fields).and_then(|name| names.take(kind, &name, &document.place)) {
                 Ok((name, there)) => plan.add(document, kind, &name, there, world),
@@ -135,6 +144,18 @@ impl<'a> Changes<'a> {
             runs_after: runs(&whole),
         });
     }
+}
+
+fn size(fields: &Map<String, Value>) -> usize {
+    fn of(value: &Value) -> usize {
+        let inner = match value {
+            Value::Object(fields) => size(fields),
+            Value::Array(items) => items.iter().map(of).sum(),
+            other => other.as_str().map_or(0, str::len),
+        };
+        VALUE_BYTES + inner
+    }
+    fields.iter().map(|(name, value)| name.len() + of(value)).sum()
 }
 
 /// The warnings about a valid job, each with its field.
@@ -356,6 +377,12 @@ mod tests {
             assert_eq!(plan(&both, &[job(one), job(other)], &[""]).unchanged, 2, "an export of twins still applies");
             assert_eq!(lines(&plan(&job(one).to_string(), &[job(one), job(other)], &[one])), format!("- job {other}/a\n"));
         }
+    }
+
+    #[test]
+    fn a_huge_document_is_refused_with_the_limit() {
+        let plan = plan(&format!("{{\"name\": \"a\", \"x\": [1{}]}}", ",1".repeat(DOCUMENT_BYTES_MAX / VALUE_BYTES)), &[], &[]);
+        assert_eq!(plan.wrong[0].1, "the document is too large; allowed: 1048576 bytes and 32768 values");
     }
 
     #[test]

@@ -27,11 +27,13 @@ const RULES_MAX: usize = 1_000;
 const SETTINGS_LEVEL: u32 = 3;
 const ODD_NAMES_LEVEL: u32 = 4;
 
+type Targets = Vec<(String, Target, DeliveryState)>;
+
 /// The server as it would be after the steps so far. What the client can't know is None, and is not checked.
 pub struct Rehearsal {
     caller: Box<str>,
     rights: Option<Rights>,
-    targets: Option<Vec<(String, Target, DeliveryState)>>,
+    targets: Option<Targets>,
     rules: usize,
     level: Option<u32>,
 }
@@ -141,7 +143,7 @@ impl Rehearsal {
 }
 
 /// The targets that the caller sees. None if it may not list them, or if one has a kind that this client does not know.
-fn targets(api: &Api) -> Result<Option<Vec<(String, Target, DeliveryState)>>, Failure> {
+fn targets(api: &Api) -> Result<Option<Targets>, Failure> {
     let (kind, mut targets) = (Kind::of_key("target"), Vec::new());
     let read = |thing: Value| {
         let target = Target::deserialize(&kind.fields(thing.as_object()?)).ok()?;

@@ -235,19 +235,20 @@ proptest! {
     fn a_command_without_quotes_is_never_changed_in_silence(command in "[a0!&*@%|>.+-][a01!&*@%:. '\"-]{0,8}[a1]") {
         let documents = read(&format!("command: {command}\n"));
         if let ([document], []) = (documents.read.as_slice(), documents.warnings.as_slice()) {
-            let value = &document.fields["command"];
-            prop_assert!(*value == command || value.to_string() == command || command.starts_with(['|', '>']), "{}", value);
+            let value = document.fields["command"].as_str().map_or_else(|| document.fields["command"].to_string(), str::to_owned);
+            prop_assert!(value == command || command.starts_with(['|', '>']), "{}", value);
         }
     }
 
     #[test]
-    fn json_is_accepted_exactly_if_serde_json_accepts_it(value in any_value(), at in any::<prop::sample::Index>(), other in "[],:{}\"\\\\0eu. -]?") {
+    fn json_is_valid_as_for_serde_json(value in any_value(), at in any::<prop::sample::Index>(), other in "[],:{}\"\\\\0eu. -]?") {
         let mut chars: Vec<String> = value.to_string().chars().map(String::from).collect();
         prop_assert_eq!(body(&Text::from(chars.concat().as_str())), Ok(value));
         *at.get_mut(&mut chars) = other;
         let text = chars.concat();
         let (ours, theirs) = (body(&Text::from(text.as_str())), serde_json::from_str::<Value>(&text));
-        let is_meant = ours.as_ref().is_err_and(|flaw| flaw.why.contains("twice")) || theirs.as_ref().is_err_and(|error| error.to_string().contains("range"));
-        prop_assert!(ours.is_ok() == theirs.is_ok() || is_meant, "{}", text);
+        let has_key_twice = ours.as_ref().is_err_and(|flaw| flaw.why.contains("twice"));
+        let has_huge_number = theirs.as_ref().is_err_and(|error| error.to_string().contains("range"));
+        prop_assert!(ours.is_ok() == theirs.is_ok() || has_key_twice || has_huge_number, "{}", text);
     }
 }
