@@ -91,6 +91,20 @@ fn a_file_in_apply_names_a_time_that_stays() {
 }
 
 #[test]
+fn a_second_apply_does_not_send_a_secret_again() {
+    let place = Place::new();
+    let server = place.start();
+    let apply = |path: &str| {
+        let url = format!("http://{}", server.address());
+        let documents = format!("target: ops\nkind: Slack\nurl: {url}/{path}\n---\nnotifications: all\nheartbeat_url: {url}/health\n");
+        Shell::new(&server).run_with_input(&["apply", "-f", "-"], &documents).out
+    };
+    assert!(apply("1").contains("1 created, 1 changed"));
+    assert!(apply("1").contains("no changes: 2 up to date"));
+    assert!(apply("2").contains("1 changed, 1 unchanged"));
+}
+
+#[test]
 fn small_files_and_variables_from_windows_work() {
     let place = Place::new();
     fs::create_dir(place.path("secrets")).unwrap();

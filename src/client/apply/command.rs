@@ -17,7 +17,7 @@ use crate::views::jobs::Deleted;
 use crate::views::summaries::{JobSummary, TargetSummary};
 use crate::views::targets::TargetView;
 
-use super::existing::{default_time_zone, look_up, sees_secrets};
+use super::existing::{default_time_zone, hide_known_secrets, look_up, sees_secrets};
 use super::files;
 use super::kinds::World;
 use super::names::lies_in_any_form;
@@ -33,8 +33,9 @@ const CHANGES: u8 = 2;
 const NOT_ALL: u8 = 3;
 
 pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
-    let documents = files::read(&command.files)?;
+    let mut documents = files::read(&command.files)?;
     let there = look_up(api, &documents.read, !command.prune.is_empty())?;
+    hide_known_secrets(api, &mut documents.read, &there);
     let who = api.get("/whoami")?.read()?;
     let world = World { now: screen.now, time_zone: default_time_zone(api, &documents.read)?, sees_secrets: sees_secrets(&who) };
     let mut plan = Changes::new(&documents.read, &there, &command.prune, &world);

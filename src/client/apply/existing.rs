@@ -1,6 +1,7 @@
 //! Reads the existing objects and the settings from the server.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
@@ -8,13 +9,15 @@ use crate::client::api::{Api, Ask};
 use crate::client::failure::Failure;
 use crate::client::{job_fields, many};
 use crate::model::input::tree::Document;
-use crate::model::{JobSpec, Role};
+use crate::model::notifications::target::HIDDEN;
+use crate::model::{Folder, JobSpec, Role};
 use crate::views::escape::encode;
 use crate::views::fields::field;
 use crate::views::jobs::{Next, Preview};
 use crate::views::open::Open;
 use crate::views::rights::WhoAmI;
 use crate::views::summaries::GrantSummary;
+use crate::views::targets::{CompareSecrets, SameSecrets};
 
 use super::kinds::{KINDS, Kind};
 use super::names::There;
@@ -73,10 +76,31 @@ pub fn list(api: &Api, kind: &Kind, folder: Option<&str>, mut take: impl FnMut(V
     Ok(())
 }
 
-/// The server's default time zone. Only requested if a job needs it.
+/// Replaces secrets that the server already has by `***`, which stands for the stored ones. Nobody can read them, so the server compares.
+pub fn hide_known_secrets(api: &Api, documents: &mut [Document], there: &There) {
+    for Document { fields, .. } in documents {
+        let kind = Kind::of(fields);
+        let is_secret = |(name, value): &(&String, &Value)| kind.schema()["properties"][name]["x-write-only"] == true && **value != HIDDEN;
+        let texts = fields.iter().filter(is_secret).filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())));
+        let secrets: BTreeMap<String, String> = texts.collect();
+        let Some(name) = kind.name_in(fields).ok().filter(|_| !secrets.is_empty()).map(Cow::into_owned) else { continue };
+        if !there.contains_key(&(kind.key, name.clone())) {
+            continue;
+        }
+        let question = CompareSecrets { target: (!kind.is_setting).then_some(name), secrets };
+        // If the server is older or refuses, the secrets count as changed.
+        let answer = api.call(&Ask::send("POST", "/notifications/compare", Some(json!(question))).repeatable());
+        let SameSecrets { same } = answer.and_then(|answer| answer.read()).unwrap_or_default();
+        fields.extend(same.into_iter().map(|name| (name, HIDDEN.into())));
+    }
+}
+
+/// The server's default time zone. Only requested if a job or a pause may need it.
 pub fn default_time_zone(api: &Api, documents: &[Document]) -> Result<String, Failure> {
-    let lacks_zone =
-        |Document { fields, .. }: &Document| Kind::of(fields).is_job() && fields.get(field!(JobSpec, time_zone)).is_none_or(Value::is_null);
+    let lacks_zone = |Document { fields, .. }: &Document| {
+        fields.contains_key(field!(Folder, pause))
+            || Kind::of(fields).is_job() && fields.get(field!(JobSpec, time_zone)).is_none_or(Value::is_null)
+    };
     if !documents.iter().any(lacks_zone) {
         return Ok("UTC".to_owned());
     }

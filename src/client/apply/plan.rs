@@ -1,15 +1,18 @@
 //! Compares the documents with the server, and plans the necessary changes. Pure.
 
+use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::client::job_fields;
+use crate::model::input::fields::{self, Relative};
+use crate::model::input::times::{self, Lasts};
 use crate::model::input::tree::{BODY_VALUES_MAX, Document, Place};
 use crate::model::{Folder, JobSpec, UnixMs, limits};
 use crate::views::fields::field;
 
 use super::changes::{Change, action_lines, differences};
-use super::kinds::{Kind, World};
+use super::kinds::{Kind, World, Wrong};
 use super::names::{Names, There, lies_in_any_form};
 use super::report::cut;
 
@@ -84,16 +87,19 @@ impl<'a> Changes<'a> {
     }
 
     fn add(&mut self, document: &Document, kind: &'static Kind, name: &str, there: &'a Value, world: &World) {
-        let fields = kind.fields(&document.fields);
+        let about = |why: &str| format!("{} `{}`: {why}", kind.noun, cut(name, NAME_CHARS_MAX));
+        let mut fields = kind.fields(&document.fields);
+        let read = normalize(kind, &mut fields, world).map(|warnings| {
+            self.warnings.extend(warnings.iter().map(|Wrong { path, why }| (document.place_of(path), about(why))));
+        });
         let is_over = |fields: &Map<String, Value>| {
             let at = fields.get(field!(JobSpec, at)).and_then(Value::as_str).and_then(|at| at.parse::<UnixMs>().ok());
             kind.is_job() && there.is_null() && at.is_some_and(|at| at <= world.now)
         };
-        if is_over(&fields) {
+        if read.is_ok() && is_over(&fields) {
             return self.over.push(name.to_owned());
         }
-        let about = |why: &str| format!("{} `{}`: {why}", kind.noun, cut(name, NAME_CHARS_MAX));
-        let whole = match kind.settle(name, &fields, there, world) {
+        let whole = match read.and_then(|()| kind.settle(name, &fields, there, world)) {
             Ok(whole) => whole,
             Err(wrong) => {
                 self.unpaused.extend(begins_pause(&fields, there).then(|| name.to_owned()));
@@ -144,6 +150,18 @@ impl<'a> Changes<'a> {
             runs_after: runs(&whole),
         });
     }
+}
+
+/// Converts durations, times and so on. Returns warnings about times whose meaning changes.
+fn normalize(kind: &Kind, document: &mut Map<String, Value>, world: &World) -> Result<Vec<Wrong>, Wrong> {
+    let now = times::present(world.now, TimeZone::get(&world.time_zone).unwrap_or(TimeZone::UTC));
+    let judge = |Relative { path, at, lasts }| match lasts {
+        Lasts::Never => {
+            Err(Wrong { why: format!("`{path}` would be another time each time you apply it. Write a date, such as `{at}`"), path })
+        }
+        _ => Ok(Wrong { why: format!("`{path}` means `{at}` now, and another time on another day. Write the date"), path }),
+    };
+    fields::normalize(kind.schema(), document, &now)?.into_iter().map(judge).collect()
 }
 
 fn size(fields: &Map<String, Value>) -> usize {

@@ -14,7 +14,7 @@ use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::notifications::target;
 use crate::model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind, limits};
-use crate::views::targets::TargetView;
+use crate::views::targets::{CompareSecrets, SameSecrets, TargetView};
 
 /// All targets, by name.
 pub fn views(context: &Context) -> Vec<TargetView> {
@@ -117,6 +117,20 @@ pub async fn test(context: Arc<Context>, mut request: Request) -> Answer {
 pub async fn announcements(context: Arc<Context>, _: Request) -> Answer {
     context.engine.catch_up().await;
     reply::json(StatusCode::OK, &context.engine.notifications().announcements.without_secrets())
+}
+
+/// `POST /notifications/compare`
+pub async fn compare(context: Arc<Context>, mut request: Request) -> Answer {
+    let CompareSecrets { target, secrets } = json::read(request.object().await?, &context.present())?;
+    context.engine.catch_up().await;
+    let all = context.engine.notifications();
+    let stored = match target {
+        Some(name) => serde_json::to_value(all.targets.iter().find(|(known, ..)| *known == name).map(|(_, target, _)| target)),
+        None => serde_json::to_value(all.announcements),
+    };
+    let stored = stored.map_err(Problem::internal)?;
+    let same = secrets.into_iter().filter(|(field, secret)| stored[field] == *secret).map(|(field, _)| field).collect();
+    reply::json(StatusCode::OK, &SameSecrets { same })
 }
 
 /// `PUT /notifications`

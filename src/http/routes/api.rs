@@ -21,7 +21,7 @@ use crate::views::cluster::{ClockWaitView, ForgiveClock, InvitationView, ListedI
 use crate::views::jobs::{JobView, Next, Preview};
 use crate::views::rights::{NewToken, TokenView, WhoAmI};
 use crate::views::runs::{Explanation, RunNow};
-use crate::views::targets::TargetView;
+use crate::views::targets::{CompareSecrets, SameSecrets, TargetView};
 
 use super::openapi;
 use super::route::{ADMIN, ANYONE, Content, EDITOR, OPERATOR, Route, VIEWER, by, route};
@@ -279,6 +279,9 @@ pub const ROUTES: &[Route] = &[
         .reads(form::schema_of::<Announcements>)
         .answers(&[(200, Json(form::schema_of::<Announcements>))])
         .fails(&[409]),
+    route("POST", "/notifications/compare", ADMIN, "Tells which secrets equal the stored ones. Changes nothing.", by!(targets::compare))
+        .reads(form::schema_of::<CompareSecrets>)
+        .answers(&[(200, Json(form::schema_of::<SameSecrets>))]),
     route("DELETE", "/sessions/{person}", ADMIN, "Signs a person out of all browsers.", by!(tokens::sign_out))
         .takes(&["cascade"])
         .answers(&[(204, Content::None)])

@@ -22,6 +22,9 @@ pub fn for_documents(path: &str, text: &str, import: &mut Import, mut each: impl
     for (place, why) in std::mem::take(&mut documents.broken) {
         import.fail(place.to_string(), why);
     }
+    for (place, what) in std::mem::take(&mut documents.warnings) {
+        import.lose(place.to_string(), what);
+    }
     for document in std::mem::take(&mut documents.read) {
         each(&document.place.to_string(), &Value::Object(document.fields), import);
     }
