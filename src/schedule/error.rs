@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use crate::model::text::is_deceptive;
+
 use super::field::Field;
 
 /// The maximum length of the text that an error repeats.
@@ -43,6 +45,8 @@ pub struct ScheduleError {
     length: usize,
     found: Box<str>,
     allowed: Cow<'static, str>,
+    /// Sentences that explain the cause, or say what to write instead.
+    advice: Option<Box<str>>,
 }
 
 impl ScheduleError {
@@ -81,6 +85,10 @@ impl ScheduleError {
     pub fn allowed(&self) -> &str {
         &self.allowed
     }
+
+    pub(super) fn advise(self, advice: String) -> ScheduleError {
+        ScheduleError { advice: Some(advice.into()), ..self }
+    }
 }
 
 impl fmt::Display for ScheduleError {
@@ -91,11 +99,35 @@ impl fmt::Display for ScheduleError {
         } else {
             write!(f, "`{}`", self.found)?
         }
-        write!(f, "; allowed: {}", self.allowed)
+        write!(f, "; allowed: {}", self.allowed)?;
+        self.advice.iter().try_for_each(|advice| write!(f, ". {advice}"))
     }
 }
 
 impl std::error::Error for ScheduleError {}
+
+/// The error for the first character that a user can't see, or can't tell from a space.
+pub(super) fn invisible(text: &str, part: Part) -> Option<ScheduleError> {
+    let (at, c, name) = text.char_indices().find_map(|(at, c)| Some((at, c, invisible_name(c)?)))?;
+    let error = Piece { full: text, start: at, end: at + c.len_utf8() }.error(part, "visible characters and ordinary spaces");
+    let advice = format!("This is {name} (U+{:04X}). Delete it, or type the text again", u32::from(c));
+    Some(ScheduleError { found: c.escape_unicode().to_string().into(), ..error }.advise(advice))
+}
+
+fn invisible_name(c: char) -> Option<&'static str> {
+    Some(match c {
+        ' '..='~' | '\t' | '\n' | '\x0c' | '\r' => return None,
+        '\u{a0}' | '\u{2007}' | '\u{202f}' => "a no-break space",
+        '\u{ad}' => "a soft hyphen",
+        '\u{200b}' => "a zero-width space",
+        '\u{feff}' => "a byte order mark",
+        _ if c.is_control() => "a control character",
+        _ if c.is_whitespace() => "a special space",
+        // Fillers, the empty Braille pattern and variation selectors.
+        '\u{34f}' | '\u{115f}' | '\u{1160}' | '\u{2800}' | '\u{3164}' | '\u{fe00}'..='\u{fe0f}' | '\u{ffa0}' => "an invisible character",
+        _ => return is_deceptive(c).then_some("an invisible character"),
+    })
+}
 
 /// A part of the user's text with its position, for error messages.
 #[derive(Clone, Copy)]
@@ -164,6 +196,7 @@ impl<'a> Piece<'a> {
             length: self.text().chars().count(),
             found: self.text().chars().take(FOUND_CHARS_MAX).map(visible).collect(),
             allowed: allowed.into(),
+            advice: None,
         }
     }
 }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! - `field`: the six fields. `hash`: the values of `H`. `every`: schedules by elapsed time. `error`: what is wrong with a text.
-//! - `fires`: a schedule within the time limits of its job.
+//! - `fires`: a schedule within the time limits of its job. `foreign`: advice for schedules of AWS EventBridge and Quartz.
 //! - `describe` says a schedule in English, and `changes` how daylight-saving time affects it.
 //!
 //! docs/schedules.md describes the syntax.
@@ -27,6 +27,7 @@ mod error;
 mod every;
 mod field;
 mod fires;
+mod foreign;
 mod hash;
 mod item;
 mod parse;
@@ -41,8 +42,10 @@ pub use describe::in_words;
 pub use error::{Part, ScheduleError};
 pub use field::Field;
 pub use fires::{JobFires, ScheduleCache};
+pub use foreign::foreign_warning;
 pub use hash::seed;
 
+use error::invisible;
 use every::Every;
 use parse::Meaning;
 use resolve::Clock;
@@ -89,8 +92,8 @@ impl Schedule {
     /// - `anchor` is the start of `@every`: the job's `starts_at`, or otherwise `created_at`.
     pub fn parse(text: &str, zone: Option<&str>, seed: u64, anchor: UnixMs) -> Result<Schedule, ScheduleError> {
         let (prefix, expression) = parse::prefix(text)?;
-        let zone = zone::choose(zone, prefix)?;
-        let kind = match parse::expression(expression, seed, anchor.0)? {
+        let zone = zone::choose(zone, prefix).map_err(|error| zone.and_then(|zone| invisible(zone, Part::TimeZone)).unwrap_or(error))?;
+        let kind = match parse::expression(expression, seed, anchor.0).map_err(|error| foreign::explain(error, prefix, expression))? {
             Meaning::Clock { calendar, interval: true } => Kind::Interval(calendar),
             Meaning::Clock { calendar, interval: false } => Kind::WallClock(calendar),
             Meaning::Every(every) => Kind::Every(every),

@@ -1,7 +1,7 @@
 //! Parses an expression: the time zone prefix, the `@` words, and the five or six fields.
 
 use super::canonical::{self, Fields};
-use super::error::{Part, Piece, ScheduleError};
+use super::error::{Part, Piece, ScheduleError, invisible};
 use super::every::{self, Every};
 use super::field::Field;
 use super::item;
@@ -10,7 +10,7 @@ use super::step::Calendar;
 /// The maximum length of an expression. The longest useful one (a full list in every field) has fewer than 500 bytes.
 pub(super) const TEXT_BYTES_MAX: usize = 1024;
 
-const FIELDS_ALLOWED: &str =
+pub(super) const FIELDS_ALLOWED: &str =
     "5 fields (minute hour day-of-month month day-of-week), 6 with the second first, or a word such as @daily or @every 1h30m";
 const WORDS_ALLOWED: &str = "@yearly, @annually, @monthly, @weekly, @daily, @midnight, @hourly or @every with a period such as 1h30m";
 
@@ -41,6 +41,8 @@ pub(super) fn prefix(text: &str) -> Result<(Option<Piece<'_>>, Piece<'_>), Sched
     if text.len() > TEXT_BYTES_MAX {
         return Err(whole.error(Part::Expression, format!("at most {TEXT_BYTES_MAX} bytes")));
     }
+    // No part of a valid expression has such a character.
+    invisible(text, Part::Expression).map_or(Ok(()), Err)?;
     let (word, rest) = whole.split_word();
     match word.split_once(b'=') {
         Some((key, name)) if matches!(key.text(), "CRON_TZ" | "TZ") => match name.is_empty() {

@@ -58,6 +58,17 @@ fn the_days_of_changing_clocks_are_as_the_page_says() {
 }
 
 #[test]
+fn foreign_schedules_get_the_advice_on_the_page() {
+    let rows: Vec<&str> = PAGE.lines().filter(|line| line.starts_with("| EventBridge") || line.starts_with("| Quartz")).collect();
+    assert_eq!(rows.len(), 6);
+    for row in rows {
+        let [_, theirs, verdict, ours, _] = row.split('`').collect::<Vec<_>>()[..] else { panic!("{row}") };
+        assert_eq!(crate::foreign::suggested(theirs).as_deref(), Some(ours));
+        assert_eq!(parse(theirs, "UTC").is_ok(), verdict.contains("a warning"), "{theirs}");
+    }
+}
+
+#[test]
 fn the_error_shown_is_the_one_given() {
     let error = parse("0 9-25 * * MON-FRI", "UTC").unwrap_err().to_string();
     assert!(PAGE.contains(&format!("```\n{error}\n```")), "{error}");

@@ -47,7 +47,6 @@ fn a_value_out_of_range_is_named_with_its_field_and_column() {
         ("ä ö * * *", "minute", 1, 1, "ä", "0-59"),
         ("0,ä,ö * * * *", "minute", 3, 1, "ä", "0-59"),
         ("0 \u{1f600} * * *", "hour", 3, 1, "\u{1f600}", "0-23"),
-        ("0\u{0} * * * *", "minute", 1, 2, "0\u{fffd}", "0-59"),
         ("0 L * * *", "hour", 3, 1, "L", "0-23"),
     ] {
         assert_refused(text, field, column, length, &format!("{field}, column {column}: found `{found}`; allowed: {allowed}"));
@@ -120,8 +119,7 @@ fn the_number_of_fields_and_the_words_are_checked() {
     assert_refused("", "schedule", 1, 0, &format!("schedule, column 1: found nothing; allowed: {FIELDS}"));
     assert_refused("* * * *", "schedule", 1, 7, &format!("schedule, column 1: found `* * * *`; allowed: {FIELDS}"));
     assert_refused(" 5 ", "schedule", 2, 1, &format!("schedule, column 2: found `5`; allowed: {FIELDS}"));
-    // Quartz has a seventh field for the year.
-    assert_refused("0 0 12 1 1 ? 2030", "schedule", 14, 4, &format!("schedule, column 14: found `2030`; allowed: {FIELDS}"));
+    assert_refused("0 0 12 1 1 ? date", "schedule", 14, 4, &format!("schedule, column 14: found `date`; allowed: {FIELDS}"));
     assert_refused("0 0 12 1 1 ? 2030 x", "schedule", 14, 6, &format!("schedule, column 14: found `2030 x`; allowed: {FIELDS}"));
     assert_refused("@reboot", "schedule", 1, 7, &format!("schedule, column 1: found `@reboot`; allowed: {WORDS}"));
     assert_refused("@", "schedule", 1, 1, &format!("schedule, column 1: found `@`; allowed: {WORDS}"));
@@ -190,6 +188,24 @@ fn zones_are_checked_where_they_were_given() {
         assert_eq!((error.length(), error.allowed()), (name.len(), allowed));
         assert!(error.found().len() <= 40);
     }
+}
+
+#[test]
+fn an_invisible_character_is_named() {
+    for (text, column, found, name) in [
+        ("0\u{a0}7\u{a0}*\u{a0}*\u{a0}*", 2, "\\u{a0}", "a no-break space (U+00A0)"),
+        ("\u{feff}TZ=UTC @daily", 1, "\\u{feff}", "a byte order mark (U+FEFF)"),
+        ("@every\u{2003}1h", 7, "\\u{2003}", "a special space (U+2003)"),
+        ("ä * * * *\u{202c}", 10, "\\u{202c}", "an invisible character (U+202C)"),
+        ("0\u{0} * * * *", 2, "\\u{0}", "a control character (U+0000)"),
+    ] {
+        let advice = format!("This is {name}. Delete it, or type the text again");
+        let message = format!("schedule, column {column}: found `{found}`; allowed: visible characters and ordinary spaces. {advice}");
+        assert_refused(text, "schedule", column, 1, &message);
+    }
+    let error = parse("@daily", "Europe/Berlin\u{200b}").unwrap_err();
+    assert!(error.property() == "time_zone" && error.to_string().contains("a zero-width space"), "{error}");
+    assert!(parse("\t0\x0c7\r\n* * *\n", "UTC").is_ok(), "the blanks of ASCII stay valid");
 }
 
 #[test]

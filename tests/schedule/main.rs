@@ -7,6 +7,7 @@ mod dialect;
 mod docs;
 mod errors;
 mod every;
+mod foreign;
 mod oracle;
 mod properties;
 mod random;
