@@ -14,6 +14,7 @@ use ureq::tls::TlsConfig;
 use ureq::{Agent, Body, Error, Timeout};
 
 use crate::cli::client::SERVER_DEFAULT;
+use crate::model::text::shell::flag;
 use crate::tls::trusted_by_clients;
 use crate::views::escape::encode;
 
@@ -216,6 +217,7 @@ impl Api {
         let mut deadline = None;
         loop {
             let (failure, wait) = match self.attempt_each(ask, is_repeated) {
+                Ok(response) if let Some(failure) = not_the_api(&self.servers[self.current.get()], &response) => return Err(failure),
                 Ok(response) if response.status().is_success() => return Ok(response),
                 Ok(response) => {
                     let wait = retry_after(&response);
@@ -342,8 +344,8 @@ impl Api {
                 false if text.is_empty() => "",
                 false => ",",
             };
-            screen.write(before.as_bytes())?;
-            screen.write(text.as_bytes())
+            screen.json_part(before)?;
+            screen.json_part(text)
         })?;
         if screen.is_json() { screen.json("]") } else { screen.table(heading, rows) }.map(|()| is_from_ledger)
     }
@@ -357,6 +359,21 @@ fn whole(body: Body) -> Result<Vec<u8>, Failure> {
 fn base(server: &str) -> String {
     let server = server.trim().trim_end_matches('/');
     if server.contains("://") { server.to_owned() } else { format!("http://{server}") }
+}
+
+/// The error if `server` is the address of web pages. The error pages of a proxy don't count, because their status may ask for a retry.
+fn not_the_api(server: &str, response: &Response<Body>) -> Option<Failure> {
+    let is_page = response.headers().get("content-type").is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
+    if !is_page && !response.status().is_redirection() || response.status().is_server_error() {
+        return None;
+    }
+    let path = server.find("://").map_or(0, |at| at + "://".len());
+    let advice = match format!("{}/", &server[path..]).find("/ui/") {
+        Some(at) => format!("Leave out /ui/ and the rest: {}", flag("--server", &server[..path + at])),
+        None if response.status().is_success() => "Give it the URL of a Chrono-Flow server".to_owned(),
+        None => return None,
+    };
+    Some(Failure::Usage(format!("--server is `{server}`, which has web pages and not the API. {advice}")))
 }
 
 /// Classifies a failed attempt.

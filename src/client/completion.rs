@@ -10,6 +10,9 @@ use clap_complete::env::{Bash, EnvCompleter, Fish, Zsh};
 
 use crate::cli::Cli;
 use crate::cli::client::{SERVER_DEFAULT, Shell};
+use crate::model::text::alike::composed;
+use crate::model::text::is_deceptive;
+use crate::model::text::shell::is_plain;
 use crate::views::escape::encode;
 use crate::views::summaries::{FolderSummary, JobSummary, WorkerSummary};
 
@@ -23,6 +26,30 @@ const VARIABLE: &str = "CHRONO_FLOW_COMPLETE";
 const PROGRAM: &str = "chrono-flow";
 /// Maximum number of suggested names.
 const NAMES_MAX: usize = 200;
+
+/// Goes in front of clap's function for Bash, which would see only the part of a word after the last `:` or `=`.
+const BASH_WORDS: &str = r#"_chrono_flow() {
+    # Bash splits words at : and =. Join the pieces that have no blank between them.
+    local line=${COMP_LINE:0:COMP_POINT} joined=() last=-1 piece rest
+    for piece in "${COMP_WORDS[@]:0:COMP_CWORD+1}"; do
+        rest=${line#"${line%%[![:space:]]*}"}
+        if [[ $last -lt 0 || $rest != "$line" ]]; then last=$((last + 1)); fi
+        joined[last]+=${rest:0:${#piece}}
+        line=${rest:${#piece}}
+    done
+    local COMP_WORDS=("${joined[@]}" "${COMP_WORDS[@]:COMP_CWORD+1}")
+    local COMP_CWORD=$last word=${joined[last]} offers offer
+    if [[ $word == *[\'\"]"$2" ]]; then word=$2; fi
+    _clap_complete_chrono_flow "$1" "$word" "$3"
+    # Bash replaces only $2, the end of the word.
+    local kept=${word%"$2"}
+    offers=("${COMPREPLY[@]}")
+    COMPREPLY=()
+    for offer in "${offers[@]}"; do
+        if [[ $offer == "$kept"* ]]; then COMPREPLY+=("${offer#"$kept"}"); fi
+    done
+}
+"#;
 
 /// Reads the names in a list.
 type Names = fn(&ApiResponse) -> Result<Vec<String>, Failure>;
@@ -61,6 +88,7 @@ fn names(list: &str, read: Names, typed: &OsStr) -> Vec<CompletionCandidate> {
     // The shell passes on the typed words. One of them may name the server.
     let words: Vec<String> = std::env::args().collect();
     let flag = words.iter().position(|word| word == "--server").and_then(|at| words.get(at + 1)).cloned();
+    let flag = flag.or_else(|| words.iter().find_map(|word| word.strip_prefix("--server=")).map(str::to_owned));
     let servers = flag.or_else(|| std::env::var("CHRONO_FLOW_SERVER").ok()).unwrap_or_else(|| SERVER_DEFAULT.to_owned());
     let servers: Vec<String> = servers.split(',').map(str::to_owned).collect();
     let file = |variable: &str| std::env::var_os(variable).filter(|path| !path.is_empty());
@@ -70,7 +98,8 @@ fn names(list: &str, read: Names, typed: &OsStr) -> Vec<CompletionCandidate> {
         let api = Api::new(&servers, file("CHRONO_FLOW_CA_FILE").as_deref().map(Path::new), token)?;
         read(&api.call(&Ask::get(format!("{list}{query}")).impatient())?)
     };
-    let names = ask().unwrap_or_default().into_iter().filter(|name| name.starts_with(&typed));
+    let beginning = composed(&typed);
+    let names = ask().unwrap_or_default().into_iter().filter(|name| composed(name).starts_with(&beginning) && !name.contains(is_deceptive));
     // Only Bash sets this. It inserts the words without escaping them.
     let is_bash = std::env::var_os("_CLAP_COMPLETE_COMP_TYPE").is_some();
     names.take(NAMES_MAX).map(|name| CompletionCandidate::new(if is_bash { escaped(&name) } else { name })).collect()
@@ -78,19 +107,22 @@ fn names(list: &str, read: Names, typed: &OsStr) -> Vec<CompletionCandidate> {
 
 /// Adds a backslash before all characters with a special meaning in Bash.
 fn escaped(name: &str) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "_-./:@%+,=".contains(c);
     name.chars().flat_map(|c| ['\\'].into_iter().filter(move |_| !is_plain(c)).chain([c])).collect()
 }
 
 /// The script by which a shell asks this program.
 pub fn script(screen: &Screen, shell: Shell) -> Outcome {
-    let shell: &dyn EnvCompleter = match shell {
+    let completer: &dyn EnvCompleter = match shell {
         Shell::Bash => &Bash,
         Shell::Zsh => &Zsh,
         Shell::Fish => &Fish,
     };
     let mut script = Vec::new();
-    shell.write_registration(VARIABLE, PROGRAM, PROGRAM, PROGRAM, &mut script)?;
+    completer.write_registration(VARIABLE, PROGRAM, PROGRAM, PROGRAM, &mut script)?;
+    if matches!(shell, Shell::Bash) {
+        let of_clap = String::from_utf8_lossy(&script).replace("-F _clap_complete_chrono_flow", "-F _chrono_flow");
+        script = format!("{BASH_WORDS}{of_clap}").into_bytes();
+    }
     screen.raw(&script)?;
     Ok(0)
 }

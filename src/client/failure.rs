@@ -117,11 +117,15 @@ impl Problem {
         let source = place.as_ref().and_then(|place| sent?[place.as_str()].as_str());
         let length = members.length.unwrap_or(1);
         let pointer = source.zip(members.column).map(|(text, column)| Pointer { text: text.to_owned(), column, length });
-        let shown: String = body.trim().chars().take(200).collect();
+        let shown = match body.trim() {
+            "" => "the server gave no reason".to_owned(),
+            page if page.starts_with('<') => "the response is a web page, perhaps from a proxy. Check --server".to_owned(),
+            text => text.chars().take(200).collect(),
+        };
         Problem {
             status,
             code: text(&code).unwrap_or_else(|| format!("HTTP {status}")),
-            detail: text(&detail).unwrap_or(if shown.is_empty() { "the server gave no reason".to_owned() } else { shown }),
+            detail: text(&detail).unwrap_or(shown),
             place,
             job_id: members.job_id,
             pointer,
@@ -207,9 +211,10 @@ mod tests {
     }
 
     #[test]
-    fn responses_without_a_problem_document_are_shown_unchanged() {
+    fn responses_without_a_problem_document_are_shown_unless_they_are_html() {
         assert_eq!(Problem::read(502, "bad gateway\n", None).to_string(), "bad gateway [HTTP 502]");
         assert_eq!(Problem::read(500, "", None).to_string(), "the server gave no reason [HTTP 500]");
+        assert!(Problem::read(502, "\n<html>Bad", None).to_string().starts_with("the response is a web page"));
     }
 
     #[test]

@@ -8,12 +8,12 @@ use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Stdout, Write};
 
 use comfy_table::{CellAlignment, ContentArrangement, Table};
 use jiff::tz::TimeZone;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
 use crate::cli::client::Format;
 use crate::model::UnixMs;
-use crate::model::text::visible;
+use crate::model::text::{is_deceptive, visible, visible_json, visible_yaml};
 use crate::os::clock;
 
 use super::failure::Failure;
@@ -78,6 +78,11 @@ impl Screen {
         Ok(self.out.borrow_mut().write_all(bytes)?)
     }
 
+    /// Prints a part of a JSON document.
+    pub fn json_part(&self, text: &str) -> Result<(), Failure> {
+        self.write(visible_json(text).as_bytes())
+    }
+
     pub fn write(&self, bytes: &[u8]) -> Result<(), Failure> {
         match self.format {
             Format::Yaml => self.held.borrow_mut().extend_from_slice(bytes),
@@ -90,9 +95,7 @@ impl Screen {
         let held = self.held.take();
         if !held.is_empty() {
             let value: Value = serde_json::from_slice(&held).map_err(Failure::of_response)?;
-            let text =
-                serde_saphyr::to_string(&value).map_err(|error| Failure::Failed(format!("can't convert the response to YAML: {error}")))?;
-            self.out.borrow_mut().write_all(text.as_bytes())?;
+            self.raw(yaml(&value).as_bytes())?;
         }
         Ok(self.out.borrow_mut().flush()?)
     }
@@ -102,9 +105,9 @@ impl Screen {
         self.raw_line(visible(&text.to_string()))
     }
 
-    /// Prints a response of the API without changes.
+    /// Prints a response of the API with the same value.
     pub fn json(&self, text: &str) -> Result<(), Failure> {
-        self.raw_line(text.trim_end())
+        self.raw_line(visible_json(text.trim_end()))
     }
 
     fn raw_line(&self, text: impl Display) -> Result<(), Failure> {
@@ -188,7 +191,7 @@ impl Screen {
         }
         let width = pairs.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
         for (name, value) in pairs.iter().filter(|(_, value)| !value.is_empty()) {
-            let mut lines = value.lines().map(visible);
+            let mut lines = value.split_terminator('\n').map(visible);
             let (on, off) = if self.has_colour { (BOLD, PLAIN) } else { ("", "") };
             self.raw_line(format_args!("{on}{name:width$}{off}  {}", lines.next().unwrap_or_default()))?;
             for line in lines {
@@ -209,6 +212,29 @@ impl Screen {
     }
 }
 
+/// A value as YAML, with escapes for deceptive characters.
+pub fn yaml(value: &Value) -> String {
+    // JSON is valid YAML, and has all texts in double quotes.
+    let text = serde_saphyr::to_string(&Quoted(value)).unwrap_or_else(|_| format!("{value:#}\n"));
+    visible_yaml(&text).into_owned()
+}
+
+/// Puts text with deceptive characters in double quotes, because only there YAML has escapes. Fails if a key has one.
+struct Quoted<'a>(&'a Value);
+
+impl Serialize for Quoted<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let deceives = |text: &str| text.contains(|c| c != '\n' && is_deceptive(c));
+        match self.0 {
+            Value::String(text) if deceives(text) => serde_saphyr::DoubleQuoted(text).serialize(serializer),
+            Value::Array(items) => serializer.collect_seq(items.iter().map(Quoted)),
+            Value::Object(pairs) if pairs.keys().any(|key| deceives(key)) => Err(serde::ser::Error::custom("a key needs double quotes")),
+            Value::Object(pairs) => serializer.collect_map(pairs.iter().map(|(key, value)| (key, Quoted(value)))),
+            other => other.serialize(serializer),
+        }
+    }
+}
+
 fn ask(question: &str, mut from: impl BufRead) -> bool {
     let _ = write!(io::stderr(), "{} [y/N] ", visible(question));
     let mut answer = String::new();
@@ -219,6 +245,11 @@ fn ask(question: &str, mut from: impl BufRead) -> bool {
 /// Prints a note on standard error. Ignores errors.
 pub fn note(text: impl Display) {
     let _ = writeln!(io::stderr(), "{}", visible(&text.to_string()));
+}
+
+/// Prints warnings on standard error.
+pub fn warn(warnings: &[String]) {
+    warnings.iter().for_each(|warning| note(format_args!("warning: {warning}")));
 }
 
 pub fn or_empty(value: Option<impl Display>) -> String {

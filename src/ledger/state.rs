@@ -271,6 +271,10 @@ impl Ledger {
     pub fn is_drained(&self, worker: &WorkerId) -> bool {
         !self.settings.is_empty() && self.setting(DRAINED, &worker.0).is_some()
     }
+    /// The paths of the folders with settings.
+    pub(crate) fn folder_paths(&self) -> impl Iterator<Item = &str> {
+        self.settings_of(FOLDER).map(|(path, _)| path)
+    }
     /// Folders with settings, by path.
     pub fn folders(&self) -> impl Iterator<Item = (&str, Folder)> {
         // If a later version wrote the settings and this one can't read them, they have no effect here.

@@ -13,6 +13,8 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::fs::Mode;
 use rustix::process::{DumpableBehavior, getegid, geteuid, set_dumpable_behavior, umask};
 
+use crate::model::text::shell::quoted;
+
 const ROOT: u32 = 0;
 const DIR_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
@@ -61,8 +63,9 @@ pub fn take_dir(path: &Path) -> Result<()> {
     ensure!(
         is.uid() == user || is.uid() == ROOT,
         "the data directory {dir} belongs to user {}, but this process runs as user {user}. Start it as the owner, change the owner \
-         (chown -R {user} {dir}), or use another --data-dir",
-        is.uid()
+         (chown -R {user} {}), or use another --data-dir",
+        is.uid(),
+        quoted(&path.to_string_lossy())
     );
     let writer = match is.mode() {
         mode if mode & OTHERS_WRITE != 0 => "every user".to_owned(),
@@ -71,9 +74,10 @@ pub fn take_dir(path: &Path) -> Result<()> {
         _ => return check_owners(path, user),
     };
     bail!(
-        "{writer} may write to the data directory {dir}. Forbid that (chmod go-w {dir}), or use a new directory in it, which is \
+        "{writer} may write to the data directory {dir}. Forbid that (chmod go-w {}), or use a new directory in it, which is \
          created only for this user: --data-dir {}",
-        path.join("chrono-flow").display()
+        quoted(&path.to_string_lossy()),
+        quoted(&path.join("chrono-flow").to_string_lossy())
     )
 }
 

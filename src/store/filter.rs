@@ -3,11 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use crate::model::jobs::folder::lies_in;
+use crate::model::text::alike::{folded, same};
 use crate::model::{JobId, JobSpec, Run, RunId, RunState, UnixMs};
 
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct JobFilter {
-    /// A text in the name. Upper and lower case of ASCII letters are the same.
+    /// A text in the name. Case and Unicode form don't matter. A database ignores only the case of ASCII letters.
     pub name: Option<String>,
     pub is_enabled: Option<bool>,
     /// The labels that the job must have. None as the value accepts any value.
@@ -21,21 +22,38 @@ pub struct JobFilter {
 impl JobFilter {
     /// Whether a job matches, apart from its labels.
     pub fn accepts(&self, name: &str, is_enabled: bool) -> bool {
-        self.within.as_ref().is_none_or(|folders| folders.iter().any(|folder| lies_in(name, folder)))
-            && self.folder.as_ref().is_none_or(|folder| lies_in(name, folder))
-            && self.name.as_ref().is_none_or(|text| contains_in_any_case(name.as_bytes(), text.as_bytes()))
-            && self.is_enabled.is_none_or(|wanted| wanted == is_enabled)
+        self.matcher()(name, is_enabled)
+    }
+
+    /// Like `accepts`, for many jobs.
+    pub(crate) fn matcher(&self) -> impl Fn(&str, bool) -> bool {
+        let text = self.name.as_deref().map(folded);
+        move |name, is_enabled| {
+            self.within.as_ref().is_none_or(|folders| folders.iter().any(|folder| lies_in(name, folder)))
+                && self.folder.as_ref().is_none_or(|folder| lies_in(name, folder))
+                && text.as_ref().is_none_or(|text| contains(name, text))
+                && self.is_enabled.is_none_or(|wanted| wanted == is_enabled)
+        }
+    }
+
+    /// Parses `name` or `name=value`.
+    pub(crate) fn label(text: &str) -> (String, Option<String>) {
+        text.split_once('=').map_or((text.to_owned(), None), |(name, value)| (name.to_owned(), Some(value.to_owned())))
     }
 
     pub fn accepts_labels(&self, spec: &JobSpec) -> bool {
-        self.labels
-            .iter()
-            .all(|(name, value)| spec.labels.get(name).is_some_and(|given| value.as_ref().is_none_or(|wanted| given == wanted)))
+        self.labels.iter().all(|(name, value)| {
+            spec.labels.iter().any(|(own, given)| same(own, name) && value.as_ref().is_none_or(|wanted| same(given, wanted)))
+        })
     }
 }
 
-/// A search calls this for every job. Comparing the first byte alone rules out most positions quickly.
-fn contains_in_any_case(name: &[u8], text: &[u8]) -> bool {
+/// `text` is folded. A search calls this for every job. Comparing the first byte alone rules out most positions quickly.
+fn contains(name: &str, text: &str) -> bool {
+    if !name.is_ascii() {
+        return folded(name).contains(text);
+    }
+    let (name, text) = (name.as_bytes(), text.as_bytes());
     let Some(first) = text.first() else { return true };
     name.windows(text.len()).any(|part| part[0].eq_ignore_ascii_case(first) && part.eq_ignore_ascii_case(text))
 }

@@ -4,6 +4,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::model::Role;
 
+use super::harmless::harmless;
 use super::time::Clock;
 use super::widgets::{icon, prose};
 
@@ -33,7 +34,7 @@ const PAGES: &[(&str, &str)] =
 /// A complete document around the content of `main`.
 pub fn document(frame: &Frame, main: &Markup) -> Markup {
     let Frame { title, page, theme, clock, version, role, sees_all, who } = *frame;
-    html! {
+    let page = html! {
         (DOCTYPE)
         html lang="en" data-theme=[theme] {
             head {
@@ -85,7 +86,8 @@ pub fn document(frame: &Frame, main: &Markup) -> Markup {
                 (main)
             }
         }
-    }
+    };
+    PreEscaped(harmless(page.into_string()))
 }
 
 /// The content of an empty page, or of an error page.

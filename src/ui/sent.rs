@@ -5,6 +5,7 @@
 
 use maud::{Markup, html};
 
+use super::harmless::harmless;
 use super::widgets::{icon, prose};
 
 /// The hidden field with the page of a form. After an error, the address of the browser no longer tells it.
@@ -36,7 +37,7 @@ pub fn refill(page: &str, sent: &Sent, why: Option<&str>) -> Option<String> {
         tags[from - 1].text += &html! { div.notice.failed role="alert" { (icon("failed")) p { (prose(why)) } } }.into_string();
         tags[to - 1].text += &html! { input type="hidden" name=(BACK) value=(sent.back); }.into_string();
     }
-    Some(tags.iter().fold(start.to_owned(), |page, tag| page + &tag.html()))
+    Some(harmless(tags.iter().fold(start.to_owned(), |page, tag| page + &tag.html())))
 }
 
 /// The error, if the page of the form can't be shown. It has a copy of the form, so that the user can send it again.

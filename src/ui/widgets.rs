@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::model::{Run, RunState, Trouble};
+use crate::schedule::foreign_warning;
 
 use super::time::Clock;
 
@@ -42,6 +43,15 @@ pub fn trouble(trouble: &Trouble, clock: &Clock) -> Markup {
         div.notice.skipped role="status" data-code=(trouble.code) {
             (icon("skipped"))
             p { b { (trouble.summary) } " Since " (clock.when(trouble.since)) ". " (trouble.impact) " " (trouble.action) }
+        }
+    }
+}
+
+/// The warning about a schedule that means something else in AWS or Quartz.
+pub fn schedule_warning(expression: Option<&str>) -> Markup {
+    html! {
+        @if let Some(warning) = expression.and_then(foreign_warning) {
+            div.notice.skipped data-warning { (icon("skipped")) p { (prose(&warning)) "." } }
         }
     }
 }

@@ -7,3 +7,8 @@ pub const STDERR: &str = "stderr";
 pub const DROPPED: &str = "dropped";
 /// The last event. The data is the run, as JSON.
 pub const END: &str = "end";
+
+/// With this header, a client asks for the field [`BYTES`].
+pub const BYTES_HEADER: &str = "X-Chrono-Flow-Bytes";
+/// The field with the exact output in Base64, if the data differs from it. Events can't carry a CR or invalid UTF-8.
+pub const BYTES: &str = "bytes";

@@ -46,6 +46,9 @@ pub struct JobView<Spec> {
     /// How many runs of a paused job may still start, because their workers have not confirmed that they won't.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub pending_revocations: u32,
+    /// Likely mistakes, such as a schedule that means something else in AWS. Only in the response to a change, and only if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 fn is_zero(value: &u32) -> bool {
@@ -102,6 +105,7 @@ impl<'a> JobView<&'a JobSpec> {
             is_done: !is_paused && is_bounded && next_fire_at.is_none(),
             last_run: last_run.map(LastRun::from),
             pending_revocations: 0,
+            warnings: Vec::new(),
         }
     }
 }
@@ -109,6 +113,11 @@ impl<'a> JobView<&'a JobSpec> {
 /// For example `Weekdays at 08:00, Berlin time`.
 pub fn in_words(spec: &JobSpec) -> Option<String> {
     schedule::in_words(spec.schedule.as_deref()?, &spec.time_zone, schedule::seed(&spec.name)).ok()
+}
+
+/// The likely mistakes in a valid schedule.
+pub fn warnings(expression: Option<&str>) -> Vec<String> {
+    expression.and_then(schedule::foreign_warning).into_iter().collect()
 }
 
 /// The earliest time at which a job may run: now, or the end of its folder's pause.
@@ -146,6 +155,9 @@ pub struct Next {
     #[serde(default)] // Release 1 does not send it.
     #[schemars(!default)]
     pub clock_changes: Vec<ClockChange>,
+    /// Likely mistakes, such as a schedule that means something else in AWS. Only if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A schedule to test.

@@ -32,6 +32,37 @@ fn a_shell_is_offered_commands_and_the_names_of_jobs() {
 }
 
 #[test]
+#[ignore = "needs bash"]
+fn bash_completes_names_with_colons_and_equal_signs() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    for name in ["db:backup", "db:old one", "env=prod:1"] {
+        shell.ok(&["job", "create", name, "--command", "true"]);
+    }
+    let folder = std::path::Path::new(env!("CARGO_BIN_EXE_chrono-flow")).parent().unwrap();
+    let (host, port) = server.address().split_once(':').unwrap();
+    // The typed text, its pieces as Bash splits them, and the end that Bash replaces.
+    for (typed, pieces, end, expected) in [
+        ("db:b", "db : b", "b", "backup\n"),
+        ("db:", "db :", "", "backup\nold\\ one\n"),
+        ("env=prod:", "env = prod :", "", "1\n"),
+        ("en", "en", "en", "env=prod:1\n"),
+    ] {
+        let script = format!(
+            "source <(chrono-flow completion bash)
+             COMP_LINE='chrono-flow --server {host}:{port}  job run {typed}'; COMP_POINT=${{#COMP_LINE}}
+             COMP_WORDS=(chrono-flow --server {host} : {port} job run {pieces}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); COMP_TYPE=9
+             registered=($(complete -p chrono-flow)); ${{registered[-2]}} chrono-flow '{end}' run; printf '%s\\n' \"${{COMPREPLY[@]}}\""
+        );
+        let mut bash = Command::new("bash");
+        bash.args(["-c", &script]).env("CHRONO_FLOW_SERVER", "http://127.0.0.1:1");
+        let output = bash.env("PATH", format!("{}:/usr/bin:/bin", folder.display())).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{typed}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+}
+
+#[test]
 fn there_is_a_manual_page_for_each_command() {
     let place = Place::new();
     let shell = Shell::at("http://127.0.0.1:1");

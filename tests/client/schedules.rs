@@ -1,7 +1,8 @@
-//! Tests of `schedule next`, which needs no server.
+//! Tests of `schedule next`, which needs no server, and of warnings about schedules.
 
 use serde_json::json;
 
+use crate::server::Place;
 use crate::shell::Shell;
 
 fn offline() -> Shell {
@@ -36,6 +37,33 @@ fn errors_point_at_the_wrong_part_of_an_expression() {
     assert_eq!(lines[1..], ["  0 25 * * *", "    ^^"]);
     let err = offline().fails(1, &["schedule", "next", "@daily", "--time-zone", "Mars/Olympus"]);
     assert!(err.contains("field time_zone") && err.contains("\n  Mars/Olympus\n  ^^^^^^^^^^^^\n"), "{err}");
+}
+
+#[test]
+fn a_schedule_of_aws_gets_a_warning_wherever_it_is_entered() {
+    let place = Place::new();
+    let server = place.start();
+    let (shell, api) = (Shell::new(&server), server.api());
+    for args in [
+        &["schedule", "next", "0 12 * * ? *"][..],
+        &["job", "create", "a", "--schedule", "0 12 * * ? *", "--command", "true"],
+        &["job", "edit", "a", "--schedule", "0 12 * * ? *", "-o", "json"],
+        &["job", "next", "a"],
+        &["job", "show", "a"],
+    ] {
+        let left = shell.run(args);
+        assert!(left.code == 0 && left.err.starts_with("warning: ") && left.err.contains("write `0 12 * * *`"), "{args:?}: {}", left.err);
+    }
+    for page in ["/ui/jobs/1", "/ui/jobs/1/edit", "/ui/preview?schedule=0+12+*+*+%3F+*"] {
+        assert!(api.get(page).text.contains("write <code>0 12 * * *</code>"), "{page}");
+    }
+    let preview =
+        |schedule: &str| api.call("POST", "/schedules/preview", &[], Some(&json!({"schedule": schedule}).to_string())).expect(200);
+    assert!(preview("0 12 * * ? *")["warnings"][0].is_string() && preview("0 12 * * *").get("warnings").is_none());
+    let changed = api.patch(&json!({"id": 1}), json!({"schedule": "0 0 7 ? * 6L"}));
+    assert!(changed["warnings"][0].as_str().unwrap().contains("`0 0 7 * * FRIL`"), "{changed}");
+    api.call("PUT", "/jobs/1", &[], Some(&changed.to_string())).expect(200);
+    assert_eq!(api.patch(&changed, json!({"schedule": "0 0 7 ? * FRIL"})).get("warnings"), None);
 }
 
 #[test]

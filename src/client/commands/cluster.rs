@@ -12,6 +12,7 @@ use crate::cli::client::{ClusterCommand, Format};
 use crate::client::api::{Api, ApiResponse, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note, or_empty};
+use crate::model::text::shell::operand;
 use crate::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Transfer};
 use crate::views::summaries::{ClusterSummary, MemberSummary, RunSummary, TroubleSummary};
 
@@ -164,7 +165,10 @@ fn replace(api: &Api, screen: &Screen, id: u64, address: Option<String>) -> Outc
     note("next steps:");
     note(format_args!("  1. Make sure that the old controller {id} is stopped"));
     note(format_args!("  2. Start the new one with the same flags (--node-id {id}) and an empty --data-dir, reachable at {address}"));
-    note(format_args!("  3. Wait until it has caught up. You can repeat this command: chrono-flow cluster replace {id} {address}"));
+    note(format_args!(
+        "  3. Wait until it has caught up. You can repeat this command: chrono-flow cluster replace {id} {}",
+        operand(&address)
+    ));
     add(api, screen, id, &address)
 }
 

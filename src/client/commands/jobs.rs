@@ -8,7 +8,7 @@ use crate::cli::client::{Format, JobCommand, JobList};
 use crate::client::api::{Api, ApiResponse, Ask, parse};
 use crate::client::editor::Draft;
 use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, note, or_empty, pairs, text};
+use crate::client::screen::{Screen, note, or_empty, pairs, text, warn};
 use crate::client::{job_fields, times};
 use crate::model::JobSpec;
 use crate::model::jobs::folder;
@@ -61,6 +61,7 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
         JobCommand::Next { job, count } => {
             let found = Found::look_up(api, &job)?;
             let answer = api.get(format!("{}/next?count={count}", found.path()))?;
+            warn(&answer.read::<Next>()?.warnings);
             answer.show(screen, |next: Next| schedules::show_fires(screen, &next.next, &next.clock_changes, &found.job.spec.time_zone))
         }
     }
@@ -105,6 +106,7 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
     };
     found.answer.show(screen, |job: Map<String, Value>| {
         let next: Next = api.get(format!("{}/next?count=1", found.path()))?.read()?;
+        warn(&next.warnings);
         let changes: Vec<String> = next.clock_changes.into_iter().map(|change| change.in_words).collect();
         let details = job.iter().map(|(name, value)| (name.as_str(), shown(name, value)));
         screen.details(&details.chain([("clock changes", changes.join("\n"))]).collect::<Vec<_>>())
@@ -141,6 +143,7 @@ pub fn why(api: &Api, screen: &Screen, job: &str, time: Option<&str>) -> Outcome
 
 /// Prints the result of a change.
 fn written(screen: &Screen, verb: &str, answer: &ApiResponse) -> Outcome {
+    warn(&answer.read::<JobSummary>()?.warnings);
     answer.show(screen, |job: JobSummary| {
         if screen.format == Format::Name {
             return screen.line(job.spec.name);

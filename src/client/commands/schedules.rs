@@ -4,12 +4,12 @@ use serde_json::json;
 
 use crate::cli::client::{Format, ScheduleCommand};
 use crate::client::failure::{Failure, Outcome, Problem};
-use crate::client::screen::Screen;
+use crate::client::screen::{Screen, warn};
 use crate::client::times;
 use crate::model::{UnixMs, limits};
 use crate::schedule::{self, ClockChange, Part, Schedule};
 use crate::views::fields::field;
-use crate::views::jobs::Next;
+use crate::views::jobs::{Next, warnings};
 
 /// How many clock changes are described. The same as on the server.
 const CLOCK_CHANGES: usize = 2;
@@ -28,8 +28,14 @@ pub fn run(screen: &Screen, command: ScheduleCommand) -> Outcome {
     let fires = std::iter::successors(schedule.next_after(from), |fire| schedule.next_after(*fire));
     let fires: Vec<UnixMs> = fires.take(count as usize).collect();
     let changes = schedule.clock_changes(from, CLOCK_CHANGES);
+    let mut next = json!({field!(Next, next): fires, field!(Next, clock_changes): changes});
+    let warnings = warnings(Some(&expression));
+    if !warnings.is_empty() {
+        warn(&warnings);
+        next[field!(Next, warnings)] = json!(warnings);
+    }
     match screen.is_json() {
-        true => screen.json(&json!({field!(Next, next): fires, field!(Next, clock_changes): changes}).to_string())?,
+        true => screen.json(&next.to_string())?,
         false => show_fires(screen, &fires, &changes, schedule.zone_name())?,
     }
     Ok(0)

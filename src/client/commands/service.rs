@@ -15,6 +15,7 @@ use rustix::process::geteuid;
 use crate::cli::client::ServiceCommand;
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note};
+use crate::model::text::shell::quoted;
 
 const SERVICE: &str = "chrono-flow";
 const UNIT: &str = include_str!("../../../packaging/systemd/chrono-flow.service");
@@ -85,7 +86,7 @@ fn check(verb: &str) -> Result<(), Failure> {
     if !geteuid().is_root() {
         // With its path, because sudo doesn't look where cargo installs.
         let program = std::env::current_exe().map_or_else(|_| "chrono-flow".to_owned(), |path| path.display().to_string());
-        return Err(Failure::Failed(format!("only root can do this. Try: sudo {program} service {verb}")));
+        return Err(Failure::Failed(format!("only root can do this. Try: sudo {} service {verb}", quoted(&program))));
     }
     Ok(())
 }

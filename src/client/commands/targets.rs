@@ -9,6 +9,7 @@ use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::job_fields;
 use crate::client::screen::{Screen, note};
+use crate::model::text::shell::operand;
 use crate::model::{DeliveryState, Target, form};
 use crate::views::escape::encode;
 use crate::views::summaries::TargetSummary;
@@ -33,7 +34,7 @@ pub fn run(api: &Api, screen: &Screen, command: TargetCommand) -> Outcome {
                     screen.flush()?;
                     note("This key signs the messages to the target. It is shown only once.");
                 }
-                note(format_args!("The target {name} is saved. To test it: chrono-flow target test {name}"));
+                note(format_args!("The target {name} is saved. To test it: chrono-flow target test {}", operand(&name)));
                 Ok(())
             })
         }

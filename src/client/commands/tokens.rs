@@ -7,6 +7,7 @@ use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, listed, note, or_empty};
 use crate::client::times;
+use crate::model::text::alike::meant;
 use crate::model::{Grant, Role};
 use crate::views::escape::encode;
 use crate::views::rights::{NewToken, TokenView, WhoAmI};
@@ -93,8 +94,9 @@ fn revoke(api: &Api, screen: &Screen, (list, gone): (&str, &str), key: &str, cas
 /// Finds a token by its id or by its name. Browser sessions have only ids.
 fn id_of(api: &Api, typed: &str) -> Result<String, Failure> {
     let tokens: Vec<Token> = api.get("/tokens")?.read()?;
-    let named = tokens.iter().filter(|token| *token.name == *typed && !is_session(token));
-    let ids: Vec<String> = named.map(|token| token.id.clone()).collect();
+    let named = tokens.iter().filter(|token| !is_session(token));
+    let name = meant(typed, named.clone().map(|token| &*token.name));
+    let ids: Vec<String> = named.filter(|token| *token.name == *name).map(|token| token.id.clone()).collect();
     match &ids[..] {
         _ if tokens.iter().any(|token| token.id == typed) => Ok(typed.to_owned()),
         [] => Ok(typed.to_owned()),

@@ -11,6 +11,8 @@ use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, listed, note, pairs};
 use crate::client::times;
+use crate::model::text::alike::meant;
+use crate::model::text::shell::flag;
 use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 use crate::views::escape::encode;
 use crate::views::summaries::WorkerSummary;
@@ -69,15 +71,16 @@ pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
 fn invited(screen: &Screen, invitation: &InvitationView, labels: &BTreeMap<String, String>) -> Result<(), Failure> {
     screen.line(&invitation.invitation)?;
     screen.flush()?;
-    let labels: String = labels.iter().map(|(name, value)| format!(" --label {name}={value}")).collect();
     note(format_args!("This invitation is shown only once. It expires at {}.", screen.when(invitation.expires_at)));
     note("On the worker, put it into CHRONO_FLOW_INVITATION, and run:");
-    note(format_args!(
-        "chrono-flow --role worker --node-id {} --controllers {} --rpc-listen 0.0.0.0:50051 --rpc-advertise HOST:50051{labels}",
-        invitation.worker,
-        invitation.controllers.join(",")
-    ));
+    note(start_command(&invitation.worker, &invitation.controllers, labels));
     Ok(())
+}
+
+fn start_command(worker: &str, controllers: &[String], labels: &BTreeMap<String, String>) -> String {
+    let (id, controllers) = (flag("--node-id", worker), flag("--controllers", &controllers.join(",")));
+    let labels: String = labels.iter().map(|(name, value)| format!(" {}", flag("--label", &format!("{name}={value}")))).collect();
+    format!("chrono-flow --role worker {id} {controllers} --rpc-listen 0.0.0.0:50051 --rpc-advertise HOST:50051{labels}")
 }
 
 fn invitations(api: &Api, screen: &Screen) -> Outcome {
@@ -100,6 +103,7 @@ fn wait_until_idle(api: &Api, name: &str) -> Result<(), Failure> {
     let mut told = String::new();
     loop {
         let workers: Vec<WorkerSummary> = api.get("/workers")?.read()?;
+        let name = meant(name, workers.iter().map(|worker| worker.id.0.as_str()));
         let (running, staged) = workers.iter().find(|worker| worker.id.0 == name).map_or((0, 0), |worker| (worker.running, worker.staged));
         if running + staged == 0 {
             return Ok(());
@@ -119,4 +123,17 @@ fn list(api: &Api, screen: &Screen) -> Outcome {
         vec![id.0, address, state.to_string(), running, staged, slots, pairs(&labels), screen.when(lease_expires_at)]
     };
     api.get("/workers")?.show_table(screen, &["ID", "ADDRESS", "STATE", "#RUNNING", "#STAGED", "#SLOTS", "LABELS", "LEASE ENDS"], row)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_for_an_invited_worker_is_quoted() {
+        let labels = [("a", "$(x);b"), ("zone", "eu west")].map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        let command = start_command("web-*", &["[::1]:1".into(), "b:2".into()], &labels);
+        assert!(command.contains(" --node-id 'web-*' --controllers '[::1]:1,b:2' "), "{command}");
+        assert!(command.ends_with(" --label 'a=$(x);b' --label 'zone=eu west'"), "{command}");
+    }
 }

@@ -4,6 +4,7 @@ use async_trait::async_trait;
 
 use crate::engine::query::plan::Plan;
 use crate::engine::query::search::{Coming, JobList};
+use crate::engine::query::spellings::Spellings;
 use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, UnixMs};
 use crate::store::JobFilter;
 
@@ -18,6 +19,10 @@ pub trait JobsApi: Send + Sync + 'static {
     fn is_repeated(&self, requester: &Requester) -> bool;
     fn job(&self, id: JobId) -> Option<Job>;
     fn job_named(&self, name: &str) -> Option<Job>;
+    /// The names of jobs and folders that differ at most in their Unicode form from this name, or from one of its folders.
+    async fn spellings(&self, _typed: String) -> Spellings {
+        Spellings::default()
+    }
     /// Whether a job with this id exists or has existed.
     fn job_existed(&self, id: JobId) -> bool;
     /// Matching jobs with ids greater than `after`.

@@ -11,6 +11,7 @@ use crate::engine::core::{Core, Settings};
 use crate::engine::placement::Fleet;
 use crate::engine::timers;
 use crate::ledger::{Change, Command, Effect, Ledger, OpenRun, Reply, Session, Skip, encode_entry};
+use crate::model::text::shell::operand;
 use crate::model::{ClusterId, NodeId, Overlap, Reason, SessionId, UnixMs};
 use crate::rpc::services::wire::{RevokeAck, StageAck, StageResult};
 use crate::testing::mutation::{self, Mutation};
@@ -508,8 +509,10 @@ fn lost_worker(ledger: &Ledger, session: &Session) -> Option<String> {
         if blocked.is_empty() { String::new() } else { format!(". These jobs wait for them: {}", list(blocked.into_iter().collect())) };
     let worker = &session.worker;
     Some(format!(
-        "worker {worker} does not respond, so the state of its runs is unknown: {}{waits}. If its machine is gone for good: chrono-flow worker forget {worker}",
-        list(held)
+        "worker {worker} does not respond, so the state of its runs is unknown: {}{waits}. If its machine is gone for good: \
+         chrono-flow worker forget {}",
+        list(held),
+        operand(&worker.0)
     ))
 }
 

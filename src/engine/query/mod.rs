@@ -2,12 +2,13 @@
 //!
 //! - `search`: jobs by filter. `upcoming`: their next runs. `plan`: the next 24 hours. `due`: the runs that were due.
 //! - `live_runs`: runs that the database does not have yet. `namers`: everything that names a notification target.
-//! - `troubles`: what is wrong with the cluster.
+//! - `troubles`: what is wrong with the cluster. `spellings`: names in another Unicode form.
 
 pub mod due;
 pub mod live_runs;
 pub mod namers;
 pub mod plan;
 pub mod search;
+pub(crate) mod spellings;
 pub mod troubles;
 pub mod upcoming;

@@ -56,9 +56,10 @@ pub fn page(ledger: &Ledger, after: JobId, limit: usize) -> JobList {
 /// A page of matching jobs. Reads every job.
 pub fn jobs(ledger: &Ledger, filter: &JobFilter, after: JobId, limit: usize) -> JobList {
     let (mut list, mut bytes) = (JobList::default(), 0);
+    let accepts = filter.matcher();
     for packed in ledger.jobs_after(JobId(i64::MIN)) {
         let head = packed.head();
-        if !filter.accepts(head.name, head.is_enabled) || !filter.labels.is_empty() && !filter.accepts_labels(&packed.unpack().spec) {
+        if !accepts(head.name, head.is_enabled) || !filter.labels.is_empty() && !filter.accepts_labels(&packed.unpack().spec) {
             continue;
         }
         list.total += 1;

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::model::text::shell::operand;
 use crate::model::{NodeId, RunId, Trouble, UnixMs, WorkerId, WorkerInfo, WorkerState};
 
 /// Maximum number of troubles in the list. Those that stop the controller from working come first.
@@ -207,7 +208,10 @@ fn of_worker(worker: &WorkerInfo, facts: &Facts) -> Option<Trouble> {
         WorkerState::Unreachable if facts.leader.is_none() => return None,
         WorkerState::Unreachable if !facts.stopped.contains(id) => trouble("worker_away", &format!("worker {id} does not respond"))
             .means("The state of its runs is unknown. Jobs without overlap wait for them. Other jobs run on other workers.")
-            .advise(&format!("Start it again, with its data directory. If its machine is gone for good: chrono-flow worker forget {id}")),
+            .advise(&format!(
+                "Start it again, with its data directory. If its machine is gone for good: chrono-flow worker forget {}",
+                operand(&id.0)
+            )),
         WorkerState::Blocked => {
             let why = worker.trouble.as_deref().unwrap_or("unknown reason");
             trouble("worker_blocked", &format!("worker {id} takes no runs: {why}"))
@@ -340,7 +344,7 @@ fn unreached(target: &str, why: &str) -> Trouble {
     trouble("target_unreached", why)
         .about(target)
         .means("This target gets no messages from them. If a rule has no other target, the rule of the folder above it applies.")
-        .advise(&format!("Remove the name from these rules, or create or change the target: chrono-flow target set {target}"))
+        .advise(&format!("Remove the name from these rules, or create or change the target: chrono-flow target set {}", operand(target)))
 }
 
 // ---- texts

@@ -13,6 +13,7 @@ use hyper::header::{HOST, HeaderMap, HeaderName, ORIGIN};
 use warp::host::Authority;
 
 use crate::http::message::problem::Problem;
+use crate::model::text::shell::quoted;
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
@@ -33,7 +34,7 @@ pub fn check_host(headers: &HeaderMap, authority: Option<&Authority>, allowed: &
         return Ok(());
     }
     let shown: String = name.chars().take(100).collect();
-    let detail = format!("the host name `{shown}` is not allowed. To allow it, start the server with --http-host {shown}");
+    let detail = format!("the host name `{shown}` is not allowed. To allow it, start the server with --http-host {}", quoted(&shown));
     Err(Problem::new(StatusCode::MISDIRECTED_REQUEST, "unknown_host", detail))
 }
 

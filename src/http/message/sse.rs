@@ -1,5 +1,8 @@
 //! Server-sent events (WHATWG HTML, section 9.2): converts parts of output to events.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+
 use crate::model::{OutputPart, Stream};
 use crate::views::events;
 
@@ -39,12 +42,14 @@ pub struct PartEvents {
     expected: u64,
     /// The beginning of an incomplete character.
     held: Option<(Stream, Vec<u8>)>,
+    /// Whether events have the exact bytes too.
+    pub has_bytes: bool,
 }
 
 impl PartEvents {
     /// `from` is the offset of the first part, if nothing before it was dropped.
     pub fn new(from: u64, wanted: Option<Stream>) -> PartEvents {
-        PartEvents { wanted, expected: from, held: None }
+        PartEvents { wanted, expected: from, held: None, has_bytes: false }
     }
 
     /// Appends the events of a part to `text`.
@@ -65,7 +70,7 @@ impl PartEvents {
         let held = bytes.split_off(bytes.len() - cut_bytes(&bytes));
         if !bytes.is_empty() {
             let id = self.expected - held.len() as u64;
-            text.push_str(&event(stream_name(part.stream), id, &String::from_utf8_lossy(&bytes)));
+            self.output(text, part.stream, id, &bytes);
         }
         self.held = (!held.is_empty()).then_some((part.stream, held));
     }
@@ -73,8 +78,16 @@ impl PartEvents {
     /// Appends the incomplete character, if there is one, because the output has ended.
     pub fn finish(&mut self, text: &mut String) {
         if let Some((stream, held)) = self.held.take() {
-            text.push_str(&event(stream_name(stream), self.expected, &String::from_utf8_lossy(&held)));
+            self.output(text, stream, self.expected, &held);
         }
+    }
+
+    fn output(&self, text: &mut String, stream: Stream, id: u64, bytes: &[u8]) {
+        let data = String::from_utf8_lossy(bytes);
+        if self.has_bytes && (data.as_bytes() != bytes || bytes.contains(&b'\r')) {
+            text.push_str(&format!("{}: {}\n", events::BYTES, STANDARD.encode(bytes)));
+        }
+        text.push_str(&event(stream_name(stream), id, &data));
     }
 
     /// The offset after the last part.

@@ -30,7 +30,8 @@ async fn content(visit: &mut Visit<'_>, query: &Query) -> Result<Markup, Problem
         return Ok(ui::why("", at, None, None, &visit.clock));
     }
     let by_id = typed.parse().ok().and_then(|id| engine.job(JobId(id)));
-    let Some(job) = by_id.or_else(|| engine.job_named(typed)) else {
+    let name = engine.job_meant(typed).await;
+    let Some(job) = by_id.or_else(|| engine.job_named(&name)) else {
         return Ok(ui::why(typed, at, None, Some("There is no job with this name or id."), &visit.clock));
     };
     visit.offer_zone(&job.spec.time_zone);

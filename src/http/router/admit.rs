@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
 
+use crate::http::api::lookup;
 use crate::http::auth::caller::Caller;
 use crate::http::context::Context;
 use crate::http::message::problem::Problem;
@@ -13,16 +14,20 @@ use crate::http::message::request::{BodyStream, Request};
 use crate::http::routes::route::Route;
 use crate::model::JobId;
 
-/// Checks that the caller may use the route. Returns the context for this caller, and the query.
-pub fn admit(
+/// Checks that the caller may use the route. Returns the context for this caller, and the query. Changes a name in the path to its
+/// stored spelling.
+pub async fn admit(
     context: &Context,
     caller: Caller,
     route: &Route,
-    path_values: &[String],
+    path_values: &mut [String],
     query: &str,
 ) -> Result<(Arc<Context>, Query), Problem> {
     route.role.map_or(Ok(()), |role| caller.check(role))?;
     let context = Arc::new(context.of(caller));
+    if let Some(value) = path_values.first_mut() {
+        *value = lookup::path_value(&context, route.pattern, value).await?;
+    }
     check_path(&context, route, path_values)?;
     Ok((context, Query::parse(query, route.parameters)?))
 }

@@ -86,7 +86,7 @@ async fn dispatch(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'
 
 async fn call(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'static Route>) -> Answer {
     origin::check_host(&incoming.headers, incoming.authority.as_ref(), &context.settings.allowed_hosts)?;
-    let (route, path_values) = match find(incoming.method.as_str(), &incoming.path)? {
+    let (route, mut path_values) = match find(incoming.method.as_str(), &incoming.path)? {
         Found::Handler(route, path_values) => (route, path_values),
         Found::Options(allowed) => {
             let mut response = reply::empty(StatusCode::NO_CONTENT);
@@ -99,7 +99,11 @@ async fn call(context: Arc<Context>, incoming: Incoming, found: &OnceLock<&'stat
     // `Request::form` refuses forms without `Origin`.
     let is_form = incoming.method == Method::POST && route.pattern.starts_with("/ui/") && incoming.headers.contains_key(ORIGIN);
     let caller = identify::caller(&context, incoming.method.as_str(), &incoming.headers, incoming.peer).await;
-    let (context, query, refusal) = match caller.and_then(|caller| admit(&context, caller, route, &path_values, &incoming.query)) {
+    let admitted = match caller {
+        Ok(caller) => admit(&context, caller, route, &mut path_values, &incoming.query).await,
+        Err(problem) => Err(problem),
+    };
+    let (context, query, refusal) = match admitted {
         Ok((context, query)) => (context, query, None),
         Err(problem) if is_form => (context, Query::default(), Some(problem)),
         Err(problem) => return Err(problem),

@@ -82,8 +82,8 @@ fn may_return_to(path: &str) -> bool {
 /// The page at this address, for the caller of another request.
 async fn page(context: &Context, headers: &HeaderMap, address: &str) -> Answer {
     let (path, query) = address.split_once('?').unwrap_or((address, ""));
-    let Found::Handler(route, path_values) = find("GET", path)? else { return Err(Problem::no_such_path(path)) };
-    let (context, query) = admit(context, Caller::clone(&context.caller), route, &path_values, query)?;
+    let Found::Handler(route, mut path_values) = find("GET", path)? else { return Err(Problem::no_such_path(path)) };
+    let (context, query) = admit(context, Caller::clone(&context.caller), route, &mut path_values, query).await?;
     let request = request(&context, format!("GET {path}"), headers.clone(), query, path_values, futures::stream::empty().boxed());
     (route.handler)(context, request).await
 }

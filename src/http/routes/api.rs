@@ -67,7 +67,7 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(201, Json(job))])
         // If the request is repeated with its key after the job was deleted.
         .fails(&[404, 409]),
-    route("GET", "/jobs/by-name/{name}", VIEWER, "Returns the job with exactly this name.", by!(jobs::read_by_name))
+    route("GET", "/jobs/by-name/{name}", VIEWER, "Returns the job with this name.", by!(jobs::read_by_name))
         .answers(&[(200, Json(job))])
         .fails(&[404]),
     route("PUT", "/jobs/by-name/{name}", EDITOR, "Creates the job with this name, or replaces it.", by!(jobs::put_by_name))
@@ -171,7 +171,7 @@ pub const ROUTES: &[Route] = &[
         by!(output::read),
     )
     .takes(&["stream", "from", "follow"])
-    .heeds(&["Last-Event-ID"])
+    .heeds(&["Last-Event-ID", "X-Chrono-Flow-Bytes"])
     .answers(&[(200, Content::Text)])
     .fails(&[404]),
     route("POST", "/schedules/preview", VIEWER, "Lists the next times of a schedule.", by!(schedules::preview))

@@ -202,6 +202,9 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         "Last-Event-ID" => {
             ("The last event that you have received. The output continues after it.", json!({"type": "string"}), Value::Null)
         }
+        "X-Chrono-Flow-Bytes" => {
+            ("`base64`: events whose text differs from the output also have the field `bytes`.", json!({"type": "string"}), Value::Null)
+        }
         _ => ("", json!({}), Value::Null),
     };
     let mut parameter = json!({"name": name, "in": place, "required": place == "path", "description": description, "schema": schema});

@@ -407,6 +407,7 @@ pub const GIVEN: &[&str] = &[
     "is_done",
     "last_run",
     "pending_revocations",
+    "warnings",
 ];
 
 /// The action of a job: exactly one of these.

@@ -6,9 +6,10 @@ use maud::{Markup, html};
 use serde_json::{Map, Value};
 
 use crate::engine::api::Plan;
+use crate::model::text::deceives_after;
 use crate::model::{JobSpec, UnixMs, form};
 use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, plural, prose};
+use crate::ui::widgets::{icon, plural, prose, schedule_warning};
 
 /// The groups of fields. Rarely used ones are collapsed. Fields without a group come last, so a new field needs no edit here.
 const GROUPS: &[(&str, &[&str])] = &[
@@ -67,6 +68,9 @@ pub fn edit(draft: &Draft) -> Markup {
                 @if let Some(revision) = draft.revision { input type="hidden" name="revision" value=(revision); }
                 div.fields {
                     @if let Some(wrong) = &draft.wrong { div.notice.failed role="alert" { (icon("failed")) p { @if !wrong.field.is_empty() { b { (label(wrong.field)) } ": " } (prose(wrong.why)) } } }
+                    @if draft.fields.values().any(has_hidden_characters) {
+                        div.notice.skipped { (icon("skipped")) p { "This job has invisible characters. Its tab “Definition” shows them." } }
+                    }
                     @for name in FIRST { (fields(draft, name)) }
                     @for (title, names) in GROUPS { (group(draft, title, names)) }
                     @if !others.is_empty() { (group(draft, "More", &others)) }
@@ -82,6 +86,12 @@ pub fn edit(draft: &Draft) -> Markup {
     }
 }
 
+/// The fields of a form must keep such characters, so they can't show them as escapes.
+fn has_hidden_characters(value: &Value) -> bool {
+    let text = value.to_string();
+    text.char_indices().any(|(at, c)| deceives_after(text[..at].chars().next_back(), c))
+}
+
 /// The parts of the form that change while the user types a schedule.
 pub fn preview(draft: &Draft) -> Markup {
     html! { main { (fields(draft, "schedule")) (fields(draft, "time_zone")) (ahead(draft)) } }
@@ -95,6 +105,7 @@ fn ahead(draft: &Draft) -> Markup {
             @match (draft.ahead, wrong) {
                 (Some(ahead), _) => {
                     p.lead { b { (ahead.in_words.as_deref().unwrap_or_default()) } }
+                    (schedule_warning(draft.fields.get("schedule").and_then(Value::as_str)))
                     @if !ahead.next.is_empty() {
                         h3 { "Next runs" }
                         ol.next { @for at in &ahead.next { li { time { (ahead.clock.when(*at)) } span { (ahead.clock.distance(*at)) } } } }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::model::{Job, JobRecord, JobSpec, PausedBy, Run, RunId, RunState, UnixMs};
 use crate::ui::time::{Clock, span};
-use crate::ui::widgets::{button, icon, mark, note, query_value, state, word};
+use crate::ui::widgets::{button, icon, mark, note, query_value, schedule_warning, state, word};
 
 use super::runs;
 
@@ -76,6 +76,7 @@ fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
         @if let Some(pause) = &page.paused_by {
             div.notice.paused { (icon("paused")) p { "The folder " b { (pause.folder) } " is paused" @if let Some(until) = pause.until { " until " (clock.when(until)) } @if let Some(reason) = &pause.reason { ": " (reason) } "." } }
         }
+        (schedule_warning(spec.schedule.as_deref()))
         dl.facts data-live="facts" {
             div {
                 dt { "Schedule" }

@@ -19,6 +19,7 @@ use super::find::{Which, look_up};
 use super::follow::{self, query};
 use super::list;
 use super::start::{self, Shows};
+use super::terminal::Printer;
 
 /// How long a cancellation waits for the worker, and the pause between two checks.
 const CANCEL_WAIT: Duration = Duration::from_secs(1);
@@ -67,11 +68,12 @@ fn show(screen: &Screen, answer: &ApiResponse) -> Outcome {
     })
 }
 
-/// The current output of a run, unchanged.
+/// The current output of a run.
 fn logs(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Outcome {
     let response = api.open(&Ask::get(format!("/runs/{id}/output{}", stream.map_or("", |stream| query(stream, '?')))))?;
     let mut reader = response.into_body().into_reader();
     let mut chunk = vec![0; CHUNK_BYTES];
+    let mut printer = Printer::new(screen);
     loop {
         let bytes = reader
             .read(&mut chunk)
@@ -79,6 +81,6 @@ fn logs(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Out
         if bytes == 0 {
             return Ok(0);
         }
-        screen.write(&chunk[..bytes])?;
+        printer.out(&chunk[..bytes])?;
     }
 }

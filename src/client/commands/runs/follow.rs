@@ -1,8 +1,11 @@
 //! Follows the output of a run by server-sent events until the run ends. Reconnects if necessary.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 
 use crate::cli::client::StreamName;
 use crate::client::api::{Api, Ask, parse};
@@ -14,6 +17,7 @@ use crate::views::events;
 use crate::views::summaries::RunSummary;
 
 use super::describe::{ending, is_final, took};
+use super::terminal::Printer;
 
 /// How long to continue without an event.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -86,6 +90,7 @@ fn poll(api: &Api, id: &str) -> Result<String, Failure> {
 struct Follower<'a> {
     api: &'a Api,
     screen: &'a Screen,
+    printer: Printer<'a>,
     path: String,
     /// If only one stream is requested, it goes to standard output, even if it is standard error.
     is_one_stream: bool,
@@ -95,14 +100,14 @@ struct Follower<'a> {
 impl<'a> Follower<'a> {
     fn new(api: &'a Api, screen: &'a Screen, id: &str, stream: Option<StreamName>) -> Follower<'a> {
         let path = format!("/runs/{id}/output?follow=true{}", stream.map_or("", |stream| query(stream, '&')));
-        Follower { api, screen, path, is_one_stream: stream.is_some(), last_id: None }
+        Follower { api, screen, printer: Printer::new(screen), path, is_one_stream: stream.is_some(), last_id: None }
     }
 
     /// The run in the last event, if it has arrived.
     fn follow(&mut self) -> Result<Option<String>, Failure> {
         let mut silent_since = Instant::now();
         loop {
-            let mut ask = Ask::get(self.path.clone());
+            let mut ask = Ask::get(self.path.clone()).header(events::BYTES_HEADER, "base64");
             if let Some(id) = &self.last_id {
                 ask = ask.header("last-event-id", id.clone());
             }
@@ -126,21 +131,17 @@ impl<'a> Follower<'a> {
         }
     }
 
-    fn show(&self, event: &Event) -> Result<(), Failure> {
+    fn show(&mut self, event: &Event) -> Result<(), Failure> {
         if self.screen.is_json() {
             return Ok(());
         }
+        let bytes = event.bytes.as_deref().unwrap_or(event.data.as_bytes());
         match event.kind.as_str() {
             events::STDERR if !self.is_one_stream => {
-                // Keeps the order of the two streams.
-                self.screen.flush()?;
-                let _ = io::stderr().write_all(event.data.as_bytes());
+                self.printer.err(bytes);
                 Ok(())
             }
-            events::STDOUT | events::STDERR => {
-                self.screen.write(event.data.as_bytes())?;
-                self.screen.flush()
-            }
+            events::STDOUT | events::STDERR => self.printer.out(bytes),
             events::DROPPED => {
                 note(format_args!("[chrono-flow: {} bytes of output dropped here]", event.data));
                 Ok(())
@@ -155,6 +156,8 @@ struct Event {
     kind: String,
     id: String,
     data: String,
+    /// The exact output, if `data` differs from it. Older servers don't send it.
+    bytes: Option<Vec<u8>>,
 }
 
 /// The next complete event (WHATWG HTML, section 9.2). None at the end of the stream.
@@ -174,6 +177,7 @@ fn next_event(reader: &mut impl BufRead) -> io::Result<Option<Event>> {
         match name {
             "event" => event.kind = value.to_owned(),
             "id" => event.id = value.to_owned(),
+            events::BYTES => event.bytes = STANDARD.decode(value).ok(),
             "data" => match &mut data {
                 None => data = Some(value.to_owned()),
                 Some(data) => {
@@ -200,7 +204,7 @@ mod tests {
     fn events_read_back_and_an_incomplete_event_is_not_returned() {
         let text = "retry: 1000\n\n: nothing new\n\nid: 4\nevent: stdout\ndata: a\ndata: b\ndata: \n\nid: 9\nevent: stderr\ndata: half";
         let mut reader = text.as_bytes();
-        let event = Event { kind: "stdout".into(), id: "4".into(), data: "a\nb\n".into() };
+        let event = Event { kind: "stdout".into(), id: "4".into(), data: "a\nb\n".into(), bytes: None };
         assert_eq!(next_event(&mut reader).unwrap(), Some(event));
         assert_eq!(next_event(&mut reader).unwrap(), None);
     }

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::engine::api::{Changed, Coming, EngineError, JobChange, JobList, JobsApi, Plan, Requester, WorkersApi};
+use crate::engine::api::{Changed, Coming, EngineError, JobChange, JobList, JobsApi, Plan, Requester, Spellings, WorkersApi};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::query::{plan, search};
 use crate::ledger::{Change, Command, Definition, FOLDER, Lane, Ledger, PackedJob, Reply, Request, Write, Written};
@@ -91,12 +91,17 @@ impl JobsApi for EngineHandle {
         ledger.job_named(name).map(|job| search::as_it_fires(&ledger, job))
     }
 
+    async fn spellings(&self, typed: String) -> Spellings {
+        let inner = self.inner.clone();
+        self.inner.look_aside(self.inner.shared.ledger(), move |ledger| inner.reads.spellings.locked().look_up(ledger, &typed)).await
+    }
+
     fn job_existed(&self, id: JobId) -> bool {
         self.inner.shared.ledger().job_existed(id)
     }
 
     /// A search for labels in all folders uses the index of the database, if that has the newest changes
-    /// (PROTOCOL F7). For all other filters, the ledger is faster.
+    /// (PROTOCOL F7). For all other filters, the ledger is faster. The database compares bytes, so it gets only labels in ASCII.
     async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobList, EngineError> {
         let after = after.unwrap_or(JobId(i64::MIN));
         let limit_rows = limit as usize;
@@ -104,6 +109,8 @@ impl JobsApi for EngineHandle {
             return Ok(search::page(&self.inner.shared.ledger(), after, limit_rows));
         }
         if !filter.labels.is_empty()
+            && filter.labels.iter().all(|(name, value)| name.is_ascii() && value.as_deref().is_none_or(str::is_ascii))
+            && filter.name.is_none()
             && filter.within.is_none()
             && filter.folder.is_none()
             && let Some(page) = self.inner.search_database(filter, after, limit).await

@@ -7,6 +7,7 @@ use crate::engine::api::{ClockApi, EngineError, Requester, WorkersApi};
 use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
 use crate::ledger::{Command, DRAINED, INVITATION, INVITED_WORKER, Reply};
 use crate::model::rights::invitation;
+use crate::model::text::shell::operand;
 use crate::model::{Invitation, InvitedWorker, NotInvited, WorkerId, WorkerInfo};
 use crate::rpc::services::wire::{OpenSession, Refusal};
 
@@ -153,7 +154,12 @@ impl EngineHandle {
             None => key.is_none(),
             Some(invited) => invited.key.is_some() && key.is_none_or(|key| invited.key.as_deref() == Some(key)),
         };
-        let why = || Refusal::Failed(format!("worker {worker} has no valid invitation. To invite it: chrono-flow worker invite {worker}"));
+        let why = || {
+            Refusal::Failed(format!(
+                "worker {worker} has no valid invitation. To invite it: chrono-flow worker invite {}",
+                operand(&worker.0)
+            ))
+        };
         if is_welcome { Ok(()) } else { Err(why()) }
     }
 

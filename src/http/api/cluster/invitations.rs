@@ -6,7 +6,6 @@ use hyper::StatusCode;
 
 use crate::http::context::Context;
 use crate::http::message::json;
-use crate::http::message::problem::Problem;
 use crate::http::message::query::folder_path;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
@@ -30,7 +29,7 @@ pub async fn list(context: Arc<Context>, _: Request) -> Answer {
 
 /// `POST /workers/{worker}/invitation`
 pub async fn invite(context: Arc<Context>, mut request: Request) -> Answer {
-    let NewInvitation { folders, labels, uses, expires_at } = json::read(request.object_or_none().await?)?;
+    let NewInvitation { mut folders, labels, uses, expires_at } = json::read(request.object_or_none().await?)?;
     let worker = request.path_value().to_owned();
     if !WorkerId::is_name(&worker) || worker.strip_suffix('*').unwrap_or(&worker).contains('*') {
         let allowed = "the --node-id of a worker, or the start of it and `*`";
@@ -41,7 +40,9 @@ pub async fn invite(context: Arc<Context>, mut request: Request) -> Answer {
     if expires_at <= now || expires_at > now + EXPIRES_MS_MAX {
         return Err(Misfit::value("expires_at", format!("`{expires_at}`"), "a time within the next ten years").into());
     }
-    let folders = folders.iter().map(|folder| Ok(folder_path(folder, "folders")?.into())).collect::<Result<_, Problem>>()?;
+    for folder in &mut folders {
+        *folder = context.engine.folder_meant(&folder_path(folder, "folders")?).await.into();
+    }
     let (uses_left, limits) = (uses.unwrap_or(1), WorkerLimits { folders, labels });
     let invitation = Invitation { worker: worker.as_str().into(), limits, uses_left, expires_at };
     let invitation = context.engine.invite_worker(invitation, context.caller.requester(None)).await?;

@@ -12,12 +12,13 @@ use crate::http::api::lookup;
 use crate::http::context::Context;
 use crate::http::message::job_json;
 use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, folder_path, not_allowed};
+use crate::http::message::query::{Query, not_allowed};
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::{Request, Tags, check_match};
+use crate::model::text::alike::same;
 use crate::model::{Job, JobId, JobSpec, Misfit, Revision, Run, UnixMs};
 use crate::store::JobFilter;
-use crate::views::jobs::{Deleted, JobView};
+use crate::views::jobs::{Deleted, JobView, warnings};
 
 const TOTAL_COUNT: HeaderName = HeaderName::from_static("x-total-count");
 /// How often a patch is retried if somebody else changes the job at the same time.
@@ -26,7 +27,7 @@ const PATCH_ATTEMPTS_MAX: u32 = 5;
 /// `GET /jobs`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let query = &request.query;
-    let filter = filter(query)?;
+    let filter = JobFilter { folder: lookup::folder(&context, query).await?, ..filter(query)? };
     let after = query.one("cursor")?.map(read_cursor).transpose()?;
     let limit = query.limit()?;
     let is_current = context.engine.catch_up().await;
@@ -111,8 +112,8 @@ pub async fn put_by_name(context: Arc<Context>, mut request: Request) -> Answer 
     let name = request.path_value().to_owned();
     let (tags, is_create_only) = (request.if_match()?, request.if_none_match()? == Some(Tags::Any));
     let mut object = request.object().await?;
-    let given = object.entry("name").or_insert_with(|| Value::String(name.clone()));
-    if given.as_str() != Some(&name) {
+    let given = object.insert("name".to_owned(), Value::String(name.clone()));
+    if given.is_some_and(|given| !given.as_str().is_some_and(|given| same(given, &name))) {
         return Err(Misfit::value("name", "another name than in the path", "the name in the path, or no `name`").into());
     }
     let is_current = context.engine.catch_up().await;
@@ -174,6 +175,7 @@ async fn answer_changed(context: &Context, changed: Changed) -> Answer {
     let last_runs = lookup::last_runs(context, if changed.is_new { &[] } else { std::slice::from_ref(&job) }).await?;
     let mut view = view(context, &job, last_runs.newest.get(&job.id), context.now_to_show());
     view.pending_revocations = changed.pending;
+    view.warnings = warnings(job.spec.schedule.as_deref());
     let mut response = reply::json(if changed.is_new { StatusCode::CREATED } else { StatusCode::OK }, &view)?;
     tag(&mut response, job.revision);
     if changed.is_new {
@@ -191,21 +193,15 @@ fn tag(response: &mut Response, revision: Revision) {
 }
 
 fn filter(query: &Query) -> Result<JobFilter, Problem> {
-    let label = |text: &str| match text.split_once('=') {
-        Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
-        None => (text.to_owned(), None),
-    };
-    let labels: Vec<_> = query.all("label").map(label).collect();
+    let labels: Vec<_> = query.all("label").map(JobFilter::label).collect();
     if labels.iter().any(|(name, _)| name.is_empty()) {
         return Err(not_allowed("label", "", "`name` or `name=value`"));
     }
-    let folder = query.one("folder")?.map(|folder| folder_path(folder, "folder")).transpose()?;
     Ok(JobFilter {
         name: query.one("name")?.map(str::to_owned),
         is_enabled: query.value("enabled", "true or false")?,
         labels,
-        folder,
-        within: None,
+        ..JobFilter::default()
     })
 }
 

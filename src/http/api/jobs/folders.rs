@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::{Map, Value};
 
+use crate::http::api::lookup;
 use crate::http::context::Context;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
@@ -16,7 +17,7 @@ use crate::model::{Folder, FolderInfo, Misfit, Notify};
 
 /// `GET /folders`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
-    let within = request.query.one("folder")?.map(|folder| folder_path(folder, "folder")).transpose()?;
+    let within = lookup::folder(&context, &request.query).await?;
     let is_current = context.engine.catch_up().await;
     let mut folders = context.engine.folders().await?;
     if let Some(within) = within {

@@ -9,12 +9,11 @@ use crate::http::context::Context;
 use crate::http::message::job_json::Reading;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
-use crate::http::message::query::folder_path;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::{Job, limits};
 use crate::schedule::{self, JobFires, Schedule};
-use crate::views::jobs::{Next, Preview, after_pause, in_words, next_fires};
+use crate::views::jobs::{Next, Preview, after_pause, in_words, next_fires, warnings};
 
 /// How many clock changes are described.
 const CLOCK_CHANGES: usize = 2;
@@ -22,7 +21,7 @@ const CLOCK_CHANGES: usize = 2;
 /// `GET /next`: each job once.
 pub async fn next(context: Arc<Context>, request: Request) -> Answer {
     let count = request.query.count("count", limits::PREVIEW_FIRES_DEFAULT, limits::PREVIEW_FIRES_MAX)?;
-    let folder = request.query.one("folder")?.map(|folder| folder_path(folder, "folder")).transpose()?;
+    let folder = lookup::folder(&context, &request.query).await?;
     let is_current = context.engine.catch_up().await;
     let mut response = reply::json(StatusCode::OK, &context.engine.coming(folder, context.now_to_show(), count as usize).await?)?;
     reply::mark(&mut response, is_current, false);
@@ -48,6 +47,7 @@ pub fn of_job(context: &Context, job: &Job, count: u32) -> Next {
         time_zone: job.spec.time_zone.clone(),
         next: next_fires(job, from, count as usize),
         clock_changes,
+        warnings: warnings(job.spec.schedule.as_deref()),
     }
 }
 
@@ -68,6 +68,7 @@ pub fn of_text(preview: Preview, reading: Reading) -> Result<Next, Problem> {
         time_zone: schedule.zone_name().into(),
         next: fires.take(count as usize).collect(),
         clock_changes: schedule.clock_changes(from, CLOCK_CHANGES),
+        warnings: warnings(Some(&text)),
     })
 }
 

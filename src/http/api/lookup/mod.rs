@@ -1,8 +1,10 @@
 //! Reads that several handlers need. Most of them combine the ledger, which has the newest data, with the database.
 //!
-//! - `jobs`: jobs, their revisions and their last runs. `history`: runs.
+//! - `jobs`: jobs, their revisions and their last runs. `history`: runs. `names`: the stored spelling of names.
 
 pub mod history;
 mod jobs;
+mod names;
 
 pub use jobs::{absent, last_runs, load, revisions};
+pub use names::{folder, path_value};

@@ -9,6 +9,7 @@ use crate::http::message::json;
 use crate::http::message::problem::Problem;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
+use crate::model::text::alike::same;
 use crate::model::{AccessRule, Misfit};
 
 use super::tokens;
@@ -32,7 +33,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let rule: AccessRule = json::read(request.object().await?)?;
     let name = request.path_value().to_owned();
-    if !rule.name.is_empty() && *rule.name != *name {
+    if !rule.name.is_empty() && !same(&rule.name, &name) {
         return Err(Misfit::value("name", format!("`{}`", rule.name), format!("`{name}`, as in the path")).into());
     }
     let rule = keep(&context, AccessRule { name: name.into(), ..rule }).await?;

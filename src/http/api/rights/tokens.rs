@@ -70,7 +70,10 @@ pub async fn make_named(
     if expires_at <= now || expires_at > now + EXPIRES_MS_MAX {
         return Err(Misfit::value("expires_at", format!("`{expires_at}`"), "a time within the next ten years").into());
     }
-    let grants = checked(grants)?;
+    let mut grants = checked(grants)?;
+    for folder in grants.iter_mut().filter_map(|grant| grant.folder.as_mut()) {
+        *folder = context.engine.folder_meant(folder).await.into();
+    }
     let (makers, maker_expires_at) = makers(context).await?;
     // Otherwise an admin's token could renew itself for ever.
     let is_admin = grants.iter().any(|grant| grant.role == Role::Admin);

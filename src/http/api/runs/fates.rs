@@ -55,7 +55,10 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     if end.saturating_sub(first) > STEPS_MAX {
         return Err(not_allowed("from", &from.to_string(), "at most 34 days before `to`"));
     }
-    let scope = scope(query)?;
+    let scope = match scope(query)? {
+        Scope::Folder(typed) => Scope::Folder(context.engine.folder_meant(&typed).await),
+        other => other,
+    };
     let rows = context.store.fates(std::slice::from_ref(&scope), first, end).await?;
     let (mut total, mut steps) = (Fates::default(), BTreeMap::<i32, Fates>::new());
     for (_, step, fates) in rows {

@@ -23,6 +23,7 @@ use crate::http::message::sse::{self, PartEvents};
 use crate::model::runs::output;
 use crate::model::{OutputPart, Run, RunId, RunState, Stream};
 use crate::views::events;
+use crate::views::events::BYTES_HEADER;
 
 /// The approximate size of a page.
 const PAGE_BYTES: u32 = 256 * 1024;
@@ -65,7 +66,9 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
             let detail = format!("{} clients already follow output, which is the limit", context.settings.followers_max);
             return Err(Problem::crowded("too_many_followers", detail));
         };
-        return Ok(follow_run(context, run, from, stream, place));
+        let mut events = PartEvents::new(from, stream);
+        events.has_bytes = request.headers.get(BYTES_HEADER).is_some_and(|value| value == "base64");
+        return Ok(follow_run(context, run, events, place));
     }
     as_text(Reader::new(context, run, from), stream).await
 }
@@ -174,11 +177,11 @@ impl TextPages {
     }
 }
 
-fn follow_run(context: Arc<Context>, run: RunId, from: u64, stream: Option<Stream>, place: OwnedSemaphorePermit) -> warp::reply::Response {
+fn follow_run(context: Arc<Context>, run: RunId, events: PartEvents, place: OwnedSemaphorePermit) -> warp::reply::Response {
     let (sender, receiver) = mpsc::channel(PAGES_WAITING_MAX);
     tokio::spawn(async move {
         let (closed, stopping) = (sender.clone(), context.stopping.clone());
-        let follower = Follower { reader: Reader::new(context, run, from), events: PartEvents::new(from, stream), sender };
+        let follower = Follower { reader: Reader::new(context, run, events.offset()), events, sender };
         tokio::select! {
             () = follower.run() => {}
             () = closed.closed() => {}

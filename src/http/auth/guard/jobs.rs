@@ -13,7 +13,7 @@ use super::checks::{EngineGuard, Outcome};
 
 impl EngineGuard {
     pub async fn change(&self, change: JobChange, requester: Requester) -> Outcome<Changed> {
-        let change = self.allowed_change(change).await?;
+        let change = self.allowed_change(self.respelled(change).await?).await?;
         let changed = self.engine.get()?.change(change, requester).await?;
         Ok(Changed { job: changed.job.and_then(|job| self.show(job)), ..changed })
     }

@@ -2,7 +2,7 @@
 //! the caller may not do. Engine and database are private to this folder, so a handler can't make a call that has no method here.
 //!
 //! - `checks` has `EngineGuard`. `jobs`, `runs`, `workers`, `rights`, `notifications`, `clock` and `cluster` have its methods, one file for
-//!   each trait of `engine::api`. `plan` keeps the plan that callers share.
+//!   each trait of `engine::api`. `plan` keeps the plan that callers share. `spellings` finds names in another Unicode form.
 //! - `history` has `StoreGuard`, which only reads.
 //!
 //! Invariants:
@@ -22,6 +22,7 @@ mod notifications;
 mod plan;
 mod rights;
 mod runs;
+mod spellings;
 mod workers;
 
 pub use checks::EngineGuard;

@@ -12,6 +12,7 @@ use crate::http::message::problem::Problem;
 use crate::http::message::reply::Answer;
 use crate::http::message::request::Request;
 use crate::http::pages::visit::Visit;
+use crate::model::text::visible_json;
 use crate::model::{Job, JobSpec};
 use crate::store::RunFilter;
 use crate::ui::{self, JobPage, Tab};
@@ -53,7 +54,7 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab) -> Result<Markup, Probl
         Tab::Runs => ui::job(&page, &visit.clock),
         Tab::Definition => {
             let text = serde_json::to_string_pretty(&written(&job.spec)?).map_err(Problem::internal)?;
-            ui::definition(&page, &text, &visit.clock)
+            ui::definition(&page, &visible_json(&text), &visit.clock)
         }
         Tab::Changes => ui::changes(&page, &lookup::revisions(context, job.id, CHANGES_SHOWN as u32).await?, &visit.clock),
     })

@@ -26,6 +26,8 @@ const JOBS_AT_ONCE: u32 = 500;
 const LOOKED_AT_MAX: usize = 5_000;
 /// If the ledger has this many runs with a state, the state is common.
 const LIVE_RUNS_MAX: usize = 2_000;
+/// How many searches one page makes to find out which commas belong to a label.
+const LABEL_SEARCHES_MAX: usize = 10;
 
 /// `GET /ui/jobs`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
@@ -38,15 +40,12 @@ async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
     let given = |name: &str| query.one(name).map(|text| text.unwrap_or_default().trim().to_owned());
     let (folder, name, label) = (given("folder")?, given("name")?, given("label")?);
     let (last, paused) = (given("last")?, given("paused")?);
-    let folder = if folder.is_empty() { folder } else { folder_path(&folder, "folder")? };
-    let labels = label.split(',').map(str::trim).filter(|label| !label.is_empty());
-    let labels = labels
-        .map(|label| label.split_once('=').map_or((label.to_owned(), None), |(name, value)| (name.to_owned(), Some(value.to_owned()))));
+    let folder = if folder.is_empty() { folder } else { context.engine.folder_meant(&folder_path(&folder, "folder")?).await };
     let optional = |text: &String| (!text.is_empty()).then(|| text.clone());
     let filter = JobFilter {
         name: optional(&name),
         is_enabled: (!paused.is_empty()).then(|| paused == "no"),
-        labels: labels.collect(),
+        labels: labels(context, &label).await?,
         folder: optional(&folder),
         within: None,
     };
@@ -77,6 +76,26 @@ async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
         },
         &visit.clock,
     ))
+}
+
+/// The labels in the text of the filter. A comma separates labels, but a value can have one too. So the longest label that a job has wins.
+async fn labels(context: &Context, text: &str) -> Result<Vec<(String, Option<String>)>, Problem> {
+    let (mut labels, mut rest, mut searches_left) = (Vec::new(), text, LABEL_SEARCHES_MAX);
+    while !rest.is_empty() {
+        let ends: Vec<usize> = rest.match_indices(',').map(|(at, _)| at).chain([rest.len()]).collect();
+        let mut end = ends[0];
+        for longer in ends[1..].iter().rev().take(searches_left) {
+            searches_left -= 1;
+            let filter = JobFilter { labels: vec![JobFilter::label(rest[..*longer].trim())], ..JobFilter::default() };
+            if context.engine.jobs(&filter, None, 1).await?.total > 0 {
+                end = *longer;
+                break;
+            }
+        }
+        labels.extend(Some(rest[..end].trim()).filter(|label| !label.is_empty()).map(JobFilter::label));
+        rest = rest.get(end + 1..).unwrap_or_default();
+    }
+    Ok(labels)
 }
 
 /// A page of matching jobs, and the job after which the next page begins. The filter by last run checks possible jobs one after the other.

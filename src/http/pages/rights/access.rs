@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
 
+use crate::http::api::lookup;
 use crate::http::api::rights::{access, tokens};
 use crate::http::context::Context;
 use crate::http::message::problem::Problem;
@@ -17,7 +18,7 @@ use crate::ui::{self, AccessPage};
 
 /// `GET /ui/access`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    let folder = request.query.one("folder")?.map(|folder| folder_path(folder, "folder")).transpose()?;
+    let folder = lookup::folder(&context, &request.query).await?;
     show(&context, &request.headers, folder, StatusCode::OK, None).await
 }
 

@@ -1,4 +1,9 @@
 //! Makes text from other sources safe to display.
+//!
+//! - `alike` compares and searches text as people read it. `shell` quotes it for a shell.
+
+pub(crate) mod alike;
+pub(crate) mod shell;
 
 use std::borrow::Cow;
 
@@ -39,6 +44,36 @@ pub fn visible(text: &str) -> Cow<'_, str> {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
         if is_deceptive(c) { shown.extend(c.escape_default()) } else { shown.push(c) }
+    }
+    Cow::Owned(shown)
+}
+
+/// Like [`is_deceptive`], for long text such as output. It may have lines, and the joiners that emoji and Persian need.
+pub(crate) fn deceives_after(previous: Option<char>, c: char) -> bool {
+    let is_joining =
+        matches!(c, '\u{200c}' | '\u{200d}') && previous.is_some_and(|previous| !previous.is_ascii() && !is_deceptive(previous));
+    c != '\n' && is_deceptive(c) && !is_joining
+}
+
+/// Escapes the deceptive characters in a JSON text. It has the same value afterwards.
+pub(crate) fn visible_json(json: &str) -> Cow<'_, str> {
+    escaped(json, |c| c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect())
+}
+
+/// Like [`visible_json`], for YAML that has these characters only in double quotes.
+pub(crate) fn visible_yaml(yaml: &str) -> Cow<'_, str> {
+    escaped(yaml, |c| if c > '\u{ffff}' { format!("\\U{:08x}", u32::from(c)) } else { format!("\\u{:04x}", u32::from(c)) })
+}
+
+/// Keeps the lines of a document.
+fn escaped(document: &str, escape: impl Fn(char) -> String) -> Cow<'_, str> {
+    let needs_escape = |c: char| !matches!(c, ' '..='~' | '\n' | '\r') && is_deceptive(c);
+    if !document.contains(needs_escape) {
+        return Cow::Borrowed(document);
+    }
+    let mut shown = String::with_capacity(document.len());
+    for c in document.chars() {
+        if needs_escape(c) { shown.push_str(&escape(c)) } else { shown.push(c) }
     }
     Cow::Owned(shown)
 }
