@@ -12,6 +12,7 @@ use crate::client::job_fields;
 use crate::client::screen::{Screen, note};
 use crate::model::input::fields::normalize;
 use crate::model::input::{pairs, words};
+use crate::model::text::shell::operand;
 use crate::model::{DeliveryState, Target, form};
 use crate::os::files;
 use crate::views::escape::encode;
@@ -37,7 +38,7 @@ pub fn run(api: &Api, screen: &Screen, command: TargetCommand) -> Outcome {
                     screen.flush()?;
                     note("This key signs the messages to the target. It is shown only once.");
                 }
-                note(format_args!("The target {name} is saved. To test it: chrono-flow target test {name}"));
+                note(format_args!("The target {name} is saved. To test it: chrono-flow target test {}", operand(&name)));
                 Ok(())
             })
         }
