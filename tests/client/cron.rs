@@ -19,6 +19,7 @@ const CRON: &str = "/usr/sbin/cron";
 pub const PACKAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/client/cron.d");
 /// How many times are tested.
 const CLOCKS: usize = 12;
+const RANDOM_SCHEDULES: usize = 80;
 /// The first simulated day.
 const FIRST_DAY: &str = "2027-01-01T00:00:00Z";
 /// How long before a full minute cron starts. If that is too short, it runs only the next minute.
@@ -63,6 +64,31 @@ cp DIR/crontab /etc/cron.d/test
 exec env -i TZ=UTC PATH=/usr/bin:/bin LD_PRELOAD=LIBRARY FAKETIME=AHEADs NO_FAKE_STAT=1 CRON -f -L 0
 ";
 
+/// Random numbers from a seed.
+pub struct Dice(pub u64);
+
+impl Dice {
+    pub fn between(&mut self, first: u32, last: u32) -> u32 {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        first + (self.0 >> 33) as u32 % (last - first + 1)
+    }
+}
+
+/// A random schedule. Many of its fields are `*`, so that it is often due.
+fn random_schedule(dice: &mut Dice) -> String {
+    let fields = [(0, 59), (0, 23), (1, 28), (1, 12), (0, 7)].map(|(first, last)| {
+        let items = (0..dice.between(1, 2)).map(|_| {
+            let (from, step) = (dice.between(first, last), dice.between(1, last / 2 + 6));
+            let to = dice.between(from, last);
+            ["*".into(), "*".into(), format!("*/{step}"), format!("{from}"), format!("{from}-{to}"), format!("{from}-{to}/{step}")]
+                [dice.between(0, 5) as usize]
+                .clone()
+        });
+        items.collect::<Vec<String>>().join(",")
+    });
+    fields.join(" ")
+}
+
 fn library() -> Option<PathBuf> {
     let folders = fs::read_dir("/usr/lib").ok()?.flatten().map(|entry| entry.path());
     folders.map(|folder| folder.join("faketime/libfaketime.so.1")).find(|path| path.exists())
@@ -85,6 +111,8 @@ fn crontab(dir: &Path) -> String {
         schedules.extend(text.lines().filter(is_entry).map(fields));
     }
     assert!(schedules.len() > 50, "the crontabs of the packages have moved");
+    let mut dice = Dice(1);
+    schedules.extend((0..RANDOM_SCHEDULES).map(|_| random_schedule(&mut dice)));
     let lines = schedules.iter().enumerate().map(|(number, schedule)| format!("{schedule} root line {number}\n"));
     format!("SHELL={}/record\n{}* * * * * root {INPUT}\n* * * * * root last\n", dir.display(), lines.collect::<String>())
 }

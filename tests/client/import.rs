@@ -30,7 +30,7 @@ fn the_crontabs_of_debians_packages_import_without_surprise() {
     let applied = shell.run_with_input(&["apply", "-f", "-"], &left.out);
     assert_eq!(applied.code, 0, "{}", applied.err);
     let job = shell.json(&["job", "show", "cron/php/sessionclean"]);
-    let command = "[ -x /usr/lib/php/sessionclean ] && if [ ! -d /run/systemd/system ]; then /usr/lib/php/sessionclean; fi";
+    let command = "cd; [ -x /usr/lib/php/sessionclean ] && if [ ! -d /run/systemd/system ]; then /usr/lib/php/sessionclean; fi";
     assert_eq!((&job["schedule"], &job["user"], &job["command"]), (&json!("09,39 * * * *"), &json!("root"), &json!(command)));
     assert_eq!((&job["time_zone"], &job["catch_up"]), (&json!("Europe/Berlin"), &json!("none")));
     let mdadm = shell.json(&["job", "show", "cron/mdadm/checkarray"]);
@@ -113,7 +113,7 @@ fn a_relative_path_to_a_system_crontab_keeps_the_column_with_the_user() {
     for (folder, path, has_user) in [("", "cron.d", true), ("cron.d", "foo", true), ("cron.d", ".", true), ("cron.d", "../mine", false)] {
         let output = Shell::at("http://127.0.0.1:1").command(&["import", "crontab", path]).current_dir(place.path(folder)).output();
         let out = String::from_utf8(output.unwrap().stdout).unwrap();
-        assert!(out.contains(if has_user { "user: shop\n" } else { "command: shop report\n" }), "{path}\n{out}");
+        assert!(out.contains(if has_user { "user: shop\n" } else { "command: cd; shop report\n" }), "{path}\n{out}");
     }
 }
 
@@ -150,4 +150,59 @@ fn instances_use_their_template_and_templates_are_skipped() {
     let jobs: Vec<Value> = serde_json::from_str(&left.out).unwrap();
     let jobs: Value = jobs.iter().map(|job| json!([job["name"], job["exec"], job["user"]])).collect();
     assert_eq!(jobs, json!([["b@x", ["/bin/dump", "x"], "root"], ["b@y", ["/bin/dump", "y"], "y"]]));
+}
+
+#[test]
+fn an_imported_line_starts_in_the_home_folder_of_the_user_who_runs_it() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    let left = Shell::new(&server).env("HOME", "/tmp").run_with_input(&["import", "crontab"], "0 0 1 1 * pwd; echo \"$HOME\"\n");
+    assert_eq!(shell.run_with_input(&["apply", "-f", "-"], &left.out).code, 0);
+    shell.ok(&["job", "run", "pwd", "--wait"]);
+    let output = shell.ok(&["run", "logs", "pwd"]);
+    assert!(matches!(output.lines().collect::<Vec<_>>()[..], [folder, home] if folder == home && home != "/tmp"), "{output}");
+}
+
+#[test]
+fn empty_input_is_an_error() {
+    let (shell, place) = (Shell::at("http://127.0.0.1:1"), Place::new());
+    fs::create_dir(place.path("empty")).unwrap();
+    for source in ["crontab", "systemd", "kubernetes", "dkron", "cronicle"] {
+        assert!(shell.fails(1, &["import", source]).contains("standard input: it is empty"), "{source}");
+        assert_eq!(shell.run_with_input(&["import", source], "# nothing\n").code, 1, "{source}");
+        assert!(shell.fails(1, &["import", source, &place.path("empty").display().to_string()]).contains("no file to import"), "{source}");
+    }
+}
+
+#[test]
+fn no_file_of_a_folder_is_skipped_in_silence() {
+    let (shell, place) = (Shell::at("http://127.0.0.1:1"), Place::new());
+    fs::create_dir_all(place.path("all/inner")).unwrap();
+    for (name, text) in
+        [("good", "@daily a\n"), ("idle", "# a\n"), ("empty", ""), ("binary", "a\0"), ("b.json", "{}"), ("c.old", "a"), (".keep", "")]
+    {
+        fs::write(place.path("all").join(name), text).unwrap();
+    }
+    std::os::unix::fs::symlink("nowhere", place.path("all/broken")).unwrap();
+    let folder = place.path("all").display().to_string();
+    let left = shell.run(&["import", "crontab", &folder]);
+    assert!(left.code == 1 && left.out.contains("name: a\n") && !left.err.contains(".keep"), "{}", left.err);
+    for part in ["idle: it has no jobs", "empty: it is empty", "binary: can't read it: line 1", "broken: can't read it", "c.old: skipped"] {
+        assert!(left.err.contains(part), "{part}\n{}", left.err);
+    }
+    for source in ["crontab", "systemd", "kubernetes", "dkron", "cronicle"] {
+        let err = shell.run(&["import", source, &folder]).err;
+        assert!(err.contains("inner: skipped, because it is a folder") && err.contains("c.old"), "{source}\n{err}");
+    }
+}
+
+#[test]
+fn the_limit_of_bytes_counts_for_all_files_together() {
+    let place = Place::new();
+    fs::write(place.path("small"), "@daily a\n").unwrap();
+    fs::File::create(place.path("large")).unwrap().set_len(chrono_flow::model::limits::FILES_BYTES_MAX as u64).unwrap();
+    let [small, large] = ["small", "large"].map(|name| place.path(name).display().to_string());
+    let err = Shell::at("http://127.0.0.1:1").fails(1, &["import", "crontab", &small, &large]);
+    assert!(err.contains("large: with it, the files of this import have more than 268435456 bytes"), "{err}");
 }

@@ -17,7 +17,7 @@ pub const fn all(first: u32, last: u32) -> u64 {
 
 const DAYS: u64 = all(1, 31);
 const WEEKDAYS: u64 = all(0, 6);
-const WEEKDAY_NAMES: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
+pub const WEEKDAY_NAMES: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
 impl Times {
     /// Every minute.
@@ -27,9 +27,14 @@ impl Times {
     /// form.
     pub fn expression(&self) -> Result<String, String> {
         let (days, weekdays) = self.days()?;
+        Ok(self.on(&days, &weekdays))
+    }
+
+    /// The expression with other texts in the two fields for days.
+    pub fn on(&self, days: &str, weekdays: &str) -> String {
         let seconds = if self.seconds == 1 { String::new() } else { format!("{} ", field(self.seconds, 0, 59)) };
         let (minutes, hours) = (field(self.minutes, 0, 59), field(self.hours, 0, 23));
-        Ok(format!("{seconds}{minutes} {hours} {days} {} {weekdays}", list(self.months, 1, 12)))
+        format!("{seconds}{minutes} {hours} {days} {} {weekdays}", list(self.months, 1, 12))
     }
 
     fn days(&self) -> Result<(String, String), String> {

@@ -1,6 +1,6 @@
 //! `chrono-flow import`: converts the schedules of other programs to documents for `apply`.
 //!
-//! - `command` reads the input, and `output` prints the result. All other files are pure.
+//! - `command` runs it: `input` reads the files, and `output` prints the result. All other files are pure.
 //! - `crontab`, `systemd`, `records`: the other programs. They turn texts into the types in `carried`.
 //! - `fields`, `units`, `shell_words`: notations that several programs use. `names`: the names of the jobs.
 
@@ -8,6 +8,7 @@ mod carried;
 mod command;
 mod crontab;
 mod fields;
+mod input;
 mod names;
 mod output;
 mod records;

@@ -1,4 +1,4 @@
-//! Splits command lines into words.
+//! Splits command lines into words, and quotes words.
 
 /// The words of a command without a shell. None if a quote is missing.
 pub fn words(text: &str) -> Option<Vec<String>> {
@@ -20,6 +20,46 @@ pub fn words(text: &str) -> Option<Vec<String>> {
     quote.is_none().then_some(words)
 }
 
+/// Quotes a word, so that a shell changes nothing in it.
+pub fn quoted(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:=@%+,".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
+/// Splits a line for a shell into its code and the text of its comment.
+pub fn comment(line: &str) -> (&str, &str) {
+    let found = unquoted(line).find(|(at, c)| *c == '#' && line[..*at].ends_with([' ', '\t']) && !line[..at - 1].ends_with('\\'));
+    found.map_or((line, ""), |(at, _)| (&line[..at], line[at..].trim_start_matches('#').trim()))
+}
+
+/// The words of each simple command in a line for a shell, without redirections. This is good enough for a name, but not for running them.
+pub fn commands(line: &str) -> impl Iterator<Item = Vec<String>> {
+    let (line, mut from) = (comment(line).0, 0);
+    let ends = unquoted(line).filter(move |(at, c)| ";|&()\n".contains(*c) && !line[..*at].ends_with(['>', '<'])).map(|(at, _)| at);
+    ends.chain([line.len()]).map(move |end| {
+        let text = &line[std::mem::replace(&mut from, end + 1)..end];
+        let words = words(text).unwrap_or_else(|| text.split_whitespace().map(str::to_owned).collect());
+        words.into_iter().take_while(|word| !word.trim_start_matches(['1', '2']).starts_with(['>', '<'])).collect()
+    })
+}
+
+/// The characters outside of quotes, escapes and `$(…)`, with their positions.
+fn unquoted(line: &str) -> impl Iterator<Item = (usize, char)> {
+    let (mut closers, mut is_escaped) = (Vec::new(), false);
+    line.char_indices().filter(move |&(at, c)| {
+        match (c, closers.last().copied()) {
+            _ if std::mem::take(&mut is_escaped) => {}
+            (c, Some(closer)) if c == closer => drop(closers.pop()),
+            (_, Some('\'')) => {}
+            ('\\', _) => is_escaped = true,
+            ('(', closer) if closer == Some(')') || line[..at].ends_with('$') => closers.push(')'),
+            ('"' | '`', _) | ('\'', None | Some(')' | '`')) => closers.push(c),
+            (_, closer) => return closer.is_none(),
+        }
+        false
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -28,5 +68,13 @@ mod tests {
     fn words_are_split_without_a_shell() {
         assert_eq!(words(r#"a "b c" d\ e '' f"g"'h'"#).unwrap(), ["a", "b c", "d e", "", "fgh"]);
         assert_eq!(words("a 'b"), None);
+    }
+
+    #[test]
+    fn only_an_unquoted_hash_after_a_blank_begins_a_comment() {
+        assert_eq!(comment("a ' # b' ## c "), ("a ' # b' ", "c"));
+        for line in ["a#b", r#"a "it's # b""#, r"a \# b", r"a\ # b", "a $(b # c)"] {
+            assert_eq!(comment(line), (line, ""));
+        }
     }
 }

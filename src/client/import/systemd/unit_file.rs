@@ -1,106 +1,125 @@
-//! The settings of a systemd unit. The import takes out each setting that it converts, and reports the rest.
+//! Reads the lines of a unit file as systemd does. See systemd.syntax(7).
 
-use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
-const TO_LOG: &[&str] = &["journal", "journal+console", "syslog", "syslog+console", "kmsg", "kmsg+console", "inherit", "null"];
-/// Settings that don't matter here, with the values for which this is true. An empty list means all values.
-const NEEDLESS: &[(&str, &[&str])] = &[
-    ("Description", &[]),
-    ("Documentation", &[]),
-    ("After", &[]),
-    ("Before", &[]),
-    ("DefaultDependencies", &[]),
-    ("AccuracySec", &[]),
-    ("Unit", &[]),
-    ("SyslogIdentifier", &[]),
-    ("TimeoutStopSec", &[]),
-    ("Type", &["oneshot", "simple", "exec", "idle"]),
-    ("KillMode", &["control-group", "mixed"]),
-    ("RemainAfterExit", &["no", "false", "off", "0"]),
-    ("StandardInput", &["null"]),
-    ("StandardOutput", TO_LOG),
-    ("StandardError", TO_LOG),
-];
+use crate::client::import::carried::Source;
 
-#[derive(Default)]
-pub struct Unit {
-    pub name: String,
+const BLANKS: [char; 3] = [' ', '\t', '\r'];
+const COMMENTS: [char; 2] = ['#', ';'];
+
+/// A unit file or a drop-in.
+pub struct File {
+    /// Its name in messages.
     pub path: String,
-    /// By section and name. Each has all its values. An empty value removes the previous ones.
-    settings: BTreeMap<(String, String), Vec<String>>,
-    /// Known settings with a value that can't be converted, as `Name=value`.
-    refused: Vec<String>,
+    pub full_path: PathBuf,
+    /// Whether it is a part of the output of `systemctl cat`, which has all files of a unit.
+    pub is_part: bool,
+    pub settings: Vec<Setting>,
 }
 
-impl Unit {
-    pub fn new(name: &str, path: &str) -> Unit {
-        Unit { name: name.to_owned(), path: path.to_owned(), ..Unit::default() }
+/// A line that is neither a comment nor a valid section header.
+#[derive(Clone, Debug)]
+pub struct Setting {
+    pub section: Rc<str>,
+    pub name: String,
+    /// None if the line is not an assignment.
+    pub value: Option<String>,
+    source: Rc<str>,
+    line: usize,
+    /// The first of its lines that is not UTF-8.
+    pub guessed_line: Option<usize>,
+}
+
+impl Setting {
+    pub fn place(&self) -> String {
+        self.place_at(self.line)
     }
 
-    pub fn add(&mut self, text: &str) {
-        let mut section = String::new();
-        let joined = text.replace("\\\r\n", " ").replace("\\\n", " ");
-        for line in joined.lines().map(str::trim).filter(|line| !line.starts_with(['#', ';'])) {
-            if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
-                name.clone_into(&mut section);
-            } else if let Some((name, value)) = line.split_once('=') {
-                let values = self.settings.entry((section.clone(), name.trim().to_owned())).or_default();
-                match value.trim() {
-                    "" => values.clear(),
-                    value => values.push(value.to_owned()),
-                }
-            }
+    pub fn place_at(&self, line: usize) -> String {
+        format!("{}:{line}", self.source)
+    }
+
+    pub fn text(&self) -> &str {
+        self.value.as_deref().unwrap_or_default()
+    }
+}
+
+pub fn name_of(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+}
+
+/// The name of the folder of a drop-in, without `.d`.
+pub fn drop_in_for(path: &Path) -> Option<&str> {
+    let name = name_of(path.parent()?).strip_suffix(".d")?;
+    (name_of(path).ends_with(".conf") && (name.ends_with("timer") || name.ends_with("service"))).then_some(name)
+}
+
+fn is_of_unit(path: &Path) -> bool {
+    [".timer", ".service"].iter().any(|ending| name_of(path).ends_with(ending)) || drop_in_for(path).is_some()
+}
+
+/// A source that is one file.
+pub fn whole(source: &Source) -> File {
+    let lines: Vec<&str> = source.text.lines().collect();
+    File { path: source.path.clone(), full_path: source.full_path.clone(), is_part: false, settings: settings(source, &lines, 0) }
+}
+
+/// The files in a source. `systemctl cat` prints the path before each file.
+pub fn parts(source: &Source) -> Vec<File> {
+    let lines: Vec<&str> = source.text.lines().collect();
+    let (mut parts, mut end, mut is_before_section) = (Vec::new(), lines.len(), true);
+    for (index, line) in lines.iter().map(|line| line.trim()).enumerate().rev() {
+        let path = line.strip_prefix("# ").filter(|path| path.starts_with('/') && !path.contains(' ') && is_of_unit(Path::new(path)));
+        // Before a setting, a path is an ordinary comment.
+        if let Some(path) = path.filter(|_| is_before_section) {
+            let settings = settings(source, &lines[..end], index);
+            parts.push(File { path: path.to_owned(), full_path: path.into(), is_part: true, settings });
+            end = index;
+        } else if !line.is_empty() && !line.starts_with(COMMENTS) {
+            is_before_section = line.starts_with('[');
         }
     }
-
-    pub fn last(&self, section: &str, name: &str) -> Option<&str> {
-        self.settings.get(&(section.to_owned(), name.to_owned()))?.last().map(String::as_str)
+    // A unit file can have comments with its own path, or with that of its original.
+    let has = |ending: &str| parts.iter().any(|part| part.path.ends_with(ending));
+    if parts.is_empty() || is_of_unit(&source.full_path) && !(has(".timer") && has(".service")) {
+        return vec![whole(source)];
     }
-
-    pub fn take_all(&mut self, section: &str, name: &str) -> Vec<String> {
-        self.settings.remove(&(section.to_owned(), name.to_owned())).unwrap_or_default()
+    let settings = settings(source, &lines[..end], 0);
+    if !settings.is_empty() {
+        parts.push(File { path: source.path.clone(), full_path: source.full_path.clone(), is_part: false, settings });
     }
+    parts.reverse();
+    parts
+}
 
-    /// Takes the last value of a setting. If `parse` fails, the value is reported.
-    pub fn take<T>(&mut self, section: &str, name: &str, parse: impl Fn(&str) -> Option<T>) -> Option<T> {
-        let value = self.take_all(section, name).pop()?;
-        let parsed = parse(&value);
-        if parsed.is_none() {
-            self.refuse(name, &value);
-        }
-        parsed
-    }
-
-    pub fn take_flag(&mut self, section: &str, name: &str) -> bool {
-        let parse = |value: &str| match value.to_ascii_lowercase().as_str() {
-            "1" | "yes" | "y" | "true" | "t" | "on" => Some(true),
-            "0" | "no" | "n" | "false" | "f" | "off" => Some(false),
-            _ => None,
-        };
-        self.take(section, name, parse).unwrap_or(false)
-    }
-
-    pub fn refuse(&mut self, name: &str, value: &str) {
-        self.refused.push(format!("{name}={value}"));
-    }
-
-    /// The settings that decide whether the unit starts at all, as `Name=value`.
-    pub fn conditions(&self) -> impl Iterator<Item = String> {
-        let is_condition = |name: &str| name.starts_with("Condition") || name.starts_with("Assert") || name == "ExecCondition";
-        let found = self.settings.iter().filter(move |((_, name), _)| is_condition(name));
-        found.flat_map(|((_, name), values)| values.iter().map(move |value| format!("{name}={value}")))
-    }
-
-    /// The settings that matter and were not converted. Unknown ones have no value, because it may be a secret.
-    pub fn lost(&self) -> Vec<String> {
-        let left = self.settings.iter().filter(|((section, _), _)| section != "Install").filter_map(|((_, name), values)| {
-            let value = values.last()?;
-            match NEEDLESS.iter().find(|(known, _)| known == name) {
-                Some((_, needless)) if needless.is_empty() || needless.contains(&value.as_str()) => None,
-                Some(_) => Some(format!("{name}={value}")),
-                None => Some(name.clone()),
+/// The settings from the line with the index `first`.
+fn settings(source: &Source, lines: &[&str], first: usize) -> Vec<Setting> {
+    let (mut settings, mut section, path) = (Vec::new(), Rc::<str>::from(""), Rc::<str>::from(source.path.as_str()));
+    // Comments vanish before lines are joined. So they can be inside of a value, and are never continued.
+    let mut lines =
+        lines[first..].iter().zip(first + 1..).filter(|(line, _)| !line.trim_start_matches(BLANKS).starts_with(COMMENTS)).peekable();
+    while let Some(&(_, line)) = lines.peek() {
+        let (mut joined, mut guessed_line) = (String::new(), None);
+        for (part, number) in lines.by_ref() {
+            guessed_line = guessed_line.or(source.text.is_guessed(number).then_some(number));
+            joined.push_str(part);
+            if part.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 0 {
+                break;
             }
-        });
-        left.chain(self.refused.iter().cloned()).collect()
+            joined.pop();
+            joined.push(' ');
+        }
+        let text = joined.trim_matches(BLANKS);
+        if let Some(name) = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')) {
+            section = name.into();
+        } else if !text.is_empty() {
+            let (name, value) = match text.split_once('=').filter(|_| !text.starts_with(['[', '='])) {
+                Some((name, value)) => (name.trim_matches(BLANKS), Some(value.trim_matches(BLANKS).to_owned())),
+                None => (text, None),
+            };
+            settings.push(Setting { section: section.clone(), name: name.to_owned(), value, source: path.clone(), line, guessed_line });
+        }
     }
+    settings
 }
