@@ -8,12 +8,13 @@ use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Stdout, Write};
 
 use comfy_table::{CellAlignment, ContentArrangement, Table};
 use jiff::tz::TimeZone;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::cli::client::Format;
 use crate::model::UnixMs;
-use crate::model::text::{is_deceptive, visible, visible_json, visible_yaml};
+use crate::model::input::tree::write;
+use crate::model::text::{visible, visible_json};
 use crate::os::clock;
 
 use super::failure::Failure;
@@ -95,7 +96,7 @@ impl Screen {
         let held = self.held.take();
         if !held.is_empty() {
             let value: Value = serde_json::from_slice(&held).map_err(Failure::of_response)?;
-            self.raw(yaml(&value).as_bytes())?;
+            self.raw(write::any_yaml(&value).as_bytes())?;
         }
         Ok(self.out.borrow_mut().flush()?)
     }
@@ -209,29 +210,6 @@ impl Screen {
     /// Like `when`. Other values than instants are formatted by [`text`].
     pub fn when_or_text(&self, value: &Value) -> String {
         UnixMs::deserialize(value).map_or_else(|_| text(value), |at| self.when(at))
-    }
-}
-
-/// A value as YAML, with escapes for deceptive characters.
-pub fn yaml(value: &Value) -> String {
-    // JSON is valid YAML, and has all texts in double quotes.
-    let text = serde_saphyr::to_string(&Quoted(value)).unwrap_or_else(|_| format!("{value:#}\n"));
-    visible_yaml(&text).into_owned()
-}
-
-/// Puts text with deceptive characters in double quotes, because only there YAML has escapes. Fails if a key has one.
-struct Quoted<'a>(&'a Value);
-
-impl Serialize for Quoted<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let deceives = |text: &str| text.contains(|c| c != '\n' && is_deceptive(c));
-        match self.0 {
-            Value::String(text) if deceives(text) => serde_saphyr::DoubleQuoted(text).serialize(serializer),
-            Value::Array(items) => serializer.collect_seq(items.iter().map(Quoted)),
-            Value::Object(pairs) if pairs.keys().any(|key| deceives(key)) => Err(serde::ser::Error::custom("a key needs double quotes")),
-            Value::Object(pairs) => serializer.collect_map(pairs.iter().map(|(key, value)| (key, Quoted(value)))),
-            other => other.serialize(serializer),
-        }
     }
 }
 

@@ -50,7 +50,13 @@ pub fn short(at: UnixMs, zone: &str) -> String {
 
 /// Reads a time. `2h` and `monday` lie in the past.
 pub fn instant(text: &str, now: UnixMs) -> Result<UnixMs, Failure> {
-    times::instant(text, &times::present(now, TimeZone::system()), Toward::Past).map_err(Failure::Usage)
+    instant_in(text, now, None)
+}
+
+/// Like [`instant`], in this zone if there is such a zone.
+pub fn instant_in(text: &str, now: UnixMs, zone: Option<&str>) -> Result<UnixMs, Failure> {
+    let zone = zone.and_then(|zone| TimeZone::get(zone).ok()).unwrap_or_else(TimeZone::system);
+    times::instant(text, &times::present(now, zone), Toward::Past).map_err(Failure::Usage)
 }
 
 /// Reads a time. `2h` and `monday` lie in the future.

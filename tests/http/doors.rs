@@ -114,6 +114,7 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
         ("PUT", "/targets/{target}") => json!({"kind": "slack", "url": "https://example.com/hidden"}),
         ("PATCH", _) => json!({"is_enabled": false}),
         ("PUT", "/folders/{path}") => json!({"pause": null}),
+        ("POST", "/notifications/compare") => json!({"target": "ops", "secrets": {"url": "https://example.com/guess"}}),
         ("POST", "/schedules/preview") => json!({"schedule": "@daily"}),
         ("POST", "/tokens") => json!({"name": "n", "grants": [{"role": "admin"}]}),
         ("PUT", "/access/{rule}") => json!({"group": "ops", "grants": [{"role": "viewer"}]}),

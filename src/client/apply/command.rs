@@ -11,7 +11,7 @@ use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::many;
 use crate::client::screen::{Screen, note};
-use crate::model::input::tree::{Documents, write};
+use crate::model::input::tree::Documents;
 use crate::views::fields::field;
 use crate::views::jobs::Deleted;
 use crate::views::summaries::{JobSummary, TargetSummary};
@@ -220,7 +220,7 @@ impl Summary {
                 "dry_run": self.is_dry_run, "steps": self.steps, "failures": self.failures, "unchanged": self.unchanged, "untried": self.untried,
                 "failed": self.failed,
             });
-            return screen.json(&write::json(&counts.to_string()));
+            return screen.json(&counts.to_string());
         }
         if self.pending > 0 {
             note(format_args!("note: runs that may still start, because their workers have not responded yet: {}", self.pending));

@@ -33,7 +33,7 @@ pub fn export(api: &Api, screen: &Screen, folder: Option<&str>) -> Outcome {
                 )));
             }
             hidden.extend(kind.hidden_fields(&document).next().map(|_| format!("{} `{}`", kind.noun, kind.name_of(&thing))));
-            let text = if is_yaml { write::yaml(&document) } else { write::json(&Value::Object(document).to_string()) };
+            let text = if is_yaml { write::yaml(&document) } else { Value::Object(document).to_string() };
             texts.push((place, kind.name_of(&thing).to_owned(), text));
         });
         match listed {

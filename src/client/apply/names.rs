@@ -4,11 +4,11 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
 use serde_json::Value;
-use unicode_normalization::UnicodeNormalization;
 
 use crate::model::input::tree::Place;
 use crate::model::jobs::folder::lies_in;
 use crate::model::limits::NAME_CHARS_MAX;
+use crate::model::text::alike::composed;
 
 use super::kinds::Kind;
 use super::report::cut;
@@ -29,15 +29,15 @@ pub struct Names<'a> {
 
 impl<'a> Names<'a> {
     pub fn of(there: &'a There) -> Names<'a> {
-        let mut odd: Vec<&Name> = there.keys().filter(|(_, name)| normal(name) != *name).collect();
+        let mut odd: Vec<&Name> = there.keys().filter(|(_, name)| composed(name) != *name).collect();
         // Sorted, so that the choice among several is always the same.
         odd.sort_unstable();
-        Names { there, respelled: odd.into_iter().map(|name| ((name.0, normal(&name.1)), name)).collect(), taken: HashMap::new() }
+        Names { there, respelled: odd.into_iter().map(|name| ((name.0, composed(&name.1)), name)).collect(), taken: HashMap::new() }
     }
 
     /// The name to use for a document, and its existing object or null. Fails if an earlier document is for the same object.
     pub fn take(&mut self, kind: &Kind, name: &str, place: &Place) -> Result<(String, &'a Value), String> {
-        let (there, normal) = (self.there, (kind.key, normal(name)));
+        let (there, normal) = (self.there, (kind.key, composed(name)));
         let find = |name: &Name| there.get_key_value(name);
         let found = find(&(kind.key, name.to_owned())).or_else(|| find(&normal)).or_else(|| find(self.respelled.get(&normal)?));
         match self.taken.entry(found.map_or(normal, |(name, _)| name.clone())) {
@@ -59,9 +59,5 @@ impl<'a> Names<'a> {
 }
 
 pub fn lies_in_any_form(name: &str, folder: &str) -> bool {
-    lies_in(&normal(name), &normal(folder))
-}
-
-fn normal(name: &str) -> String {
-    if name.is_ascii() { name.to_owned() } else { name.nfc().collect() }
+    lies_in(&composed(name), &composed(folder))
 }

@@ -9,6 +9,7 @@ use crate::model::input::fields::{self, Relative};
 use crate::model::input::times::{self, Lasts};
 use crate::model::input::tree::{BODY_VALUES_MAX, Document, Place};
 use crate::model::{Folder, JobSpec, UnixMs, limits};
+use crate::schedule;
 use crate::views::fields::field;
 
 use super::changes::{Change, action_lines, differences};
@@ -178,7 +179,9 @@ fn size(fields: &Map<String, Value>) -> usize {
 
 /// The warnings about a valid job, each with its field.
 fn warnings(job: &Map<String, Value>) -> impl Iterator<Item = (&'static str, String)> {
-    [job_fields::carriage_return(job)].into_iter().flatten()
+    let path = field!(JobSpec, schedule);
+    let foreign = job.get(path).and_then(Value::as_str).and_then(schedule::foreign_warning);
+    [job_fields::carriage_return(job), foreign.map(|why| (path, why))].into_iter().flatten()
 }
 
 /// Whether these fields pause a folder that is not paused.

@@ -10,7 +10,7 @@ use crate::client::editor::Draft;
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note, or_empty, pairs, text, warn};
 use crate::client::{job_fields, times};
-use crate::model::jobs::folder;
+use crate::model::jobs::{folder, spec};
 use crate::model::{JobSpec, form};
 use crate::views::escape::encode;
 use crate::views::fields::{field, fields};
@@ -28,7 +28,8 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
         JobCommand::Show { job } => show(api, screen, &Found::look_up(api, &job)?),
         JobCommand::Create { name, fields, file } => {
             let mut body = file.map(|file| job_fields::read_file(&file)).transpose()?.unwrap_or_default();
-            body.retain(|_, value| !value.is_null()); // In YAML, null is a field without a value.
+            // In YAML, null is a field without a value. The output of `job show` also has the fields that the server sets.
+            body.retain(|name, value| !value.is_null() && (name == "kind" || !spec::GIVEN.contains(&name.as_str())));
             job_fields::overlay(&mut body, fields.0);
             body.extend(name.map(|name| (field!(JobSpec, name).to_owned(), json!(name))));
             if body.is_empty() {

@@ -19,8 +19,8 @@ pub fn run(screen: &Screen, command: ScheduleCommand) -> Outcome {
     if !(1..=limits::PREVIEW_FIRES_MAX).contains(&count) {
         return Err(Failure::Usage(format!("-n is {count}; allowed: 1 to {}", limits::PREVIEW_FIRES_MAX)));
     }
-    let from = from.map_or(Ok(screen.now), |typed| times::instant(&typed, screen.now))?;
     let zone = time_zone.as_deref();
+    let from = from.map_or(Ok(screen.now), |typed| times::instant_in(&typed, screen.now, zone))?;
     let schedule = Schedule::parse(&expression, zone, schedule::seed(&name), from).map_err(|error| {
         let text = if error.part() == Part::TimeZone { zone.unwrap_or_default() } else { &expression };
         Failure::Refused(Box::new(Problem::of_schedule(&error, text)))

@@ -40,7 +40,7 @@ pub fn import(choice: u8, bytes: &[u8], now: UnixMs) {
             let source = Source { path: path.to_owned(), full_path: Default::default(), text };
             crontab::read(&source, Some(kind == 1), zone, &mut import);
         }
-        2 => systemd::read(&[(path.to_owned(), text.to_string())], zone, &mut import),
+        2 => systemd::read(&[Source { path: path.to_owned(), full_path: Default::default(), text }], &mut (), zone, &mut import),
         3 => kubernetes::read(path, &text, zone, &mut import),
         4 => dkron::read(path, &text, zone, &mut import),
         _ => cronicle::read(path, &text, zone, &mut import),

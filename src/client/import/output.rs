@@ -11,7 +11,7 @@ use crate::client::failure::{Failure, Outcome};
 use crate::client::job_fields;
 use crate::client::screen::{Screen, note};
 use crate::model::input::tree::{frame, write};
-use crate::model::text::visible;
+use crate::model::text::{shell, visible, visible_json};
 use crate::model::{JobSpec, UnixMs, form};
 use crate::schedule::{self, Schedule};
 
@@ -62,7 +62,7 @@ pub fn print(screen: &Screen, import: Import, folder: Option<&str>) -> Outcome {
     }
     errors.finish();
     if !users.is_empty() {
-        let flags: Vec<String> = users.iter().map(|user| format!("--run-as {}", quoted(&format!("/={user}")))).collect();
+        let flags: Vec<String> = users.iter().map(|user| shell::flag("--run-as", &format!("/={user}"))).collect();
         note(format_args!("These jobs run as other users. Start the server or its workers as root with: {}", flags.join(" ")));
     }
     let jobs = if count == 1 { "1 job".to_owned() } else { format!("{count} jobs") };
@@ -79,7 +79,7 @@ pub fn convert(import: Import, folder: Option<&str>, is_json: bool, now: UnixMs)
     let (mut texts, mut json_notes, mut users, mut names) = (Vec::new(), Vec::new(), BTreeSet::new(), names::Taken::default());
     let folder = folder.map(|folder| format!("{}/", folder.trim_matches('/'))).unwrap_or_default();
     let comment = |text: &str| format!("# {}\n", visible(text));
-    let pretty = |value: Value| format!("  {}", write::json(&format!("{value:#}")).replace('\n', "\n  "));
+    let pretty = |value: Value| format!("  {}", visible_json(&format!("{value:#}")).replace('\n', "\n  "));
     for mut job in jobs {
         job.name = names.unused(&format!("{folder}{}", job.name));
         let Converted { source, notes, fields } = match document(&job, now) {
@@ -107,12 +107,6 @@ pub fn convert(import: Import, folder: Option<&str>, is_json: bool, now: UnixMs)
         frame::around(&(texts.join("---\n") + &more), !failed.is_empty())
     };
     Output { text, count, failed, lost, notes: json_notes, users }
-}
-
-/// A word for a shell.
-fn quoted(word: &str) -> String {
-    let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "/=._-@:".contains(c));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
 }
 
 /// The document of a job with its comments. The error says why the job is not possible.

@@ -20,7 +20,7 @@ pub fn words(text: &str) -> Option<Vec<String>> {
     quote.is_none().then_some(words)
 }
 
-/// Quotes a word, so that a shell changes nothing in it.
+/// Quotes a word for the command of a job. Unlike `model::text::shell`, it keeps control characters, because `sh` has no escapes for them.
 pub fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:=@%+,".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }

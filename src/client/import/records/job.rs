@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 use super::reader::{Node, Reading};
 use crate::client::apply::Documents;
 use crate::client::import::carried::{Carried, Import};
+use crate::model::text::shell::quoted;
 use crate::model::{JobSpec, form, limits};
 
 /// How many errors of one record are shown.
@@ -134,11 +135,6 @@ pub fn select_workers(job: &mut Carried, selector: Map<String, Value>) {
     let flag = |(name, value): (&String, &Value)| format!("--label {}", quoted(&format!("{name}={}", value.as_str().unwrap_or_default())));
     job.note(format!("Start the workers for this job with `{}`.", selector.iter().map(flag).collect::<Vec<_>>().join(" ")));
     job.set("worker_selector", selector);
-}
-
-fn quoted(word: &str) -> String {
-    let is_plain = word.chars().all(|c| c.is_ascii_alphanumeric() || "_-./=:,@%+".contains(c));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 /// The start of the field `http`: the URL, the method and the headers, which are lines such as `Accept: text/plain`.

@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 
 use crate::model::input::encoding::{self, Text};
 use crate::model::text::is_deceptive;
+use crate::model::text::visible_json;
 
 use super::node::Budget;
 use super::*;
@@ -197,7 +198,7 @@ fn output_that_is_cut_off_anywhere_is_noticed_and_its_last_document_is_not_read(
 #[track_caller]
 fn assert_reads_back(document: &Map<String, Value>) {
     let whole = Value::Object(document.clone());
-    for text in [write::yaml(document), write::json(&format!("{whole:#}\n"))] {
+    for text in [write::yaml(document), visible_json(&format!("{whole:#}\n")).into_owned()] {
         assert!(!text.contains(|c| c != '\n' && is_deceptive(c)), "{text:?}");
         let documents = read(&frame::around(&format!("a: 1\n---\n{text}---\n{text}"), false));
         assert_eq!((values(&documents), errors(&documents)), (json!([{"a": 1}, whole, whole]), Vec::new()), "{text}");
