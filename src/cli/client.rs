@@ -84,7 +84,8 @@ pub enum ClientCommand {
     Why {
         #[arg(value_name = "JOB", help = JOB_HELP)]
         job: String,
-        /// The time to explain, such as `14:00`, `'yesterday 08:00'`, `'15m ago'` or RFC 3339. Default: the last time at which the job was due.
+        /// The time to explain, such as `14:00`, `'yesterday 08:00'`, `'15m ago'` or RFC 3339. Default: the last time at which the
+        /// job was due.
         time: Option<String>,
     },
     /// List folders, pause them, and set their notifications.

@@ -10,6 +10,7 @@ use crate::config::{
 use crate::engine::core::{FATES_PER_ENTRY_MAX, Settings};
 use crate::engine::driver::EngineConfig;
 use crate::http;
+use crate::model::input::words;
 use crate::model::{NodeId, limits};
 use crate::notify;
 use crate::oidc;
@@ -50,7 +51,7 @@ impl Flags {
 
     /// The validated settings of the role. The error names the flag.
     pub fn config(mut self, secrets: Secrets) -> Result<Config, String> {
-        self.role = self.role.map(|role| role.trim().to_lowercase());
+        self.role = self.role.map(|role| words::choose(&role, ["controller", "worker"], |name| name).map_or(role, str::to_owned));
         // Only a controller may have the URL, as a flag or as a variable.
         if self.role.as_deref() != Some("controller") {
             self.database.database_url = self.database.database_url.or_else(|| secrets.database_url.clone());

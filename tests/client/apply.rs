@@ -83,7 +83,7 @@ fn an_invalid_document_does_not_block_others_but_prevents_pruning() {
     let left = shell.run(&["apply", "-f", &file, "--prune", "a"]);
     assert_eq!((left.code, left.out.lines().last()), (1, Some("1 created, 3 failed")), "{}", left.err);
     for said in [
-        ":6 (document 2): job `a/bad`: `timeout_s`: found the text `soon`; allowed: a whole number from 1 to 31622400\n",
+        ":6 (document 2): job `a/bad`: `timeout_s`: found the text `soon`; allowed: a whole number from 1 to 31622400, or a duration",
         " (document 3): it is not valid YAML: ",
         ":12 (document 4): job `a/zone`: `schedule`: hour, column 3: found `25`; allowed: 0-23\n",
         "nothing is deleted",

@@ -42,7 +42,11 @@ fn documents_say_what_works_differently() {
     let shell = Shell::at("http://127.0.0.1:1").env("TZ", "Europe/Berlin");
     let crontab = "MAILTO=me\n30 2 * * * flock -n /tmp/lock backup.sh\n@reboot x\n30 2 * * * backup.sh\n";
     let left = shell.run_with_input(&["import", "crontab"], crontab);
-    assert!(left.out.starts_with("# standard input:2\n# `overlap: skip` replaces `flock -n`"), "{}", left.out);
+    assert!(
+        left.out.starts_with("# Chrono-Flow documents: start\n# standard input:2\n# `overlap: skip` replaces `flock -n`"),
+        "{}",
+        left.out
+    );
     assert!(left.out.contains("the clock jumps to 03:00") && left.out.contains("time_zone: Europe/Berlin\n"), "{}", left.out);
     assert!(left.out.contains("\nname: backup\n") && left.out.contains("\nname: backup-2\n"), "{}", left.out);
     assert!(left.err.contains("standard input:1: MAILTO=me") && left.err.contains("standard input:3: @reboot"), "{}", left.err);
@@ -73,7 +77,7 @@ fn errors_are_reported() {
     shell.fails(2, &["import", "at"]);
     assert!(shell.fails(2, &["import", "crontab", PACKAGES, "--time-zone", "Foo/Bar"]).contains("Foo/Bar"));
     let left = shell.run_with_input(&["import", "kubernetes"], "kind: CronJob\nspec: {schedule: '61 * * * *'}\n");
-    assert_eq!((left.code, left.out.as_str()), (1, ""));
+    assert!(left.code == 1 && left.out.lines().all(|line| line.starts_with('#')), "{}", left.out);
     assert!(left.err.contains("found `61`") && left.err.contains("0 jobs converted. Not converted: 1."), "{}", left.err);
 }
 

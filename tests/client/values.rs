@@ -40,7 +40,7 @@ fn flags_files_forms_and_the_api_read_the_same_values() {
     let fields: String = typed.iter().map(|(name, value)| format!("\"{name}\": \"{value}\", ")).collect();
     let body =
         format!("\u{feff}{{{fields}\"name\": \"api\", \"env\": {{\"V\": 1.10}}, \"worker_selector\": {{\"a\": \"b\", \"c\": \"d\"}}}}");
-    api.call("POST", "/jobs", &[("content-type", "application/json")], Some(&body)).expect(201);
+    api.call("POST", "/jobs", &[], Some(&body)).expect(201);
 
     let fields: String = typed.iter().map(|(name, value)| format!("&{name}={}", value.replace(' ', "+"))).collect();
     let saved = api.form("/ui/save", &[], &format!("name=form+&env=V+%3D+1.10&worker_selector=a%3Db+%0D%0Ac%3Dd{fields}"));

@@ -78,7 +78,7 @@ fn an_invalid_request_is_refused_by_field_and_never_reaches_the_engine() {
     assert_eq!(add(json!({"address": "a:1"})), refusal("missing_field", "id"));
     assert_eq!(add(json!({"id": 4})), refusal("missing_field", "address"));
     assert_eq!(add(json!({"id": 4, "address": "a:1", "role": "voter"})), refusal("unknown_field", "role"));
-    for id in [json!(0), json!(-1), json!(1.5), json!("4"), json!(null)] {
+    for id in [json!(0), json!(-1), json!(1.5), json!("four"), json!(null)] {
         assert_eq!(add(json!({"id": id, "address": "a:1"})), refusal("invalid_value", "id"));
     }
     for address in [json!("a"), json!("a:0"), json!("http://a:1"), json!(7)] {

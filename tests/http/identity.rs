@@ -285,7 +285,7 @@ fn a_rule_is_checked_field_by_field() {
         (json!({"gruop": "a", "grants": grants}), "unknown_field", "gruop"),
         (json!({"group": "a", "grants": [{"role": "boss"}]}), "invalid_value", "grants[0].role"),
         (json!({"group": "a", "grants": [{"role": "admin", "folder": "a"}]}), "invalid_value", "grants.0.folder"),
-        (json!({"claims": {"repository": 1}, "grants": grants}), "invalid_value", "claims.repository"),
+        (json!({"claims": {"repository": [1]}, "grants": grants}), "invalid_value", "claims.repository"),
         (json!({"group": "a", "issuer": "http://ci.example", "grants": grants}), "invalid_value", "issuer"),
         (json!({"group": "a", "name": "other", "grants": grants}), "invalid_value", "name"),
     ] {

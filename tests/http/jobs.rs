@@ -213,7 +213,7 @@ fn bad_parameters_are_refused_by_name() {
         ("limit=0", "invalid_parameter"),
         ("limit=10001", "invalid_parameter"),
         ("cursor=x", "invalid_parameter"),
-        ("enabled=1", "invalid_parameter"),
+        ("enabled=2", "invalid_parameter"),
         ("label=", "invalid_parameter"),
         ("lmit=1", "unknown_parameter"),
         ("limit=1&limit=2", "invalid_parameter"),

@@ -61,7 +61,7 @@ fn text_has_both_streams_in_order_or_one_and_names_what_was_dropped() {
     assert_eq!(text("?stream=stderr"), format!("err\n{marker}"));
     assert_eq!(text("?from=6"), format!("r\n{marker}end\n"));
     assert_eq!(text("?from=22"), "");
-    for query in ["stream=both", "follow=yes", "from=-1", "from=x"] {
+    for query in ["stream=both", "follow=maybe", "from=-1", "from=x"] {
         assert_eq!(server.get(&format!("/runs/{}/output?{query}", run.id)).problem().1, "invalid_parameter", "{query}");
     }
     assert_eq!(server.get("/runs/00000000-0000-0000-0000-000000000000/output").problem().1, "no_such_run");

@@ -134,7 +134,7 @@ fn the_history_is_filtered_by_state_and_time() {
     assert_eq!(list("state=lost"), "lost,lost,lost", "the fourth turned out to have succeeded");
     assert_eq!(list("state=lost&state=running&since=2026-09-21T14:13:22Z&until=2026-09-21T16:13:24%2B02:00"), "lost,lost");
     assert_eq!(list("since=2027-01-01T00:00:00Z"), "");
-    for query in ["state=done", "since=now", "until=1", "cursor=j1", "limit=0"] {
+    for query in ["state=done", "since=soon", "until=1", "cursor=j1", "limit=0"] {
         assert_eq!(server.get(&format!("/runs?{query}")).problem().1, "invalid_parameter", "{query}");
     }
     assert_eq!(server.get("/runs?job=1").problem().1, "unknown_parameter");

@@ -56,9 +56,9 @@ async fn grow(context: &Context, share: &mut Share, bytes: u32) -> bool {
 /// The memory that a response needs until it is sent, if it is large. Streams of output don't count here, because their number is limited.
 pub fn bytes_held(route: &Route, query: &Query) -> u32 {
     let takes = |parameter| route.parameters.contains(&parameter);
-    match query.one("follow") {
+    match query.boolean("follow") {
         _ if takes("limit") || route.pattern.starts_with("/ui/") => LIST_BYTES,
-        Ok(Some("true")) => 0,
+        Ok(Some(true)) => 0,
         _ if takes("follow") => output::TEXT_BYTES,
         _ => 0,
     }
