@@ -173,3 +173,14 @@ fn doubtful_commands_get_warnings_and_outputs_have_escapes() {
     let left = shell.run_with_input(&["import", "systemd"], timer);
     assert!(left.err.contains("--run-as '/=a$'"), "{}", left.err);
 }
+
+#[test]
+fn a_comment_never_changes_a_value_in_silence() {
+    let place = Place::new();
+    let server = place.start();
+    let apply = |text: &str| Shell::new(&server).run_with_input(&["apply", "--dry-run", "-f", "-"], text);
+    let left = apply("{\"name\": \"a\", \"command\": \"b\", \"env\": {\n  // the database\n  \"DB\": \"x\"}}");
+    assert!(left.code == 1 && left.err.contains("has no comments"), "{}", left.err);
+    assert!(apply("name: a\ncommand: notify --channel #ops\n").err.contains("start of a comment"));
+    assert!(!apply("name: a\ncommand: notify # the team\n").err.contains("start of a comment"));
+}

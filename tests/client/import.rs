@@ -73,7 +73,8 @@ fn timers_bring_their_services() {
 #[test]
 fn errors_are_reported() {
     let shell = Shell::at("http://127.0.0.1:1");
-    assert!(shell.fails(1, &["import", "dkron", "/nowhere"]).contains("can't read /nowhere"));
+    let left = shell.run(&["import", "dkron", "/nowhere"]);
+    assert!(left.code == 1 && left.err.contains("/nowhere: can't read it") && left.out.contains("the import failed"), "{}", left.err);
     shell.fails(2, &["import", "at"]);
     assert!(shell.fails(2, &["import", "crontab", PACKAGES, "--time-zone", "Foo/Bar"]).contains("Foo/Bar"));
     let left = shell.run_with_input(&["import", "kubernetes"], "kind: CronJob\nspec: {schedule: '61 * * * *'}\n");

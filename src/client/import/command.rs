@@ -13,7 +13,7 @@ use super::output::print;
 use super::records::{cronicle, dkron, kubernetes};
 use super::{crontab, systemd};
 
-const CRONTABS: Wanted = Wanted { is_read: crontab::is_read, otherwise: "cron ignores files with such a name" };
+const CRONTABS: Wanted = Wanted { is_read: crontab::is_read, otherwise: "Debian's cron ignores files with such a name" };
 const TIMERS: Wanted = Wanted { is_read: |name| name.ends_with(".timer"), otherwise: "it is not a timer, and no timer uses it" };
 const DATA: Wanted = Wanted {
     is_read: |name| [".yaml", ".yml", ".json"].iter().any(|ending| name.to_ascii_lowercase().ends_with(ending)),
@@ -39,7 +39,14 @@ pub fn run(screen: &Screen, command: ImportCommand) -> Outcome {
     let is_in_utc = matches!(command, ImportCommand::Kubernetes { .. });
     let zone = &from.time_zone.clone().unwrap_or_else(|| if is_in_utc { "UTC".to_owned() } else { local_zone() });
     let (mut input, mut all) = (Input::new(), Import::default());
-    let sources = input.sources(&from.files, &wanted, &mut all)?;
+    let sources = match input.sources(&from.files, &wanted, &mut all) {
+        // The output must tell `apply` about this failure too.
+        Err(Failure::Failed(why)) => {
+            all.fail("the input", why);
+            return print(screen, all, None);
+        }
+        sources => sources?,
+    };
     match command {
         ImportCommand::Crontab { system, .. } => each(sources, &mut all, |source, all| crontab::read(source, system, zone, all)),
         ImportCommand::Systemd { .. } => systemd::read(&sources, &mut input, zone, &mut all),

@@ -53,7 +53,7 @@ impl Input {
                 match self.source(&path) {
                     Ok(source) if source.text.trim().is_empty() => import.fail(source.path, "it is empty"),
                     Ok(source) => sources.push(source),
-                    Err(error) if is_folder && error.kind() != ErrorKind::FileTooLarge => {
+                    Err(error) if error.kind() != ErrorKind::FileTooLarge => {
                         import.fail(name_of(&path), format!("can't read it: {error}"));
                     }
                     Err(error) => return Err(unreadable(&path, error)),

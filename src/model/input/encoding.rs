@@ -96,7 +96,7 @@ fn from_utf_16(bytes: &[u8]) -> Result<Option<String>, NotText> {
 /// Decodes each line by itself, because files that were joined or edited on several systems mix BOMs, line ends and encodings.
 fn lines(bytes: &[u8]) -> Text {
     // If LF ends the lines, a CR inside a line belongs to a value, as in `tr -d '^M'`.
-    let end = if bytes.strip_suffix(b"\n").unwrap_or(bytes).contains(&b'\n') || !bytes.contains(&b'\r') { b'\n' } else { b'\r' };
+    let end = if bytes.strip_suffix(b"\r\n").unwrap_or(bytes).contains(&b'\n') || !bytes.contains(&b'\r') { b'\n' } else { b'\r' };
     let bytes = if end == b'\r' && bytes.ends_with(b"\r\n") { &bytes[..bytes.len() - 1] } else { bytes };
     let mut decoded = Text { text: String::with_capacity(bytes.len()), guessed: Vec::new() };
     for (index, whole) in bytes.split_inclusive(|byte| *byte == end).enumerate() {
@@ -151,6 +151,7 @@ mod tests {
     fn joined_files_are_read_line_by_line_and_values_stay() {
         let text = document(b"# M\xfcller\r\n\xef\xbb\xbfa=\xc3\xbc\ntr -d '\r' \xef\xbb\xbf\n").unwrap();
         assert_eq!(&*text, "# Müller\na=ü\ntr -d '\r' \u{feff}\n");
+        assert_eq!(&*document(b"tr -d '\r'\n").unwrap(), "tr -d '\r'\n");
         assert_eq!([1, 2, 3].map(|line| text.is_guessed(line)), [true, false, false]);
     }
 

@@ -20,9 +20,11 @@ pub struct Relative {
     pub lasts: Lasts,
 }
 
-/// Converts all values. Times are in the `time_zone` of the document, otherwise in the zone of `now`.
+/// Converts all values. Times are in the `time_zone` or the `CRON_TZ=` of the document, otherwise in the zone of `now`.
 pub fn normalize(schema: &Value, fields: &mut Map<String, Value>, now: &Zoned) -> Result<Vec<Relative>, Misfit> {
-    let zone = fields.get("time_zone").and_then(Value::as_str).and_then(|zone| TimeZone::get(trim(zone)).ok());
+    let text = |name: &str| fields.get(name).and_then(Value::as_str);
+    let of_schedule = text("schedule").and_then(|schedule| schedule.split_whitespace().next()?.split_once("TZ=")).map(|(_, zone)| zone);
+    let zone = text("time_zone").or(of_schedule).and_then(|zone| TimeZone::get(trim(zone)).ok());
     let mut reader = Reader { now: zone.map_or_else(|| now.clone(), |zone| now.with_time_zone(zone)), relative: Vec::new() };
     reader.object(schema, fields, "")?;
     Ok(reader.relative)
@@ -161,6 +163,8 @@ mod tests {
     fn other_values_stay_or_are_refused_with_the_forms_that_work() {
         let unread = json!({"exec": "sleep 5", "env": "A=1 B=2", "overlap": "never", "is_enabled": "maybe", "queue_max": "1h"});
         assert_eq!(normal(unread.clone()), Ok(unread));
+        let in_tokyo = normal(json!({"schedule": "CRON_TZ=Asia/Tokyo @daily", "starts_at": "2027-01-01 08:00"}));
+        assert_eq!(in_tokyo.unwrap()["starts_at"], "2026-12-31T23:00:00Z");
         assert!(normal(json!({"timeout_s": "1h30"})).unwrap_err().contains("such as `90s`"));
         assert!(normal(json!({"env": "A=1\nexport B=2"})).unwrap_err().contains("in line 2 `export` before `B`"));
     }

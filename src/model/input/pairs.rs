@@ -7,7 +7,11 @@ pub fn split(text: &str) -> Result<(&str, Option<&str>), String> {
     let value = if typed.ends_with(char::is_whitespace) { value.map(str::trim_start) } else { value };
     match name.split_once(char::is_whitespace) {
         _ if name.is_empty() => Err("a value without a name".to_owned()),
-        Some(("export", rest)) if value.is_some() => Err(format!("`export` before `{}`, which only a shell reads", rest.trim())),
+        Some((word @ ("export" | "set"), rest)) if value.is_some() => {
+            Err(format!("`{word}` before `{}`, which only a shell reads", rest.trim()))
+        }
+        Some((first, _)) if first.ends_with(':') => Err(format!("`{first}`, with a colon in place of `=`")),
+        _ if name.starts_with("$env:") => Err("`$env:`, which only PowerShell reads".to_owned()),
         _ if name.starts_with('#') => Err("a comment (`#`), which can't be stored".to_owned()),
         _ => Ok((name, value)),
     }
@@ -37,7 +41,9 @@ mod tests {
         for (text, value) in [("A=1=2", "1=2"), (" A = 1", "1"), ("A= 1 ", " 1 "), ("A=a,b=c", "a,b=c"), ("A=\"1\"", "\"1\""), ("A=", "")] {
             assert_eq!(pair(text), Ok(("A", value)), "{text}");
         }
-        for text in ["export A=hunter2", "#A=hunter2", "=hunter2", "hunter2"] {
+        for text in
+            ["export A=hunter2", "set A=hunter2", "$env:A=hunter2", "Authorization: Basic hunter2==", "#A=hunter2", "=hunter2", "hunter2"]
+        {
             assert!(!pair(text).unwrap_err().contains("hunter2"), "{text}");
         }
     }

@@ -158,7 +158,12 @@ impl Parts {
         if number.contains(':') || ["am", "pm"].contains(&rest) {
             return fill(&mut self.time, time_of_day(number)?).and(self.add(rest));
         }
-        if word.len() == 4 { fill(&mut self.year, digits(word, 4..=4)?) } else { fill(&mut self.day, digits(word, 1..=2)?) }
+        // `31 Dec 2330` means a time of day.
+        if word.len() == 4 {
+            fill(&mut self.year, digits(word, 4..=4).filter(|year| (1970..2100).contains(year))?)
+        } else {
+            fill(&mut self.day, digits(word, 1..=2)?)
+        }
     }
 
     fn instant(&self, now: &Zoned, toward: Toward) -> Result<Timestamp, String> {
@@ -299,7 +304,16 @@ mod tests {
         for text in ["", "8", "25:00", "moonday 08:00", "-2h", "2026-12-17 1400", "2026-12-17 14", "2026-12-17T14", "01/02/2027", "13pm"] {
             refused(text);
         }
-        for text in ["14:00 15:00", "14:00 -15:00", "next monday", "today 2026-12-17", "2026-02-30", "99999999999d", "2026-12-17 14.30"] {
+        for text in [
+            "14:00 15:00",
+            "14:00 -15:00",
+            "next monday",
+            "Dec 31 2330",
+            "today 2026-12-17",
+            "2026-02-30",
+            "99999999999d",
+            "2026-12-17 14.30",
+        ] {
             refused(text);
         }
         assert!(refused("Mon 2026-12-17").contains("is a Thursday"));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use maud::{Markup, html};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::engine::api::Plan;
 use crate::model::input::encoding::trim;
@@ -175,7 +175,7 @@ fn field(draft: &Draft, path: &str, schema: &Value, value: &Value) -> Markup {
     let hint_id = format!("{path}-hint");
     let choices = form::choices(schema);
     let default = schema["default"].as_str().map_or_else(|| schema["default"].to_string(), str::to_owned);
-    let hint = if matches!(default.as_str(), "" | "null" | "{}" | "[]") { String::new() } else { default };
+    let hint = if path == "time_zone" || matches!(default.as_str(), "" | "null" | "{}" | "[]") { String::new() } else { default };
     let is_long =
         ["command", "stdin", "description", "http.body"].contains(&path) || form::takes(schema, "object") || form::takes(schema, "array");
     html! {
@@ -253,9 +253,10 @@ pub fn fields_of_form(pairs: &[(String, String)], known: &Map<String, Value>) ->
         let value = match before.filter(|before| self::text(before).replace("\r\n", "\n") == text) {
             Some(before) => before.clone(),
             None if text.trim().is_empty() => continue,
-            None => read(schema, &text),
+            None => before.and_then(|before| read_edited(schema, &text, before)).unwrap_or_else(|| read(schema, &text)),
         };
-        if value == schema["default"] {
+        // The default time zone depends on the server.
+        if value == schema["default"] && name != "time_zone" {
             continue;
         }
         match inner {
@@ -268,6 +269,31 @@ pub fn fields_of_form(pairs: &[(String, String)], known: &Map<String, Value>) ->
         }
     }
     fields
+}
+
+/// Reads a list or pairs, and keeps the entries of `before` that the user has not touched. None for other values, and after a mistake.
+fn read_edited(schema: &Value, typed: &str, before: &Value) -> Option<Value> {
+    let (mut all, entries): (Value, Vec<Value>) = match before {
+        Value::Object(pairs) => (json!({}), pairs.iter().map(|(name, value)| json!({name: value})).collect()),
+        Value::Array(items) => (json!([]), items.iter().map(|item| json!([item])).collect()),
+        _ => return None,
+    };
+    let mut entries: Vec<(String, Value)> = entries.into_iter().map(|entry| (text(&entry).replace("\r\n", "\n"), entry)).collect();
+    // Only entries that would not read back need this.
+    entries.retain(|(shown, entry)| read(schema, shown) != *entry);
+    let typed = format!("{}\n", typed.strip_suffix('\n').unwrap_or(typed));
+    let mut rest = typed.as_str();
+    while let Some((line, _)) = rest.split_once('\n') {
+        let kept = entries.iter().position(|(shown, _)| rest.starts_with(shown)).map(|at| entries.remove(at));
+        let (length, entry) = kept.map_or_else(|| (line.len() + 1, read(schema, line)), |(shown, entry)| (shown.len(), entry));
+        rest = &rest[length..];
+        match (&mut all, entry) {
+            (Value::Array(all), Value::Array(items)) => all.extend(items),
+            (Value::Object(all), Value::Object(pairs)) if !pairs.keys().any(|name| all.contains_key(name)) => all.extend(pairs),
+            _ => return None,
+        }
+    }
+    Some(all)
 }
 
 /// Leaves most values as text, for `fields::normalize`.
@@ -291,8 +317,6 @@ fn read(schema: &Value, text: &str) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -345,6 +369,12 @@ mod tests {
             .into();
         assert_eq!(Value::Object(fields_of_form(&sent, known)), job);
         let mut changed = sent;
+        changed[1].1 += "z";
+        changed[2].1 += "N=1";
+        changed.push(("time_zone".to_owned(), "UTC".to_owned()));
+        let edited = fields_of_form(&changed, known);
+        assert_eq!((&edited["exec"], &edited["env"]), (&json!(["printf", "a\nb", "", "z"]), &json!({"A": "1\r\n2", "N": "1"})));
+        assert_eq!(edited["time_zone"], "UTC", "the server may have another default");
         changed[1].1 = "date".to_owned();
         assert_eq!(fields_of_form(&changed, known)["exec"], json!(["date"]));
     }

@@ -57,7 +57,7 @@ impl Field {
             _ if range == "*" => true,
             None => self.number(range).map(|_| false)?,
             Some((from, to)) if self.number(from)? > self.number(to)? => {
-                return Err(format!("`{range}` is a backward range, so cron never runs this entry. Split it into two ranges"));
+                return Err(format!("`{range}` is a backward range, so Debian's cron never runs this entry. Split it into two ranges"));
             }
             Some(_) => true,
         };

@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use crate::model::form;
 use crate::model::input::encoding::Text;
+use crate::model::input::numbers::Unit;
 
 /// Maximum length of a key in a path.
 const KEY_CHARS_MAX: usize = 100;
@@ -193,7 +194,7 @@ impl Node<'_> {
 
     /// Dismisses the value if it is this default. Returns whether it is.
     pub fn dismiss_if(&self, default: &str) -> bool {
-        let is_default = self.scalar().is_some_and(|text| text.eq_ignore_ascii_case(default));
+        let is_default = self.scalar().is_some_and(|text| text.eq_ignore_ascii_case(default) || text.strip_suffix(".0") == Some(default));
         if is_default {
             self.dismiss();
         }
@@ -299,8 +300,7 @@ fn flag(text: &str) -> Option<bool> {
 }
 
 fn count(text: &str) -> Option<u64> {
-    let whole = || text.trim().parse::<f64>().ok().filter(|number| *number >= 0.0 && number.fract() == 0.0).map(|number| number as u64);
-    text.trim().parse().ok().or_else(whole)
+    text.trim().parse().ok().or_else(|| Unit::Count.read(text)?.try_into().ok())
 }
 
 #[cfg(test)]

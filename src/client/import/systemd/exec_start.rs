@@ -140,6 +140,9 @@ impl Line {
             Word::Split(name) => format!("${name}"),
         });
         let line = words.collect::<Vec<_>>().join(" ");
+        // systemd runs the program, and not the builtin of a shell.
+        let is_builtin = self.words.first().and_then(Word::plain).is_some_and(|name| ["echo", "printf", "kill", "test"].contains(&name));
+        let line = if is_builtin { format!("env {line}") } else { line };
         if self.may_fail { format!("{{ {line} || true; }}") } else { line }
     }
 }

@@ -97,7 +97,7 @@ fn set_limits(service: &mut Unit, job: &mut Carried, is_oneshot: bool) {
         job.set_at_most("timeout_s", seconds, TIMEOUT_S_MAX);
     }
     let endless = |text: &str| if text == "infinity" || text == "0" { Some(KILL_GRACE_S_MAX.into()) } else { span_s(text) };
-    if let Some(seconds) = service.value(SECTION, &["TimeoutStopSec"], SPAN, endless) {
+    if let Some(seconds) = service.value(SECTION, &["TimeoutStopSec", "TimeoutSec"], SPAN, endless) {
         job.set_at_most("kill_grace_s", seconds, KILL_GRACE_S_MAX);
     }
     if let Some(bytes) = limit(service, &["MemoryMax", "MemoryLimit"], "a size such as 512M", binary_bytes) {

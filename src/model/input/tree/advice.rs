@@ -9,7 +9,7 @@ pub const TAG: &str = "YAML reads `!` at the start of a value as a tag, and this
 pub const ANCHOR: &str = "YAML reads a word with `&` at the start of a value as an anchor, and drops it. No alias uses this anchor. If it is \
                           part of the value, put the value in quotes. Otherwise, remove it";
 pub const KEY: &str = "a key must be a text. If this is a value that begins with `{` or `[`, put it in quotes";
-pub const COMMENT: &str = "YAML reads ` #` as the start of a comment, so this value ends inside a quote. To keep the rest, put the whole \
+pub const COMMENT: &str = "YAML reads ` #` as the start of a comment, so this value ends there. To keep the rest, put the whole \
                            value in quotes, or write it below a `|`";
 pub const CARRIAGE_RETURN: &str =
     "this line has a carriage return (CR) inside it. Save the file with one kind of line ends. In a value, write `\\r` in double quotes";
@@ -83,5 +83,7 @@ pub fn is_cut_by_comment(value: &str, after: &str) -> bool {
             _ => {}
         }
     }
-    open.is_some_and(|quote| comment.lines().next().is_some_and(|comment| comment.contains(quote)))
+    // As in `notify --channel #ops`.
+    let is_word = after.starts_with(" #") && comment.starts_with(char::is_alphanumeric) && value.contains(char::is_alphabetic);
+    is_word || open.is_some_and(|quote| comment.lines().next().is_some_and(|comment| comment.contains(quote)))
 }

@@ -122,6 +122,10 @@ impl Documents {
         let end = if content.starts_with(['{', '[']) {
             let before = self.budget;
             match read_json(Json::new(text, piece, line, &mut self.budget), &mut nodes) {
+                // YAML would take the comment for a part of the next key.
+                Err(flaw) if !flaw.is_limit && has_json_comment(content) => {
+                    Err(Flaw { why: "it is not valid JSON, which has no comments. Remove them, or write YAML".to_owned(), ..flaw })
+                }
                 // YAML also has braces and brackets. If both fail, the first key shows which one the author has meant.
                 Err(flaw) if nodes.is_empty() && !flaw.is_limit => {
                     self.budget = before;
@@ -190,6 +194,12 @@ fn read_json(mut reader: Json, nodes: &mut Vec<Node>) -> Result<(), Flaw> {
         }
     }
     Ok(())
+}
+
+fn has_json_comment(content: &str) -> bool {
+    let follows_punctuation = |(at, _): (usize, &str)| content[..at].trim_end().ends_with(['{', '[', ',']);
+    let is_first = content.trim_start_matches(['{', '[', ' ', '\t', '\n']).starts_with("//");
+    is_first || is_like_json(content) && content.match_indices("//").chain(content.match_indices("/* ")).any(follows_punctuation)
 }
 
 /// Whether the first key is in double quotes.
