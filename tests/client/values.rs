@@ -43,7 +43,9 @@ fn flags_files_forms_and_the_api_read_the_same_values() {
     api.call("POST", "/jobs", &[], Some(&body)).expect(201);
 
     let fields: String = typed.iter().map(|(name, value)| format!("&{name}={}", value.replace(' ', "+"))).collect();
-    let saved = api.form("/ui/save", &[], &format!("name=form+&env=V+%3D+1.10&worker_selector=a%3Db+%0D%0Ac%3Dd{fields}"));
+    let origin = format!("http://{}", server.address());
+    let browser = [("origin", origin.as_str()), ("content-type", "application/x-www-form-urlencoded")];
+    let saved = api.form("/ui/save", &browser, &format!("name=form+&env=V+%3D+1.10&worker_selector=a%3Db+%0D%0Ac%3Dd{fields}"));
     assert!(saved.status < 400, "{}", saved.text);
 
     let expected = json!({
@@ -55,7 +57,7 @@ fn flags_files_forms_and_the_api_read_the_same_values() {
         let read: Value = expected.as_object().unwrap().keys().map(|field| (field.clone(), job[field].clone())).collect();
         assert_eq!(read, expected, "{name}");
     }
-    let refused = api.form("/ui/save", &[], "name=b&command=true&env=A%3D1%0D%0Aexport+B%3D2");
+    let refused = api.form("/ui/save", &browser, "name=b&command=true&env=A%3D1%0D%0Aexport+B%3D2");
     assert!(refused.status == 422 && refused.text.contains("in line 2") && refused.text.contains("export B=2"), "{}", refused.text);
     assert!(shell.fails(2, &["job", "create", "b", "--command", "true", "--env", "export A=1"]).contains("`export`"));
     assert!(shell.fails(2, &["job", "edit", "api", "--unset", "timeout"]).contains("did you mean `timeout_s`?"));
