@@ -43,6 +43,8 @@ fn flags_files_forms_and_the_api_read_the_same_values() {
     api.call("POST", "/jobs", &[], Some(&body)).expect(201);
 
     let fields: String = typed.iter().map(|(name, value)| format!("&{name}={}", value.replace(' ', "+"))).collect();
+    // A form reads times in the zone that its page shows, which is UTC here.
+    let fields = fields.replace("09:00", "00:00");
     let origin = format!("http://{}", server.address());
     let browser = [("origin", origin.as_str()), ("content-type", "application/x-www-form-urlencoded")];
     let saved = api.form("/ui/save", &browser, &format!("name=form+&env=V+%3D+1.10&worker_selector=a%3Db+%0D%0Ac%3Dd{fields}"));
