@@ -6,7 +6,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// The style of a text, as classes of `app.css`. Its text form has three numbers, such as `31.0.5`.
+/// The style of a text, as classes of `styles/runs.css`. Its text form has three numbers, such as `31.0.5`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Style {
     /// 31 to 36 as in SGR, 90 for grey, 0 for the normal colour.

@@ -20,7 +20,7 @@ pub struct Frame<'a> {
     pub clock: &'a Clock,
     /// The version of the assets, so that browsers can cache them.
     pub version: &'a str,
-    /// The reader's role here. Actions that need a higher one are hidden (`data-role` in `app.css`).
+    /// The reader's role here. Actions that need a higher one are hidden (`data-role` in `styles/base.css`).
     pub role: Option<Role>,
     /// Whether the role applies to everything, not only to some folders.
     pub sees_all: bool,

@@ -1,5 +1,6 @@
 //! Small pieces of markup and text that several pages use.
 
+use linkify::{LinkFinder, LinkKind};
 use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -79,6 +80,24 @@ pub fn button(action: &str, field: &str, value: impl std::fmt::Display, class: &
     }
 }
 
+/// A text to paste elsewhere, with a button that copies it.
+pub fn copyable(text: &str) -> Markup {
+    // Browsers drop the first line break after `<pre>`.
+    html! { div.copyable { pre { @if text.starts_with('\n') { "\n" } (text) } button.scripted type="button" aria-live="polite" { "Copy" } } }
+}
+
+/// A user's text, with its web addresses as links.
+pub fn linked(text: &str) -> Markup {
+    let mut finder = LinkFinder::new();
+    finder.kinds(&[LinkKind::Url]);
+    html! {
+        @for part in finder.spans(text) {
+            @let is_web = part.kind().is_some() && ["https://", "http://"].iter().any(|scheme| part.as_str().starts_with(scheme));
+            @if is_web { a href=(part.as_str()) rel="noreferrer" { (part.as_str()) } } @else { (part.as_str()) }
+        }
+    }
+}
+
 /// The words that fit a count.
 pub fn plural<N: PartialEq + From<u8>>(count: N, one: &'static str, other: &'static str) -> &'static str {
     if count == N::from(1) { one } else { other }
@@ -145,5 +164,12 @@ mod tests {
         let text = name(1, "<img onerror=x>/\"'><script>").into_string();
         assert!(!text.contains("<img") && !text.contains("<script") && text.contains("&lt;script&gt;"), "{text}");
         assert_eq!(query_value("a b/ü?"), "a%20b/%C3%BC%3F");
+    }
+
+    #[test]
+    fn only_web_addresses_become_links() {
+        let text = linked("<b> (https://wiki.example/a_(b)?c=1&d). javascript://%0Aalert(1) file:///etc").into_string();
+        let link = "https://wiki.example/a_(b)?c=1&amp;d";
+        assert_eq!(text, format!("&lt;b&gt; (<a href=\"{link}\" rel=\"noreferrer\">{link}</a>). javascript://%0Aalert(1) file:///etc"));
     }
 }

@@ -1,5 +1,6 @@
 // Loads all scripts. Every page works without them.
 import { start } from './live.js'
+import './copy.js'
 import './form.js'
 import './keys.js'
 import './output.js'

@@ -4,6 +4,11 @@
 //! A new form fails this test until it is used here: all buttons that a page shows must be pressed, and `FORMS` counts the forms in the
 //! source, for those that only appear in some states.
 
+mod admin;
+mod job_form;
+mod jobs;
+mod runs;
+
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -13,7 +18,6 @@ use crate::cluster::{Cluster, Options};
 use crate::inbox::{Inbox, Manner};
 use crate::provider::Provider;
 use crate::user::{Form, User, Way, has, says};
-use crate::wait::eventually;
 
 /// How many forms each file of `src/ui` has. `kept` tests that of `sent.rs`.
 const FORMS: &[(&str, usize)] = &[
@@ -84,11 +88,13 @@ fn use_every_form(way: Way) {
     look_at_every_page(&mut user, &runs[0]);
 
     searches_and_settings(&mut user, way, &runs[0]);
-    one_job(&mut user, &api, &runs);
-    several_jobs(&mut user);
-    targets(&mut user, &inbox);
-    access_and_tokens(&mut user, &api);
-    nodes(&mut user, &mut cluster);
+    job_form::one_job(&mut user, &api);
+    jobs::start(&mut user);
+    runs::runs(&mut user, &api, &runs);
+    jobs::several_jobs(&mut user);
+    admin::targets(&mut user, &inbox);
+    admin::access_and_tokens(&mut user, &api);
+    admin::nodes(&mut user, &mut cluster);
     user.uses(Form::at("/ui/", "[formaction='/ui/sign-out']"), &has("[name=token]"));
 
     let unused: Vec<_> = user.seen.difference(&user.pressed).collect();
@@ -183,110 +189,4 @@ fn searches_and_settings(user: &mut User, way: Way, run: &str) {
     user.uses(why.refusing("job", "shop/none", "no job with this name"), &says("did not exist yet"));
     user.uses(form("/ui/why", "[name=theme][value=dark]"), &has("[data-theme=dark]"));
     user.uses(form("/ui/jobs/1", "[name=zone][value=job]"), &has(".zone [aria-label$=London]"));
-}
-
-fn one_job(user: &mut User, api: &Api, runs: &[String; 3]) {
-    let new = Form::at("/ui/new", ".edit button").with("name", "new/one").with("schedule", "30 2 1 1 *").with("time_zone", "Europe/Berlin");
-    let new = new.with("command", "\necho '<b>' \"&amp;\"").with("overlap", "skip").with("timeout_s", "600").with("env", "B=1\nA=2");
-    user.uses(new.with("ends_at", "2099-01-31T08:00").refusing("timeout_s", "ten", "Timeout"), "location.pathname === '/ui/jobs/7'");
-    let job = api.get("/jobs/7").expect(200);
-    let saved = ["schedule", "command", "overlap", "timeout_s"].map(|name| job[name].clone());
-    assert_eq!(saved, [json!("30 2 1 1 *"), json!("\necho '<b>' \"&amp;\""), json!("skip"), json!(600)]);
-    let edit = Form::at("/ui/jobs/7/edit", ".edit button").with("time_zone", "Asia/Tokyo").with("schedule", "0 3 1 1 *");
-    user.uses(edit.refusing("schedule", "0 25 * * *", "found 25"), "location.pathname === '/ui/jobs/7'");
-    user.uses(Form::at("/ui/jobs/7/changes", "[value=restore]"), &says("Version 3"));
-    user.uses(Form::at("/ui/jobs/7", "[value=pause]"), &has("[value=resume]"));
-    user.uses(Form::at("", "[value=resume]"), &has("[value=pause]"));
-    user.uses(Form::at("/ui/jobs/7/delete", YES), "location.pathname === '/ui/jobs'");
-
-    user.uses(Form::at("/ui/jobs/1", "[value=run]"), &has(".story"));
-    user.uses(Form::at(format!("/ui/runs/{}", runs[0]), "[value=again]"), &format!("!location.pathname.endsWith('{}')", runs[0]));
-    eventually("both run", || {
-        (api.open_runs().iter().filter(|run| runs.contains(&run.id) && run.state == "running").count() == 2).then_some(())
-    });
-    for (page, run) in [(format!("/ui/runs/{}", runs[1]), &runs[1]), ("/ui/".to_owned(), &runs[2])] {
-        let button = format!("[value='{run}'] ~ [value=cancel]");
-        user.prepare(&Form::at(page, &button));
-        user.press(&button);
-        assert_eq!(api.wait_ended(run).state, "cancelled");
-        user.has_changed(1);
-    }
-}
-
-fn several_jobs(user: &mut User) {
-    let page = "/ui/jobs?folder=web";
-    let two =
-        |action: &str| Form::at(page, format!(".bulk [value={action}]")).with("job", "3").with("job", "4").confirmed_by(YES).changing(2);
-    user.uses(two("pause"), "document.querySelectorAll('td .paused').length === 2");
-    user.uses(two("resume"), &format!("{} && !{}", has("table"), has("td .paused")));
-    user.uses(two("run"), &format!("{} && !{}", has("table"), has("tbody :checked")));
-    user.uses(
-        Form::at(page, ".bulk [value=delete]").with("job", "5").confirmed_by(YES),
-        "location.search === '' && location.pathname === '/ui/jobs'",
-    );
-    let pause = Form::at(page, ".menu [value=pause]").with("reason", "the \"shop\" moves").with("until", "2099");
-    user.uses(pause.refusing("until", "2001", "still to come"), &has(".title [value=resume]"));
-    user.browser.sees("the \"shop\" moves");
-    user.uses(Form::at("", ".title [value=resume]"), &says("Pause the folder"));
-}
-
-fn targets(user: &mut User, inbox: &Inbox) {
-    let page = "/ui/targets";
-    let new = Form::at(page, "[name=set]").with("name", "hook").with("kind", "webhook").with("url", inbox.url()).with("output_lines", "3");
-    user.uses(new.refusing("output_lines", "100000", "output_lines"), &says("shown only once"));
-    user.uses(Form::at(page, "[name=test][value=hook]"), &says("has accepted"));
-    assert_eq!(inbox.letters().len(), 1);
-    user.uses(Form::at(page, "[name=delete][value=old]"), &format!("!{}", has("[value=old]")));
-    let forced = Form::at(page, "[name=delete][value=named]").confirmed_by(YES);
-    user.uses(forced, &format!("{} && !{}", has("table"), has("[value=named]")));
-    let shop = Form::at(page, "[name=set]").with("name", "shop").with("kind", "slack").with("url", inbox.url()).with("folders", "shop");
-    user.uses(shop.refusing("folders", "a//b", "folder"), &says("only for shop"));
-    let all = Form::at(page, "[name=announce]").with("heartbeat_url", inbox.url()).with("all_to", "hook");
-    user.uses(all.refusing("all_to", "nobody", "nobody"), "document.querySelector('[name=heartbeat_url]').value === '***'");
-}
-
-fn access_and_tokens(user: &mut User, api: &Api) {
-    let grant = Form::at("/ui/access", "main .primary").with("who", "bob@kranich.example").with("kind", "person").with("role", "admin");
-    let grant = grant.with("role", "editor").with("folder", "web");
-    user.uses(grant.refusing("folder", "a//b", "the path of a folder"), &says("editor on web"));
-    user.uses(Form::at("/ui/access", "[name=delete][value=staff]"), &format!("!{}", has("[value=staff]")));
-
-    let make = Form::at("/ui/tokens", "[name=make]").with("name", "carol").with("role", "operator").with("days", "30");
-    user.uses(make.with("folder", "shop").refusing("folder", "/", "the path of a folder"), &says("shown only once"));
-    user.browser.sees("operator on shop");
-    let tokens = api.get("/tokens").expect(200);
-    let mut revoke = |name: &str, finish: fn(Form) -> Form| {
-        let token = tokens.as_array().unwrap().iter().find(|token| token["name"] == name).unwrap();
-        let button = format!("button[name=revoke][value={}]", token["id"]);
-        user.uses(finish(Form::at("/ui/tokens", &button)), &format!("{} && !{}", has("table"), has(&button)));
-    };
-    revoke("old", |form| form);
-    revoke("maker-1", |form| form.confirmed_by("[name=cascade][value=no]"));
-    revoke("maker-2", |form| form.confirmed_by("[name=cascade][value=yes]").changing(2));
-    user.uses(Form::at("/ui/tokens", "[name=person]"), &format!("!{}", has("[name=person]")));
-}
-
-fn nodes(user: &mut User, cluster: &mut Cluster) {
-    let page = "/ui/cluster";
-    user.uses(Form::at(page, "[value=worker-1] ~ [value=drain]"), &has("[value=undrain]"));
-    user.uses(Form::at(page, "[value=undrain]"), &has("[value=worker-1] ~ [value=drain]"));
-
-    let second = cluster.prepare_controller(2, 2);
-    second.take_flag("--election-timeout-ms");
-    second.start();
-    let add = Form::at(page, "[value=add]").with("member", "2").with("address", cluster.rpc_address(2));
-    user.uses(add.refusing("address", "nowhere", "address"), &has("[data-key=controller-2]"));
-    let api = cluster.api_of(1);
-    let wait_for = |button: &str| eventually(button, || api.get(page).text.contains(&format!("value=\"{button}\"")).then_some(()));
-    let leads = |id: u64| format!("Controller {id} is the leader");
-    wait_for("lead");
-    user.uses(Form::at(page, "[value=lead]"), &says(&leads(2)));
-    user.uses(Form::at(page, "[value=hand_over]"), &says(&leads(1)));
-    user.uses(Form::at("/ui/cluster/remove?member=2", YES), &format!("{} && !{}", has("table"), has("[data-key=controller-2]")));
-
-    eventually("the lease has ended", || {
-        let workers = api.get("/workers").expect(200);
-        workers.as_array().unwrap().iter().any(|worker| worker["id"] == "worker-2" && worker["lease_expires_at"].is_null()).then_some(())
-    });
-    user.uses(Form::at("/ui/cluster/forget?worker=worker-2", YES), &format!("{} && !{}", has("table"), says("worker-2")));
 }
