@@ -4,6 +4,7 @@
 //! - `api` sends requests over `connection`, with `credentials`. It retries them if that is safe, and changes the server if necessary.
 //!   `many` sends them in parallel. The types of the bodies are in `crate::views`.
 //! - `screen` prints results as tables or as unchanged JSON. `failure` has all errors, with messages and exit codes.
+//!   `progress` shows long work.
 //! - `times`, `job_fields` and `editor` read the input of the user.
 //!
 //! Invariants:
@@ -22,6 +23,7 @@ mod failure;
 mod import;
 mod job_fields;
 mod many;
+mod progress;
 mod screen;
 mod times;
 

@@ -18,7 +18,7 @@ use crate::model::text::{visible, visible_json};
 use crate::os::clock;
 
 use super::failure::Failure;
-use super::times;
+use super::{progress, times};
 
 const BOLD: &str = "\x1b[1m";
 const RED: &str = "\x1b[1;31m";
@@ -222,7 +222,7 @@ fn ask(question: &str, mut from: impl BufRead) -> bool {
 
 /// Prints a note on standard error. Ignores errors.
 pub fn note(text: impl Display) {
-    let _ = writeln!(io::stderr(), "{}", visible(&text.to_string()));
+    let _ = progress::aside(|| writeln!(io::stderr(), "{}", visible(&text.to_string())));
 }
 
 /// Prints warnings on standard error.
