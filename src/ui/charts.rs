@@ -6,6 +6,7 @@ use crate::model::fates::{start_of, step_of};
 use crate::model::{Fates, Run, RunState, UnixMs};
 
 use super::time::Clock;
+pub use super::widgets::number;
 use super::widgets::{note, plural, word};
 
 /// The number of five-minute steps in 24 hours.
@@ -35,13 +36,6 @@ impl Day {
             total
         })
     }
-}
-
-/// Formats a number, such as `12,480`.
-pub fn number(count: i64) -> String {
-    let digits = count.unsigned_abs().to_string();
-    let parts: Vec<&str> = digits.as_bytes().rchunks(3).rev().map(|part| std::str::from_utf8(part).expect("digits are ASCII")).collect();
-    format!("{}{}", if count < 0 { "−" } else { "" }, parts.join(","))
 }
 
 /// A stepped line in a view box of this height. Each value has a width of one unit.

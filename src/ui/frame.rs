@@ -26,14 +26,21 @@ pub struct Frame<'a> {
     pub sees_all: bool,
     /// The name of the user.
     pub who: Option<&'a str>,
+    /// The value of the chosen entry in the menu of time zones.
+    pub zone_choice: &'a str,
 }
 
 const PAGES: &[(&str, &str)] =
     &[("", "Overview"), ("jobs", "Jobs"), ("runs", "Runs"), ("plan", "Plan"), ("why", "Why?"), ("cluster", "Cluster")];
 
+const SETTINGS: &[(&str, &str)] = &[("targets", "Notifications"), ("access", "Access"), ("tokens", "Tokens"), ("audit", "Audit")];
+const THEMES: &[(&str, &str)] = &[("", "Match the system"), ("light", "Light"), ("dark", "Dark")];
+const ZONES: &[(&str, &str)] =
+    &[("browser", "This browser’s zone"), ("UTC", "UTC"), ("", "The server’s zone"), ("job", "Each job’s zone, on its pages")];
+
 /// A complete document around the content of `main`.
 pub fn document(frame: &Frame, main: &Markup) -> Markup {
-    let Frame { title, page, theme, clock, version, role, sees_all, who } = *frame;
+    let Frame { title, page, theme, version, role, sees_all, .. } = *frame;
     let page = html! {
         (DOCTYPE)
         html lang="en" data-theme=[theme] {
@@ -60,34 +67,54 @@ pub fn document(frame: &Frame, main: &Markup) -> Markup {
                         input type="search" name="name" placeholder="Find a job" aria-label="Find a job" aria-keyshortcuts="/";
                         kbd aria-hidden="true" { "/" }
                     }
-                    details.menu.zone {
-                        summary aria-label={ "Time zone: " (clock.zone_name()) } { (clock.zone_name()) }
-                        form method="post" action="/ui/zone" {
-                            div {
-                                button name="zone" value="UTC" { "UTC" }
-                                button name="zone" value="" { "The server’s zone" }
-                                button name="zone" value="job" { "Each job’s zone, on its pages" }
-                            }
-                        }
-                    }
-                    details.menu {
-                        summary aria-label="Settings" { (icon("more")) }
-                        form method="post" action="/ui/theme" {
-                            div {
-                                button name="theme" value="light" { "Light" }
-                                button name="theme" value="dark" { "Dark" }
-                                button name="theme" value="" { "Match the system" }
-                                @if role == Some(Role::Admin) { a href="/ui/access" { "Access" } a href="/ui/targets" { "Notifications" } a href="/ui/tokens" { "Tokens" } a href="/ui/audit" { "Audit" } }
-                                @if let Some(who) = who { button formaction="/ui/sign-out" data-plain { "Sign out " (who) } }
-                            }
-                        }
-                    }
+                    (zones(frame))
+                    (settings(frame))
                 }
                 (main)
             }
         }
     };
     PreEscaped(harmless(page.into_string()))
+}
+
+/// `zone.js` reloads the page if it should have the zone of the browser, and has another one.
+fn zones(frame: &Frame) -> Markup {
+    let words = frame.clock.zone_words();
+    html! {
+        details.menu.zone data-zone=(frame.clock.zone_id()) data-choice=(frame.zone_choice) {
+            summary aria-label={ "Time zone: " (words) } { span { (words) } }
+            form method="post" action="/ui/zone" {
+                div {
+                    p { "Show times in" }
+                    @for (value, text) in ZONES {
+                        button.scripted[*value == "browser"] name="zone" value=(value) aria-pressed=(*value == frame.zone_choice) { (text) }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn settings(frame: &Frame) -> Markup {
+    let pages = if frame.role == Some(Role::Admin) { SETTINGS } else { &[] };
+    html! {
+        details.menu.settings {
+            summary aria-current=[pages.iter().any(|(path, _)| *path == frame.page).then_some("true")] { span { "Settings" } }
+            form method="post" action="/ui/theme" {
+                div {
+                    @for (path, name) in pages { a href={ "/ui/" (path) } aria-current=[(*path == frame.page).then_some("page")] { (name) } }
+                    p { "Theme" }
+                    @for (value, text) in THEMES {
+                        button name="theme" value=(value) aria-pressed=(*value == frame.theme.unwrap_or_default()) { (text) }
+                    }
+                    @if let Some(who) = frame.who {
+                        p { "Account" }
+                        button formaction="/ui/sign-out" data-plain { "Sign out " (who) }
+                    }
+                }
+            }
+        }
+    }
 }
 
 /// The content of an empty page, or of an error page.

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::model::runs::ending::is_of_request;
-use crate::model::{Run, RunState, Trouble};
+use crate::model::{Fates, Reason, Run, RunState, Trouble};
 use crate::schedule::foreign_warning;
 
 use super::time::Clock;
@@ -34,9 +34,41 @@ pub fn state(state: RunState) -> Markup {
     mark(state.name(), word(state))
 }
 
-/// Text in which `backticks` mark code.
+/// Text in which pairs of `backticks` mark code. A single one stays.
 pub fn prose(text: &str) -> Markup {
-    html! { @for (index, part) in text.split('`').enumerate() { @if index % 2 == 1 { code { (part) } } @else { (part) } } }
+    let parts: Vec<&str> = text.split('`').collect();
+    html! {
+        @for (index, part) in parts.iter().enumerate() {
+            @if index % 2 == 0 { (part) } @else if index + 1 < parts.len() { code { (part) } } @else { "`" (part) }
+        }
+    }
+}
+
+/// The runs that were due, and their results. Each run is in one part, so the parts add up. `query` begins the query of the links to runs.
+pub fn balance(total: Fates, unexplained: usize, query: &str) -> Markup {
+    // Due runs are counted some seconds later than recorded ones.
+    let due = total.due.max(total.recorded());
+    let (failed, open) = (total.failed + total.timed_out + total.lost, due - total.recorded() - unexplained as i64);
+    let part = |count: i64, word: &str| html! { b { (number(count)) } " " (word) };
+    let link = |count: i64, show: &str| {
+        html! { @if count > 0 { a class=(show) href={ "/ui/runs?" (query) "show=" (show) } { (part(count, show)) } } @else { (part(count, show)) } }
+    };
+    html! {
+        span { (part(due, "due")) } " · "
+        span { (part(total.succeeded, "succeeded")) } " · "
+        span { (link(failed, "failed")) } " · "
+        span { (link(total.skipped, "skipped")) } " · "
+        @if total.cancelled > 0 { span { (part(total.cancelled, "cancelled")) } " · " }
+        @if open > 0 { span { (part(open, "not finished")) } " · " }
+        span { (part(unexplained as i64, "unexplained")) }
+    }
+}
+
+/// Formats a number, such as `12,480`.
+pub fn number(count: i64) -> String {
+    let digits = count.unsigned_abs().to_string();
+    let parts: Vec<&str> = digits.as_bytes().rchunks(3).rev().map(|part| std::str::from_utf8(part).expect("digits are ASCII")).collect();
+    format!("{}{}", if count < 0 { "−" } else { "" }, parts.join(","))
 }
 
 /// A trouble of the cluster, with its time, effect and advice.
@@ -44,7 +76,7 @@ pub fn trouble(trouble: &Trouble, clock: &Clock) -> Markup {
     html! {
         div.notice.skipped role="status" data-code=(trouble.code) {
             (icon("skipped"))
-            p { b { (trouble.summary) } " Since " (clock.when(trouble.since)) ". " (trouble.impact) " " (trouble.action) }
+            p { b { (prose(&trouble.summary)) } " Since " (clock.when(trouble.since)) ". " (prose(&trouble.impact)) " " (prose(&trouble.action)) }
         }
     }
 }
@@ -109,32 +141,53 @@ pub fn query_value(text: &str) -> String {
     utf8_percent_encode(text, ESCAPED).to_string()
 }
 
-/// Explains the end of a run if its state is not enough.
+/// Explains the end of a run if its state is not enough. `backticks` mark code.
 pub fn note(run: &Run) -> String {
     let count = run.skipped_count.filter(|count| *count > 1).map(|count| format!("{count} runs: ")).unwrap_or_default();
-    let reason = run.reason.map(|reason| match reason.name() {
-        "overlap" => "the previous run was still running",
-        "missed" => "missed",
-        "queue_full" => "too many runs were already waiting",
-        "superseded" => "a newer run took its place",
-        "replaced" => "a newer run stopped it",
-        "requested" => "somebody stopped it",
-        "drained" => "its worker was stopped",
-        "worker_restarted" => "its worker was restarted",
-        "worker_lost" => "its worker did not come back",
-        "paused" => "the job or its folder was paused",
-        "deleted" => "the job was deleted",
-        "no_worker" => "no worker could take it",
-        "quarantined" => "its workers died several times",
-        _ => "withdrawn",
-    });
-    let ending = match (run.exit_code.filter(|_| run.state == RunState::Failed && !is_of_request(run.error.as_deref())), run.signal) {
-        (Some(code), _) => Some(format!("exit code {code}")),
-        (None, Some(signal)) => Some(format!("signal {signal}")),
-        (None, None) => None,
+    // The error of these reasons says the same, with more detail.
+    let reason = run.reason.filter(|reason| run.error.is_none() || !matches!(reason, Reason::NoWorker | Reason::WorkerLost));
+    let ending = match (run.state, run.exit_code, run.signal) {
+        (RunState::TimedOut, ..) => Some("it reached its time limit".to_owned()),
+        (RunState::Failed, Some(code), _) => (!is_of_request(run.error.as_deref())).then(|| format!("exit code {code}")),
+        // In the other states, the signal is the one that the worker has sent.
+        (RunState::Failed, None, Some(signal)) => Some(format!("ended by signal {signal}{}", signal_meaning(signal))),
+        _ => None,
     };
-    let parts = [reason.map(str::to_owned), ending, run.error.clone()];
+    let parts = [reason.map(|reason| in_words(reason).to_owned()), ending, run.error.clone()];
     count + &parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+fn in_words(reason: Reason) -> &'static str {
+    match reason {
+        Reason::Overlap => "the previous run was still running",
+        Reason::Missed => "it could not start in time",
+        Reason::QueueFull => "too many runs were already waiting",
+        Reason::Superseded => "a newer run took its place",
+        Reason::Replaced => "a newer run stopped it",
+        Reason::Requested => "somebody stopped it",
+        Reason::Drained => "its worker was stopped",
+        Reason::WorkerRestarted => "its worker was restarted",
+        Reason::WorkerLost => "its worker did not come back",
+        Reason::Paused => "the job or its folder was paused",
+        Reason::Deleted => "the job was deleted",
+        Reason::Revoked => "the job was paused or deleted",
+        Reason::NoWorker => "no worker could take it",
+        Reason::Quarantined => "its workers died several times",
+    }
+}
+
+/// The numbers are those of signal(7) for x86 and ARM.
+fn signal_meaning(signal: i32) -> &'static str {
+    match signal {
+        1 => " (SIGHUP)",
+        2 => " (SIGINT)",
+        6 => " (SIGABRT, it aborted)",
+        9 => " (SIGKILL)",
+        11 => " (SIGSEGV, it crashed)",
+        13 => " (SIGPIPE, it wrote to a closed pipe)",
+        15 => " (SIGTERM)",
+        _ => "",
+    }
 }
 
 pub fn input(name: &str, label: &str, value: &str, hint: &str) -> Markup {

@@ -216,13 +216,19 @@ fn input_and_selection_survive_every_refresh() {
 
 #[test]
 #[ignore = "needs Chromium"]
-fn the_menu_switches_to_the_time_zone_of_the_browser() {
+fn times_are_in_the_zone_of_the_browser_until_the_reader_chooses_another() {
     let place = Place::new();
     let server = place.start();
+    server.api().create(json!({"name": "new-year", "schedule": "0 3 1 1 *", "time_zone": "UTC", "command": "true"}));
     let browser = Browser::open(server.address());
     browser.devtools("Emulation.setTimezoneOverride", &json!({"timezoneId": "Asia/Tokyo"}));
     browser.go("/ui/");
+    browser.sees("All times are in Tokyo time");
+    browser.sees("12:00");
     browser.click(".zone summary");
-    browser.press("Local time");
-    browser.sees("Tokyo");
+    browser.press("UTC");
+    browser.sees("All times are in UTC");
+    browser.go("/ui/jobs/1");
+    browser.sees("03:00");
+    assert_eq!(browser.eval("document.querySelector('.zone [aria-pressed=true]').value"), "UTC");
 }

@@ -42,7 +42,7 @@ fn somebody_signs_in_at_the_provider_comes_back_to_the_page_and_signs_out() {
     assert_eq!(browser.eval("getComputedStyle(document.querySelector('main a[href^=\"/ui/new\"]')).display"), "none");
     browser.go("/ui/jobs");
     browser.sees("1 job");
-    browser.click("summary[aria-label=Settings]");
+    browser.click(".settings summary");
     assert!(!browser.text().contains("Tokens"), "what one may not do is not offered");
     browser.press("Sign out alice@kranich.example");
     browser.sees("Sign in with Kranich SSO");

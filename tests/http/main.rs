@@ -13,6 +13,7 @@ mod hostile;
 mod identity;
 mod jobs;
 mod output;
+mod overview;
 mod pages;
 mod prefix;
 #[path = "../support/provider.rs"]

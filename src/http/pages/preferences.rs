@@ -12,8 +12,9 @@ use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::ui::Clock;
 
-/// With this choice, pages about one job use its zone. Other pages use the zone of the server.
+/// With this choice, pages about one job use its zone. Other pages use the zone of the browser.
 pub const ZONE_OF_JOB: &str = "job";
+const ZONE_OF_BROWSER: &str = "browser";
 const COOKIE_AGE_S: i64 = 365 * 86_400;
 
 /// None for the setting of the system.
@@ -21,9 +22,17 @@ pub fn theme(headers: &HeaderMap) -> Option<&'static str> {
     cookies::read(headers, &["theme"]).into_iter().find_map(known_theme)
 }
 
-/// The name of a zone, or [`ZONE_OF_JOB`]. None for the zone of the server.
-pub fn zone(headers: &HeaderMap) -> Option<String> {
-    cookies::read(headers, &["zone"]).into_iter().find_map(known_zone)
+/// The choice in the menu: the name of a zone, [`ZONE_OF_JOB`], `browser`, or an empty text for the zone of the server.
+pub fn zone_choice(headers: &HeaderMap) -> String {
+    cookies::read(headers, &["zone"]).first().map_or(ZONE_OF_BROWSER.to_owned(), |choice| known_zone(choice).unwrap_or_default())
+}
+
+/// The zone that a choice stands for. None for the zone of the server. `zone.js` notes the zone of the browser in a cookie.
+pub fn zone(headers: &HeaderMap, choice: &str) -> Option<String> {
+    match choice {
+        ZONE_OF_BROWSER | ZONE_OF_JOB => cookies::read(headers, &["browser_zone"]).into_iter().find_map(Clock::known_zone),
+        name => Clock::known_zone(name),
+    }
 }
 
 /// `POST /ui/theme`
@@ -43,7 +52,7 @@ fn known_theme(choice: &str) -> Option<&'static str> {
 }
 
 fn known_zone(choice: &str) -> Option<String> {
-    if choice == ZONE_OF_JOB { Some(ZONE_OF_JOB.to_owned()) } else { Clock::known_zone(choice) }
+    if [ZONE_OF_JOB, ZONE_OF_BROWSER].contains(&choice) { Some(choice.to_owned()) } else { Clock::known_zone(choice) }
 }
 
 /// Sets the cookie, and returns to the page of the form.

@@ -27,8 +27,8 @@ const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; c
 pub struct Visit<'a> {
     pub context: &'a Arc<Context>,
     theme: Option<&'static str>,
-    /// The time zone that the reader has chosen.
-    zone: Option<String>,
+    /// The reader's choice in the menu of time zones.
+    zone_choice: String,
     pub clock: Clock,
     /// The tag of the page that the browser already has.
     known: Option<String>,
@@ -38,16 +38,16 @@ pub struct Visit<'a> {
 
 impl<'a> Visit<'a> {
     pub fn of(context: &'a Arc<Context>, headers: &HeaderMap) -> Visit<'a> {
-        let (theme, zone) = (preferences::theme(headers), preferences::zone(headers));
-        let clock = context.clock(zone.as_deref().filter(|zone| *zone != ZONE_OF_JOB));
+        let (theme, zone_choice) = (preferences::theme(headers), preferences::zone_choice(headers));
+        let clock = context.clock(preferences::zone(headers, &zone_choice).as_deref());
         // A proxy that compresses a page makes its tag weak.
         let known = headers.get(IF_NONE_MATCH).and_then(|tag| tag.to_str().ok()).map(|tag| tag.trim_start_matches("W/").to_owned());
-        Visit { context, theme, zone, clock, known, role: context.caller.rights.somewhere() }
+        Visit { context, theme, zone_choice, clock, known, role: context.caller.rights.somewhere() }
     }
 
     /// The key under which this page is shared with other tabs. None if the request needs new content.
     pub fn refresh_key(&self, request: &Request) -> Option<Key> {
-        Key::of(request, &self.context.caller.rights, self.zone.as_deref())
+        Key::of(request, &self.context.caller.rights, Some(self.clock.zone_id()))
     }
 
     /// Sets the role and the time zone for a page about this job.
@@ -59,7 +59,7 @@ impl<'a> Visit<'a> {
 
     /// Switches to the time zone of the page's job, if the reader has chosen that.
     pub fn offer_zone(&mut self, of_job: &str) {
-        if self.zone.as_deref() == Some(ZONE_OF_JOB) {
+        if self.zone_choice == ZONE_OF_JOB {
             self.clock = Clock::new(self.now(), of_job);
         }
     }
@@ -88,7 +88,7 @@ impl<'a> Visit<'a> {
         let caller = &self.context.caller;
         let who = caller.is_session.then_some(&*caller.name);
         let (theme, clock, sees_all) = (self.theme, &self.clock, caller.rights.everywhere().is_some());
-        let frame = Frame { title, page, theme, clock, version: &VERSION, role: self.role, sees_all, who };
+        let frame = Frame { title, page, theme, clock, version: &VERSION, role: self.role, sees_all, who, zone_choice: &self.zone_choice };
         let text = ui::document(&frame, main).into_string();
         // The router adds the prefix to the links later.
         let tag = format!("\"{}\"", hash(&(hash(&text) + &self.context.site.prefix)));

@@ -81,7 +81,7 @@ function drop(node) {
 // Takes over the theme and the time zone. The user may have switched them, also in another tab.
 export function adopt(fresh) {
   document.documentElement.dataset.theme = fresh.documentElement.dataset.theme ?? ''
-  morph(document.querySelector('.zone summary'), fresh.querySelector('.zone summary'))
+  for (const menu of ['.top .zone', '.top .settings']) morph(document.querySelector(menu), fresh.querySelector(menu))
 }
 
 // ---- messages

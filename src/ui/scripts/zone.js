@@ -1,4 +1,13 @@
-// Adds local time to the menu of time zones, because only a script knows the zone of the browser.
+// Tells the server the time zone of the browser, which only a script knows.
+import { rooted } from './live.js'
 
-const value = Intl.DateTimeFormat().resolvedOptions().timeZone
-document.querySelector('.zone div')?.prepend(Object.assign(document.createElement('button'), { name: 'zone', value, textContent: 'Local time' }))
+const zone = Intl.DateTimeFormat().resolvedOptions().timeZone
+const isNoted = () => document.cookie.split('; ').includes(`browser_zone=${zone}`)
+
+if (!isNoted()) {
+  document.cookie = `browser_zone=${zone}; path=${rooted('/ui').pathname}; max-age=31536000; samesite=lax`
+  const shown = document.querySelector('.zone').dataset
+  // Without the cookie, the page would reload forever. A page that answers a form must not be sent again.
+  const canReload = isNoted() && !document.querySelector('.login, [data-once], [role=alert]')
+  if (canReload && shown.choice === 'browser' && shown.zone !== zone) location.reload()
+}

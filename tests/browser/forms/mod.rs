@@ -188,5 +188,5 @@ fn searches_and_settings(user: &mut User, way: Way, run: &str) {
     let why = form("/ui/why", ".ask button").with("job", "shop/one").with("at", "2020-01-31T08:00");
     user.uses(why.refusing("job", "shop/none", "no job with this name"), &says("did not exist yet"));
     user.uses(form("/ui/why", "[name=theme][value=dark]"), &has("[data-theme=dark]"));
-    user.uses(form("/ui/jobs/1", "[name=zone][value=job]"), &has(".zone [aria-label$=London]"));
+    user.uses(form("/ui/jobs/1", "[name=zone][value=job]"), &has(".zone [aria-label$='London time']"));
 }

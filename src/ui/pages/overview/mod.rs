@@ -1,17 +1,27 @@
 //! The overview: problems, running commands, and the next runs.
+//!
+//! - `attention`: the jobs that need it.
+
+pub mod attention;
 
 use maud::{Markup, html};
 
 use crate::engine::api::{ClusterInfo, Coming, Plan};
 use crate::model::{JobId, Run, WorkerInfo, WorkerState};
-use crate::ui::charts::{Day, density, number};
+use crate::ui::charts::{Day, density};
 use crate::ui::time::{Clock, rough, span};
-use crate::ui::widgets::{self, button, icon, mark, name, note, plural, state};
+use crate::ui::widgets::{self, button, icon, mark, name, plural};
+
+use attention::Concern;
 
 pub struct Overview<'a> {
     pub has_jobs: bool,
     /// The last failure of each job that has not succeeded since, newest first.
     pub trouble: &'a [Run],
+    /// The history behind each of `trouble`, in the same order.
+    pub concerns: &'a [Concern],
+    /// More jobs than those in `trouble` may need attention.
+    pub has_more_trouble: bool,
     pub running: &'a [Run],
     /// The plan for the next 24 hours, if it is ready.
     pub plan: Option<&'a Plan>,
@@ -57,21 +67,10 @@ pub fn overview(page: &Overview, clock: &Clock) -> Markup {
 }
 
 fn balance(page: &Overview, clock: &Clock) -> Markup {
-    let total = page.day.total();
-    // Due runs are counted some seconds later than recorded ones.
-    let due = total.due.max(total.recorded());
-    let ran = total.recorded() - total.skipped;
-    let open = due - total.recorded() - page.unexplained as i64;
     html! {
         div data-live="balance" {
-            h1.balance {
-                span { b { (number(due)) } " due" } " · "
-                span { b { (number(ran)) } " ran" } " · "
-                span { b { (number(total.skipped)) } " skipped" } " · "
-                @if open > 0 { span { b { (number(open)) } " not finished" } " · " }
-                span { b { (page.unexplained) } " unexplained" }
-            }
-            p.lead { "In the last 24 hours. " a href="/ui/runs?show=skipped" { "Show skipped runs with their reasons" } "." }
+            h1.balance { (widgets::balance(page.day.total(), page.unexplained, "")) }
+            p.lead { "Scheduled runs of the last 24 hours. All times are in " (clock.zone_words()) "." }
             (density(page.day, page.marks, clock))
         }
     }
@@ -83,7 +82,7 @@ fn first_job() -> Markup {
         div.empty {
             h1 { "Create your first job" }
             p { "A job has a command and a schedule. This page then shows its runs and their results." }
-            p.actions { a.button.primary data-needs="editor" href="/ui/new" { (icon("plus")) "New job" } }
+            p.actions { a.button.primary data-needs="editor" href="/ui/new" { (icon("plus")) "New job" } a.button data-needs="editor" href="/ui/import" { "Import a crontab" } }
             p { "Or in a terminal:" }
             pre { "chrono-flow job create date-printer \\\n  --schedule '*/10 * * * * *' --command date" }
         }
@@ -112,20 +111,21 @@ fn health(page: &Overview, clock: &Clock) -> Markup {
 fn trouble(page: &Overview, clock: &Clock) -> Markup {
     html! {
         div data-live="attention" {
-            h2 #attention { "Needs attention " span { (page.trouble.len()) } }
-            @if page.trouble.is_empty() { p.muted { "All is well: the last run of every job has succeeded." } }
-            table.rows {
-                thead.hidden { tr { th { "State" } th { "Job and what happened" } th { "When" } th { "Look" } } }
-                tbody {
-                    @for run in page.trouble {
-                        tr {
-                            td { (state(run.state)) }
-                            td.say { (name(run.job_id, &run.job_name)) p { (note(run)) } }
-                            td.num { (clock.when(run.scheduled_at)) }
-                            td.end { a href={ "/ui/runs/" (run.id) } { @if run.started_at.is_some() { "Show the output" } @else { "Show the run" } } }
+            h2 #attention { "Needs attention " span { (page.trouble.len()) @if page.has_more_trouble { " or more" } } }
+            @if !page.trouble.is_empty() {
+                table.rows.attention {
+                    thead.hidden { tr { th { "Result" } th { "Job and what happened" } th { "Run" } } }
+                    tbody {
+                        @for (index, run) in page.trouble.iter().enumerate() {
+                            (attention::row(run, page.concerns.get(index).unwrap_or(&Concern::default()), clock))
                         }
                     }
                 }
+                @if page.has_more_trouble { p { a href="/ui/jobs?last=bad" { "Show all jobs whose last run failed" } } }
+            } @else if page.cluster.troubles.is_empty() && page.unexplained == 0 {
+                p.muted { "All is well: no job is failing." }
+            } @else {
+                p.muted { "No job is known to fail, but the problems above need attention." }
             }
         }
     }
@@ -135,7 +135,8 @@ fn running(page: &Overview, clock: &Clock) -> Markup {
     html! {
         div data-live="running" {
             h2 { "Running now " span { (page.running.len()) } }
-            table.rows {
+            @if page.running.is_empty() { p.muted { "No command is running." } }
+            table.rows hidden[page.running.is_empty()] {
                 thead.hidden { tr { th { "Job" } th { "Worker" } th { "Running for" } th { "Against the usual" } th { "Usually" } th { "Stop" } } }
                 tbody {
                     @for run in page.running {
@@ -146,8 +147,8 @@ fn running(page: &Overview, clock: &Clock) -> Markup {
                             td.wide.muted { @if let Some(worker) = &run.worker_id { (worker) } }
                             td.num { a href={ "/ui/runs/" (run.id) } { (span(took_ms)) } }
                             td.grow { @if let Some(usual_ms) = usual_ms { (pace(took_ms, usual_ms)) } }
-                            td.wide.muted { @if let Some(usual_ms) = usual_ms { "usually about " (rough(usual_ms)) } }
-                            td.end { (button("cancel", "run", run.id, "quiet", &html! { "Cancel" })) }
+                            td.wide.muted { @if let Some(usual_ms) = usual_ms { "usually about " @if usual_ms < 1_000 { (span(usual_ms)) } @else { (rough(usual_ms)) } } }
+                            td.end { (button("cancel", "run", run.id, "quiet", &html! { "Cancel" span.hidden { " " (run.job_name) } })) }
                         }
                     }
                 }

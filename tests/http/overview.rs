@@ -1,0 +1,93 @@
+//! Tests that the overview says what went wrong, and since when.
+
+use chrono_flow::model::{OutputPart, Reason, Run, RunId, RunState, Stream, Trigger};
+use serde_json::json;
+
+use crate::engine::run;
+use crate::server::TestServer;
+
+/// The overview of a job with this history.
+fn overview(runs: &[Run]) -> String {
+    let server = TestServer::start();
+    server.create("job", json!({}));
+    server.record(runs);
+    server.get("/ui/").text()
+}
+
+fn failed(number: u128) -> Run {
+    Run { exit_code: Some(3), ..run(number, 1, RunState::Failed) }
+}
+
+fn retry(of: &Run, state: RunState) -> Run {
+    let id = RunId::at(of.scheduled_at, 999);
+    Run { id, state, attempt: of.attempt + 1, trigger: Trigger::Retry, retry_of: Some(of.id), ..of.clone() }
+}
+
+#[test]
+fn each_way_to_go_wrong_has_its_sentence() {
+    let ended = |state, signal, error: Option<&str>| Run { signal, error: error.map(str::to_owned), ..run(1, 1, state) };
+    let no_worker = ended(RunState::Skipped, None, Some("no connected worker has the labels `host=web-1`"));
+    for (run, sentence) in [
+        (failed(1), "It failed after 1 ms: exit code 3."),
+        (ended(RunState::TimedOut, Some(15), None), "It was stopped after 1 ms: it reached its time limit."),
+        (ended(RunState::Failed, Some(11), None), "It failed after 1 ms: ended by signal 11 (SIGSEGV, it crashed)."),
+        (Run { error: Some("HTTP 503".into()), ..failed(1) }, "It failed after 1 ms: HTTP 503."),
+        (Run { started_at: None, ..ended(RunState::Failed, None, Some("no file a`b")) }, "It could not start: no file a`b."),
+        (
+            Run { reason: Some(Reason::NoWorker), ..no_worker },
+            "It was skipped: no connected worker has the labels <code>host=web-1</code>.",
+        ),
+    ] {
+        let page = overview(&[run]);
+        assert!(page.contains(sentence) && !page.contains("signal 15") && !page.contains("All is well"), "{sentence}: {page}");
+    }
+}
+
+#[test]
+fn a_failing_job_says_since_when_and_counts_a_run_with_retries_once() {
+    let page = overview(&[failed(1), run(2, 1, RunState::Succeeded), failed(3), failed(4), retry(&failed(4), RunState::Failed)]);
+    assert!(page.contains("Attempt 2 failed") && page.contains("2 runs in a row, since 14:13:23"), "{page}");
+    let many: Vec<Run> = (2..50).map(failed).collect();
+    assert!(overview(&many).contains("The history has no success."));
+    assert!(overview(&[&many[..], &[run(1, 1, RunState::Succeeded)]].concat()).contains("No success since 14:13:21"));
+}
+
+#[test]
+fn a_job_that_failed_last_week_still_needs_attention() {
+    let at = failed(1).scheduled_at - 7 * 86_400_000;
+    let page = overview(&[Run { id: RunId::at(at, 1), scheduled_at: at, ..failed(1) }]);
+    assert!(page.contains("exit code 3") && page.contains("days ago"), "{page}");
+}
+
+#[test]
+fn a_failure_shows_its_last_line_and_the_retry_that_follows() {
+    let server = TestServer::start();
+    server.create("job", json!({}));
+    let bytes = format!("{}\n10 %\r\x1b[31m<disk> is full\x1b[0m\r\n \n", "x".repeat(10_000)).into_bytes();
+    let bad = Run { output_bytes: bytes.len() as u64, ..failed(1) };
+    server.record_output(bad.id, vec![OutputPart { offset: 0, stream: Stream::Stderr, bytes }]);
+    server.record(std::slice::from_ref(&bad));
+    let page = server.get("/ui/").text();
+    assert!(page.contains("<bdi>&lt;disk&gt; is full</bdi>") && !page.contains("A retry follows"), "{page}");
+    let next = retry(&bad, RunState::Queued);
+    server.engine.state().live.insert(next.id, next);
+    assert!(server.get("/ui/").text().contains("A retry follows"));
+}
+
+#[test]
+fn times_are_in_the_zone_of_the_browser_unless_the_reader_has_chosen_one() {
+    let server = TestServer::start();
+    server.create("job", json!({}));
+    for (cookies, zone) in [
+        ("browser_zone=Asia/Tokyo", "Tokyo time"),
+        ("browser_zone=Asia/Tokyo; zone=browser", "Tokyo time"),
+        ("browser_zone=Asia/Tokyo; zone=job", "Tokyo time"),
+        ("browser_zone=Etc/GMT+5", "UTC−5"),
+        ("browser_zone=Asia/Tokyo; zone=Europe/Berlin", "Berlin time"),
+        ("browser_zone=Asia/Tokyo; zone=", "UTC"),
+        ("browser_zone=Mars/Olympus", "UTC"),
+    ] {
+        let page = server.send("GET", "/ui/", &["cache-control: max-age=1", &format!("cookie: {cookies}")], "").text();
+        assert!(page.contains(&format!("All times are in {zone}.")), "{cookies}: {page}");
+    }
+}
