@@ -158,7 +158,7 @@ impl NotifyQueue {
         next
     }
 
-    /// How many messages may be in flight to a target now.
+    /// The number of messages that may be in flight to a target now.
     fn room(&self, ledger: &Ledger, target: &str, now_boot_ms: i64) -> usize {
         let rest = self.targets.get(target).copied().unwrap_or_default();
         let pace = ledger.target(target).and_then(|target| target.kind.pace()).filter(|_| self.is_paced);

@@ -3,7 +3,7 @@
 
 use crate::model::runs::ending::is_of_request;
 
-/// How much of the line is kept.
+/// A longer line is cut.
 const LINE_BYTES_MAX: usize = 500;
 
 /// The line for a status that is not expected.

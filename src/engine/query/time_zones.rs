@@ -6,9 +6,9 @@ use crate::ledger::Ledger;
 use crate::model::{JobId, UnixMs};
 use crate::schedule::{OtherRules, Schedule, ZoneDataVersion, seed};
 
-/// How far to look ahead: 90 days, which is time enough for an upgrade.
+/// The check looks 90 days ahead, which is time enough for an upgrade.
 const AHEAD_MS: i64 = 90 * 86_400_000;
-/// How many jobs are named.
+/// The trouble names at most this many jobs.
 const NAMED_MAX: usize = 5;
 
 /// The effect of newer time zone data on the jobs.

@@ -20,7 +20,7 @@ use crate::http::site::Site;
 use crate::model::text::shell::quoted;
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
-/// How much of a header an error shows.
+/// An error cuts a longer header.
 const SHOWN_CHARS_MAX: usize = 100;
 
 /// Why a request is accepted.

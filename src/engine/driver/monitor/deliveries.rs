@@ -19,9 +19,9 @@ use crate::model::notifications::health::{Condition, Health};
 use crate::notify::{Blame, Delivered, Progress, Setback};
 use crate::os::shutdown::Shutdown;
 
-/// How often to look for new messages.
+/// The pause between two looks for new messages.
 const LOOK: Duration = Duration::from_millis(100);
-/// How often to check that the jobs of `job` targets exist.
+/// The pause between two checks that the jobs of `job` targets exist.
 const REVIEW_MS: i64 = 1_000;
 
 /// The state of the leader's deliveries.

@@ -14,7 +14,7 @@ use crate::os::shutdown::Shutdown;
 /// Maximum number of runs that wait for the collector. If there are more, the oldest are dropped.
 const WAITING_MAX: usize = 20_000;
 const AT_ONCE_MAX: usize = 500;
-/// How long runs are collected for one request.
+/// One request has the runs of this period.
 const GATHER: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
