@@ -95,6 +95,10 @@ fn every_page_passes_axe_in_both_themes_and_fits_a_phone() {
         if browser.eval("document.documentElement.scrollWidth > innerWidth") == true {
             wrong.push(format!("{name} is wider than a phone: {:#}", browser.eval(widest)));
         }
+        let squeezed = "[...document.querySelectorAll('main :is(p, td, dd)')].filter(one => one.offsetWidth < 60 && one.offsetHeight > 150 && one.innerText.length > 20).map(one => one.innerText)";
+        if browser.eval(squeezed) != json!([]) {
+            wrong.push(format!("{name} has squeezed text on a phone: {:#}", browser.eval(squeezed)));
+        }
         if browser.eval("[...document.querySelectorAll('.top nav')].some(nav => nav.scrollWidth > nav.clientWidth)") == true {
             wrong.push(format!("{name}: the navigation is clipped on a phone"));
         }

@@ -52,7 +52,7 @@ pub fn overview(page: &Overview, clock: &Clock) -> Markup {
                         h2 #next { "Next runs " span { "each job once" } }
                         ol.next {
                             @for one in page.next {
-                                li { time { (clock.when(one.at)) } (name(one.job_id, &one.job_name)) span { (clock.distance(one.at.max(clock.now()))) } }
+                                li { time { (clock.soon(one.at)) } (name(one.job_id, &one.job_name)) span { (clock.distance(one.at.max(clock.now()))) } }
                             }
                         }
                         @if page.next.is_empty() { p.muted { "No runs are due." } }
