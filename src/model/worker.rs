@@ -1,11 +1,16 @@
-//! A worker, as the API shows it.
+//! A worker as the API shows it, the reasons to refuse one, and the version of a node.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{UnixMs, WorkerId};
+use super::text::shell::operand;
+use super::{ClusterId, NotInvited, UnixMs, WorkerId};
+
+/// A reason repeats at most this much of a worker's label.
+const LABEL_CHARS_MAX: usize = 300;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -20,6 +25,8 @@ pub enum WorkerState {
     Unreachable,
     /// It takes no new runs. `trouble` has the reason.
     Blocked,
+    /// The controllers don't let it in. `refusal` has the reason.
+    Refused,
 }
 
 /// A worker as users read it.
@@ -45,6 +52,126 @@ pub struct WorkerInfo {
     pub trouble: Option<String>,
     /// When the lease of the worker ends. Each heartbeat renews it.
     pub lease_expires_at: Option<UnixMs>,
+    /// The version of Chrono-Flow on the worker. null: unknown.
+    #[serde(default)]
+    pub version: Option<String>,
+    /// Whether the worker has joined by an invitation that is not revoked.
+    #[serde(default)]
+    pub invited: bool,
+    /// Why a controller has refused a worker with this name in the last five minutes. Another worker with the name may be ready.
+    #[serde(default)]
+    pub refusal: Option<WorkerRefusal>,
+}
+
+impl WorkerInfo {
+    /// A worker of which only the name is known.
+    pub(crate) fn named(id: WorkerId, state: WorkerState) -> WorkerInfo {
+        WorkerInfo {
+            id,
+            address: String::new(),
+            labels: BTreeMap::new(),
+            folders: Vec::new(),
+            slots: 0,
+            running: 0,
+            staged: 0,
+            state,
+            trouble: None,
+            lease_expires_at: None,
+            version: None,
+            invited: false,
+            refusal: None,
+        }
+    }
+
+    /// Whether it has a session, and responds.
+    pub(crate) fn is_connected(&self) -> bool {
+        !matches!(self.state, WorkerState::Unreachable | WorkerState::Refused)
+    }
+}
+
+/// The refusal of a worker.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct WorkerRefusal {
+    /// Why the worker is refused.
+    pub reason: String,
+    /// What you can do.
+    pub advice: String,
+    /// When the worker last tried. Updated every 30 seconds.
+    pub tried_at: UnixMs,
+}
+
+/// A reason to refuse a worker that retrying does not remove.
+#[derive(Clone, Debug)]
+pub(crate) enum RefusalCause {
+    Invitation(NotInvited),
+    NoInvitation,
+    /// A label outside its invitation, as `name=value`.
+    Label(String),
+    ForeignRuns,
+    DataDirOf(WorkerId),
+    NameInUse,
+    OtherCluster(ClusterId),
+    OtherProtocol(u32),
+}
+
+impl RefusalCause {
+    /// The rest of a sentence that begins with the worker.
+    pub fn predicate(&self) -> String {
+        match self {
+            Self::Invitation(NotInvited::Unknown) => "shows an invitation that was revoked".into(),
+            Self::Invitation(NotInvited::Expired) => "shows an invitation that has expired".into(),
+            Self::Invitation(NotInvited::UsedUp) => "shows an invitation that is already used".into(),
+            Self::Invitation(NotInvited::OtherName) => "shows an invitation for another name".into(),
+            Self::NameInUse | Self::Invitation(NotInvited::NameInUse) => "has the name of a worker that is still connected".into(),
+            Self::NoInvitation => "has no valid invitation".into(),
+            Self::Label(label) => format!("may not have the label {label:.LABEL_CHARS_MAX$}, because its invitation does not contain it"),
+            Self::ForeignRuns => "has runs of jobs that it may not run".into(),
+            Self::DataDirOf(other) => format!("uses the data directory of worker {other}"),
+            Self::OtherCluster(other) => format!("has a data directory of another cluster ({other})"),
+            Self::OtherProtocol(version) => format!("uses version {version} of the protocol, which the controllers don't"),
+        }
+    }
+
+    pub fn advice(&self, worker: &WorkerId) -> String {
+        let invite = |first: &str| format!("{first}: chrono-flow worker invite {}", operand(&worker.0));
+        match self {
+            Self::Invitation(NotInvited::OtherName) => invite("Correct its --node-id, or invite it under this name"),
+            Self::NameInUse | Self::Invitation(NotInvited::NameInUse) => {
+                "Give one of them another --node-id. If the first one is gone, its session ends within 20 s.".into()
+            }
+            Self::Invitation(_) | Self::NoInvitation => invite("Stop it, or start it with a new invitation"),
+            Self::Label(_) => invite("Remove this --label, or invite it again with all its labels"),
+            Self::ForeignRuns => invite("Invite it again for the folders of these jobs"),
+            Self::DataDirOf(_) => "Give it another --data-dir.".into(),
+            Self::OtherCluster(_) => "Correct its --controllers, or start it with an empty --data-dir.".into(),
+            Self::OtherProtocol(_) => "Install the version of the controllers on it.".into(),
+        }
+    }
+}
+
+/// The version of Chrono-Flow on a node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct NodeVersion([u16; 3]);
+
+impl NodeVersion {
+    /// The version of this program.
+    pub const OWN: NodeVersion = NodeVersion([
+        number(env!("CARGO_PKG_VERSION_MAJOR")),
+        number(env!("CARGO_PKG_VERSION_MINOR")),
+        number(env!("CARGO_PKG_VERSION_PATCH")),
+    ]);
+}
+
+const fn number(digits: &str) -> u16 {
+    let Ok(number) = u16::from_str_radix(digits, 10) else { panic!("a part of the version is too large") };
+    number
+}
+
+impl fmt::Display for NodeVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [major, minor, patch] = self.0;
+        write!(f, "{major}.{minor}.{patch}")
+    }
 }
 
 /// Whether a worker with these labels matches the `worker_selector` of the job.

@@ -14,7 +14,7 @@ use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note, or_empty};
 use crate::model::text::shell::operand;
 use crate::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Transfer};
-use crate::views::summaries::{ClusterSummary, MemberSummary, RunSummary, TroubleSummary};
+use crate::views::summaries::{ClusterSummary, DatabaseSummary, MemberSummary, RunSummary, TroubleSummary};
 
 /// The pause between checks of a new member, and between repeated requests.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
@@ -56,15 +56,23 @@ fn show(screen: &Screen, cluster: ClusterSummary) -> Result<(), Failure> {
             ("committed", cluster.commit.to_string()),
             ("applied", cluster.applied.to_string()),
             ("level", or_empty(cluster.level)),
+            ("database", or_empty(cluster.database.map(database))),
         ])?;
         screen.line("")?;
     }
-    let row = |MemberSummary { id, address, role, reachable, applied, level, time_zone_data }| {
+    let row = |MemberSummary { id, address, role, reachable, applied, level, time_zone_data, version }| {
         let reachable = if reachable { "yes" } else { "no" }.to_owned();
-        vec![id.to_string(), address, role, reachable, or_empty(applied), or_empty(level), or_empty(time_zone_data)]
+        let version = version.unwrap_or_else(|| "unknown".into());
+        vec![id.to_string(), address, role, reachable, or_empty(applied), or_empty(level), or_empty(time_zone_data), version]
     };
-    screen
-        .table(&["#ID", "ADDRESS", "ROLE", "REACHABLE", "#APPLIED", "#LEVEL", "TIME ZONES"], cluster.members.into_iter().map(row).collect())
+    let heading = ["#ID", "ADDRESS", "ROLE", "REACHABLE", "#APPLIED", "#LEVEL", "TIME ZONES", "VERSION"];
+    screen.table(&heading, cluster.members.into_iter().map(row).collect())
+}
+
+fn database(DatabaseSummary { kind, version, place, reachable, unrecorded_runs, unrecorded_changes_bytes }: DatabaseSummary) -> String {
+    let (version, state) = (or_empty(version.map(|version| format!(" {version}"))), if reachable { "reachable" } else { "unreachable" });
+    let kib = unrecorded_changes_bytes.div_ceil(1_024);
+    format!("{kind}{version} at {place}, {state}\nnot written yet: {unrecorded_runs} runs, {kib} KiB of changes")
 }
 
 /// Prints the troubles with their time, effect and advice.

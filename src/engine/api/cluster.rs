@@ -47,6 +47,12 @@ pub struct ClusterInfo {
     pub members: Vec<MemberInfo>,
     /// The problems of the cluster. Empty: all is well.
     pub troubles: Vec<Trouble>,
+    /// Whether one process is the only controller and the only worker.
+    pub standalone: bool,
+    /// Why workers can't be invited. null: they can.
+    pub no_invitations: Option<&'static str>,
+    /// The database. null: unknown, or you have no role on everything.
+    pub database: Option<DatabaseInfo>,
 }
 
 impl ClusterInfo {
@@ -72,6 +78,25 @@ pub struct MemberInfo {
     pub level: Option<u32>,
     /// The version of its time zone data, such as `2026f`. null: unknown.
     pub time_zone_data: Option<String>,
+    /// Its version of Chrono-Flow. null: unknown.
+    pub version: Option<String>,
+}
+
+/// The database, as this controller sees it.
+#[derive(Clone, PartialEq, Debug, Serialize, JsonSchema)]
+pub struct DatabaseInfo {
+    /// `PostgreSQL` or `SQLite`.
+    pub kind: &'static str,
+    /// The version of the database software. null: it has not answered yet.
+    pub version: Option<String>,
+    /// The hosts and the name of the database, or its file. Never contains a user or a password.
+    pub place: String,
+    /// Whether this controller can use it.
+    pub reachable: bool,
+    /// How many ended runs wait to be written.
+    pub unrecorded_runs: u64,
+    /// The size of the changes of jobs that wait to be written.
+    pub unrecorded_changes_bytes: u64,
 }
 
 /// The values for `/metrics`.

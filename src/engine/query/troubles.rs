@@ -73,6 +73,8 @@ pub struct Facts {
     pub workers: Vec<WorkerInfo>,
     /// Workers that stopped in order. Their absence is not a trouble.
     pub stopped: BTreeSet<WorkerId>,
+    /// Drained workers that were restarted since their drain began.
+    pub still_drained: BTreeSet<WorkerId>,
     /// Open runs with processes that can't be killed, each with its worker and the worker's message.
     pub stuck: BTreeSet<(WorkerId, RunId, String)>,
     /// The reason why the clock is not good.
@@ -226,7 +228,15 @@ fn workers(facts: &Facts) -> Vec<Trouble> {
         // A controller stays ready, because people need its API to invite and repair workers.
         if facts.is_standalone { trouble.blocks("worker") } else { trouble }
     });
-    nobody.into_iter().chain(facts.workers.iter().filter_map(|worker| of_worker(worker, facts))).collect()
+    let refused = facts.workers.iter().filter_map(refused);
+    nobody.into_iter().chain(refused).chain(facts.workers.iter().filter_map(|worker| of_worker(worker, facts))).collect()
+}
+
+fn refused(worker: &WorkerInfo) -> Option<Trouble> {
+    let (id, refusal) = (&worker.id, worker.refusal.as_ref()?);
+    let who = if worker.state == WorkerState::Ready { "another worker named" } else { "worker" };
+    let trouble = trouble("worker_refused", &format!("{who} {id} is refused: {}", refusal.reason));
+    Some(trouble.about(id).means("It gets no runs.").advise(&refusal.advice))
 }
 
 fn of_worker(worker: &WorkerInfo, facts: &Facts) -> Option<Trouble> {
@@ -240,7 +250,12 @@ fn of_worker(worker: &WorkerInfo, facts: &Facts) -> Option<Trouble> {
                 "Start it again, with its data directory. If its machine is gone for good: chrono-flow worker forget {}",
                 operand(&id.0)
             )),
-        WorkerState::Blocked => {
+        WorkerState::Draining if facts.still_drained.contains(id) => {
+            trouble("worker_drained", &format!("worker {id} is back, but still drained"))
+                .means("It takes no runs.")
+                .advise(&format!("To keep it so, drain it again. To end the drain: chrono-flow worker drain --undo {}", operand(&id.0)))
+        }
+        WorkerState::Blocked if worker.refusal.is_none() => {
             let why = worker.trouble.as_deref().unwrap_or("unknown reason");
             trouble("worker_blocked", &format!("worker {id} takes no runs: {why}"))
                 .means("Other workers take its runs if they have the right labels.")
@@ -411,18 +426,8 @@ mod tests {
     const NOW: UnixMs = UnixMs(1_790_000_000_000);
 
     fn worker(id: &str, state: WorkerState) -> WorkerInfo {
-        WorkerInfo {
-            id: WorkerId(id.into()),
-            address: "a:1".into(),
-            labels: BTreeMap::new(),
-            folders: Vec::new(),
-            slots: 1,
-            running: 0,
-            staged: 0,
-            state,
-            trouble: (state == WorkerState::Blocked).then(|| "its disk is full".to_owned()),
-            lease_expires_at: None,
-        }
+        let trouble = (state == WorkerState::Blocked).then(|| "its disk is full".to_owned());
+        WorkerInfo { trouble, ..WorkerInfo::named(WorkerId(id.into()), state) }
     }
 
     /// The facts of a healthy cluster of three.
@@ -461,7 +466,7 @@ mod tests {
     #[test]
     fn each_trouble_has_a_code_and_says_whether_the_controller_is_ready() {
         type Case = (&'static str, Option<&'static str>, fn(&mut Facts));
-        let cases: [Case; 25] = [
+        let cases: [Case; 26] = [
             ("starting", Some("leader"), |facts| facts.starting = Some("waiting for the database".into())),
             ("no_leader", Some("leader"), |facts| facts.leader = None),
             ("controller_away", None, |facts| facts.voters[0].1 = false),
@@ -474,6 +479,10 @@ mod tests {
             ("no_worker", Some("worker"), |facts| (facts.workers, facts.is_standalone) = (Vec::new(), true)),
             ("worker_away", None, |facts| facts.workers.push(worker("w-2", WorkerState::Unreachable))),
             ("worker_blocked", None, |facts| facts.workers.push(worker("w-2", WorkerState::Blocked))),
+            ("worker_drained", None, |facts| {
+                facts.workers.push(worker("w-2", WorkerState::Draining));
+                facts.still_drained.insert(WorkerId("w-2".into()));
+            }),
             ("process_unkillable", None, |facts| _ = facts.stuck.insert((WorkerId("w-1".into()), RunId(uuid::Uuid::nil()), "why".into()))),
             ("worker_clock_off", None, |facts| facts.workers.push(worker("w-2", WorkerState::BadClock))),
             ("database_away", None, |facts| facts.store = Some("connection refused".into())),

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use tokio::sync::broadcast::error::RecvError;
 
 use crate::consensus::Handle;
 use crate::engine::driver::{EngineHandle, Peers};
@@ -39,6 +40,18 @@ impl Gate {
     pub fn open(&self, node: Handle<Vec<Reply>>, engine: EngineHandle) {
         self.peers.open(Arc::new(node), Arc::new(ForPeers(engine.clone())));
         let _ = self.engine.set(engine);
+    }
+
+    /// Tells the engine about workers that are refused before they reach it.
+    pub async fn note_refusals(self: Arc<Gate>, engine: EngineHandle) {
+        let mut refused = self.credentials.refused.subscribe();
+        loop {
+            match refused.recv().await {
+                Ok((worker, cause)) => engine.note_refusal(&worker, &cause, None),
+                Err(RecvError::Lagged(_)) => {}
+                Err(RecvError::Closed) => return,
+            }
+        }
     }
 
     /// Serves one connection until it closes.

@@ -92,7 +92,7 @@ struct Running {
     shutdown: Shutdown,
     /// The connections close when this is dropped.
     _links: PeerLinks,
-    _watching: AbortOnDropHandle<()>,
+    _watching: AbortOnDropHandle<((), ())>,
 }
 
 async fn serve(config: ControllerConfig) -> Result<()> {
@@ -199,7 +199,8 @@ impl Surroundings {
         let peers = Arc::new(ToPeers { calls, credentials: self.credentials.clone() });
         let (engine, tasks) = driver::start(engine_config, self.store.clone(), node.clone(), shared, workers, peers, shutdown.clone());
         self.gate.open(node.clone(), engine.clone());
-        let watching = AbortOnDropHandle::new(tokio::spawn(self.premises.clone().watch(engine.clone())));
+        let watching = futures::future::join(self.premises.clone().watch(engine.clone()), self.gate.clone().note_refusals(engine.clone()));
+        let watching = AbortOnDropHandle::new(tokio::spawn(watching));
         self.slot.fill(Arc::new(engine));
         give_back_memory();
         Ok(Running { node, tasks, shutdown, _links: links, _watching: watching })

@@ -1,11 +1,12 @@
 //! The service between controllers.
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use uuid::Uuid;
 
-use super::wire::Refusal;
+use super::wire::{Refusal, if_present};
 use crate::level::level_max;
+use crate::model::worker::NodeVersion;
 use crate::model::{ClusterId, NodeId, UnixMs};
 use crate::schedule::ZoneDataVersion;
 
@@ -42,20 +43,19 @@ pub struct Pulse {
     pub applied: u64,
     /// The highest level that this controller supports (see `level`).
     pub level: u32,
-    /// The version of the time zone data. A pulse is the end of its frame, so release 2 ignores this field, and ends its pulse before it.
+    /// The version of the time zone data. A pulse is the end of its frame, so release 2 ignores the fields from here on, and ends its
+    /// pulse before them.
     #[serde(deserialize_with = "if_present")]
     pub zone_data: Option<ZoneDataVersion>,
+    #[serde(deserialize_with = "if_present")]
+    pub version: Option<NodeVersion>,
 }
 
 impl Pulse {
     /// The pulse of this program.
     pub fn new(now: UnixMs, applied: u64) -> Pulse {
-        Pulse { now, applied, level: level_max(), zone_data: Some(ZoneDataVersion::BUNDLED) }
+        Pulse { now, applied, level: level_max(), zone_data: Some(ZoneDataVersion::BUNDLED), version: Some(NodeVersion::OWN) }
     }
-}
-
-fn if_present<'de, D: Deserializer<'de>>(frame: D) -> Result<Option<ZoneDataVersion>, D::Error> {
-    Ok(Option::deserialize(frame).unwrap_or_default())
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! Watches the cluster, and tells people about it.
 //!
 //! - `pulse`: asks the other controllers for their state and time. `troubles`: collects what is wrong.
-//! - `measures`: the values for `/metrics`.
+//! - `measures`: the values for `/metrics`. `refusals`: notes why workers are refused.
 //! - `late_runs` and `trouble_alerts` create notifications, `deliveries` keeps track of them, and `notifications` sends one.
 
 mod deliveries;
@@ -9,5 +9,6 @@ pub mod late_runs;
 pub mod measures;
 pub mod notifications;
 pub mod pulse;
+mod refusals;
 pub mod trouble_alerts;
 pub mod troubles;

@@ -5,15 +5,17 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::consensus::{Member, MemberRole, Status};
-use crate::engine::api::{ClusterInfo, MemberInfo};
+use crate::engine::api::{ClusterInfo, DatabaseInfo, MemberInfo};
 use crate::engine::driver::state::members::IN_PROCESS;
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::driver::turns::CHANGES_BYTES_MAX;
+use crate::engine::driver::volatile::workers::still_drained;
 use crate::engine::query::target_health;
 use crate::engine::query::time_zones;
 use crate::engine::query::troubles::{Facts, HostFacts, Queue, troubles};
 use crate::ledger::Ledger;
 use crate::level::level_max;
+use crate::model::worker::NodeVersion;
 use crate::model::{NodeId, Trouble};
 use crate::os::lock::Locked;
 use crate::os::shutdown::Shutdown;
@@ -21,7 +23,7 @@ use crate::schedule::ZoneDataVersion;
 
 /// How often to check for troubles, so that each gets the time when it began.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How often to query the database for runs without a record.
+/// How often to query the database for its version, and for runs without a record.
 const UNEXPLAINED_EVERY: Duration = Duration::from_secs(30);
 const UNEXPLAINED_MAX: u32 = 10_000;
 const DAY_MS: i64 = 86_400_000;
@@ -52,13 +54,29 @@ impl EngineState {
             applied: status.applied,
             level: ledger.level(),
             troubles: self.troubles(&status, &ledger, &members),
+            standalone: is_standalone(&members),
+            no_invitations: self.authority().err(),
+            database: self.database(&ledger),
             members,
         }
+    }
+
+    fn database(&self, ledger: &Ledger) -> Option<DatabaseInfo> {
+        let ((kind, place), known) = (self.store.kind_and_place()?, self.volatile.database.state());
+        Some(DatabaseInfo {
+            kind,
+            version: known.version,
+            place,
+            reachable: known.trouble.is_none(),
+            unrecorded_runs: ledger.unrecorded_len(),
+            unrecorded_changes_bytes: ledger.changes_bytes(),
+        })
     }
 
     fn member(&self, member: &Member, status: &Status) -> MemberInfo {
         let is_this = member.id == status.node_id;
         let heard = self.pulses.of(member.id, self.clock.boot_ms());
+        let version = if is_this { Some(NodeVersion::OWN) } else { heard.and_then(|heard| heard.version) };
         MemberInfo {
             id: member.id,
             address: member.address.clone(),
@@ -71,6 +89,7 @@ impl EngineState {
             applied: if is_this { Some(status.applied) } else { heard.map(|heard| heard.applied) },
             level: if is_this { Some(level_max()) } else { heard.map(|heard| heard.level) },
             time_zone_data: self.zone_data_of(member.id, status).map(|version| version.to_string()),
+            version: version.map(|version| version.to_string()),
         }
     }
 
@@ -92,8 +111,9 @@ impl EngineState {
             voters: voters.map(|member| (member.id, member.reachable)).collect(),
             zone_data: members.iter().filter_map(|member| Some((member.id, self.zone_data_of(member.id, status)?))).collect(),
             newer_zones: self.trouble_facts.newer_zones.locked().clone(),
-            is_standalone: members.iter().any(|member| member.address == IN_PROCESS),
-            workers: self.volatile.workers.list(ledger, self.is_led(), self.clock.boot_ms()),
+            is_standalone: is_standalone(members),
+            workers: self.workers(ledger),
+            still_drained: still_drained(ledger),
             stopped: self.volatile.workers.stopped(ledger),
             stuck: self.volatile.runs.stuck().into_iter().filter_map(with_worker).collect(),
             clock: self.volatile.clocks.trouble(),
@@ -114,6 +134,10 @@ impl EngineState {
     }
 }
 
+fn is_standalone(members: &[MemberInfo]) -> bool {
+    members.iter().any(|member| member.address == IN_PROCESS)
+}
+
 /// Checks for troubles until shutdown.
 pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
     let looking = async {
@@ -130,6 +154,9 @@ pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
             // While the database is down, the last answer counts.
             if let Ok(runs) = inner.store.unexplained(now - DAY_MS, now, UNEXPLAINED_MAX).await {
                 inner.trouble_facts.unexplained.store(runs.len() as u64, Ordering::Relaxed);
+                if let Ok(version) = inner.store.version().await {
+                    inner.volatile.database.set_version(version);
+                }
                 pause = UNEXPLAINED_EVERY;
             }
             tokio::time::sleep(pause).await;
@@ -138,6 +165,7 @@ pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
     tokio::select! {
         () = looking => {}
         () = asking => {}
+        () = super::refusals::write(&inner) => {}
         () = shutdown.requested() => {}
     }
 }

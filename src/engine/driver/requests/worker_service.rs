@@ -9,6 +9,7 @@ use crate::engine::api::{ClockApi, EngineError};
 use crate::engine::driver::state::shared::EngineHandle;
 use crate::engine::leases::{lease_ms, unstarted_after};
 use crate::ledger::{Command, ForeignRun, Reply};
+use crate::model::worker::RefusalCause;
 use crate::model::{ClusterId, Origin, SessionId, UnixMs, WorkerId, limits};
 use crate::rpc::codec::serving;
 use crate::rpc::link::Io;
@@ -112,6 +113,9 @@ impl EngineHandle {
             let theirs = request.protocol_version;
             return Err(Refusal::Failed(format!("this controller needs version {PROTOCOL_VERSION} of the protocol, not {theirs}")));
         }
+        if let Some(other) = request.cluster.filter(|other| *other != self.inner.cluster) {
+            self.note_refusal(&request.worker, &RefusalCause::OtherCluster(other), None);
+        }
         self.check_ledger(request.cluster, request.ledger)?;
         if !self.inner.is_licensed() {
             return Err(self.not_leader());
@@ -155,6 +159,7 @@ impl EngineHandle {
             waiting: 0,
             is_draining: false,
             trouble: None,
+            version: None,
         };
         let grant = self.grant(*session, heartbeat).await?;
         log::info!("worker {} has joined with {} slots (session {session})", request.worker, request.slots);
@@ -176,6 +181,7 @@ impl EngineHandle {
         let rivals = ledger.sessions().filter(|session| session.worker == request.worker && session.data_dir != request.data_dir);
         // The loop ends sessions with a lapsed lease. Until that is committed, the lease may still be valid.
         let Some(rival) = rivals.min_by_key(|session| session.id) else { return Ok(()) };
+        self.note_refusal(&request.worker, &RefusalCause::NameInUse, None);
         let silence_ms = self.inner.volatile.workers.silence_ms(rival.id, self.inner.clock.boot_ms()).unwrap_or(0);
         let what = format!(
             "another worker named {} (data directory {}) may still be running. It has been silent for {} s of {} s",

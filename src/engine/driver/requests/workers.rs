@@ -4,10 +4,12 @@ use async_trait::async_trait;
 use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::engine::api::{ClockApi, EngineError, Requester, WorkersApi};
+use crate::engine::driver::state::members::IN_PROCESS;
 use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
-use crate::ledger::{Command, DRAINED, INVITATION, INVITED_WORKER, Reply};
+use crate::engine::query::refusals::{self, REFUSED, REVOKED};
+use crate::ledger::{Command, DRAINED, INVITATION, INVITED_WORKER, Ledger, Reply};
 use crate::model::rights::invitation;
-use crate::model::text::shell::operand;
+use crate::model::worker::RefusalCause;
 use crate::model::{Invitation, InvitedWorker, NotInvited, WorkerId, WorkerInfo};
 use crate::rpc::services::wire::{OpenSession, Refusal};
 
@@ -21,16 +23,16 @@ const KEPT_MS: i64 = 7 * 86_400_000;
 #[async_trait]
 impl WorkersApi for EngineHandle {
     fn workers(&self) -> Vec<WorkerInfo> {
-        self.inner.volatile.workers.list(&self.inner.shared.ledger(), self.inner.is_led(), self.inner.clock.boot_ms())
+        self.inner.workers(&self.inner.shared.ledger())
     }
 
     async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Result<(), EngineError> {
         if !self.workers().iter().any(|known| known.id == worker) {
             return Err(EngineError::NoSuchWorker);
         }
-        let request = self.inner.request(&Requester::default());
         let audit = self.inner.audited(&requester, if is_drained { "drain_worker" } else { "undrain_worker" }, worker.0.clone());
-        let put = Command::Put { request, kind: DRAINED.into(), key: worker.0.into(), value: is_drained.then(|| "true".into()) };
+        // With the index, a later session shows that the worker was restarted.
+        let put = self.inner.set(DRAINED, &worker.0, is_drained.then(|| self.inner.shared.ledger().applied().to_string()));
         self.inner.propose_all([put].into_iter().chain(audit).collect()).await.map(drop)
     }
 
@@ -41,7 +43,7 @@ impl WorkersApi for EngineHandle {
         let name = worker.0.clone();
         let audit = self.inner.audited(&requester, "forget_worker", name.clone());
         let forget = Command::ForgetWorker { at: self.inner.clock.wall(), worker, author: requester.author.into() };
-        match self.inner.propose_all([forget].into_iter().chain(audit).collect()).await? {
+        match self.inner.propose_all([forget].into_iter().chain(audit).chain([self.inner.set(REFUSED, &name, None)]).collect()).await? {
             Reply::Refused => {
                 let why = format!("worker {name} may still be running. Stop it, and try again after 20 s");
                 Err(EngineError::Conflict(why))
@@ -53,10 +55,7 @@ impl WorkersApi for EngineHandle {
     /// The text of the invitation is not stored.
     async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Result<String, EngineError> {
         let now = self.checked_now().await?;
-        let authority = self.inner.peers.authority().ok_or_else(|| {
-            let why = "invitations need a cluster with a cluster secret, and don't work with --rpc-cert-file";
-            EngineError::Conflict(why.into())
-        })?;
+        let authority = self.inner.authority().map_err(|why| EngineError::Conflict(why.into()))?;
         let mut random = [0; invitation::SECRET_BYTES];
         let unwritable = |error: &dyn std::fmt::Display| EngineError::Conflict(format!("can't create the invitation: {error}"));
         // Up to 256 bytes are never a partial read (getrandom(2)).
@@ -87,8 +86,11 @@ impl WorkersApi for EngineHandle {
         let is_void = |(hash, invitation): &(&str, Invitation)| {
             *invitation.worker == *worker.0 || invited.as_ref().is_some_and(|invited| *invited.invitation == **hash)
         };
-        let mut commands: Vec<Command> =
-            ledger.invitations().filter(is_void).take(FORGOTTEN_MAX).map(|(hash, _)| self.inner.set(INVITATION, hash, None)).collect();
+        let hashes: Vec<&str> = ledger.invitations().filter(is_void).take(FORGOTTEN_MAX).map(|(hash, _)| hash).collect();
+        let mut commands: Vec<Command> = hashes.iter().map(|hash| self.inner.set(INVITATION, hash, None)).collect();
+        if !hashes.is_empty() {
+            commands.push(self.inner.set(REVOKED, "", Some(refusals::with_revoked(&ledger, &hashes))));
+        }
         if let Some(invited) = &invited {
             let revoked = serde_json::to_string(&InvitedWorker { key: None, ..invited.clone() });
             let revoked = revoked.map_err(|error| EngineError::Conflict(format!("can't save it: {error}")))?;
@@ -107,6 +109,18 @@ impl WorkersApi for EngineHandle {
 }
 
 impl EngineState {
+    pub fn workers(&self, ledger: &Ledger) -> Vec<WorkerInfo> {
+        self.volatile.workers.list_with_refused(ledger, self.is_led(), self.clock.wall(), self.clock.boot_ms())
+    }
+
+    /// The key that an invitation names, or the reason why this server can't invite workers.
+    pub fn authority(&self) -> Result<[u8; 32], &'static str> {
+        self.peers.authority().ok_or_else(|| match self.shared.status().members.iter().any(|member| member.address == IN_PROCESS) {
+            true => "this server runs in one process, and can't have other workers. Start a cluster with `--role controller`",
+            false => "invitations need a cluster with a cluster secret, and don't work with `--rpc-cert-file`",
+        })
+    }
+
     fn set(&self, kind: &str, key: &str, value: Option<String>) -> Command {
         let request = self.request(&Requester::default());
         Command::Put { request, kind: kind.into(), key: key.into(), value: value.map(Into::into) }
@@ -130,10 +144,13 @@ impl EngineHandle {
             }
         }
         let at = self.checked_now().await.map_err(|error| self.refusal(error))?;
-        let may_join = || match self.inner.shared.ledger().may_join(at, &hash, worker, key) {
-            Ok(_) => Ok(()),
-            Err(why @ NotInvited::NameInUse) => Err(Refusal::Busy { what: why.to_string() }),
-            Err(why) => Err(Refusal::Conflict(why.to_string())),
+        let may_join = || {
+            let ledger = self.inner.shared.ledger();
+            let Err(why) = ledger.may_join(at, &hash, worker, key) else { return Ok(()) };
+            if refusals::knows_invitation(&ledger, &hash) {
+                self.note_refusal(worker, &RefusalCause::Invitation(why), Some(&hash));
+            }
+            Err(if why == NotInvited::NameInUse { Refusal::Busy { what: why.to_string() } } else { Refusal::Conflict(why.to_string()) })
         };
         may_join()?;
         let mut commands = vec![Command::Join { at, invitation: hash.as_str().into(), worker: worker.clone(), key: key.into() }];
@@ -154,32 +171,32 @@ impl EngineHandle {
             None => key.is_none(),
             Some(invited) => invited.key.is_some() && key.is_none_or(|key| invited.key.as_deref() == Some(key)),
         };
-        let why = || {
-            Refusal::Failed(format!(
-                "worker {worker} has no valid invitation. To invite it: chrono-flow worker invite {}",
-                operand(&worker.0)
-            ))
-        };
-        if is_welcome { Ok(()) } else { Err(why()) }
+        if is_welcome { Ok(()) } else { Err(self.refuse(worker, &RefusalCause::NoInvitation)) }
     }
 
     /// An invited worker may have only the labels in its invitation, and only its own runs.
     pub(crate) fn check_limits(&self, request: &OpenSession) -> Result<(), Refusal> {
         let (ledger, worker) = (self.inner.shared.ledger(), &request.worker);
         let Some(limits) = ledger.invited_worker(worker).map(|invited| invited.limits) else { return Ok(()) };
-        let refuse = |why: String| Err(Refusal::Failed(format!("worker {worker} {why}")));
+        let refuse = |cause| Err(self.refuse(worker, &cause));
         if let Some((name, value)) = request.labels.iter().find(|(name, value)| limits.labels.get(*name) != Some(*value)) {
-            return refuse(format!("may not have the label {name}={value}, because its invitation does not contain it"));
+            return refuse(RefusalCause::Label(format!("{name}={value}")));
         }
         let is_foreign = |job: &str| !limits.allow(job);
         let of_job = |job| ledger.packed_job(job).is_some_and(|job| is_foreign(job.head().name));
         if request.strangers.iter().any(|(_, origin)| is_foreign(&origin.job_name) || of_job(origin.job)) {
-            return refuse("has runs of jobs that it may not run".into());
+            return refuse(RefusalCause::ForeignRuns);
         }
         let mut sessions = ledger.sessions().chain(ledger.ended_sessions()).filter(|session| session.data_dir == request.data_dir);
         match sessions.find(|session| session.worker != *worker) {
-            Some(session) => refuse(format!("uses the data directory of worker {}. Give it another --data-dir", session.worker)),
+            Some(session) => refuse(RefusalCause::DataDirOf(session.worker.clone())),
             None => Ok(()),
         }
+    }
+
+    /// Tells the worker and the users why the worker is refused.
+    fn refuse(&self, worker: &WorkerId, cause: &RefusalCause) -> Refusal {
+        self.note_refusal(worker, cause, None);
+        Refusal::Failed(format!("worker {worker} {}. {}", cause.predicate(), cause.advice(worker)))
     }
 }

@@ -17,6 +17,8 @@ pub struct State {
     /// The number of a later ledger that has claimed the database (PROTOCOL F1).
     pub shut_out_by: Option<u64>,
     pub trouble: Option<String>,
+    /// The version of the database software.
+    pub version: Option<String>,
     history: History,
     /// The jobs that could not be imported.
     pub left_out: Option<String>,
@@ -104,6 +106,10 @@ impl Database {
     /// A later ledger has claimed the database, so this one decides nothing more.
     pub fn is_shut_out(&self) -> bool {
         self.lock().shut_out_by.is_some()
+    }
+
+    pub fn set_version(&self, version: Option<String>) {
+        self.lock().version = version;
     }
 
     pub fn set_left_out(&self, jobs: String) {

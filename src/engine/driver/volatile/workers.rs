@@ -1,13 +1,14 @@
-//! The sessions of the workers as this controller hears them: their heartbeats, leases and permits.
+//! The sessions of the workers as this controller hears them: their heartbeats, leases and permits. Also the workers that it refuses.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::engine::clock::{Reading, Source};
-use crate::engine::leases::{Leases, lease_ms};
+use crate::engine::leases::{FRESH_MS, Leases, lease_ms};
 use crate::engine::placement::{Fleet, Health};
+use crate::engine::query::refusals::{self, Record, Records};
 use crate::engine::staging::Staging;
-use crate::ledger::{Command, Ledger, Session};
+use crate::ledger::{Command, DRAINED, Ledger, Session};
 use crate::model::{SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState};
 use crate::os::lock::Locked;
 use crate::rpc::services::wire::Heartbeat;
@@ -26,6 +27,8 @@ struct State {
     sessions: HashMap<SessionId, Seen>,
     /// Sessions that ended although their workers had not announced a stop.
     vanished: BTreeSet<SessionId>,
+    /// Refusals that the ledger does not have yet.
+    refused: Records,
 }
 
 struct Seen {
@@ -110,6 +113,19 @@ impl Workers {
         self.lock().leases.plan(ledger, staging, now, skew_ms_max)
     }
 
+    // ---- refusals
+
+    pub(crate) fn refused(&self, worker: WorkerId, record: Record) {
+        let mut state = self.lock();
+        if record.fits(&worker, &state.refused) {
+            state.refused.insert(worker, record);
+        }
+    }
+
+    pub(crate) fn take_refused(&self) -> Records {
+        std::mem::take(&mut self.lock().refused)
+    }
+
     // ---- lists
 
     /// The workers that can get runs. `answers` tells whether a worker acknowledges its orders.
@@ -169,6 +185,26 @@ impl Workers {
         newest.into_values().map(|session| state.worker(session, ledger, is_led, is_off(session), now_boot_ms)).collect()
     }
 
+    /// Like `list`, with the refusals. A refused worker may never have had a session.
+    pub(crate) fn list_with_refused(&self, ledger: &Ledger, is_led: bool, now: UnixMs, now_boot_ms: i64) -> Vec<WorkerInfo> {
+        let mut workers = self.list(ledger, is_led, now_boot_ms);
+        for (id, Record { refusal, .. }) in refusals::current(ledger, now) {
+            let place = workers.binary_search_by(|worker| worker.id.cmp(&id)).unwrap_or_else(|place| {
+                let invited = ledger.invited_worker(&id).is_some_and(|invited| invited.key.is_some());
+                workers.insert(place, WorkerInfo { invited, ..WorkerInfo::named(id, WorkerState::Unreachable) });
+                place
+            });
+            let worker = &mut workers[place];
+            // After a crash, the old session stays open for a while.
+            let is_quiet = worker.lease_expires_at.is_some_and(|end| now.since(end) + lease_ms() > FRESH_MS);
+            if worker.state == WorkerState::Unreachable || is_quiet {
+                (worker.state, worker.trouble) = (WorkerState::Refused, Some(refusal.reason.clone()));
+            }
+            worker.refusal = Some(refusal);
+        }
+        workers
+    }
+
     /// Workers that stopped in order, as far as this controller knows.
     pub fn stopped(&self, ledger: &Ledger) -> BTreeSet<WorkerId> {
         let mut ended: BTreeMap<SessionId, &WorkerId> = {
@@ -183,6 +219,14 @@ impl Workers {
         }
         ended.into_values().cloned().collect()
     }
+}
+
+/// The drained workers that have opened a session since their drain began.
+pub fn still_drained(ledger: &Ledger) -> BTreeSet<WorkerId> {
+    // The setting is the index at which the drain began. Release 2 writes `true`.
+    let began = |worker: &WorkerId| ledger.setting(DRAINED, &worker.0).map(|index| index.parse().unwrap_or(0));
+    let later = ledger.sessions().filter(|session| began(&session.worker).is_some_and(|index| session.id.0 > index));
+    later.map(|session| session.worker.clone()).collect()
 }
 
 impl State {
@@ -205,6 +249,7 @@ impl State {
             id: session.worker.clone(),
             address: session.address.clone(),
             labels: session.labels.clone(),
+            invited: invited.is_some() && revoked.is_none(),
             folders: invited.map(|invited| invited.limits.folders).unwrap_or_default(),
             slots: session.slots,
             running: heartbeat.map_or(0, |heartbeat| heartbeat.running),
@@ -212,6 +257,8 @@ impl State {
             state,
             trouble: revoked.or_else(|| heartbeat.and_then(|heartbeat| heartbeat.trouble.clone())),
             lease_expires_at: seen.filter(|_| is_heard).map(|seen| seen.at + lease_ms()),
+            version: heartbeat.and_then(|heartbeat| heartbeat.version).map(|version| version.to_string()),
+            refusal: None,
         }
     }
 }

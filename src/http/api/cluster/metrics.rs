@@ -93,6 +93,7 @@ impl Gauges {
             ("bad_clock", WorkerState::BadClock),
             ("unreachable", WorkerState::Unreachable),
             ("blocked", WorkerState::Blocked),
+            ("refused", WorkerState::Refused),
         ];
         let counts = states.map(|(name, state)| (name, count(state)));
         let ready = || workers.iter().filter(|worker| worker.state == WorkerState::Ready);

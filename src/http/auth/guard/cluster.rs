@@ -24,6 +24,7 @@ impl EngineGuard {
     pub fn cluster(&self) -> ClusterInfo {
         let mut cluster = self.engine.cluster();
         cluster.troubles.retain(|trouble| self.sees_all() || !TROUBLES_OF_JOBS.contains(&trouble.code));
+        cluster.database = cluster.database.filter(|_| self.sees_all());
         self.show_target_troubles(&mut cluster.troubles);
         cluster
     }

@@ -1,0 +1,41 @@
+//! Notes why this controller refuses workers, and writes that into the ledger. `engine::query::refusals` has the rules.
+
+use std::time::Duration;
+
+use crate::engine::api::Requester;
+use crate::engine::driver::state::shared::{EngineHandle, EngineState};
+use crate::engine::query::refusals::{self, REFUSED, REFUSED_MAX, Record};
+use crate::model::WorkerId;
+use crate::model::worker::RefusalCause;
+
+/// The pause between writes. Refused workers can't cause more entries than this allows.
+const WRITE_EVERY: Duration = Duration::from_millis(250);
+
+impl EngineHandle {
+    /// The caller must have identified the worker: by its certificate, or by the hash of an invitation that this cluster has created.
+    pub(crate) fn note_refusal(&self, worker: &WorkerId, cause: &RefusalCause, invitation: Option<&str>) {
+        let ledger = self.inner.shared.ledger();
+        let record = Record::new(&ledger, worker, cause, invitation, self.inner.clock.wall());
+        if WorkerId::is_name(&worker.0) && record.is_news(&ledger, worker) {
+            self.inner.volatile.workers.refused(worker.clone(), record);
+        }
+    }
+}
+
+/// Writes new refusals, and deletes those that are over.
+pub async fn write(inner: &EngineState) {
+    loop {
+        tokio::time::sleep(WRITE_EVERY).await;
+        let new = inner.volatile.workers.take_refused();
+        let changes = refusals::changes(&inner.shared.ledger(), new.clone(), inner.is_licensed(), inner.clock.wall());
+        let put =
+            |(worker, record): (&WorkerId, &Option<Record>)| inner.put(REFUSED, &worker.0, record.as_ref(), &Requester::default()).ok();
+        let commands: Vec<_> = changes.iter().take(REFUSED_MAX).filter_map(put).collect();
+        if !commands.is_empty()
+            && let Err(error) = inner.keep(commands).await
+        {
+            log::debug!("the refusals of workers wait: {error}");
+            new.into_iter().for_each(|(worker, record)| inner.volatile.workers.refused(worker, record));
+        }
+    }
+}
