@@ -6,11 +6,16 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::model::text::shell::{flag, quoted};
 use crate::model::{Invitation, NodeId, Run, UnixMs, WorkerId, WorkerLimits, limits};
 
 use super::open::Open;
 
 const USES_MAX: u32 = 10_000;
+/// The usual port of a worker.
+pub const WORKER_PORT: u16 = 50051;
+/// The name of the machine on which a command runs, for a shell.
+const OWN_HOST: &str = "\"$(uname -n)\"";
 
 /// A controller to add to the cluster.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -91,6 +96,27 @@ pub struct InvitationView {
     pub controllers: Vec<String>,
 }
 
+impl InvitationView {
+    /// The shell command that starts the worker, without the invitation. The name of the worker's machine stands in for a missing `host`,
+    /// and for the `*` in a name.
+    pub fn command(&self, labels: &BTreeMap<String, String>, host: Option<&str>, port: u16) -> String {
+        let id = match self.worker.strip_suffix('*') {
+            Some("") => format!("--node-id {OWN_HOST}"),
+            Some(start) => flag("--node-id", start) + OWN_HOST,
+            None => flag("--node-id", &self.worker),
+        };
+        let listen = match host {
+            Some(host) if host.starts_with("127.") || host == "[::1]" => host,
+            Some(host) if host.starts_with('[') => "[::]",
+            _ => "0.0.0.0",
+        };
+        let advertise = host.map_or_else(|| format!("{OWN_HOST}:{port}"), |host| quoted(&format!("{host}:{port}")));
+        let (controllers, listen) = (flag("--controllers", &self.controllers.join(",")), quoted(&format!("{listen}:{port}")));
+        let labels: String = labels.iter().map(|(name, value)| format!(" {}", flag("--label", &format!("{name}={value}")))).collect();
+        format!("chrono-flow --role worker {id} {controllers} --rpc-listen {listen} --rpc-advertise {advertise}{labels}")
+    }
+}
+
 /// An invitation in the list, without its secret.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct ListedInvitation {
@@ -131,5 +157,20 @@ impl ListedInvitation {
             _ => InvitationState::Open,
         };
         ListedInvitation { worker, folders, labels, state: Open::Known(state), uses_left, expires_at, joined }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_for_an_invited_worker_is_quoted() {
+        let labels = [("a", "$(x);b"), ("zone", "eu west")].map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        let controllers = vec!["[::1]:1".into(), "b:2".into()];
+        let invitation = InvitationView { worker: "a b-*".into(), invitation: String::new(), expires_at: UnixMs(0), controllers };
+        let command = invitation.command(&labels, Some("[2001:db8::1]"), 7);
+        assert!(command.contains(r#" --node-id 'a b-'"$(uname -n)" --controllers '[::1]:1,b:2' --rpc-listen '[::]:7' "#), "{command}");
+        assert!(command.ends_with(" --label 'a=$(x);b' --label 'zone=eu west'"), "{command}");
     }
 }

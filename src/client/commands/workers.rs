@@ -11,9 +11,9 @@ use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, listed, note, pairs};
 use crate::client::times;
+use crate::model::WorkerState;
 use crate::model::text::alike::meant;
-use crate::model::text::shell::flag;
-use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
+use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation, WORKER_PORT};
 use crate::views::escape::encode;
 use crate::views::summaries::WorkerSummary;
 
@@ -73,14 +73,8 @@ fn invited(screen: &Screen, invitation: &InvitationView, labels: &BTreeMap<Strin
     screen.flush()?;
     note(format_args!("This invitation is shown only once. It expires at {}.", screen.when(invitation.expires_at)));
     note("On the worker, put it into CHRONO_FLOW_INVITATION, and run:");
-    note(start_command(&invitation.worker, &invitation.controllers, labels));
+    note(invitation.command(labels, None, WORKER_PORT));
     Ok(())
-}
-
-fn start_command(worker: &str, controllers: &[String], labels: &BTreeMap<String, String>) -> String {
-    let (id, controllers) = (flag("--node-id", worker), flag("--controllers", &controllers.join(",")));
-    let labels: String = labels.iter().map(|(name, value)| format!(" {}", flag("--label", &format!("{name}={value}")))).collect();
-    format!("chrono-flow --role worker {id} {controllers} --rpc-listen 0.0.0.0:50051 --rpc-advertise HOST:50051{labels}")
 }
 
 fn invitations(api: &Api, screen: &Screen) -> Outcome {
@@ -118,22 +112,13 @@ fn wait_until_idle(api: &Api, name: &str) -> Result<(), Failure> {
 }
 
 fn list(api: &Api, screen: &Screen) -> Outcome {
-    let row = |WorkerSummary { id, address, state, running, staged, slots, labels, lease_expires_at }| {
+    let row = |WorkerSummary { id, address, state, running, staged, slots, labels, lease_expires_at, trouble, version, refusal }| {
         let [running, staged, slots] = [running, staged, slots].map(|count| count.to_string());
-        vec![id.0, address, state.to_string(), running, staged, slots, pairs(&labels), screen.when(lease_expires_at)]
+        let refused = if state == WorkerState::Ready { "another worker is refused: " } else { "" };
+        let trouble = refusal.map(|refusal| format!("{refused}{}", refusal.reason)).or(trouble).unwrap_or_default();
+        let (lease, version) = (screen.when(lease_expires_at), version.unwrap_or_else(|| "unknown".into()));
+        vec![id.0, address, state.to_string(), running, staged, slots, pairs(&labels), lease, version, trouble]
     };
-    api.get("/workers")?.show_table(screen, &["ID", "ADDRESS", "STATE", "#RUNNING", "#STAGED", "#SLOTS", "LABELS", "LEASE ENDS"], row)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_command_for_an_invited_worker_is_quoted() {
-        let labels = [("a", "$(x);b"), ("zone", "eu west")].map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let command = start_command("web-*", &["[::1]:1".into(), "b:2".into()], &labels);
-        assert!(command.contains(" --node-id 'web-*' --controllers '[::1]:1,b:2' "), "{command}");
-        assert!(command.ends_with(" --label 'a=$(x);b' --label 'zone=eu west'"), "{command}");
-    }
+    let heading = ["ID", "ADDRESS", "STATE", "#RUNNING", "#STAGED", "#SLOTS", "LABELS", "LEASE ENDS", "VERSION", "TROUBLE"];
+    api.get("/workers")?.show_table(screen, &heading, row)
 }

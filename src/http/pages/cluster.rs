@@ -1,28 +1,98 @@
-//! `/ui/cluster`: the nodes of the cluster, with buttons to change its members.
+//! `/ui/cluster`: the nodes of the cluster, with buttons to change its members, and the invitations of workers.
 
+use std::net::Ipv6Addr;
 use std::sync::Arc;
 
-use serde_json::json;
+use serde_json::{Map, json};
 
-use crate::http::api::cluster::clock;
+use crate::http::api::cluster::{clock, invitations};
 use crate::http::context::Context;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::model::{NodeId, WorkerId};
+use crate::model::input::words;
+use crate::model::{Misfit, NodeId, WorkerId};
+use crate::ui::pages::cluster::invite::{InvitePage, invite};
 use crate::ui::{self, Question};
-use crate::views::cluster::NewMember;
+use crate::views::cluster::{NewInvitation, NewMember, WORKER_PORT};
 
+use super::pairs::named_values;
 use super::visit::Visit;
 
 const PAGE: &str = "/ui/cluster";
+const INVITE_PAGE: &str = "/ui/cluster/invite";
 
 /// `GET /ui/cluster`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let (visit, engine) = (Visit::of(&context, &request.headers), &context.engine);
     let main = ui::cluster(&engine.cluster(), &engine.workers(), &visit.clock);
     visit.show("cluster", "Cluster", &main)
+}
+
+/// `GET /ui/cluster/invite`
+pub async fn invitations(context: Arc<Context>, request: Request) -> Answer {
+    context.engine.catch_up().await;
+    show_invitations(&context, &request, None)
+}
+
+fn show_invitations(context: &Arc<Context>, request: &Request, made: Option<(&str, &str)>) -> Answer {
+    let (visit, mut invitations) = (Visit::of(context, &request.headers), context.engine.invitations());
+    invitations.sort_by_key(|(invitation, _)| (invitation.worker.clone(), invitation.expires_at));
+    let page = InvitePage { refusal: context.engine.cluster().no_invitations, invitations: &invitations, made };
+    visit.show("cluster", "Invite a worker", &invite(&page, &visit.clock))
+}
+
+/// `POST /ui/cluster/invite`. The response shows the invitation, because it must not appear in an address.
+pub async fn create_invitation(context: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
+    let (host, port) = address(form.text("address"))?;
+    let labels = named_values(form, "labels")?;
+    let mut wish = Map::from_iter([("labels".into(), labels.into()), ("folders".into(), words::list(form.text("folders")).collect())]);
+    for name in ["uses", "expires_at"].into_iter().filter(|name| !form.text(name).is_empty()) {
+        wish.insert(name.into(), form.text(name).into());
+    }
+    let wish: NewInvitation = json::read(wish, &context.present())?;
+    let labels = wish.labels.clone();
+    let made = invitations::create(&context, form.text("worker").to_owned(), wish).await?;
+    let line = format!("CHRONO_FLOW_INVITATION={} {}", made.invitation, made.command(&labels, host, port));
+    show_invitations(&context, &request, Some((&made.worker, &line)))
+}
+
+/// Reads `HOST`, `HOST:PORT` or `:PORT`.
+fn address(text: &str) -> Result<(Option<&str>, u16), Misfit> {
+    let (host, port) = match text.rsplit_once(':').filter(|_| !text.ends_with(']')) {
+        Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0)),
+        None => (text, Some(WORKER_PORT)),
+    };
+    let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(ip) => ip.parse::<Ipv6Addr>().is_ok_and(|ip| !ip.is_unspecified()),
+        None => host.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) && !host.starts_with('-') && host != "0.0.0.0",
+    };
+    let allowed = "the host at which controllers reach the worker, such as `web-1.example.com`, `10.0.0.7:50051` or `[2001:db8::7]`";
+    let port = port.filter(|_| is_host).ok_or_else(|| Misfit::value("address", format!("`{text}`"), allowed))?;
+    Ok((Some(host).filter(|host| !host.is_empty()), port))
+}
+
+/// `GET /ui/cluster/revoke`
+pub async fn confirm_revoking(context: Arc<Context>, request: Request) -> Answer {
+    let worker = request.query.one("worker")?.unwrap_or_default().to_owned();
+    let has_joined = context.engine.invitations().iter().flat_map(|(_, joined)| joined).any(|known| known.0 == worker);
+    let is_member = has_joined || context.engine.workers().iter().any(|known| known.id.0 == worker && known.invited);
+    let (title, text) = match is_member {
+        true => (
+            format!("Remove {worker} from the cluster?"),
+            "It gets no more runs, and its running commands count as lost. Its invitation is revoked too. You can invite it again.",
+        ),
+        false => (
+            format!("Revoke the invitations for {worker}?"),
+            "No more workers can join by them. Workers with other names that have already joined stay.",
+        ),
+    };
+    let fields = [("do", "revoke".to_owned()), ("worker", worker)];
+    let back = if is_member { PAGE } else { INVITE_PAGE };
+    let question = Question { title: &title, text, names: &[], action: PAGE, fields: &fields, yes: "Revoke", no: "Cancel", back };
+    Visit::of(&context, &request.headers).show("cluster", "Revoke", &ui::confirm(&question))
 }
 
 /// `GET /ui/cluster/forget`
@@ -99,6 +169,10 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
         "drain" => engine.drain_worker(worker(), true, requester).await?,
         "undrain" => engine.drain_worker(worker(), false, requester).await?,
         "forget" => engine.forget_worker(worker(), requester).await?,
+        "revoke" => {
+            engine.revoke_worker(worker(), requester).await?;
+            return Ok(reply::redirect(INVITE_PAGE));
+        }
         "add" => {
             let wish = json!({"id": member()?, "address": form.text("address")});
             let NewMember { id, address } = json::read(wish.as_object().cloned().unwrap_or_default(), &context.present())?;

@@ -6,6 +6,7 @@ use hyper::StatusCode;
 
 use crate::http::context::Context;
 use crate::http::message::json;
+use crate::http::message::problem::Problem;
 use crate::http::message::query::folder_path;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
@@ -29,8 +30,13 @@ pub async fn list(context: Arc<Context>, _: Request) -> Answer {
 
 /// `POST /workers/{worker}/invitation`
 pub async fn invite(context: Arc<Context>, mut request: Request) -> Answer {
-    let NewInvitation { mut folders, labels, uses, expires_at } = json::read(request.object_or_none().await?, &context.present())?;
-    let worker = request.path_value().to_owned();
+    let wish = json::read(request.object_or_none().await?, &context.present())?;
+    reply::json(StatusCode::CREATED, &create(&context, request.path_value().to_owned(), wish).await?)
+}
+
+/// Checks and stores a new invitation.
+pub async fn create(context: &Context, worker: String, wish: NewInvitation) -> Result<InvitationView, Problem> {
+    let NewInvitation { mut folders, labels, uses, expires_at } = wish;
     if !WorkerId::is_name(&worker) || worker.strip_suffix('*').unwrap_or(&worker).contains('*') {
         let allowed = "the --node-id of a worker, or the start of it and `*`";
         return Err(Misfit::value("worker", format!("`{worker}`"), allowed).into());
@@ -47,7 +53,7 @@ pub async fn invite(context: Arc<Context>, mut request: Request) -> Answer {
     let invitation = Invitation { worker: worker.as_str().into(), limits, uses_left, expires_at };
     let invitation = context.engine.invite_worker(invitation, context.caller.requester(None)).await?;
     let controllers = context.engine.cluster().members.into_iter().map(|member| member.address).collect();
-    reply::json(StatusCode::CREATED, &InvitationView { worker, invitation, expires_at, controllers })
+    Ok(InvitationView { worker, invitation, expires_at, controllers })
 }
 
 /// `DELETE /workers/{worker}/invitation`
