@@ -15,7 +15,8 @@ use crate::http::message::problem::Problem;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::input::words;
-use crate::model::{Announcements, Notify, Target};
+use crate::model::{Announcements, Misfit, Target, TargetKind};
+use crate::ui::pages::targets::usual_events;
 use crate::ui::{self, Question, TargetsPage};
 
 use super::visit::Visit;
@@ -36,7 +37,10 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     context.engine.catch_up().await;
     let wanted = request.query.one("target")?.unwrap_or_default();
     let known = context.engine.notifications().targets.into_iter().find(|(name, ..)| name == wanted);
-    let shown = known.map_or_else(Shown::default, |(name, draft, _)| Shown { name, draft: draft.without_secrets(), ..Shown::default() });
+    let shown = match known {
+        Some((name, draft, _)) => Shown { name, draft: draft.without_secrets(), ..Shown::default() },
+        None => Shown { news: (!wanted.is_empty()).then(|| (false, format!("There is no target `{wanted}`."))), ..Shown::default() },
+    };
     show(&context, &request, StatusCode::OK, &shown)
 }
 
@@ -123,32 +127,50 @@ async fn save(context: &Context, form: &Form) -> Result<Option<String>, Problem>
 }
 
 fn read_target(context: &Context, form: &Form) -> Result<Target, Problem> {
-    let mut fields = Map::new();
-    for name in ["kind", "from", "job", "output_lines"].into_iter().filter(|name| !form.text(name).is_empty()) {
-        fields.insert(name.to_owned(), form.text(name).into());
-    }
-    for name in ["url", "key"].into_iter().filter(|name| !form.text(name).is_empty()) {
-        fields.insert(name.to_owned(), secret(form.text(name)));
-    }
-    for name in ["to", "folders"] {
-        fields.insert(name.into(), json!(list(form.text(name))));
+    let mut fields = filled(form, &["kind", "output_lines"]);
+    fields.insert("folders".into(), json!(list(form.text("folders"))));
+    // The page hides the fields of other kinds, but the browser still sends them.
+    let kind = TargetKind::ALL.into_iter().find(|kind| kind.name() == form.text("kind"));
+    for name in ["url", "key", "from", "to", "job"] {
+        let text = form.text(name);
+        if !text.is_empty() && kind.is_some_and(|kind| kind.takes(name)) {
+            let value = match name {
+                "url" | "key" => secret(text),
+                "to" => json!(list(text)),
+                _ => text.into(),
+            };
+            fields.insert(name.into(), value);
+        }
     }
     json::read(fields, &context.present())
 }
 
 async fn announce(context: &Context, form: &Form) -> Result<(), Problem> {
     let old = context.engine.notifications().announcements;
-    let to = Some(list(form.text("all_to"))).filter(|to| !to.is_empty());
-    let mut fields = Map::new();
-    fields.insert("cluster_to".into(), json!(list(form.text("cluster_to"))));
+    let ticked = |name| form.all(name).collect::<Vec<_>>();
+    let mut notify = filled(form, &["after_failures", "late_after_s", "long_running_after_s", "overdue_after_s"]);
+    notify.insert("to".into(), json!(Some(ticked("all_to")).filter(|to| !to.is_empty())));
+    notify.insert("on".into(), json!(ticked("on")));
+    let mut fields = Map::from_iter([("notify".into(), notify.into()), ("cluster_to".into(), json!(ticked("cluster_to")))]);
     if !form.text("heartbeat_url").is_empty() {
         fields.insert("heartbeat_url".into(), secret(form.text("heartbeat_url")));
     }
-    let new: Announcements = json::read(fields, &context.present())?;
-    let new = Announcements { notify: Notify { to, ..old.notify.clone() }, ..new }.with_secrets_of(&old);
+    let mut new = json::read::<Announcements>(fields, &context.present())?.with_secrets_of(&old);
     new.check()?;
+    if ticked("on").is_empty() && new.notify.on != old.notify.on {
+        return Err(Misfit::value("on", "no event", "at least one, because folders and jobs inherit them").into());
+    }
+    // Without a list, a folder or a job adds an event by setting its time.
+    if old.notify.on.is_none() && new.notify.on == Some(usual_events(&new.notify)) {
+        new.notify.on = None;
+    }
     context.engine.change_notifications(NotificationsChange::Announcements(new), context.caller.requester(None)).await?;
     Ok(())
+}
+
+/// Those of these fields that are not empty.
+fn filled(form: &Form, names: &[&str]) -> Map<String, Value> {
+    names.iter().filter(|name| !form.text(name).is_empty()).map(|name| ((*name).to_owned(), form.text(name).into())).collect()
 }
 
 /// A text like `{"secret": "slack"}` names a secret, as in JSON.

@@ -6,11 +6,38 @@ use crate::model::rights::identity::host;
 use crate::model::rights::token;
 use crate::model::{AccessRule, Grant, Rights, Role, Token, UnixMs};
 use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, input, plural, prose, select};
+use crate::ui::widgets::{copyable, icon, input, plural, prose, select};
+
+/// A choice in the list `kind` of a form, with the label and the hint of a field for that choice.
+pub(super) type Wording = (&'static str, &'static str, &'static str);
+
+/// A field that only some kinds have. `styles/cluster.css` shows it with the words of the chosen kind.
+pub(super) fn field_of_kinds(name: &str, value: &str, wordings: &[Wording]) -> Markup {
+    html! {
+        div.field data-kinds=(wordings.iter().map(|(kind, ..)| *kind).collect::<Vec<_>>().join(" ")) {
+            label {
+                @for (kind, label, _) in wordings { span data-kinds=(kind) { (label) } }
+                input name=(name) value=(value) aria-describedby={ (name) "-hint" } spellcheck="false" autocomplete="off";
+            }
+            small id={ (name) "-hint" } { @for (kind, _, hint) in wordings { span data-kinds=(kind) { (prose(hint)) } } }
+        }
+    }
+}
+
+/// A secret that no later page shows.
+pub(super) fn shown_once(about: &Markup, secret: &str) -> Markup {
+    html! { div.notice.ready role="status" data-once { (icon("succeeded")) div { p { (about) } (copyable(secret)) } } }
+}
 
 fn role_on_folder(folder: Option<&str>) -> Markup {
+    let words = |role: Role| match role {
+        Role::Viewer => "viewer: sees jobs and runs",
+        Role::Operator => "operator: also runs and pauses jobs",
+        Role::Editor => "editor: also creates and changes jobs",
+        Role::Admin => "admin: may do everything",
+    };
     html! {
-        (select("role", "Role", Role::Viewer.name(), &Role::ALL.map(|role| (role.name(), role.name()))))
+        (select("role", "Role", Role::Viewer.name(), &Role::ALL.map(|role| (role.name(), words(role)))))
         (input("folder", "Folder", folder.unwrap_or_default(), "The role applies to this folder and its subfolders. Empty: to everything."))
     }
 }
@@ -78,26 +105,28 @@ pub fn tokens(page: &TokensPage, clock: &Clock) -> Markup {
     let made = page.made.and_then(token::read).and_then(|parts| page.tokens.iter().find(|(id, _)| id == parts.id));
     let expires_at = made.map(|(_, token)| token.expires_at);
     html! {
-        main #main {
+        main #main.settings {
             header.title { h1 { "Tokens" } }
             p.lead { "Tokens for the API and for these pages. The user that runs the server needs no token on the same machine." }
             @if let Some(made) = page.made {
-                div.notice.ready role="status" data-once { (icon("succeeded")) p {
-                    "Copy this token now. It is shown only once: " code { (made) }
-                    @if let Some(at) = expires_at { br; "Expires: " (clock.when(at)) }
-                } }
+                @let expiry = expires_at.map(|at| format!(" Expires: {} {}.", clock.when(at), clock.zone_words()));
+                (shown_once(&html! { b { "Copy this token now." } " It is shown only once." (expiry.unwrap_or_default()) }, made))
             }
             @if let Some(wrong) = page.wrong { div.notice.failed role="alert" { (icon("failed")) p { (prose(wrong)) } } }
-            table.rows {
-                thead { tr { th { "Name" } th { "Role" } th { "Expires" } th.wide { "Created by" } th.wide { "Id" } th { span.hidden { "Change" } } } }
-                tbody { @for (id, token) in page.tokens { (row(id, token, clock)) } }
+            @if page.tokens.is_empty() {
+                div.empty { h2 { "There are no tokens yet" } p { "Create one for each colleague and each program." } }
+            } @else {
+                table.rows.nodes {
+                    thead { tr { th { "Name" } th { "Role" } th { "Expires (" (clock.zone_words()) ")" } th.wide { "Created by" } th.wide { "Id" } th { span.hidden { "Change" } } } }
+                    tbody { @for (id, token) in page.tokens { (row(id, token, clock)) } }
+                }
             }
             h2 { "New token" }
-            form.fields method="post" action="/ui/tokens" {
+            form.fields.two method="post" action="/ui/tokens" {
                 (input("name", "Name", "", "Such as its user. The audit shows it for each change."))
-                (role_on_folder(None))
                 (select("days", "Expires", "90", &[("90", "in 90 days"), ("1", "in a day"), ("30", "in 30 days"), ("365", "in a year")]))
-                p.actions { button.primary name="make" value="yes" { "Create a token" } }
+                (role_on_folder(None))
+                p.actions.full { button.primary name="make" value="yes" { "Create a token" } }
             }
         }
     }
@@ -127,15 +156,15 @@ fn row(id: &str, token: &Token, clock: &Clock) -> Markup {
     let is_over = token.expires_at <= clock.now();
     html! {
         tr {
-            td { b { (token.name) } @if token.is_session() { " " span.muted { "signed in with a browser" } } }
-            td { (words(&token.grants)) }
-            td { @if is_over { "expired" } @else if token.expires_at == UnixMs::MAX { "never" } @else { (clock.when(token.expires_at)) } }
+            td { b { bdi { (token.name) } } @if token.is_session() { " " span.muted { "signed in with a browser" } } }
+            td.say { (words(&token.grants)) }
+            td { @if is_over { "expired" } @else { span.narrow { "expires " } @if token.expires_at == UnixMs::MAX { "never" } @else { (clock.when(token.expires_at)) } } }
             td.wide.muted { (token.made_by) }
             td.wide.muted { code { (id) } }
             td.end {
-                form method="post" action="/ui/tokens" {
-                    @if token.subject.is_some() { button.quiet name="person" value=(token.name) { "Sign out everywhere" } }
-                    button.quiet name="revoke" value=(id) { @if token.is_session() { "Sign out" } @else { "Revoke" } }
+                form.actions method="post" action="/ui/tokens" {
+                    @if token.subject.is_some() { button name="person" value=(token.name) { "Sign out everywhere" } }
+                    button name="revoke" value=(id) { @if token.is_session() { "Sign out" } @else { "Revoke" } }
                 }
             }
         }
@@ -166,9 +195,16 @@ pub fn access(page: &AccessPage) -> Markup {
         let rights = Rights::of(grants.to_vec());
         page.folder.map_or(rights.somewhere(), |folder| rights.on_folder(folder))
     };
-    let tokens = page.tokens.iter().filter(|(_, token)| page.folder.is_some() && token.expires_at > page.now);
+    let rules: Vec<_> = page.rules.iter().filter(|rule| here(&rule.grants).is_some()).collect();
+    let is_listed = |token: &&Token| page.folder.is_some() && token.expires_at > page.now && here(&token.grants).is_some();
+    let tokens: Vec<_> = page.tokens.iter().map(|(_, token)| token).filter(is_listed).collect();
+    let who: &[Wording] = &[
+        ("group", "Group", "Its name at the identity provider."),
+        ("person", "Person", "The email address, or the id at the identity provider."),
+        ("program", "Name of the rule", "Such as `deploy`."),
+    ];
     html! {
-        main #main {
+        main #main.settings {
             header.title { h1 { "Access" @if let Some(folder) = page.folder { " to " bdi { (folder) } } } }
             p.lead {
                 @match page.provider {
@@ -177,33 +213,38 @@ pub fn access(page: &AccessPage) -> Markup {
                 }
             }
             @if let Some(wrong) = page.wrong { div.notice.failed role="alert" { (icon("failed")) p { (prose(wrong)) } } }
-            table.rows {
-                thead { tr { th { "Who" } th { "Role" } th { span.hidden { "Change" } } } }
-                tbody {
-                    @for rule in page.rules.iter().filter(|rule| here(&rule.grants).is_some()) {
-                        tr {
-                            td { (about(rule)) }
-                            td { (words(&rule.grants)) }
-                            td.end { form method="post" action="/ui/access" { button.quiet name="delete" value=(rule.name) { "Delete" } } }
+            @if rules.is_empty() && tokens.is_empty() {
+                div.empty { h2 { "There are no access rules" @if page.folder.is_some() { " for this folder" } } p { "People with " a href="/ui/tokens" { "a token" } " need none." } }
+            } @else {
+                table.rows.nodes {
+                    thead { tr { th { "Who" } th { "Role" } th { span.hidden { "Change" } } } }
+                    tbody {
+                        @for rule in rules {
+                            tr {
+                                td.say { (about(rule)) }
+                                td.say { (words(&rule.grants)) }
+                                td.end { form.actions method="post" action="/ui/access" { button name="delete" value=(rule.name) { "Delete" } } }
+                            }
                         }
-                    }
-                    @for (_, token) in tokens.filter(|(_, token)| here(&token.grants).is_some()) {
-                        tr {
-                            td { b { bdi { (token.name) } } " " span.muted { @if token.is_session() { "signed in with a browser" } @else { "token" } } }
-                            td { (words(&token.grants)) }
-                            td.end { a.button.quiet href="/ui/tokens" { "Tokens" } }
+                        @for token in tokens {
+                            tr {
+                                td.say { b { bdi { (token.name) } } " " span.muted { @if token.is_session() { "signed in with a browser" } @else { "token" } } }
+                                td.say { (words(&token.grants)) }
+                                td.end { div.actions { a.button href="/ui/tokens" { "Tokens" } } }
+                            }
                         }
                     }
                 }
             }
             h2 { "Grant access" }
-            form.fields method="post" action="/ui/access" {
-                (select("kind", "Kind", "group", &[("group", "Group"), ("person", "Person")]))
-                (input("who", "Who", "", "The name of the group, or the email address of the person."))
+            form.fields.two method="post" action="/ui/access" {
+                (select("kind", "To", "group", &[("group", "A group"), ("person", "A person"), ("program", "A CI system, such as GitHub Actions")]))
+                (field_of_kinds("who", "", who))
+                (field_of_kinds("issuer", "", &[("program", "Issuer of its ID tokens", "Such as `https://token.actions.githubusercontent.com`.")]))
+                (field_of_kinds("claims", "", &[("program", "Claims that it must have", "Such as `repository=shop/jobs, ref=refs/heads/main`.")]))
                 (role_on_folder(page.folder))
-                p.actions { button.primary { "Grant" } }
+                p.actions.full { button.primary { "Grant" } }
             }
-            p.muted { "For CI systems such as GitHub Actions, create a rule with " code { "chrono-flow access set" } "." }
         }
     }
 }

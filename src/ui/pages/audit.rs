@@ -2,31 +2,157 @@
 
 use maud::{Markup, html};
 
-use crate::model::AuditRecord;
+use crate::model::{AuditRecord, UnixMs};
+use crate::ui::charts::number;
 use crate::ui::time::Clock;
-use crate::ui::widgets::icon;
+use crate::ui::widgets::{icon, plural, prose, query_value};
+
+/// The actions, each with its words before the object.
+const ACTIONS: &[(&str, &str)] = &[
+    ("create_job", "create job"),
+    ("change_job", "change job"),
+    ("put_job", "apply job"),
+    ("delete_job", "delete job"),
+    ("run_job", "run job"),
+    ("cancel_run", "cancel run"),
+    ("set_folder", "change folder"),
+    ("set_target", "save target"),
+    ("test_target", "test target"),
+    ("delete_target", "delete target"),
+    ("set_notifications", "change notifications"),
+    ("make_token", "create token"),
+    ("revoke_token", "revoke token"),
+    ("sign_in", "sign in"),
+    ("set_access_rule", "save access rule"),
+    ("delete_access_rule", "delete access rule"),
+    ("invite_worker", "invite worker"),
+    ("join", "join as worker"),
+    ("drain_worker", "drain worker"),
+    ("undrain_worker", "end drain of worker"),
+    ("revoke_worker", "revoke worker"),
+    ("forget_worker", "forget worker"),
+    ("add_controller", "add controller"),
+    ("remove_controller", "remove controller"),
+    ("transfer_leadership", "transfer leadership"),
+    ("forgive_clock", "lift the wait"),
+];
+
+/// The filters, as the user has typed them.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(crate) struct Filters<'a> {
+    pub who: &'a str,
+    pub action: &'a str,
+    pub object: &'a str,
+    pub since: &'a str,
+    pub until: &'a str,
+}
+
+#[derive(Default)]
+pub(crate) struct AuditPage<'a> {
+    pub records: &'a [AuditRecord],
+    pub is_from_ledger: bool,
+    pub filters: Filters<'a>,
+    /// The reason why the filters are not valid.
+    pub wrong: Option<&'a str>,
+    /// How many records were searched, and the time of the oldest one.
+    pub searched: Option<(usize, UnixMs)>,
+    /// The queries of the first page, unless this is it, and of the next one.
+    pub newest: Option<&'a str>,
+    pub older: Option<&'a str>,
+}
 
 pub fn audit(records: &[AuditRecord], is_from_ledger: bool, clock: &Clock) -> Markup {
+    page(&AuditPage { records, is_from_ledger, ..AuditPage::default() }, clock)
+}
+
+pub(crate) fn page(page: &AuditPage, clock: &Clock) -> Markup {
+    let is_filtered = page.filters != Filters::default();
     html! {
         main #main {
             header.title { h1 { "Audit" } }
             p.lead { "All changes with their authors. " code { "chrono-flow audit verify" } " checks that nobody has changed or removed a record." }
-            @if is_from_ledger { div.notice.skipped role="status" { (icon("skipped")) p { "The database is unreachable, so older records are missing." } } }
-            table.rows {
-                thead { tr { th { "When" } th { "Author" } th { "Action" } th { "Object" } th.wide { "Address" } } }
-                tbody {
-                    @for record in records {
-                        tr {
-                            td { (clock.when(record.at)) }
-                            td { b { (record.actor) } }
-                            td { (record.action.replace('_', " ")) " " bdi { (record.object) } }
-                            td.muted { (record.changed.join(", ")) }
-                            td.wide.muted { (record.address) }
-                        }
+            (form(page.filters, clock))
+            @if let Some(wrong) = page.wrong { div.notice.failed role="alert" { (icon("failed")) p { (prose(wrong)) } } }
+            @if page.is_from_ledger { div.notice.skipped role="status" { (icon("skipped")) p { "The database is unreachable, so older records are missing." } } }
+            @if !page.records.is_empty() {
+                table.rows.audit {
+                    thead { tr { th { "When (" (clock.zone_words()) ")" } th { "Who" } th { "What" } th { "Changed fields" } th.wide { "From" } } }
+                    tbody { @for record in page.records { (row(record, clock)) } }
+                }
+            } @else if page.wrong.is_none() {
+                div.empty { h2 { @if !is_filtered { "There are no changes yet" } @else if page.older.is_some() { "No changes match so far" } @else { "No changes match" } } }
+            }
+            nav.pages aria-label="More changes" {
+                @if let Some((count, oldest)) = page.searched.filter(|_| is_filtered) {
+                    p.muted {
+                        "Searched " (number(count as i64)) (plural(count, " record", " records")) ", back to " (clock.when(oldest)) " " (clock.zone_words()) "."
+                        @if page.older.is_some() { " Older ones were not searched." }
                     }
                 }
+                @if let Some(query) = page.newest { a.button href={ "/ui/audit?" (query) } { "Newest" } }
+                @if let Some(query) = page.older { a.button href={ "/ui/audit?" (query) } rel="next" { "Older" } }
             }
-            @if records.is_empty() { div.empty { h2 { "There are no changes yet" } } }
+        }
+    }
+}
+
+fn form(filters: Filters, clock: &Clock) -> Markup {
+    let Filters { who, action, object, since, until } = filters;
+    let is_known = action.is_empty() || ACTIONS.iter().any(|(name, _)| *name == action);
+    html! {
+        form.sieve role="search" aria-label="Changes" action="/ui/audit" {
+            label { "Who" input name="who" value=(who) placeholder="anybody"; }
+            label {
+                "Action"
+                select name="action" {
+                    option value="" { "any action" }
+                    @for (name, words) in ACTIONS { option value=(name) selected[*name == action] { (words) } }
+                    @if !is_known { option value=(action) selected { (action) } }
+                }
+            }
+            label { "Object" input name="object" value=(object) placeholder="a part of its name"; }
+            label { "Since (" (clock.zone_words()) ")" input name="since" value=(since) placeholder="monday"; }
+            label { "Before (" (clock.zone_words()) ")" input name="until" value=(until) placeholder="today 08:00"; }
+            p.actions { button { "Search" } @if filters != Filters::default() { a.button href="/ui/audit" { "Clear" } } }
+        }
+    }
+}
+
+fn row(record: &AuditRecord, clock: &Clock) -> Markup {
+    let words = ACTIONS.iter().find(|(name, _)| **name == *record.action);
+    html! {
+        tr {
+            td { (clock.when(record.at)) }
+            td.who { b { bdi { (record.actor) } } }
+            td.say {
+                @if record.action.is_empty() { "This record can’t be read." }
+                (words.map_or_else(|| record.action.replace('_', " "), |(_, words)| (*words).to_owned())) " " (object(record))
+            }
+            // A new or deleted job differs in all its fields.
+            td.say.muted { @if record.revision_before.is_some() && &*record.action != "delete_job" { (record.changed.join(", ")) } }
+            td.wide.muted { (record.address) }
+        }
+    }
+}
+
+/// The name of the object, without the ids that only programs need.
+fn object(record: &AuditRecord) -> Markup {
+    let run = record.run();
+    let job = record.object.strip_prefix("job ").and_then(|rest| rest.split_once(' ')).filter(|_| record.action.ends_with("_job"));
+    let token = record.object.split_once(' ').filter(|_| record.action.ends_with("_token") || &*record.action == "sign_in");
+    html! {
+        @if let Some((id, name)) = job {
+            @let name = run.and_then(|run| name.strip_suffix(&format!(", run {run}"))).unwrap_or(name);
+            a href=(run.map_or_else(|| format!("/ui/jobs/{}/changes", query_value(id)), |run| format!("/ui/runs/{run}"))) { bdi { (name) } }
+        } @else if let Some(run) = run {
+            a href={ "/ui/runs/" (run) } { code { (run) } }
+        } @else if let Some(folder) = record.folder() {
+            a href={ "/ui/jobs?folder=" (query_value(folder)) } { bdi { (folder) } }
+            span.muted { bdi { (record.object[folder.len()..].replacen(" // ", ": ", 1)) } }
+        } @else if let Some((id, name)) = token {
+            bdi { (name) } " " code.muted { (id) }
+        } @else {
+            bdi { (record.object) }
         }
     }
 }

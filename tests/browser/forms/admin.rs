@@ -20,7 +20,14 @@ pub fn targets(user: &mut User, inbox: &Inbox) {
     let shop = Form::at(page, "[name=set]").with("name", "shop").with("kind", "slack").with("url", inbox.url()).with("folders", "shop");
     user.uses(shop.refusing("folders", "a//b", "folder"), &says("only for shop"));
     let all = Form::at(page, "[name=announce]").with("heartbeat_url", inbox.url()).with("all_to", "hook");
-    user.uses(all.refusing("all_to", "nobody", "nobody"), "document.querySelector('[name=heartbeat_url]').value === '***'");
+    let all = all.with("on", "late").with("late_after_s", "5 min");
+    user.uses(all.refusing("late_after_s", "soon", "late_after_s"), "document.querySelector('[name=heartbeat_url]').value === '***'");
+
+    let edit = Form::at("/ui/targets?target=shop", "[name=set]").with("kind", "job").with("job", "shop/one");
+    user.prepare(&edit);
+    let shown = "[...document.querySelectorAll('main input')].filter(one => one.checkVisibility()).map(one => one.name).join(' ')";
+    assert_eq!(user.browser.eval(shown), "job output_lines folders");
+    user.uses(Form::at("", "[name=set]"), &has("table"));
 }
 
 pub fn access_and_tokens(user: &mut User, api: &Api) {
@@ -42,12 +49,19 @@ pub fn access_and_tokens(user: &mut User, api: &Api) {
     revoke("maker-1", |form| form.confirmed_by("[name=cascade][value=no]"));
     revoke("maker-2", |form| form.confirmed_by("[name=cascade][value=yes]").changing(2));
     user.uses(Form::at("/ui/tokens", "[name=person]"), &format!("!{}", has("[name=person]")));
+
+    let search = Form::at("/ui/audit", ".sieve button").with("object", "carol").with("since", "1h").changing(0);
+    user.uses(search.refusing("since", "soon", "not a valid time"), &says("Searched"));
 }
 
 pub fn nodes(user: &mut User, cluster: &mut Cluster) {
     let page = "/ui/cluster";
     user.uses(Form::at(page, "[value=worker-1] ~ [value=drain]"), &has("[value=undrain]"));
     user.uses(Form::at(page, "[value=undrain]"), &has("[value=worker-1] ~ [value=drain]"));
+
+    let invite = Form::at("/ui/cluster/invite", "main .primary").with("worker", "web-1").with("labels", "zone=eu").with("expires_at", "7d");
+    user.uses(invite.refusing("labels", "zone", "labels"), &says("CHRONO_FLOW_INVITATION="));
+    user.uses(Form::at("/ui/cluster/revoke?worker=web-1", YES), &format!("{} && !{}", has("[name=labels]"), has("table")));
 
     let second = cluster.prepare_controller(2, 2);
     second.take_flag("--election-timeout-ms");

@@ -17,7 +17,7 @@ use crate::store::StoreError;
 const NEWEST: HeaderName = HeaderName::from_static("x-chrono-flow-audit-newest");
 
 /// The position of a record: its ledger and number.
-type Place = (u64, u64);
+pub type Place = (u64, u64);
 
 pub struct Page {
     pub records: Vec<AuditRecord>,
@@ -33,7 +33,7 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let mut response = reply::json(StatusCode::OK, &page.records)?;
     reply::set(&mut response, NEWEST, &format!("{ledger}.{number}.{hash}"));
     if let Some(last) = page.records.last().filter(|_| page.records.len() == limit as usize) {
-        let next = request.query.with_cursor(&format!("a{}.{}", last.ledger, last.number));
+        let next = request.query.with_cursor(&cursor(place(last)));
         reply::set(&mut response, LINK, &format!("</audit?{next}>; rel=\"next\""));
     }
     reply::mark(&mut response, is_current, page.is_from_ledger);
@@ -58,11 +58,15 @@ pub async fn page(context: &Context, before: Option<Place>, limit: u32) -> Resul
     Ok(Page { records, is_from_ledger })
 }
 
-fn place(record: &AuditRecord) -> Place {
+pub fn place(record: &AuditRecord) -> Place {
     (record.ledger, record.number)
 }
 
-fn read_cursor(text: &str) -> Result<Place, Problem> {
+pub fn cursor((ledger, number): Place) -> String {
+    format!("a{ledger}.{number}")
+}
+
+pub fn read_cursor(text: &str) -> Result<Place, Problem> {
     let read = || {
         let (ledger, number) = text.strip_prefix('a')?.split_once('.')?;
         // Larger numbers don't fit into a column, so no such record exists.

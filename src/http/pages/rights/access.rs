@@ -1,17 +1,21 @@
-//! `/ui/access`: lists, grants and deletes the rights of groups and people.
+//! `/ui/access`: lists, grants and deletes the rights of groups, people and programs.
 
 use std::sync::Arc;
 
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
+use serde_json::{Map, json};
 
 use crate::http::api::lookup;
 use crate::http::api::rights::{access, tokens};
 use crate::http::context::Context;
+use crate::http::message::form::Form;
+use crate::http::message::json;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::folder_path;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
+use crate::http::pages::pairs::named_values;
 use crate::http::pages::visit::Visit;
 use crate::model::{AccessRule, Grant, Misfit, limits};
 use crate::ui::{self, AccessPage};
@@ -31,11 +35,11 @@ async fn show(context: &Arc<Context>, headers: &HeaderMap, folder: Option<String
     visit.answer(status, "access", "Access", &ui::access(&page))
 }
 
-/// `POST /ui/access`: gives a right to a group or a person, or deletes a rule.
+/// `POST /ui/access`: gives a right to a group, a person or a program, or deletes a rule.
 pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     let form = request.form()?;
     let outcome = match form.text("delete") {
-        "" => grant(&context, form.text("kind"), form.text("who"), form.text("role"), form.text("folder")).await,
+        "" => grant(&context, form).await,
         name => context.engine.set_access_rule(name, None, context.caller.requester(None)).await.map_err(Problem::from),
     };
     match outcome {
@@ -44,22 +48,25 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     }
 }
 
-/// Adds the right to the existing rule for exactly this group or person, if there is one.
-async fn grant(context: &Context, kind: &str, who: &str, role: &str, folder: &str) -> Result<(), Problem> {
+/// Adds the right to the existing rule for exactly these conditions, if there is one.
+async fn grant(context: &Context, form: &Form) -> Result<(), Problem> {
+    let [kind, who, role, folder] = ["kind", "who", "role", "folder"].map(|name| form.text(name));
     let folder = if folder.is_empty() { None } else { Some(folder_path(folder, "folder")?.into()) };
     let grant = Grant { role: tokens::role(role)?, folder };
     if !(1..=limits::CLAIM_CHARS_MAX).contains(&who.chars().count()) {
-        let allowed = format!("the name of a group or an email address, with 1 to {} characters", limits::CLAIM_CHARS_MAX);
+        let allowed = format!("a name or an email address, with 1 to {} characters", limits::CLAIM_CHARS_MAX);
         return Err(Misfit::value("who", format!("{} characters", who.chars().count()), allowed).into());
     }
     let about = Some(who.into());
     let fresh = match kind {
         "person" => AccessRule { person: about, ..AccessRule::default() },
+        "program" => of_program(context, form, &grant)?,
         _ => AccessRule { group: about, ..AccessRule::default() },
     };
     let is_same = |rule: &&AccessRule| AccessRule { name: "".into(), grants: Vec::new(), ..(*rule).clone() } == fresh;
     let known = context.engine.access_rules().await?;
-    let name: String = format!("{kind} {who}").chars().take(limits::TOKEN_NAME_CHARS_MAX).collect();
+    let name = if kind == "program" { who.to_owned() } else { format!("{kind} {who}") };
+    let name: String = name.chars().take(limits::TOKEN_NAME_CHARS_MAX).collect();
     let mut rule = match known.iter().find(is_same) {
         Some(rule) => rule.clone(),
         None if known.iter().any(|rule| *rule.name == *name) => {
@@ -71,4 +78,16 @@ async fn grant(context: &Context, kind: &str, who: &str, role: &str, folder: &st
         rule.grants.push(grant);
     }
     access::keep(context, rule).await.map(drop)
+}
+
+/// The conditions of a rule for the ID tokens of a program.
+fn of_program(context: &Context, form: &Form, grant: &Grant) -> Result<AccessRule, Problem> {
+    let claims = named_values(form, "claims")?;
+    if claims.is_empty() {
+        return Err(Misfit::Missing { path: "claims".into(), instead: "" }.into());
+    }
+    let issuer = Some(form.text("issuer")).filter(|issuer| !issuer.is_empty());
+    let fields = [("claims", claims.into()), ("issuer", json!(issuer)), ("grants", json!([grant]))];
+    let rule: AccessRule = json::read(Map::from_iter(fields.map(|(name, value)| (name.to_owned(), value))), &context.present())?;
+    Ok(AccessRule { grants: Vec::new(), ..rule })
 }
