@@ -10,11 +10,19 @@ use crate::http::message::problem::Problem;
 use crate::http::message::query::{self, Query};
 use crate::http::message::reply::Answer;
 use crate::http::message::request::Request;
-use crate::model::JobId;
-use crate::store::RunFilter;
+use crate::model::{JobId, RunState};
+use crate::store::{JobFilter, RunFilter};
 use crate::ui;
+use crate::ui::pages::why::{WhyPage, page};
 
 use super::visit::Visit;
+
+/// How many names of jobs the list offers, and how many an error suggests.
+const NAMES_MAX: u32 = 500;
+const SIMILAR_MAX: usize = 3;
+/// How many skipped runs are listed, and how far back.
+const SKIPS_MAX: u32 = 6;
+const SKIPS_MS: i64 = 7 * 86_400_000;
 
 /// `GET /ui/why`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
@@ -26,24 +34,28 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 async fn content(visit: &mut Visit<'_>, query: &Query) -> Result<Markup, Problem> {
     let engine = &visit.context.engine;
     let (typed, at) = (query.one("job")?.unwrap_or_default().trim(), query.one("at")?.unwrap_or_default().trim());
-    if typed.is_empty() {
-        return Ok(ui::why("", at, None, None, &visit.clock));
-    }
     let by_id = typed.parse().ok().and_then(|id| engine.job(JobId(id)));
     let name = engine.job_meant(typed).await;
     let Some(job) = by_id.or_else(|| engine.job_named(&name)) else {
-        return Ok(ui::why(typed, at, None, Some("There is no job with this name or id."), &visit.clock));
+        let similar = if typed.is_empty() { Vec::new() } else { names(visit, Some(typed)).await };
+        let some = similar.iter().take(SIMILAR_MAX).map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
+        let hint = if some.is_empty() { some } else { format!(" Similar names: {some}.") };
+        let trouble = (!typed.is_empty()).then(|| format!("There is no job with this name or id.{hint}"));
+        let names = if similar.is_empty() { names(visit, None).await } else { similar };
+        return Ok(page(&WhyPage { job: typed, at, names: &names, trouble: trouble.as_deref(), ..WhyPage::default() }, &visit.clock));
     };
     visit.offer_zone(&job.spec.time_zone);
+    let names = names(visit, None).await;
+    let asked = WhyPage { job: &job.spec.name, at, names: &names, id: Some(job.id), ..WhyPage::default() };
     // Without a time, explains the latest run.
-    let newest = RunFilter { job: Some(job.id), until: Some(visit.now() + 1), ..RunFilter::default() };
-    let newest = if at.is_empty() { visit.runs(&newest, 1).await?.first().map(|run| run.scheduled_at) } else { None };
+    let past = RunFilter { job: Some(job.id), until: Some(visit.now() + 1), ..RunFilter::default() };
+    let newest = if at.is_empty() { visit.runs(&past, 1).await?.first().map(|run| run.scheduled_at) } else { None };
     let instant = if at.is_empty() { Ok(newest.unwrap_or(visit.now())) } else { query::instant(at, &visit.clock.present()) };
-    let at = &newest.map_or(at.to_owned(), |at| at.to_string());
-    let told = match instant {
-        Ok(at) => why::of(visit.context, job.id, at).await?,
-        Err(error) => return Ok(ui::why(typed, at, None, Some(error.as_str()), &visit.clock)),
+    let instant = match instant {
+        Ok(instant) => instant,
+        Err(error) => return Ok(page(&WhyPage { trouble: Some(&error), ..asked }, &visit.clock)),
     };
+    let told = why::of(visit.context, job.id, instant).await?;
     let told = told.as_ref().map(|told| ui::Explained {
         answer: &told.answer,
         evidence: &told.evidence,
@@ -51,5 +63,22 @@ async fn content(visit: &mut Visit<'_>, query: &Query) -> Result<Markup, Problem
         run: told.run.as_ref(),
         blocked_by: told.blocked_by.as_ref(),
     });
-    Ok(ui::why(&job.spec.name, at, told.as_ref(), None, &visit.clock))
+    let skips = RunFilter { states: vec![RunState::Skipped], since: Some(visit.now() - SKIPS_MS), ..past };
+    let mut skipped = visit.runs(&skips, SKIPS_MAX).await?;
+    skipped.retain(|run| told.as_ref().and_then(|told| told.run).is_none_or(|explained| explained.id != run.id));
+    // The field shows local time, unless asking again would then mean another instant.
+    let local = visit.clock.field_value(instant).replace('T', " ");
+    let is_exact = query::instant(&local, &visit.clock.present()) == Ok(instant);
+    let at = newest.map_or(at.to_owned(), |at| at.to_string());
+    let at = if is_exact && at.ends_with('Z') { &local } else { &at };
+    Ok(page(&WhyPage { at, told: told.as_ref(), skipped: &skipped, ..asked }, &visit.clock))
+}
+
+/// The names of some jobs that contain this text. The page also works without them.
+async fn names(visit: &Visit<'_>, part: Option<&str>) -> Vec<String> {
+    let filter = JobFilter { name: part.map(str::to_owned), ..JobFilter::default() };
+    let jobs = visit.context.engine.jobs(&filter, None, NAMES_MAX).await.map(|list| list.jobs).unwrap_or_default();
+    let mut names: Vec<String> = jobs.into_iter().map(|job| job.spec.name.to_string()).collect();
+    names.sort_unstable();
+    names
 }

@@ -1,14 +1,18 @@
 //! The page with the plan for the next 24 hours: whether the workers have enough slots, and suggestions.
 
+use std::ops::Range;
+
 use maud::{Markup, html};
 
 use crate::engine::api::{Peak, Plan};
 use crate::model::UnixMs;
-use crate::ui::charts::{FILLED, number, skyline};
+use crate::ui::charts::number;
 use crate::ui::time::Clock;
 use crate::ui::widgets::{icon, plural, query_value};
 
 const MINUTE_MS: i64 = 60_000;
+/// A column for each minute would be narrower than a pixel.
+const COLUMN_MINUTES: i64 = 15;
 
 pub fn plan(plan: &Plan, clock: &Clock) -> Markup {
     let fullest = plan.peaks.first();
@@ -19,14 +23,14 @@ pub fn plan(plan: &Plan, clock: &Clock) -> Markup {
             p.lead {
                 (number(plan.due as i64)) (plural(plan.due, " run is due. ", " runs are due. "))
                 @match fullest {
-                    Some(peak) if is_short => { "At " b { (clock.when(peak.at)) } ", more commands are due than there are slots. Some will start late." }
+                    Some(peak) if is_short => { "At " b { (clock.hour(peak.at)) } " " (clock.zone_words()) ", more commands are due than there are slots. Some will start late." }
                     _ if plan.shortages.is_empty() => { "There are enough slots for " (plural(plan.due, "it.", "all of them.")) }
                     _ => { "There are enough slots, but not every worker can run every job. Some will start late, or not at all." }
                 }
             }
             @if plan.due > 0 { (chart(plan, clock)) }
             @if !plan.peaks.is_empty() {
-                h2 { "Peaks" }
+                h2 { "Peaks " span { (clock.zone_words()) } }
                 ol.peaks {
                     @for peak in &plan.peaks { li { b { (clock.hour(peak.at)) } (said(peak, plan.slots)) span {} } }
                 }
@@ -54,37 +58,95 @@ pub fn plan(plan: &Plan, clock: &Clock) -> Markup {
 }
 
 fn chart(plan: &Plan, clock: &Clock) -> Markup {
-    let at_once: Vec<f64> = plan.at_once.iter().map(|count| f64::from(*count)).collect();
-    let starts: Vec<f64> = plan.starts.iter().map(|count| f64::from(*count)).collect();
-    let most = at_once.iter().copied().fold(1.0, f64::max);
-    let limit = 200.0 - f64::from(plan.slots) / most * 200.0 * FILLED;
     let minutes = plan.at_once.len();
+    // The columns begin at full quarters, so the first and the last one may be narrower.
+    let is_bound = |minute: &usize| *minute == 0 || *minute == minutes || at(plan, *minute).0 / MINUTE_MS % COLUMN_MINUTES == 0;
+    let bounds: Vec<usize> = (0..=minutes).filter(is_bound).collect();
+    let columns = |values: &[u32], of: fn(&[u32]) -> u32| -> Vec<Column> {
+        bounds.windows(2).map(|part| (part[0]..part[1], of(&values[part[0]..part[1]]))).collect()
+    };
+    let at_once = columns(&plan.at_once, |values| values.iter().copied().max().unwrap_or(0));
+    let starts = columns(&plan.starts, |values| values.iter().sum());
+    let most = highest(&at_once);
+    // Far more slots than commands would flatten the chart.
+    let shows_slots = plan.slots > 0 && plan.slots <= most.saturating_mul(2);
+    let scale = Scale::of(if shows_slots { most.max(plan.slots) } else { most }, 4, 176.0);
     let place = |minute: usize| format!("{:.2}%", minute as f64 / minutes as f64 * 100.0);
-    let peak = plan.peaks.first();
+    let slots = format!("{} {}", number(plan.slots.into()), plural(plan.slots, "slot", "slots"));
+    let axis = |y: f64| {
+        let hours = (30..minutes.saturating_sub(30)).filter(|minute| clock.is_third_hour(at(plan, *minute)));
+        html! { g.axis { @for minute in hours { text x=(place(minute)) y=(y) { (clock.hour(at(plan, minute))) } } } }
+    };
+    let short: Vec<Column> = at_once.iter().filter(|(_, count)| *count > plan.slots).cloned().collect();
+    let peak = plan.peaks.first().map(|peak| ((peak.at.since(plan.from) / MINUTE_MS) as usize, peak));
+    // The label of the slots keeps away from that of the peak.
+    let is_late = peak.is_some_and(|(minute, _)| minute > minutes / 2);
+    let below = Scale::of(highest(&starts), 2, 64.0);
     html! {
         figure.plan {
-            figcaption { "Commands that run at once, based on their usual duration" }
-            svg height="224" role="img" aria-label={ "Commands at once, by minute. The most is " (most) ", with " (plan.slots) (plural(plan.slots, " slot.", " slots.")) } {
-                svg viewBox={ "0 0 " (minutes) " 200" } width="100%" height="200" preserveAspectRatio="none" { path.many d=(skyline(&at_once, 200.0)) {} }
-                @if limit > 12.0 {
-                    line.limit x2="100%" y1=(limit) y2=(limit) {}
-                    text x="0" y=(limit - 6.0) { (plan.slots) (plural(plan.slots, " slot", " slots")) }
+            figcaption { "The most commands at once in each quarter of an hour, if they take as long as usual. The workers have " (slots) ". Times are in " (clock.zone_words()) "." }
+            svg height="216" role="img" aria-label={ "Commands at once. The most is " (most) ", with " (slots) "." } {
+                (scale.draw(minutes, &[("many", &at_once, 0), ("skipped", &short, plan.slots)]))
+                @if shows_slots {
+                    line.limit x2="100%" y1=(scale.y(plan.slots)) y2=(scale.y(plan.slots)) {}
+                    text x=(if is_late { "0" } else { "100%" }) y=(scale.y(plan.slots) - 5.0) text-anchor=[(!is_late).then_some("end")] { (slots) }
                 }
-                @if let Some(peak) = peak {
-                    @let minute = (peak.at.since(plan.from) / MINUTE_MS) as usize;
-                    text x=(place(minute)) y="10" text-anchor=[(minute > minutes * 2 / 3).then_some("end")] { (peak.at_once) " at " (clock.hour(peak.at)) }
+                @if let Some((minute, peak)) = peak {
+                    text x=(place(minute)) y=(scale.y(peak.at_once) - 5.0) text-anchor=[is_late.then_some("end")] { (number(peak.at_once.into())) " at " (clock.hour(peak.at)) }
                 }
-                line.base x2="100%" y1="200.5" y2="200.5" {}
-                g.axis {
-                    @for minute in (60..minutes).filter(|minute| clock.is_third_hour(at(plan, *minute))) {
-                        text x=(place(minute)) y="220" { (clock.hour(at(plan, minute))) }
-                    }
-                }
+                (axis(212.0))
             }
-            figcaption { "Runs that start, by minute" }
-            svg height="56" role="img" aria-label="Runs that start, by minute" {
-                svg viewBox={ "0 0 " (minutes) " 56" } width="100%" height="56" preserveAspectRatio="none" { path.many d=(skyline(&starts, 56.0)) {} }
-                line.base x2="100%" y1="56.5" y2="56.5" {}
+            figcaption { "Runs that start in each quarter of an hour" }
+            svg height="104" role="img" aria-label={ "Runs that start in a quarter of an hour. The most is " (highest(&starts)) "." } {
+                (below.draw(minutes, &[("many", &starts, 0)]))
+                (axis(100.0))
+            }
+        }
+    }
+}
+
+/// Some minutes of the plan, and their value.
+type Column = (Range<usize>, u32);
+
+fn highest(columns: &[Column]) -> u32 {
+    columns.iter().map(|(_, count)| *count).max().unwrap_or(0)
+}
+
+/// A vertical scale with lines at round numbers.
+struct Scale {
+    step: u32,
+    top: u32,
+    height: f64,
+}
+
+impl Scale {
+    /// The room above the highest line, for its labels.
+    const MARGIN: f64 = 16.0;
+
+    fn of(most: u32, steps_max: u32, height: f64) -> Scale {
+        let mut round = (0..9).flat_map(|power| [1, 2, 5].map(|digit| digit * 10_u32.pow(power)));
+        let step = round.find(|step| most.div_ceil(*step) <= steps_max).unwrap_or(most);
+        Scale { step, top: most.max(1).next_multiple_of(step), height }
+    }
+
+    fn y(&self, count: u32) -> f64 {
+        (Scale::MARGIN + self.height * (1.0 - f64::from(count) / f64::from(self.top))).round()
+    }
+
+    /// Each layer has a class, its columns, and the number at which they begin.
+    fn draw(&self, minutes: usize, layers: &[(&str, &[Column], u32)]) -> Markup {
+        let path = |columns: &[Column], base: u32| -> String {
+            let column = |(span, count): &Column| format!("M{} {}V{}H{}V{1}z", span.start, self.y(base), self.y(*count), span.end);
+            columns.iter().filter(|(_, count)| *count > base).map(column).collect()
+        };
+        let bottom = self.y(0);
+        html! {
+            @for count in (0..=self.top).step_by(self.step as usize) {
+                line.base x2="100%" y1=(self.y(count) + 0.5) y2=(self.y(count) + 0.5) {}
+                text.scale x="-8" y=(self.y(count) + 4.0) { (number(count.into())) }
+            }
+            svg viewBox={ "0 0 " (minutes) " " (bottom) } width="100%" height=(bottom) preserveAspectRatio="none" shape-rendering="crispEdges" {
+                @for (class, columns, base) in layers { path class=(class) d=(path(columns, *base)) {} }
             }
         }
     }
@@ -126,7 +188,7 @@ fn hours(plan: &Plan, clock: &Clock) -> Markup {
             summary { "Hour by hour " span { "The forecast as a table" } }
             div {
                 table {
-                    thead { tr { th { "Hour" } th.num { "Runs" } th.num { "Most at once" } th { "At" } th { span.hidden { "Note" } } } }
+                    thead { tr { th { "Hour (" (clock.zone_words()) ")" } th.num { "Runs" } th.num { "Most at once" } th { "At" } th { span.hidden { "Note" } } } }
                     tbody {
                         @for part in bounds.windows(2).filter(|part| part[0] < part[1]) {
                             @let fullest = (part[0]..part[1]).fold(part[0], |most, minute| if plan.at_once[minute] > plan.at_once[most] { minute } else { most });

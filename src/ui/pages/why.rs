@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::Run;
-use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, prose, state};
+use crate::model::{JobId, Run};
+use crate::ui::time::{Clock, span};
+use crate::ui::widgets::{icon, note, prose, query_value};
 
 /// An explanation from the API.
 pub struct Explained<'a> {
@@ -15,30 +15,96 @@ pub struct Explained<'a> {
     pub blocked_by: Option<&'a Run>,
 }
 
+#[derive(Default)]
+pub(crate) struct WhyPage<'a> {
+    /// These two are the question.
+    pub job: &'a str,
+    pub at: &'a str,
+    /// The names of jobs to suggest.
+    pub names: &'a [String],
+    pub id: Option<JobId>,
+    pub told: Option<&'a Explained<'a>>,
+    /// The reason why there is no explanation.
+    pub trouble: Option<&'a str>,
+    /// Recent skips of the job.
+    pub skipped: &'a [Run],
+}
+
 /// `job` and `at` are the question. `trouble` is the reason why there is no explanation.
 pub fn why(job: &str, at: &str, told: Option<&Explained>, trouble: Option<&str>, clock: &Clock) -> Markup {
+    page(&WhyPage { job, at, told, trouble, ..WhyPage::default() }, clock)
+}
+
+pub(crate) fn page(page: &WhyPage, clock: &Clock) -> Markup {
     html! {
         main #main.prose {
             form.ask role="search" action="/ui/why" {
                 h1 { "Why did or didn’t" }
-                input name="job" value=(job) placeholder="a job" aria-label="Name or id of the job" required;
+                input name="job" value=(page.job) list="jobs" placeholder="a job" aria-label="Name or id of the job" autocomplete="off" required;
+                datalist #jobs { @for name in page.names { option value=(name) {} } }
                 span { "run at" }
-                input name="at" value=(at) placeholder="yesterday 08:00" size="22" aria-label={ "Date and time, " (clock.zone_name()) " time" };
-                span { "?" }
+                input name="at" value=(page.at) placeholder="21:36" aria-label={ "Date and time, " (clock.zone_words()) };
+                span { span.muted { (clock.zone_words()) } "?" }
                 button.primary { "Ask" }
             }
-            @if let Some(trouble) = trouble { div.notice.failed role="alert" { (icon("failed")) p { (trouble) } } }
-            @if let Some(told) = told {
-                section.answer aria-labelledby="answer" { h2 #answer { (sentence(told.answer, clock)) } }
-                @if !told.evidence.is_empty() {
-                    h2 { "Evidence" }
-                    ol.proof { @for line in told.evidence { li { span.succeeded { (icon("succeeded")) } p { b { (sentence(line, clock)) } } span {} } } }
+            @if let Some(trouble) = page.trouble {
+                div.notice.failed role="alert" { (icon("failed")) p { (prose(trouble)) } }
+            } @else if let Some(told) = page.told {
+                (answer(told, page.id, clock))
+            } @else {
+                p.muted { (prose("Type a time such as `21:36`, `yesterday 08:00` or `2026-01-31 08:00`. Without a time, the answer is about the latest run.")) }
+            }
+            @if !page.skipped.is_empty() {
+                h2 { "Other skipped runs of this job " span { "in the last 7 days" } }
+                table.rows.skips {
+                    thead { tr { th { "Due (" (clock.zone_words()) ")" } th { "Why" } } }
+                    tbody {
+                        @for run in page.skipped {
+                            tr {
+                                td { a href={ "/ui/why?job=" (run.job_id) "&at=" (query_value(&run.scheduled_at.to_string())) } { (clock.when(run.scheduled_at)) } }
+                                td.say { (note(run)) }
+                            }
+                        }
+                    }
                 }
-                @if let Some(run) = told.blocked_by {
-                    p { (state(run.state)) " " a href={ "/ui/runs/" (run.id) } { "Show the run of " (clock.when(run.scheduled_at)) ", which was still running" } }
-                }
-                @if let Some(run) = told.run { p { a href={ "/ui/runs/" (run.id) } { "Show this run" } } }
-                @if !told.advice.is_empty() { h2 { "What you can do" } ul { @for line in told.advice { li { (prose(line)) } } } }
+            }
+        }
+    }
+}
+
+fn answer(told: &Explained, job: Option<JobId>, clock: &Clock) -> Markup {
+    html! {
+        section.answer aria-labelledby="answer" {
+            h2 #answer { (sentence(told.answer, clock)) }
+            @if let (Some(skipped), Some(running)) = (told.run, told.blocked_by) { (overlap(skipped, running, clock)) }
+        }
+        p.actions {
+            @if let Some(run) = told.run { a.button href={ "/ui/runs/" (run.id) } { "Show this run" } }
+            @if let Some(run) = told.blocked_by { a.button href={ "/ui/runs/" (run.id) } { "Show the run of " (clock.when(run.scheduled_at)) } }
+            @if let Some(job) = job { a.button href={ "/ui/jobs/" (job) } { "Show the job" } }
+        }
+        @if !told.evidence.is_empty() {
+            h2 { "Evidence" }
+            ol.proof { @for line in told.evidence { li { span.succeeded { (icon("succeeded")) } p { b { (sentence(line, clock)) } } span {} } } }
+        }
+        @if !told.advice.is_empty() { h2 { "What you can do" } ul { @for line in told.advice { li { (prose(line)) } } } }
+    }
+}
+
+/// Draws the run that was still running, and the place of the skipped one in it.
+fn overlap(skipped: &Run, running: &Run, clock: &Clock) -> Markup {
+    let (from, to) = (running.started_at.unwrap_or(running.scheduled_at), running.finished_at.unwrap_or(clock.now()));
+    let share = (skipped.scheduled_at.since(from) as f64 / to.since(from).max(1) as f64).clamp(0.0, 0.99);
+    let (place, is_late) = (format!("{:.2}%", share * 100.0), share > 0.5);
+    let took = if running.finished_at.is_some() { "took" } else { "has run for" };
+    let label = format!("The {} run {took} {}", clock.hour(running.scheduled_at), span(to.since(from)));
+    html! {
+        figure {
+            svg height="56" role="img" aria-label={ (label) ". This run was due before its end." } {
+                rect.many width="100%" height="24" {}
+                text x="8" y="16" { (label) }
+                rect.skipped x=(place) y="32" width="5" height="16" {}
+                text x=(place) dx=(if is_late { -8 } else { 12 }) y="45" text-anchor=[is_late.then_some("end")] { "Due at " (clock.when(skipped.scheduled_at)) }
             }
         }
     }
