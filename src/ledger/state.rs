@@ -310,7 +310,7 @@ impl Ledger {
         self.settings.get(&(kind.into(), key.into()))
     }
     /// All settings of a kind, by key.
-    pub(super) fn settings_of(&self, wanted: &'static str) -> impl Iterator<Item = (&str, &Arc<str>)> {
+    pub(crate) fn settings_of(&self, wanted: &'static str) -> impl Iterator<Item = (&str, &Arc<str>)> {
         let first: (Box<str>, Box<str>) = (wanted.into(), "".into());
         let found = self.settings.range(first..).take_while(move |((kind, _), _)| **kind == *wanted);
         found.map(|((_, key), value)| (&**key, value))

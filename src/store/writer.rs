@@ -17,6 +17,14 @@ pub trait HistoryWriter: HistoryReader + ClusterBinding {
     async fn jobs_to_import(&self, after: JobId, limit: u32) -> Result<Vec<std::result::Result<JobRecord, (JobId, String)>>>;
     /// Checks that the database can write and sync. Changes nothing.
     async fn check(&self) -> Result<()>;
+    /// The name of the database software, and the location without user and password.
+    fn kind_and_place(&self) -> Option<(&'static str, String)> {
+        None
+    }
+    /// The version of the database software.
+    async fn version(&self) -> Result<Option<String>> {
+        Ok(None)
+    }
 
     /// Writes revisions of jobs in order. The newest revision of a job also becomes its current one. Moves the lane of changes.
     async fn record_changes(&self, step: Step, changes: Vec<ChangeRecord>) -> Result<Recorded>;

@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use crate::engine::api::{ClusterInfo, MemberInfo};
+use crate::engine::api::{ClusterInfo, DatabaseInfo, MemberInfo};
+use crate::model::worker::WorkerRefusal;
 use crate::model::{
     AccessRule, FolderInfo, Grant, JobId, JobSpec, NodeId, Notify, Pause, Reason, Role, Run, RunId, RunState, Target, TargetKind, Trigger,
     Trouble, UnixMs, WorkerId, WorkerInfo, WorkerState,
@@ -105,6 +106,10 @@ summaries! {
         staged: u32,
         state: Open<WorkerState>,
         lease_expires_at: Option<UnixMs>,
+        trouble: Option<String>,
+        // Release 2 does not send these two.
+        version: Option<String>,
+        refusal: Option<WorkerRefusal>,
     }
 
     ClusterSummary of ClusterInfo {
@@ -117,6 +122,17 @@ summaries! {
         // Release 1 does not send these two.
         level: Option<u32>,
         troubles: Option<Vec<TroubleSummary>>,
+        // Release 2 does not send it.
+        database: Option<DatabaseSummary>,
+    }
+
+    DatabaseSummary of DatabaseInfo {
+        kind: String,
+        version: Option<String>,
+        place: String,
+        reachable: bool,
+        unrecorded_runs: u64,
+        unrecorded_changes_bytes: u64,
     }
 
     MemberSummary of MemberInfo {
@@ -127,6 +143,7 @@ summaries! {
         applied: Option<u64>,
         level: Option<u32>,
         time_zone_data: Option<String>,
+        version: Option<String>,
     }
 
     TroubleSummary of Trouble {

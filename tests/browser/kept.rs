@@ -50,7 +50,7 @@ fn a_one_time_key_and_the_input_of_other_forms_stay_through_refreshes_buttons_an
     let others = [("[name=announce]", "all_to"), ("[name=make]", "name")];
     for ((form, (button, field)), theme) in [target, token].into_iter().zip(others).zip(["dark", "light"]) {
         user.uses(form, &says("shown only once"));
-        let key = user.browser.eval("[...document.querySelectorAll('.notice code')].at(-1).textContent");
+        let key = user.browser.eval("[...document.querySelectorAll('.notice pre')].at(-1).textContent");
         let other = Form::at("", button).with(field, "hook");
         user.prepare(&other);
         let typed = user.typed(&other);

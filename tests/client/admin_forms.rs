@@ -14,7 +14,7 @@ fn after_an_error_each_field_holds_what_was_typed() {
         ("/ui/tokens", "&make=yes", "name=bob&role=admin&folder=shop&days=30"),
         ("/ui/targets", "&set=yes", &format!("{target}&output_lines=5")),
         ("/ui/targets", "&set=yes", "name=ops&kind=job&job=j&output_lines=many"),
-        ("/ui/targets", "&announce=yes", "all_to=nope&cluster_to=neither&heartbeat_url=typo"),
+        ("/ui/targets", "&announce=yes", "late_after_s=1h&heartbeat_url=typo"),
     ] {
         let answer = admin.form(page, &format!("{form}{button}"));
         assert!(answer.status == 422 && answer.text.contains(r#"role="alert""#), "{form}: {}", answer.status);
@@ -34,8 +34,8 @@ fn a_new_key_is_shown_once_and_is_marked_for_the_scripts_to_keep() {
     let teams = Teams::start();
     let admin = teams.admin();
     for (page, form, prefix) in [
-        ("/ui/tokens", "name=bob&role=viewer&folder=&days=30&make=yes", "<code>cflow_"),
-        ("/ui/targets", "name=hook&kind=webhook&url=http://127.0.0.1:1/&set=yes", "<code>whsec_"),
+        ("/ui/tokens", "name=bob&role=viewer&folder=&days=30&make=yes", "<pre>cflow_"),
+        ("/ui/targets", "name=hook&kind=webhook&url=http://127.0.0.1:1/&set=yes", "<pre>whsec_"),
     ] {
         let text = admin.form(page, form).text;
         let notice = text.split("data-once").nth(1).and_then(|rest| rest.split("</div>").next());

@@ -23,6 +23,7 @@ mod teams;
 mod wait;
 
 mod admin_forms;
+mod admin_pages;
 mod apply;
 mod audit;
 mod book;

@@ -37,18 +37,18 @@ fn with_one_worker() -> Cluster {
     cluster
 }
 
-fn invite(cluster: &Cluster, worker: &str, wish: Value) -> String {
+pub fn invite(cluster: &Cluster, worker: &str, wish: Value) -> String {
     let path = format!("/workers/{worker}/invitation");
     let answer = cluster.api().call("POST", &path, &[], Some(&wish.to_string())).expect(201);
     answer["invitation"].as_str().expect("a text").to_owned()
 }
 
-fn revoke(cluster: &Cluster, worker: &str) {
+pub fn revoke(cluster: &Cluster, worker: &str) {
     cluster.api().call("DELETE", &format!("/workers/{worker}/invitation"), &[], None).expect(204);
 }
 
 /// A worker with this invitation and without the cluster secret. It is not started yet.
-fn prepare<'a>(cluster: &'a mut Cluster, number: u32, invitation: &str) -> &'a mut Node {
+pub fn prepare<'a>(cluster: &'a mut Cluster, number: u32, invitation: &str) -> &'a mut Node {
     let node = cluster.prepare_worker(number);
     node.take_flag("--cluster-secret-file");
     node.env = vec![("CHRONO_FLOW_INVITATION", invitation.into())];

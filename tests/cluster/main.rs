@@ -51,6 +51,7 @@ mod members;
 mod monitoring;
 mod notified;
 mod ready;
+mod refused;
 mod renewal;
 mod rotation;
 mod sign_in;

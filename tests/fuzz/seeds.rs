@@ -469,6 +469,7 @@ fn heartbeat() -> Heartbeat {
         waiting: 0,
         is_draining: false,
         trouble: Some("full".into()),
+        version: None,
     }
 }
 

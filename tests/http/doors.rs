@@ -120,6 +120,7 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
         ("PUT", "/access/{rule}") => json!({"group": "ops", "grants": [{"role": "viewer"}]}),
         ("POST", "/cluster/members") => json!({"id": 2, "address": "host:1"}),
         ("POST", "/ui/cluster") => return (target, FORM, "do=drain&worker=worker-1".into()),
+        ("POST", "/ui/cluster/invite") => return (target, FORM, "worker=worker-9".into()),
         ("POST", "/ui/save") => return (target, FORM, format!("name=a/new-{job}&command=true")),
         ("POST", "/ui/do") => return (target, FORM, format!("do=run&job={job}")),
         ("POST", "/ui/targets") => return (target, FORM, "test=ops".into()),
@@ -395,7 +396,7 @@ fn the_page_of_tokens_makes_and_revokes_them() {
     let origin = format!("origin: http://{}", server.address);
     let post = |form: &str| server.send("POST", "/ui/tokens", &[FORM, &origin], form);
     let page = post("name=%3Cb%3E&role=editor&folder=a%2F&days=30&make=yes").text();
-    let text = page.split("<code>").find_map(|part| part.strip_prefix("cflow_")).unwrap().split('<').next().unwrap();
+    let text = page.split("<pre>").find_map(|part| part.strip_prefix("cflow_")).unwrap().split('<').next().unwrap();
     let header = format!("authorization: Bearer cflow_{text}");
     let who = server.send("GET", "/whoami", &[&header], "").json();
     assert_eq!((&who["name"], &who["grants"]), (&json!("<b>"), &json!([{"role": "editor", "folder": "a"}])));

@@ -335,6 +335,9 @@ impl Engine for TestEngine {
     fn workers(&self) -> Vec<WorkerInfo> {
         vec![WorkerInfo {
             id: WorkerId("worker-1".into()),
+            version: None,
+            invited: false,
+            refusal: None,
             address: "127.0.0.1:50051".into(),
             labels: BTreeMap::new(),
             folders: Vec::new(),
@@ -434,6 +437,7 @@ impl Engine for TestEngine {
             applied: Some(9),
             level: Some(2),
             time_zone_data: None,
+            version: None,
         };
         ClusterInfo {
             cluster_id: CLUSTER,
@@ -443,6 +447,9 @@ impl Engine for TestEngine {
             applied: 9,
             level: 2,
             members: vec![member],
+            standalone: false,
+            no_invitations: None,
+            database: None,
             troubles: self.state().troubles.clone(),
         }
     }

@@ -4,6 +4,7 @@ mod carried;
 mod founding;
 mod group;
 mod handshake;
+mod heartbeat;
 mod hostile;
 mod listener;
 #[path = "../consensus/machine.rs"]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use crate::agent::runs::{Claims, Granted};
+use crate::model::worker::NodeVersion;
 use crate::model::{SessionId, UnixMs, WorkerId};
 use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Report, RunReport};
 
@@ -69,6 +70,7 @@ impl Caller {
             waiting: status.counts.waiting,
             is_draining: status.is_draining,
             trouble: status.trouble.as_deref().map(str::to_owned),
+            version: Some(NodeVersion::OWN),
         })
     }
 

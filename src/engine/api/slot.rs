@@ -42,6 +42,7 @@ impl EngineSlot {
             applied: None,
             level: None,
             time_zone_data: None,
+            version: None,
         };
         EngineSlot { members: members.into_iter().map(member).collect(), ..EngineSlot::default() }
     }
@@ -88,6 +89,9 @@ impl EngineSlot {
             commit: 0,
             applied: 0,
             level: 0,
+            standalone: false,
+            no_invitations: None,
+            database: None,
             members: self.members.clone(),
             troubles: troubles(&Facts { now: wall_now(), starting: Some(self.reason()), ..Facts::default() }),
         })

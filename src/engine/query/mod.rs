@@ -4,12 +4,13 @@
 //! - `live_runs`: runs that the database does not have yet. `namers`: everything that names a notification target.
 //! - `troubles`: what is wrong with the cluster. `spellings`: names in another Unicode form.
 //! - `time_zones`: the jobs that newer time zone data would move.
-//! - `target_health`: the state of notification targets, and their troubles.
+//! - `target_health`: the state of notification targets, and their troubles. `refusals`: the workers that controllers have refused.
 
 pub mod due;
 pub mod live_runs;
 pub mod namers;
 pub mod plan;
+pub(crate) mod refusals;
 pub mod search;
 pub(crate) mod spellings;
 pub(crate) mod target_health;

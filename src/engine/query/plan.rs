@@ -284,18 +284,8 @@ mod tests {
     }
 
     fn worker(slots: u32, labels: &[(&str, &str)]) -> WorkerInfo {
-        WorkerInfo {
-            id: WorkerId("w".into()),
-            address: String::new(),
-            labels: labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect(),
-            folders: Vec::new(),
-            slots,
-            running: 0,
-            staged: 0,
-            state: WorkerState::Ready,
-            trouble: None,
-            lease_expires_at: None,
-        }
+        let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        WorkerInfo { labels, slots, ..WorkerInfo::named(WorkerId("w".into()), WorkerState::Ready) }
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! The handlers of the pages at `/ui/`: they fetch the data, and act on forms. `crate::ui` creates the HTML.
 //!
 //! - `overview`, `jobs`, `runs`, `run`, `plan`, `why`, `cluster`, `targets` and `rights` have the pages with these names.
-//! - `visit` is what they share. `preferences`: theme and time zone. `assets`: styles and scripts.
+//! - `visit` is what they share. `preferences`: theme and time zone. `assets`: styles and scripts. `pairs`: reads `a=1, b=2`.
 
 pub mod assets;
 pub mod cluster;
 pub mod jobs;
 pub mod overview;
+mod pairs;
 pub mod plan;
 pub mod preferences;
 pub mod rights;

@@ -165,6 +165,12 @@ impl TargetKind {
         }
     }
 
+    /// Whether a target of this kind can have this one of the fields that depend on the kind.
+    pub(crate) fn takes(self, field: &str) -> bool {
+        let (needed, allowed) = self.fields();
+        needed.contains(&field) || allowed.contains(&field)
+    }
+
     fn fields(self) -> Fields {
         match self {
             TargetKind::Webhook | TargetKind::Ntfy => (&["url"], &["key"]),
@@ -206,7 +212,7 @@ impl Target {
             if needed.contains(&name) && !is_given {
                 return Err(Misfit::Missing { path: name.into(), instead: "" });
             }
-            if is_given && !needed.contains(&name) && !allowed.contains(&name) {
+            if is_given && !self.kind.takes(name) {
                 let names: Vec<String> = needed.iter().chain(allowed).map(|name| format!("`{name}`")).collect();
                 return Err(Misfit::value(name, format!("a target of kind `{kind}`"), format!("{} there", names.join(", "))));
             }

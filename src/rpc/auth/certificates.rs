@@ -16,6 +16,7 @@ use tokio_rustls::rustls::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use crate::model::WorkerId;
 use crate::rpc::link::Connection;
 use crate::tls::authority::{Authority, Certified, NodeKey, anchor_of_nodes};
 use crate::tls::certificate::Shown;
@@ -192,6 +193,12 @@ pub fn key_text(key: &NodeKey) -> String {
 /// The key that is named in a certificate.
 pub fn key_in(uris: &[String]) -> Option<Box<str>> {
     uris.iter().find_map(|uri| uri.strip_prefix(KEY)).map(Into::into)
+}
+
+/// The worker that a certificate names.
+pub fn worker_in(uris: &[String]) -> Option<WorkerId> {
+    let name = uris.iter().find_map(|uri| uri.strip_prefix(WORKER))?;
+    percent_encoding::percent_decode_str(name).decode_utf8().ok().map(|name| WorkerId(name.into()))
 }
 
 /// The URIs in the other side's certificate. Empty if it has none.

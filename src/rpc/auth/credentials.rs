@@ -17,8 +17,9 @@ use anyhow::{Context, Result};
 use rustls_pki_types::ServerName;
 use serde_bytes::ByteBuf;
 use tokio::net::TcpStream;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 
+use crate::model::worker::RefusalCause;
 use crate::model::{ClusterId, UnixMs, WorkerId};
 use crate::os::lock::RwLocked;
 use crate::rpc::link::Connection;
@@ -28,7 +29,7 @@ use crate::tls::authority::{Certified, NodeKey};
 use crate::tls::certificate::{ShownCertificate, Source};
 
 use super::callers::Callers;
-use super::certificates::{Authorities, Origin, Tls, key_in, key_uri, uri, uris, uris_of};
+use super::certificates::{Authorities, Origin, Tls, key_in, key_uri, uri, uris, uris_of, worker_in};
 use super::ended::Ended;
 use super::handshake::{self, HandshakeError, Hello, Name, Service, in_time};
 use super::secret::ClusterSecret;
@@ -37,12 +38,16 @@ pub use super::certificates::key_text;
 
 /// The first byte of a TLS connection (RFC 8446, 5.1). The handshake without TLS begins with a letter.
 const TLS_FIRST_BYTE: u8 = 22;
+/// How many refusals wait for their reader. Older ones are lost, but workers retry.
+const REFUSED_MAX: usize = 64;
 
 pub struct Credentials {
     pub name: Name,
     proof: RwLock<Arc<Proof>>,
     /// The open connections from other nodes.
     pub callers: Arc<Callers>,
+    /// The workers that have a valid certificate, but fail in the handshake.
+    pub(crate) refused: broadcast::Sender<(WorkerId, RefusalCause)>,
     /// Changes when this node trusts other authorities than before. All connections then start again.
     trust: watch::Sender<()>,
 }
@@ -105,7 +110,13 @@ impl Credentials {
 
     fn with(secret: Option<Arc<ClusterSecret>>, name: Name, tls: Option<Tls>) -> Arc<Credentials> {
         let proof = RwLock::new(Arc::new(Proof { secret, tls }));
-        Arc::new(Credentials { name, proof, callers: Arc::default(), trust: watch::Sender::new(()) })
+        Arc::new(Credentials {
+            name,
+            proof,
+            callers: Arc::default(),
+            refused: broadcast::Sender::new(REFUSED_MAX),
+            trust: watch::Sender::new(()),
+        })
     }
 
     fn proof(&self) -> Arc<Proof> {
@@ -194,11 +205,23 @@ impl Credentials {
             let proved = uris_of(stream.get_ref().1);
             let has_old_secret = tls.is_by_old_secret(stream.get_ref().1);
             let is_named = |hello: &Hello| proved.contains(&uri(&hello.from)) || proved.is_empty() && hello.service == Service::Join;
-            let hello = handshake::accept(&mut stream, cluster, services, |hello| self.may_ask(hello) && is_named(hello)).await?;
+            let hello = handshake::accept(&mut stream, cluster, services, |hello| self.may_ask(hello) && is_named(hello)).await;
+            let hello = hello.inspect_err(|error| self.tell_refusal(&proved, error))?;
             let caller = Caller { hello, key: key_in(&proved) };
             Ok(Accepted { caller, connection: Box::new(Ended::new(stream, trust)), has_old_secret })
         };
         in_time(accepting).await.map_err(|error| tls.judge(error))
+    }
+
+    fn tell_refusal(&self, proved: &[String], error: &HandshakeError) {
+        let cause = match *error {
+            HandshakeError::OtherCluster { theirs, .. } => RefusalCause::OtherCluster(theirs),
+            HandshakeError::OtherVersion { theirs, .. } => RefusalCause::OtherProtocol(theirs),
+            _ => return,
+        };
+        if let Some(worker) = worker_in(proved) {
+            let _ = self.refused.send((worker, cause));
+        }
     }
 
     /// Whether the caller may use the service. A worker may call itself, for its health check.

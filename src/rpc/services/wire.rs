@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::model::worker::NodeVersion;
 use crate::model::{ClusterId, Epoch, NodeId, Origin, Outcome, OutputPart, RunId, SessionId, SpecText, UnixMs, WorkerId};
 
 /// The version of these messages. The handshake refuses nodes with another version.
@@ -276,6 +277,14 @@ pub struct Heartbeat {
     pub is_draining: bool,
     /// The reason why the worker takes no runs, such as a full spool.
     pub trouble: Option<String>,
+    /// A heartbeat is the end of its frame, so release 2 ignores this field, and ends its heartbeat before it.
+    #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
+    pub version: Option<NodeVersion>,
+}
+
+/// Reads an optional field at the end of a frame.
+pub(super) fn if_present<'de, T: Deserialize<'de>, D: serde::Deserializer<'de>>(frame: D) -> Result<Option<T>, D::Error> {
+    Ok(Option::deserialize(frame).unwrap_or_default())
 }
 
 /// A lease. The worker counts it from when it sent the request (PROTOCOL C3, C5).

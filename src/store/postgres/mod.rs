@@ -347,6 +347,15 @@ impl HistoryWriter for PostgresStore {
     async fn check(&self) -> Result<()> {
         with_session!(self, CALL_MS_MAX, |session| turn(&session))
     }
+
+    fn kind_and_place(&self) -> Option<(&'static str, String)> {
+        Some(("PostgreSQL", self.place().to_owned()))
+    }
+
+    async fn version(&self) -> Result<Option<String>> {
+        let rows = with_session!(self, CALL_MS_MAX, |session| session.alone(sql!("server_version"), &[]))?;
+        Ok(rows.first().and_then(|row| row.try_get(0).ok()))
+    }
 }
 
 async fn turn(session: &Session) -> Outcome<()> {

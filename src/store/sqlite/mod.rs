@@ -234,4 +234,12 @@ impl HistoryWriter for SqliteStore {
     async fn check(&self) -> Result<()> {
         self.write(1, |connection| Ok(connection.prepare_cached(sql!("meta_check"))?.execute([]).map(drop)?)).await
     }
+
+    fn kind_and_place(&self) -> Option<(&'static str, String)> {
+        Some(("SQLite", std::path::absolute(&self.path).as_ref().unwrap_or(&self.path).display().to_string()))
+    }
+
+    async fn version(&self) -> Result<Option<String>> {
+        Ok(Some(rusqlite::version().to_owned()))
+    }
 }

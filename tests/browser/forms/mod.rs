@@ -23,7 +23,9 @@ use crate::user::{Form, User, Way, has, says};
 const FORMS: &[(&str, usize)] = &[
     ("frame.rs", 3),
     ("pages/access.rs", 7),
-    ("pages/cluster.rs", 2),
+    ("pages/audit.rs", 1),
+    ("pages/cluster/invite.rs", 1),
+    ("pages/cluster/mod.rs", 2),
     ("pages/confirm.rs", 1),
     ("pages/edit.rs", 1),
     ("pages/job.rs", 1),

@@ -7,6 +7,7 @@ use std::sync::{Mutex, MutexGuard};
 use async_trait::async_trait;
 
 use crate::model::NodeId;
+use crate::model::worker::NodeVersion;
 use crate::os::lock::Locked;
 use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::services::wire::Refusal;
@@ -59,6 +60,7 @@ pub struct Heard {
     pub applied: u64,
     pub level: u32,
     pub zone_data: Option<ZoneDataVersion>,
+    pub version: Option<NodeVersion>,
 }
 
 impl Pulses {
