@@ -357,5 +357,6 @@ fn ended_in_tests(run: u128, bytes: usize) -> Arc<runs::Ended> {
         outcome: Outcome::unstarted(RunState::Succeeded, None, UnixMs(1)),
         output: Some(vec![OutputPart { offset: 0, stream: Stream::Stdout, bytes: vec![0; bytes] }]),
         spooled_bytes: 0,
+        usage: None,
     })
 }

@@ -244,7 +244,7 @@ fn lose(
         output_bytes: captured.bytes,
         output_truncated: captured.is_truncated,
     };
-    Arc::new(Ended { run, epoch, origin, outcome, output: captured.inline, spooled_bytes: captured.spooled_bytes })
+    Arc::new(Ended { run, epoch, origin, outcome, output: captured.inline, spooled_bytes: captured.spooled_bytes, usage: None })
 }
 
 #[cfg(test)]
@@ -278,7 +278,8 @@ mod tests {
 
     fn ended(n: u128) -> Record {
         let outcome = Outcome::unstarted(RunState::Cancelled, None, UnixMs(1));
-        let ended = Ended { run: run(n), epoch: 1, origin: Arc::new(origin_in_tests("job")), outcome, output: None, spooled_bytes: 0 };
+        let ended =
+            Ended { run: run(n), epoch: 1, origin: Arc::new(origin_in_tests("job")), outcome, output: None, spooled_bytes: 0, usage: None };
         Record::Ended(Arc::new(ended))
     }
 

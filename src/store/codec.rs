@@ -53,6 +53,11 @@ pub(super) fn decode_parameters(text: Option<String>) -> Option<BTreeMap<String,
     text.map_or(Some(BTreeMap::new()), |text| serde_json::from_str(&text).ok())
 }
 
+/// A figure of the usage of a run. One that does not fit its column can't be true, and must not keep the run out of the history.
+pub(super) fn encode_figure(figure: Option<u64>) -> Option<i64> {
+    figure?.try_into().ok()
+}
+
 /// Returns the job if this version can read its specification.
 pub(super) fn legible(job: JobRecord) -> std::result::Result<JobRecord, (JobId, String)> {
     match job.spec.as_ref().map(SpecText::read) {

@@ -283,6 +283,8 @@ fn run() -> Run {
         worker_id: Some(WorkerId("w".into())),
         decided_at: None,
         staged_at: None,
+        cpu_ms: None,
+        memory_peak_bytes: None,
         started_at: Some(AT),
         finished_at: Some(AT),
         exit_code: None,
@@ -477,7 +479,7 @@ fn report() -> Report {
     let outcome = Outcome { exit_code: Some(1), ..Outcome::unstarted(RunState::Failed, None, AT) };
     let ended = RunEvent::Ended { outcome, output: Some(output) };
     let runs = [RunEvent::Started { at: AT }, ended].map(|event| RunReport { run: RUN, epoch: 1, event }).into();
-    Report { cluster: CLUSTER, ledger: LEDGER, worker: WorkerId("w".into()), session: SESSION, runs }
+    Report { cluster: CLUSTER, ledger: LEDGER, worker: WorkerId("w".into()), session: SESSION, runs, usage: Vec::new() }
 }
 
 fn order<T>(body: T) -> Order<T> {

@@ -114,7 +114,7 @@ async fn main_ends(fixture: &mut Fixture) -> u64 {
 
 async fn stopped(fixture: &mut Fixture) -> String {
     let Notice::Stopped { token, processes } = fixture.notice().await else { panic!("the run names what is stopped") };
-    assert_eq!(fixture.notice().await, Notice::GroupGone { token });
+    assert!(matches!(fixture.notice().await, Notice::GroupGone { token: gone, .. } if gone == token));
     processes
 }
 
@@ -126,7 +126,7 @@ async fn helpers_finish_after_the_main_process_and_their_output_is_kept() {
         let mut running = fixture.start_with(&helper, |spawn| spawn.kill_grace_ms = 600_000).await;
         main_ends(&mut fixture).await;
         std::fs::write(fixture.path("go"), "").unwrap();
-        assert_eq!(fixture.notice().await, Notice::GroupGone { token: running.token });
+        assert!(matches!(fixture.notice().await, Notice::GroupGone { token, .. } if token == running.token));
         let mut said = String::new();
         soon(running.stdout.read_to_string(&mut said)).await.unwrap();
         assert_eq!(said, "delivered\n", "{helper}");

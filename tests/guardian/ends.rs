@@ -115,7 +115,7 @@ async fn a_grandchild_that_ignores_sigterm_is_killed_after_the_runs_own_grace() 
     let token = running.token;
     let Notice::Exited { end: End::Code(0), at, .. } = fixture.notice().await else { panic!("the main process ends by itself") };
     assert!(matches!(fixture.notice().await, Notice::Stopped { .. }));
-    assert_eq!(fixture.notice().await, Notice::GroupGone { token });
+    assert!(matches!(fixture.notice().await, Notice::GroupGone { token: gone, .. } if gone == token));
     assert!(boottime_ms() >= at.boot_ms + 100);
     let mut said = String::new();
     let mut stdout = running.stdout;

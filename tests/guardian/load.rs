@@ -46,7 +46,7 @@ async fn ten_thousand_spawns_are_answered_and_leave_neither_zombies_nor_descript
         while gone < RUNS {
             match fixture.notices.recv().await.unwrap() {
                 Notice::Exited { token, end, .. } => assert_eq!(ends.insert(token as usize, end), None),
-                Notice::GroupGone { token } => {
+                Notice::GroupGone { token, .. } => {
                     assert!(ends.contains_key(&(token as usize)), "its main process ends first");
                     gone += 1;
                 }

@@ -115,7 +115,7 @@ impl Fixture {
     pub async fn ended(&mut self, token: u64) -> (End, Moment) {
         let Notice::Exited { token: exited, end, at, .. } = self.notice_of_end().await else { panic!("its main process ends first") };
         assert_eq!(exited, token);
-        assert_eq!(self.notice_of_end().await, Notice::GroupGone { token });
+        assert!(matches!(self.notice_of_end().await, Notice::GroupGone { token: gone, .. } if gone == token));
         (end, at)
     }
 

@@ -14,7 +14,7 @@ use crate::agent::runs::Ended;
 use crate::model::{Epoch, RunId, SessionId, UnixMs};
 use crate::os::lock::Locked;
 use crate::rpc::link::Backoff;
-use crate::rpc::services::wire::{REPORT_BATCH_RUNS_MAX, Refusal, ReportAck, RunEvent, RunReport};
+use crate::rpc::services::wire::{REPORT_BATCH_RUNS_MAX, Refusal, Report, ReportAck, RunEvent, RunReport};
 
 use super::ends::{Ends, reports};
 use super::links::{Links, Missed};
@@ -217,7 +217,7 @@ pub async fn run(shared: Arc<AgentContext>, report_queue: Arc<ReportQueue>) {
 
 async fn send(links: &Links, shared: &AgentContext, session: SessionId, ended: &[Arc<Ended>]) -> Result<ReportAck, Missed> {
     let Some(report) = shared.report(session, reports(ended)) else { return Err(Missed::NotConnected) };
-    links.leader().report(report).await
+    links.leader().report(Report { usage: ended.iter().map(|ended| ended.usage).collect(), ..report }).await
 }
 
 #[cfg(test)]

@@ -115,7 +115,8 @@ mod tests {
     fn the_end_of_a_run_is_logged_as_one_line_with_its_result() {
         let of = |outcome: Outcome| {
             let run = RunId(uuid::Uuid::nil());
-            let ended = Ended { run, epoch: 1, origin: Arc::new(origin_in_tests("Tidy")), outcome, output: None, spooled_bytes: 0 };
+            let ended =
+                Ended { run, epoch: 1, origin: Arc::new(origin_in_tests("Tidy")), outcome, output: None, spooled_bytes: 0, usage: None };
             end_line(&ended)
         };
         let unstarted = Outcome::unstarted(RunState::Cancelled, Some(Reason::Requested), UnixMs(5_000));

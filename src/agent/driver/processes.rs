@@ -153,7 +153,10 @@ impl Driver {
             }
             Some(Notice::Stopped { token, processes }) => self.parts.runs.stopped_processes(token, processes),
             Some(Notice::Unkillable { token, processes }) => self.parts.runs.unkillable(timer::now(), token, processes),
-            Some(Notice::GroupGone { token }) => self.parts.runs.group_gone(timer::now(), token),
+            Some(Notice::GroupGone { token, usage }) => {
+                self.parts.runs.used(token, usage);
+                self.parts.runs.group_gone(timer::now(), token);
+            }
             Some(Notice::GuardianLost) | None => return Err(self.guardian_lost()),
         }
         Ok(true)

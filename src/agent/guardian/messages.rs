@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::JobSpec;
+use crate::model::{JobSpec, Usage};
 use crate::os::clock::Moment;
 
 use super::descendants::leftover::Leftover;
@@ -87,6 +87,7 @@ pub(super) enum Report {
     },
     GroupGone {
         token: u64,
+        usage: Option<Usage>,
     },
     LeaseSet,
     Leftover(Leftover),

@@ -13,6 +13,8 @@ use std::collections::{BTreeSet, HashMap};
 
 use rustix::process::{Pid, getpid};
 
+use crate::model::Usage;
+
 use super::descendants::fence::{self, ROUND_PAUSE_MS, UNKILLABLE_AFTER};
 use super::descendants::proc_table::{self, Descendants, Process, names};
 use super::messages::{End, SpawnOrder};
@@ -30,8 +32,8 @@ pub(super) enum Event {
     /// These processes have outlived the main process, and have got a signal.
     Stopped(String),
     Unkillable(String),
-    /// The run is over, and is not in the table any more.
-    Gone,
+    /// The run is over, and is not in the table any more. Its usage is known only if its keeper has reaped all its processes.
+    Gone(Option<Usage>),
 }
 
 /// A run from its start until its processes are gone.
@@ -124,15 +126,15 @@ impl Runs {
         let Some((token, run)) = self.of_keeper(news.keeper).and_then(|token| Some((token, self.runs.get_mut(&token)?))) else { return };
         if let Some(end) = news.end {
             run.has_exited = true;
-            self.events.push((token, Event::Exited { end, is_last: news.is_empty }));
-            if run.phase == Phase::Running && !news.is_empty {
+            self.events.push((token, Event::Exited { end, is_last: news.is_empty() }));
+            if run.phase == Phase::Running && !news.is_empty() {
                 run.spares_daemons = run.success_exit_codes.iter().any(|code| End::Code((*code).into()) == end);
                 let until = now.saturating_add(run.kill_grace_ms);
                 self.enter(token, Phase::Finishing { until }, now);
             }
         }
-        if news.is_empty {
-            self.end(token);
+        if news.is_empty() {
+            self.end(token, news.usage);
         }
     }
 
@@ -200,10 +202,11 @@ impl Runs {
                 fence::kill(process, Some(run.root()));
             }
         });
+        let has_daemons = found.living.iter().any(is_spared);
         found.living.retain(|process| !is_spared(process));
         // In all other cases, the keeper says when the run is over.
-        if (run.spares_daemons || run.keeper.is_none()) && found.is_whole && found.living.is_empty() {
-            return self.end(token);
+        if (has_daemons || run.keeper.is_none()) && found.is_whole && found.living.is_empty() {
+            return self.end(token, None);
         }
         match run.phase {
             Phase::Finishing { until } if now >= until => {
@@ -257,13 +260,13 @@ impl Runs {
         self.looks.extend(due.map(|due| (due, token)));
     }
 
-    fn end(&mut self, token: u64) {
+    fn end(&mut self, token: u64, usage: Option<Usage>) {
         if self.runs.get(&token).is_some_and(|run| !run.has_exited) {
             // Only a keeper that was killed does not report the end of its main process.
             self.events.push((token, Event::Exited { end: End::Signal(libc::SIGKILL), is_last: true }));
         }
         self.remove(token);
-        self.events.push((token, Event::Gone));
+        self.events.push((token, Event::Gone(usage)));
     }
 }
 

@@ -6,6 +6,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 
 use crate::agent::users::Users;
+use crate::model::Usage;
 use crate::os::clock::{Moment, boottime_ms};
 
 use super::descendants::leftover::{Leftover, Leftovers};
@@ -169,7 +170,7 @@ impl Supervisor {
                     if !is_given_up {
                         self.given_up(token)?;
                     }
-                    self.gone(token)?;
+                    self.gone(token, None)?;
                 }
                 Err(failure) => self.failed(token, failure)?,
             }
@@ -203,7 +204,7 @@ impl Supervisor {
                 }
                 self.report(&Report::Unkillable { token, processes })
             }
-            Event::Gone => self.gone(token),
+            Event::Gone(usage) => self.gone(token, usage),
         }
     }
 
@@ -244,7 +245,7 @@ impl Supervisor {
         let now = boottime_ms();
         for news in self.keepers.take_news() {
             self.runs.hear(&news, now);
-            if news.is_empty {
+            if news.is_empty() {
                 self.scripts.remove_of(news.keeper);
             }
         }
@@ -283,10 +284,10 @@ impl Supervisor {
         lease.into_iter().chain(self.runs.next_due_boot_ms()).min()
     }
 
-    fn gone(&mut self, token: u64) -> io::Result<()> {
+    fn gone(&mut self, token: u64, usage: Option<Usage>) -> io::Result<()> {
         self.ended.insert(token);
         self.release(token);
-        self.report(&Report::GroupGone { token })
+        self.report(&Report::GroupGone { token, usage })
     }
 }
 

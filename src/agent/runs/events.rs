@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{ClusterId, Epoch, JobSpec, Origin, Outcome, OutputPart, Reason, RunId, RunState, SessionId, UnixMs};
+use crate::model::{ClusterId, Epoch, JobSpec, Origin, Outcome, OutputPart, Reason, RunId, RunState, SessionId, UnixMs, Usage};
 
 /// The current time on both clocks of this machine, in microseconds: BOOTTIME for measuring, wall clock for people.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -143,6 +143,9 @@ pub struct Ended {
     pub output: Option<Vec<OutputPart>>,
     /// The size of the spool file. 0 if there is none.
     pub spooled_bytes: u64,
+    /// The format of the journal is frozen, so a restart of the worker loses this.
+    #[serde(skip)]
+    pub usage: Option<Usage>,
 }
 
 impl Ended {

@@ -31,7 +31,7 @@ mod tombstones;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::model::{ClusterId, Epoch, OutputPart, RunId, SessionId, UnixMs};
+use crate::model::{ClusterId, Epoch, OutputPart, RunId, SessionId, UnixMs, Usage};
 use crate::rpc::services::wire::{HeldPhase, HeldRun};
 
 pub use events::{Action, Captured, Ended, Ending, Exit, Granted, Hang, Launch, Now, Record, SpawnFailure, Token};
@@ -167,6 +167,7 @@ struct Live {
     exceeded: Option<&'static str>,
     remains: Remains,
     group_gone: bool,
+    usage: Option<Usage>,
     captured: Option<Captured>,
 }
 
@@ -371,6 +372,6 @@ impl Waiting {
 impl Ended {
     /// The end of a run that never started.
     fn unstarted(epoch: Epoch, launch: &Launch, outcome: crate::model::Outcome) -> Ended {
-        Ended { run: launch.run, epoch, origin: launch.origin.clone(), outcome, output: Some(Vec::new()), spooled_bytes: 0 }
+        Ended { run: launch.run, epoch, origin: launch.origin.clone(), outcome, output: Some(Vec::new()), spooled_bytes: 0, usage: None }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::model::{Outcome, RunId, RunState, UnixMs};
+use crate::model::{Outcome, RunId, RunState, UnixMs, Usage};
 use crate::testing::mutation::{self, Mutation};
 
 use super::{
@@ -180,6 +180,13 @@ impl Runs {
         self.end_if_over(token);
     }
 
+    /// Notes the usage of the run. Call it before [`Runs::group_gone`], which may end the run.
+    pub fn used(&mut self, token: Token, usage: Option<Usage>) {
+        if let Some((_, _, live)) = self.live(token) {
+            live.usage = usage;
+        }
+    }
+
     /// No process of the run is left, so the slot is free.
     pub fn group_gone(&mut self, now: Now, token: Token) {
         if let Some(launch) = self.given_up.remove(&token) {
@@ -239,7 +246,7 @@ impl Runs {
             Some((Exit::Signal(signal), _)) => (None, Some(signal)),
             None => (None, None),
         };
-        let (ending, exceeded) = (live.ending, live.exceeded.map(str::to_owned));
+        let (ending, exceeded, usage) = (live.ending, live.exceeded.map(str::to_owned), live.usage);
         let (state, reason) = match ending {
             Some(ending) => ending.state_and_reason(),
             None if exit_code.is_some_and(|code| launch.spec.success_exit_codes.iter().any(|good| i32::from(*good) == code)) => {
@@ -269,6 +276,7 @@ impl Runs {
             },
             output: captured.inline,
             spooled_bytes: captured.spooled_bytes,
+            usage,
         }));
     }
 
@@ -391,6 +399,7 @@ impl Live {
             exceeded: None,
             remains: Remains::default(),
             group_gone: false,
+            usage: None,
             captured: None,
         }
     }

@@ -249,6 +249,15 @@ impl Outcome {
     }
 }
 
+/// The resources that the processes of a run have used. No decision depends on them, so they are not part of the outcome.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Usage {
+    /// User and system time of all processes.
+    pub cpu_ms: u64,
+    /// The peak resident memory of the largest process. None if it was too small to measure.
+    pub memory_peak_bytes: Option<u64>,
+}
+
 /// A run as users read it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Run {
@@ -298,6 +307,14 @@ pub struct Run {
     /// The reason for the state, as a text for people. While the run is `staged`: why its start hangs. While it is `running`: the
     /// processes that can't be killed. In the answer to a manual run: what it waits for.
     pub error: Option<String>,
+    /// The processor time of all processes of the run, in milliseconds. null: not known.
+    #[serde(default, with = "outside_ledger")]
+    #[schemars(with = "Option<u64>")]
+    pub cpu_ms: Option<u64>,
+    /// The peak resident memory of the largest process of the run, in bytes. null: not known, or too small to measure if `cpu_ms` is known.
+    #[serde(default, with = "outside_ledger")]
+    #[schemars(with = "Option<u64>")]
+    pub memory_peak_bytes: Option<u64>,
     /// The size of the output in bytes.
     pub output_bytes: u64,
     /// Whether a part of the output is missing, because it was longer than `max_output_bytes`.
@@ -333,6 +350,8 @@ impl Run {
             exit_code: None,
             signal: None,
             error: None,
+            cpu_ms: None,
+            memory_peak_bytes: None,
             output_bytes: 0,
             output_truncated: false,
             output_missing: None,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::model::{ClusterId, Epoch, NodeId, Origin, Outcome, OutputPart, RunId, SessionId, SpecText, UnixMs, WorkerId};
+use crate::model::{ClusterId, Epoch, NodeId, Origin, Outcome, OutputPart, RunId, SessionId, SpecText, UnixMs, Usage, WorkerId};
 
 /// The version of these messages. The handshake refuses nodes with another version.
 pub const PROTOCOL_VERSION: u32 = 2;
@@ -301,6 +301,14 @@ pub struct Report {
     pub worker: WorkerId,
     pub session: SessionId,
     pub runs: Vec<RunReport>,
+    /// The usage of each of `runs`, in the same order. A report is the end of its frame, so release 2 ignores this field, and ends its
+    /// report before it.
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "usage_if_present")]
+    pub usage: Vec<Option<Usage>>,
+}
+
+fn usage_if_present<'de, D: serde::Deserializer<'de>>(frame: D) -> Result<Vec<Option<Usage>>, D::Error> {
+    Ok(Vec::deserialize(frame).unwrap_or_default())
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

@@ -140,7 +140,7 @@ impl Connection {
                 Report::Exited { token, end, at, is_last } => self.notify(Notice::Exited { token, end, at, is_last }),
                 Report::Stopped { token, processes } => self.notify(Notice::Stopped { token, processes }),
                 Report::Unkillable { token, processes } => self.notify(Notice::Unkillable { token, processes }),
-                Report::GroupGone { token } => self.notify(Notice::GroupGone { token }),
+                Report::GroupGone { token, usage } => self.notify(Notice::GroupGone { token, usage }),
             }
         }
         Ok(())

@@ -17,7 +17,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 
 use crate::agent::guardian::frames::{self, FRAME_BYTES_MAX, Outbox};
 use crate::agent::guardian::messages::{End, Hang, Limit, Order, Refusal, SpawnOrder};
-use crate::model::JobSpec;
+use crate::model::{JobSpec, Usage};
 use crate::os::clock::Moment;
 use crate::os::lock::Locked;
 
@@ -100,7 +100,8 @@ pub enum Notice {
     /// SIGKILL does not end these processes. `GroupGone` follows if they ever end.
     Unkillable { token: u64, processes: String },
     /// All processes of the run have ended, except the daemons of a successful run. If the start was given up, this is the only notice.
-    GroupGone { token: u64 },
+    /// The usage is not known if daemons remain, or if somebody has killed the keeper.
+    GroupGone { token: u64, usage: Option<Usage> },
     /// The guardian has died. Its keepers kill the runs, and the agent must stop.
     GuardianLost,
 }

@@ -20,12 +20,14 @@ use std::sync::atomic::{AtomicPtr, Ordering};
 
 use rustix::io::{Errno, FdFlags};
 use rustix::pipe::{PipeFlags, pipe_with};
-use rustix::process::{Pid, Signal, WaitOptions, getpid, getppid, kill_process, wait};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, getppid, kill_process};
 
 use crate::agent::guardian::messages::End;
 use crate::agent::guardian::{KEEPER_NAME, SUBCOMMAND, SWEEP};
+use crate::model::Usage;
 
 use super::command::THIS_PROGRAM;
+use super::meter::{Meter, Reaped};
 use super::spawn::{SpawnArea, Stack};
 
 /// Further keepers without a run are ended.
@@ -34,9 +36,11 @@ const IDLE_MAX: usize = 64;
 const WAKE: Signal = Signal::USR1;
 /// Room for the news of all runs, so that a guardian that is paused does not block its keepers.
 const PIPE_BYTES: usize = 1024 * 1024;
-/// News in the pipe: the keeper's id, the wait status of the main process or [`NO_STATUS`], and whether the keeper has no child left.
-type Words = [[u8; 4]; 3];
+/// News in the pipe: the keeper's id, the wait status of the main process or [`NO_STATUS`], the processor time of the run or
+/// [`NOT_EMPTY`], and its peak memory or 0.
+type Words = [[u8; 8]; 4];
 const NO_STATUS: i32 = -1;
+const NOT_EMPTY: i64 = -1;
 const NEWS_PER_READ_MAX: usize = 64;
 
 /// A message of a keeper.
@@ -44,8 +48,29 @@ pub(crate) struct News {
     pub keeper: Pid,
     /// The main process has ended.
     pub end: Option<End>,
+    /// The usage of the run. Known as soon as no descendant is left.
+    pub usage: Option<Usage>,
+}
+
+impl News {
     /// No descendant is left.
-    pub is_empty: bool,
+    pub fn is_empty(&self) -> bool {
+        self.usage.is_some()
+    }
+
+    fn write(keeper: Pid, status: i32, usage: Option<Usage>) -> Words {
+        let cpu_ms = usage.map_or(NOT_EMPTY, |usage| usage.cpu_ms as i64);
+        let peak_bytes = usage.and_then(|usage| usage.memory_peak_bytes).unwrap_or(0);
+        [keeper.as_raw_nonzero().get().into(), status.into(), cpu_ms, peak_bytes as i64].map(i64::to_ne_bytes)
+    }
+
+    fn read(words: &Words) -> Option<News> {
+        let [keeper, status, cpu_ms, peak_bytes] = words.map(i64::from_ne_bytes);
+        let end = (status != i64::from(NO_STATUS)).then(|| end_of(status as i32));
+        let memory_peak_bytes = (peak_bytes > 0).then_some(peak_bytes as u64);
+        let usage = (cpu_ms != NOT_EMPTY).then_some(Usage { cpu_ms: cpu_ms as u64, memory_peak_bytes });
+        Some(News { keeper: Pid::from_raw(keeper as i32)?, end, usage })
+    }
 }
 
 /// All keepers of this guardian.
@@ -119,15 +144,12 @@ impl Keepers {
         // A short write to a pipe is never split, so a read returns whole messages.
         while let Ok(bytes) = rustix::io::read(&self.news, buffer.as_flattened_mut().as_flattened_mut()) {
             let count = bytes / size_of::<Words>();
-            for [keeper, status, is_empty] in buffer[..count].iter().map(|words| words.map(i32::from_ne_bytes)) {
-                let end = (status != NO_STATUS).then(|| end_of(status));
-                all.extend(Pid::from_raw(keeper).map(|keeper| News { keeper, end, is_empty: is_empty != 0 }));
-            }
+            all.extend(buffer[..count].iter().filter_map(News::read));
             if count < NEWS_PER_READ_MAX {
                 break;
             }
         }
-        for news in all.iter().filter(|news| news.is_empty) {
+        for news in all.iter().filter(|news| news.is_empty()) {
             if self.idle.len() < IDLE_MAX {
                 self.idle.push(news.keeper);
             } else {
@@ -188,9 +210,9 @@ extern "C" fn keep(post: *mut c_void) -> c_int {
     let _ = rustix::process::set_child_subreaper(Some(me));
     let _ = rustix::process::set_parent_process_death_signal(Some(WAKE));
     let _ = rustix::thread::set_name(KEEPER_NAME);
-    let (mut main, mut has_children) = (None, false);
-    let tell = |status: i32, is_empty: bool| {
-        let words: Words = [me.as_raw_nonzero().get(), status, is_empty.into()].map(i32::to_ne_bytes);
+    let (mut main, mut has_children, mut meter) = (None, false, Meter::default());
+    let tell = |status: i32, usage: Option<Usage>| {
+        let words = News::write(me, status, usage);
         while rustix::io::write(&shared.news, words.as_flattened()) == Err(Errno::INTR) {}
     };
     loop {
@@ -203,13 +225,13 @@ extern "C" fn keep(post: *mut c_void) -> c_int {
             main = unsafe { SpawnArea::carry_out(plan) };
             has_children = main.is_some();
             if !has_children {
-                tell(NO_STATUS, true);
+                tell(NO_STATUS, Some(meter.take()));
             }
         } else if has_children {
             let status;
-            (status, has_children) = reap(&mut main);
+            (status, has_children) = reap(&mut main, &mut meter);
             if status != NO_STATUS || !has_children {
-                tell(status, !has_children);
+                tell(status, (!has_children).then(|| meter.take()));
             }
         }
         wait_for_signal();
@@ -217,14 +239,14 @@ extern "C" fn keep(post: *mut c_void) -> c_int {
 }
 
 /// Reaps all children that have ended. Returns the status of the main process if it is among them, and whether children are left.
-fn reap(main: &mut Option<Pid>) -> (i32, bool) {
+fn reap(main: &mut Option<Pid>, meter: &mut Meter) -> (i32, bool) {
     let mut main_status = NO_STATUS;
     loop {
-        match wait(WaitOptions::NOHANG) {
-            Ok(Some((pid, status))) if Some(pid) == *main => (*main, main_status) = (None, status.as_raw()),
-            Ok(Some(_)) | Err(Errno::INTR) => {}
-            Ok(None) => return (main_status, true),
-            Err(_) => return (main_status, false), // ECHILD
+        match meter.reap() {
+            Reaped::Child(pid, status) if Some(pid) == *main => (*main, main_status) = (None, status),
+            Reaped::Child(..) => {}
+            Reaped::NotYet => return (main_status, true),
+            Reaped::NoChild => return (main_status, false),
         }
     }
 }

@@ -8,7 +8,7 @@ use futures::FutureExt;
 use crate::engine::api::ClockApi;
 use crate::engine::driver::state::shared::EngineHandle;
 use crate::ledger::{Closing, Command, Ledger, Reply};
-use crate::model::{Epoch, RunId, RunState, WorkerId};
+use crate::model::{Epoch, RunId, RunState, Usage, WorkerId};
 use crate::rpc::services::wire::{Refusal, Report, ReportAck, RunEvent, RunReport};
 use crate::testing::mutation::{self, Mutation};
 
@@ -44,9 +44,11 @@ impl EngineHandle {
     /// Notes the starts in a report, and closes the runs that have ended. Any controller accepts starts, but only the leader accepts ends.
     pub async fn report(&self, report: Report) -> Result<ReportAck, Refusal> {
         self.check_report(&report)?;
-        let Report { worker, runs, .. } = report;
+        let Report { worker, runs, usage, .. } = report;
         let ledger = self.inner.shared.ledger();
-        let mut ends: Vec<End> = runs.into_iter().filter_map(|run| self.note_event(&ledger, &worker, run)).collect();
+        let mut usage = usage.into_iter();
+        let note = |run| self.note_event(&ledger, &worker, run, usage.next().flatten());
+        let mut ends: Vec<End> = runs.into_iter().filter_map(note).collect();
         let term = self.close_pending(&mut ends).await?;
         // The ledger has forgotten the runs whose ends are still pending. Only the database knows them.
         for end in &mut ends {
@@ -70,7 +72,13 @@ impl EngineHandle {
     }
 
     /// Keeps those parts of an event in memory that don't go into the ledger. Returns the end, if the event is one.
-    fn note_event(&self, ledger: &Ledger, worker: &WorkerId, RunReport { run, epoch, event }: RunReport) -> Option<End> {
+    fn note_event(
+        &self,
+        ledger: &Ledger,
+        worker: &WorkerId,
+        RunReport { run, epoch, event }: RunReport,
+        usage: Option<Usage>,
+    ) -> Option<End> {
         if has_moved(ledger, worker, run, epoch) {
             // The event says nothing about the current assignment. An end still needs its answer, or the worker repeats it forever.
             return matches!(event, RunEvent::Ended { .. }).then_some(End::Obsolete);
@@ -87,6 +95,9 @@ impl EngineHandle {
                 }
                 if let Some(output) = output.filter(|parts| !parts.is_empty()) {
                     runs.keep_output(run, output);
+                }
+                if let Some(usage) = usage {
+                    self.inner.volatile.timeline.note_usage(run, usage);
                 }
                 return Some(End::Pending(Closing { run, epoch, outcome }));
             }

@@ -1,11 +1,11 @@
-//! Remembers when runs were decided and sent to their workers, until the database has them. These times are only for people, so they are
-//! not replicated. A controller that has not seen a step leaves its time out.
+//! Remembers when runs were decided and sent to their workers, and their usage, until the database has them. These figures are only for
+//! people, so they are not replicated. A controller that has not seen a step leaves its figures out.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard};
 
 use crate::ledger::{Effect, Ledger};
-use crate::model::{Epoch, Run, RunId, UnixMs};
+use crate::model::{Epoch, Run, RunId, UnixMs, Usage};
 use crate::os::lock::Locked;
 
 /// Maximum number of runs with times. Further runs have none.
@@ -20,6 +20,7 @@ struct Times {
     staged_at: Option<UnixMs>,
     /// The newest assignment that a worker may have received. To send it again is not a new step.
     epoch: Epoch,
+    usage: Option<Usage>,
 }
 
 fn times_of(all: &mut HashMap<RunId, Times>, run: RunId) -> Option<&mut Times> {
@@ -51,11 +52,20 @@ impl Timeline {
         }
     }
 
-    /// Adds the known times to a run.
+    pub fn note_usage(&self, run: RunId, usage: Usage) {
+        if let Some(times) = times_of(&mut self.lock(), run) {
+            times.usage = Some(usage);
+        }
+    }
+
+    /// Adds the known figures to a run.
     pub fn complete(&self, mut run: Run) -> Run {
         if let Some(times) = self.lock().get(&run.id) {
             run.decided_at = times.decided_at;
             run.staged_at = times.staged_at.filter(|_| run.worker_id.is_some());
+            if let Some(usage) = times.usage.filter(|_| run.state.is_final()) {
+                (run.cpu_ms, run.memory_peak_bytes) = (Some(usage.cpu_ms), usage.memory_peak_bytes);
+            }
         }
         run
     }
