@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::path::Path;
-use std::sync::Once;
+use std::sync::{Arc, Mutex, Once};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -15,15 +15,19 @@ use crate::model::jobs::spec::url_without_secrets;
 use crate::model::text::shell::flag;
 use crate::net::{self, Cause, Request};
 use crate::os::clock::wall_now;
+use crate::os::lock::Locked;
 use crate::views::escape::encode;
 
 use super::connection::{Connections, Response};
 use super::credentials;
 use super::failure::{Failure, Outcome, Problem};
+use super::progress::Watch;
 use super::screen::{Screen, note};
 
 /// How long an idempotent request is retried after its first failure.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// From this time on, a terminal shows that a response is missing.
+const SLOW: Duration = Duration::from_secs(2);
 /// The pause after all servers were tried.
 const PAUSE: Duration = Duration::from_millis(250);
 /// The longest pause that a server can request by `Retry-After`.
@@ -194,6 +198,8 @@ impl Api {
     /// Like `open`. Sets `is_repeated` if an earlier attempt may have been applied.
     fn open_noting(&self, ask: &Ask, is_repeated: &mut bool) -> Result<Response, Failure> {
         let mut deadline = None;
+        let trouble = Arc::new(Mutex::new(None));
+        let _watch = if ask.is_impatient { None } else { self.watch(Arc::clone(&trouble)) };
         loop {
             let (failure, wait) = match self.attempt_each(ask, is_repeated) {
                 Ok(response) if let Some(failure) = not_the_api(&self.servers[self.current.get()], &response) => return Err(failure),
@@ -218,8 +224,16 @@ impl Api {
             if ask.is_impatient || Instant::now() + wait >= deadline {
                 return Err(failure);
             }
+            *trouble.locked() = Some(format!("retrying: {failure}"));
             sleep(wait);
         }
+    }
+
+    /// Shows the last failure of a request, or that its response takes long.
+    fn watch(&self, trouble: Arc<Mutex<Option<String>>>) -> Option<Watch> {
+        let server = self.servers[self.current.get()].clone();
+        let slow = move || format!("waiting for a response from {}", url_without_secrets(&server));
+        Watch::start(move |waited| trouble.locked().clone().or_else(|| (waited >= SLOW).then(&slow)))
     }
 
     /// Tries the servers one after the other until one responds.

@@ -18,7 +18,8 @@ use crate::model::text::{visible, visible_json};
 use crate::os::clock;
 
 use super::failure::Failure;
-use super::{progress, times};
+use super::progress::{self, Progress};
+use super::times;
 
 const BOLD: &str = "\x1b[1m";
 const RED: &str = "\x1b[1;31m";
@@ -42,7 +43,7 @@ impl Screen {
     pub fn new(format: Format) -> Screen {
         // https://no-color.org: the variable must be set and not empty.
         let wants_colour = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-        Screen {
+        let screen = Screen {
             format,
             out: RefCell::new(BufWriter::new(io::stdout())),
             held: RefCell::default(),
@@ -50,7 +51,11 @@ impl Screen {
             has_err_colour: wants_colour && io::stderr().is_terminal(),
             zone: TimeZone::system(),
             now: clock::wall_now(),
+        };
+        if screen.is_json() {
+            progress::turn_off();
         }
+        screen
     }
 
     /// The output is for programs: one document in JSON or YAML.
@@ -132,7 +137,7 @@ impl Screen {
         // The message may have several lines, for example a schedule with markers below the error.
         let told = failure.to_string();
         let told: Vec<_> = told.split('\n').map(visible).collect();
-        let _ = writeln!(io::stderr(), "{on}error:{off} {}{colon}{}", visible(what), told.join("\n"));
+        let _ = progress::aside(|| writeln!(io::stderr(), "{on}error:{off} {}{colon}{}", visible(what), told.join("\n")));
     }
 
     /// Asks a question. No answer means no.
@@ -170,7 +175,7 @@ impl Screen {
         for (index, name) in heading.iter().enumerate() {
             if let Some(column) = table.column_mut(index) {
                 column.set_padding((0, 2));
-                if name.starts_with('#') {
+                if name.trim_start_matches('+').starts_with('#') {
                     column.set_cell_alignment(CellAlignment::Right);
                 }
             }
@@ -223,6 +228,24 @@ fn ask(question: &str, mut from: impl BufRead) -> bool {
 /// Prints a note on standard error. Ignores errors.
 pub fn note(text: impl Display) {
     let _ = progress::aside(|| writeln!(io::stderr(), "{}", visible(&text.to_string())));
+}
+
+/// Says what a command waits for: in a line of progress on a terminal, and otherwise in a note whenever it changes.
+#[derive(Default)]
+pub struct Waiting {
+    line: Option<Progress>,
+    told: String,
+}
+
+impl Waiting {
+    pub fn say(&mut self, what: String) {
+        if progress::is_shown() {
+            self.line.get_or_insert_with(|| Progress::waiting(&what)).say(&what);
+        } else if what != self.told {
+            note(&what);
+            self.told = what;
+        }
+    }
 }
 
 /// Prints warnings on standard error.

@@ -18,6 +18,7 @@ use crate::views::summaries::RunSummary;
 
 use super::describe::{ending, is_final, took};
 use super::terminal::Printer;
+use super::waiting;
 
 /// How long to continue without an event.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -27,12 +28,14 @@ const LINE_BYTES_MAX: u64 = 16 << 20;
 
 /// `run logs -f`: follows the output until the run has ended. The exit code does not depend on its result.
 pub fn logs(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Outcome {
+    let _watch = waiting::watch(api, id);
     Follower::new(api, screen, id, stream).follow()?;
     Ok(0)
 }
 
 /// `job run --wait`: shows the output of the command. The exit code depends on its result.
 pub fn to_the_end(api: &Api, screen: &Screen, id: &str) -> Outcome {
+    let watch = waiting::watch(api, id);
     let followed = Follower::new(api, screen, id, None).follow();
     let end = match followed {
         Ok(end) => end,
@@ -44,6 +47,7 @@ pub fn to_the_end(api: &Api, screen: &Screen, id: &str) -> Outcome {
         Some(end) => end,
         None => poll(api, id)?,
     };
+    drop(watch);
     let run: RunSummary = parse(&end)?;
     if screen.is_json() {
         screen.json(&end)?;

@@ -4,7 +4,10 @@
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
 
+use rustix::fs::fstat;
+
 use crate::client::failure::Failure;
+use crate::client::progress;
 use crate::client::screen::Screen;
 use crate::model::text::deceives_after;
 
@@ -16,20 +19,26 @@ pub struct Printer<'a> {
     screen: &'a Screen,
     out: Option<Filter>,
     err: Option<Filter>,
+    /// Both streams go to the same terminal or file.
+    is_shared: bool,
 }
 
 impl Printer<'_> {
     pub fn new(screen: &Screen) -> Printer<'_> {
-        Printer { screen, out: io::stdout().is_terminal().then(Filter::default), err: io::stderr().is_terminal().then(Filter::default) }
+        let (out, err) = (io::stdout().is_terminal().then(Filter::default), io::stderr().is_terminal().then(Filter::default));
+        let [out_file, err_file] = [fstat(io::stdout()), fstat(io::stderr())].map(|file| file.ok().map(|file| (file.st_dev, file.st_ino)));
+        Printer { screen, is_shared: out.is_some() && err.is_some() || out_file == err_file, out, err }
     }
 
     pub fn out(&mut self, bytes: &[u8]) -> Result<(), Failure> {
-        self.screen.raw(&passed(&mut self.out, bytes))?;
-        self.screen.flush()
+        let bytes = passed(&mut self.out, bytes);
+        let print = || self.screen.raw(&bytes).and_then(|()| self.screen.flush());
+        if self.is_shared { progress::beside(&bytes, print) } else { print() }
     }
 
     pub fn err(&mut self, bytes: &[u8]) {
-        let _ = io::stderr().write_all(&passed(&mut self.err, bytes));
+        let bytes = passed(&mut self.err, bytes);
+        let _ = progress::beside(&bytes, || io::stderr().write_all(&bytes));
     }
 }
 

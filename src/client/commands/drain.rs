@@ -1,0 +1,45 @@
+//! The wait of `chrono-flow worker drain`.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use crate::client::api::{Api, Ask};
+use crate::client::failure::Failure;
+use crate::client::screen::{Waiting, listed};
+use crate::client::{progress, times};
+use crate::model::text::alike::meant;
+use crate::os::clock::wall_now;
+use crate::views::summaries::{RunSummary, WorkerSummary};
+
+/// The pause between checks of the worker.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// How many running runs of all workers are searched for those of this one.
+const SEARCHED_RUNS_MAX: u32 = 1_000;
+
+/// Waits until a worker has no runs, and shows those that are left.
+pub fn wait_until_idle(api: &Api, name: &str) -> Result<(), Failure> {
+    let mut waiting = Waiting::default();
+    loop {
+        let workers: Vec<WorkerSummary> = api.get("/workers")?.read()?;
+        let name = meant(name, workers.iter().map(|worker| worker.id.0.as_str()));
+        let (running, staged) = workers.iter().find(|worker| worker.id.0 == name).map_or((0, 0), |worker| (worker.running, worker.staged));
+        if running + staged == 0 {
+            return Ok(());
+        }
+        // The durations change all the time, so they would flood a log.
+        let jobs = if progress::is_shown() { jobs_on(api, name).unwrap_or_default() } else { String::new() };
+        waiting.say(format!("waiting: {running} running, {staged} to return{jobs}"));
+        sleep(LOOK_AGAIN);
+    }
+}
+
+/// The jobs that run on a worker, the oldest first, as the end of a sentence.
+fn jobs_on(api: &Api, worker: &str) -> Option<String> {
+    let ask = Ask::get(format!("/runs?state=running,unreachable&limit={SEARCHED_RUNS_MAX}")).impatient();
+    let mut runs: Vec<RunSummary> = api.call(&ask).ok()?.read().ok()?;
+    runs.retain(|run| run.worker_id.as_ref().is_some_and(|id| id.0 == worker));
+    runs.sort_by_key(|run| run.started_at);
+    let now = wall_now();
+    let jobs = listed(runs.iter().filter_map(|run| Some(format!("{} for {}", run.job_name, times::age(run.started_at?, now)))));
+    (!jobs.is_empty()).then(|| format!(": {jobs}"))
+}

@@ -1,0 +1,70 @@
+//! Says on a terminal what a followed run does, or what it waits for.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::client::api::{Api, Ask};
+use crate::client::progress::Watch;
+use crate::client::screen::{or_empty, pairs};
+use crate::client::times;
+use crate::model::{RunState, WorkerState};
+use crate::os::clock::wall_now;
+use crate::views::open::Open;
+use crate::views::summaries::{RunSummary, WorkerSummary};
+
+/// The fields of a job that can hold a run back.
+#[derive(Deserialize)]
+struct Needs {
+    worker_selector: BTreeMap<String, String>,
+}
+
+pub fn watch(api: &Api, id: &str) -> Option<Watch> {
+    let (api, path) = (api.another(), format!("/runs/{id}"));
+    Watch::start(move |_| describe(&api, &read(&api, &path)?))
+}
+
+/// An error only makes the line less exact.
+fn read<T: DeserializeOwned>(api: &Api, path: &str) -> Option<T> {
+    api.call(&Ask::get(path).impatient()).ok()?.read().ok()
+}
+
+fn describe(api: &Api, run: &RunSummary) -> Option<String> {
+    let (worker, now) = (or_empty(run.worker_id.as_ref()), wall_now());
+    let detail = match (&run.state, &run.error) {
+        (Open::Known(RunState::Queued), _) => queued(api, run),
+        (Open::Known(RunState::Staged | RunState::Running), Some(trouble)) => format!("on {worker}, {trouble}"),
+        (Open::Known(RunState::Staged), _) if run.scheduled_at > now => {
+            format!("{worker} starts it {}", times::distance(run.scheduled_at, now))
+        }
+        (Open::Known(RunState::Staged), _) => format!("{worker} starts it when it has a free slot"),
+        (Open::Known(RunState::Running), _) => format!("on {worker} for {}", times::age(run.started_at?, now)),
+        (Open::Known(RunState::Unreachable), _) => format!("{worker} does not respond. The command may still be running"),
+        _ => return None,
+    };
+    Some(format!("{}: {detail}", run.state))
+}
+
+fn queued(api: &Api, run: &RunSummary) -> String {
+    let retry = || run.retry_of.map(|_| "waiting for the delay before this retry".to_owned());
+    no_worker(api, run).or_else(retry).or_else(|| earlier_run(api, run)).unwrap_or_else(|| "waiting for a worker".to_owned())
+}
+
+fn no_worker(api: &Api, run: &RunSummary) -> Option<String> {
+    let Needs { worker_selector } = read(api, &format!("/jobs/{}", run.job_id))?;
+    let fits = |worker: &WorkerSummary| worker_selector.iter().all(|(name, value)| worker.labels.get(name) == Some(value));
+    let fitting: Vec<WorkerSummary> = read::<Vec<_>>(api, "/workers")?.into_iter().filter(fits).collect();
+    match fitting.first() {
+        None if worker_selector.is_empty() => Some("no worker is connected".to_owned()),
+        None => Some(format!("no worker has the labels {}", pairs(&worker_selector))),
+        Some(_) if fitting.iter().any(|worker| worker.state == WorkerState::Ready) => None,
+        Some(worker) => Some(format!("no worker takes it, because {} is {}", worker.id, worker.state)),
+    }
+}
+
+fn earlier_run(api: &Api, run: &RunSummary) -> Option<String> {
+    let open: Vec<RunSummary> = read(api, &format!("/jobs/{}/runs?state=queued,staged,running,unreachable", run.job_id))?;
+    let oldest = open.iter().rfind(|other| other.scheduled_at < run.scheduled_at)?;
+    Some(format!("waiting for the end of the earlier run {}", oldest.id))
+}
