@@ -34,8 +34,10 @@ pub fn main() -> ExitCode {
     }
     // Must come before the flags and environment variables of a server are checked.
     if cli::client::is_asked_for(std::env::args_os().skip(1)) {
-        let cli::client::ClientCli { options, command } = cli::client::ClientCli::parse();
-        return client::run(options, command);
+        return match cli::client::ClientCli::try_parse() {
+            Ok(cli::client::ClientCli { options, command }) => client::run(options, command),
+            Err(error) => refuse(&error),
+        };
     }
     privacy::begin();
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
@@ -65,14 +67,14 @@ pub fn main() -> ExitCode {
         let cli::CaCommand::Ca { cluster_secret_file } = cli::CaCli::parse().command;
         return tell(setup::print_authority(cluster_secret_file, secrets.cluster_secret));
     }
-    let cli = cli::Cli::parse();
+    let cli = match cli::Cli::try_parse() {
+        Ok(cli) => cli,
+        Err(error) => return refuse(&error),
+    };
     telemetry::start(cli.flags.logs_json());
     let config = match cli.flags.config(secrets) {
         Ok(config) => config,
-        Err(wrong) => {
-            eprintln!("error: {}\n\nFor more information, try '--help'.", visible(&wrong));
-            return ExitCode::from(2);
-        }
+        Err(wrong) => return wrong_usage(&wrong),
     };
     let ended = match config {
         Config::Standalone(config) => standalone::run(config),
@@ -89,6 +91,20 @@ pub fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Prints the help that was asked for, or the error in the arguments.
+fn refuse(error: &clap::Error) -> ExitCode {
+    if let Some(mistake) = cli::mistake(std::env::args_os().skip(1)).filter(|_| error.use_stderr()) {
+        return wrong_usage(&mistake);
+    }
+    let _ = error.print();
+    ExitCode::from(if error.use_stderr() { 2 } else { 0 })
+}
+
+fn wrong_usage(wrong: &str) -> ExitCode {
+    eprintln!("error: {}\n\nFor more information, try '--help'.", visible(wrong));
+    ExitCode::from(2)
 }
 
 fn migrate(database: cli::DatabaseFlags, secrets: Secrets) -> ExitCode {

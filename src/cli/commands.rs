@@ -7,13 +7,25 @@ use clap::Parser;
 use super::client;
 use super::flags::{DatabaseFlags, Flags};
 
+/// The layout of the help. The examples come before the commands and the many flags of a server.
+const HELP: &str = "{about-with-newline}
+{usage-heading} {usage}
+
+Examples:
+  chrono-flow                          Start a server. Its web pages are at http://127.0.0.1:8080/ui/
+  chrono-flow job create backup --schedule '30 2 * * *' --command 'tar czf /tmp/etc.tgz /etc'
+  chrono-flow job run backup --wait    Run the job now, and show its output
+  chrono-flow run list --state failed  List the runs that have failed
+
+{all-args}";
+
 /// A distributed job scheduler: cron for many machines.
 ///
 /// Without a command, it starts a server. Without --role, one process does everything: API, scheduler, worker and an embedded database.
 #[derive(Parser, Debug)]
-#[command(name = "chrono-flow", version, about, max_term_width = 120, args_conflicts_with_subcommands = true)]
+#[command(name = "chrono-flow", version, about, max_term_width = 120, args_conflicts_with_subcommands = true, help_template = HELP)]
 pub struct Cli {
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Server options")]
     pub flags: Flags,
 
     /// These have parsers of their own (`client::ClientCli`, `MigrateCli`, `HealthcheckCli`, `CaCli`); here they are for the help.

@@ -2,6 +2,7 @@
 //!
 //! - `commands`: the parsers of the program. `flags`: the flags of a server. `values`: the parsers of their values.
 //! - `client`: the client commands, with `cluster`, `rights` and `service` for some of them, and `job_flags` for the fields of a job.
+//! - `mistakes` suggests the right command for an unknown one.
 //! - `settings` decides which flags a role accepts. clap can't do that, because values from the environment would also affect client
 //!   commands.
 
@@ -10,6 +11,7 @@ mod cluster;
 mod commands;
 mod flags;
 mod job_flags;
+mod mistakes;
 mod rights;
 mod service;
 mod settings;
@@ -17,4 +19,5 @@ mod values;
 
 pub use commands::{CaCli, CaCommand, Cli, CliCommand, Healthcheck, HealthcheckCli, HealthcheckCommand, MigrateCli, MigrateCommand};
 pub use flags::{DatabaseFlags, Flags};
+pub(crate) use mistakes::mistake;
 pub(crate) use values::mended_variables;

@@ -97,6 +97,8 @@ pub struct Problem {
     pointer: Option<Pointer>,
     /// The existing name that is most similar to a name that was not found.
     pub nearest: Option<String>,
+    /// The command to use instead, if the name that was not found is that of a folder.
+    pub for_folder: Option<String>,
 }
 
 /// The position of an error in a text.
@@ -130,6 +132,7 @@ impl Problem {
             job_id: members.job_id,
             pointer,
             nearest: None,
+            for_folder: None,
         }
     }
 
@@ -146,6 +149,9 @@ impl Problem {
     }
 
     fn hint(&self) -> Option<String> {
+        if let Some(command) = &self.for_folder {
+            return Some(format!("it is a folder: did you mean `chrono-flow {command}`?"));
+        }
         if let Some(name) = &self.nearest {
             return Some(format!("did you mean `{}`?", visible(name)));
         }

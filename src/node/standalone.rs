@@ -30,6 +30,7 @@ use crate::engine::api::{ClusterApi, EngineSlot};
 use crate::engine::driver::{self, EngineHandle, IN_PROCESS, Machine, NobodyElse};
 use crate::http;
 use crate::model::{ClusterId, NodeId, WorkerId};
+use crate::node::greeting;
 use crate::node::self_check::SelfCheck;
 use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, give_back_memory, take_data_dir};
 use crate::os::shutdown::Shutdown;
@@ -162,10 +163,8 @@ fn greet(config: &StandaloneConfig, address: SocketAddr, url: &str, data_dir: &P
     log::info!("chrono-flow {} is ready after {} ms", env!("CARGO_PKG_VERSION"), took.as_millis());
     log::info!("  data  {}", data_dir.display());
     log::info!("  API   {url}");
-    log::info!(
-        "  try   curl -X POST {url}/jobs -H 'Content-Type: application/json' \
-         -d '{{\"name\": \"hello\", \"schedule\": \"*/10 * * * * *\", \"command\": \"echo hello from $(hostname)\"}}'"
-    );
+    greeting::pages(config.http.settings.public_url.as_deref(), url, address);
+    greeting::example(url, address);
     if config.http.settings.is_open {
         log::warn!("the API is open: everybody who reaches {address} can run commands as this user (--http-open)");
     }

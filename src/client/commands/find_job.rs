@@ -3,8 +3,9 @@
 use crate::client::api::{Api, ApiResponse, Ask};
 use crate::client::failure::Failure;
 use crate::model::form;
+use crate::model::text::shell::operand;
 use crate::views::escape::encode;
-use crate::views::summaries::JobSummary;
+use crate::views::summaries::{FolderSummary, JobSummary};
 
 /// How many jobs are compared with a name that was not found.
 const COMPARED_JOBS_MAX: u32 = 1_000;
@@ -18,9 +19,15 @@ pub struct Found {
 impl Found {
     /// Finds a job. Digits are an id, or a name if there is no such id. `name:…` is always a name.
     pub fn look_up(api: &Api, typed: &str) -> Result<Found, Failure> {
+        Found::look_up_or_suggest(api, typed, "job list")
+    }
+
+    /// Like `look_up`. If the name is that of a folder, the error suggests this command.
+    pub fn look_up_or_suggest(api: &Api, typed: &str, for_folder: &str) -> Result<Found, Failure> {
         let by_name = |name: &str| match api.get(format!("/jobs/by-name/{}", encode(name))) {
             Err(Failure::Refused(mut problem)) if problem.code == "no_such_job" && !is_digits(name) => {
                 problem.nearest = nearest_name(api, name);
+                problem.for_folder = is_folder(api, name).then(|| format!("{for_folder} {}", operand(name)));
                 Err(Failure::Refused(problem))
             }
             outcome => outcome,
@@ -62,6 +69,11 @@ fn nearest_name(api: &Api, typed: &str) -> Option<String> {
     let names: Vec<&str> = jobs.iter().map(|job| job.spec.name.as_str()).collect();
     let in_folder = names.iter().copied().find(|name| name.strip_suffix(typed).is_some_and(|folder| folder.ends_with('/')));
     in_folder.or_else(|| form::nearest(typed, &names)).map(str::to_owned)
+}
+
+fn is_folder(api: &Api, name: &str) -> bool {
+    let folder = api.get(format!("/folders/{}", encode(name))).and_then(|answer| answer.read::<FolderSummary>());
+    folder.is_ok_and(|folder| folder.jobs > 0)
 }
 
 pub fn is_digits(typed: &str) -> bool {

@@ -5,8 +5,9 @@ use serde_json::{Map, Value, json};
 use crate::cli::client::FolderCommand;
 use crate::client::api::{Api, Ask};
 use crate::client::failure::Outcome;
-use crate::client::screen::{Screen, or_empty};
+use crate::client::screen::{Screen, or_empty, warn};
 use crate::client::times;
+use crate::model::text::shell::operand;
 use crate::model::{Folder, Notify, Pause, form};
 use crate::views::escape::encode;
 use crate::views::fields::field;
@@ -25,22 +26,28 @@ pub fn run(api: &Api, screen: &Screen, command: FolderCommand) -> Outcome {
         }
         FolderCommand::Pause { folder, reason, until } => {
             let until = until.map(|text| times::ahead(&text, screen.now)).transpose()?;
-            set(api, screen, &folder, field!(Folder, pause), json!(Pause { reason: reason.map(Into::into), until }))
+            set(api, screen, &folder, "pause", field!(Folder, pause), json!(Pause { reason: reason.map(Into::into), until }))
         }
-        FolderCommand::Resume { folder } => set(api, screen, &folder, field!(Folder, pause), Value::Null),
+        FolderCommand::Resume { folder } => set(api, screen, &folder, "resume", field!(Folder, pause), Value::Null),
         FolderCommand::Notify { folder, fields } => {
             let schema = form::schema_of::<Notify>();
             let unset = form::properties(&schema).map(|(name, _)| (name.to_owned(), Value::Null));
             let notify: Map<String, Value> = unset.chain(targets::read(&schema, &fields)?).collect();
-            set(api, screen, &folder, field!(Folder, notify), notify.into())
+            set(api, screen, &folder, "edit", field!(Folder, notify), notify.into())
         }
     }
 }
 
-/// Changes one setting of a folder, and keeps the others.
-fn set(api: &Api, screen: &Screen, folder: &str, setting: &str, value: Value) -> Outcome {
+/// Changes one setting of a folder, and keeps the others. `job_verb` is the command that does the same for a job.
+fn set(api: &Api, screen: &Screen, folder: &str, job_verb: &str, setting: &str, value: Value) -> Outcome {
     let ask = Ask::send("PATCH", format!("/folders/{}", encode(folder)), Some(json!({setting: value}))).repeatable();
-    api.call(&ask)?.show(screen, |FolderSummary { path, jobs, pause, notify }| {
+    let answer = api.call(&ask)?;
+    // A folder may get its settings before its first job, so this is not an error.
+    if answer.read::<FolderSummary>()?.jobs == 0 && api.get(format!("/jobs/by-name/{}", encode(folder))).is_ok() {
+        let meant = format!("chrono-flow job {job_verb} {}", operand(folder));
+        warn(&[format!("the folder has no jobs, and the job `{folder}` is not changed: did you mean `{meant}`?")]);
+    }
+    answer.show(screen, |FolderSummary { path, jobs, pause, notify }| {
         let jobs = if jobs == 1 { "1 job".to_owned() } else { format!("{jobs} jobs") };
         let state = pause.map_or("is not paused".to_owned(), |pause| format!("is paused {}", terms(screen, pause)));
         let told = notify.to.filter(|to| !to.is_empty()).map(|to| format!(", and notifies {}", to.join(", ")));
