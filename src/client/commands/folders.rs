@@ -43,7 +43,8 @@ fn set(api: &Api, screen: &Screen, folder: &str, job_verb: &str, setting: &str, 
     let ask = Ask::send("PATCH", format!("/folders/{}", encode(folder)), Some(json!({setting: value}))).repeatable();
     let answer = api.call(&ask)?;
     // A folder may get its settings before its first job, so this is not an error.
-    if answer.read::<FolderSummary>()?.jobs == 0 && api.get(format!("/jobs/by-name/{}", encode(folder))).is_ok() {
+    let is_empty = answer.read().is_ok_and(|folder: FolderSummary| folder.jobs == 0);
+    if is_empty && api.get(format!("/jobs/by-name/{}", encode(folder))).is_ok() {
         let meant = format!("chrono-flow job {job_verb} {}", operand(folder));
         warn(&[format!("the folder has no jobs, and the job `{folder}` is not changed: did you mean `{meant}`?")]);
     }
