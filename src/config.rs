@@ -176,9 +176,8 @@ impl HttpConfig {
         if let Some(odd) = allowed_hosts.iter().find(|host| host.contains([':', '/', ' ', '*'])) {
             return Err(format!("--http-host is `{odd}`; it must be a host name without scheme and port, such as chrono-flow.example"));
         }
-        if Schedule::parse("@daily", Some(time_zone), 0, UnixMs(0)).is_err() {
-            let why = "it must be an IANA time zone, such as Europe/Berlin";
-            return Err(format!("--default-time-zone is `{time_zone}`; {why}"));
+        if let Err(error) = Schedule::parse("@daily", Some(time_zone), 0, UnixMs(0)) {
+            return Err(format!("--default-time-zone is `{time_zone}`; it must be {}", error.allowed()));
         }
         match &self.tls {
             HttpTls { cert_file: Some(_), key_file: None, .. } => return Err("--http-cert-file needs --http-key-file".into()),

@@ -124,6 +124,8 @@ fn row(n: usize, at: UnixMs, id: RunId) -> Run {
         worker_id: Some(WorkerId("worker-1".into())),
         decided_at: None,
         staged_at: None,
+        cpu_ms: None,
+        memory_peak_bytes: None,
         started_at: Some(at),
         finished_at: Some(at),
         exit_code: Some(0),

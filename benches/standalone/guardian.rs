@@ -141,7 +141,7 @@ impl Ends {
         while let Some(notice) = notices.recv().await {
             match notice {
                 Notice::Exited { token, end, .. } => drop(exits.insert(token, end)),
-                Notice::GroupGone { token } => {
+                Notice::GroupGone { token, .. } => {
                     let waits = self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&token);
                     if let (Some(waits), Some(end)) = (waits, exits.remove(&token)) {
                         let _ = waits.send(end);

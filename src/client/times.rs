@@ -29,6 +29,14 @@ pub fn span(ms: i64) -> String {
     }
 }
 
+/// The time since an instant in whole seconds or minutes, such as `12 s` or `2 min 5 s`.
+pub fn age(at: UnixMs, now: UnixMs) -> String {
+    match now.since(at).max(0) {
+        ms @ 0..60_000 => format!("{} s", ms / 1_000),
+        ms => span(ms),
+    }
+}
+
 pub fn is_utc(zone: &TimeZone) -> bool {
     zone.iana_name().is_some_and(|name| ["UTC", "Etc/UTC", "Etc/Unknown"].contains(&name))
 }

@@ -14,7 +14,7 @@ use super::UnixMs;
 /// How much of a wrong value an error repeats.
 const FOUND_CHARS_MAX: usize = 60;
 /// How similar a known field must be to an unknown one to be suggested, from 0 (different) to 1 (equal).
-const LIKENESS_MIN: f64 = 0.8;
+const LIKENESS_MIN: f64 = 0.82;
 
 /// A format of texts: its name, its description, and its check.
 type Format = (&'static str, &'static str, fn(&str) -> bool);
@@ -281,7 +281,8 @@ pub fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
     let name = plain(&cut(name));
     // In short names, Jaro's measure does not recognize two swapped letters.
     let is_slip = |known: &str| name.len() > 2 && strsim::osa_distance(&name, known) == 1;
-    let likeness = |known: &str| if is_slip(known) { 1.0 } else { strsim::jaro(&name, known) };
+    let is_plural = |known: &str| known.strip_suffix('y').is_some_and(|stem| name.ends_with(&format!("{stem}ies")));
+    let likeness = |known: &str| if is_slip(known) || is_plural(known) { 1.0 } else { strsim::jaro(&name, known) };
     let alike = known.iter().map(|known| (likeness(&plain(known)), *known));
     alike.filter(|(likeness, _)| *likeness >= LIKENESS_MIN).max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, known)| known)
 }

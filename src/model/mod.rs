@@ -38,7 +38,7 @@ pub use rights::identity::{AccessRule, Identity};
 pub use rights::invitation::{Invitation, InvitedWorker, NotInvited, WorkerLimits};
 pub use rights::token::Token;
 pub use runs::output::{OutputPart, Stream};
-pub use runs::run::{Origin, Outcome, Reason, Run, RunState, Trigger};
+pub use runs::run::{Origin, Outcome, Reason, Run, RunState, Trigger, Usage};
 pub use time::UnixMs;
 pub use trouble::Trouble;
 pub use worker::{WorkerInfo, WorkerState, has_labels};

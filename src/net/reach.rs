@@ -17,12 +17,12 @@ pub(crate) enum Allowed {
 impl Allowed {
     /// The reason why `host` may not be reached at `ip`.
     pub(super) fn refusal(self, host: &str, ip: IpAddr) -> Option<String> {
+        let is_literal = host.trim_matches(['[', ']']).parse() == Ok(ip);
+        let subject = if is_literal { format!("{host} is") } else { format!("{host} is {ip},") };
         match (self, reach(ip)) {
             (Allowed::Any, _) | (_, Reach::Public) | (Allowed::PublicAndPrivate, Reach::Private) => None,
-            (_, Reach::Private) => {
-                Some(format!("{host} is {ip}, a private address. To allow it, start the controllers with --private-targets"))
-            }
-            (_, Reach::Never) => Some(format!("{host} is {ip}, which is not allowed")),
+            (_, Reach::Private) => Some(format!("{subject} a private address. To allow it, start the controllers with --private-targets")),
+            (_, Reach::Never) => Some(format!("{subject} an address that is not allowed")),
         }
     }
 }

@@ -2,11 +2,13 @@
 //!
 //! - `standalone`, `controller`, `worker`: the three roles.
 //! - `setup`: the steps that they share. `self_check`: troubles of the process itself, such as its certificates and its disk.
+//! - `greeting`: the address of the pages, and a first example.
 //! - `system_zones`: notices that the system has newer time zone data.
 //! - `worker_identity`: the key and the certificate of an invited worker.
 //! - `healthcheck`: the command that asks a running node for its health.
 
 pub mod controller;
+mod greeting;
 pub mod healthcheck;
 pub mod self_check;
 pub mod setup;

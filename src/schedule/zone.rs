@@ -69,11 +69,11 @@ impl fmt::Display for ZoneDataVersion {
 /// The time zone of a job: its `time_zone`, the prefix of its expression, or UTC. If both are given, they must be the same zone.
 pub(super) fn choose(time_zone: Option<&str>, prefix: Option<Piece<'_>>) -> Result<&'static Zone, ScheduleError> {
     let named = match time_zone {
-        Some(name) => Some(Zone::named(name).ok_or_else(|| Piece::whole(name).error(Part::TimeZone, ALLOWED))?),
+        Some(name) => Some(Zone::named(name).ok_or_else(|| unknown(Piece::whole(name), Part::TimeZone))?),
         None => None,
     };
     let prefixed = match prefix {
-        Some(piece) => Some((piece, Zone::named(piece.text()).ok_or_else(|| piece.error(Part::Prefix, ALLOWED))?)),
+        Some(piece) => Some((piece, Zone::named(piece.text()).ok_or_else(|| unknown(piece, Part::Prefix))?)),
         None => None,
     };
     match (named, prefixed) {
@@ -82,6 +82,19 @@ pub(super) fn choose(time_zone: Option<&str>, prefix: Option<Piece<'_>>) -> Resu
         }
         (Some(zone), _) | (None, Some((_, zone))) => Ok(zone),
         (None, None) => Ok(Zone::utc()),
+    }
+}
+
+/// The error for an unknown zone. It suggests the zone of this city, even if one letter is wrong.
+fn unknown(piece: Piece<'_>, part: Part) -> ScheduleError {
+    let city = |name: &str| name.rsplit('/').next().unwrap_or(name).to_owned();
+    let zones: Vec<String> = TimeZoneDatabase::bundled().available().map(|name| name.to_string()).collect();
+    let typed = city(piece.text().trim()).replace(' ', "_").to_lowercase();
+    let slips = |zone: &&String| strsim::osa_distance(&typed, &city(zone).to_lowercase());
+    let nearest = (4..=NAME_BYTES_MAX).contains(&typed.len()).then(|| zones.iter().min_by_key(slips)).flatten();
+    match nearest.filter(|zone| slips(zone) <= 1) {
+        Some(zone) => piece.error(part, format!("an IANA time zone. Did you mean `{zone}`?")),
+        None => piece.error(part, ALLOWED),
     }
 }
 

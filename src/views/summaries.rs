@@ -61,6 +61,8 @@ summaries! {
         exit_code: Option<i32>,
         signal: Option<i32>,
         error: Option<String>,
+        cpu_ms: Option<u64>,
+        memory_peak_bytes: Option<u64>,
         output_bytes: u64,
         skipped_count: Option<u64>,
     }

@@ -9,6 +9,7 @@ mod log;
 mod orders;
 mod outcomes;
 mod output;
+mod report_frame;
 mod restart;
 mod sessions;
 mod support;

@@ -140,6 +140,7 @@ fn a_run_has_its_decision_and_staging_times_and_a_new_leader_invents_none() {
     let run = eventually("the run is recorded", || Some(read(&follower, &short)).filter(|run| !run["staged_at"].is_null()));
     let times = ["decided_at", "staged_at", "started_at", "finished_at"].map(|name| instant_ms(&run[name]));
     assert!(times.is_sorted() && times[0] > at_ms - 4_000, "{run}");
+    assert!(run["cpu_ms"].is_u64(), "{run}");
     let page = follower.get(&format!("/ui/runs/{short}")).text;
     assert!(page.contains("Decided") && page.contains("Sent to"), "{page}");
 

@@ -11,4 +11,5 @@ mod load;
 mod scripts;
 mod starts;
 mod support;
+mod usage;
 mod users;

@@ -153,6 +153,8 @@ pub fn run(number: u128, job: i64, state: RunState) -> Run {
         worker_id: has_started.then(|| WorkerId("worker-1".into())),
         decided_at: None,
         staged_at: None,
+        cpu_ms: None,
+        memory_peak_bytes: None,
         started_at: has_started.then_some(at),
         finished_at: state.is_final().then_some(at + 1),
         exit_code: (state == RunState::Succeeded).then_some(0),

@@ -204,7 +204,7 @@ fn a_test_says_what_is_wrong_with_a_target() {
     let refused = test(&closed, "near");
     assert!(
         refused.status == 409
-            && refused.text.contains("127.0.0.1, a private address. To allow it, start the controllers with --private-targets")
+            && refused.text.contains("127.0.0.1 is a private address. To allow it, start the controllers with --private-targets")
     );
     set(&closed.api(), "filed", json!({"kind": "webhook", "url": {"secret": "hook"}}));
     assert!(test(&closed, "filed").text.contains("the secret `hook` is missing"));

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use crate::cli::client::{ClusterCommand, Format};
 use crate::client::api::{Api, ApiResponse, Ask};
 use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, note, or_empty};
+use crate::client::screen::{Screen, Waiting, note, or_empty};
 use crate::model::text::shell::operand;
 use crate::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Transfer};
 use crate::views::summaries::{ClusterSummary, MemberSummary, RunSummary, TroubleSummary};
@@ -115,7 +115,7 @@ fn add_until_it_votes(api: &Api, id: u64, address: &str) -> Result<ApiResponse, 
 }
 
 fn tell_progress(api: &Api, id: u64, is_done: &AtomicBool) {
-    let mut told = String::new();
+    let mut waiting = Waiting::default();
     loop {
         thread::park_timeout(LOOK_AGAIN);
         if is_done.load(Ordering::Relaxed) {
@@ -129,10 +129,7 @@ fn tell_progress(api: &Api, id: u64, is_done: &AtomicBool) {
             }
             None => format!("waiting: controller {id} is not a member yet"),
         };
-        if now != told {
-            note(&now);
-            told = now;
-        }
+        waiting.say(now);
     }
 }
 

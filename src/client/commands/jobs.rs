@@ -265,7 +265,7 @@ fn delete(api: &Api, screen: &Screen, job: &str, is_sure: bool) -> Result<(), Fa
 fn set_enabled(api: &Api, screen: &Screen, jobs: &[String], is_enabled: bool) -> Outcome {
     let mut documents = Vec::new();
     let code = each(screen, jobs, |job| {
-        let found = Found::look_up(api, job)?;
+        let found = Found::look_up_or_suggest(api, job, if is_enabled { "folder resume" } else { "folder pause" })?;
         let change = Ask::send("PATCH", found.path(), Some(json!({field!(JobSpec, is_enabled): is_enabled})));
         // Pausing is idempotent.
         let answer = api.call(&change.repeatable())?;

@@ -1,12 +1,13 @@
 //! The commands, in one file for each noun.
 //!
 //! - `jobs`, `folders`, `runs`, `schedules`. `find_job` finds the job that the user means.
-//! - `cluster`, `workers`, `targets`. `service` installs the program on this machine.
+//! - `cluster`, `workers` with `drain`, `targets`. `service` installs the program on this machine.
 //! - `tokens`, `access`, `audit`.
 
 pub mod access;
 pub mod audit;
 pub mod cluster;
+mod drain;
 mod find_job;
 pub mod folders;
 pub mod jobs;

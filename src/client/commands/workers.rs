@@ -1,8 +1,6 @@
 //! `chrono-flow worker …`
 
 use std::collections::BTreeMap;
-use std::thread::sleep;
-use std::time::Duration;
 
 use serde_json::json;
 
@@ -11,14 +9,12 @@ use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, listed, note, pairs};
 use crate::client::times;
-use crate::model::text::alike::meant;
 use crate::model::text::shell::flag;
 use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 use crate::views::escape::encode;
 use crate::views::summaries::WorkerSummary;
 
-/// The pause between checks of a worker that drains.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+use super::drain::wait_until_idle;
 
 pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
     let (name, said) = match command {
@@ -96,25 +92,6 @@ fn invitations(api: &Api, screen: &Screen) -> Outcome {
         ]
     };
     api.get("/invitations")?.show_table(screen, &["WORKER", "STATE", "#USES LEFT", "EXPIRES", "FOLDERS", "LABELS", "JOINED"], row)
-}
-
-/// Waits until a worker has no runs, and shows how many are left.
-fn wait_until_idle(api: &Api, name: &str) -> Result<(), Failure> {
-    let mut told = String::new();
-    loop {
-        let workers: Vec<WorkerSummary> = api.get("/workers")?.read()?;
-        let name = meant(name, workers.iter().map(|worker| worker.id.0.as_str()));
-        let (running, staged) = workers.iter().find(|worker| worker.id.0 == name).map_or((0, 0), |worker| (worker.running, worker.staged));
-        if running + staged == 0 {
-            return Ok(());
-        }
-        let now = format!("waiting: {running} running, {staged} to return");
-        if now != told {
-            note(&now);
-            told = now;
-        }
-        sleep(LOOK_AGAIN);
-    }
 }
 
 fn list(api: &Api, screen: &Screen) -> Outcome {

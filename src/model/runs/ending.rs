@@ -59,6 +59,12 @@ fn skipped(run: &Run) -> String {
     }
 }
 
+/// An amount of memory, such as `7.5 MiB` or `1.25 GiB`.
+pub fn size(bytes: u64) -> String {
+    let mib = bytes as f64 / f64::from(1 << 20);
+    if mib < 1024.0 { format!("{mib:.1} MiB") } else { format!("{:.2} GiB", mib / 1024.0) }
+}
+
 pub fn span(ms: i64) -> String {
     if ms < 1_000 { format!("{ms} ms") } else { format!("{:.1} s", ms as f64 / 1_000.0) }
 }

@@ -163,6 +163,7 @@ fn greet(config: &ControllerConfig, server: &http::Server, listener: &Listener) 
     log::info!("chrono-flow {}: controller {id} of {} starts", env!("CARGO_PKG_VERSION"), config.cluster.len());
     log::info!("  data  {}", config.data_dir.display());
     log::info!("  API   {}", server.url());
+    super::greeting::pages(config.http.settings.public_url.as_deref(), &server.url(), api);
     log::info!("  RPC   {rpc}");
     if config.http.settings.is_open {
         log::warn!("the API is open: everybody who reaches {api} can run commands (--http-open)");

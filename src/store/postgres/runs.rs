@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use crate::model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 use crate::store::aside::Aside;
-use crate::store::codec::{decode_parameters, encode_page, encode_parameters};
+use crate::store::codec::{decode_parameters, encode_figure, encode_page, encode_parameters};
 use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
 use crate::store::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, RunRecord, Step, StoreError};
@@ -199,6 +199,8 @@ struct Columns<'a> {
     decided_at: Vec<Option<i64>>,
     staged_at: Vec<Option<i64>>,
     parameters: Vec<Option<String>>,
+    cpu_ms: Vec<Option<i64>>,
+    memory_peak_bytes: Vec<Option<i64>>,
 }
 
 impl<'a> Columns<'a> {
@@ -240,9 +242,11 @@ impl<'a> Columns<'a> {
         self.decided_at.push(run.decided_at.map(|at| at.0));
         self.staged_at.push(run.staged_at.map(|at| at.0));
         self.parameters.push(encode_parameters(&run.parameters));
+        self.cpu_ms.push(encode_figure(run.cpu_ms));
+        self.memory_peak_bytes.push(encode_figure(run.memory_peak_bytes));
     }
 
-    fn values<'v>(&'v self, ledger: &'v i64) -> [&'v (dyn Value + Sync); 28] {
+    fn values<'v>(&'v self, ledger: &'v i64) -> [&'v (dyn Value + Sync); 30] {
         [
             &self.day,
             &self.id,
@@ -271,6 +275,8 @@ impl<'a> Columns<'a> {
             &self.decided_at,
             &self.staged_at,
             &self.parameters,
+            &self.cpu_ms,
+            &self.memory_peak_bytes,
             ledger,
         ]
     }
@@ -367,5 +373,7 @@ fn read(row: &Row) -> Outcome<Run> {
         decided_at: row.try_get::<_, Option<i64>>(21)?.map(UnixMs),
         staged_at: row.try_get::<_, Option<i64>>(22)?.map(UnixMs),
         parameters: decode_parameters(row.try_get(23)?).ok_or_else(|| bad("parameters"))?,
+        cpu_ms: row.try_get::<_, Option<i64>>(24)?.map(unsigned).transpose()?,
+        memory_peak_bytes: row.try_get::<_, Option<i64>>(25)?.map(unsigned).transpose()?,
     })
 }

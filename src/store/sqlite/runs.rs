@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 use crate::store::aside::Aside;
-use crate::store::codec::{decode_parameters, encode_parameters};
+use crate::store::codec::{decode_parameters, encode_figure, encode_parameters};
 use crate::store::counts::Counts;
 use crate::store::position::{signed, unsigned};
 use crate::store::{RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, RunRecord, Step, StoreError};
@@ -103,6 +103,8 @@ fn write_run(
         run.decided_at.map(|at| at.0),
         run.staged_at.map(|at| at.0),
         encode_parameters(&run.parameters),
+        encode_figure(run.cpu_ms),
+        encode_figure(run.memory_peak_bytes),
     ];
     if insert.execute(values)? == 1 {
         return Ok(Written::New);
@@ -223,6 +225,8 @@ fn read(row: &Row<'_>) -> Result<Run> {
         decided_at: row.get::<_, Option<i64>>(21)?.map(UnixMs),
         staged_at: row.get::<_, Option<i64>>(22)?.map(UnixMs),
         parameters: decode_parameters(row.get(23)?).ok_or_else(|| bad("parameters"))?,
+        cpu_ms: row.get::<_, Option<i64>>(24)?.map(unsigned).transpose()?,
+        memory_peak_bytes: row.get::<_, Option<i64>>(25)?.map(unsigned).transpose()?,
     })
 }
 

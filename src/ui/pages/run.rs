@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 
+use crate::model::runs::ending::size;
 use crate::model::{AuditRecord, JobSpec, Run, RunState, Trigger, UnixMs};
 use crate::ui::output::{Sheet, lines};
 use crate::ui::time::{Clock, span};
@@ -47,6 +48,10 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
                         @if !run.parameters.is_empty() {
                             dt { "Parameters" }
                             dd.parameters { @for (name, value) in &run.parameters { p { code { (name) "=" bdi { (value) } } } } }
+                        }
+                        @if let Some(cpu_ms) = run.cpu_ms {
+                            dt { "Processor time" } dd { (span(i64::try_from(cpu_ms).unwrap_or(i64::MAX))) }
+                            dt { "Peak memory" } dd { (run.memory_peak_bytes.map_or("Too small to measure".to_owned(), size)) }
                         }
                         dt { "Version" } dd { a href={ "/ui/jobs/" (run.job_id) "/changes" } { (run.job_revision) } }
                         dt { "Run" } dd { code { (run.id) } }

@@ -24,6 +24,8 @@ pub async fn a_run_reads_back_as_it_was_recorded<H: Harness>() {
         skipped_from: Some(NOON + -5),
         skipped_count: Some(u64::from(u32::MAX) * 3),
         decided_at: Some(UnixMs(11)),
+        cpu_ms: Some(1_250),
+        memory_peak_bytes: Some(5 << 30),
         staged_at: Some(UnixMs(12)),
         parameters: [("DAY".into(), "\"a\" \\0 \0 \u{1F552}".into()), ("EMPTY".into(), String::new())].into(),
         ..run(1, JobId(i64::MAX), UnixMs(-1), RunState::Lost)

@@ -169,6 +169,8 @@ pub fn run(number: u64, job: JobId, scheduled_at: UnixMs, state: RunState) -> Ru
         worker_id: Some(WorkerId("worker-1".into())),
         decided_at: None,
         staged_at: None,
+        cpu_ms: None,
+        memory_peak_bytes: None,
         started_at: Some(scheduled_at + 3),
         finished_at: Some(scheduled_at + 20),
         exit_code: Some(0),

@@ -14,7 +14,7 @@ use crate::model::Run;
 use crate::views::fields::{field, fields};
 use crate::views::summaries::RunSummary;
 
-use super::describe::{ending, is_final, pending, took};
+use super::describe::{cpu, ending, is_final, memory, pending, took};
 use super::find::{Which, look_up};
 use super::follow::{self, query};
 use super::list;
@@ -63,7 +63,10 @@ fn show(screen: &Screen, answer: &ApiResponse) -> Outcome {
         let shown =
             |name: &str| or_empty(run.get(name).map(|value| if is_instant(name) { screen.when_or_text(value) } else { text(value) }));
         let mut pairs: Vec<(&str, String)> = names.map(|name| (name, shown(name))).collect();
-        pairs.push(("took", or_empty(took(&answer.read()?).map(times::span))));
+        let run = answer.read()?;
+        pairs.retain(|(name, _)| !fields!(Run, cpu_ms, memory_peak_bytes).contains(name));
+        let figures = [("took", took(&run).map(times::span)), ("cpu", cpu(&run)), ("memory_peak", memory(&run))];
+        pairs.extend(figures.map(|(name, figure)| (name, or_empty(figure))));
         screen.details(&pairs)
     })
 }

@@ -1,8 +1,9 @@
 //! The state of a run in words. Pure.
 
 use crate::client::screen::listed;
+use crate::client::times;
 use crate::model::RunState;
-use crate::model::runs::ending::is_of_request;
+use crate::model::runs::ending::{is_of_request, size};
 use crate::views::open::Open;
 use crate::views::summaries::RunSummary;
 
@@ -47,6 +48,16 @@ pub fn took(run: &RunSummary) -> Option<i64> {
         return None;
     }
     Some(run.finished_at?.since(run.started_at?))
+}
+
+/// The processor time of a run.
+pub fn cpu(run: &RunSummary) -> Option<String> {
+    Some(times::span(run.cpu_ms?.try_into().ok()?))
+}
+
+/// The peak memory of a run.
+pub fn memory(run: &RunSummary) -> Option<String> {
+    run.memory_peak_bytes.map(size)
 }
 
 #[cfg(test)]

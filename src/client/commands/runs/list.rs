@@ -14,7 +14,7 @@ use crate::client::{many, times};
 use crate::model::{JobId, RunId, RunState, Trigger};
 use crate::views::summaries::{JobSummary, RunSummary};
 
-use super::describe::{reasons, took};
+use super::describe::{cpu, memory, reasons, took};
 
 /// How many runs are searched if the client must filter them.
 const LOOKED_AT_MAX: u64 = 1_000_000;
@@ -144,6 +144,8 @@ fn show(api: &Api, screen: &Screen, runs: &[RunSummary]) -> Result<(), Failure> 
             run.state.to_string(),
             screen.when(run.scheduled_at),
             or_empty(took(run).map(times::span)),
+            or_empty(cpu(run)),
+            or_empty(memory(run)),
             run.trigger.to_string(),
             or_empty(run.worker_id.as_ref()),
             pairs(&run.parameters),
@@ -153,7 +155,8 @@ fn show(api: &Api, screen: &Screen, runs: &[RunSummary]) -> Result<(), Failure> 
     };
     // Without their parameters, manual runs of a job look the same.
     let parameters = if runs.iter().any(|run| !run.parameters.is_empty()) { "PARAMETERS" } else { "+PARAMETERS" };
-    let heading = ["ID", "JOB", "STATE", "SCHEDULED", "#TOOK", "TRIGGER", "WORKER", parameters, "ENDING", "+LAST LINE"];
+    let heading =
+        ["ID", "JOB", "STATE", "SCHEDULED", "#TOOK", "+#CPU", "+#MEMORY", "TRIGGER", "WORKER", parameters, "ENDING", "+LAST LINE"];
     screen.table(&heading, runs.iter().map(row).collect())
 }
 

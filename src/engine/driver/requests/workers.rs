@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::engine::api::{ClockApi, EngineError, Requester, WorkersApi};
+use crate::engine::driver::state::members::IN_PROCESS;
 use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
 use crate::ledger::{Command, DRAINED, INVITATION, INVITED_WORKER, Reply};
 use crate::model::rights::invitation;
@@ -54,7 +55,10 @@ impl WorkersApi for EngineHandle {
     async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Result<String, EngineError> {
         let now = self.checked_now().await?;
         let authority = self.inner.peers.authority().ok_or_else(|| {
-            let why = "invitations need a cluster with a cluster secret, and don't work with --rpc-cert-file";
+            let why = match self.inner.shared.status().members.iter().any(|member| member.address == IN_PROCESS) {
+                true => "this server runs in one process, and can't have other workers. Start a cluster with `--role controller`",
+                false => "invitations need a cluster with a cluster secret, and don't work with --rpc-cert-file",
+            };
             EngineError::Conflict(why.into())
         })?;
         let mut random = [0; invitation::SECRET_BYTES];

@@ -1,6 +1,6 @@
 //! The knowledge of this controller that is not in the ledger. It is lost with the process.
 //!
-//! - `workers`: heartbeats and leases. `runs`: reports about runs. `timeline`: when runs were decided and sent.
+//! - `workers`: heartbeats and leases. `runs`: reports about runs. `timeline`: when runs were decided and sent, and their usage.
 //! - `clocks`: this clock beside the others. `database`: whether it works, and which ledger has claimed it.
 
 pub mod clocks;

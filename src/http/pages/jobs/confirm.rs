@@ -29,7 +29,7 @@ pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str) -> Answer {
         "run" => ("Run", "Each job starts once, now."),
         "pause" => ("Pause", "Their schedules start no runs until you resume them. Running commands continue."),
         "resume" => ("Resume", "Their schedules start runs again."),
-        "delete" => ("Delete", "They start no more runs. Running commands continue, and the history stays."),
+        "delete" => ("Delete", "No more runs start. Running commands continue, and the history stays."),
         _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
     };
     let mut names: Vec<String> = ids.iter().filter_map(|id| Some(visit.job(*id)?.spec.name.into())).take(NAMES_SHOWN).collect();
