@@ -130,10 +130,10 @@ async fn open(shared: &AgentContext) -> bool {
         match leader.open_session(request).await {
             Ok(opened) => return enter(shared, sent_us, opened).await,
             Err(missed) => {
-                let text = format!("{}: {missed}", leader.address());
+                let text = missed.to_string();
                 let is_news = attempts >= ATTEMPTS_QUIET && !matches!(missed, Missed::NotConnected);
                 if is_news && (text != said || attempts % ATTEMPTS_BETWEEN_WARNINGS == 0) {
-                    log::warn!("waiting for a session: {text}");
+                    log::warn!("waiting for a session: {}: {text}", leader.address());
                     said = text;
                 }
                 attempts += 1;

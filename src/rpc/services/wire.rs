@@ -283,8 +283,8 @@ pub struct Heartbeat {
 }
 
 /// Reads an optional field at the end of a frame.
-pub(super) fn if_present<'de, T: Deserialize<'de>, D: serde::Deserializer<'de>>(frame: D) -> Result<Option<T>, D::Error> {
-    Ok(Option::deserialize(frame).unwrap_or_default())
+pub(super) fn if_present<'de, T: Deserialize<'de> + Default, D: serde::Deserializer<'de>>(frame: D) -> Result<T, D::Error> {
+    Ok(T::deserialize(frame).unwrap_or_default())
 }
 
 /// A lease. The worker counts it from when it sent the request (PROTOCOL C3, C5).
@@ -312,13 +312,10 @@ pub struct Report {
     pub runs: Vec<RunReport>,
     /// The usage of each of `runs`, in the same order. A report is the end of its frame, so release 2 ignores this field, and ends its
     /// report before it.
-    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "usage_if_present")]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "if_present")]
     pub usage: Vec<Option<Usage>>,
 }
 
-fn usage_if_present<'de, D: serde::Deserializer<'de>>(frame: D) -> Result<Vec<Option<Usage>>, D::Error> {
-    Ok(Vec::deserialize(frame).unwrap_or_default())
-}
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct RunReport {

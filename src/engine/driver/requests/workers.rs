@@ -4,7 +4,6 @@ use async_trait::async_trait;
 use rustix::rand::{GetRandomFlags, getrandom};
 
 use crate::engine::api::{ClockApi, EngineError, Requester, WorkersApi};
-use crate::engine::driver::state::members::IN_PROCESS;
 use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
 use crate::engine::query::refusals::{self, REFUSED, REVOKED};
 use crate::ledger::{Command, DRAINED, INVITATION, INVITED_WORKER, Ledger, Reply};
