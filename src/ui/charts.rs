@@ -11,7 +11,7 @@ use super::widgets::{note, plural, word};
 /// The number of five-minute steps in 24 hours.
 pub const DAY: i32 = 288;
 /// Up to this number, the successful runs of a job are drawn separately. More become a band.
-const TICKS_MAX: usize = 100;
+const TICKS_MAX: usize = 72;
 /// How much of its height a skyline uses. The rest is for labels.
 pub const FILLED: f64 = 0.82;
 /// The height of the chart for all jobs.
@@ -19,6 +19,16 @@ const HEIGHT: f64 = 80.0;
 
 /// Selects one of the counts.
 type Read = fn(&Fates) -> i64;
+
+/// The results that are counted.
+pub const RESULTS: [(RunState, Read); 6] = [
+    (RunState::Succeeded, |fates| fates.succeeded),
+    (RunState::Failed, |fates| fates.failed),
+    (RunState::TimedOut, |fates| fates.timed_out),
+    (RunState::Lost, |fates| fates.lost),
+    (RunState::Skipped, |fates| fates.skipped),
+    (RunState::Cancelled, |fates| fates.cancelled),
+];
 
 /// The last 24 hours in five-minute steps.
 pub struct Day {
@@ -111,18 +121,36 @@ fn mark_of(run: &Run, first: i32, clock: &Clock) -> Markup {
     }
 }
 
+/// The labelled hours above the strips of a table, each with its step.
+pub struct Hours(Vec<(i32, String)>);
+
+impl Hours {
+    /// Every sixth hour, unless its label would touch an end of the strip.
+    pub fn of_last_day(clock: &Clock) -> Hours {
+        let (first, _) = last_day(clock.now());
+        let hours = (12..DAY - 48).map(|step| (step, start_of(first + step))).filter(|(_, at)| clock.is_third_hour(*at));
+        Hours(
+            hours
+                .map(|(step, at)| (step, clock.hour(at)))
+                .filter(|(_, hour)| ["00:00", "06:00", "12:00", "18:00"].contains(&&**hour))
+                .collect(),
+        )
+    }
+
+    pub fn axis(&self) -> Markup {
+        html! {
+            svg.hours height="20" aria-hidden="true" {
+                @for (step, hour) in &self.0 { text x=(format!("{:.1}%", f64::from(*step) / f64::from(DAY) * 100.0)) y="14" { (hour) } }
+                text x="100%" y="14" { "now" }
+            }
+        }
+    }
+}
+
 /// 24 hours of one job, with one path for each kind of result. `now` is the current state.
-pub fn strip(day: &Day, now: Option<RunState>) -> Markup {
+pub fn strip(day: &Day, now: Option<RunState>, hours: &Hours) -> Markup {
     let total = day.total();
-    let kinds: [(RunState, Read); 6] = [
-        (RunState::Succeeded, |fates| fates.succeeded),
-        (RunState::Failed, |fates| fates.failed),
-        (RunState::TimedOut, |fates| fates.timed_out),
-        (RunState::Lost, |fates| fates.lost),
-        (RunState::Skipped, |fates| fates.skipped),
-        (RunState::Cancelled, |fates| fates.cancelled),
-    ];
-    let said = kinds.iter().filter(|(_, count)| count(&total) > 0);
+    let said = RESULTS.iter().filter(|(_, count)| count(&total) > 0);
     let said: Vec<String> = said.map(|(state, count)| format!("{} {}", number(count(&total)), word(*state).to_lowercase())).collect();
     let places = |count: Read| -> Vec<i32> {
         day.steps.iter().filter(|(step, fates)| *step >= day.from && count(fates) > 0).map(|(step, _)| step - day.from).collect()
@@ -130,8 +158,8 @@ pub fn strip(day: &Day, now: Option<RunState>) -> Markup {
     html! {
         svg.strip viewBox="0 0 288 20" preserveAspectRatio="none" role="img" {
             title { @if said.is_empty() { "No scheduled run" } @else { (said.join(", ")) } }
-            path.grid d="M72 0v20M144 0v20M216 0v20" {}
-            @for (state, count) in kinds {
+            path.grid d={ @for (step, _) in &hours.0 { "M" (step) " 0v20" } } {}
+            @for (state, count) in RESULTS {
                 @let places = places(count);
                 @match (state, places.first(), places.last()) {
                     (_, None, _) | (_, _, None) => {}
@@ -195,12 +223,12 @@ mod tests {
             (12, fates(RunState::Skipped)),
             (15, fates(RunState::Lost)),
         ];
-        let text = strip(&Day { from: 10, steps }, Some(RunState::Running)).into_string();
+        let text = strip(&Day { from: 10, steps }, Some(RunState::Running), &Hours(Vec::new())).into_string();
         assert!(text.contains("<title>2 succeeded, 2 lost, 4 skipped</title>"), "{text}");
         assert!(
             text.contains("M0 17v-7") && text.contains("M1 16.5v-12h3v12z") && text.contains("M5 17v-13") && text.contains("running dot")
         );
         let many = (0..DAY).map(|step| (step, fates(RunState::Succeeded))).collect();
-        assert!(strip(&Day { from: 0, steps: many }, None).into_string().contains("M0 14H287"));
+        assert!(strip(&Day { from: 0, steps: many }, None, &Hours(Vec::new())).into_string().contains("M0 14H287"));
     }
 }

@@ -10,6 +10,7 @@ use crate::client::editor::Draft;
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note, or_empty, pairs, text, warn};
 use crate::client::{job_fields, times};
+use crate::model::jobs::order::{JobOrder, Place, name_key};
 use crate::model::jobs::{folder, spec};
 use crate::model::{JobSpec, form};
 use crate::views::escape::encode;
@@ -106,10 +107,45 @@ fn list(api: &Api, screen: &Screen, filter: &JobList) -> Outcome {
         ]
     };
     let heading = ["#ID", "@NAME", "SCHEDULE", "TIME ZONE", "ENABLED", "NEXT RUN", "LAST RUN", "+LABELS", "+IN WORDS"];
-    if api.show_pages(screen, "/jobs", &query, 0, &heading, row)? {
+    // Programs rely on the order of the ids.
+    let is_for_people = !screen.is_json() && screen.format != Format::Name;
+    let is_from_ledger = match filter.sort.or(is_for_people.then(JobOrder::default)) {
+        None => api.show_pages(screen, "/jobs", &query, 0, &heading, row)?,
+        Some(order) if screen.is_json() => {
+            let (jobs, is_from_ledger) =
+                sorted(api, &query, order, |page| Ok(page.read::<Vec<Value>>()?.iter().map(Value::to_string).collect()))?;
+            screen.json(&format!("[{}]", jobs.join(","))).map(|()| is_from_ledger)?
+        }
+        Some(order) => {
+            let (rows, is_from_ledger) = sorted(api, &query, order, |page| Ok(page.read::<Vec<_>>()?.into_iter().map(row).collect()))?;
+            screen.table(&heading, rows).map(|()| is_from_ledger)?
+        }
+    };
+    if is_from_ledger {
         note("note: the database is unreachable. The list has all jobs, but older runs are missing");
     }
     Ok(0)
+}
+
+/// The rows of all jobs, and whether the database was down. Sorts them here, because older servers don't know `sort`.
+fn sorted<T>(
+    api: &Api,
+    query: &[(&str, String)],
+    order: JobOrder,
+    rows_of: impl Fn(&ApiResponse) -> Result<Vec<T>, Failure>,
+) -> Result<(Vec<T>, bool), Failure> {
+    let place = |job: JobSummary| Place {
+        number: order.number(job.id, job.updated_at, || job.next_fire_at),
+        key: name_key(&job.spec.name),
+        id: job.id,
+    };
+    let mut rows = Vec::new();
+    let is_from_ledger = api.pages("/jobs", query, 0, |page| {
+        rows.extend(page.read::<Vec<_>>()?.into_iter().map(place).zip(rows_of(page)?));
+        Ok(())
+    })?;
+    rows.sort_unstable_by(|one, other| order.compare(&one.0, &other.0));
+    Ok((rows.into_iter().map(|(_, row)| row).collect(), is_from_ledger))
 }
 
 /// Prints all fields, including those of a newer server.

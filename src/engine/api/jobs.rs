@@ -4,8 +4,11 @@ use async_trait::async_trait;
 
 use crate::engine::query::plan::Plan;
 use crate::engine::query::search::{Coming, JobList};
+use crate::engine::query::sorted::{SortedJobs, Sorting};
 use crate::engine::query::spellings::Spellings;
-use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, UnixMs};
+use crate::model::limits::PAGE_ROWS_MAX;
+use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, Rule, UnixMs};
+use crate::schedule::JobFires;
 use crate::store::JobFilter;
 
 use super::error::EngineError;
@@ -27,6 +30,26 @@ pub trait JobsApi: Send + Sync + 'static {
     fn job_existed(&self, id: JobId) -> bool;
     /// Matching jobs with ids greater than `after`.
     async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobList, EngineError>;
+    /// A page of jobs in any order. The default has no index, so it reads all matching jobs.
+    async fn sorted_jobs(&self, sorting: Sorting) -> Result<SortedJobs, EngineError> {
+        let mut all: Vec<Job> = Vec::new();
+        loop {
+            let page = self.jobs(&sorting.filter, all.last().map(|job| job.id), PAGE_ROWS_MAX).await?;
+            all.extend(page.jobs);
+            if !page.has_more {
+                let runs = |job: &Job| job.spec.is_enabled && self.paused_by(&job.spec.name).is_none();
+                return Ok(sorting.page_of(all, |job| JobFires::of(job).ok().filter(|_| runs(job))?.next_after(sorting.as_of)));
+            }
+        }
+    }
+    /// The names of those of these jobs that exist.
+    fn job_names(&self, ids: &[JobId]) -> Vec<Box<str>> {
+        ids.iter().filter_map(|id| Some(self.job(*id)?.spec.name)).collect()
+    }
+    /// The notifications of a job, with those that it inherits. None if nobody is told. The default knows only the job's own.
+    fn notification_rule(&self, id: JobId) -> Option<Rule> {
+        Rule::of(&[(None, self.job(id)?.spec.notify)])
+    }
     /// See `Changed::pending`.
     fn pending(&self, job: JobId) -> u32;
     /// Revisions of a job that are not in the database yet, newest first.

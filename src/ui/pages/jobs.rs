@@ -1,11 +1,17 @@
 //! The list of jobs: folders, filters, the last 24 hours of each job, and actions for several jobs.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 
+use crate::model::jobs::folder::{folders_of, lies_in};
+use crate::model::jobs::order::{JobOrder, SortBy, name_key};
 use crate::model::{FolderInfo, Job, Run, UnixMs};
-use crate::ui::charts::{Day, strip};
+use crate::ui::charts::{Day, Hours, number, strip};
 use crate::ui::time::Clock;
-use crate::ui::widgets::{button, icon, mark, name, query_value, state};
+use crate::ui::widgets::{button, icon, mark, name, plural, query_value, state};
+
+use super::job::schedule;
 
 pub struct JobRow<'a> {
     pub job: &'a Job,
@@ -20,6 +26,11 @@ pub struct JobRow<'a> {
 
 pub struct JobsPage<'a> {
     pub folders: &'a [FolderInfo],
+    /// The folders with a job that has failed, and has not succeeded since.
+    pub failing: BTreeSet<&'a str>,
+    pub order: JobOrder,
+    /// Whether this is the first page of the list.
+    pub is_first: bool,
     pub folder: &'a str,
     pub name: &'a str,
     pub label: &'a str,
@@ -42,8 +53,14 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                     h1 { @if page.folder.is_empty() { "Jobs" } @else { bdi { (page.folder) } } }
                     div.actions {
                         (folder_pause(page, clock))
-                        @if !page.folder.is_empty() { a.button data-needs="admin" href={ "/ui/access?folder=" (query_value(page.folder)) } { "Access" } }
-                        a.button.primary data-needs="editor" href={ "/ui/new?folder=" (query_value(page.folder)) } { (icon("plus")) "New job" }
+                        @let folder = query_value(page.folder);
+                        @if !page.folder.is_empty() {
+                            a.button data-needs="editor" href={ "/ui/folder?folder=" (folder) } { "Notifications" }
+                            a.button data-needs="admin" href={ "/ui/access?folder=" (folder) } { "Access" }
+                        }
+                        a.button data-needs="editor" href={ "/ui/import?folder=" (folder) } { "Import…" }
+                        a.button href={ "/ui/export?folder=" (folder) } { "Export" }
+                        a.button.primary data-needs="editor" href={ "/ui/new?folder=" (folder) } { (icon("plus")) "New job" }
                     }
                 }
                 form.filters action="/ui/jobs" role="search" aria-label="Filter jobs" {
@@ -52,8 +69,12 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                     input name="label" value=(page.label) placeholder="Label, such as team=ops" aria-label="Label";
                     (choice("last", "Last run", LAST, page.last))
                     (choice("paused", "Paused", PAUSED, page.paused))
+                    (choice("sort", "Order", ORDERS, &page.order.to_string()))
                     button.unscripted { "Filter" }
-                    p.muted { @if !page.last.is_empty() && page.next.is_some() { "at least " } (page.total) @if page.total == 1 { " job" } @else { " jobs" } }
+                    p.muted {
+                        @if !page.last.is_empty() && (page.next.is_some() || !page.is_first) { "at least " }
+                        (number(page.total as i64)) (plural(page.total, " job", " jobs"))
+                    }
                 }
                 form.picked method="post" action="/ui/do" {
                     // Enter in a checkbox presses the first button of its form. Outside of a dialog, this one does nothing.
@@ -68,7 +89,12 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                     }
                 }
                 @if page.rows.is_empty() { div.empty { h2 { "No jobs match" @if page.next.is_some() { " so far. The next page checks more jobs" } } p.actions { a.button href="/ui/jobs" { "Show all jobs" } } } }
-                @if let Some(next) = &page.next { nav.pages aria-label="More jobs" { a.button href={ "/ui/jobs?" (next) } { "Next" (icon("arrow")) } } }
+                @if page.next.is_some() || !page.is_first {
+                    nav.pages aria-label="More jobs" {
+                        @if !page.is_first { a href=(first_page(page, page.order)) { "First page" } }
+                        @if let Some(next) = &page.next { a.button href={ "/ui/jobs?" (next) } { "Next" (icon("arrow")) } }
+                    }
+                }
             }
         }
     }
@@ -86,6 +112,34 @@ const LAST: &[(&str, &str)] = &[
     ("lost", "Lost"),
 ];
 const PAUSED: &[(&str, &str)] = &[("", "Active or paused"), ("no", "Active"), ("yes", "Paused")];
+const ORDERS: &[(&str, &str)] = &[
+    ("name", "By name"),
+    ("-name", "By name, from Z"),
+    ("next_run", "Next run first"),
+    ("-next_run", "Next run last"),
+    ("-changed", "Newest change first"),
+    ("changed", "Oldest change first"),
+    ("-id", "Newest job first"),
+    ("id", "Oldest job first"),
+];
+
+/// The address of this list in an order.
+fn first_page(page: &JobsPage, order: JobOrder) -> String {
+    let filters = [("folder", page.folder), ("name", page.name), ("label", page.label), ("last", page.last), ("paused", page.paused)];
+    let given = filters.into_iter().filter(|(_, value)| !value.is_empty());
+    format!("/ui/jobs?{}sort={order}", given.map(|(name, value)| format!("{name}={}&", query_value(value))).collect::<String>())
+}
+
+/// The heading of a column. It sorts the list, or reverses it.
+fn sorter(page: &JobsPage, by: SortBy, title: &str) -> Markup {
+    let is_current = page.order.by == by;
+    let direction = is_current.then_some(if page.order.is_reversed { "descending" } else { "ascending" });
+    html! {
+        th.num[by != SortBy::Name] aria-sort=[direction] {
+            a.sorter href=(first_page(page, JobOrder { by, is_reversed: is_current && !page.order.is_reversed })) { (title) }
+        }
+    }
+}
 
 fn choice(name: &str, label: &str, choices: &[(&str, &str)], chosen: &str) -> Markup {
     html! { select name=(name) aria-label=(label) { @for (value, word) in choices { option value=(value) selected[*value == chosen] { (word) } } } }
@@ -93,28 +147,41 @@ fn choice(name: &str, label: &str, choices: &[(&str, &str)], chosen: &str) -> Ma
 
 /// The top folders, the subfolders of the open one, and its parents.
 fn tree(page: &JobsPage) -> Markup {
-    let parent = |path: &str| path.rsplit_once('/').map_or("", |(parent, _)| parent).to_owned();
-    let is_open = |path: &str| page.folder == path || page.folder.starts_with(&format!("{path}/"));
-    let is_shown = |folder: &&FolderInfo| {
-        let parent = parent(&folder.path);
-        parent.is_empty() || is_open(&parent)
-    };
     html! {
-        nav.tree aria-label="Folders" {
+        nav.tree aria-label="Folders" data-live="folders" {
             ul {
                 li { a href="/ui/jobs" aria-current=[page.folder.is_empty().then_some("page")] { "All jobs" span {} } }
-                @for folder in page.folders.iter().filter(is_shown) {
-                    li {
-                        a href={ "/ui/jobs?folder=" (query_value(&folder.path)) } aria-current=[(folder.path == page.folder).then_some("page")] {
-                            bdi { (folder.path) }
-                            @if folder.pause.is_some() { span.paused { (icon("paused")) span.hidden { "paused" } } }
-                            span { (folder.jobs) }
-                        }
-                    }
+                (subfolders(page, ""))
+            }
+        }
+    }
+}
+
+fn subfolders(page: &JobsPage, parent: &str) -> Markup {
+    let is_open = |path: &str| page.folder == path || lies_in(page.folder, path);
+    let mut inside: Vec<&FolderInfo> = page.folders.iter().filter(|folder| shown_parent(page, &folder.path) == parent).collect();
+    inside.sort_by_cached_key(|folder| name_key(&folder.path));
+    html! {
+        @for folder in inside {
+            li {
+                a href={ "/ui/jobs?folder=" (query_value(&folder.path)) } aria-current=[(folder.path == page.folder).then_some("page")] {
+                    bdi { (folder.path[parent.len()..].trim_start_matches('/')) }
+                    @if page.failing.contains(&*folder.path) { span.failed title="Has failing jobs" { (icon("failed")) span.hidden { "has failing jobs" } } }
+                    @if folder.pause.is_some() { span.paused title="Paused" { (icon("paused")) span.hidden { "paused" } } }
+                    span { (number(folder.jobs as i64)) }
+                }
+                @if is_open(&folder.path) {
+                    @let inner = subfolders(page, &folder.path);
+                    @if !inner.0.is_empty() { ul { (inner) } }
                 }
             }
         }
     }
+}
+
+/// The nearest folder above this one that the list has. The reader may have a role only on an inner folder.
+fn shown_parent<'a>(page: &JobsPage, path: &'a str) -> &'a str {
+    folders_of(path).find(|outer| page.folders.binary_search_by(|known| known.path.as_str().cmp(outer)).is_ok()).unwrap_or("")
 }
 
 fn folder_pause(page: &JobsPage, clock: &Clock) -> Markup {
@@ -149,16 +216,19 @@ fn folder_pause(page: &JobsPage, clock: &Clock) -> Markup {
 }
 
 fn table(page: &JobsPage, clock: &Clock) -> Markup {
+    let hours = Hours::of_last_day(clock);
+    let has_changes = page.order.by == SortBy::Changed;
     html! {
-        table.rows {
+        table.rows.jobs {
             thead {
                 tr {
                     th { input type="checkbox" aria-label="Select all on this page"; }
-                    th { "Job" }
+                    (sorter(page, SortBy::Name, "Job"))
                     th { "Last run" }
-                    th.wide { "Schedule" }
-                    th { "Last 24 hours" }
-                    th.num { "Next run" }
+                    th.schedule { "Schedule" }
+                    th { span.hidden { "Last 24 hours" } (hours.axis()) }
+                    (sorter(page, SortBy::NextRun, &format!("Next run, {}", clock.zone_words())))
+                    @if has_changes { (sorter(page, SortBy::Changed, "Changed")) }
                 }
             }
             tbody {
@@ -174,9 +244,10 @@ fn table(page: &JobsPage, clock: &Clock) -> Markup {
                                 None => {}
                             }
                         }
-                        td.short.wide title=[job.spec.schedule.as_deref()] { (row.in_words.as_deref().unwrap_or("No schedule")) }
-                        td.grow { (strip(&row.day, row.last.as_ref().map(|run| run.state))) }
+                        td.short.schedule title=[job.spec.schedule.as_deref()] { (schedule(&job.spec, row.in_words.as_deref(), clock).as_deref().unwrap_or("No schedule")) }
+                        td.grow { (strip(&row.day, row.last.as_ref().map(|run| run.state), &hours)) }
                         td.num { @if let Some(next) = row.next { (clock.when(next)) } }
+                        @if has_changes { td.num { (clock.distance(job.updated_at)) } }
                     }
                 }
             }

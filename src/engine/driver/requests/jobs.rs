@@ -7,14 +7,16 @@ use async_trait::async_trait;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::engine::api::{Changed, Coming, EngineError, JobChange, JobList, JobsApi, Plan, Requester, Spellings, WorkersApi};
+use crate::engine::api::{
+    Changed, Coming, EngineError, JobChange, JobList, JobsApi, Plan, Requester, SortedJobs, Sorting, Spellings, WorkersApi,
+};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::query::{plan, search};
 use crate::ledger::{Change, Command, Definition, FOLDER, Lane, Ledger, PackedJob, Reply, Request, Write, Written};
 use crate::model::jobs::namer::Namer;
 use crate::model::limits::PAGE_BYTES_MAX;
 use crate::model::rights::folder_change;
-use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, PausedBy, UnixMs};
+use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, PausedBy, Rule, UnixMs};
 use crate::os::lock::Locked;
 use crate::store::{JobFilter, JobPage};
 
@@ -124,6 +126,21 @@ impl JobsApi for EngineHandle {
         let _one_at_a_time = self.inner.reads.searches.acquire().await;
         let searched = tokio::task::spawn_blocking(move || search::jobs(&ledger, &filter, after, limit_rows)).await;
         searched.map_err(|_| EngineError::Unavailable("the search was stopped".into()))
+    }
+
+    async fn sorted_jobs(&self, sorting: Sorting) -> Result<SortedJobs, EngineError> {
+        let inner = self.inner.clone();
+        Ok(self.inner.look_aside(self.inner.shared.ledger(), move |ledger| inner.reads.sorted.locked().page(ledger, &sorting)).await)
+    }
+
+    fn job_names(&self, ids: &[JobId]) -> Vec<Box<str>> {
+        let ledger = self.inner.shared.ledger();
+        ids.iter().filter_map(|id| Some(ledger.packed_job(*id)?.head().name.into())).collect()
+    }
+
+    fn notification_rule(&self, id: JobId) -> Option<Rule> {
+        let ledger = self.inner.shared.ledger();
+        ledger.rule_of(ledger.packed_job(id)?)
     }
 
     fn pending(&self, job: JobId) -> u32 {

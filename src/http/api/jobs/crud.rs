@@ -20,6 +20,8 @@ use crate::model::{Job, JobId, JobSpec, Misfit, Revision, Run, UnixMs};
 use crate::store::JobFilter;
 use crate::views::jobs::{Deleted, JobView, warnings};
 
+use super::sorting;
+
 const TOTAL_COUNT: HeaderName = HeaderName::from_static("x-total-count");
 /// How often a patch is retried if somebody else changes the job at the same time.
 const PATCH_ATTEMPTS_MAX: u32 = 5;
@@ -28,17 +30,22 @@ const PATCH_ATTEMPTS_MAX: u32 = 5;
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     let query = &request.query;
     let filter = JobFilter { folder: lookup::folder(&context, query).await?, ..filter(query)? };
-    let after = query.one("cursor")?.map(read_cursor).transpose()?;
-    let limit = query.limit()?;
-    let is_current = context.engine.catch_up().await;
-    let page = context.engine.jobs(&filter, after, limit).await?;
-    let last_runs = lookup::last_runs(&context, &page.jobs).await?;
+    let (limit, is_current) = (query.limit()?, context.engine.catch_up().await);
+    let (jobs, total, next) = if sorting::order(query)?.is_some() {
+        let asked = sorting::read(query, filter, context.now_to_show(), limit)?;
+        let page = context.engine.sorted_jobs(asked.clone()).await?;
+        (page.jobs, page.total, page.places.last().filter(|_| page.has_more).map(|last| sorting::cursor(&asked, last)))
+    } else {
+        let page = context.engine.jobs(&filter, query.one("cursor")?.map(read_cursor).transpose()?, limit).await?;
+        let next = page.jobs.last().filter(|_| page.has_more).map(|last| format!("j{}", last.id));
+        (page.jobs, page.total, next)
+    };
+    let last_runs = lookup::last_runs(&context, &jobs).await?;
     let now = context.now_to_show();
-    let views: Vec<_> = page.jobs.iter().map(|job| view(&context, job, last_runs.newest.get(&job.id), now)).collect();
+    let views: Vec<_> = jobs.iter().map(|job| view(&context, job, last_runs.newest.get(&job.id), now)).collect();
     let mut response = reply::json(StatusCode::OK, &views)?;
-    response.headers_mut().insert(TOTAL_COUNT, page.total.into());
-    if let Some(last) = page.jobs.last().filter(|_| page.has_more) {
-        let next = query.with_cursor(&format!("j{}", last.id));
+    response.headers_mut().insert(TOTAL_COUNT, total.into());
+    if let Some(next) = next.map(|cursor| query.with_cursor(&cursor)) {
         reply::set(&mut response, LINK, &format!("</jobs?{next}>; rel=\"next\""));
     }
     reply::mark(&mut response, is_current, last_runs.is_from_ledger);
@@ -201,7 +208,7 @@ fn filter(query: &Query) -> Result<JobFilter, Problem> {
     Ok(JobFilter { name: query.one("name")?.map(str::to_owned), is_enabled: query.boolean("enabled")?, labels, ..JobFilter::default() })
 }
 
-pub fn read_cursor(text: &str) -> Result<JobId, Problem> {
+fn read_cursor(text: &str) -> Result<JobId, Problem> {
     let id = text.strip_prefix('j').and_then(|id| id.parse().ok());
     id.map(JobId).ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
 }

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::engine::api::{Changed, Coming, EngineError, JobChange, JobList, Plan, Requester};
+use crate::engine::api::{Changed, Coming, EngineError, JobChange, JobList, Plan, Requester, SortedJobs, Sorting};
 use crate::model::jobs::folder::{folders_of, lies_in};
 use crate::model::jobs::namer::Namer;
 use crate::model::notifications::target::HIDDEN;
-use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, Role, SpecText, UnixMs};
+use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, Role, Rule, SpecText, UnixMs};
 use crate::store::JobFilter;
 
 use super::checks::{EngineGuard, Outcome};
@@ -37,6 +37,30 @@ impl EngineGuard {
     pub async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Outcome<JobList> {
         let list = self.engine.get()?.jobs(&JobFilter { within: self.within(), ..filter.clone() }, after, limit).await?;
         Ok(JobList { jobs: list.jobs.into_iter().filter_map(|job| self.show(job)).collect(), ..list })
+    }
+
+    pub async fn sorted_jobs(&self, mut sorting: Sorting) -> Outcome<SortedJobs> {
+        sorting.filter.within = self.within();
+        let page = self.engine.get()?.sorted_jobs(sorting).await?;
+        let (jobs, places) = page.jobs.into_iter().zip(page.places).filter_map(|(job, place)| Some((self.show(job)?, place))).unzip();
+        Ok(SortedJobs { jobs, places, ..page })
+    }
+
+    pub fn job_names(&self, ids: &[JobId]) -> Vec<Box<str>> {
+        let mut names = self.engine.read(|engine| engine.job_names(ids));
+        names.retain(|name| self.caller.rights.on_job(name).is_some());
+        names
+    }
+
+    /// Leaves out the names of the targets if the caller may not read the settings that name them.
+    pub fn notification_rule(&self, id: JobId) -> Option<Rule> {
+        let rule = self.engine.read(|engine| engine.notification_rule(id)).filter(|_| self.sees(id))?;
+        let is_seen = match rule.folder.as_deref() {
+            None => true,
+            Some("") => self.caller.rights.somewhere() >= Some(Role::Editor),
+            Some(folder) => self.caller.rights.on_folder(folder).is_some(),
+        };
+        Some(if is_seen { rule } else { Rule { to: Vec::new(), ..rule } })
     }
 
     pub fn pending(&self, job: JobId) -> u32 {

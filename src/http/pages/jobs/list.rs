@@ -1,31 +1,36 @@
 //! `/ui/jobs`: finds jobs by the filters of the page.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use maud::Markup;
 
-use crate::engine::api::JobList;
-use crate::http::api::{jobs, lookup};
+use crate::engine::api::{SortedJobs, Sorting};
+use crate::http::api::jobs::sorting;
+use crate::http::api::lookup;
 use crate::http::context::Context;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::{Query, folder_path, not_allowed};
 use crate::http::message::reply::Answer;
 use crate::http::message::request::Request;
 use crate::http::pages::visit::Visit;
+use crate::model::jobs::folder::folders_of;
+use crate::model::jobs::order::Place;
 use crate::model::{JobId, RunState, Scope};
 use crate::store::{JobFilter, RunFilter, StoreError};
 use crate::ui::{self, JobRow, JobsPage};
 use crate::views::jobs::{after_pause, in_words, next_fires};
 
 /// How many jobs a page shows.
-const JOBS_SHOWN: u32 = 25;
+const JOBS_SHOWN: u32 = 50;
 /// How many jobs are read at once.
-const JOBS_AT_ONCE: u32 = 500;
+const JOBS_AT_ONCE: usize = 500;
 /// One page checks the last runs of at most this many jobs.
 const LOOKED_AT_MAX: usize = 5_000;
-/// If the ledger has this many runs with a state, the state is common.
+/// If the ledger has this many runs with a state, or the database this many jobs, the state is common.
 const LIVE_RUNS_MAX: usize = 2_000;
+const FAILING_MAX: usize = 10_000;
+const FAILURES: [RunState; 4] = [RunState::Failed, RunState::TimedOut, RunState::Lost, RunState::Unreachable];
 /// How many searches one page makes to find out which commas belong to a label.
 const LABEL_SEARCHES_MAX: usize = 10;
 
@@ -49,22 +54,28 @@ async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
         folder: optional(&folder),
         within: None,
     };
-    let after = query.one("cursor")?.map(jobs::read_cursor).transpose()?;
-    let (page, next) = find(context, &filter, query, after, JOBS_SHOWN).await?;
+    let asked = sorting::read(query, filter, visit.now(), JOBS_SHOWN)?;
+    let (page, next) = find(context, asked.clone(), &last).await?;
     let scopes: Vec<Scope> = page.jobs.iter().map(|job| Scope::Job(job.id)).collect();
-    let mut newest = lookup::last_runs(context, &page.jobs).await?.newest;
+    let (mut last_runs, days, failing) =
+        futures::try_join!(lookup::last_runs(context, &page.jobs), visit.last_days(&scopes), failing_jobs(context, &FAILURES))?;
     let mut rows = Vec::new();
-    for (job, day) in page.jobs.iter().zip(visit.last_days(&scopes).await?) {
+    for (job, day) in page.jobs.iter().zip(days) {
         let paused_by = context.engine.paused_by(&job.spec.name);
         let next = next_fires(job, after_pause(visit.now(), paused_by.as_ref()), 1).first().copied();
         let is_paused = !job.spec.is_enabled || paused_by.is_some();
-        rows.push(JobRow { job, in_words: in_words(&job.spec), next, is_paused, last: newest.remove(&job.id), day });
+        rows.push(JobRow { job, in_words: in_words(&job.spec), next, is_paused, last: last_runs.newest.remove(&job.id), day });
     }
-    let next = next.map(|after| query.with_cursor(&format!("j{after}")));
+    let next = next.map(|after| query.with_cursor(&sorting::cursor(&asked, &after)));
+    let failing = context.engine.job_names(&failing);
+    let failing: BTreeSet<&str> = failing.iter().flat_map(|name| folders_of(name)).collect();
     let all = context.engine.folders().await?;
     Ok(ui::jobs(
         &JobsPage {
             folders: &all,
+            failing,
+            order: asked.order,
+            is_first: asked.after.is_none(),
             folder: &folder,
             name: &name,
             label: &label,
@@ -98,85 +109,66 @@ async fn labels(context: &Context, text: &str) -> Result<Vec<(String, Option<Str
     Ok(labels)
 }
 
-/// A page of matching jobs, and the job after which the next page begins. The filter by last run checks possible jobs one after the other.
-/// If that takes too many, the page ends early, even if it is empty.
-async fn find(
-    context: &Context,
-    filter: &JobFilter,
-    query: &Query,
-    mut after: Option<JobId>,
-    limit: u32,
-) -> Result<(JobList, Option<JobId>), Problem> {
-    let states = match query.one("last")?.unwrap_or_default() {
+/// A page of matching jobs, and the position after which the next page begins. The filter by the `last` run checks possible jobs one after
+/// the other. If that takes too many, the page ends early, even if it is empty.
+async fn find(context: &Context, mut asked: Sorting, last: &str) -> Result<(SortedJobs, Option<Place>), Problem> {
+    let states = match last {
         "" => {
-            let page = context.engine.jobs(filter, after, limit).await?;
-            let next = page.jobs.last().filter(|_| page.has_more).map(|job| job.id);
+            let page = context.engine.sorted_jobs(asked).await?;
+            let next = page.places.last().filter(|_| page.has_more).cloned();
             return Ok((page, next));
         }
-        "bad" => vec![RunState::Failed, RunState::TimedOut, RunState::Lost, RunState::Unreachable],
+        "bad" => FAILURES.to_vec(),
         name => vec![RunState::from_name(name).ok_or_else(|| not_allowed("last", name, "a state"))?],
     };
-    let live = live_if_rare(context, &states).await;
-    let (mut found, mut seen) = (JobList::default(), 0);
+    let (limit, mut found, mut seen) = (asked.limit, SortedJobs::default(), 0);
+    asked.among = candidates(context, &states).await?;
+    // Most candidates match.
+    asked.limit = if asked.among.is_some() { 2 * (limit + 1) } else { JOBS_AT_ONCE };
     while seen < LOOKED_AT_MAX {
-        let page = match &live {
-            Some(live) => candidates(context, &states, live, filter, after).await?,
-            None => context.engine.jobs(filter, after, JOBS_AT_ONCE).await?,
-        };
-        for some in page.jobs.chunks(limit as usize + 1) {
+        let page = context.engine.sorted_jobs(asked.clone()).await?;
+        for (some, places) in page.jobs.chunks(limit + 1).zip(page.places.chunks(limit + 1)) {
             let last = lookup::last_runs(context, some).await?.newest;
-            for job in some {
+            for (job, place) in some.iter().zip(places) {
                 if last.get(&job.id).is_some_and(|run| states.contains(&run.state)) {
-                    if found.jobs.len() == limit as usize {
-                        return Ok((found, after));
+                    if found.jobs.len() == limit {
+                        return Ok((found, asked.after));
                     }
                     found.total += 1;
                     found.jobs.push(job.clone());
                 }
-                after = Some(job.id);
+                asked.after = Some(place.clone());
             }
         }
         if !page.has_more {
             return Ok((found, None));
         }
-        seen += page.jobs.len();
+        (seen, asked.limit) = (seen + page.jobs.len(), JOBS_AT_ONCE);
     }
-    Ok((found, after))
+    Ok((found, asked.after))
 }
 
-/// The jobs that have a run with one of these states in the ledger. None if the states are so common that any job can have them.
-async fn live_if_rare(context: &Context, states: &[RunState]) -> Option<BTreeSet<JobId>> {
+/// The jobs whose last run may have one of these states. None if the states are so common that any job can have them.
+async fn candidates(context: &Context, states: &[RunState]) -> Result<Option<HashSet<JobId>>, Problem> {
     if states.contains(&RunState::Succeeded) {
-        return None;
+        return Ok(None);
     }
-    let filter = RunFilter { states: states.to_vec(), ..RunFilter::default() };
-    let runs = context.engine.live_runs(&filter, None, LIVE_RUNS_MAX).await;
-    (runs.len() < LIVE_RUNS_MAX).then(|| runs.iter().map(|run| run.job_id).collect())
+    // Reads the ledger first. A run that is recorded in between is then in the database.
+    let live = context.engine.live_runs(&RunFilter { states: states.to_vec(), ..RunFilter::default() }, None, LIVE_RUNS_MAX).await;
+    let recorded = failing_jobs(context, states).await?;
+    let is_rare = live.len() < LIVE_RUNS_MAX && recorded.len() < FAILING_MAX;
+    Ok(is_rare.then(|| live.iter().map(|run| run.job_id).chain(recorded).collect()))
 }
 
-/// A page of the matching jobs whose last run may have one of these states: those that the database names, and those of `live`.
-async fn candidates(
-    context: &Context,
-    states: &[RunState],
-    live: &BTreeSet<JobId>,
-    filter: &JobFilter,
-    after: Option<JobId>,
-) -> Result<JobList, Problem> {
-    let mut after = after.unwrap_or(JobId(i64::MIN));
-    loop {
-        let recorded = match context.store.failing_jobs(states, after, JOBS_AT_ONCE).await {
-            Err(StoreError::Unavailable(_)) => Vec::new(),
-            recorded => recorded?,
-        };
-        let last = recorded.last().copied();
-        let live = live.iter().copied().filter(|id| *id > after && last.is_none_or(|last| *id <= last));
-        let ids: BTreeSet<JobId> = live.chain(recorded).collect();
-        let jobs = ids.into_iter().filter_map(|id| context.engine.job(id));
-        let jobs: Vec<_> =
-            jobs.filter(|job| filter.accepts(&job.spec.name, job.spec.is_enabled) && filter.accepts_labels(&job.spec)).collect();
-        match last {
-            Some(last) if jobs.is_empty() => after = last,
-            _ => return Ok(JobList { jobs, has_more: last.is_some(), ..JobList::default() }),
+/// The jobs that have had one of these states since their last success, up to about `FAILING_MAX`. None while the database is down.
+async fn failing_jobs(context: &Context, states: &[RunState]) -> Result<Vec<JobId>, Problem> {
+    let mut jobs = Vec::new();
+    while jobs.len() < FAILING_MAX {
+        match context.store.failing_jobs(states, jobs.last().copied().unwrap_or(JobId(i64::MIN)), FAILING_MAX as u32).await {
+            Ok(more) if !more.is_empty() => jobs.extend(more),
+            Ok(_) | Err(StoreError::Unavailable(_)) => break,
+            Err(error) => return Err(error.into()),
         }
     }
+    Ok(jobs)
 }
