@@ -1,11 +1,23 @@
 //! The forms of the list of jobs, and starting a job.
 
+use serde_json::json;
+
+use crate::api::Api;
 use crate::user::{Form, User, has, says};
 
 use super::YES;
 
 pub fn start(user: &mut User) {
     user.uses(Form::at("/ui/jobs/1", "[value=run]"), &has(".story"));
+    user.uses(Form::at("/ui/jobs/1/run", "[value=start]"), &has(".story"));
+}
+
+pub fn start_with_parameters(user: &mut User, api: &Api) {
+    let job =
+        api.create(json!({"name": "load", "command": "echo loads $DAY", "parameters": {"DAY": null}, "worker_selector": {"stays": "yes"}}));
+    user.has_changed(1);
+    let form = Form::at(&format!("/ui/jobs/{}/run", job["id"]), "[value=start]").with("value.DAY", "monday");
+    user.uses(form.refusing("value.DAY", "", "needs a value"), &says("DAY=monday"));
 }
 
 pub fn several_jobs(user: &mut User) {

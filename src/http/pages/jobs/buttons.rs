@@ -16,7 +16,7 @@ use crate::http::message::request::Request;
 use crate::http::pages::visit::Visit;
 use crate::model::{Folder, JobId, JobRecord, JobSpec, Pause, Revision, Role, Run, RunId, RunState};
 
-use super::confirm;
+use super::{confirm, start};
 
 /// How many revisions of a job are searched for one.
 const VERSIONS_MAX: u32 = 1_000;
@@ -34,10 +34,16 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
         ("resume", Some(path)) => pause_folder(&context, path, None).await?,
         ("cancel", None) => drop(context.engine.cancel(run()?, context.caller.requester(None)).await?),
         ("again", None) => return Ok(reply::redirect(&format!("/ui/runs/{}", run_again(&context, run()?).await?))),
+        ("start", None) => return start::submit(&context, form).await,
         (action, _) => {
             let jobs: Vec<JobId> = form.all("job").filter_map(|id| id.trim().parse().ok().map(JobId)).collect();
             if jobs.is_empty() {
                 return Err(Problem::malformed("no job is selected. Select at least one"));
+            }
+            if let ("run", [id]) = (action, jobs.as_slice())
+                && visit.job(*id).is_some_and(|job| !job.spec.parameters.is_empty())
+            {
+                return Ok(reply::redirect(&format!("/ui/jobs/{id}/run")));
             }
             if (jobs.len() > 1 || action == "delete") && one("sure").is_none() {
                 return confirm::ask(&visit, action, &jobs, back);
@@ -68,7 +74,7 @@ async fn run_again(context: &Context, id: RunId) -> Result<RunId, Problem> {
     let (job, _) = lookup::load(context, run.job_id).await?;
     if let Some(name) = run.parameters.keys().find(|name| !job.spec.parameters.contains_key(*name)) {
         let why = format!(
-            "this run had the parameter `{name}`, which the job no longer declares. Declare it again, or use “Run now” on the page of the job"
+            "this run had the parameter `{name}`, which the job no longer declares. Declare it again, or use “Run now…” on the page of the job"
         );
         return Err(Problem::unprocessable("unknown_field", why));
     }
@@ -104,7 +110,10 @@ async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], action
 async fn act_on(context: &Context, id: JobId, action: &str, version: Revision) -> Result<Option<Run>, Problem> {
     let (engine, requester) = (&context.engine, context.caller.requester(None));
     let change = match action {
-        "run" => return Ok(Some(engine.trigger(id, BTreeMap::new(), requester).await?.run)),
+        "run" => {
+            engine.job(id).iter().try_for_each(start::check_defaults)?;
+            return Ok(Some(engine.trigger(id, BTreeMap::new(), requester).await?.run));
+        }
         "delete" => JobChange::Delete { id, expected: None },
         "pause" | "resume" => {
             let (job, _) = lookup::load(context, id).await?;

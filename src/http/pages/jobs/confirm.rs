@@ -25,11 +25,16 @@ pub async fn deletion(context: Arc<Context>, request: Request) -> Answer {
 
 /// Asks for confirmation, with the number of affected jobs.
 pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str) -> Answer {
-    let (verb, text) = match action {
-        "run" => ("Run", "Each job starts once, now."),
-        "pause" => ("Pause", "Their schedules start no runs until you resume them. Running commands continue."),
-        "resume" => ("Resume", "Their schedules start runs again."),
-        "delete" => ("Delete", "They start no more runs. Running commands continue, and the history stays."),
+    let has_parameters = |id: &JobId| visit.job(*id).is_some_and(|job| !job.spec.parameters.is_empty());
+    let (verb, text) = match (action, ids.len()) {
+        ("run", _) if ids.iter().any(has_parameters) => {
+            ("Run", "Each job starts once, now, with the defaults of its parameters. A job does not start if a parameter has no default.")
+        }
+        ("run", _) => ("Run", "Each job starts once, now."),
+        ("pause", _) => ("Pause", "Their schedules start no runs until you resume them. Running commands continue."),
+        ("resume", _) => ("Resume", "Their schedules start runs again."),
+        ("delete", 1) => ("Delete", "It starts no more runs. Running commands continue, and the history stays."),
+        ("delete", _) => ("Delete", "They start no more runs. Running commands continue, and the history stays."),
         _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
     };
     let mut names: Vec<String> = ids.iter().filter_map(|id| Some(visit.job(*id)?.spec.name.into())).take(NAMES_SHOWN).collect();

@@ -9,17 +9,19 @@ use crate::http::api::jobs::schedules;
 use crate::http::api::lookup;
 use crate::http::context::Context;
 use crate::http::message::problem::Problem;
+use crate::http::message::query::not_allowed;
 use crate::http::message::reply::Answer;
 use crate::http::message::request::Request;
 use crate::http::pages::visit::Visit;
-use crate::model::text::visible_json;
-use crate::model::{Job, JobSpec};
+use crate::model::{Job, JobSpec, WorkerState, has_labels};
 use crate::store::RunFilter;
+use crate::ui::pages::job::{History, Period, as_yaml};
 use crate::ui::{self, JobPage, Tab};
-use crate::views::jobs::{after_pause, next_fires};
 
-/// How many runs the page of a job reads.
-const RUNS_OF_WEEK: u32 = 2_000;
+use super::history;
+
+const RUNS_SHOWN: u32 = 20;
+const NEXT_RUNS_SHOWN: u32 = 3;
 const CHANGES_SHOWN: usize = 50;
 
 /// `GET /ui/jobs/{id}` and its tabs.
@@ -38,24 +40,38 @@ pub async fn changes(context: Arc<Context>, request: Request) -> Answer {
 async fn job_tab(context: &Arc<Context>, request: Request, tab: Tab) -> Answer {
     let (job, _) = lookup::load(context, request.job_id()?).await?;
     let visit = Visit::of(context, &request.headers).about(&job.spec);
-    visit.show("jobs", &job.spec.name, &context.refreshes.share(visit.refresh_key(&request), content(&visit, &job, tab)).await?)
+    let days = request.query.one("days")?;
+    let period = days.map_or(Ok(Period::default()), |days| Period::of_days(days).ok_or_else(|| not_allowed("days", days, "1, 7 or 30")))?;
+    visit.show("jobs", &job.spec.name, &context.refreshes.share(visit.refresh_key(&request), content(&visit, &job, tab, period)).await?)
 }
 
-async fn content(visit: &Visit<'_>, job: &Job, tab: Tab) -> Result<Markup, Problem> {
+async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Result<Markup, Problem> {
     let context = visit.context;
-    let filter = RunFilter { job: Some(job.id), since: Some(visit.clock.day(6)), ..RunFilter::default() };
-    let runs = visit.runs(&filter, if tab == Tab::Runs { RUNS_OF_WEEK } else { 10 }).await?;
-    let paused_by = context.engine.paused_by(&job.spec.name);
-    let next = next_fires(job, after_pause(visit.now(), paused_by.as_ref()), 4);
-    let ahead = schedules::of_job(context, job, 1);
-    let clock_changes = ahead.clock_changes.into_iter().map(|change| change.in_words).collect();
-    let page = JobPage { job, in_words: ahead.in_words, next, clock_changes, paused_by, runs: &runs };
+    let of_job = RunFilter { job: Some(job.id), ..RunFilter::default() };
+    let runs = async {
+        match tab {
+            Tab::Runs => futures::try_join!(visit.runs(&of_job, RUNS_SHOWN), history::read(visit, job.id, period)),
+            Tab::Definition | Tab::Changes => Ok((Vec::new(), History::default())),
+        }
+    };
+    let ((runs, history), mut last_runs) = futures::try_join!(runs, lookup::last_runs(context, std::slice::from_ref(job)))?;
+    let ahead = schedules::of_job(context, job, NEXT_RUNS_SHOWN);
+    let workers = context.engine.workers();
+    let page = JobPage {
+        job,
+        in_words: ahead.in_words,
+        next: ahead.next,
+        clock_changes: ahead.clock_changes.into_iter().map(|change| change.in_words).collect(),
+        paused_by: context.engine.paused_by(&job.spec.name),
+        runs: &runs,
+        last: last_runs.newest.remove(&job.id),
+        workers: workers.iter().filter(|worker| worker.state == WorkerState::Ready && has_labels(&job.spec, &worker.labels)).count(),
+        rule: context.engine.notification_rule(job.id),
+        history,
+    };
     Ok(match tab {
         Tab::Runs => ui::job(&page, &visit.clock),
-        Tab::Definition => {
-            let text = serde_json::to_string_pretty(&written(&job.spec)?).map_err(Problem::internal)?;
-            ui::definition(&page, &visible_json(&text), &visit.clock)
-        }
+        Tab::Definition => ui::definition(&page, &as_yaml(&job.spec), &visit.clock),
         Tab::Changes => ui::changes(&page, &lookup::revisions(context, job.id, CHANGES_SHOWN as u32).await?, &visit.clock),
     })
 }

@@ -1,0 +1,68 @@
+//! Reads the runs of one job for the charts of its page. The counts always cover the whole period. Of many runs, it reads only a sample.
+
+use futures::future::try_join_all;
+
+use crate::http::message::problem::Problem;
+use crate::http::pages::visit::Visit;
+use crate::model::fates::{STEP_MS, start_of, step_of};
+use crate::model::{JobId, RunState, Scope, UnixMs};
+use crate::store::{RunFilter, StoreError};
+use crate::ui::pages::job::{History, Period, Sample};
+
+/// A period with this many runs gets a sample.
+const RUNS_MAX: u32 = 1_500;
+/// With a sample: how many runs without success are read for marks.
+const PROBLEMS_MAX: u32 = 150;
+/// A sample divides the period into this many parts at most, and reads this many runs of each.
+const PARTS_MAX: i64 = 30;
+const RUNS_OF_PART: u32 = 20;
+const PARTS_MS: [i64; 8] = [STEP_MS, 3 * STEP_MS, HOUR_MS, 2 * HOUR_MS, 3 * HOUR_MS, 6 * HOUR_MS, 12 * HOUR_MS, 24 * HOUR_MS];
+const HOUR_MS: i64 = 3_600_000;
+/// How many parts are read at the same time.
+const AT_ONCE: usize = 4;
+/// How many unexplained runs of all jobs are searched for those of this one.
+const UNEXPLAINED_MAX: u32 = 1_000;
+
+pub async fn read(visit: &Visit<'_>, job: JobId, period: Period) -> Result<History, Problem> {
+    let (store, scopes, (from, to)) = (&visit.context.store, [Scope::Job(job)], period.bounds(&visit.clock));
+    let mut history = History { period, ..History::default() };
+    match futures::try_join!(store.fates(&scopes, step_of(from), step_of(to)), store.unexplained(from, to, UNEXPLAINED_MAX)) {
+        Ok((counted, unexplained)) => {
+            history.counted = Some(counted.into_iter().map(|(_, step, fates)| (step, fates)).collect());
+            history.unexplained = unexplained.iter().filter(|run| run.job_id == job).count();
+            history.has_more_unexplained = unexplained.len() == UNEXPLAINED_MAX as usize;
+        }
+        Err(StoreError::Unavailable(_)) => {}
+        Err(error) => return Err(error.into()),
+    }
+    let counted = || history.counted.iter().flatten();
+    let first = counted().next().map(|(step, _)| start_of(*step));
+    let filter = RunFilter { job: Some(job), since: Some(from), ..RunFilter::default() };
+    if counted().map(|(_, fates)| fates.recorded() - fates.skipped).sum::<i64>() < i64::from(RUNS_MAX) {
+        history.runs = visit.runs(&filter, RUNS_MAX).await?;
+        if history.runs.len() < RUNS_MAX as usize {
+            return Ok(history);
+        }
+    }
+    let states = RunState::ALL.into_iter().filter(|state| !matches!(state, RunState::Succeeded | RunState::Queued | RunState::Staged));
+    history.runs = visit.runs(&RunFilter { states: states.collect(), ..filter }, PROBLEMS_MAX).await?;
+    history.sample = Some(sample(visit, job, first.unwrap_or(from), to).await?);
+    Ok(history)
+}
+
+/// The last runs of each part of a span of time.
+async fn sample(visit: &Visit<'_>, job: JobId, from: UnixMs, to: UnixMs) -> Result<Sample, Problem> {
+    let part_ms = PARTS_MS.into_iter().find(|part_ms| part_ms * PARTS_MAX >= to.since(from)).unwrap_or(24 * HOUR_MS);
+    let part = |until: UnixMs| {
+        let states = vec![RunState::Succeeded, RunState::Failed, RunState::TimedOut];
+        RunFilter { job: Some(job), states, since: Some(from.max(until - part_ms)), until: Some(until), ..RunFilter::default() }
+    };
+    let ends = (0..).map(|ago| to - ago * part_ms).take_while(|until| *until > from);
+    let parts: Vec<RunFilter> = ends.map(part).collect();
+    let mut runs = Vec::new();
+    for some in parts.chunks(AT_ONCE) {
+        let asked: Vec<_> = some.iter().map(|filter| visit.runs(filter, RUNS_OF_PART)).collect();
+        runs.extend(try_join_all(asked).await?.into_iter().flatten());
+    }
+    Ok(Sample { runs, each: RUNS_OF_PART, part_ms })
+}

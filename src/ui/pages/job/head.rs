@@ -1,0 +1,225 @@
+//! The part of a job's page that all tabs have: what the job does, when and where it runs, and who is told.
+
+use maud::{Markup, html};
+
+use crate::model::jobs::folder::{folders_of, split};
+use crate::model::text::shell::quoted;
+use crate::model::{Action, Event, Job, JobSpec, PausedBy, Rule, Run, RunState, UnixMs, form};
+use crate::ui::time::{Clock, span};
+use crate::ui::widgets::{button, icon, linked, mark, plural, prose, query_value, schedule_warning, state};
+
+use super::history::History;
+
+/// How much of a command the head shows. The definition has all of it.
+const LINES_SHOWN: usize = 6;
+const CHARS_SHOWN: usize = 600;
+
+pub struct JobPage<'a> {
+    pub job: &'a Job,
+    pub in_words: Option<String>,
+    pub next: Vec<UnixMs>,
+    /// Descriptions of the next clock changes.
+    pub clock_changes: Vec<String>,
+    pub paused_by: Option<PausedBy>,
+    /// The newest runs, newest first.
+    pub runs: &'a [Run],
+    /// The latest run that was not skipped.
+    pub last: Option<Run>,
+    /// How many workers take runs, and have the labels that the job needs.
+    pub workers: usize,
+    /// The notifications, with inherited ones. It has no targets if the reader may not know them.
+    pub rule: Option<Rule>,
+    pub history: History,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Tab {
+    Runs,
+    Definition,
+    Changes,
+}
+
+/// When a job runs, in words. None if it only runs when somebody starts it.
+pub fn schedule(spec: &JobSpec, in_words: Option<&str>, clock: &Clock) -> Option<String> {
+    let once = || spec.at.map(|at| format!("Once, at {}, {}", clock.when(at), clock.zone_words()));
+    in_words.or(spec.schedule.as_deref()).map(str::to_owned).or_else(once)
+}
+
+pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
+    let (job, spec) = (page.job, &page.job.spec);
+    html! {
+        nav.crumbs aria-label="Folder" { (crumbs(&spec.name)) }
+        header.title {
+            h1 { bdi { (split(&spec.name).1) } }
+            span data-live="state" {
+                @match &page.last {
+                    _ if !spec.is_enabled => { (mark("paused", "Paused")) }
+                    Some(run) if run.state == RunState::Running => {
+                        (mark("running", &format!("Running for {}", span(clock.now().since(run.started_at.unwrap_or(run.scheduled_at))))))
+                    }
+                    Some(run) => { (state(run.state)) }
+                    None => {}
+                }
+            }
+            (actions(job))
+        }
+        @if let Some(text) = &spec.description { p.description { (linked(text.trim())) } }
+        (command(job))
+        @if let Some(pause) = &page.paused_by {
+            div.notice.paused {
+                (icon("paused"))
+                p {
+                    "The folder " b { (pause.folder) } " is paused"
+                    @if let Some(until) = pause.until { " until " (clock.when(until)) ", " (clock.zone_words()) }
+                    @if let Some(reason) = &pause.reason { ": " (reason) } "."
+                }
+            }
+        }
+        (schedule_warning(spec.schedule.as_deref()))
+        (facts(page, clock))
+        nav.tabs aria-label="This job" {
+            @for (place, name, path) in [(Tab::Runs, "Runs", ""), (Tab::Definition, "Definition", "/definition"), (Tab::Changes, "Changes", "/changes")] {
+                a href={ "/ui/jobs/" (job.id) (path) } aria-current=[(place == tab).then_some("page")] { (name) }
+            }
+        }
+    }
+}
+
+pub fn crumbs(name: &str) -> Markup {
+    let folders: Vec<&str> = folders_of(name).collect();
+    html! {
+        a href="/ui/jobs" { "Jobs" } " /"
+        @for folder in folders.iter().rev() { " " a href={ "/ui/jobs?folder=" (query_value(folder)) } { bdi { (split(folder).1) } } " /" }
+    }
+}
+
+fn actions(job: &Job) -> Markup {
+    html! {
+        div.actions {
+            @if job.spec.parameters.is_empty() { (button("run", "job", job.id, "primary", &html! { (icon("run")) "Run now" })) }
+            @else { a.button.primary data-needs="operator" href={ "/ui/jobs/" (job.id) "/run" } { (icon("run")) "Run now…" } }
+            @if job.spec.is_enabled { (button("pause", "job", job.id, "", &html! { (icon("paused")) "Pause" })) }
+            @else { (button("resume", "job", job.id, "", &html! { "Resume" })) }
+            a.button data-needs="editor" href={ "/ui/jobs/" (job.id) "/edit" } { "Edit" }
+            details.menu.others {
+                summary.button { "More" }
+                div {
+                    a data-needs="editor" href={ "/ui/new?copy=" (job.id) } { "Copy…" }
+                    a href={ "/ui/export?job=" (job.id) } { "Export" }
+                    a href={ "/ui/why?job=" (job.id) } { "Why didn’t it run?" }
+                    a.delete data-needs="editor" href={ "/ui/jobs/" (job.id) "/delete" } { "Delete…" }
+                }
+            }
+        }
+    }
+}
+
+/// The beginning of the command, the program or the request.
+pub fn command(job: &Job) -> Markup {
+    let (kind, text) = match job.spec.action() {
+        Some(Action::Command(command)) => ("Command", command.trim_end().to_owned()),
+        Some(Action::Exec(words)) => ("Program", words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")),
+        Some(Action::Http(request)) => ("Request", format!("{} {}", value_name(request.method), request.public_url())),
+        None => return html! {},
+    };
+    let start: String = text.split_inclusive('\n').take(LINES_SHOWN).flat_map(str::chars).take(CHARS_SHOWN).collect();
+    html! {
+        div.command {
+            span { (kind) }
+            pre { @if start.starts_with('\n') { "\n" } (start.trim_end()) @if start.len() < text.len() { " …" } }
+            @if start.len() < text.len() { a href={ "/ui/jobs/" (job.id) "/definition" } { "Show all" } }
+            @else if let Some(shell) = &job.spec.shell { span { "in " code { (shell) } } }
+        }
+    }
+}
+
+fn facts(page: &JobPage, clock: &Clock) -> Markup {
+    let spec = &page.job.spec;
+    html! {
+        dl.facts.of-job data-live="facts" {
+            div {
+                dt { "Schedule" }
+                dd { (schedule(spec, page.in_words.as_deref(), clock).as_deref().unwrap_or("Only when somebody starts it")) }
+                @if let Some(text) = &spec.schedule { dd.muted { code { (text) } } }
+                @if let Some(at) = spec.starts_at.filter(|at| *at > clock.now()) { dd.muted { "From " (clock.when(at)) ", " (clock.zone_words()) } }
+                @if let Some(at) = spec.ends_at { dd.muted { "Until " (clock.when(at)) ", " (clock.zone_words()) } }
+            }
+            @if let Some((first, more)) = page.next.split_first() {
+                div {
+                    dt { (plural(page.next.len(), "Next run, ", "Next runs, ")) (clock.zone_words()) }
+                    dd { time { (clock.when(*first)) } " " (clock.distance(*first)) }
+                    @if !more.is_empty() { dd.muted { @for (index, at) in more.iter().enumerate() { @if index > 0 { " · " } time { (clock.when(*at)) } } } }
+                }
+            }
+            div { dt { "Runs on" } (place(spec, page.workers)) }
+            div { dt { "Notifies" } (notified(page.rule.as_ref())) }
+            div {
+                dt { "Limits" }
+                dd { @match spec.timeout_s { Some(s) => { "Stops after " (duration(s)) } None => { "No time limit" } } }
+                dd.muted { @match spec.retry.max_attempts { 1 => { "No retries" } attempts => { "Up to " (attempts) " attempts" } } }
+            }
+            div { dt { "If it is still running" } (choice("overlap", &value_name(spec.overlap))) }
+            @if spec.schedule.is_some() || spec.at.is_some() { div { dt { "Missed runs that start late" } (choice("catch_up", &value_name(spec.catch_up))) } }
+            @if !spec.labels.is_empty() {
+                div {
+                    dt { "Labels" }
+                    dd { @for (name, value) in &spec.labels { @let label = format!("{name}={value}"); a href={ "/ui/jobs?label=" (query_value(&label)) } { code { (label) } } " " } }
+                }
+            }
+            @if !page.clock_changes.is_empty() {
+                div.clocks { dt { "When the clocks change" } @for change in &page.clock_changes { dd { (change) } } }
+            }
+        }
+    }
+}
+
+fn place(spec: &JobSpec, workers: usize) -> Markup {
+    html! {
+        dd {
+            @if spec.worker_selector.is_empty() { "Any worker" } @else { "Workers with" }
+            @for (name, value) in &spec.worker_selector { " " code { (name) "=" (value) } }
+            @if let Some(user) = &spec.user { ", as " code { (user) } }
+            @if let Some(directory) = &spec.working_dir { ", in " code { (directory) } }
+        }
+        @if workers == 0 { dd { (mark("skipped", "None is ready")) } } @else { dd.muted { (workers) (plural(workers, " is ready", " are ready")) } }
+    }
+}
+
+fn notified(rule: Option<&Rule>) -> Markup {
+    let Some(rule) = rule else { return html! { dd { "Nobody" } } };
+    let event = |event: &Event| match event {
+        Event::Failure if rule.after_failures > 1 => format!("{} failures in a row", rule.after_failures),
+        Event::Failure | Event::Recovery => event.name().to_owned(),
+        Event::Missed | Event::Late | Event::Overdue => format!("{} runs", event.name()),
+        Event::LongRunning => "long runs".to_owned(),
+    };
+    html! {
+        dd {
+            @if rule.to.is_empty() { "Others" } @else { bdi { (rule.to.join(", ")) } }
+            @match rule.folder.as_deref() {
+                None => {}
+                Some("") => { ", as for all jobs" }
+                Some(folder) => { ", as set on the folder " bdi { (folder) } }
+            }
+        }
+        dd.muted { "Of " (rule.on.iter().map(event).collect::<Vec<_>>().join(", ")) }
+    }
+}
+
+/// A duration without the parts that are zero.
+fn duration(seconds: u32) -> String {
+    let parts = [(seconds / 3_600, "h"), (seconds / 60 % 60, "min"), (seconds % 60, "s")];
+    parts.iter().filter(|(count, _)| *count > 0).map(|(count, unit)| format!("{count} {unit}")).collect::<Vec<_>>().join(" ")
+}
+
+/// The name of a value of an enum in the API.
+fn value_name(value: impl serde::Serialize) -> String {
+    serde_json::json!(value).as_str().unwrap_or_default().to_owned()
+}
+
+/// Describes the value of a field, with the text from its type.
+fn choice(field: &str, value: &str) -> Markup {
+    let choices = form::choices(&JobSpec::schema()["properties"][field]);
+    let meaning = choices.into_iter().find(|(name, _)| *name == value).map_or(value, |(_, meaning)| meaning.trim_end_matches('.'));
+    html! { dd { (prose(meaning)) } dd.muted { code { (field) ": " (value) } } }
+}

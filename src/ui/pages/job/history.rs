@@ -1,0 +1,123 @@
+//! The runs of one job in a period.
+
+use std::collections::{BTreeMap, HashSet};
+
+use crate::model::fates::{start_of, step_of};
+use crate::model::{Fates, Run, RunId, RunState, Trigger, UnixMs};
+use crate::ui::charts::{RESULTS, last_day};
+use crate::ui::time::Clock;
+
+#[derive(Clone, Copy, PartialEq, Default)]
+pub enum Period {
+    Day,
+    #[default]
+    Week,
+    Month,
+}
+
+impl Period {
+    pub const ALL: [Period; 3] = [Period::Day, Period::Week, Period::Month];
+
+    pub fn of_days(text: &str) -> Option<Period> {
+        Period::ALL.into_iter().find(|period| text.parse() == Ok(period.days()))
+    }
+
+    pub fn days(self) -> i64 {
+        match self {
+            Period::Day => 1,
+            Period::Week => 7,
+            Period::Month => 30,
+        }
+    }
+
+    pub fn name(self) -> String {
+        if self == Period::Day { "24 hours".to_owned() } else { format!("{} days", self.days()) }
+    }
+
+    /// The first instant, and the end of the present step. A period of several days begins at midnight.
+    pub fn bounds(self, clock: &Clock) -> (UnixMs, UnixMs) {
+        let (first, end) = last_day(clock.now());
+        (if self == Period::Day { start_of(first) } else { clock.day(self.days() - 1) }, start_of(end))
+    }
+}
+
+#[derive(Default)]
+pub struct History {
+    pub period: Period,
+    /// The counts of the scheduled runs by step. None while the database is down.
+    pub counted: Option<Vec<(i32, Fates)>>,
+    /// Runs that were due and have no record.
+    pub unexplained: usize,
+    pub has_more_unexplained: bool,
+    /// All runs, newest first. If there is a sample, only the newest ones without success.
+    pub runs: Vec<Run>,
+    /// Stands for the runs if they are too many to read.
+    pub sample: Option<Sample>,
+}
+
+/// The last runs of each part of a period.
+pub struct Sample {
+    pub runs: Vec<Run>,
+    /// The maximum number of runs from one part.
+    pub each: u32,
+    pub part_ms: i64,
+}
+
+impl History {
+    /// The counts in which a run that has recovered has succeeded.
+    fn settled(&self) -> impl Iterator<Item = (i32, Fates)> {
+        self.counted.iter().flatten().map(|(step, fates)| (*step, fates.after_retries()))
+    }
+
+    pub(super) fn total(&self) -> Fates {
+        sum(self.settled().map(|(_, fates)| fates))
+    }
+
+    pub(super) fn recovered(&self) -> i64 {
+        self.counted.iter().flatten().map(|(_, fates)| fates.recovered).sum()
+    }
+
+    pub(super) fn by_hand(&self) -> usize {
+        self.runs.iter().filter(|run| run.trigger == Trigger::Manual).count()
+    }
+
+    /// The results by step. They come from the runs if all are known, because the counts lack manual runs.
+    pub(super) fn steps(&self) -> BTreeMap<i32, Fates> {
+        if self.sample.is_some() {
+            return self.settled().collect();
+        }
+        let mut steps: BTreeMap<i32, Fates> = BTreeMap::new();
+        for run in self.last_attempts().filter(|run| run.state.is_final() && run.skipped_count.unwrap_or(1) == 1) {
+            steps.entry(step_of(run.scheduled_at)).or_default().count(run.state, false, 1);
+        }
+        // One row can stand for the skipped runs of many steps.
+        for (step, counted) in self.settled() {
+            let fates = steps.entry(step).or_default();
+            fates.skipped = fates.skipped.max(counted.skipped);
+        }
+        steps
+    }
+
+    /// The runs that get a mark of their own, newest first. The counts tell whether a failure has recovered, if its retry is not known.
+    pub(super) fn marked<'a>(&'a self, steps: &'a BTreeMap<i32, Fates>) -> impl Iterator<Item = &'a Run> {
+        let is_counted = |run: &Run| {
+            let fates = steps.get(&step_of(run.scheduled_at));
+            RESULTS.iter().any(|(state, count)| *state == run.state && fates.is_some_and(|fates| count(fates) > 0))
+        };
+        let stands_out = |run: &&Run| !matches!(run.state, RunState::Succeeded | RunState::Staged | RunState::Queued);
+        self.last_attempts().filter(stands_out).filter(move |run| self.sample.is_none() || !run.state.is_final() || is_counted(run))
+    }
+
+    /// Leaves out the attempts that a later one has replaced. Only the last attempt that has started decides how a run ended.
+    fn last_attempts(&self) -> impl Iterator<Item = &Run> {
+        let retried: HashSet<RunId> = self.runs.iter().filter(|run| run.started_at.is_some()).filter_map(|run| run.retry_of).collect();
+        self.runs.iter().filter(move |run| !retried.contains(&run.id))
+    }
+}
+
+pub(super) fn sum(all: impl Iterator<Item = Fates>) -> Fates {
+    all.fold(Fates::default(), |mut total, fates| {
+        total += fates;
+        total
+    })
+}

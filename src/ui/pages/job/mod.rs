@@ -1,0 +1,107 @@
+//! The page of a job, with tabs for its runs, its definition and its changes.
+//!
+//! - `head`: the part above the tabs. `start`: the form that runs the job with parameters.
+//! - `history`: the runs of a period. `days`: their chart. `plots`: their durations and their lateness.
+//! - `versions`: the definition and its changes. `lines`: compares two texts.
+
+mod days;
+mod head;
+mod history;
+mod lines;
+mod plots;
+mod start;
+mod versions;
+
+use maud::{Markup, html};
+
+use crate::model::Fates;
+use crate::ui::charts::number;
+use crate::ui::time::Clock;
+use crate::ui::widgets::{icon, plural};
+
+use super::runs;
+
+pub use head::{JobPage, Tab, schedule};
+pub use history::{History, Period, Sample};
+pub use start::{StartPage, UNSET, VALUE, start};
+pub use versions::{as_yaml, changes, definition};
+
+pub fn job(page: &JobPage, clock: &Clock) -> Markup {
+    let (history, id) = (&page.history, page.job.id);
+    let chart = days::chart(history, clock);
+    html! {
+        main #main {
+            (head::head(page, clock, Tab::Runs))
+            div data-live="runs" {
+                @if history.counted.is_none() {
+                    div.notice.skipped { (icon("skipped")) p { "The database is unreachable, so the counts and older runs are missing." } }
+                }
+                @if page.runs.is_empty() && chart.is_none() {
+                    @if history.counted.is_some() { (no_runs(page, clock)) }
+                } @else {
+                    header.sum {
+                        h2 { (balance(history, chart.is_some())) }
+                        nav.choice aria-label="Period" {
+                            @for period in Period::ALL {
+                                a href={ "/ui/jobs/" (id) "?days=" (period.days()) } aria-current=[(period == history.period).then_some("true")] { (period.name()) }
+                            }
+                        }
+                    }
+                    @if let Some(chart) = chart { p.muted { (remarks(history, clock)) } (chart) }
+                    div.columns {
+                        section aria-labelledby="newest" {
+                            h2 #newest { "Newest runs" }
+                            (runs::table(page.runs, clock, false))
+                            p { a href={ "/ui/runs?job=" (id) } { "All runs of this job" } }
+                        }
+                        (plots::plots(history, clock))
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn no_runs(page: &JobPage, clock: &Clock) -> Markup {
+    html! {
+        div.empty.first {
+            h2 { "No runs yet" }
+            p {
+                @match page.next.first() {
+                    Some(next) => { "The next run is due " (clock.distance(*next)) ". Its result will appear here." }
+                    None => { "No run is due. “Run now” starts one." }
+                }
+            }
+        }
+    }
+}
+
+/// The scheduled runs of the period.
+fn balance(history: &History, has_runs: bool) -> Markup {
+    let total: Fates = history.total();
+    // Due runs are counted some seconds later than recorded ones.
+    let due = total.due.max(total.recorded());
+    let open = due - total.recorded() - history.unexplained as i64;
+    let failed = total.failed + total.timed_out + total.lost;
+    html! {
+        @if due == 0 {
+            @if !has_runs { "No runs in" } @else { "Runs of" } " the last " (history.period.name())
+        } @else {
+            (number(due)) " due · " (number(total.recorded() - total.skipped)) " ran · "
+            b.failed[failed > 0] { (number(failed)) " failed" } " · " (number(total.skipped)) " skipped · "
+            @if open > 0 { (number(open)) " not finished · " }
+            @if history.has_more_unexplained { "at least " } (number(history.unexplained as i64)) " unexplained"
+        }
+    }
+}
+
+fn remarks(history: &History, clock: &Clock) -> Markup {
+    let (recovered, by_hand) = (history.recovered(), history.by_hand() as i64);
+    html! {
+        @if history.total() != Fates::default() { "The numbers count the scheduled runs of the last " (history.period.name()) ". " }
+        @if recovered > 0 { (number(recovered)) " succeeded only after a retry. " }
+        @if history.sample.is_some() { "The chart has only scheduled runs, too. " }
+        @else if by_hand > 0 { "The chart has " (number(by_hand)) (plural(by_hand, " run that was", " runs that were")) " started by hand or by an event. " }
+        "Times are in " (clock.zone_words()) "."
+    }
+}
