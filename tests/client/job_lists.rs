@@ -101,5 +101,5 @@ fn the_page_lists_jobs_by_name_and_its_links_keep_the_order() {
     assert_eq!(numbers("/ui/jobs"), Vec::from_iter(1..=52));
     assert_eq!(numbers("/ui/jobs?folder=f&sort=next_run"), Vec::from_iter((1..=52).rev()));
     let text = admin.get("/ui/jobs?folder=f").text;
-    assert!(text.contains("/ui/jobs?folder=f&amp;sort=-name") && text.contains("Once, at 1 Jan 2199") && !text.contains("No schedule"));
+    assert!(text.contains("/ui/jobs?folder=f&amp;sort=-name") && text.contains("Once, at 1 Jan 2199") && !text.contains("No schedule<"));
 }

@@ -105,7 +105,7 @@ struct Entry {
 const NOT_KNOWN: (UnixMs, UnixMs) = (UnixMs::MAX, UnixMs::MAX);
 
 impl SortIndex {
-    /// A page of all jobs by name reads only its own rows. Each other page looks at every entry once.
+    /// A page of all jobs by name reads only its own rows. Each other page looks at every job of its folder once.
     pub fn page(&mut self, ledger: &Ledger, sorting: &Sorting) -> SortedJobs {
         self.update(ledger);
         let Sorting { filter, order, .. } = sorting;
@@ -128,7 +128,10 @@ impl SortIndex {
                 let head = entry.job.head();
                 accepts(head.name, head.is_enabled) && filter.labels.iter().all(|(name, value)| entry.has_label(name, value.as_deref()))
             };
-            let found = self.by_name.iter().filter(|((_, id), entry)| sorting.is_among(*id) && (!is_filtered || matches(entry)));
+            // The jobs of a folder lie next to each other.
+            let prefix = filter.folder.as_ref().map(|folder| name_key(&format!("{folder}/"))).unwrap_or_default();
+            let inside = self.by_name.range((prefix.clone(), JobId(i64::MIN))..).take_while(|((key, _), _)| key.starts_with(&*prefix));
+            let found = inside.filter(|((_, id), entry)| sorting.is_among(*id) && (!is_filtered || matches(entry)));
             sorting.first_of(found.map(row))
         };
         sorting.page(rows, total, |entry| (search::as_it_fires(ledger, &entry.job), entry.job.bytes()))

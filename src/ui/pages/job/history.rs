@@ -90,9 +90,9 @@ impl History {
         for run in self.last_attempts().filter(|run| run.state.is_final() && run.skipped_count.unwrap_or(1) == 1) {
             steps.entry(step_of(run.scheduled_at)).or_default().count(run.state, false, 1);
         }
-        // One row can stand for the skipped runs of many steps.
+        // The counts may outlive their runs, and one row can stand for the skipped runs of many steps.
         for (step, counted) in self.settled() {
-            let fates = steps.entry(step).or_default();
+            let fates = steps.entry(step).or_insert(counted);
             fates.skipped = fates.skipped.max(counted.skipped);
         }
         steps

@@ -14,7 +14,7 @@ mod versions;
 
 use maud::{Markup, html};
 
-use crate::model::Fates;
+use crate::model::fates::start_of;
 use crate::ui::charts::number;
 use crate::ui::time::Clock;
 use crate::ui::widgets::{icon, plural};
@@ -78,7 +78,7 @@ fn no_runs(page: &JobPage, clock: &Clock) -> Markup {
 
 /// The scheduled runs of the period.
 fn balance(history: &History, has_runs: bool) -> Markup {
-    let total: Fates = history.total();
+    let total = history.total();
     // Due runs are counted some seconds later than recorded ones.
     let due = total.due.max(total.recorded());
     let open = due - total.recorded() - history.unexplained as i64;
@@ -98,7 +98,7 @@ fn balance(history: &History, has_runs: bool) -> Markup {
 fn remarks(history: &History, clock: &Clock) -> Markup {
     let (recovered, by_hand) = (history.recovered(), history.by_hand() as i64);
     html! {
-        @if history.total() != Fates::default() { "The numbers count the scheduled runs of the last " (history.period.name()) ". " }
+        @if let Some((first, _)) = history.counted.iter().flatten().next() { "The numbers count the scheduled runs since " (clock.when(start_of(*first))) ". " }
         @if recovered > 0 { (number(recovered)) " succeeded only after a retry. " }
         @if history.sample.is_some() { "The chart has only scheduled runs, too. " }
         @else if by_hand > 0 { "The chart has " (number(by_hand)) (plural(by_hand, " run that was", " runs that were")) " started by hand or by an event. " }
