@@ -112,7 +112,7 @@ fn plot(title: &str, dots: &[Dot], scale: fn(i64) -> Scale, (from, to): (UnixMs,
                 @if dots.len() == 1 { (span(most)) } @else {
                     "half within " (within(50)) @if dots.len() >= 100 { ", 99% within " (within(99)) } ", at most " (span(most))
                 }
-                @if dots.iter().any(|dot| dot.has_failed) { ". Failed attempts are red." }
+                @if dots.iter().any(|dot| dot.has_failed) { ". Failures are red." }
             }
             svg height="136" aria-hidden="true" {
                 g.ticks {
