@@ -117,6 +117,7 @@ fn paths(api: &Api) -> Result<Vec<String>> {
     Ok(vec![
         "/ui/".into(),
         "/ui/jobs".into(),
+        "/ui/jobs?sort=next_run".into(),
         "/ui/jobs?folder=team-7".into(),
         "/ui/jobs?name=number%2077".into(),
         "/ui/jobs?label=tier%3D1".into(),

@@ -14,6 +14,7 @@ pub use super::service::ServiceCommand;
 use super::values;
 use crate::model::Trigger;
 use crate::model::input::words;
+use crate::model::jobs::order::JobOrder;
 
 /// The default server.
 pub const SERVER_DEFAULT: &str = "http://127.0.0.1:8080";
@@ -303,6 +304,9 @@ pub struct JobList {
     /// Only jobs whose name contains this text.
     #[arg(long, value_name = "TEXT")]
     pub name: Option<String>,
+    /// The order: name, next_run, changed or id. A `-` before it reverses it. Default: name in tables, otherwise id.
+    #[arg(long, value_name = "ORDER", allow_hyphen_values = true)]
+    pub sort: Option<JobOrder>,
 }
 
 #[derive(Subcommand, Debug)]

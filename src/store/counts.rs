@@ -42,7 +42,8 @@ impl Counts {
             RunState::Succeeded => self.successes.entry(run.job_id.0).or_insert(i64::MIN),
             state => self.failures.entry((run.job_id.0, state.name())).or_insert(i64::MIN),
         };
-        *newest = run.scheduled_at.0.max(*newest);
+        // A retry that succeeds also clears the failures of its own instant.
+        *newest = (run.scheduled_at + i64::from(is_retry && run.state == RunState::Succeeded)).0.max(*newest);
     }
 
     /// The average durations: job ids and milliseconds.

@@ -32,6 +32,8 @@ mod docs;
 mod documents;
 mod http_secrets;
 mod import;
+mod job_lists;
+mod job_page;
 mod jobs;
 mod makers;
 mod members;

@@ -11,6 +11,7 @@ mod earlier;
 mod engine;
 mod hostile;
 mod identity;
+mod job_charts;
 mod jobs;
 mod output;
 mod pages;

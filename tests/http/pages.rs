@@ -248,17 +248,17 @@ fn a_running_job_needs_attention_only_if_it_has_not_succeeded_since_its_failure(
 #[test]
 fn the_filter_by_last_run_finds_each_job_once_whether_the_state_is_rare_or_not() {
     let server = TestServer::start();
-    (1..=60).for_each(|job| drop(server.create(&format!("job-{job}"), json!({}))));
+    (1..=120).for_each(|job| drop(server.create(&format!("job-{job}"), json!({}))));
     let state = |job| if job % 2 == 0 { RunState::Failed } else { RunState::Succeeded };
     let old = (1..=2_100).map(|second| run(second, 2, RunState::Succeeded)).chain([run(2_500, 1, RunState::Failed)]);
-    server.record(&old.chain((1..=60).map(|job| run(3_000 + job as u128, job, state(job)))).collect::<Vec<_>>());
+    server.record(&old.chain((1..=120).map(|job| run(3_000 + job as u128, job, state(job)))).collect::<Vec<_>>());
     for wanted in [RunState::Failed, RunState::Succeeded] {
         let path = format!("/ui/jobs?last={}", wanted.name());
         let first = server.get(&path).text();
         let cursor = first.split("cursor=").nth(1).and_then(|rest| rest.split('"').next()).expect("a next page");
         let second = server.get(&format!("{path}&cursor={cursor}")).text();
         assert!(!second.contains("cursor="));
-        for job in 1..=60 {
+        for job in 1..=120 {
             let pages = [&first, &second].iter().filter(|page| page.contains(&format!("<bdi>job-{job}</bdi>"))).count();
             assert_eq!(pages, usize::from(state(job) == wanted), "job {job}, {wanted:?}");
         }

@@ -30,6 +30,7 @@ pub use requester::Requester;
 pub use rights::AuditEnd;
 pub use runs::{LiveOutput, Triggered};
 
+pub(crate) use crate::engine::query::sorted::{SortedJobs, Sorting};
 pub(crate) use crate::engine::query::spellings::Spellings;
 pub(crate) use clock::ClockApi;
 pub(crate) use cluster::ClusterApi;

@@ -3,7 +3,7 @@
 //! - `search`: jobs by filter. `upcoming`: their next runs. `plan`: the next 24 hours. `due`: the runs that were due.
 //! - `live_runs`: runs that the database does not have yet. `namers`: everything that names a notification target.
 //! - `troubles`: what is wrong with the cluster. `spellings`: names in another Unicode form.
-//! - `time_zones`: the jobs that newer time zone data would move.
+//! - `sorted`: jobs by name or by time. `time_zones`: the jobs that newer time zone data would move.
 //! - `target_health`: the state of notification targets, and their troubles.
 
 pub mod due;
@@ -11,6 +11,7 @@ pub mod live_runs;
 pub mod namers;
 pub mod plan;
 pub mod search;
+pub(crate) mod sorted;
 pub(crate) mod spellings;
 pub(crate) mod target_health;
 pub(crate) mod time_zones;

@@ -27,16 +27,22 @@ pub struct Upcoming {
 
 /// What delays the next run of a job, except for the job itself.
 #[derive(Default, PartialEq)]
-struct HeldUp {
+pub(super) struct HeldUp {
     pauses: Vec<(String, Pause)>,
     floors: Vec<Floor>,
+}
+
+impl HeldUp {
+    pub(super) fn of(ledger: &Ledger) -> HeldUp {
+        let pauses = ledger.folders().filter_map(|(path, folder)| Some((path.to_owned(), folder.pause?))).collect();
+        HeldUp { pauses, floors: ledger.floors().to_vec() }
+    }
 }
 
 impl Upcoming {
     /// The earliest `count` runs after `now`, at most one of each job.
     pub fn earliest(&mut self, ledger: &Ledger, now: UnixMs, count: usize) -> Vec<Coming> {
-        let pauses = ledger.folders().filter_map(|(path, folder)| Some((path.to_owned(), folder.pause?))).collect();
-        let held_up = HeldUp { pauses, floors: ledger.floors().to_vec() };
+        let held_up = HeldUp::of(ledger);
         let is_known = !self.of.is_empty() && self.held_up == held_up && now > self.now - ORDER_MS;
         self.now = if is_known { now.max(self.now) } else { now };
         if is_known {

@@ -27,7 +27,7 @@ use super::openapi;
 use super::route::{ADMIN, ANYONE, Content, EDITOR, OPERATOR, Route, VIEWER, by, route};
 use Content::{Json, Page};
 
-const JOB_FILTERS: &[&str] = &["name", "enabled", "label", "folder", "limit", "cursor"];
+const JOB_FILTERS: &[&str] = &["name", "enabled", "label", "folder", "sort", "limit", "cursor"];
 const RUN_FILTERS: &[&str] = &["state", "since", "until", "limit", "cursor"];
 const KEY: &[&str] = &["Idempotency-Key"];
 const GUARDED: &[&str] = &["If-Match", "Idempotency-Key"];
@@ -60,7 +60,7 @@ fn object() -> Value {
 
 /// If two patterns match a path, the first one counts.
 pub const ROUTES: &[Route] = &[
-    route("GET", "/jobs", VIEWER, "Lists jobs, by id.", by!(jobs::list)).takes(JOB_FILTERS).answers(&[(200, Page(job))]),
+    route("GET", "/jobs", VIEWER, "Lists jobs, by id or by `sort`.", by!(jobs::list)).takes(JOB_FILTERS).answers(&[(200, Page(job))]),
     route("POST", "/jobs", EDITOR, "Creates a job.", by!(jobs::create))
         .heeds(KEY)
         .reads(job_body)

@@ -135,6 +135,10 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         "member" => ("The id of the controller.", json!({"type": "integer", "minimum": 1}), json!(2)),
         "name" => ("Only jobs whose names contain this text.", json!({"type": "string"}), json!("invoice")),
         "enabled" => ("Only enabled jobs (`true`), or only paused jobs (`false`).", json!({"type": "boolean"}), json!(true)),
+        "sort" => {
+            let orders = json!({"enum": ["name", "-name", "next_run", "-next_run", "changed", "-changed", "id", "-id"]});
+            ("The order of the jobs. A `-` reverses it. Default: `id`.", orders, json!("name"))
+        }
         "label" => {
             let many = json!({"type": "array", "items": {"type": "string", "minLength": 1}});
             ("Only jobs with this label, as `name` or `name=value`. Repeatable.", many, json!(["team=ops"]))

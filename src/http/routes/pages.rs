@@ -1,7 +1,7 @@
 //! The table of the pages at `/ui/`, and of their forms.
 
 use crate::http::message::query;
-use crate::http::pages::jobs::{buttons, confirm, edit, job, list};
+use crate::http::pages::jobs::{buttons, confirm, edit, job, list, start};
 use crate::http::pages::rights::{access, audit, sign_in, tokens};
 use crate::http::pages::{assets, cluster, overview, plan, preferences, run, runs, targets, why};
 use crate::model::Role;
@@ -24,10 +24,11 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/", VIEWER, &[], by!(overview::read)),
     page("GET", "/ui/plan", VIEWER, &[], by!(plan::read)),
     page("GET", "/ui/assets/{version}/{file}", ANYONE, &[], by!(assets::read)),
-    page("GET", "/ui/jobs", VIEWER, &["folder", "name", "label", "last", "paused", "cursor"], by!(list::read)),
+    page("GET", "/ui/jobs", VIEWER, &["folder", "name", "label", "last", "paused", "sort", "cursor"], by!(list::read)),
     page("GET", "/ui/new", EDITOR, &["folder"], by!(edit::new)),
     page("GET", "/ui/preview", VIEWER, &["name", "schedule", "time_zone"], by!(edit::preview)),
-    page("GET", "/ui/jobs/{id}", VIEWER, &[], by!(job::runs)),
+    page("GET", "/ui/jobs/{id}", VIEWER, &["days"], by!(job::runs)),
+    page("GET", "/ui/jobs/{id}/run", OPERATOR, &["from"], by!(start::read)),
     page("GET", "/ui/jobs/{id}/definition", VIEWER, &[], by!(job::definition)),
     page("GET", "/ui/jobs/{id}/changes", VIEWER, &[], by!(job::changes)),
     page("GET", "/ui/jobs/{id}/edit", EDITOR, &[], by!(edit::existing)),

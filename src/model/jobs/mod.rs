@@ -3,10 +3,12 @@
 //! - `spec`: the fields of a job. `rules`: checks across fields. `spec_text`: the stored form. `cores`: a limit of processor time.
 //! - `request`: the request of an HTTP job. `revision`: a job with its id, at one of its revisions.
 //! - `folder`: folders and their settings. `namer`: the jobs, folders and rules that name a notification target.
+//! - `order`: the orders of lists of jobs.
 
 pub mod cores;
 pub mod folder;
 pub mod namer;
+pub mod order;
 mod request;
 pub mod revision;
 pub mod rules;

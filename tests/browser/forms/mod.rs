@@ -26,7 +26,8 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/cluster.rs", 2),
     ("pages/confirm.rs", 1),
     ("pages/edit.rs", 1),
-    ("pages/job.rs", 1),
+    ("pages/job/start.rs", 1),
+    ("pages/job/versions.rs", 1),
     ("pages/jobs.rs", 3),
     ("pages/run.rs", 1),
     ("pages/targets.rs", 3),
@@ -92,6 +93,7 @@ fn use_every_form(way: Way) {
     jobs::start(&mut user);
     runs::runs(&mut user, &api, &runs);
     jobs::several_jobs(&mut user);
+    jobs::start_with_parameters(&mut user, &api);
     admin::targets(&mut user, &inbox);
     admin::access_and_tokens(&mut user, &api);
     admin::nodes(&mut user, &mut cluster);

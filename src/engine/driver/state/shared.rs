@@ -9,6 +9,7 @@ use crate::consensus::Handle;
 use crate::engine::core::Settings;
 use crate::engine::driver::volatile::VolatileState;
 use crate::engine::query::search::FolderCounts;
+use crate::engine::query::sorted::SortIndex;
 use crate::engine::query::spellings::SpellingIndex;
 use crate::engine::query::time_zones::NewerZones;
 use crate::engine::query::troubles::{HostFacts, Since};
@@ -73,6 +74,7 @@ pub struct Reads {
     /// Has [`CREDENTIAL_LOOKUPS_MAX`] permits.
     pub credential_lookups: Semaphore,
     pub folder_counts: Mutex<FolderCounts>,
+    pub sorted: Mutex<SortIndex>,
     pub spellings: Mutex<SpellingIndex>,
     pub upcoming: Mutex<Upcoming>,
 }
@@ -84,6 +86,7 @@ impl Default for Reads {
             plans: Semaphore::new(1),
             credential_lookups: Semaphore::new(CREDENTIAL_LOOKUPS_MAX),
             folder_counts: Mutex::default(),
+            sorted: Mutex::default(),
             spellings: Mutex::default(),
             upcoming: Mutex::default(),
         }

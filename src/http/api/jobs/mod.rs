@@ -2,12 +2,14 @@
 //!
 //! - `crud`: creates, reads, changes and deletes jobs. `revisions`: their versions. `folders`: the settings of folders.
 //! - `schedules`: when jobs run next. `plan`: how many run at once. `why`: why one ran, or did not.
+//! - `sorting`: the order of lists.
 
 mod crud;
 pub mod folders;
 pub mod plan;
 pub mod revisions;
 pub mod schedules;
+pub mod sorting;
 pub mod why;
 
-pub use crud::{create, delete, list, patch, put_by_name, read, read_by_name, read_cursor, replace};
+pub use crud::{create, delete, list, patch, put_by_name, read, read_by_name, replace};
