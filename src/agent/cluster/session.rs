@@ -131,7 +131,8 @@ async fn open(shared: &AgentContext) -> bool {
             Ok(opened) => return enter(shared, sent_us, opened).await,
             Err(missed) => {
                 let text = missed.to_string();
-                let is_news = attempts >= ATTEMPTS_QUIET && !matches!(missed, Missed::NotConnected);
+                let is_on_the_way = matches!(missed, Missed::NotConnected | Missed::Refused(Refusal::NotLeader { address: Some(_), .. }));
+                let is_news = attempts >= ATTEMPTS_QUIET && !is_on_the_way;
                 if is_news && (text != said || attempts % ATTEMPTS_BETWEEN_WARNINGS == 0) {
                     log::warn!("waiting for a session: {}: {text}", leader.address());
                     said = text;
