@@ -14,10 +14,10 @@ mod versions;
 
 use maud::{Markup, html};
 
+use crate::model::JobId;
 use crate::model::fates::start_of;
-use crate::ui::charts::number;
 use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, plural};
+use crate::ui::widgets::{self, icon, number, plural};
 
 use super::runs;
 
@@ -40,7 +40,7 @@ pub fn job(page: &JobPage, clock: &Clock) -> Markup {
                     @if history.counted.is_some() { (no_runs(page, clock)) }
                 } @else {
                     header.sum {
-                        h2 { (balance(history, chart.is_some())) }
+                        h2.tally { (balance(history, id, chart.is_some())) }
                         nav.choice aria-label="Period" {
                             @for period in Period::ALL {
                                 a href={ "/ui/jobs/" (id) "?days=" (period.days()) } aria-current=[(period == history.period).then_some("true")] { (period.name()) }
@@ -77,20 +77,14 @@ fn no_runs(page: &JobPage, clock: &Clock) -> Markup {
 }
 
 /// The scheduled runs of the period.
-fn balance(history: &History, has_runs: bool) -> Markup {
+fn balance(history: &History, job: JobId, has_runs: bool) -> Markup {
     let total = history.total();
-    // Due runs are counted some seconds later than recorded ones.
-    let due = total.due.max(total.recorded());
-    let open = due - total.recorded() - history.unexplained as i64;
-    let failed = total.failed + total.timed_out + total.lost;
     html! {
-        @if due == 0 {
+        @if total.due.max(total.recorded()) == 0 {
             @if !has_runs { "No runs in" } @else { "Runs of" } " the last " (history.period.name())
         } @else {
-            (number(due)) " due · " (number(total.recorded() - total.skipped)) " ran · "
-            b.failed[failed > 0] { (number(failed)) " failed" } " · " (number(total.skipped)) " skipped · "
-            @if open > 0 { (number(open)) " not finished · " }
-            @if history.has_more_unexplained { "at least " } (number(history.unexplained as i64)) " unexplained"
+            (widgets::balance(total, history.unexplained, &format!("job={job}&since={}d&", history.period.days())))
+            @if history.has_more_unexplained { " or more" }
         }
     }
 }

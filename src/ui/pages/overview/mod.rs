@@ -69,7 +69,7 @@ pub fn overview(page: &Overview, clock: &Clock) -> Markup {
 fn balance(page: &Overview, clock: &Clock) -> Markup {
     html! {
         div data-live="balance" {
-            h1.balance { (widgets::balance(page.day.total(), page.unexplained, "")) }
+            h1.balance { (widgets::balance(page.day.total(), page.unexplained, "since=24h&")) }
             p.lead { "Scheduled runs of the last 24 hours. All times are in " (clock.zone_words()) "." }
             (density(page.day, page.marks, clock))
         }
