@@ -4,16 +4,21 @@ use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::fmt;
 
+use futures::future::try_join_all;
+
 use crate::http::auth::guard::{EngineGuard, StoreGuard};
 use crate::http::message::problem::Problem;
 use crate::http::message::query::not_allowed;
-use crate::model::{Run, RunId, UnixMs};
-use crate::store::{RunCursor, RunFilter, StoreError};
+use crate::model::{Run, RunId, RunState, Trigger, UnixMs};
+use crate::store::{RunCursor, RunFilter, RunSelection, Scanned, StoreError};
 
 /// A run that has ended, and is due more than this ahead, was dated by a wrong clock (PROTOCOL H4).
 const AHEAD_MS_MAX: i64 = 60_000;
 /// How many runs are read at a time to find the retries of an instant.
 const RETRIES_PAGE_ROWS: u32 = 500;
+/// How many retries of the ledger are read for a page, and for how many runs the database is asked at once.
+const LIVE_RETRIES_MAX: usize = 10_000;
+const AT_ONCE: usize = 4;
 
 /// A page of the history.
 #[derive(Debug, PartialEq)]
@@ -23,6 +28,10 @@ pub struct Page {
     pub next: Option<RunCursor>,
     /// The database was down, so older runs are missing.
     pub is_from_ledger: bool,
+    /// If the page stopped early: the instant down to which it has all matching runs.
+    pub searched_to: Option<UnixMs>,
+    /// The cost of the page.
+    pub rows_read: usize,
 }
 
 /// The instant from which ended runs come from a clock that was forgiven (PROTOCOL H5). They must not hide the present. None if no clock
@@ -62,35 +71,71 @@ pub async fn page(
     after: Option<RunCursor>,
     limit: u32,
 ) -> Result<Page, StoreError> {
-    let limit_rows = limit as usize;
-    // Reads the ledger first, as above. One more row than requested shows whether there is a next page.
-    let live = engine.live_runs(filter, after, limit_rows + 1).await;
-    let (stored, is_from_ledger) = match store.runs(filter, after, limit + 1).await {
-        Ok(runs) => (runs, false),
-        Err(StoreError::Unavailable(_)) => (Vec::new(), true),
-        Err(error) => return Err(error),
-    };
-    let stored_end = stored.last().filter(|_| stored.len() > limit_rows).map(RunCursor::of);
-    let (runs, next) = merge(live, stored, |id| engine.live_run(id).is_some(), stored_end, limit_rows);
-    Ok(Page { runs, next, is_from_ledger })
+    select(store, engine, &RunSelection::of(filter.clone()), after, limit).await
 }
 
-/// Merges both lists. Leaves out rows of the database that are live, because `live` has their current version, or that version does not
-/// match the filter. `stored_end` is the end of the database's page. Live runs after it belong to the next page.
+/// Like `page`, also for conditions that have no index.
+pub async fn select(
+    store: &StoreGuard,
+    engine: &EngineGuard,
+    selection: &RunSelection,
+    after: Option<RunCursor>,
+    limit: u32,
+) -> Result<Page, StoreError> {
+    let limit = limit as usize;
+    // Reads the ledger first, as above.
+    let live = engine.scan_live(selection, after, limit).await;
+    let (stored, is_from_ledger) = match store.scan(selection, after, limit).await {
+        Ok(stored) => (stored, false),
+        Err(StoreError::Unavailable(_)) => (Scanned::default(), true),
+        Err(error) => return Err(error),
+    };
+    let (runs, next) = merge(live.runs, stored.runs, |id| engine.live_run(id).is_some(), live.end.max(stored.end), limit);
+    let searched_to = next.filter(|_| runs.len() < limit).map(|next| next.scheduled_at);
+    Ok(Page { runs, next, is_from_ledger, searched_to, rows_read: stored.rows_read })
+}
+
+/// The retries that may have followed these runs, in any order. If the database fails, some are missing. `is_from_ledger` says that it is
+/// down, so that nobody waits for it again.
+pub async fn retries(store: &StoreGuard, engine: &EngineGuard, runs: &[Run], is_from_ledger: bool) -> Vec<Run> {
+    let has_none =
+        |run: &Run| engine.job(run.job_id).is_some_and(|job| job.revision == run.job_revision && job.spec.retry.max_attempts == 1);
+    let may_have_one =
+        |run: &&Run| run.state == RunState::Lost || matches!(run.state, RunState::Failed | RunState::TimedOut) && !has_none(run);
+    let mut fires: Vec<_> = runs.iter().filter(may_have_one).map(|run| (run.scheduled_at, run.job_id)).collect();
+    fires.sort_unstable();
+    fires.dedup();
+    let between = |job, since: UnixMs, until: UnixMs| RunSelection {
+        trigger: Some(Trigger::Retry),
+        ..RunSelection::of(RunFilter { job, states: Vec::new(), since: Some(since), until: Some(until + 1) })
+    };
+    let (Some(first), Some(last)) = (fires.first(), fires.last()) else { return Vec::new() };
+    let mut retries = engine.scan_live(&between(None, first.0, last.0), None, LIVE_RETRIES_MAX).await.runs;
+    let of_fires: Vec<_> = fires.iter().filter(|_| !is_from_ledger).map(|(at, job)| between(Some(*job), *at, *at)).collect();
+    for some in of_fires.chunks(AT_ONCE) {
+        let scans: Vec<_> = some.iter().map(|selection| store.scan(selection, None, RETRIES_PAGE_ROWS as usize)).collect();
+        let Ok(found) = try_join_all(scans).await else { break };
+        retries.extend(found.into_iter().flat_map(|found| found.runs));
+    }
+    retries
+}
+
+/// Merges both lists. Leaves out rows of the database that are live, because `runs` has their current version, or that version does not
+/// match the filter. Both lists are complete down to `end`. Runs after it belong to the next page.
 fn merge(
-    live: Vec<Run>,
+    mut runs: Vec<Run>,
     stored: Vec<Run>,
     is_live: impl Fn(RunId) -> bool,
-    stored_end: Option<RunCursor>,
+    end: Option<RunCursor>,
     limit: usize,
 ) -> (Vec<Run>, Option<RunCursor>) {
-    let live_ids: HashSet<RunId> = live.iter().map(|run| run.id).collect();
-    let mut runs: Vec<Run> = live.into_iter().filter(|run| stored_end.is_none_or(|end| RunCursor::of(run) >= end)).collect();
+    let live_ids: HashSet<RunId> = runs.iter().map(|run| run.id).collect();
     runs.extend(stored.into_iter().filter(|run| !live_ids.contains(&run.id) && !is_live(run.id)));
+    runs.retain(|run| Some(RunCursor::of(run)) >= end);
     runs.sort_by_key(|run| Reverse(RunCursor::of(run)));
     let is_cut = runs.len() > limit;
     runs.truncate(limit);
-    let next = if is_cut { runs.last().map(RunCursor::of) } else { stored_end };
+    let next = if is_cut { runs.last().map(RunCursor::of) } else { end };
     (runs, next)
 }
 
@@ -107,7 +152,7 @@ pub enum Cursor {
 pub async fn page_at(
     store: &StoreGuard,
     engine: &EngineGuard,
-    filter: &RunFilter,
+    selection: &RunSelection,
     cursor: Option<Cursor>,
     limit: u32,
 ) -> Result<(Page, Option<Cursor>), StoreError> {
@@ -115,7 +160,7 @@ pub async fn page_at(
         Cursor::After(after) => after,
         Cursor::BelowId(scheduled_at, id) => RunCursor { scheduled_at, attempt: 1, id },
     });
-    let mut found = page(store, engine, filter, after, limit).await?;
+    let mut found = select(store, engine, selection, after, limit).await?;
     let Some(Cursor::BelowId(at, below)) = cursor else {
         let next = found.next.map(Cursor::After);
         return Ok((found, next));
@@ -124,14 +169,14 @@ pub async fn page_at(
     let is_retry = |place: &RunCursor| place.scheduled_at == at && place.attempt > 1;
     let mut retries = Some(RunCursor { scheduled_at: at, attempt: u32::MAX, id: below });
     while let Some(after) = retries.filter(is_retry) {
-        let more = page(store, engine, filter, Some(after), RETRIES_PAGE_ROWS).await?;
+        let more = select(store, engine, selection, Some(after), RETRIES_PAGE_ROWS).await?;
         found.runs.extend(more.runs.into_iter().filter(|run| is_retry(&RunCursor::of(run)) && run.id < below));
         retries = more.next;
     }
     found.runs.sort_by_key(|run| Reverse((run.scheduled_at, if run.scheduled_at == at { 0 } else { run.attempt }, run.id)));
     if found.runs.len() > limit as usize {
         found.runs.truncate(limit as usize);
-        found.next = found.runs.last().map(RunCursor::of);
+        (found.next, found.searched_to) = (found.runs.last().map(RunCursor::of), None);
     }
     let next = found.next.map(|next| if next.scheduled_at == at { Cursor::BelowId(at, next.id) } else { Cursor::After(next) });
     Ok((found, next))

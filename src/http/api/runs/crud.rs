@@ -5,19 +5,18 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use hyper::header::{HeaderName, HeaderValue, LINK, LOCATION};
-use jiff::Zoned;
 
 use crate::http::api::lookup::{self, history};
 use crate::http::context::Context;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, not_allowed};
+use crate::http::message::query::Query;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::model::input::words;
-use crate::model::{Job, JobId, RunState, form};
-use crate::store::RunFilter;
-use crate::views::runs::RunNow;
+use crate::model::{Job, JobId, form};
+use crate::views::runs::{RunNow, SEARCHED_TO_HEADER};
+
+use super::selection;
 
 /// Says that an earlier request with this Idempotency-Key created the run.
 const REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");
@@ -73,10 +72,10 @@ pub async fn cancel(context: Arc<Context>, mut request: Request) -> Answer {
 }
 
 async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path: &str) -> Answer {
-    let filter = filter(query, job, &context.present())?;
+    let selection = selection::read(context, query, job, &context.present()).await?;
     let cursor = query.one("cursor")?.map(history::read_cursor).transpose()?;
     let is_current = context.engine.catch_up().await;
-    let (page, next) = history::page_at(&context.store, &context.engine, &filter, cursor, query.limit()?).await?;
+    let (page, next) = history::page_at(&context.store, &context.engine, &selection, cursor, query.limit()?).await?;
     // If the history is empty, checks whether the job exists or has existed.
     if job.is_some_and(|job| page.runs.is_empty() && !context.engine.job_existed(job)) {
         return Err(lookup::absent(is_current));
@@ -86,34 +85,9 @@ async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path:
         let next = query.with_cursor(&next.to_string());
         reply::set(&mut response, LINK, &format!("<{path}?{next}>; rel=\"next\""));
     }
+    if let Some(at) = page.searched_to {
+        reply::set(&mut response, HeaderName::from_static(SEARCHED_TO_HEADER), &at.to_string());
+    }
     reply::mark(&mut response, is_current, page.is_from_ledger);
     Ok(response)
-}
-
-fn filter(query: &Query, job: Option<JobId>, now: &Zoned) -> Result<RunFilter, Problem> {
-    let mut states = Vec::new();
-    for name in query.all("state").flat_map(|names| names.split(',')) {
-        let known = || RunState::ALL.map(RunState::name).join(", ");
-        let state = words::choose(name, RunState::ALL, RunState::name).ok_or_else(|| not_allowed("state", name, &known()))?;
-        if !states.contains(&state) {
-            states.push(state);
-        }
-    }
-    let (since, until) = (query.instant("since", now)?, query.instant("until", now)?);
-    Ok(RunFilter { job, states, since, until })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn states_may_be_repeated_or_listed() {
-        let states = |text: &str| filter(&Query::parse(text, &["state"]).unwrap(), None, &Zoned::default()).map(|filter| filter.states);
-        assert_eq!(states(""), Ok(vec![]));
-        assert_eq!(states("state=Failed,lost&state=failed&state=running"), Ok(vec![RunState::Failed, RunState::Lost, RunState::Running]));
-        for bad in ["state=", "state=failed,", "state=done"] {
-            assert_eq!(states(bad).unwrap_err().code, "invalid_parameter", "{bad}");
-        }
-    }
 }

@@ -1,22 +1,21 @@
 //! Restricts the history in the database to the jobs that the caller may see.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 
 use crate::model::jobs::folder::lies_in;
 use crate::model::{AuditRecord, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
-use crate::store::{JobFilter, Result, RunCursor, RunFilter, StoreError, StoredOutput};
+use crate::store::{JobFilter, Read, Result, RunCursor, RunFilter, RunSelection, Scan, Scanned, StoreError, StoredOutput};
 
 use super::checks::EngineGuard;
 
-/// If the caller may see at most this many jobs, reads the history of each, several at a time. Otherwise, reads the whole history and
-/// filters it.
+/// If rights and folder leave at most this many jobs, reads the history of each. Otherwise, reads the whole history.
 const JOBS_MAX: u32 = 200;
-const AT_ONCE: usize = 4;
-/// How many pages of the history one request reads, and how many rows each has.
-const PAGES_MAX: usize = 100;
-const PAGE_ROWS: u32 = 1_000;
+/// A scan stops early after this many rows, or after this time.
+const SCAN_ROWS_MAX: usize = 100_000;
+const SCAN_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The database as one caller may read it.
 pub struct StoreGuard {
@@ -40,18 +39,21 @@ impl StoreGuard {
         Ok(self.guard.store.run(id).await?.filter(|run| self.guard.sees(run.job_id)))
     }
 
-    pub async fn runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
-        match filter.job {
-            Some(job) if !self.guard.sees(job) => return Ok(Vec::new()),
-            None if self.guard.within().is_some() => {}
-            _ => return self.guard.store.runs(filter, after, limit).await,
+    /// At most `limit` of the selected runs after `after`. If few runs match, it may stop before it has found that many.
+    pub async fn scan(&self, selection: &RunSelection, after: Option<RunCursor>, limit: usize) -> Result<Scanned> {
+        let began = Instant::now();
+        let mut scan = Scan::new(&selection.filter, after, limit, &self.lists(selection).await?);
+        let mut is_wanted = self.guard.wants(selection);
+        while !scan.may_stop() || scan.rows_read() < SCAN_ROWS_MAX && began.elapsed() < SCAN_TIME_MAX {
+            let reads: Vec<_> = scan.reads().into_iter().map(|read| self.read(&selection.filter, read)).collect();
+            if reads.is_empty() {
+                break;
+            }
+            for (read, runs) in try_join_all(reads).await? {
+                scan.take(read, runs, &mut is_wanted);
+            }
         }
-        let own = self.guard.jobs(&JobFilter::default(), None, JOBS_MAX).await;
-        let own = own.map_err(|error| StoreError::Unavailable(error.to_string()))?;
-        match own.has_more {
-            false => self.runs_of_each(own.jobs.into_iter().map(|job| job.id).collect(), filter, after, limit).await,
-            true => self.runs_among_all(filter, after, limit).await,
-        }
+        Ok(scan.finish())
     }
 
     pub async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>> {
@@ -132,31 +134,22 @@ impl StoreGuard {
         if is_seen { self.guard.store.audit_of_run(run).await } else { Ok(Vec::new()) }
     }
 
-    async fn runs_of_each(&self, jobs: Vec<JobId>, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
-        let filters: Vec<RunFilter> = jobs.into_iter().map(|job| RunFilter { job: Some(job), ..filter.clone() }).collect();
-        let mut runs = Vec::new();
-        for some in filters.chunks(AT_ONCE) {
-            let asked: Vec<_> = some.iter().map(|filter| self.guard.store.runs(filter, after, limit)).collect();
-            runs.extend(try_join_all(asked).await?.into_iter().flatten());
+    /// The indexed lists that contain the selected runs: those of some jobs, or None for the whole history.
+    async fn lists(&self, selection: &RunSelection) -> Result<Vec<Option<JobId>>> {
+        if let Some(job) = selection.filter.job {
+            return Ok(if self.guard.selects(selection, job) { vec![Some(job)] } else { Vec::new() });
         }
-        runs.sort_unstable_by_key(|run| std::cmp::Reverse(RunCursor::of(run)));
-        runs.truncate(limit as usize);
-        Ok(runs)
+        if self.guard.sees_all() && selection.folder.is_none() {
+            return Ok(vec![None]);
+        }
+        let own = self.guard.jobs(&JobFilter { folder: selection.folder.clone(), ..JobFilter::default() }, None, JOBS_MAX).await;
+        let own = own.map_err(|error| StoreError::Unavailable(error.to_string()))?;
+        Ok(if own.has_more { vec![None] } else { own.jobs.iter().map(|job| Some(job.id)).collect() })
     }
 
-    async fn runs_among_all(&self, filter: &RunFilter, mut after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
-        let mut seen = Vec::new();
-        for _ in 0..PAGES_MAX {
-            let page = self.guard.store.runs(filter, after, PAGE_ROWS).await?;
-            let is_last = page.len() < PAGE_ROWS as usize;
-            after = page.last().map(RunCursor::of);
-            seen.extend(self.guard.show_runs(page));
-            if is_last || seen.len() >= limit as usize {
-                seen.truncate(limit as usize);
-                return Ok(seen);
-            }
-        }
-        Err(StoreError::Unavailable("there are too many runs of other folders. Select one job, or a shorter time".into()))
+    async fn read(&self, filter: &RunFilter, read: Read) -> Result<(Read, Vec<Run>)> {
+        let (filter, rows) = (RunFilter { job: read.job, ..filter.clone() }, u32::try_from(read.rows).unwrap_or(u32::MAX));
+        Ok((read, self.guard.store.runs(&filter, Some(read.after), rows).await?))
     }
 
     /// The parts of this scope that the caller may see. Leaves out folders inside other folders, so that no run counts twice.

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use crate::engine::api::{EngineError, LiveOutput, Requester, Triggered};
+use crate::model::jobs::folder::lies_in;
 use crate::model::{JobId, Role, Run, RunId};
-use crate::store::{RunCursor, RunFilter};
+use crate::store::{RunCursor, RunFilter, RunSelection, Scan, Scanned};
 
 use super::checks::{EngineGuard, Outcome};
 
-/// How many runs of the ledger are searched for those that the caller may see.
+/// How many runs of the ledger are searched for those that the caller may see and has selected.
 const LIVE_MAX: usize = 10_000;
 
 impl EngineGuard {
@@ -34,10 +35,20 @@ impl EngineGuard {
     }
 
     pub async fn live_runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: usize) -> Vec<Run> {
-        let limit_looked_at = if self.sees_all() { limit } else { limit.max(LIVE_MAX) };
-        let mut runs = self.show_runs(self.engine.read_async(|engine| engine.live_runs(filter, after, limit_looked_at)).await);
-        runs.truncate(limit);
-        runs
+        self.scan_live(&RunSelection::of(filter.clone()), after, limit).await.runs
+    }
+
+    /// Like `StoreGuard::scan`. It reads only once, because each read looks at all runs of the ledger.
+    pub async fn scan_live(&self, selection: &RunSelection, after: Option<RunCursor>, limit: usize) -> Scanned {
+        let mut scan = Scan::new(&selection.filter, after, limit, &[selection.filter.job]);
+        for mut read in scan.reads() {
+            if !self.sees_all() || !selection.is_indexed() {
+                read.rows = read.rows.max(LIVE_MAX);
+            }
+            let runs = self.engine.read_async(|engine| engine.live_runs(&selection.filter, after, read.rows)).await;
+            scan.take(read, runs, self.wants(selection));
+        }
+        scan.finish()
     }
 
     pub async fn live_last_runs(&self, jobs: &[JobId]) -> Vec<Run> {
@@ -66,6 +77,18 @@ impl EngineGuard {
         let mut seen = HashMap::new();
         runs.retain(|run| *seen.entry(run.job_id).or_insert_with(|| self.sees(run.job_id)));
         runs
+    }
+
+    /// Checks the conditions that have no index, and the rights. Looks up each job once.
+    pub(super) fn wants(&self, selection: &RunSelection) -> impl FnMut(&Run) -> bool {
+        let mut jobs = HashMap::new();
+        move |run| selection.accepts(run) && *jobs.entry(run.job_id).or_insert_with(|| self.selects(selection, run.job_id))
+    }
+
+    /// Whether the caller may see a job, and it is in the selected folder.
+    pub(super) fn selects(&self, selection: &RunSelection, job: JobId) -> bool {
+        let is_in = |folder: &String| self.engine.read(|engine| engine.job(job)).is_some_and(|job| lies_in(&job.spec.name, folder));
+        selection.folder.as_ref().is_none_or(is_in) && self.sees(job)
     }
 
     /// Returns a run from the ledger or the database, if the caller may see it.

@@ -1,0 +1,54 @@
+//! Reads the filters of runs from a query. Lists, searches and the page of runs have the same ones.
+
+use jiff::Zoned;
+
+use crate::http::api::lookup;
+use crate::http::context::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::query::{Query, not_allowed};
+use crate::model::input::words;
+use crate::model::{JobId, RunState, Trigger};
+use crate::store::{RunFilter, RunSelection};
+
+/// Times are read in the zone of `now`.
+pub async fn read(context: &Context, query: &Query, job: Option<JobId>, now: &Zoned) -> Result<RunSelection, Problem> {
+    let filter = RunFilter { job, states: states(query)?, since: query.instant("since", now)?, until: query.instant("until", now)? };
+    let trigger = query.one("trigger")?.map(|name| choose("trigger", name, &Trigger::ALL, Trigger::name)).transpose()?;
+    let name = |parameter: &str| match query.one(parameter)? {
+        Some("") => Err(not_allowed(parameter, "", "a name")),
+        name => Ok(name.map(str::to_owned)),
+    };
+    let (job_name, worker) = (name("job_name")?, name("worker")?);
+    Ok(RunSelection { filter, folder: lookup::folder(context, query).await?, job_name, worker, trigger })
+}
+
+fn states(query: &Query) -> Result<Vec<RunState>, Problem> {
+    let mut states = Vec::new();
+    for name in query.all("state").flat_map(|names| names.split(',')) {
+        let state = choose("state", name, &RunState::ALL, RunState::name)?;
+        if !states.contains(&state) {
+            states.push(state);
+        }
+    }
+    Ok(states)
+}
+
+fn choose<T: Copy>(parameter: &str, typed: &str, all: &[T], name: fn(T) -> &'static str) -> Result<T, Problem> {
+    let known = || all.iter().copied().map(name).collect::<Vec<_>>().join(", ");
+    words::choose(typed, all.iter().copied(), name).ok_or_else(|| not_allowed(parameter, typed, &known()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn states_may_be_repeated_or_listed() {
+        let states = |text: &str| states(&Query::parse(text, &["state"]).unwrap());
+        assert_eq!(states(""), Ok(vec![]));
+        assert_eq!(states("state=Failed,lost&state=failed&state=running"), Ok(vec![RunState::Failed, RunState::Lost, RunState::Running]));
+        for bad in ["state=", "state=failed,", "state=done"] {
+            assert_eq!(states(bad).unwrap_err().code, "invalid_parameter", "{bad}");
+        }
+    }
+}
