@@ -1,4 +1,4 @@
-//! Runs, and the explanation of "Why?".
+//! Runs, searches in their output, and the explanation of "Why?".
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::model::{Run, UnixMs};
+use crate::model::{JobId, Run, RunId, UnixMs};
+
+/// Marks a page of runs that stopped early, and has the instant at which it stopped.
+pub const SEARCHED_TO_HEADER: &str = "x-chrono-flow-searched-to";
 
 /// Options of a manual run.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -16,6 +19,57 @@ pub struct RunNow {
     #[serde(default)]
     #[schemars(schema_with = "crate::model::jobs::spec::env")]
     pub parameters: BTreeMap<String, String>,
+}
+
+/// The result of a search in the output of runs.
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+pub struct OutputSearch<L = MatchingLine> {
+    /// The matching lines: the newest run first, and the lines of a run in their order.
+    pub matches: Vec<L>,
+    /// How many runs were searched.
+    pub runs: u64,
+    /// How many bytes of output were searched.
+    pub bytes: u64,
+    /// How many of these runs have lost a part of their output, because it was longer than `max_output_bytes`.
+    pub cut_runs: u64,
+    /// How many of these runs have output that can't be read now.
+    pub unreadable_runs: u64,
+    /// The first 20 runs of each of these two kinds.
+    pub gaps: Vec<OutputGap>,
+    /// When the run was due at which the search stopped. null: the search is complete.
+    pub searched_to: Option<UnixMs>,
+    /// To go on, repeat the request with this `cursor`. null: the search is complete.
+    pub cursor: Option<String>,
+}
+
+/// A line of output that contains the text.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct MatchingLine {
+    /// The run.
+    pub run_id: RunId,
+    /// The job.
+    pub job_id: JobId,
+    /// The name of the job at that time.
+    pub job_name: String,
+    /// When the run was due.
+    pub scheduled_at: UnixMs,
+    /// The number of the line, as on the page of the run.
+    pub line: u64,
+    /// `stdout` or `stderr`.
+    pub stream: String,
+    /// The line without terminal codes. Of a long line, only the part around the first match, with `…` for the rest.
+    pub text: String,
+}
+
+/// A run whose output was not searched completely.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct OutputGap {
+    /// The run.
+    pub run_id: RunId,
+    /// The name of the job at that time.
+    pub job_name: String,
+    /// Why the output can't be read now. null: a part of it was dropped.
+    pub error: Option<String>,
 }
 
 /// Explains why a job ran, or did not run, at a given time.

@@ -1,60 +1,24 @@
-//! The output of a command as numbered lines. A page shows only some of them (a sheet), so it stays small.
+//! The lines of an output that a page shows (a sheet). They are few, so the page stays small.
 //!
-//! A [`Search`] reads the output in order, and keeps the requested sheet. It never has more lines in memory. The beginning and the end of a
-//! sheet are [`Place`]s, from which the next search can continue.
+//! A [`Search`] reads the output in order, and keeps the requested sheet. The beginning and the end of a sheet are [`Place`]s, from which
+//! the next search can continue.
 
-use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::fmt;
-use std::ops::Range;
-use std::str::FromStr;
 
 use maud::{Markup, html};
 
-use crate::model::text::alike::{folded, places};
+use crate::model::text::alike::folded;
 use crate::model::{OutputPart, Stream};
+use crate::ui::ansi::Style;
+use crate::ui::widgets::plural;
 
-use super::ansi::{Style, paint};
-use super::widgets::plural;
+use super::lines::{Content, Lines, Place, Row};
 
 /// Maximum number of lines in a sheet, and maximum size of their text.
 const SHEET_LINES: usize = 500;
 const SHEET_BYTES: usize = 48 * 1024;
-/// A longer line is split.
-const LINE_BYTES_MAX: usize = 16 * 1024;
 /// How many lines are shown before the requested one.
 const CONTEXT_LINES: usize = 8;
-
-/// The beginning of a line. Its text form is `offset.line.style`.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Place {
-    /// How many bytes of output are before it.
-    pub offset: u64,
-    /// The number of the line.
-    pub line: u64,
-    style: Style,
-}
-
-impl Place {
-    pub const START: Place = Place { offset: 0, line: 1, style: Style::PLAIN };
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}.{}", self.offset, self.line, self.style)
-    }
-}
-
-impl FromStr for Place {
-    type Err = ();
-
-    fn from_str(text: &str) -> Result<Place, ()> {
-        let mut parts = text.splitn(3, '.');
-        let mut number = || parts.next().and_then(|number| number.parse().ok()).ok_or(());
-        let (offset, line) = (number()?, number()?);
-        Ok(Place { offset, line, style: parts.next().ok_or(())?.parse()? })
-    }
-}
 
 /// The requested lines.
 #[derive(Clone, PartialEq, Debug)]
@@ -69,43 +33,14 @@ pub enum Goal {
     Text { text: String, after: u64 },
 }
 
-struct Row {
-    place: Place,
-    bytes: usize,
-    content: Content,
-}
-
-enum Content {
-    /// The original bytes. Most lines are skipped and never styled.
-    Line { is_err: bool, bytes: Vec<u8> },
-    /// This number of bytes was not kept.
-    Dropped(u64),
-}
-
-impl Row {
-    fn spans(&self) -> Vec<(Style, String)> {
-        let Content::Line { bytes, .. } = &self.content else { return Vec::new() };
-        paint(&text_of(bytes), &mut { self.place.style })
-    }
-
-    /// `text` must be folded.
-    fn has(&self, text: &str) -> bool {
-        match &self.content {
-            Content::Line { bytes, .. } if !bytes.iter().any(|byte| *byte < b' ' && *byte != b'\n') => {
-                !text.is_empty() && folded(&text_of(bytes)).contains(text)
-            }
-            _ => !places_of(text, &self.spans()).is_empty(),
-        }
-    }
-}
-
-/// A line without its line end.
-fn text_of(bytes: &[u8]) -> Cow<'_, str> {
-    String::from_utf8_lossy(bytes.strip_suffix(b"\n").unwrap_or(bytes))
-}
-
 /// Searches for a sheet in output that arrives in parts.
 pub struct Search {
+    lines: Lines,
+    kept: Kept,
+}
+
+/// The rows that may become the sheet.
+struct Kept {
     goal: Goal,
     rows: VecDeque<Row>,
     /// The size of their text.
@@ -117,10 +52,6 @@ pub struct Search {
     /// The matching line, and its number among all matches.
     found: Option<(u64, u64)>,
     matches: u64,
-    /// The beginning of the current line, its text so far, and the end of the output so far.
-    place: Place,
-    open: Option<(Stream, Vec<u8>)>,
-    offset: u64,
 }
 
 impl Search {
@@ -128,63 +59,40 @@ impl Search {
         if let Goal::Text { text, .. } = &mut goal {
             *text = folded(text);
         }
-        Search {
-            is_met: goal == Goal::Here,
-            goal,
-            rows: VecDeque::new(),
-            bytes: 0,
-            next: None,
-            found: None,
-            matches: 0,
-            place: from,
-            open: None,
-            offset: from.offset,
-        }
+        let kept = Kept { is_met: goal == Goal::Here, goal, rows: VecDeque::new(), bytes: 0, next: None, found: None, matches: 0 };
+        Search { lines: Lines::new(from), kept }
     }
 
     /// Adds the next part of the output.
     pub fn push(&mut self, part: &OutputPart) {
-        if part.offset > self.offset {
-            self.close();
-            self.add(Row { place: self.place, bytes: 0, content: Content::Dropped(part.offset - self.offset) });
-            self.place.offset = part.offset;
-        }
-        self.offset = part.end();
-        if self.open.as_ref().is_some_and(|(stream, _)| *stream != part.stream) {
-            self.close();
-        }
-        for mut piece in part.bytes.split_inclusive(|byte| *byte == b'\n') {
-            while !piece.is_empty() {
-                let (_, line) = self.open.get_or_insert_with(|| (part.stream, Vec::new()));
-                let (now, later) = piece.split_at(piece.len().min(LINE_BYTES_MAX - line.len()));
-                line.extend_from_slice(now);
-                if line.ends_with(b"\n") || line.len() == LINE_BYTES_MAX {
-                    self.close();
-                }
-                piece = later;
-            }
-        }
+        self.lines.push(part, |row| self.kept.add(row));
     }
 
-    /// Ends the current line.
-    fn close(&mut self) {
-        let Some((stream, mut bytes)) = self.open.take() else { return };
-        // If a line is split inside a character, the character moves to the next line.
-        if bytes.len() == LINE_BYTES_MAX
-            && let Err(error) = std::str::from_utf8(&bytes)
-            && error.error_len().is_none()
-        {
-            self.open = Some((stream, bytes.split_off(error.valid_up_to())));
-        }
-        let place = self.place;
-        if bytes.contains(&b'\x1b') {
-            paint(&text_of(&bytes), &mut self.place.style);
-        }
-        self.place.offset += bytes.len() as u64;
-        self.place.line += 1;
-        self.add(Row { place, bytes: bytes.len(), content: Content::Line { is_err: stream == Stream::Stderr, bytes } });
+    /// Whether the rest of the output is not needed. A search for text needs all of it, to count the matches.
+    pub fn is_done(&self) -> bool {
+        self.kept.next.is_some() && !matches!(self.kept.goal, Goal::Text { .. })
     }
 
+    /// Whether there are matches only before the starting place.
+    pub fn must_begin_anew(&self) -> bool {
+        self.kept.found.is_none() && self.kept.matches > 0
+    }
+
+    /// `is_complete`: there will be no more output.
+    pub fn finish(self, is_complete: bool) -> Sheet {
+        let Search { mut lines, mut kept } = self;
+        // While the run continues, the incomplete line is shown, and read again later.
+        let end = lines.place();
+        lines.close().into_iter().for_each(|row| kept.add(row));
+        let end = if is_complete { lines.place() } else { end };
+        let Kept { goal, rows, next, found, matches, .. } = kept;
+        let text = if let Goal::Text { text, .. } = goal { text } else { String::new() };
+        let begin = rows.front().map_or(lines.place(), |row| row.place);
+        Sheet { begin, next, end: next.unwrap_or(end), rows: rows.into(), is_complete, text, found, matches }
+    }
+}
+
+impl Kept {
     fn add(&mut self, row: Row) {
         let (line, was_met) = (row.place.line, self.is_met);
         match &self.goal {
@@ -198,56 +106,20 @@ impl Search {
             }
             _ => {}
         }
-        let is_full = self.rows.len() >= SHEET_LINES || self.bytes + row.bytes > SHEET_BYTES && !self.rows.is_empty();
+        let is_full = self.rows.len() >= SHEET_LINES || self.bytes + row.bytes() > SHEET_BYTES && !self.rows.is_empty();
         let is_behind = was_met && is_full || matches!(self.goal, Goal::Before(end) if line >= end);
         if self.next.is_some() || is_behind {
             self.next.get_or_insert(row.place);
             return;
         }
-        self.bytes += row.bytes;
+        self.bytes += row.bytes();
         self.rows.push_back(row);
         // Until the requested line is found, keeps only as many lines as can be shown before it.
         let lines_max = if matches!(self.goal, Goal::Before(_)) { SHEET_LINES } else { CONTEXT_LINES };
         while !self.is_met && (self.rows.len() > lines_max || self.bytes > SHEET_BYTES && self.rows.len() > 1) {
-            self.bytes -= self.rows.pop_front().map_or(0, |row| row.bytes);
+            self.bytes -= self.rows.pop_front().map_or(0, |row| row.bytes());
         }
     }
-
-    /// Whether the rest of the output is not needed. A search for text needs all of it, to count the matches.
-    pub fn is_done(&self) -> bool {
-        self.next.is_some() && !matches!(self.goal, Goal::Text { .. })
-    }
-
-    /// Whether there are matches only before the starting place.
-    pub fn must_begin_anew(&self) -> bool {
-        self.found.is_none() && self.matches > 0
-    }
-
-    /// `is_complete`: there will be no more output.
-    pub fn finish(mut self, is_complete: bool) -> Sheet {
-        // While the run continues, the incomplete line is shown, and read again later.
-        let end = self.place;
-        if self.next.is_none() {
-            self.close();
-        }
-        let end = if is_complete { self.place } else { end };
-        let text = if let Goal::Text { text, .. } = self.goal { text } else { String::new() };
-        Sheet {
-            begin: self.rows.front().map_or(self.place, |row| row.place),
-            next: self.next,
-            end: self.next.unwrap_or(end),
-            rows: self.rows.into(),
-            is_complete,
-            text,
-            found: self.found,
-            matches: self.matches,
-        }
-    }
-}
-
-/// The positions of `text` (folded) in a line, in bytes.
-fn places_of(text: &str, spans: &[(Style, String)]) -> Vec<Range<usize>> {
-    places(&spans.iter().map(|(_, span)| span.as_str()).collect::<String>(), text)
 }
 
 /// Some consecutive lines.
@@ -284,10 +156,10 @@ pub fn lines(sheet: &Sheet) -> Markup {
                 @let number = row.place.line;
                 @match &row.content {
                     Content::Dropped(bytes) => { li.dropped { b { (bytes) (plural(*bytes, " byte is missing here", " bytes are missing here")) } } }
-                    Content::Line { is_err, .. } => {
-                        li id={ "L" (number) } class=[class(*is_err, sheet.found.is_some_and(|(line, _)| line == number))] {
+                    Content::Line { stream, .. } => {
+                        li id={ "L" (number) } class=[class(*stream == Stream::Stderr, sheet.found.is_some_and(|(line, _)| line == number))] {
                             a href={ "#L" (number) } { (number) }
-                            (marked(&row.spans(), &sheet.text))
+                            (marked(row, &sheet.text))
                         }
                     }
                 }
@@ -313,11 +185,11 @@ fn class(is_err: bool, is_found: bool) -> Option<&'static str> {
 }
 
 /// The parts of a line, split where the searched text begins and ends.
-fn marked(spans: &[(Style, String)], text: &str) -> Markup {
-    let places = places_of(text, spans);
+fn marked(row: &Row, text: &str) -> Markup {
+    let (spans, places) = (row.spans(), row.places(text));
     let is_marked = |at: usize| places.iter().any(|place| place.contains(&at));
-    let (mut begin, mut pieces) = (0, Vec::new());
-    for (style, span) in spans {
+    let (mut begin, mut pieces) = (row.own_from(), Vec::new());
+    for (style, span) in &spans {
         let edges = places.iter().flat_map(|place| [place.start, place.end]);
         let inner = edges.filter(|edge| (begin + 1..begin + span.len()).contains(edge)).map(|edge| edge - begin);
         let mut cuts: Vec<usize> = inner.chain([0, span.len()]).collect();
@@ -339,6 +211,7 @@ fn piece(style: Style, text: &str, is_marked: bool) -> Markup {
 
 #[cfg(test)]
 mod tests {
+    use super::super::lines::LINE_BYTES_MAX;
     use super::*;
 
     fn part(offset: u64, stream: Stream, text: &str) -> OutputPart {
