@@ -17,9 +17,9 @@ use crate::views::summaries::RunSummary;
 use super::describe::{ending, is_final, pending, took};
 use super::find::{Which, look_up};
 use super::follow::{self, query};
-use super::list;
 use super::start::{self, Shows};
 use super::terminal::Printer;
+use super::{grep, list};
 
 /// How long a cancellation waits for the worker, and the pause between two checks.
 const CANCEL_WAIT: Duration = Duration::from_secs(1);
@@ -31,9 +31,15 @@ pub fn run(api: &Api, screen: &Screen, command: RunCommand) -> Outcome {
     let newest = |typed: &str| look_up(api, screen, typed, Which::Newest);
     match command {
         RunCommand::List(command) => list::list(api, screen, &command),
+        RunCommand::Grep(command) => grep::grep(api, screen, &command),
         RunCommand::Show { run } => show(screen, &api.get(format!("/runs/{}", newest(&run)?))?),
         RunCommand::Logs { run, follow, previous, stream } => {
-            let id = look_up(api, screen, &run, if previous { Which::Previous } else { Which::Newest })?;
+            let which = match (previous, follow) {
+                (true, _) => Which::Previous,
+                (false, true) => Which::Newest,
+                (false, false) => Which::Printed,
+            };
+            let id = look_up(api, screen, &run, which)?;
             if follow { follow::logs(api, screen, &id, stream) } else { logs(api, screen, &id, stream) }
         }
         RunCommand::Again { run, wait, quiet } => start::again(api, screen, &newest(&run)?, Shows::of(wait, quiet)),

@@ -9,7 +9,7 @@ use crate::client::screen::{Screen, note, or_empty};
 use crate::model::{RunState, Trigger, UnixMs};
 use crate::views::summaries::RunSummary;
 
-use super::describe::ending;
+use super::describe::{ending, is_final};
 
 /// How many of the latest runs are searched for the beginning of an id.
 const RECENT_RUNS_MAX: u64 = 10_000;
@@ -22,6 +22,8 @@ const BEGINNING_CHARS_MIN: usize = 4;
 #[derive(Clone, Copy, PartialEq)]
 pub enum Which {
     Newest,
+    /// The latest run. If that is a retry that waits, and so has no output: the attempt that failed.
+    Printed,
     /// The run before the latest one.
     Previous,
 }
@@ -30,12 +32,12 @@ pub enum Which {
 pub fn look_up(api: &Api, screen: &Screen, typed: &str, which: Which) -> Result<String, Failure> {
     if let Ok(id) = Uuid::parse_str(typed) {
         return match which {
-            Which::Newest => Ok(id.to_string()),
+            Which::Newest | Which::Printed => Ok(id.to_string()),
             Which::Previous => Err(Failure::Usage("--previous needs a job, not the id of a run".to_owned())),
         };
     }
     let may_begin_an_id = typed.len() <= 36 && typed.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-') && !typed.is_empty();
-    let is_run_first = may_begin_an_id && typed.len() >= BEGINNING_CHARS_MIN && which == Which::Newest;
+    let is_run_first = may_begin_an_id && typed.len() >= BEGINNING_CHARS_MIN && which != Which::Previous;
     let unknown = match is_run_first.then(|| beginning_with(api, typed)) {
         Some(Ok(Some(id))) => return Ok(id),
         Some(Err(failure)) if !matches!(failure, Failure::Incomplete(_)) => return Err(failure),
@@ -45,7 +47,7 @@ pub fn look_up(api: &Api, screen: &Screen, typed: &str, which: Which) -> Result<
     match Found::look_up(api, typed) {
         Ok(found) => of_job(api, screen, &found, which),
         Err(failure) if !failure.is("no_such_job") && !may_begin_an_id => Err(failure),
-        Err(_) if may_begin_an_id && !is_run_first && which == Which::Newest => beginning_with(api, typed)?.ok_or(unknown),
+        Err(_) if may_begin_an_id && !is_run_first && which != Which::Previous => beginning_with(api, typed)?.ok_or(unknown),
         Err(Failure::Refused(problem)) if problem.nearest.is_some() && !may_begin_an_id => Err(Failure::Refused(problem)),
         Err(_) => Err(unknown),
     }
@@ -58,13 +60,18 @@ fn of_job(api: &Api, screen: &Screen, found: &Found, which: Which) -> Result<Str
     let until = or_empty(found.job.last_run.as_ref().map(|last| format!("&until={}", last.scheduled_at + 1)));
     let runs: Vec<RunSummary> = api.get(format!("{}/runs?limit={NEWEST_RUNS}&state={}{until}", found.path(), states.join(",")))?.read()?;
     let (index, missing) = match which {
-        Which::Newest => (0, "has not run yet"),
+        Which::Newest | Which::Printed => (0, "has not run yet"),
         Which::Previous => (1, "has no earlier run"),
     };
     let now = UnixMs(jiff::Timestamp::now().as_millisecond());
     let run = runs.iter().filter(|run| !is_coming(run, now)).nth(index);
-    let run = run.ok_or_else(|| Failure::Failed(format!("{} {missing}", found.shown())))?;
-    note(format_args!("run {} of {}, {}: {}", run.id, found.shown(), screen.when(run.scheduled_at), ending(run)));
+    let mut run = run.ok_or_else(|| Failure::Failed(format!("{} {missing}", found.shown())))?;
+    let waits = which == Which::Printed && run.started_at.is_none() && !is_final(run);
+    let mut retry = String::new();
+    if let Some(failed) = runs.iter().find(|failed| waits && Some(failed.id) == run.retry_of) {
+        (retry, run) = (format!(". Its retry {} waits", run.id), failed);
+    }
+    note(format_args!("run {} of {}, {}: {}{retry}", run.id, found.shown(), screen.when(run.scheduled_at), ending(run)));
     Ok(run.id.to_string())
 }
 

@@ -1,20 +1,22 @@
 //! `chrono-flow run list`
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use crate::cli::client::{Format, RunList};
-use crate::client::api::Api;
-use crate::client::commands::find_job::{Found, is_digits};
+use crate::client::api::{Api, ApiResponse};
 use crate::client::failure::{Failure, Outcome};
+use crate::client::progress::Progress;
 use crate::client::screen::{Screen, or_empty, pairs};
 use crate::client::{many, times};
-use crate::model::{JobId, RunId, RunState, Trigger};
-use crate::views::summaries::{JobSummary, RunSummary};
+use crate::model::{RunId, RunState};
+use crate::views::runs::SEARCHED_TO_HEADER;
+use crate::views::summaries::RunSummary;
 
 use super::describe::{reasons, took};
+use super::selection::{Selection, job_id};
 
 /// How many runs are searched if the client must filter them.
 const LOOKED_AT_MAX: u64 = 1_000_000;
@@ -24,92 +26,43 @@ const TAIL_BYTES: u64 = 2_048;
 const BAD: &[RunState] = &[RunState::Failed, RunState::TimedOut, RunState::Lost, RunState::Cancelled];
 
 pub fn list(api: &Api, screen: &Screen, command: &RunList) -> Outcome {
-    let mut query = Vec::new();
-    if !command.states.is_empty() {
-        query.push(("state", command.states.join(",")));
-    }
-    for (name, typed) in [("since", &command.since), ("until", &command.until)] {
-        if let Some(typed) = typed {
-            query.push((name, times::instant(typed, screen.now)?.to_string()));
-        }
-    }
-    let filter = Filter::new(api, command)?;
-    let path = path(api, command.job.as_deref())?;
-    let is_from_ledger = if screen.is_json() && filter.is_empty() {
-        // Prints runs as they arrive, because there may be millions.
-        api.show_pages(screen, &path, &query, command.count, &[], |_: IgnoredAny| Vec::new())?
-    } else if screen.is_json() {
-        let (runs, is_from_ledger) = read(api, &path, &query, command.count, &filter)?;
-        screen.json(&Value::Array(runs).to_string())?;
-        is_from_ledger
-    } else {
-        let (runs, is_from_ledger) = read(api, &path, &query, command.count, &filter)?;
-        show(api, screen, &runs)?;
-        is_from_ledger
-    };
+    let selection = Selection::new(api, screen, command)?;
+    let path = job_id(api, command)?.map_or("/runs".to_owned(), |job| format!("/jobs/{job}/runs"));
+    let is_from_ledger = match print(api, screen, &path, &selection, command.count) {
+        Err(failure) if failure.is("unknown_parameter") => print(api, screen, &path, &selection.for_older_server(api)?, command.count),
+        outcome => outcome,
+    }?;
     match is_from_ledger {
         false => Ok(0),
         true => Err(Failure::Incomplete("the database is unreachable: this list has only recent runs".to_owned())),
     }
 }
 
-/// The path for all runs, or for those of one job. Deleted jobs are found by their id.
-fn path(api: &Api, job: Option<&str>) -> Result<String, Failure> {
-    let of = |id: &dyn std::fmt::Display| format!("/jobs/{id}/runs");
-    match job {
-        None => Ok("/runs".to_owned()),
-        Some(id) if is_digits(id) => match api.get(format!("/jobs/{id}/runs?limit=1")) {
-            Err(failure) if failure.is("no_such_job") => Ok(of(&Found::look_up(api, id)?.job.id)),
-            outcome => outcome.map(|_| of(&id)),
-        },
-        Some(name) => Ok(of(&Found::look_up(api, name)?.job.id)),
-    }
-}
-
-/// Filters that the API does not support.
-struct Filter<'a> {
-    worker: Option<&'a str>,
-    trigger: Option<Trigger>,
-    /// The jobs with the labels.
-    jobs: Option<HashSet<JobId>>,
-}
-
-impl Filter<'_> {
-    fn new<'a>(api: &Api, command: &'a RunList) -> Result<Filter<'a>, Failure> {
-        let mut jobs = None;
-        if !command.labels.is_empty() {
-            let query: Vec<(&str, String)> = command.labels.iter().map(|label| ("label", label.clone())).collect();
-            let ids = jobs.get_or_insert_with(HashSet::new);
-            api.pages("/jobs", &query, 0, |page| {
-                ids.extend(page.read::<Vec<JobSummary>>()?.iter().map(|job| job.id));
-                Ok(())
-            })?;
-        }
-        Ok(Filter { worker: command.worker.as_deref(), trigger: command.trigger, jobs })
-    }
-
-    fn is_empty(&self) -> bool {
-        self.worker.is_none() && self.trigger.is_none() && self.jobs.is_none()
-    }
-
-    fn wants(&self, run: &RunSummary) -> bool {
-        self.worker.is_none_or(|worker| run.worker_id.as_ref().is_some_and(|id| id.0 == worker))
-            && self.trigger.is_none_or(|trigger| run.trigger == trigger)
-            && self.jobs.as_ref().is_none_or(|jobs| jobs.contains(&run.job_id))
+/// Returns whether the database was down.
+fn print(api: &Api, screen: &Screen, path: &str, selection: &Selection, count: u64) -> Result<bool, Failure> {
+    if screen.is_json() && !selection.is_local() {
+        // Prints runs as they arrive, because there may be millions.
+        api.show_pages(screen, path, &selection.query, count, &[], |_: IgnoredAny| Vec::new())
+    } else if screen.is_json() {
+        let (runs, is_from_ledger) = read(api, path, selection, count)?;
+        screen.json(&Value::Array(runs).to_string()).map(|()| is_from_ledger)
+    } else {
+        let (runs, is_from_ledger) = read(api, path, selection, count)?;
+        show(api, screen, &runs).map(|()| is_from_ledger)
     }
 }
 
 /// The latest matching runs, each as a `T`, and whether the database was down.
-fn read<T: DeserializeOwned>(
-    api: &Api,
-    path: &str,
-    query: &[(&str, String)],
-    count: u64,
-    filter: &Filter,
-) -> Result<(Vec<T>, bool), Failure> {
-    let mut runs = Vec::new();
-    if filter.is_empty() {
-        let is_from_ledger = api.pages(path, query, count, |page| {
+fn read<T: DeserializeOwned>(api: &Api, path: &str, selection: &Selection, count: u64) -> Result<(Vec<T>, bool), Failure> {
+    let (mut runs, mut progress) = (Vec::new(), None);
+    let mut tell = |page: &ApiResponse| {
+        if let Some(at) = page.header(SEARCHED_TO_HEADER) {
+            progress.get_or_insert_with(|| Progress::waiting("")).say(&format!("Few runs match. Checked them back to {at}"));
+        }
+    };
+    if !selection.is_local() {
+        let is_from_ledger = api.pages(path, &selection.query, count, |page| {
+            tell(page);
             runs.extend(page.read::<Vec<T>>()?);
             Ok(())
         })?;
@@ -117,13 +70,14 @@ fn read<T: DeserializeOwned>(
     }
     let is_enough = |runs: &Vec<T>| count > 0 && runs.len() as u64 >= count;
     let mut looked_at = 0;
-    let is_from_ledger = api.pages_while(path, query, 0, |page| {
+    let is_from_ledger = api.pages_while(path, &selection.query, 0, |page| {
+        tell(page);
         let (summaries, whole): (Vec<RunSummary>, Vec<T>) = (page.read()?, page.read()?);
         looked_at += whole.len() as u64;
-        runs.extend(whole.into_iter().zip(&summaries).filter(|(_, summary)| filter.wants(summary)).map(|(run, _)| run));
+        runs.extend(whole.into_iter().zip(&summaries).filter(|(_, summary)| selection.wants(summary)).map(|(run, _)| run));
         if looked_at >= LOOKED_AT_MAX && !is_enough(&runs) {
             return Err(Failure::Usage(format!(
-                "only {} of the newest {looked_at} runs match. To search older runs, set --since",
+                "only {} of the newest {looked_at} runs match. To search older runs, set --until",
                 runs.len()
             )));
         }

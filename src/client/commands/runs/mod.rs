@@ -1,13 +1,16 @@
 //! `chrono-flow run …`
 //!
-//! - `command`: the subcommands. `list`, `start` and `follow` are the larger ones.
+//! - `command`: the subcommands. `list`, `grep`, `start` and `follow` are the larger ones.
 //! - `find`: the run that the user means. `describe`: its state in words. `terminal`: prints its output.
+//! - `selection`: the filters of `list` and `grep`.
 
 mod command;
 mod describe;
 mod find;
 mod follow;
+mod grep;
 mod list;
+mod selection;
 pub mod start;
 mod terminal;
 

@@ -1,0 +1,93 @@
+//! The filters of `run list` and `run grep`: the query for the server, and the conditions that the client checks itself.
+
+use std::collections::HashSet;
+
+use crate::cli::client::RunList;
+use crate::client::api::Api;
+use crate::client::commands::find_job::{Found, is_digits};
+use crate::client::failure::Failure;
+use crate::client::screen::Screen;
+use crate::client::times;
+use crate::model::JobId;
+use crate::model::text::shell::flag;
+use crate::views::summaries::{JobSummary, RunSummary};
+
+/// The filters that releases 1 and 2 refuse.
+const NEWER: [&str; 4] = ["folder", "job_name", "worker", "trigger"];
+
+pub struct Selection<'a> {
+    pub query: Vec<(&'static str, String)>,
+    command: &'a RunList,
+    /// The jobs with the labels. For an older server, also only those in the folder.
+    jobs: Option<HashSet<JobId>>,
+    is_server_older: bool,
+}
+
+impl<'a> Selection<'a> {
+    pub fn new(api: &Api, screen: &Screen, command: &'a RunList) -> Result<Selection<'a>, Failure> {
+        let time =
+            |typed: &Option<String>| typed.as_ref().map(|typed| times::instant(typed, screen.now).map(|at| at.to_string())).transpose();
+        let all = [
+            ("state", (!command.states.is_empty()).then(|| command.states.join(","))),
+            ("since", time(&command.since)?),
+            ("until", time(&command.until)?),
+            ("folder", command.folder.clone()),
+            ("job_name", command.job_name.clone()),
+            ("worker", command.worker.clone()),
+            ("trigger", command.trigger.map(|trigger| trigger.name().to_owned())),
+        ];
+        let query = all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+        Ok(Selection { query, command, jobs: jobs(api, &command.labels, None)?, is_server_older: false })
+    }
+
+    /// The same selection, with the client checking the filters that the server does not know.
+    pub fn for_older_server(mut self, api: &Api) -> Result<Selection<'a>, Failure> {
+        self.query.retain(|(name, _)| !NEWER.contains(name));
+        Ok(Selection { jobs: jobs(api, &self.command.labels, self.command.folder.as_ref())?, is_server_older: true, ..self })
+    }
+
+    /// Whether the client must check runs.
+    pub fn is_local(&self) -> bool {
+        self.is_server_older || self.jobs.is_some()
+    }
+
+    pub fn wants_job(&self, job: JobId) -> bool {
+        self.jobs.as_ref().is_none_or(|jobs| jobs.contains(&job))
+    }
+
+    pub fn wants(&self, run: &RunSummary) -> bool {
+        let has_worker = self.command.worker.as_ref().is_none_or(|worker| run.worker_id.as_ref().is_some_and(|id| id.0 == *worker));
+        let has_trigger = self.command.trigger.is_none_or(|trigger| run.trigger == trigger);
+        let has_name = self.command.job_name.as_ref().is_none_or(|name| run.job_name == *name);
+        self.wants_job(run.job_id) && (!self.is_server_older || has_name && has_worker && has_trigger)
+    }
+}
+
+/// The jobs with these labels in this folder. None for all jobs.
+fn jobs(api: &Api, labels: &[String], folder: Option<&String>) -> Result<Option<HashSet<JobId>>, Failure> {
+    let query: Vec<_> = labels.iter().map(|label| ("label", label.clone())).chain(folder.map(|path| ("folder", path.clone()))).collect();
+    if query.is_empty() {
+        return Ok(None);
+    }
+    let mut ids = HashSet::new();
+    api.pages("/jobs", &query, 0, |page| {
+        ids.extend(page.read::<Vec<JobSummary>>()?.iter().map(|job| job.id));
+        Ok(())
+    })?;
+    Ok(Some(ids))
+}
+
+/// The id of the job in `--job`. Deleted jobs are found by their id.
+pub fn job_id(api: &Api, command: &RunList) -> Result<Option<String>, Failure> {
+    let Some(typed) = &command.job else { return Ok(None) };
+    match is_digits(typed).then(|| api.get(format!("/jobs/{typed}/runs?limit=1"))) {
+        Some(Ok(_)) => Ok(Some(typed.clone())),
+        Some(Err(failure)) if !failure.is("no_such_job") => Err(failure),
+        _ => match Found::look_up(api, typed) {
+            Err(failure) if failure.is("no_such_job") && !is_digits(typed) => {
+                Err(Failure::Failed(format!("{failure}\nIf the job was deleted, find its runs with {}", flag("--job-name", typed))))
+            }
+            found => Ok(Some(found?.job.id.to_string())),
+        },
+    }
+}
