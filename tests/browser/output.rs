@@ -12,7 +12,7 @@ fn a_run_is_started_and_watched_until_its_end() {
     let server = place.start();
     let gate = place.path("gate");
     let command = format!(
-        "printf '\\033[1;32mstarted\\033[0m\\n'; echo careful >&2; until [ -e {0} ]; do sleep 0.1; done; seq 1 700; echo last words",
+        "printf '\\033[1;32mstarted\\033[0m\\n'; echo careful >&2; until [ -e {0} ]; do sleep 0.1; done; seq 1 700; printf '\\r\\nlast words\\n'",
         gate.display()
     );
     server.api().create_manual("watched", &command);
@@ -28,6 +28,7 @@ fn a_run_is_started_and_watched_until_its_end() {
     browser.sees("last words");
     browser.sees("Succeeded");
     browser.until("document.querySelector('#L703') && !document.querySelector('#L100')");
+    assert_eq!(browser.eval("L703.offsetHeight === L702.offsetHeight"), true, "an empty line is as high as the others");
     browser.until("document.querySelector('.switch').hidden");
 }
 

@@ -20,6 +20,8 @@ use super::visit::Visit;
 const VERSIONS_MAX: u32 = 1_000;
 /// How many open runs of a job are searched for the one that a run waits for.
 const OPEN_RUNS_MAX: usize = 100;
+/// How many runs of one job and instant are searched for the other attempts.
+const ATTEMPTS_MAX: u32 = 500;
 
 /// The query selects the lines to show: from the place `at`, around a `line`, `before` a line, or the next one with the text `find`,
 /// `after` a line.
@@ -33,17 +35,35 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let run = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
     let records = lookup::revisions(&context, run.job_id, VERSIONS_MAX).await.unwrap_or_default();
     let spec = records.iter().find(|record| record.revision == run.job_revision).and_then(JobRecord::read_spec);
+    let job = visit.job(run.job_id);
+    if let Some(job) = &job {
+        visit = visit.about(&job.spec);
+    }
     if let Some(spec) = &spec {
         visit.offer_zone(&spec.time_zone);
     }
-    let output = sheet(&context, id, from, &goal).await.map_err(|problem| problem.detail);
+    let output = match visit.refresh_key(&request) {
+        // A periodic refresh does not use the output, so it must not repeat a search in it.
+        Some(_) => Ok(Search::new(from, Goal::Here).finish(false)),
+        None => sheet(&context, id, from, &goal).await.map_err(|problem| problem.detail),
+    };
     let find = request.query.one("find")?.unwrap_or_default();
     // Without the database, the page does not show who started the run.
     let audit = context.store.audit_of_run(id).await.unwrap_or_default();
     let (earlier, output) = (waits_for(&context, &run).await, output.as_ref().map_err(String::as_str));
-    let page = RunPage { run: &run, spec: spec.as_ref(), audit: &audit, waits_for: earlier.as_ref(), output, find };
+    let (spec, job, of_instant) = (spec.as_ref(), job.as_ref(), &of_instant(&context, &run).await);
+    let page = RunPage { run: &run, spec, job, of_instant, audit: &audit, waits_for: earlier.as_ref(), output, find };
     let main = ui::run(&page, &visit.clock);
     visit.show("runs", &format!("{}, {}", run.job_name, visit.clock.when(run.scheduled_at)), &main)
+}
+
+/// The runs among which the other attempts are. The page works without them.
+async fn of_instant(context: &Context, run: &Run) -> Vec<Run> {
+    if run.retry_of.is_none() && (run.state == RunState::Succeeded || !run.state.is_final()) {
+        return Vec::new();
+    }
+    let filter = RunFilter { job: Some(run.job_id), states: Vec::new(), since: Some(run.scheduled_at), until: Some(run.scheduled_at + 1) };
+    history::page(&context.store, &context.engine, &filter, None, ATTEMPTS_MAX).await.map(|page| page.runs).unwrap_or_default()
 }
 
 /// The open run before this one, if `overlap` lets this one wait for it.

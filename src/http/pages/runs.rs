@@ -1,44 +1,145 @@
-//! `/ui/runs`: the runs of all jobs.
+//! `/ui/runs`: the runs of all jobs, with filters and a search in their output.
 
 use std::sync::Arc;
 
 use maud::Markup;
 
-use crate::http::api::lookup::history;
+use crate::http::api::lookup::history::{self, Cursor};
+use crate::http::api::runs::search::OutputQuery;
+use crate::http::api::runs::selection;
 use crate::http::context::Context;
 use crate::http::message::problem::Problem;
-use crate::http::message::query::Query;
+use crate::http::message::query::{Query, not_allowed};
 use crate::http::message::reply::Answer;
 use crate::http::message::request::Request;
-use crate::model::RunState;
-use crate::store::RunFilter;
+use crate::model::{JobId, Run, RunState};
+use crate::store::{JobFilter, RunSelection};
+use crate::ui::pages::runs::{Choices, Filters};
 use crate::ui::{self, RunsPage};
 
 use super::visit::Visit;
 
+pub const PARAMETERS: &[&str] = &["show", "text", "job", "folder", "worker", "trigger", "since", "until", "cursor"];
+
 /// How many runs a page shows.
 const RUNS_SHOWN: u32 = 100;
+/// How many matching lines a page shows, and how many of one run.
+const LINES_SHOWN: usize = 100;
+const LINES_OF_RUN_SHOWN: usize = 5;
+/// How many names of jobs the form offers.
+const JOBS_OFFERED: u32 = 200;
+/// A page that has read more rows does not refresh itself.
+const LIVE_ROWS_MAX: usize = 5_000;
 /// The states of runs that need attention.
 pub const BAD: [RunState; 5] = [RunState::Failed, RunState::TimedOut, RunState::Skipped, RunState::Lost, RunState::Unreachable];
 
 /// `GET /ui/runs`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
-    let visit = Visit::of(&context, &request.headers);
-    visit.show("runs", "Runs", &context.refreshes.share(visit.refresh_key(&request), content(&visit, &request.query)).await?)
+    let (visit, query) = (Visit::of(&context, &request.headers), &request.query);
+    let typed = |name: &str| query.one(name).map(Option::unwrap_or_default);
+    let word = |name: &str| typed(name).map(str::trim);
+    let (show, text, job, folder, worker) = (word("show")?, typed("text")?, typed("job")?, typed("folder")?, typed("worker")?);
+    let filters = Filters { text, job, folder, worker, trigger: word("trigger")?, since: word("since")?, until: word("until")? };
+    match context.refreshes.share(visit.refresh_key(&request), content(&visit, show, filters, query.one("cursor")?)).await {
+        Ok(main) => visit.show("runs", "Runs", &main),
+        // The form keeps all input.
+        Err(problem) if problem.code == "invalid_parameter" => {
+            let wrong = Some((problem.members.parameter.as_deref().unwrap_or_default(), problem.detail.as_str()));
+            let page = RunsPage { show, filters, choices: choices(&context).await, wrong, ..RunsPage::default() };
+            visit.answer(problem.status, "runs", "Runs", &ui::runs(&page, &visit.clock))
+        }
+        Err(problem) => Err(problem),
+    }
 }
 
-async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
-    let show = query.one("show")?.unwrap_or_default();
-    let states = match show {
+async fn content(visit: &Visit<'_>, show: &str, filters: Filters<'_>, cursor: Option<&str>) -> Result<Markup, Problem> {
+    let context = visit.context;
+    // A form also sends its empty fields. The API would refuse them.
+    let mut query = Query::parse(&filters.query(show), PARAMETERS)?;
+    if let Some(cursor) = cursor {
+        query = Query::parse(&query.with_cursor(cursor), PARAMETERS)?;
+    }
+    let (job, job_shown) = job(context, filters.job).await.unzip();
+    let mut selection = selection::read(context, &query, job, &visit.clock.present()).await?;
+    selection.filter.states = states(show)?;
+    selection.job_name = (job.is_none() && !filters.job.is_empty()).then(|| filters.job.to_owned());
+    let page = RunsPage {
+        show,
+        filters: Filters { job: job_shown.as_deref().unwrap_or(filters.job), ..filters },
+        is_job_gone: selection.job_name.is_some(),
+        choices: choices(context).await,
+        since: selection.filter.since,
+        until: selection.filter.until,
+        is_continued: cursor.is_some(),
+        ..RunsPage::default()
+    };
+    if filters.text.is_empty() {
+        return list(visit, page, &query, &selection, cursor.map(history::read_cursor).transpose()?).await;
+    }
+    let findings = OutputQuery::read(&query, selection, LINES_SHOWN, LINES_OF_RUN_SHOWN)?.run(context).await?;
+    let next = findings.stop.as_ref().map(|(_, cursor)| query.with_cursor(cursor));
+    let runs: Vec<Run> = findings.matches.iter().map(|found| found.run.clone()).collect();
+    let retries = &history::retries(&context.store, &context.engine, &runs, findings.is_from_ledger).await;
+    let page = RunsPage { findings: Some(&findings), retries, next, is_still: true, is_from_ledger: findings.is_from_ledger, ..page };
+    Ok(ui::runs(&page, &visit.clock))
+}
+
+async fn list(
+    visit: &Visit<'_>,
+    page: RunsPage<'_>,
+    query: &Query,
+    selection: &RunSelection,
+    cursor: Option<Cursor>,
+) -> Result<Markup, Problem> {
+    let Context { store, engine, .. } = &**visit.context;
+    let (found, next) = history::page_at(store, engine, selection, cursor, RUNS_SHOWN).await?;
+    // A retry stands directly above its failed attempt, unless it is filtered out or on the previous page.
+    let has_all = selection.filter.states.is_empty() && selection.is_indexed() && cursor.is_none();
+    let retries = if has_all { Vec::new() } else { history::retries(store, engine, &found.runs, found.is_from_ledger).await };
+    let page = RunsPage {
+        runs: &found.runs,
+        retries: &retries,
+        searched_to: found.searched_to,
+        next: next.map(|next| query.with_cursor(&next.to_string())),
+        is_still: found.rows_read > LIVE_ROWS_MAX,
+        is_from_ledger: found.is_from_ledger,
+        ..page
+    };
+    Ok(ui::runs(&page, &visit.clock))
+}
+
+fn states(show: &str) -> Result<Vec<RunState>, Problem> {
+    Ok(match show {
+        "" => Vec::new(),
         "running" => vec![RunState::Running, RunState::Unreachable],
         "failed" => vec![RunState::Failed, RunState::TimedOut, RunState::Lost],
         "skipped" => vec![RunState::Skipped],
         "bad" => BAD.to_vec(),
-        _ => Vec::new(),
+        _ => return Err(not_allowed("show", show, "running, failed, skipped, bad")),
+    })
+}
+
+/// The job with this id or name, and the text that stands for it in the form.
+async fn job(context: &Context, typed: &str) -> Option<(JobId, String)> {
+    let engine = &context.engine;
+    let id = match typed.parse().map(JobId).ok().filter(|id| engine.job_existed(*id)) {
+        Some(id) => id,
+        None => engine.job_named(&engine.job_meant(typed).await)?.id,
     };
-    let filter = RunFilter { states, ..RunFilter::default() };
-    let cursor = query.one("cursor")?.map(history::read_cursor).transpose()?;
-    let (page, next) = history::page_at(&visit.context.store, &visit.context.engine, &filter, cursor, RUNS_SHOWN).await?;
-    let next = next.map(|next| query.with_cursor(&next.to_string()));
-    Ok(ui::runs(&RunsPage { show, runs: &page.runs, next, is_from_ledger: page.is_from_ledger }, &visit.clock))
+    let name = engine.job(id).map(|job| job.spec.name.to_string()).filter(|name| name.parse::<i64>().is_err());
+    Some((id, name.unwrap_or_else(|| id.to_string())))
+}
+
+/// While the engine starts, the lists are empty.
+async fn choices(context: &Context) -> Choices {
+    let engine = &context.engine;
+    let jobs = engine.jobs(&JobFilter::default(), None, JOBS_OFFERED).await.unwrap_or_default().jobs;
+    let mut choices = Choices {
+        jobs: jobs.iter().map(|job| job.spec.name.to_string()).collect(),
+        folders: engine.folders().await.unwrap_or_default().into_iter().map(|folder| folder.path).collect(),
+        workers: engine.workers().into_iter().map(|worker| worker.id.0).collect(),
+    };
+    choices.jobs.sort_unstable();
+    choices.workers.sort_unstable();
+    choices
 }

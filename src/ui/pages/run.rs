@@ -1,16 +1,29 @@
-//! The page of a run: its events in order, and its output.
+//! The page of a run: its events in order, with the other attempts of its fire, and its output.
 
 use maud::{Markup, html};
 
-use crate::model::{AuditRecord, JobSpec, Run, RunState, Trigger, UnixMs};
+use crate::model::jobs::spec::{HttpRequest, RequestPart, url_without_secrets};
+use crate::model::text::shell::quoted;
+use crate::model::{AuditRecord, Job, JobSpec, Run, RunState, Trigger, UnixMs};
 use crate::ui::output::{Sheet, lines};
 use crate::ui::time::{Clock, span};
-use crate::ui::widgets::{button, icon, note, state, word};
+use crate::ui::widgets::{button, icon, note, prose, state, word};
+
+use super::runs::attempts;
+
+/// With more attempts, only the story links to them.
+const ATTEMPT_TABS_MAX: usize = 4;
+/// A longer command is folded.
+const OPEN_BYTES_MAX: usize = 600;
 
 pub struct RunPage<'a> {
     pub run: &'a Run,
     /// The revision that ran, if it is known.
     pub spec: Option<&'a JobSpec>,
+    /// The job as it is now. None if it was deleted.
+    pub job: Option<&'a Job>,
+    /// The runs of the job that were due at the same instant. The other attempts are among them.
+    pub of_instant: &'a [Run],
     /// The audit records about starting and cancelling it.
     pub audit: &'a [AuditRecord],
     /// The earlier run for which it waits.
@@ -23,32 +36,31 @@ pub struct RunPage<'a> {
 
 pub fn run(page: &RunPage, clock: &Clock) -> Markup {
     let run = page.run;
+    let job = if page.job.is_some() { "/ui/jobs/" } else { "/ui/runs?job=" };
     html! {
         main #main {
-            nav.crumbs aria-label="Folder" { a href="/ui/jobs" { "Jobs" } " / " a href={ "/ui/jobs/" (run.job_id) } { bdi { (run.job_name) } } " /" }
+            nav.crumbs aria-label="Folder" { a href="/ui/jobs" { "Jobs" } " / " a href={ (job) (run.job_id) } { bdi { (run.job_name) } } " /" }
             header.title data-live="title" {
-                h1 { (clock.when(run.scheduled_at)) }
+                h1 { @if (clock.day(0)..clock.day(-1)).contains(&run.scheduled_at) { "Today, " } (clock.when(run.scheduled_at)) }
                 (state(run.state))
-                div.actions {
-                    @if !run.state.is_final() { (button("cancel", "run", run.id, "", &html! { "Cancel the run" })) }
-                    (button("again", "run", run.id, "", &html! { (icon("run")) "Run the job again" }))
-                }
+                @if run.attempt > 1 || later(page).next().is_some() { span.muted { "attempt " (run.attempt) } }
+                (actions(page))
+            }
+            @if !run.parameters.is_empty() {
+                p.given { span.muted { "Parameters" } @for (name, value) in &run.parameters { " " code { (name) "=" bdi { (value) } } } }
             }
             div data-live="held" { (held(page, clock)) }
             div.told {
                 section aria-labelledby="story" data-live="story" {
-                    h2 #story { "What happened" }
+                    h2 #story { "What happened" " " span { (clock.zone_words()) } }
                     (story(page, clock))
-                    @if let Some(command) = page.spec.and_then(|spec| spec.command.as_deref()) {
-                        details.fold { summary { "Command" } pre { (command) } }
-                    }
-                    dl.facts {
+                }
+                div.about {
+                    @if let Some(spec) = page.spec { (work(spec)) }
+                    dl.facts data-live="facts" {
                         dt { "Started by" } dd { (started_by(page)) }
-                        @if !run.parameters.is_empty() {
-                            dt { "Parameters" }
-                            dd.parameters { @for (name, value) in &run.parameters { p { code { (name) "=" bdi { (value) } } } } }
-                        }
-                        dt { "Version" } dd { a href={ "/ui/jobs/" (run.job_id) "/changes" } { (run.job_revision) } }
+                        @if let Some(worker) = &run.worker_id { dt { "Worker" } dd { bdi { (worker) } } }
+                        dt { "Version" } dd { (version(page)) }
                         dt { "Run" } dd { code { (run.id) } }
                     }
                 }
@@ -58,7 +70,61 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
     }
 }
 
-/// Says that a run does not start now. A user who has just pressed “Run now” expects that it does.
+/// The attempts after this one.
+fn later<'a>(page: &RunPage<'a>) -> impl Iterator<Item = &'a Run> + use<'a> {
+    attempts::later(page.run, page.of_instant.iter())
+}
+
+fn actions(page: &RunPage) -> Markup {
+    let run = page.run;
+    html! {
+        div.actions {
+            @if !run.state.is_final() { (button("cancel", "run", run.id, "", &html! { "Cancel the run" })) }
+            @if let Some(job) = page.job {
+                (button("again", "run", run.id, "", &html! { (icon("run")) "Run the job again" }))
+                @if !job.spec.parameters.is_empty() {
+                    a.button.other-parameters href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Run again with other parameters…" }
+                }
+            }
+        }
+    }
+}
+
+fn version(page: &RunPage) -> Markup {
+    let revision = page.run.job_revision;
+    html! {
+        @match page.job {
+            None => { (revision) ", of a deleted job" }
+            Some(job) => {
+                a href={ "/ui/jobs/" (job.id) "/changes" } { (revision) }
+                @if job.revision == revision { ", the current one" } @else { ", changed since" }
+            }
+        }
+    }
+}
+
+/// The command, the program or the request of the version that ran.
+fn work(spec: &JobSpec) -> Markup {
+    let (kind, text) = match (&spec.http, &spec.exec) {
+        (Some(http), _) => ("Request", request(http)),
+        (None, Some(words)) => ("Program", words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")),
+        (None, None) => ("Command", spec.command.as_deref().unwrap_or_default().to_owned()),
+    };
+    html! { details.fold open[text.len() <= OPEN_BYTES_MAX] { summary { (kind) } pre { (text) } } }
+}
+
+/// Leaves out all values that may be credentials. Editors find them in the definition.
+fn request(http: &HttpRequest) -> String {
+    let secret = |part: RequestPart| http.secrets.get(&part).map(|name| format!("(the secret {name})"));
+    let url = secret(RequestPart::Url).unwrap_or_else(|| url_without_secrets(&http.url));
+    let of_secrets = http.secrets.keys().filter_map(|part| if let RequestPart::Header(name) = part { Some(name) } else { None });
+    let header = |name: &String| format!("\n{name}: {}", secret(RequestPart::Header(name.clone())).as_deref().unwrap_or("***"));
+    let headers: String = http.headers.keys().chain(of_secrets).map(header).collect();
+    let body = if http.has_body() { "\n\n(with a body)" } else { "" };
+    format!("{} {url}{headers}{body}", format!("{:?}", http.method).to_uppercase())
+}
+
+/// Says that a run does not start now, which a user expects after “Run now”, or that a later attempt has the result.
 fn held(page: &RunPage, clock: &Clock) -> Markup {
     let run = page.run;
     html! {
@@ -68,7 +134,12 @@ fn held(page: &RunPage, clock: &Clock) -> Markup {
                 p { b { "This run waits" } " until " a href={ "/ui/runs/" (earlier.id) } { "the run of " (clock.when(earlier.scheduled_at)) } " has ended, as the job’s " code { "overlap" } " says." }
             }
         } @else if run.state == RunState::Skipped && run.trigger == Trigger::Manual {
-            div.notice.skipped role="status" { (icon("skipped")) p { b { "This run was skipped" } ": " (note(run)) ". It will not start later." } }
+            div.notice.skipped role="status" { (icon("skipped")) p { b { "This run was skipped" } ": " (prose(&note(run))) ". It will not start later." } }
+        } @else if let Some(last) = later(page).last() {
+            div class={ "notice " (last.state.name()) } role="status" {
+                (icon(last.state.name()))
+                p { "This is not the last attempt. " b { (attempts::result(last)) } "." }
+            }
         }
     }
 }
@@ -82,6 +153,7 @@ fn output(page: &RunPage) -> Markup {
         section.output aria-labelledby="output" data-run=(run.id) data-open[!run.state.is_final()] {
             header {
                 h2 #output { "Output" }
+                div data-live="attempts" { (attempt_tabs(page)) }
                 form.search role="search" aria-label="Output" action=(address) {
                     (icon("search"))
                     input type="search" name="find" value=(page.find) placeholder="Find" aria-label="Find in the output" aria-keyshortcuts="/";
@@ -104,6 +176,21 @@ fn output(page: &RunPage) -> Markup {
     }
 }
 
+fn attempt_tabs(page: &RunPage) -> Markup {
+    let all: Vec<&Run> = attempts::earlier(page.run, page.of_instant).into_iter().chain([page.run]).chain(later(page)).collect();
+    html! {
+        @if (2..=ATTEMPT_TABS_MAX).contains(&all.len()) {
+            nav.choice aria-label="Attempts" {
+                @for run in all {
+                    a class=(run.state.name()) href={ "/ui/runs/" (run.id) } aria-current=[(run.id == page.run.id).then_some("page")] {
+                        (icon(run.state.name())) span { span.wide { "Attempt " } (run.attempt) } span.hidden { (word(run.state)) }
+                    }
+                }
+            }
+        }
+    }
+}
+
 /// The user who did this to the run.
 fn who<'a>(page: &RunPage<'a>, action: &str) -> Option<&'a str> {
     page.audit.iter().find(|record| &*record.action == action).map(|record| &*record.actor)
@@ -120,46 +207,78 @@ fn started_by<'a>(page: &RunPage<'a>) -> &'a str {
 
 /// The steps before the start, in the order of time. The leader usually decides before a run is due, but later for a retry.
 fn preparation(run: &Run) -> Vec<(UnixMs, Markup)> {
-    let due = html! {
-        b { "Due" }
-        @if let Some(previous) = run.retry_of { p { "Attempt " (run.attempt) ", after " a href={ "/ui/runs/" (previous) } { "the previous attempt" } } }
-    };
-    let mut steps = vec![(run.scheduled_at, due)];
-    steps.extend(run.decided_at.map(|at| (at, html! { b { "Decided" } })));
-    steps.extend(run.staged_at.zip(run.worker_id.as_ref()).map(|(at, worker)| (at, html! { b { "Sent to " bdi { (worker) } } })));
+    let mut steps = Vec::new();
+    steps.extend(run.decided_at.map(|at| (at, html! { "Decided" })));
+    steps.extend(run.staged_at.zip(run.worker_id.as_ref()).map(|(at, worker)| (at, html! { "Sent to " bdi { (worker) } })));
+    steps.extend(run.retry_of.is_none().then(|| (run.scheduled_at, html! { "Due" })));
     steps.sort_by_key(|(at, _)| *at);
     steps
 }
 
+/// This attempt in detail, and each other one as a single step.
 fn story(page: &RunPage, clock: &Clock) -> Markup {
     let run = page.run;
+    let step = |at: UnixMs, what: Markup| html! { li.staged.detail { (icon("staged")) time { (clock.exactly(at)) } b { (what) } } };
+    let timeout_ms = page.spec.and_then(|spec| spec.timeout_s).map(|seconds| i64::from(seconds) * 1_000);
     html! {
         ol.story {
-            @for (at, step) in preparation(run) { li.staged { (icon("staged")) time { (clock.exactly(at)) } (step) } }
+            @if run.retry_of.is_some() { (step(run.scheduled_at, html! { "Due" })) }
+            @for other in attempts::earlier(run, page.of_instant) { (other_attempt(other, clock)) }
+            @for (at, what) in preparation(run) { (step(at, what)) }
             @if let Some(started) = run.started_at {
                 li.running {
                     (icon("running"))
                     time { (clock.exactly(started)) }
-                    b { "Started, " (span(started.since(run.scheduled_at))) " late" }
-                    @if let Some(worker) = &run.worker_id { p { "On " (worker) } }
+                    b { @if run.retry_of.is_some() { "Attempt " (run.attempt) " started" } @else { "Started, " (span(started.since(run.scheduled_at))) " late" } }
                 }
             }
-            li class=(run.state.name()) {
-                (icon(run.state.name()))
-                time { @if let Some(finished) = run.finished_at { (clock.exactly(finished)) } }
-                b {
-                    (word(run.state))
-                    @match (run.started_at, run.finished_at) {
-                        (Some(started), Some(finished)) => { " after " (span(finished.since(started))) }
-                        (Some(started), None) if run.state == RunState::Running => { " for " (span(clock.now().since(started))) }
-                        _ => {}
-                    }
+            (end(page, clock))
+            @if let (RunState::Running, Some(started), Some(ms)) = (run.state, run.started_at, timeout_ms) {
+                li.queued.later {
+                    (icon("queued"))
+                    time { (clock.when(started + ms)) }
+                    b { "Time limit" }
+                    p { "It is stopped if it still runs after " (span(ms)) "." }
                 }
-                @if let (RunState::Cancelled, Some(who)) = (run.state, who(page, "cancel_run")) { p { "By " bdi { (who) } } }
-                @let note = note(run);
-                @if !note.is_empty() { p { (note) } }
-                @if run.state == RunState::Queued || run.state.is_final() && run.state != RunState::Succeeded { p { a href={ "/ui/why?job=" (run.job_id) "&at=" (run.scheduled_at) } { "Why?" } } }
             }
+            @for other in later(page) { (other_attempt(other, clock)) }
+        }
+    }
+}
+
+/// The end of this attempt, or its present state.
+fn end(page: &RunPage, clock: &Clock) -> Markup {
+    let (run, note) = (page.run, note(page.run));
+    html! {
+        li class=(run.state.name()) {
+            (icon(run.state.name()))
+            time { @if let Some(finished) = run.finished_at { (clock.exactly(finished)) } }
+            b {
+                (word(run.state))
+                @match (run.started_at, run.finished_at) {
+                    (Some(started), Some(finished)) => { " after " (span(finished.since(started))) }
+                    (Some(started), None) if run.state == RunState::Running => { " for " (span(clock.now().since(started))) }
+                    _ => {}
+                }
+            }
+            @if let (RunState::Cancelled, Some(who)) = (run.state, who(page, "cancel_run")) { p { "By " bdi { (who) } } }
+            @if !note.is_empty() { p { (prose(&note)) } }
+            @if run.state == RunState::Queued || run.state.is_final() && run.state != RunState::Succeeded { p { a href={ "/ui/why?job=" (run.job_id) "&at=" (run.scheduled_at) } { "Why?" } } }
+        }
+    }
+}
+
+fn other_attempt(run: &Run, clock: &Clock) -> Markup {
+    let note = note(run);
+    html! {
+        li class=(run.state.name()) {
+            (icon(run.state.name()))
+            time { @if let Some(at) = run.finished_at.or(run.started_at) { (clock.exactly(at)) } }
+            b { (attempts::result(run)) }
+            @if let (Some(started), Some(finished)) = (run.started_at, run.finished_at) {
+                p { "After " (span(finished.since(started))) @if let Some(worker) = &run.worker_id { ", on " bdi { (worker) } } }
+            }
+            @if !note.is_empty() { p { (prose(&note)) } }
         }
     }
 }

@@ -1,0 +1,73 @@
+//! A table of runs.
+
+use maud::{Markup, html};
+
+use crate::model::{Run, RunState};
+use crate::ui::time::{Clock, span};
+use crate::ui::widgets::{name, note, prose, state};
+
+use super::attempts;
+
+/// How much of a parameter a row shows.
+const VALUE_CHARS_SHOWN: usize = 40;
+
+/// A table of runs. Has a column for the job if `has_jobs` is true.
+pub fn table(runs: &[Run], clock: &Clock, has_jobs: bool) -> Markup {
+    with_retries(runs, &[], clock, has_jobs)
+}
+
+/// `retries` are later attempts that `runs` may lack.
+pub fn with_retries(runs: &[Run], retries: &[Run], clock: &Clock, has_jobs: bool) -> Markup {
+    let known: Vec<&Run> = runs.iter().chain(retries).filter(|run| run.retry_of.is_some()).collect();
+    html! {
+        table.rows {
+            thead {
+                tr {
+                    th { "Due, " (clock.zone_words()) }
+                    th { "Result" }
+                    @if has_jobs { th { "Job" } }
+                    th.num.wide { "Late by" }
+                    th.num { "Took" }
+                    th.wide { "Worker" }
+                    th.say { span.hidden { "Note" } }
+                }
+            }
+            tbody { @for run in runs { (row(run, attempts::later(run, known.iter().copied()).last(), clock, has_jobs)) } }
+        }
+    }
+}
+
+/// `last` is the last attempt after this one.
+fn row(run: &Run, last: Option<&Run>, clock: &Clock, has_jobs: bool) -> Markup {
+    let said = [parameters(run), prose(&note(run)), last.map(attempts::result).unwrap_or_default()];
+    let said: Vec<Markup> = said.into_iter().filter(|part| !part.0.is_empty()).collect();
+    html! {
+        tr.recovered[last.is_some_and(|last| last.state == RunState::Succeeded)] {
+            td { a.name href={ "/ui/runs/" (run.id) } { time { (clock.when(run.scheduled_at)) } } }
+            td { (state(run.state)) @if run.attempt > 1 || last.is_some() { " " span.muted { "attempt " (run.attempt) } } }
+            @if has_jobs { td.full { (name(run.job_id, &run.job_name)) } }
+            // A retry waits on purpose.
+            td.num.wide { @if let (Some(started), None) = (run.started_at, run.retry_of) { (span(started.since(run.scheduled_at))) } }
+            td.num {
+                @match (run.started_at, run.finished_at) {
+                    (Some(started), Some(finished)) => { (span(finished.since(started))) }
+                    (Some(started), None) => { (span(clock.now().since(started))) " so far" }
+                    _ => {}
+                }
+            }
+            td.wide { @if let Some(worker) = &run.worker_id { bdi { (worker) } } }
+            td.say { @for (index, part) in said.iter().enumerate() { @if index > 0 { " · " } (part) } }
+        }
+    }
+}
+
+/// The page of the run has the whole values, and the empty ones.
+fn parameters(run: &Run) -> Markup {
+    html! {
+        @for (index, (name, value)) in run.parameters.iter().filter(|(_, value)| !value.is_empty()).enumerate() {
+            @let start: String = value.chars().take(VALUE_CHARS_SHOWN).collect();
+            @if index > 0 { " " }
+            code.parameters { (name) "=" bdi { (start) } @if start.len() < value.len() { "…" } }
+        }
+    }
+}
