@@ -15,7 +15,7 @@ use super::filter::{RunCursor, RunFilter};
 
 /// How many lists are read at once.
 const AT_ONCE: usize = 4;
-/// The first read of a list has its share of the limit, but at least this many rows. Each further read has twice as many, up to the maximum.
+/// The first read of a list has its share of the limit, but at least this many rows. Each further read doubles, up to the maximum.
 const READ_ROWS_MIN: usize = 8;
 const READ_ROWS_MAX: usize = 1_000;
 

@@ -238,7 +238,7 @@ fn story(page: &RunPage, clock: &Clock) -> Markup {
                     (icon("queued"))
                     time { (clock.when(started + ms)) }
                     b { "Time limit" }
-                    p { "It is stopped if it still runs after " (span(ms)) "." }
+                    p { "If it is still running then, it is stopped." }
                 }
             }
             @for other in later(page) { (other_attempt(other, clock)) }

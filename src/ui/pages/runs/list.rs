@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use crate::model::{Run, RunState};
+use crate::model::{Run, RunState, UnixMs};
 use crate::ui::time::{Clock, span};
 use crate::ui::widgets::{name, note, prose, state};
 
@@ -44,7 +44,7 @@ fn row(run: &Run, last: Option<&Run>, clock: &Clock, has_jobs: bool) -> Markup {
     html! {
         tr.recovered[last.is_some_and(|last| last.state == RunState::Succeeded)] {
             td { a.name href={ "/ui/runs/" (run.id) } { time { (clock.when(run.scheduled_at)) } } }
-            td { (state(run.state)) @if run.attempt > 1 || last.is_some() { " " span.muted { "attempt " (run.attempt) } } }
+            td { (state(run.state)) @if run.attempt > 1 { " " span.muted { "attempt " (run.attempt) } } }
             @if has_jobs { td.full { (name(run.job_id, &run.job_name)) } }
             // A retry waits on purpose.
             td.num.wide { @if let (Some(started), None) = (run.started_at, run.retry_of) { (span(started.since(run.scheduled_at))) } }
@@ -70,4 +70,9 @@ fn parameters(run: &Run) -> Markup {
             code.parameters { (name) "=" bdi { (start) } @if start.len() < value.len() { "…" } }
         }
     }
+}
+
+/// A time in a sentence: `today, 14:32:07` or `Wed 16 Sep, 14:32`.
+pub fn moment(at: UnixMs, clock: &Clock) -> Markup {
+    html! { time { @if (clock.day(0)..clock.day(-1)).contains(&at) { "today, " } (clock.when(at)) } }
 }

@@ -8,7 +8,8 @@ use crate::ui::output::{Findings, Match, RunMatches};
 use crate::ui::time::Clock;
 use crate::ui::widgets::{icon, name, plural, prose, query_value, state};
 
-use super::{attempts, moment};
+use super::attempts;
+use super::list::moment;
 
 pub fn findings(findings: &Findings, text: &str, retries: &[Run], is_continued: bool, clock: &Clock) -> Markup {
     let count = findings.matches.len() as u64;

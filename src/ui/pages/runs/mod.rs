@@ -15,6 +15,8 @@ use crate::ui::output::Findings;
 use crate::ui::time::Clock;
 use crate::ui::widgets::{icon, prose};
 
+use list::moment;
+
 pub use filters::{Choices, Filters};
 pub use list::table;
 
@@ -94,11 +96,6 @@ fn period(page: &RunsPage, clock: &Clock) -> Markup {
             }
         }
     }
-}
-
-/// A time in a sentence: `today, 14:32:07` or `Wed 16 Sep, 14:32`.
-fn moment(at: UnixMs, clock: &Clock) -> Markup {
-    html! { time { @if (clock.day(0)..clock.day(-1)).contains(&at) { "today, " } (clock.when(at)) } }
 }
 
 fn listed(page: &RunsPage, clock: &Clock) -> Markup {
