@@ -10,10 +10,9 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 pub use super::cluster::ClusterCommand;
 pub use super::job_flags::JobFields;
 pub use super::rights::{AccessCommand, AuditCommand, TokenCommand};
+pub use super::runs::{RunGrep, RunList};
 pub use super::service::ServiceCommand;
 use super::values;
-use crate::model::Trigger;
-use crate::model::input::words;
 
 /// The default server.
 pub const SERVER_DEFAULT: &str = "http://127.0.0.1:8080";
@@ -338,6 +337,8 @@ pub enum FolderCommand {
 pub enum RunCommand {
     /// List runs, newest first.
     List(RunList),
+    /// Search the output of runs for a text, newest first. Exit code: 0 if a line matches, 1 if none does, 2 or 3 for errors.
+    Grep(RunGrep),
     /// Show a run.
     Show {
         #[arg(value_name = "RUN", help = RUN_HELP)]
@@ -373,39 +374,6 @@ pub enum RunCommand {
         #[arg(value_name = "RUN", help = RUN_HELP)]
         run: String,
     },
-}
-
-#[derive(Args, Debug)]
-pub struct RunList {
-    /// Only runs of this job: a name or an id.
-    #[arg(long, value_name = "JOB")]
-    pub job: Option<String>,
-    /// Only runs in these states, separated by commas, such as `running,failed`.
-    #[arg(long = "state", value_name = "STATES", value_delimiter = ',')]
-    pub states: Vec<String>,
-    /// Only runs scheduled at or after this time: `yesterday`, `2026-12-17`, `'2026-12-17 14:00'`, RFC 3339, or how long ago (15m, 1h30m,
-    /// 2d).
-    #[arg(long, value_name = "TIME")]
-    pub since: Option<String>,
-    /// Only runs scheduled before this time, in the same formats.
-    #[arg(long, value_name = "TIME")]
-    pub until: Option<String>,
-    /// Only runs on this worker.
-    #[arg(long, value_name = "WORKER")]
-    pub worker: Option<String>,
-    /// Only runs with this trigger: schedule, manual, retry or catch_up.
-    #[arg(long, value_name = "TRIGGER", value_parser = trigger)]
-    pub trigger: Option<Trigger>,
-    /// Only runs of jobs with this label, as name=value or just name (repeatable).
-    #[arg(long = "label", value_name = "NAME=VALUE")]
-    pub labels: Vec<String>,
-    /// The maximum number of runs. 0: all runs.
-    #[arg(short = 'n', long, value_name = "N", default_value_t = 100)]
-    pub count: u64,
-}
-
-fn trigger(text: &str) -> Result<Trigger, String> {
-    words::choose(text, Trigger::ALL, Trigger::name).ok_or("allowed: schedule, manual, retry, catch_up".into())
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]

@@ -1,7 +1,8 @@
 //! The command line. Every flag is also an environment variable: `CHRONO_FLOW_` and its name.
 //!
 //! - `commands`: the parsers of the program. `flags`: the flags of a server. `values`: the parsers of their values.
-//! - `client`: the client commands, with `cluster`, `rights` and `service` for some of them, and `job_flags` for the fields of a job.
+//! - `client`: the client commands, with `cluster`, `rights`, `runs` and `service` for some of them, and `job_flags` for the fields of a
+//!   job.
 //! - `settings` decides which flags a role accepts. clap can't do that, because values from the environment would also affect client
 //!   commands.
 
@@ -11,6 +12,7 @@ mod commands;
 mod flags;
 mod job_flags;
 mod rights;
+mod runs;
 mod service;
 mod settings;
 mod values;

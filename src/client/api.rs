@@ -7,7 +7,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use hyper::{HeaderMap, Method};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use crate::cli::client::SERVER_DEFAULT;
@@ -291,7 +291,8 @@ impl Api {
             let answer = self.get(format!("{path}?{}", pairs.join("&")))?;
             let wants_more = take(&answer)?;
             is_from_ledger |= answer.header("x-chrono-flow-source") == Some("ledger");
-            left -= limit;
+            // A page may stop early.
+            left = left.saturating_sub(answer.read::<Vec<IgnoredAny>>().map_or(limit, |rows| rows.len() as u64));
             cursor = answer.header("link").and_then(next_cursor);
             if cursor.is_none() || left == 0 || !wants_more {
                 return Ok(is_from_ledger);
@@ -316,15 +317,12 @@ impl Api {
                 return Ok(());
             }
             let text = page.rows()?;
-            let before = match std::mem::take(&mut is_first) {
-                true => "[",
-                false if text.is_empty() => "",
-                false => ",",
-            };
-            screen.json_part(before)?;
+            if !text.is_empty() {
+                screen.json_part(if std::mem::take(&mut is_first) { "[" } else { "," })?;
+            }
             screen.json_part(text)
         })?;
-        if screen.is_json() { screen.json("]") } else { screen.table(heading, rows) }.map(|()| is_from_ledger)
+        if screen.is_json() { screen.json(if is_first { "[]" } else { "]" }) } else { screen.table(heading, rows) }.map(|()| is_from_ledger)
     }
 }
 

@@ -2,7 +2,7 @@
 //! authority (PROTOCOL A1, F).
 //!
 //! - `reader`, `writer` and `binding` are the interface: one trait for the API, one for the recorder, and one for the start of a node.
-//!   `filter` and `error` have the types that they share.
+//!   `filter` and `error` have the types that they share. `scan` finds runs by conditions that have no index.
 //! - `sqlite` implements it for standalone, and `postgres` for clusters.
 //! - Both use `codec` for formats, `position` for lanes, `counts` for the counts of runs, and `aside` for rows that can't be written.
 //!
@@ -26,6 +26,7 @@ mod filter;
 mod position;
 pub mod postgres;
 mod reader;
+mod scan;
 pub mod sqlite;
 mod writer;
 
@@ -36,6 +37,7 @@ pub use writer::{ChangeRecord, Claim, OutputRecord, PastPage, PastRevision, Reco
 
 pub(crate) use binding::ClusterBinding;
 pub(crate) use reader::HistoryReader;
+pub(crate) use scan::{Read, RunSelection, Scan, Scanned};
 pub(crate) use writer::HistoryWriter;
 
 released_paths!(store);

@@ -47,6 +47,7 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
         ("new", "/ui/new".into()),
         ("delete", "/ui/jobs/1/delete".into()),
         ("runs", "/ui/runs".into()),
+        ("searched", "/ui/runs?text=o&since=1h".into()),
         ("run", format!("/ui/runs/{}", run.id)),
         ("running", format!("/ui/runs/{}", running.id)),
         ("found", format!("/ui/runs/{}?find=o", run.id)),

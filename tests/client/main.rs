@@ -30,6 +30,7 @@ mod completion;
 mod cron;
 mod docs;
 mod documents;
+mod finding;
 mod http_secrets;
 mod import;
 mod jobs;

@@ -132,6 +132,7 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
     };
     let target = match pattern {
         "/jobs/{id}/explain" => format!("{target}?at=2026-01-31T08:00:00Z"),
+        "/runs/search" => format!("{target}?text=e"),
         "/runs/{run}/output" => format!("{target}?follow=true"),
         _ => target,
     };
@@ -143,6 +144,7 @@ fn is_list(method: &str, pattern: &str) -> bool {
     let lists = [
         "/jobs",
         "/runs",
+        "/runs/search",
         "/next",
         "/folders",
         "/workers",

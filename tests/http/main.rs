@@ -9,6 +9,7 @@ mod docs;
 mod doors;
 mod earlier;
 mod engine;
+mod finding;
 mod hostile;
 mod identity;
 mod jobs;

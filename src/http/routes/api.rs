@@ -11,7 +11,7 @@ use crate::http::api::jobs::revisions::{self, RevisionView};
 use crate::http::api::jobs::{self, folders, plan, schedules, why};
 use crate::http::api::rights::{access, audit, tokens};
 use crate::http::api::runs::fates::{self, FatesView};
-use crate::http::api::runs::{self, output};
+use crate::http::api::runs::{self, output, search};
 use crate::http::api::targets;
 use crate::http::context::Context;
 use crate::http::message::reply::{self, Answer};
@@ -20,7 +20,7 @@ use crate::model::{AccessRule, Announcements, AuditRecord, Folder, FolderInfo, J
 use crate::views::cluster::{ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Transfer};
 use crate::views::jobs::{JobView, Next, Preview};
 use crate::views::rights::{NewToken, TokenView, WhoAmI};
-use crate::views::runs::{Explanation, RunNow};
+use crate::views::runs::{Explanation, OutputSearch, RunNow};
 use crate::views::targets::{CompareSecrets, SameSecrets, TargetView};
 
 use super::openapi;
@@ -28,7 +28,7 @@ use super::route::{ADMIN, ANYONE, Content, EDITOR, OPERATOR, Route, VIEWER, by, 
 use Content::{Json, Page};
 
 const JOB_FILTERS: &[&str] = &["name", "enabled", "label", "folder", "limit", "cursor"];
-const RUN_FILTERS: &[&str] = &["state", "since", "until", "limit", "cursor"];
+const RUN_FILTERS: &[&str] = &["state", "since", "until", "folder", "job_name", "worker", "trigger", "limit", "cursor"];
 const KEY: &[&str] = &["Idempotency-Key"];
 const GUARDED: &[&str] = &["If-Match", "Idempotency-Key"];
 
@@ -153,6 +153,10 @@ pub const ROUTES: &[Route] = &[
     route("GET", "/runs", VIEWER, "Lists the runs of all jobs, newest first.", by!(runs::list))
         .takes(RUN_FILTERS)
         .answers(&[(200, Page(form::schema_of::<Run>))]),
+    route("GET", "/runs/search", VIEWER, "Searches the output of runs for a text, newest first.", by!(search::read))
+        .takes(&["text", "job", "state", "since", "until", "folder", "job_name", "worker", "trigger", "limit", "cursor"])
+        .answers(&[(200, Json(form::schema_of::<OutputSearch>))])
+        .fails(&[404]),
     route("GET", "/runs/{run}", VIEWER, "Returns a run.", by!(runs::read)).answers(&[(200, Json(form::schema_of::<Run>))]).fails(&[404]),
     route(
         "POST",

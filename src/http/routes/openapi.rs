@@ -2,7 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::model::{RunState, limits};
+use crate::model::{RunState, Trigger, limits};
+use crate::ui::output::TEXT_CHARS_MAX;
 
 use super::route::{Content, Route};
 
@@ -127,6 +128,7 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         "run" => ("The id of the run.", json!({"type": "string", "format": "uuid"}), json!("01a0c450-6c00-7284-8c8e-07f8315b646c")),
         "name" if place == "path" => ("The name of the job.", json!({"type": "string", "minLength": 1}), json!("billing/invoices")),
         "path" => ("The path of the folder. Write its slashes as %2F.", json!({"type": "string", "minLength": 1}), json!("billing")),
+        "worker" if place == "query" => ("Only runs on this worker.", json!({"type": "string", "minLength": 1}), json!("worker-1")),
         "worker" => ("The name of the worker.", json!({"type": "string", "minLength": 1}), json!("worker-1")),
         "token" => ("The id of the token: the 8 characters after `cflow_`.", json!({"type": "string"}), json!("4Kq0ZtB9")),
         "target" => ("The name of the target.", json!({"type": "string", "minLength": 1}), json!("ops")),
@@ -143,6 +145,12 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         "state" => {
             let states: Vec<&str> = RunState::ALL.map(RunState::name).to_vec();
             ("Only runs in these states. Repeatable.", json!({"type": "array", "items": {"enum": states}}), json!(["failed"]))
+        }
+        "job_name" => ("Only runs whose job had this name at that time.", json!({"type": "string", "minLength": 1}), json!("backup")),
+        "trigger" => ("Only runs with this trigger.", json!({"enum": Trigger::ALL.map(Trigger::name)}), json!("manual")),
+        "text" => {
+            let text = json!({"type": "string", "minLength": 1, "maxLength": TEXT_CHARS_MAX});
+            ("The plain text to find in a line. Case and Unicode form don't matter.", text, json!("connection refused"))
         }
         "at" => {
             let at = json!({"type": "string", "format": "date-time"});
@@ -207,7 +215,8 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         }
         _ => ("", json!({}), Value::Null),
     };
-    let mut parameter = json!({"name": name, "in": place, "required": place == "path", "description": description, "schema": schema});
+    let mut parameter =
+        json!({"name": name, "in": place, "required": place == "path" || name == "text", "description": description, "schema": schema});
     if !example.is_null() {
         parameter["example"] = example;
     }

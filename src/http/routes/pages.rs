@@ -32,7 +32,7 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/jobs/{id}/changes", VIEWER, &[], by!(job::changes)),
     page("GET", "/ui/jobs/{id}/edit", EDITOR, &[], by!(edit::existing)),
     page("GET", "/ui/jobs/{id}/delete", EDITOR, &[], by!(confirm::deletion)),
-    page("GET", "/ui/runs", VIEWER, &["show", "cursor"], by!(runs::read)),
+    page("GET", "/ui/runs", VIEWER, runs::PARAMETERS, by!(runs::read)),
     page("GET", "/ui/runs/{run}", VIEWER, run::PARAMETERS, by!(run::read)),
     page("GET", "/ui/why", VIEWER, &["job", "at"], by!(why::read)),
     page("GET", "/ui/cluster", VIEWER, &[], by!(cluster::read)),

@@ -29,6 +29,7 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/job.rs", 1),
     ("pages/jobs.rs", 3),
     ("pages/run.rs", 1),
+    ("pages/runs/filters.rs", 1),
     ("pages/targets.rs", 3),
     ("pages/why.rs", 1),
     ("sent.rs", 1),
