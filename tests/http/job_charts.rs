@@ -62,9 +62,9 @@ fn the_period_drives_the_numbers_and_the_charts_and_a_recovered_run_has_succeede
     server.runtime.block_on(server.store.add_unexplained(unexplained.into())).unwrap();
 
     let [day, week, month] = ["?days=1", "", "?days=30"].map(|query| server.get(&format!("/ui/jobs/1{query}")).text());
-    says(&day, &["2 due · 1 ran · 0 failed · 1 skipped · 0 unexplained", "1 succeeded only after a retry", "2 succeeded, 1 skipped"]);
-    says(&week, &["4 due · 2 ran · 1 failed · 1 skipped · 1 unexplained", "Took half within 2.0 s, at most 2.0 s", "half within 4 ms"]);
-    says(&month, &["5 due · 3 ran · 1 failed", "at most 1 min 30 s", "1 run that was started by hand"]);
+    says(&day, &["2 due · 1 succeeded · 0 failed · 1 skipped · 0 unexplained", "1 succeeded only after a retry", "2 succeeded, 1 skipped"]);
+    says(&week, &["4 due · 1 succeeded · 1 failed · 1 skipped · 1 unexplained", "Took half within 2.0 s, at most 2.0 s", "half within 4 ms"]);
+    says(&month, &["5 due · 2 succeeded · 1 failed", "at most 1 min 30 s", "1 run that was started by hand"]);
     for (page, name) in [(&day, "24 hours"), (&week, "4 days"), (&month, "21 days")] {
         assert!(rows(page) == 1 && page.contains(&format!("<time>{name}</time>")), "few runs share a row, from the first one on: {page}");
     }
@@ -87,7 +87,7 @@ fn the_charts_of_a_frequent_job_cover_the_whole_period_and_name_their_sample() {
     let runs = (0..2_000).map(|number| took_s(ago(number * 1_250, RunState::Succeeded), if number < 1_900 { 1 } else { 45 }));
     record(&server, runs.chain([retry(&recovered), recovered.clone(), failed.clone()]).collect());
     let page = server.get("/ui/jobs/1?days=30").text();
-    says(&page, &["2,002 due · 2,002 ran · 1 failed", "at most 45 s", "a sample of", "the last 20 of every 24 h"]);
+    says(&page, &["2,002 due · 2,001 succeeded · 1 failed", "at most 45 s", "a sample of", "the last 20 of every 24 h"]);
     assert!(rows(&page) == 30 && !page.contains("No runs"), "{page}");
     assert!(page.contains(&failed.id.to_string()) && !page.contains(&recovered.id.to_string()));
 }
