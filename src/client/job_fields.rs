@@ -4,13 +4,13 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
+use crate::documents::fields::{carriage_return, shorten};
 use crate::model::JobSpec;
 use crate::model::input::encoding::{self, Text};
 use crate::model::input::tree::{Document, Documents, Place, write};
 use crate::model::jobs::spec;
 use crate::model::limits::FILES_BYTES_MAX;
 use crate::os::files::{self, name_of};
-use crate::views::fields::field;
 
 use super::failure::Failure;
 use super::screen::note;
@@ -89,30 +89,6 @@ fn only(file: &str, text: &Text) -> Result<Warned, String> {
 
 fn warn(warnings: &[(Place, String)]) {
     warnings.iter().for_each(|(place, why)| note(format_args!("warning: {place}: {why}")));
-}
-
-/// A warning with its field, if the command has a CR. That is usually a line end from Windows.
-pub fn carriage_return(fields: &Map<String, Value>) -> Option<(&'static str, String)> {
-    let path = field!(JobSpec, command);
-    let why = "`command` has a carriage return (`\\r`). The shell takes it for a part of the word before it. End lines with `\\n` alone";
-    fields.get(path)?.as_str()?.contains('\r').then(|| (path, why.to_owned()))
-}
-
-/// Removes fields with their default value. Keeps required fields, and the time zone, because its default depends on the server.
-pub fn shorten(fields: &mut Map<String, Value>, schema: &Value) {
-    fields.retain(|name, value| {
-        let is_required = schema["required"].as_array().is_some_and(|required| required.iter().any(|field| field == name));
-        let schema = &schema["properties"][name.as_str()];
-        if is_required || name == "time_zone" || schema["default"] != *value {
-            if let (Value::Object(inner), true) = (&mut *value, schema["properties"].is_object()) {
-                shorten(inner, schema);
-            }
-            return true;
-        }
-        false
-    });
-    // Frees the room of the removed fields, because a plan keeps very many jobs.
-    *fields = std::mem::take(fields).into_iter().collect();
 }
 
 /// The document for the editor: the fields that users can set, including those of a newer server, without defaults.

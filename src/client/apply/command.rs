@@ -1,44 +1,44 @@
 //! `chrono-flow apply`: shows the plan, and carries it out.
 
-use std::io::{IsTerminal, Write};
-use std::time::{Duration, Instant};
+use std::io::IsTerminal;
 
 use serde_json::{Value, json};
-use uuid::Uuid;
 
 use crate::cli::client::{Apply, Format};
-use crate::client::api::{Api, Ask};
+use crate::client::api::Api;
 use crate::client::failure::{Failure, Outcome};
-use crate::client::many;
+use crate::client::progress::Progress;
 use crate::client::screen::{Screen, note};
+use crate::documents::existing::hide_known_secrets;
+use crate::documents::kinds::World;
+use crate::documents::plan::{Action, Changes, Step};
+use crate::documents::turns::{self, Unpaused};
 use crate::model::input::tree::Documents;
-use crate::views::fields::field;
-use crate::views::jobs::Deleted;
-use crate::views::summaries::{JobSummary, TargetSummary};
-use crate::views::targets::TargetView;
 
-use super::existing::{default_time_zone, hide_known_secrets, look_up, sees_secrets};
+use super::existing::{compare, default_time_zone, look_up, rehearsal, sees_secrets};
 use super::files;
-use super::kinds::World;
-use super::names::lies_in_any_form;
-use super::plan::{Action, Changes, Step, begins_pause};
-use super::rehearsal::Rehearsal;
 use super::report::Screenful;
+use super::send::{self, Hear};
 
-/// How often the progress is updated in a terminal.
-const PROGRESS_EVERY: Duration = Duration::from_millis(100);
 /// The exit code if there are changes, if the user has asked for it.
 const CHANGES: u8 = 2;
 /// The exit code if the server became unreachable.
 const NOT_ALL: u8 = 3;
 
 pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
+    // The line of progress would overwrite what the user types.
+    let is_typed = std::io::stdin().is_terminal() && command.files.iter().any(|path| path.as_os_str() == "-");
+    let reading = (!is_typed).then(|| Progress::waiting("Reading the files"));
     let mut documents = files::read(&command.files)?;
+    drop(reading);
+    let progress = Progress::waiting("Reading the present state from the server");
     let there = look_up(api, &documents.read, !command.prune.is_empty())?;
-    hide_known_secrets(api, &mut documents.read, &there);
+    hide_known_secrets(&mut documents.read, &there, |question| compare(api, &question));
     let who = api.get("/whoami")?.read()?;
     let world = World { now: screen.now, time_zone: default_time_zone(api, &documents.read)?, sees_secrets: sees_secrets(&who) };
+    progress.say("Comparing the documents with the server");
     let mut plan = Changes::new(&documents.read, &there, &command.prune, &world);
+    drop(progress);
     let mut told = Summary { is_dry_run: command.dry_run, unchanged: plan.unchanged + plan.over.len(), ..Summary::default() };
     refuse(screen, documents, &mut plan, &mut told);
     if screen.format == Format::Name {
@@ -48,26 +48,26 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     }
     let has_changes = !plan.steps.is_empty();
     if command.dry_run {
-        let mut rehearsal = Rehearsal::new(api, who, &plan.steps, &there)?;
-        carry_out(screen, plan, &mut told, |steps, hold, hear| {
-            (0..).zip(steps).for_each(|(index, step)| hear(index, hold(step).and_then(|()| rehearsal.take(step)).map(|()| 0)));
+        let mut rehearsal = rehearsal(api, who, &plan.steps, &there)?;
+        carry_out(screen, plan, &mut told, |steps, hear| {
+            (0..).zip(steps).for_each(|(index, step)| hear(index, rehearsal.take(step).map(|()| 0).map_err(Failure::Failed)));
         });
     } else if has_changes && !command.yes && screen.asks_terminal() && !screen.ask_terminal("Apply these changes?") {
         told.errors.finish();
         note("nothing was changed");
         return Ok(0);
     } else {
-        carry_out(screen, plan, &mut told, |steps, hold, hear| {
-            many::each(api, steps, |api, step| hold(step).and_then(|()| send(api, step)), hear);
-        });
+        // The plan comes before the progress. If the reader has closed the pipe, the changes are still made.
+        let _ = screen.flush();
+        carry_out(screen, plan, &mut told, |steps, hear| send::turn(api, steps, hear));
     }
     told.errors.finish();
     told.summary(screen)?;
-    Ok(match (told.untried, told.failed) {
-        (1.., _) => NOT_ALL,
-        (0, 1..) => 1,
-        (0, 0) if command.detailed_exit_code && has_changes => CHANGES,
-        (0, 0) => 0,
+    Ok(match told.failed {
+        _ if told.has_lost_server => NOT_ALL,
+        1.. => 1,
+        0 if command.detailed_exit_code && has_changes => CHANGES,
+        0 => 0,
     })
 }
 
@@ -100,73 +100,46 @@ fn keep(steps: &mut Vec<Step>) {
     }
 }
 
-/// Fails if a step must not be taken.
-type Hold<'a> = &'a (dyn Fn(&Step) -> Result<(), Failure> + Sync);
-/// Gets the index and the result of a step.
-type Hear<'a> = &'a mut dyn FnMut(usize, Result<u64, Failure>);
-
 /// Passes the steps to `take`, turn by turn. A dry run goes the same way, so that it has the same result.
-fn carry_out(screen: &Screen, plan: Changes, told: &mut Summary, mut take: impl FnMut(&[Step], Hold, Hear)) {
-    let Changes { mut steps, mut unpaused, .. } = plan;
-    steps.sort_by_key(Step::turn);
-    let (total, mut done, mut said_at) = (steps.len(), 0, Instant::now());
-    let has_progress = std::io::stderr().is_terminal() && !told.is_dry_run;
-    for part in steps.chunk_by(|one, other| one.turn() == other.turn()) {
-        if part[0].action == Action::Delete && told.failed > 0 {
+fn carry_out(screen: &Screen, plan: Changes, told: &mut Summary, mut take: impl FnMut(&[&Step], Hear)) {
+    let (mut steps, mut unpaused) = (plan.steps, Unpaused(plan.unpaused));
+    for turn in turns::of(&mut steps) {
+        if turn[0].action == Action::Delete && told.failed > 0 {
             note("note: nothing is deleted, because not all documents could be applied");
             continue;
         }
-        let mut heard = 0;
-        let held = unpaused.clone();
-        let hold = |step: &Step| match held.iter().find(|folder| step.kind.is_job() && lies_in_any_form(&step.name, folder)) {
-            Some(folder) => Err(Failure::Failed(format!("not applied, because the folder `{folder}` could not be paused"))),
-            None => Ok(()),
-        };
-        take(part, &hold, &mut |index, outcome| {
-            (heard, done) = (heard + 1, done + 1);
-            if has_progress && (said_at.elapsed() >= PROGRESS_EVERY) {
-                said_at = Instant::now();
-                let _ = write!(std::io::stderr(), "\r{done} of {total}\x1b[K");
+        let mut outcomes: Vec<_> = turn.iter().map(|step| unpaused.check(step).err().map(|why| Err(Failure::Failed(why)))).collect();
+        let (places, free): (Vec<usize>, Vec<&Step>) = turn.iter().enumerate().filter(|(place, _)| outcomes[*place].is_none()).unzip();
+        let progress = (!told.is_dry_run).then(|| Progress::counting(free.len(), doing(&turn[0])));
+        take(&free, &mut |index, outcome| {
+            progress.iter().for_each(Progress::advance);
+            outcomes[places[index]] = Some(outcome);
+        });
+        drop(progress);
+        for (step, outcome) in turn.iter().zip(outcomes) {
+            let Some(outcome) = outcome else {
+                told.untried += 1;
+                continue;
+            };
+            if outcome.is_err() {
+                unpaused.note_failure(step);
             }
-            let step = &part[index];
-            unpaused.extend((outcome.is_err() && begins_pause(&step.fields, step.there)).then(|| step.name.clone()));
             if let (true, Err(failure)) = (told.add(step, &outcome), outcome) {
-                let _ = write!(std::io::stderr(), "{}", if has_progress { "\r\x1b[K" } else { "" });
                 let place = step.place.as_ref().map(|place| format!("{place}: ")).unwrap_or_default();
                 screen.complain_about(&format!("{place}{} `{}`", step.kind.noun, step.name), &failure);
             }
-        });
-        told.untried += part.len() - heard;
-    }
-    if has_progress {
-        let _ = write!(std::io::stderr(), "\r\x1b[K");
+        }
     }
 }
 
-/// Returns how many runs may still start although the job is paused or deleted.
-fn send(api: &Api, step: &Step) -> Result<u64, Failure> {
-    let revision = format!("\"{}\"", step.there[field!(JobSummary, revision)]);
-    let body = || Some(Value::Object(step.fields.clone()));
-    let path = step.kind.path(&step.name);
-    let ask = match step.action {
-        Action::Delete => Ask::send("DELETE", format!("/jobs/{}", step.there[field!(JobSummary, id)]), None).header("if-match", revision),
-        Action::Create if step.kind.is_job() => Ask::send("PUT", path, body()).header("if-none-match", "*"),
-        Action::Change if step.kind.is_job() => Ask::send("PUT", path, body()).header("if-match", revision),
-        Action::Create | Action::Change => Ask::send("PUT", path, body()),
-    };
-    // The key makes the request idempotent (PROTOCOL A3).
-    let answer = api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable())?;
-    // The step is done, whatever the response contains.
-    if let Ok(TargetView::<TargetSummary> { signing_key: Some(key), .. }) = answer.read() {
-        // Without a terminal, the key would end up in a log.
-        let shown = if std::io::stderr().is_terminal() { &key } else { "not shown here. To check signatures, set `key` in its document" };
-        note(format_args!("note: target `{}` has a new signing key: {shown}", step.name));
+/// Describes the turn that begins with this step.
+fn doing(step: &Step) -> &'static str {
+    match step.action {
+        _ if !step.kind.is_job() => "Applying the settings",
+        Action::Create => "Creating jobs",
+        Action::Change => "Changing jobs",
+        Action::Delete => "Deleting jobs",
     }
-    let pending = match step.action {
-        Action::Delete => answer.read().map(|deleted: Deleted| deleted.pending_revocations),
-        Action::Create | Action::Change => answer.read().map(|job: JobSummary| job.pending_revocations),
-    };
-    Ok(pending.map_or(0, u64::from))
 }
 
 /// The result, for people and for programs.
@@ -184,6 +157,7 @@ struct Summary {
     failed: usize,
     /// Not sent, because no server was reachable.
     untried: usize,
+    has_lost_server: bool,
     pending: u64,
 }
 
@@ -207,6 +181,7 @@ impl Summary {
             Err(failure) => {
                 row["error"] = failure.to_string().into();
                 self.failed += 1;
+                self.has_lost_server |= matches!(failure, Failure::Unreachable(_));
                 let is_shown = self.errors.admits();
                 self.failures.extend(is_shown.then_some(row));
                 is_shown

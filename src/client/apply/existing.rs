@@ -1,26 +1,27 @@
 //! Reads the existing objects and the settings from the server.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::client::api::{Api, Ask};
 use crate::client::failure::Failure;
-use crate::client::{job_fields, many};
+use crate::client::many;
+use crate::client::screen::note;
+use crate::documents::existing::{self, There};
+use crate::documents::kinds::{KINDS, Kind};
+use crate::documents::plan::Step;
+use crate::documents::rehearsal::{Rehearsal, Targets};
 use crate::model::input::tree::Document;
-use crate::model::notifications::target::HIDDEN;
-use crate::model::{Folder, JobSpec, Role};
+use crate::model::{DeliveryState, Folder, Grant, JobSpec, Rights, Role, Target};
 use crate::views::escape::encode;
 use crate::views::fields::field;
 use crate::views::jobs::{Next, Preview};
 use crate::views::open::Open;
 use crate::views::rights::WhoAmI;
-use crate::views::summaries::GrantSummary;
+use crate::views::summaries::{ClusterSummary, GrantSummary};
 use crate::views::targets::{CompareSecrets, SameSecrets};
-
-use super::kinds::{KINDS, Kind};
-use super::names::There;
 
 /// Up to this number, jobs are looked up by name. If there are more, all jobs are listed.
 const LOOK_UPS_MAX: usize = 200;
@@ -29,17 +30,11 @@ const LOOK_UPS_MAX: usize = 200;
 pub fn look_up(api: &Api, documents: &[Document], is_pruning: bool) -> Result<There, Failure> {
     let mut there = There::new();
     for kind in KINDS {
-        let own = documents.iter().filter(|document| std::ptr::eq(Kind::of(&document.fields), kind));
-        let names: Vec<Cow<str>> = own.filter_map(|document| kind.name_in(&document.fields).ok()).collect();
+        let names = existing::names(documents, kind);
         if names.is_empty() && !(is_pruning && kind.is_job()) {
             continue;
         }
-        let mut add = |mut thing: Value| {
-            if let Some(job) = thing.as_object_mut().filter(|_| kind.is_job()) {
-                job_fields::shorten(job, kind.schema());
-            }
-            there.insert((kind.key, kind.name_of(&thing).to_owned()), thing);
-        };
+        let mut add = |thing: Value| existing::add(&mut there, kind, thing);
         // Only the list shows whether a name exists in another Unicode form.
         if kind.is_job() && !is_pruning && names.len() <= LOOK_UPS_MAX && names.iter().all(|name| name.is_ascii()) {
             let mut failure = None;
@@ -76,23 +71,10 @@ pub fn list(api: &Api, kind: &Kind, folder: Option<&str>, mut take: impl FnMut(V
     Ok(())
 }
 
-/// Replaces secrets that the server already has by `***`, which stands for the stored ones. Nobody can read them, so the server compares.
-pub fn hide_known_secrets(api: &Api, documents: &mut [Document], there: &There) {
-    for Document { fields, .. } in documents {
-        let kind = Kind::of(fields);
-        let is_secret = |(name, value): &(&String, &Value)| kind.schema()["properties"][name]["x-write-only"] == true && **value != HIDDEN;
-        let texts = fields.iter().filter(is_secret).filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())));
-        let secrets: BTreeMap<String, String> = texts.collect();
-        let Some(name) = kind.name_in(fields).ok().filter(|_| !secrets.is_empty()).map(Cow::into_owned) else { continue };
-        if !there.contains_key(&(kind.key, name.clone())) {
-            continue;
-        }
-        let question = CompareSecrets { target: (!kind.is_setting).then_some(name), secrets };
-        // If the server is older or refuses, the secrets count as changed.
-        let answer = api.call(&Ask::send("POST", "/notifications/compare", Some(json!(question))).repeatable());
-        let SameSecrets { same } = answer.and_then(|answer| answer.read()).unwrap_or_default();
-        fields.extend(same.into_iter().map(|name| (name, HIDDEN.into())));
-    }
+/// If the server is older or refuses, the secrets count as changed.
+pub fn compare(api: &Api, question: &CompareSecrets) -> SameSecrets {
+    let answer = api.call(&Ask::send("POST", "/notifications/compare", Some(json!(question))).repeatable());
+    answer.and_then(|answer| answer.read()).unwrap_or_default()
 }
 
 /// The server's default time zone. Only requested if a job or a pause may need it.
@@ -112,4 +94,58 @@ pub fn default_time_zone(api: &Api, documents: &[Document]) -> Result<String, Fa
 /// Whether the caller is an editor on all folders that it can see.
 pub fn sees_secrets(who: &WhoAmI<GrantSummary>) -> bool {
     who.grants.iter().all(|grant| matches!(grant.role, Open::Known(role) if role >= Role::Editor))
+}
+
+/// Reads what a dry run needs to answer in place of the server.
+pub fn rehearsal(api: &Api, who: WhoAmI<GrantSummary>, steps: &[Step], there: &There) -> Result<Rehearsal, Failure> {
+    let mut rehearsal = Rehearsal::new(&who.name, there);
+    if steps.is_empty() {
+        return Ok(rehearsal);
+    }
+    let known = |GrantSummary { role, folder }| match role {
+        Open::Known(role) => Some(Grant { role, folder: folder.map(String::into_boxed_str) }),
+        Open::Unknown(_) => None,
+    };
+    rehearsal.rights = who.grants.into_iter().map(known).collect::<Option<_>>().map(Rights::of);
+    // Such a token is for finding differences, and another one applies them.
+    if rehearsal.rights.take_if(|rights| rights.somewhere() == Some(Role::Viewer)).is_some() {
+        note(format_args!("warning: {} may only read, so the server would refuse these changes", who.name));
+    }
+    if Rehearsal::needs_targets(steps) {
+        rehearsal.targets = targets(api)?;
+    }
+    rehearsal.level = api.get("/cluster").and_then(|answer| answer.read()).ok().and_then(level);
+    Ok(rehearsal)
+}
+
+/// The targets that the caller sees. None if it may not list them, or if one has a kind that this client does not know.
+fn targets(api: &Api) -> Result<Option<Targets>, Failure> {
+    let (kind, mut targets) = (Kind::of_key("target"), Vec::new());
+    let read = |thing: Value| {
+        let target = Target::deserialize(&kind.fields(thing.as_object()?)).ok()?;
+        Some((kind.name_of(&thing).to_owned(), target, DeliveryState::default()))
+    };
+    match list(api, kind, None, |thing| targets.push(read(thing))) {
+        Err(refused) if refused.is("forbidden") => Ok(None),
+        listed => listed.map(|()| targets.into_iter().collect()),
+    }
+}
+
+/// The level of a cluster. If all members support a higher one, it rises before a request gives up.
+fn level(cluster: ClusterSummary) -> Option<u32> {
+    let supported = cluster.members.iter().map(|member| member.level.unwrap_or(0)).min().unwrap_or(0);
+    cluster.level.filter(|level| *level > 0).map(|level| level.max(supported))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_editor_on_all_of_its_folders_sees_secrets() {
+        let sees = |grants: Value| sees_secrets(&serde_json::from_value(json!({"name": "a", "grants": grants})).unwrap());
+        assert!(sees(json!([{"role": "admin", "folder": null}])));
+        assert!(!sees(json!([{"role": "editor", "folder": "a"}, {"role": "viewer", "folder": null}])));
+        assert!(!sees(json!([{"role": "newer", "folder": null}])));
+    }
 }

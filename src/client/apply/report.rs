@@ -35,8 +35,3 @@ impl Screenful {
         }
     }
 }
-
-/// The beginning of a text, with `…` if it has more.
-pub fn cut(text: &str, chars_max: usize) -> String {
-    text.char_indices().nth(chars_max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
-}

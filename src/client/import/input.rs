@@ -5,12 +5,10 @@ use std::io::{self, ErrorKind, IsTerminal};
 use std::path::{Component, Path, PathBuf};
 
 use crate::client::failure::Failure;
+use crate::documents::import::{Disk, Import, Source};
 use crate::model::input::encoding;
 use crate::model::limits::FILES_BYTES_MAX;
 use crate::os::files::{self, name_of};
-
-use super::carried::{Import, Source};
-use super::systemd::Disk;
 
 /// The files of a folder that an importer reads.
 pub struct Wanted {

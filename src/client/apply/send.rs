@@ -1,0 +1,120 @@
+//! Sends the steps of a plan to the server: new jobs in their order, all others in parallel.
+
+use std::io::IsTerminal;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::{Map, Value, json};
+use uuid::Uuid;
+
+use crate::client::api::{Api, Ask};
+use crate::client::failure::{Failure, Problem};
+use crate::client::many;
+use crate::client::screen::note;
+use crate::documents::fields::size;
+use crate::documents::plan::{Action, Step};
+use crate::model::limits::BODY_BYTES_MAX;
+use crate::views::batch::{BATCH_JOBS_MAX, BatchResult, BatchResults, NewJobs};
+use crate::views::fields::field;
+use crate::views::jobs::Deleted;
+use crate::views::summaries::{JobSummary, TargetSummary};
+use crate::views::targets::TargetView;
+
+/// The largest batch, as its JSON plus its `size`. That keeps it below the server's limits for bytes and for values.
+const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX / 2 - 1_024;
+/// How long a batch is repeated while some of its jobs fail with a temporary error, and the pause before each repetition.
+const PATIENCE: Duration = Duration::from_secs(10);
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Gets the index and the result of a step: how many runs may still start although the job is paused or deleted.
+pub type Hear<'a> = &'a mut dyn FnMut(usize, Result<u64, Failure>);
+
+/// Sends the steps of one turn. If no server is reachable, skips the remaining ones.
+pub fn turn(api: &Api, steps: &[&Step], hear: Hear) {
+    let mut done = 0;
+    while steps.get(done).is_some_and(|step| step.creates_job()) {
+        let jobs = next_batch(&steps[done..]);
+        let count = jobs.len();
+        let outcomes = match count {
+            // A job that needs a request for itself has the limits of that request.
+            0 | 1 => vec![one(api, steps[done])],
+            _ => match create(api, jobs) {
+                Err(older) if older.is("method_not_allowed") => {
+                    note("note: the server is older than this client, so the ids of new jobs don't follow the order of the files");
+                    break;
+                }
+                created => created.unwrap_or_else(|failure| vec![Err(failure); count]),
+            },
+        };
+        let is_hopeless = matches!(outcomes[0], Err(Failure::Unreachable(_)));
+        for outcome in outcomes {
+            hear(done, outcome);
+            done += 1;
+        }
+        if is_hopeless {
+            return;
+        }
+    }
+    many::each(api, &steps[done..], |api, step| one(api, step), |index, outcome| hear(done + index, outcome));
+}
+
+/// The first jobs, as many as fit into one request.
+fn next_batch(steps: &[&Step]) -> Vec<Map<String, Value>> {
+    let mut bytes = 0;
+    let jobs = steps.iter().take(BATCH_JOBS_MAX).map(|step| step.named_fields());
+    jobs.take_while(|job| {
+        bytes += size(job) + json!(job).to_string().len();
+        bytes <= BATCH_BYTES_MAX
+    })
+    .collect()
+}
+
+/// Returns one result for each job.
+fn create(api: &Api, jobs: Vec<Map<String, Value>>) -> Result<Vec<Result<u64, Failure>>, Failure> {
+    let batch = NewJobs { jobs };
+    let (ask, until) = (idempotent(Ask::send("POST", "/jobs/batch", Some(json!(batch)))), Instant::now() + PATIENCE);
+    loop {
+        let BatchResults { results } = api.call(&ask)?.read()?;
+        if results.len() != batch.jobs.len() {
+            return Err(Failure::Failed(format!("the server has sent {} results for {} jobs", results.len(), batch.jobs.len())));
+        }
+        let outcome = |(result, job): (BatchResult, &Map<String, Value>)| match result.error {
+            None => Ok(0),
+            Some(error) => Err(Failure::Refused(Box::new(Problem::read(error.status, &json!(error).to_string(), Some(&json!(job)))))),
+        };
+        let outcomes: Vec<_> = results.into_iter().zip(&batch.jobs).map(outcome).collect();
+        if Instant::now() + PAUSE >= until || !outcomes.iter().any(|outcome| outcome.as_ref().is_err_and(Failure::is_retryable)) {
+            return Ok(outcomes);
+        }
+        sleep(PAUSE);
+    }
+}
+
+/// The key makes the request idempotent (PROTOCOL A3).
+fn idempotent(ask: Ask) -> Ask {
+    ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable()
+}
+
+fn one(api: &Api, step: &Step) -> Result<u64, Failure> {
+    let revision = format!("\"{}\"", step.there[field!(JobSummary, revision)]);
+    let body = || Some(Value::Object(step.fields.clone()));
+    let path = step.kind.path(&step.name);
+    let ask = match step.action {
+        Action::Delete => Ask::send("DELETE", format!("/jobs/{}", step.there[field!(JobSummary, id)]), None).header("if-match", revision),
+        Action::Create if step.kind.is_job() => Ask::send("PUT", path, body()).header("if-none-match", "*"),
+        Action::Change if step.kind.is_job() => Ask::send("PUT", path, body()).header("if-match", revision),
+        Action::Create | Action::Change => Ask::send("PUT", path, body()),
+    };
+    let answer = api.call(&idempotent(ask))?;
+    // The step is done, whatever the response contains.
+    if let Ok(TargetView::<TargetSummary> { signing_key: Some(key), .. }) = answer.read() {
+        // Without a terminal, the key would end up in a log.
+        let shown = if std::io::stderr().is_terminal() { &key } else { "not shown here. To check signatures, set `key` in its document" };
+        note(format_args!("note: target `{}` has a new signing key: {shown}", step.name));
+    }
+    let pending = match step.action {
+        Action::Delete => answer.read().map(|deleted: Deleted| deleted.pending_revocations),
+        Action::Create | Action::Change => answer.read().map(|job: JobSummary| job.pending_revocations),
+    };
+    Ok(pending.map_or(0, u64::from))
+}

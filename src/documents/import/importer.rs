@@ -1,0 +1,43 @@
+//! Gives texts to the importer of their program.
+
+use super::carried::{Import, Source};
+use super::records::{cronicle, dkron, kubernetes};
+use super::systemd::Disk;
+use super::{crontab, systemd};
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub enum Importer {
+    /// Whether it has a column for the user. By default, its path decides.
+    Crontab(Option<bool>),
+    Systemd,
+    Kubernetes,
+    Dkron,
+    Cronicle,
+}
+
+impl Importer {
+    /// Adds the jobs in the sources to `import`. Only `disk` can reach other files, and `&mut ()` has none.
+    pub fn read(self, sources: Vec<Source>, disk: &mut impl Disk, zone: &str, import: &mut Import) {
+        match self {
+            Importer::Crontab(has_users) => each(sources, import, |source, all| crontab::read(source, has_users, zone, all)),
+            Importer::Systemd => systemd::read(&sources, disk, zone, import),
+            Importer::Kubernetes => each(sources, import, |source, all| kubernetes::read(&source.path, &source.text, zone, all)),
+            Importer::Dkron => each(sources, import, |source, all| dkron::read(&source.path, &source.text, zone, all)),
+            Importer::Cronicle => each(sources, import, |source, all| cronicle::read(&source.path, &source.text, zone, all)),
+        }
+    }
+}
+
+/// Converts each source. One without any result is reported: packages install crontabs with only comments, but an import needs a job.
+fn each(sources: Vec<Source>, import: &mut Import, read: impl Fn(&Source, &mut Import)) {
+    let results = |import: &Import| import.jobs.len() + import.lost.len() + import.failed.len();
+    let mut idle = Vec::new();
+    for source in sources {
+        let before = results(import);
+        read(&source, import);
+        idle.extend((results(import) == before).then_some(source.path));
+    }
+    for path in idle {
+        if import.jobs.is_empty() { import.fail(path, "it has no jobs") } else { import.lose(path, "it has no jobs") }
+    }
+}

@@ -1,0 +1,167 @@
+//! The plan for a pasted text, with everything that a user should know before applying it.
+
+use std::collections::HashMap;
+
+use serde_json::{Map, Value, json};
+
+use crate::model::{JobId, JobSpec, Revision};
+use crate::views::fields::field;
+use crate::views::jobs::in_words;
+use crate::views::summaries::JobSummary;
+
+use super::changes::{Change, differences};
+use super::fields::{MESSAGE_CHARS_MAX, cut};
+use super::kinds::World;
+use super::names::There;
+use super::pasted::{Pasted, Read, TEXT, YAML, hash};
+use super::plan::{Action, Changes, Step};
+use super::rehearsal::Rehearsal;
+use super::turns::{self, Unpaused};
+
+/// The most errors that are shown, and the most warnings.
+const MESSAGES_MAX: usize = 1_000;
+/// How much of a line a message quotes.
+const QUOTE_CHARS_MAX: usize = 200;
+
+pub struct Preview {
+    pub pasted: Pasted,
+    /// See `Read::replaced`.
+    pub replaced: Option<String>,
+    /// The steps that the server will probably accept, in their order. There is a row for each.
+    pub steps: Vec<Step>,
+    pub rows: Vec<Row>,
+    pub unchanged: usize,
+    /// The parts of the text that are not applied.
+    pub errors: Messages,
+    pub warnings: Messages,
+    /// Changes with the text, with the steps, and with the objects that they change.
+    pub fingerprint: String,
+}
+
+/// A step for people.
+#[derive(Default)]
+pub struct Row {
+    pub in_words: Option<String>,
+    pub is_paused: bool,
+    /// The next runs, or those that a paused job would have.
+    pub runs: String,
+    /// See `Change::diff`.
+    pub diff: Vec<String>,
+    /// The differences to the program that the job comes from.
+    pub notes: Vec<String>,
+}
+
+pub struct Messages {
+    /// The first ones, by position.
+    pub shown: Vec<Message>,
+    pub count: usize,
+}
+
+pub struct Message {
+    /// For example `Line 12`. Empty if the message is about the whole text.
+    pub place: String,
+    /// The beginning of that line.
+    pub quote: Option<String>,
+    pub text: String,
+}
+
+/// The result of a step.
+pub enum Outcome {
+    /// With the id of a job, or the key that the server has created for a webhook.
+    Done {
+        job: Option<JobId>,
+        signing_key: Option<String>,
+    },
+    Failed(String),
+    Untried,
+}
+
+impl Preview {
+    pub fn new(read: Read, there: &There, world: &World, mut rehearsal: Rehearsal) -> Preview {
+        let Read { pasted, documents, import, replaced } = read;
+        let mut plan = Changes::new(&documents.read, there, &[], world);
+        let mut errors: Vec<_> = documents.broken.into_iter().chain(plan.wrong).map(|(place, why)| (place.to_string(), why)).collect();
+        let warnings = documents.warnings.into_iter().chain(plan.warnings);
+        let mut warnings: Vec<_> = warnings.map(|(place, why)| (place.to_string(), why)).collect();
+        let over = |name| (String::new(), format!("the job `{name}` is not created, because its only time has passed"));
+        warnings.extend(plan.over.iter().map(over));
+        let mut notes: HashMap<String, Vec<String>> = HashMap::new();
+        if let Some(import) = import {
+            warnings.extend(import.advice_on_users().map(|advice| (String::new(), advice)));
+            errors.extend(import.failed);
+            warnings.extend(import.lost);
+            import.notes.into_iter().for_each(|[name, _, note]| notes.entry(name).or_default().push(cut(&note, MESSAGE_CHARS_MAX)));
+        }
+        let (mut unpaused, mut are_accepted) = (Unpaused(plan.unpaused), Vec::new());
+        for step in turns::of(&mut plan.steps).flatten() {
+            let checked = unpaused.check(step).and_then(|()| rehearsal.take(step));
+            are_accepted.push(checked.is_ok());
+            if let Err(why) = checked {
+                unpaused.note_failure(step);
+                let place = step.place.as_ref().map(ToString::to_string).unwrap_or_default();
+                errors.push((place, format!("{} `{}`: {why}", step.kind.noun, step.name)));
+            }
+        }
+        let steps: Vec<Step> = plan.steps.into_iter().zip(are_accepted).filter_map(|(step, is_in)| is_in.then_some(step)).collect();
+        let rows = steps.iter().map(|step| Row { notes: notes.remove(&step.name).unwrap_or_default(), ..row(step, world) }).collect();
+        let fingerprint = hash([pasted.text.clone(), pasted.yaml.clone()].into_iter().chain(steps.iter().map(identity)));
+        let (errors, warnings) = (Messages::of(errors, &pasted), Messages::of(warnings, &pasted));
+        Preview { pasted, replaced, steps, rows, unchanged: plan.unchanged, errors, warnings, fingerprint }
+    }
+}
+
+impl Step {
+    /// The existing job, as the plan has seen it.
+    pub fn known_job(&self) -> Option<(JobId, Revision)> {
+        Some((JobId(self.there[field!(JobSummary, id)].as_i64()?), self.there[field!(JobSummary, revision)].as_u64()?))
+    }
+}
+
+/// A step with its object, without the fields that change by themselves, such as the number of jobs in a folder.
+fn identity(step: &Step) -> String {
+    json!([step.named_fields(), step.there.as_object().map(|there| step.kind.fields(there)), step.known_job()]).to_string()
+}
+
+fn row(step: &Step, world: &World) -> Row {
+    let diff = if step.action == Action::Create {
+        // An empty object in the place of each object gives one line for each inner field.
+        let objects = step.fields.iter().filter(|(_, value)| value.is_object());
+        let nothing: Map<String, Value> = objects.map(|(name, _)| (name.clone(), json!({}))).collect();
+        differences(&nothing.into(), &step.fields.clone().into(), step.kind.schema()).iter().flat_map(Change::diff).collect()
+    } else {
+        step.changes.iter().flat_map(Change::diff).collect()
+    };
+    let Some(job) = step.job() else { return Row { diff, ..Row::default() } };
+    let (in_words, is_paused) = (in_words(&job), !job.is_enabled);
+    let runs = step.kind.runs(&json!(JobSpec { is_enabled: true, ..job }), &step.there, world.now);
+    Row { in_words, is_paused, runs, diff, notes: Vec::new() }
+}
+
+impl Messages {
+    /// Each message comes with a position, such as `text:12 (document 2)`.
+    fn of(all: Vec<(String, String)>, pasted: &Pasted) -> Messages {
+        let files = [(TEXT, "", &pasted.text), (YAML, " of the YAML", &pasted.yaml)];
+        let files = files.map(|(name, words, text)| (name, words, text.lines().collect::<Vec<_>>()));
+        let line_of = |place: &str| {
+            let (name, rest) = place.split_once(':')?;
+            let line: usize = rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()?;
+            Some((files.iter().position(|(known, ..)| *known == name)?, line))
+        };
+        let (count, mut all) = (all.len(), all);
+        all.sort_by_cached_key(|(place, _)| line_of(place));
+        let message = |(place, text): (String, String)| {
+            let (place, quote) = match line_of(&place) {
+                Some((file, line)) => {
+                    let (name, words, lines) = &files[file];
+                    let rest = place[name.len() + 1..].trim_start_matches(|c: char| c.is_ascii_digit());
+                    let quote = lines.get(line.wrapping_sub(1)).filter(|line| !line.trim().is_empty());
+                    (format!("Line {line}{words}{rest}"), quote.map(|line| cut(line, QUOTE_CHARS_MAX)))
+                }
+                None if place == TEXT => ("The text".to_owned(), None),
+                None => (place, None),
+            };
+            Message { place: cut(&place, QUOTE_CHARS_MAX), quote, text: cut(&text, MESSAGE_CHARS_MAX) }
+        };
+        Messages { shown: all.into_iter().take(MESSAGES_MAX).map(message).collect(), count }
+    }
+}

@@ -1,0 +1,154 @@
+//! Writes changes of jobs to the ledger: one change, or several new jobs in their order.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::engine::api::{Changed, EngineError, JobChange, JobsApi, Requester};
+use crate::engine::driver::state::queue::{ENTRY_BYTES_MAX, weight};
+use crate::engine::driver::state::shared::{EngineHandle, EngineState};
+use crate::engine::query::search;
+use crate::ledger::{Change, Command, Definition, Ledger, PackedJob, Reply, Write, Written};
+use crate::model::jobs::namer::Namer;
+use crate::model::{JobId, JobSpec, UnixMs};
+
+use super::forward::FORWARDED_MAX;
+
+/// How long a pause or a deletion waits for workers to confirm that pending runs won't start (PROTOCOL B5).
+const PROOF_WAIT: Duration = Duration::from_secs(1);
+const PROOF_LOOK: Duration = Duration::from_millis(5);
+
+/// A change that has passed the checks of this controller.
+struct Prepared {
+    name: String,
+    takes_back: bool,
+    /// The change, and its record for the audit.
+    commands: Vec<Command>,
+}
+
+impl EngineHandle {
+    pub(super) async fn change_job(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
+        let mut prepared = self.prepare(change, requester).await?;
+        let reply = self.inner.propose_all(std::mem::take(&mut prepared.commands)).await?;
+        self.finish(prepared, reply).await
+    }
+
+    /// The ledger applies the commands of an entry in their order, so many jobs share an entry and its fsync. An entry is proposed when the
+    /// previous one is applied.
+    pub(super) async fn create_jobs(&self, jobs: Vec<(JobSpec, Requester)>) -> Vec<Result<Changed, EngineError>> {
+        let (mut results, mut waiting) = (Vec::new(), Vec::new());
+        for (place, (spec, requester)) in jobs.into_iter().enumerate() {
+            match self.prepare(JobChange::Create(spec), requester).await {
+                Ok(prepared) => waiting.push((place, prepared)),
+                Err(error) => results.push((place, Err(error))),
+            }
+        }
+        while !waiting.is_empty() {
+            let mut entry: Vec<(usize, Prepared)> = waiting.drain(..fitting(&waiting, self.inner.shared.ledger().level())).collect();
+            let commands = entry.iter_mut().flat_map(|(_, prepared)| std::mem::take(&mut prepared.commands)).collect();
+            match self.inner.propose_each(commands).await {
+                Ok(replies) => {
+                    for ((place, prepared), reply) in entry.into_iter().zip(replies) {
+                        results.push((place, self.finish(prepared, reply).await));
+                    }
+                }
+                Err(error) => {
+                    // After a temporary error, the caller repeats the request. Later jobs must not get their ids before that.
+                    if !matches!(error, EngineError::Conflict(_)) {
+                        entry.append(&mut waiting);
+                    }
+                    results.extend(entry.into_iter().map(|(place, _)| (place, Err(error.clone()))));
+                }
+            }
+        }
+        results.sort_by_key(|(place, _)| *place);
+        results.into_iter().map(|(_, result)| result).collect()
+    }
+
+    async fn prepare(&self, change: JobChange, requester: Requester) -> Result<Prepared, EngineError> {
+        let name = match &change {
+            JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } => spec.name.to_string(),
+            JobChange::Delete { .. } => String::new(),
+        };
+        if let JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } = &change {
+            let old = |ledger: &Ledger| match &change {
+                JobChange::Replace { id, .. } => ledger.job(*id)?.spec.notify.to,
+                _ => ledger.job_named(&spec.name)?.unpack().spec.notify.to,
+            };
+            self.inner.check_targets(Namer::Job(spec.name.clone()), spec.notify.to.as_deref(), old).await?;
+        }
+        let request = self.inner.request(&requester);
+        let action = match &change {
+            JobChange::Create(_) => "create_job",
+            JobChange::Replace { .. } => "change_job",
+            JobChange::PutByName { .. } => "put_job",
+            JobChange::Delete { .. } => "delete_job",
+        };
+        let audit = requester.clone();
+        let change = self.inner.defined(change).map_err(|error| EngineError::Conflict(format!("can't save the job: {error}")))?;
+        let takes_back = !change.may_fire();
+        let write =
+            Write { request, author: requester.author.into(), at: self.inner.clock.wall(), beyond: UnixMs::MIN, change, missed: None };
+        let commands = [Command::Write(write)].into_iter().chain(self.inner.audited(&audit, action, String::new()));
+        Ok(Prepared { name, takes_back, commands: commands.collect() })
+    }
+
+    async fn finish(&self, Prepared { name, takes_back, .. }: Prepared, reply: Reply) -> Result<Changed, EngineError> {
+        let written = match reply {
+            Reply::Written(written) => written,
+            Reply::NoSuchJob => return Err(EngineError::NoSuchJob),
+            Reply::Stale { current } => return Err(EngineError::Stale { current }),
+            Reply::NameTaken { by } => return Err(EngineError::NameTaken { name, by }),
+            Reply::Full => {
+                return Err(EngineError::Busy("all jobs together have reached their size limit. Delete some, or make them smaller".into()));
+            }
+            other => return Err(EngineError::Unavailable(format!("unexpected response from the leader: {other:?}"))),
+        };
+        let pending = if takes_back { self.proved(written.job).await } else { self.pending(written.job) };
+        let Written { job, effective_from, is_new, .. } = written;
+        let ledger = self.inner.shared.ledger();
+        Ok(Changed { job: ledger.packed_job(job).map(|job| search::as_it_fires(&ledger, job)), effective_from, is_new, pending })
+    }
+
+    async fn proved(&self, job: JobId) -> u32 {
+        let until = Instant::now() + PROOF_WAIT;
+        loop {
+            let pending = self.pending(job);
+            if pending == 0 || Instant::now() >= until {
+                return pending;
+            }
+            tokio::time::sleep(PROOF_LOOK).await;
+        }
+    }
+}
+
+/// How many of the first changes fit into one entry: at least one. A job that needs a higher level than the cluster has would fail the
+/// whole entry, so it shares none with the others.
+fn fitting(waiting: &[(usize, Prepared)], level: u32) -> usize {
+    let is_too_new = |prepared: &Prepared| prepared.commands[0].level() > level;
+    let (mut count, mut bytes) = (0, 0);
+    let fits = |(_, prepared): &&(usize, Prepared)| {
+        (count, bytes) = (count + prepared.commands.len(), bytes + prepared.commands.iter().map(weight).sum::<usize>());
+        count <= FORWARDED_MAX && bytes <= ENTRY_BYTES_MAX && is_too_new(prepared) == is_too_new(&waiting[0].1)
+    };
+    waiting.iter().take_while(fits).count().max(1)
+}
+
+impl EngineState {
+    fn defined(&self, change: JobChange) -> Result<Change, serde_json::Error> {
+        let ledger = self.shared.ledger();
+        let replaced = |job: Option<&PackedJob>| job.map(PackedJob::text);
+        Ok(match change {
+            JobChange::Create(spec) => Change::Create(Definition::of(&spec, None)?),
+            JobChange::Replace { id, expected, spec } => {
+                let definition = Definition::of(&spec, replaced(ledger.packed_job(id)).as_ref())?;
+                Change::Replace { job: id, expected, definition }
+            }
+            JobChange::PutByName { expected, spec } => {
+                let definition = Definition::of(&spec, replaced(ledger.job_named(&spec.name)).as_ref())?;
+                Change::PutByName { expected, definition }
+            }
+            JobChange::Delete { id, expected } => Change::Delete { job: id, expected },
+        })
+    }
+}

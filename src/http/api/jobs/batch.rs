@@ -1,0 +1,52 @@
+//! `POST /jobs/batch`: creates several jobs, with ids in their order.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use serde_json::{Map, Value};
+
+use crate::engine::api::EngineError;
+use crate::http::context::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::reply::{self, Answer};
+use crate::http::message::request::Request;
+use crate::http::message::{job_json, json};
+use crate::model::JobId;
+use crate::views::batch::{BatchResult, BatchResults, NewJobs};
+
+pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
+    let mut body = request.object().await?;
+    // Each job has its own error, so the rest of the body is checked without their fields.
+    let items = body.get_mut("jobs").and_then(Value::as_array_mut).into_iter().flatten();
+    let jobs = items.filter_map(Value::as_object_mut).map(std::mem::take).collect();
+    json::read::<NewJobs>(body, &context.present())?;
+    let result = |created: Result<JobId, Problem>| match created {
+        Ok(id) => BatchResult { id: Some(id), error: None },
+        Err(problem) => BatchResult { id: None, error: Some(problem.view()) },
+    };
+    let results = create_all(&context, jobs, request.key()?).await?.into_iter().map(result).collect();
+    reply::json(StatusCode::OK, &BatchResults { results })
+}
+
+/// Returns one result for each job. With the same `key`, no job is created twice.
+pub async fn create_all(
+    context: &Arc<Context>,
+    jobs: Vec<Map<String, Value>>,
+    key: Option<String>,
+) -> Result<Vec<Result<JobId, Problem>>, Problem> {
+    let own = context.clone();
+    let parse = move || jobs.iter().map(|job| job_json::parse(job, None, own.reading())).collect::<Vec<_>>();
+    let mut valid = Vec::new();
+    let mut parsed = Vec::new();
+    for (place, spec) in tokio::task::spawn_blocking(parse).await.map_err(Problem::internal)?.into_iter().enumerate() {
+        let requester = context.caller.requester(key.as_ref().map(|key| format!("{key} {place}")));
+        parsed.push(spec.map(|spec| valid.push((spec, requester))));
+    }
+    let mut created = context.engine.create_all(valid).await?.into_iter();
+    let mut next = || match created.next().unwrap_or(Err(EngineError::NoSuchJob)) {
+        // As for `If-None-Match: *`.
+        Err(EngineError::NameTaken { .. }) => Err(Problem::stale("a job with this name already exists")),
+        created => Ok(created?),
+    };
+    Ok(parsed.into_iter().map(|parsed| parsed.and_then(|()| next())).collect())
+}
