@@ -1,0 +1,86 @@
+//! Takes the steps of a plan, with the checks and the audit of the API.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt;
+use tokio::time::Instant;
+
+use crate::documents::plan::Step;
+use crate::documents::preview::Outcome;
+use crate::documents::turns::{self, Unpaused};
+use crate::engine::api::{EngineError, JobChange};
+use crate::http::api::jobs::{batch, folders};
+use crate::http::api::rights::access;
+use crate::http::api::targets;
+use crate::http::context::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::{job_json, json};
+use crate::model::{AccessRule, JobId};
+
+/// After this time, no further step begins. Proxies often give up after a minute.
+const APPLYING_MAX: Duration = Duration::from_secs(30);
+const STEPS_AT_ONCE: usize = 64;
+
+/// Returns one outcome for each step. The steps are in the order of their turns.
+pub async fn all(context: &Arc<Context>, steps: &mut [Step]) -> Vec<Outcome> {
+    let (until, mut unpaused, mut outcomes) = (Instant::now() + APPLYING_MAX, Unpaused(Vec::new()), Vec::new());
+    let turns: Vec<&[Step]> = turns::of(steps).collect();
+    for turn in turns {
+        let checks: Vec<_> = turn.iter().map(|step| unpaused.check(step)).collect();
+        let free: Vec<&Step> = turn.iter().zip(&checks).filter(|(_, check)| check.is_ok()).map(|(step, _)| step).collect();
+        let mut taken = take(context, &free, until).await.into_iter();
+        for (step, check) in turn.iter().zip(checks) {
+            let outcome = check.map_or_else(Outcome::Failed, |()| taken.next().unwrap_or(Outcome::Untried));
+            if !matches!(outcome, Outcome::Done { .. }) {
+                unpaused.note_failure(step);
+            }
+            outcomes.push(outcome);
+        }
+    }
+    outcomes
+}
+
+/// Takes the steps of one turn.
+async fn take(context: &Arc<Context>, steps: &[&Step], until: Instant) -> Vec<Outcome> {
+    let failed = |problem: Problem| Outcome::Failed(problem.detail);
+    if steps.first().is_some_and(|step| step.creates_job()) && Instant::now() < until {
+        let created = batch::create_all(context, steps.iter().map(|step| step.named_fields()).collect(), None).await;
+        let created = created.unwrap_or_else(|problem| vec![Err(problem); steps.len()]);
+        return created.into_iter().map(|id| id.map_or_else(failed, job_done)).collect();
+    }
+    let mut taking = Vec::new();
+    for step in steps {
+        taking.push(async move { if Instant::now() < until { one(context, step).await.unwrap_or_else(failed) } else { Outcome::Untried } });
+    }
+    futures::stream::iter(taking).buffered(STEPS_AT_ONCE).collect().await
+}
+
+fn job_done(id: JobId) -> Outcome {
+    Outcome::Done { job: Some(id), signing_key: None }
+}
+
+async fn one(context: &Context, step: &Step) -> Result<Outcome, Problem> {
+    let (name, fields, now, mut signing_key) = (step.name.as_str(), step.fields.clone(), context.present(), None);
+    match step.kind.key {
+        "target" => signing_key = targets::set(context, name, json::read(fields, &now)?).await?.1,
+        "notifications" => drop(targets::set_announcements(context, json::read(fields, &now)?).await?),
+        "access" => drop(access::keep(context, AccessRule { name: name.into(), ..json::read(fields, &now)? }).await?),
+        "folder" => {
+            let (path, folder) = (context.engine.folder_meant(name).await, folders::checked(context, fields)?);
+            context.engine.set_folder(path, folder, context.caller.requester(None)).await?;
+        }
+        _ => return change_job(context, step).await.map(job_done),
+    }
+    Ok(Outcome::Done { job: None, signing_key })
+}
+
+async fn change_job(context: &Context, step: &Step) -> Result<JobId, Problem> {
+    let (id, revision) = step.known_job().ok_or_else(Problem::no_such_job)?;
+    let current = context.engine.job(id).ok_or_else(Problem::no_such_job)?;
+    let spec = job_json::parse(&step.named_fields(), Some(&current), context.reading())?;
+    match context.engine.change(JobChange::Replace { id, expected: Some(revision), spec }, context.caller.requester(None)).await {
+        Err(EngineError::Stale { .. }) => Err(Problem::stale("somebody has just changed this job. Show the plan again")),
+        changed => Ok(changed.map(|_| id)?),
+    }
+}

@@ -1,0 +1,97 @@
+//! `/ui/export`: the YAML of `chrono-flow export`, for everything, a folder or a job.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use hyper::header::CONTENT_DISPOSITION;
+
+use crate::documents::export::{Export, Exported};
+use crate::documents::kinds::Kind;
+use crate::documents::pasted::TEXT_BYTES_MAX;
+use crate::http::api::lookup;
+use crate::http::context::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::query::not_allowed;
+use crate::http::message::reply::{self, Answer};
+use crate::http::message::request::Request;
+use crate::http::pages::visit::Visit;
+use crate::model::jobs::folder::lies_in;
+use crate::model::limits::{PAGE_BYTES_MAX, PAGE_ROWS_DEFAULT};
+use crate::model::{Job, JobId};
+use crate::store::JobFilter;
+use crate::ui::pages::files::export::{self, ExportPage};
+
+use super::aside::{aside, in_time};
+use super::existing;
+
+/// `GET /ui/export`
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    let query = &request.query;
+    let folder = if query.one("folder")? == Some("") { None } else { lookup::folder(&context, query).await? };
+    let job = match (query.one("job")?, &folder) {
+        (None, _) => None,
+        (Some(id), None) => Some(lookup::load(&context, JobId(id.parse().map_err(|_| Problem::no_such_job())?)).await?.0),
+        (Some(id), Some(_)) => return Err(not_allowed("job", id, "`job` or `folder`, but not both")),
+    };
+    let is_download = query.boolean("download")?.unwrap_or(false);
+    let bytes_max = if is_download { PAGE_BYTES_MAX } else { TEXT_BYTES_MAX };
+    let is_current = context.engine.catch_up().await;
+    let export = in_time(collect(&context, folder.as_deref(), job.as_ref(), bytes_max)).await?;
+    let mut exported = export.map(Export::finish).transpose().map_err(Problem::forbidden)?;
+    if let Some(Exported { notes, .. }) = exported.as_mut().filter(|_| !is_current) {
+        notes.push("this controller has no contact with a leader, so the export may be outdated".to_owned());
+    }
+    let name = job.as_ref().map(|job| &*job.spec.name).or(folder.as_deref());
+    if is_download {
+        return download(name, exported);
+    }
+    let page = ExportPage { name, job: job.as_ref().map(|job| job.id), exported: exported.as_ref() };
+    Visit::of(&context, &request.headers).show("jobs", "Export", &export::page(&page))
+}
+
+/// None if the documents have more than `bytes_max` bytes.
+async fn collect(context: &Context, folder: Option<&str>, job: Option<&Job>, bytes_max: usize) -> Result<Option<Export>, Problem> {
+    let (mut export, now) = (Export::new(false, existing::sees_secrets(context)), context.now_to_show());
+    if let Some(job) = job {
+        export.add(Kind::job(), &existing::job(job), now);
+        return Ok(Some(export));
+    }
+    for kind in Export::kinds(folder) {
+        if kind.is_job() {
+            continue;
+        }
+        let is_wanted = |path: &str| folder.is_none_or(|folder| path == folder || lies_in(path, folder));
+        match existing::settings(context, kind, is_wanted).await? {
+            Some(things) => {
+                export = aside(move || with(export, |export| things.iter().for_each(|thing| export.add(kind, thing, now)))).await?
+            }
+            None => export.leave_out(kind),
+        }
+    }
+    let (filter, mut after) = (JobFilter { folder: folder.map(str::to_owned), ..JobFilter::default() }, None);
+    loop {
+        let page = context.engine.jobs(&filter, after, PAGE_ROWS_DEFAULT).await?;
+        after = page.jobs.last().filter(|_| page.has_more).map(|job| job.id);
+        let add = move |export: &mut Export| page.jobs.iter().for_each(|job| export.add(Kind::job(), &existing::job(job), now));
+        export = aside(move || with(export, add)).await?;
+        if after.is_none() || export.bytes() > bytes_max {
+            return Ok(Some(export).filter(|export| export.bytes() <= bytes_max));
+        }
+    }
+}
+
+fn with(mut export: Export, change: impl FnOnce(&mut Export)) -> Export {
+    change(&mut export);
+    export
+}
+
+fn download(name: Option<&str>, exported: Option<Exported>) -> Answer {
+    let Some(Exported { text, .. }) = exported else {
+        let why = format!("the export has more than {PAGE_BYTES_MAX} bytes. Export single folders, or use `chrono-flow export`");
+        return Err(Problem::unprocessable("invalid_value", why));
+    };
+    let file = name.unwrap_or("chrono-flow").replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
+    let mut response = reply::bytes(StatusCode::OK, "application/yaml", text);
+    reply::set(&mut response, CONTENT_DISPOSITION, &format!("attachment; filename=\"{file}.yaml\""));
+    Ok(response)
+}

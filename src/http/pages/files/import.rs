@@ -1,0 +1,90 @@
+//! `/ui/import`: shows the plan for a pasted text, and applies exactly that plan.
+//!
+//! The server keeps nothing between the two requests. It makes the plan again, and applies it only if it has the fingerprint in the form.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+
+use crate::documents::existing::hide_known_secrets;
+use crate::documents::kinds::World;
+use crate::documents::pasted::{FORMATS, Pasted};
+use crate::documents::preview::Preview;
+use crate::documents::rehearsal::Rehearsal;
+use crate::http::api::{lookup, targets};
+use crate::http::context::Context;
+use crate::http::message::form::Form;
+use crate::http::message::problem::Problem;
+use crate::http::message::reply::Answer;
+use crate::http::message::request::Request;
+use crate::http::pages::visit::Visit;
+use crate::model::input::encoding::Text;
+use crate::ui::pages::files::import::{self, Stage};
+
+use super::aside::{aside, in_time};
+use super::{apply, existing};
+
+/// `GET /ui/import`
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    let folder = if request.query.one("folder")? == Some("") { None } else { lookup::folder(&context, &request.query).await? };
+    let time_zone = Visit::of(&context, &request.headers).clock.zone_id().to_owned();
+    let pasted = Pasted { format: FORMATS[0].0.to_owned(), time_zone, folder: folder.unwrap_or_default(), ..Pasted::default() };
+    show(&context, &request, StatusCode::OK, &pasted, &Stage::Empty)
+}
+
+/// `POST /ui/import`
+pub async fn change(context: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
+    let pasted = pasted(form);
+    let mut preview = match in_time(plan(&context, pasted.clone())).await {
+        Ok(preview) => preview,
+        Err(problem) => return show(&context, &request, problem.status, &pasted, &Stage::Refused(&problem.detail)),
+    };
+    let wants_apply = form.text("do") == "apply";
+    if !wants_apply || form.text("plan") != preview.fingerprint {
+        return show(&context, &request, StatusCode::OK, &preview.pasted, &Stage::Planned { preview: &preview, is_new: wants_apply });
+    }
+    // In its own task, so that a closed tab does not stop it halfway.
+    let own = context.clone();
+    let applying = tokio::spawn(async move { (apply::all(&own, &mut preview.steps).await, preview) });
+    let (outcomes, preview) = applying.await.map_err(Problem::internal)?;
+    show(&context, &request, StatusCode::OK, &preview.pasted, &Stage::Applied { preview: &preview, outcomes: &outcomes })
+}
+
+fn show(context: &Arc<Context>, request: &Request, status: StatusCode, pasted: &Pasted, stage: &Stage) -> Answer {
+    Visit::of(context, &request.headers).answer(status, "jobs", "Import", &import::page(pasted, stage))
+}
+
+fn pasted(form: &Form) -> Pasted {
+    // Browsers end each line with CRLF.
+    let lines = |name: &str| Text::from(form.get(name).unwrap_or_default()).to_string();
+    Pasted {
+        format: form.text("format").to_owned(),
+        text: lines("text"),
+        time_zone: form.text("time_zone").to_owned(),
+        folder: form.text("folder").to_owned(),
+        is_paused: !form.text("paused").is_empty(),
+        yaml: lines("yaml"),
+        converted: form.text("converted").to_owned(),
+    }
+}
+
+async fn plan(context: &Arc<Context>, pasted: Pasted) -> Result<Preview, Problem> {
+    let now = context.now_to_show();
+    let mut read = aside(move || pasted.read(now)).await?.map_err(|why| Problem::unprocessable("invalid_value", why))?;
+    if !context.engine.catch_up().await {
+        return Err(Problem::unavailable("there is no plan, because this controller has no contact with a leader. Try again soon"));
+    }
+    let there = existing::look_up(context, &read.documents.read).await?;
+    let context = context.clone();
+    aside(move || {
+        // The guard shows the stored secrets only to admins, so others learn nothing from this.
+        hide_known_secrets(&mut read.documents.read, &there, |question| targets::same_secrets(&context, question).unwrap_or_default());
+        let mut rehearsal = Rehearsal::new(&context.caller.name, &there);
+        rehearsal.rights = Some(context.caller.rights.clone());
+        rehearsal.targets = Some(context.engine.notifications().targets);
+        let world = World { now, time_zone: context.settings.time_zone.to_string(), sees_secrets: existing::sees_secrets(&context) };
+        Preview::new(read, &there, &world, rehearsal)
+    })
+    .await
+}
