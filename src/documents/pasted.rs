@@ -26,10 +26,10 @@ pub const YAML: &str = "YAML";
 /// The name of each format in the form, its label, and its importer.
 pub const FORMATS: &[(&str, &str, Option<Importer>)] = &[
     ("crontab", "A user’s crontab: crontab -l", Some(Importer::Crontab(None))),
-    ("system", "A system crontab, with a column for the user", Some(Importer::Crontab(Some(true)))),
-    ("documents", "Chrono-Flow’s YAML or JSON, such as an export", None),
-    ("systemd", "Timers and their services: systemctl cat", Some(Importer::Systemd)),
-    ("kubernetes", "Kubernetes CronJobs, as YAML or JSON", Some(Importer::Kubernetes)),
+    ("system", "A system crontab, with users", Some(Importer::Crontab(Some(true)))),
+    ("documents", "Chrono-Flow’s YAML or JSON", None),
+    ("systemd", "systemd timers: systemctl cat", Some(Importer::Systemd)),
+    ("kubernetes", "Kubernetes CronJobs", Some(Importer::Kubernetes)),
     ("dkron", "Dkron jobs, as JSON", Some(Importer::Dkron)),
     ("cronicle", "A Cronicle export", Some(Importer::Cronicle)),
 ];

@@ -125,8 +125,8 @@ fn identity(step: &Step) -> String {
 fn row(step: &Step, world: &World) -> Row {
     let diff = if step.action == Action::Create {
         // An empty object in the place of each object gives one line for each inner field.
-        let objects = step.fields.iter().filter(|(_, value)| value.is_object());
-        let nothing: Map<String, Value> = objects.map(|(name, _)| (name.clone(), json!({}))).collect();
+        let blank = |value: &Value| if value.is_object() { json!({}) } else { Value::Null };
+        let nothing: Map<String, Value> = step.fields.iter().map(|(name, value)| (name.clone(), blank(value))).collect();
         differences(&nothing.into(), &step.fields.clone().into(), step.kind.schema()).iter().flat_map(Change::diff).collect()
     } else {
         step.changes.iter().flat_map(Change::diff).collect()

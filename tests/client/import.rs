@@ -43,7 +43,7 @@ fn documents_say_what_works_differently() {
     let crontab = "MAILTO=me\n30 2 * * * flock -n /tmp/lock backup.sh\n@reboot x\n30 2 * * * backup.sh\n";
     let left = shell.run_with_input(&["import", "crontab"], crontab);
     assert!(
-        left.out.starts_with("# Chrono-Flow documents: start\n# standard input:2\n# `overlap: skip` replaces `flock -n`"),
+        left.out.starts_with("# Chrono-Flow documents: start\n# standard input:2\n# `overlap: skip` can replace `flock -n`"),
         "{}",
         left.out
     );

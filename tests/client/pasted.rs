@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::server::eventually;
 use crate::teams::{Caller, Teams};
 
-const CRONTAB: &str = "MAILTO=ops\n# The nightly backup\n30 2 * * * /usr/bin/zebra --all\n61 * * * * wrong\n@hourly apple <a> 50%\n";
+const CRONTAB: &str = "MAILTO=ops\n# The nightly backup\n30 2 * * * /usr/bin/zebra --all\n61 * * * * wrong\n@hourly apple <a> 50%x\n";
 
 /// The page Import, with the values of its form.
 struct Page<'a> {
@@ -134,7 +134,7 @@ fn settings_are_applied_and_their_export_is_that_of_the_client() {
     }
     let one = admin.get("/ui/export?job=2&download=true");
     assert!(one.text.contains("name: c\n") && one.text.matches("name: ").count() == 1, "{}", one.text);
-    assert_eq!(one.headers["content-disposition"], "attachment; filename=\"c.yaml\"");
+    assert_eq!(one.header("content-disposition"), Some("attachment; filename=\"c.yaml\""));
 }
 
 #[test]

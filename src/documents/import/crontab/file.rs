@@ -191,7 +191,7 @@ fn set_command(job: &mut Carried, command: &str, variables: &Variables<'_>) {
         job.note("If the test before the command fails, the run counts as failed. In cron, nobody notices.");
     }
     if command.contains("flock -n") {
-        job.note("`overlap: skip` replaces `flock -n`. It works across all machines.");
+        job.note("`overlap: skip` can replace `flock -n`. It works across all machines.");
     }
     // `working_dir` can't say "the home folder", and only the worker knows where that is.
     if variables.get("HOME").is_some() || OWN_FOLDER.iter().any(|start| command.starts_with(start)) {

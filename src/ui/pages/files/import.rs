@@ -92,7 +92,7 @@ fn source(pasted: &Pasted) -> Markup {
     html! {
         (select("format", "Format", &pasted.format, &formats))
         div.foreign {
-            (input("time_zone", "Time zone", &pasted.time_zone, "The zone in which the jobs run now. Kubernetes usually has `UTC`."))
+            (input("time_zone", "Time zone", &pasted.time_zone, "The zone in which the jobs run now."))
             (input("folder", "Folder", &pasted.folder, "The folder for the jobs. It may be empty, or new."))
             label.switch { input type="checkbox" name="paused" value="yes" checked[pasted.is_paused]; "Import the jobs paused" }
         }
@@ -121,7 +121,7 @@ fn guide() -> Markup {
     html! {
         h2 { "How it works" }
         ol.guide {
-            li { b { "Paste the text." } " A crontab is converted to YAML, which you can edit. In YAML, each name has its own folder." }
+            li { b { "Paste the text." } " A crontab is converted to YAML, which you can edit. Pasted YAML is taken as it is." }
             li { b { "Check the plan." } " It shows each new job and each changed field, the next runs, and the lines that can’t be used." }
             li { b { "Apply it." } " Jobs with the same name are replaced. This page deletes nothing." }
         }
@@ -132,7 +132,7 @@ fn guide() -> Markup {
 fn reminder(pasted: &Pasted) -> Markup {
     let (old, advice) = match pasted.importer() {
         None => return html! {},
-        Some(Importer::Crontab(_)) => ("The old crontab still runs.", "Remove its lines"),
+        Some(Importer::Crontab(_)) => ("The old crontab still runs.", "Remove the imported lines from it"),
         Some(_) => ("The old scheduler still runs these jobs.", "Turn them off there"),
     };
     let then = if pasted.is_paused { " before you resume the jobs here." } else { ", or each job runs twice." };

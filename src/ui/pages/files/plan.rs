@@ -4,6 +4,7 @@ use maud::{Markup, html};
 
 use crate::documents::plan::{Action, Step};
 use crate::documents::preview::{Messages, Outcome, Preview, Row};
+use crate::model::jobs::folder;
 use crate::ui::widgets::{self, copyable, icon, mark, plural, prose};
 
 use super::pieces::sentence;
@@ -114,7 +115,10 @@ fn one(step: &Step, row: &Row, outcome: Option<&Outcome>) -> Markup {
     html! {
         div.head {
             @if let Some(id) = job { (widgets::name(id, &step.name)) }
-            @else { span.name { @if !step.kind.is_job() { span { (step.kind.noun) " " } } b { bdi { (step.name) } } } }
+            @else if step.kind.is_job() {
+                @let (folder, own) = folder::split(&step.name);
+                span.name { @if !folder.is_empty() { span { bdi { (folder) } "/" } } b { bdi { (own) } } }
+            } @else { span.name { span { (step.kind.noun) " " } b { bdi { (step.name) } } } }
             @match outcome {
                 None => span.muted { @if is_new { "New" } @else { "Changes" } },
                 Some(Outcome::Done { .. }) => (mark("ready", if is_new { "Created" } else { "Changed" })),
@@ -130,12 +134,17 @@ fn one(step: &Step, row: &Row, outcome: Option<&Outcome>) -> Markup {
     }
 }
 
+/// Lines break only between two times.
+fn runs(text: &str) -> Markup {
+    html! { @for run in text.split_inclusive(", ") { span.run { (run.trim_end()) } " " } }
+}
+
 fn content(step: &Step, row: &Row) -> Markup {
     html! {
         @if let Some(words) = &row.in_words { p { (words) } }
         @if step.kind.is_job() {
-            p.muted { @if row.is_paused { "Paused. Next runs if you resume it: " } @else { "Next runs: " } (row.runs) }
-            @if step.action == Action::Change && step.runs_before != step.runs_after { p.muted { "Before the change: " (step.runs_before) } }
+            p.muted { @if row.is_paused { "Paused. Next runs if you resume it: " } @else { "Next runs: " } (runs(&row.runs)) }
+            @if step.action == Action::Change && step.runs_before != step.runs_after { p.muted { "Before the change: " (runs(&step.runs_before)) } }
         }
         div.diff.mono {
             @for line in &row.diff {

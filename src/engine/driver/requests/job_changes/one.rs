@@ -1,71 +1,36 @@
-//! Writes changes of jobs to the ledger: one change, or several new jobs in their order.
+//! Turns a change of a job into commands, and their reply into its result.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::engine::api::{Changed, EngineError, JobChange, JobsApi, Requester};
-use crate::engine::driver::state::queue::{ENTRY_BYTES_MAX, weight};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::query::search;
 use crate::ledger::{Change, Command, Definition, Ledger, PackedJob, Reply, Write, Written};
 use crate::model::jobs::namer::Namer;
-use crate::model::{JobId, JobSpec, UnixMs};
-
-use super::forward::FORWARDED_MAX;
+use crate::model::{JobId, UnixMs};
 
 /// How long a pause or a deletion waits for workers to confirm that pending runs won't start (PROTOCOL B5).
 const PROOF_WAIT: Duration = Duration::from_secs(1);
 const PROOF_LOOK: Duration = Duration::from_millis(5);
 
 /// A change that has passed the checks of this controller.
-struct Prepared {
+pub struct Prepared {
     name: String,
     takes_back: bool,
     /// The change, and its record for the audit.
-    commands: Vec<Command>,
+    pub commands: Vec<Command>,
 }
 
 impl EngineHandle {
-    pub(super) async fn change_job(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
+    pub(in crate::engine::driver) async fn change_job(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
         let mut prepared = self.prepare(change, requester).await?;
         let reply = self.inner.propose_all(std::mem::take(&mut prepared.commands)).await?;
         self.finish(prepared, reply).await
     }
 
-    /// The ledger applies the commands of an entry in their order, so many jobs share an entry and its fsync. An entry is proposed when the
-    /// previous one is applied.
-    pub(super) async fn create_jobs(&self, jobs: Vec<(JobSpec, Requester)>) -> Vec<Result<Changed, EngineError>> {
-        let (mut results, mut waiting) = (Vec::new(), Vec::new());
-        for (place, (spec, requester)) in jobs.into_iter().enumerate() {
-            match self.prepare(JobChange::Create(spec), requester).await {
-                Ok(prepared) => waiting.push((place, prepared)),
-                Err(error) => results.push((place, Err(error))),
-            }
-        }
-        while !waiting.is_empty() {
-            let mut entry: Vec<(usize, Prepared)> = waiting.drain(..fitting(&waiting, self.inner.shared.ledger().level())).collect();
-            let commands = entry.iter_mut().flat_map(|(_, prepared)| std::mem::take(&mut prepared.commands)).collect();
-            match self.inner.propose_each(commands).await {
-                Ok(replies) => {
-                    for ((place, prepared), reply) in entry.into_iter().zip(replies) {
-                        results.push((place, self.finish(prepared, reply).await));
-                    }
-                }
-                Err(error) => {
-                    // After a temporary error, the caller repeats the request. Later jobs must not get their ids before that.
-                    if !matches!(error, EngineError::Conflict(_)) {
-                        entry.append(&mut waiting);
-                    }
-                    results.extend(entry.into_iter().map(|(place, _)| (place, Err(error.clone()))));
-                }
-            }
-        }
-        results.sort_by_key(|(place, _)| *place);
-        results.into_iter().map(|(_, result)| result).collect()
-    }
-
-    async fn prepare(&self, change: JobChange, requester: Requester) -> Result<Prepared, EngineError> {
+    pub(super) async fn prepare(&self, change: JobChange, requester: Requester) -> Result<Prepared, EngineError> {
         let name = match &change {
             JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } => spec.name.to_string(),
             JobChange::Delete { .. } => String::new(),
@@ -93,7 +58,7 @@ impl EngineHandle {
         Ok(Prepared { name, takes_back, commands: commands.collect() })
     }
 
-    async fn finish(&self, Prepared { name, takes_back, .. }: Prepared, reply: Reply) -> Result<Changed, EngineError> {
+    pub(super) async fn finish(&self, Prepared { name, takes_back, .. }: Prepared, reply: Reply) -> Result<Changed, EngineError> {
         let written = match reply {
             Reply::Written(written) => written,
             Reply::NoSuchJob => return Err(EngineError::NoSuchJob),
@@ -120,18 +85,6 @@ impl EngineHandle {
             tokio::time::sleep(PROOF_LOOK).await;
         }
     }
-}
-
-/// How many of the first changes fit into one entry: at least one. A job that needs a higher level than the cluster has would fail the
-/// whole entry, so it shares none with the others.
-fn fitting(waiting: &[(usize, Prepared)], level: u32) -> usize {
-    let is_too_new = |prepared: &Prepared| prepared.commands[0].level() > level;
-    let (mut count, mut bytes) = (0, 0);
-    let fits = |(_, prepared): &&(usize, Prepared)| {
-        (count, bytes) = (count + prepared.commands.len(), bytes + prepared.commands.iter().map(weight).sum::<usize>());
-        count <= FORWARDED_MAX && bytes <= ENTRY_BYTES_MAX && is_too_new(prepared) == is_too_new(&waiting[0].1)
-    };
-    waiting.iter().take_while(fits).count().max(1)
 }
 
 impl EngineState {
