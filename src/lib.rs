@@ -9,14 +9,15 @@
 //! | `main` | The executable. | all below |
 //! | `program` | Runs the command or the role in the arguments. | all below |
 //! | `released` | The public names of earlier releases. | all below |
-//! | `client` | The commands that call the API. | `cli` `views` |
+//! | `client` | The commands that call the API. | `cli` `documents` `views` |
 //! | `node` | Starts a role from its parts. | all below |
 //! | `cli` | The command line. | `config` `http` `oidc` `engine::driver` `agent` `notify` `rpc` `engine` `store` |
 //! | `config` | The settings of the roles. | `http` `oidc` `engine::driver` `agent` `rpc` `store` |
 //! | `upgrade` | Opens the data of release 1. | `agent` `consensus` `store` `ledger` |
-//! | `http` | Serves the API and the pages. | `ui` `why` `views` `oidc` `engine::api` `engine::query` `store` |
+//! | `http` | Serves the API and the pages. | `ui` `why` `documents` `views` `oidc` `engine::api` `engine::query` `store` |
 //! | `why` | Explains why a job ran, or did not. Pure. | `views` `store` |
-//! | `ui` | The HTML of the pages. Pure. | `engine::api` `engine::query` |
+//! | `ui` | The HTML of the pages. Pure. | `documents` `engine::api` `engine::query` |
+//! | `documents` | Plans, exports and imports of jobs and settings. Pure. | `views` |
 //! | `views` | The JSON bodies of the API. Pure. | `engine::api` |
 //! | `oidc` | Sign-in at identity providers. | |
 //! | `engine::driver` | Carries out decisions. | `notify` `consensus` `rpc` `engine::api` `engine::query` `engine` `store` `ledger` |
@@ -51,6 +52,7 @@ pub mod cli;
 pub mod client;
 pub mod config;
 pub mod consensus;
+mod documents;
 pub mod engine;
 pub mod http;
 pub mod ledger;

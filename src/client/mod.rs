@@ -36,7 +36,7 @@ use failure::{Failure, Outcome};
 use screen::Screen;
 
 #[doc(hidden)]
-pub use import::fuzz;
+pub use crate::documents::fuzz;
 
 /// Runs a client command. Returns the exit code of the program.
 pub fn run(options: ClientOptions, command: ClientCommand) -> ExitCode {

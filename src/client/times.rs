@@ -41,13 +41,6 @@ pub fn local(at: UnixMs, zone: &TimeZone) -> String {
     }
 }
 
-/// The time in this zone in a short form, such as `Mon 2026-12-21 06:00`. Has seconds only if they are not 0.
-pub fn short(at: UnixMs, zone: &str) -> String {
-    let local = Timestamp::from_millisecond(at.0).and_then(|at| at.in_tz(zone));
-    let form = if at.0 % 60_000 == 0 { "%a %Y-%m-%d %H:%M" } else { "%a %Y-%m-%d %H:%M:%S" };
-    local.map_or_else(|_| at.to_string(), |local| local.strftime(form).to_string())
-}
-
 /// Reads a time. `2h` and `monday` lie in the past.
 pub fn instant(text: &str, now: UnixMs) -> Result<UnixMs, Failure> {
     instant_in(text, now, None)

@@ -46,6 +46,8 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
         ("edit", "/ui/jobs/4/edit".into()),
         ("new", "/ui/new".into()),
         ("delete", "/ui/jobs/1/delete".into()),
+        ("import", "/ui/import".into()),
+        ("export", "/ui/export".into()),
         ("runs", "/ui/runs".into()),
         ("run", format!("/ui/runs/{}", run.id)),
         ("running", format!("/ui/runs/{}", running.id)),

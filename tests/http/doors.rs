@@ -109,6 +109,7 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
     let body = match (method, pattern) {
         ("POST", "/cluster/forgive-clock") => json!({"until": "2030-01-01T00:00:00Z"}),
         ("POST", "/jobs") => json!({"name": format!("{name}-new"), "command": "true"}),
+        ("POST", "/jobs/batch") => json!({"jobs": []}),
         ("PUT", "/jobs/{id}" | "/jobs/by-name/{name}") => written,
         ("PATCH", "/folders/{path}") => json!({"pause": null}),
         ("PUT", "/targets/{target}") => json!({"kind": "slack", "url": "https://example.com/hidden"}),
@@ -121,6 +122,7 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
         ("POST", "/cluster/members") => json!({"id": 2, "address": "host:1"}),
         ("POST", "/ui/cluster") => return (target, FORM, "do=drain&worker=worker-1".into()),
         ("POST", "/ui/save") => return (target, FORM, format!("name=a/new-{job}&command=true")),
+        ("POST", "/ui/import") => return (target, FORM, "format=documents&text=name:+a/new&do=plan".into()),
         ("POST", "/ui/do") => return (target, FORM, format!("do=run&job={job}")),
         ("POST", "/ui/targets") => return (target, FORM, "test=ops".into()),
         ("POST", "/ui/access") => return (target, FORM, "kind=group&who=ops&role=viewer".into()),
@@ -156,6 +158,10 @@ fn is_list(method: &str, pattern: &str) -> bool {
         "/notifications",
     ];
     let pages = ["/ui/", "/ui/jobs", "/ui/runs", "/ui/why", "/ui/cluster", "/ui/new", "/ui/preview"];
+    // These check each job by itself, and answer with its result.
+    if ["/jobs/batch", "/ui/import"].contains(&pattern) {
+        return true;
+    }
     (method == "GET" || pattern == "/schedules/preview") && (lists.contains(&pattern) || pages.contains(&pattern))
 }
 
@@ -179,6 +185,8 @@ fn every_route_and_page_enforces_permissions() {
                 Some(Role::Admin) => somebody.everywhere,
                 // These are about all jobs.
                 Some(_) if ["/plan", "/ui/plan"].contains(&pattern) => somebody.everywhere,
+                // An export is refused if it would lack the secrets of a job.
+                Some(_) if pattern == "/ui/export" => somebody.somewhere.filter(|_| somebody.on_a.is_none_or(|role| role >= Role::Editor)),
                 Some(_) if is_list(method, pattern) => somebody.somewhere,
                 Some(_) => somebody.on_a,
             };

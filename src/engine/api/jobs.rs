@@ -15,6 +15,14 @@ use super::requester::Requester;
 pub trait JobsApi: Send + Sync + 'static {
     /// Changes a job. Returns when the change is applied. After a pause or a deletion, also waits up to a second until no run is pending.
     async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError>;
+    /// Creates jobs, with ids in this order. Returns one result for each.
+    async fn create_all(&self, jobs: Vec<(JobSpec, Requester)>) -> Vec<Result<Changed, EngineError>> {
+        let mut results = Vec::new();
+        for (spec, requester) in jobs {
+            results.push(self.change(JobChange::Create(spec), requester).await);
+        }
+        results
+    }
     /// Whether the ledger remembers the result of this request. `change` then returns that result and ignores the content.
     fn is_repeated(&self, requester: &Requester) -> bool;
     fn job(&self, id: JobId) -> Option<Job>;

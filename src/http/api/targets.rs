@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use rustix::rand::{GetRandomFlags, getrandom};
 
+use crate::documents::settings;
 use crate::engine::api::{EngineError, NotificationsChange};
 use crate::http::context::Context;
 use crate::http::message::json;
@@ -13,7 +14,7 @@ use crate::http::message::query::folder_path;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::notifications::target;
-use crate::model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind, limits};
+use crate::model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind};
 use crate::views::targets::{CompareSecrets, SameSecrets, TargetView};
 
 /// All targets, by name.
@@ -60,11 +61,7 @@ pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
 
 /// Stores a target. Returns whether it is new, and the generated key if it is a webhook without one.
 pub async fn set(context: &Context, name: &str, target: Target) -> Result<(bool, Option<String>), Problem> {
-    let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) && !name.starts_with('.');
-    if !is_name || !(1..=limits::TARGET_NAME_CHARS_MAX).contains(&name.len()) {
-        let allowed = "1 to 100 letters, digits, `.`, `_` and `-`, not starting with a dot";
-        return Err(Misfit::value("name", format!("`{name}`"), allowed).into());
-    }
+    settings::check_target_name(name, "name")?;
     context.engine.catch_up().await;
     let old = context.engine.notifications().targets.into_iter().find(|(known, ..)| known == name).map(|(_, target, _)| target);
     let mut target = target.with_secrets_of(old.as_ref());
@@ -121,8 +118,12 @@ pub async fn announcements(context: Arc<Context>, _: Request) -> Answer {
 
 /// `POST /notifications/compare`
 pub async fn compare(context: Arc<Context>, mut request: Request) -> Answer {
-    let CompareSecrets { target, secrets } = json::read(request.object().await?, &context.present())?;
+    let question = json::read(request.object().await?, &context.present())?;
     context.engine.catch_up().await;
+    reply::json(StatusCode::OK, &same_secrets(&context, question)?)
+}
+
+pub fn same_secrets(context: &Context, CompareSecrets { target, secrets }: CompareSecrets) -> Result<SameSecrets, Problem> {
     let all = context.engine.notifications();
     let stored = match target {
         Some(name) => serde_json::to_value(all.targets.iter().find(|(known, ..)| *known == name).map(|(_, target, _)| target)),
@@ -130,15 +131,20 @@ pub async fn compare(context: Arc<Context>, mut request: Request) -> Answer {
     };
     let stored = stored.map_err(Problem::internal)?;
     let same = secrets.into_iter().filter(|(field, secret)| stored[field] == *secret).map(|(field, _)| field).collect();
-    reply::json(StatusCode::OK, &SameSecrets { same })
+    Ok(SameSecrets { same })
 }
 
 /// `PUT /notifications`
 pub async fn announce(context: Arc<Context>, mut request: Request) -> Answer {
-    let all: Announcements = json::read(request.object().await?, &context.present())?;
+    let all = json::read(request.object().await?, &context.present())?;
+    reply::json(StatusCode::OK, &set_announcements(&context, all).await?)
+}
+
+/// Returns the stored rules without their secrets.
+pub async fn set_announcements(context: &Context, all: Announcements) -> Result<Announcements, Problem> {
     context.engine.catch_up().await;
     let all = all.with_secrets_of(&context.engine.notifications().announcements);
     all.check()?;
     context.engine.change_notifications(NotificationsChange::Announcements(all.clone()), context.caller.requester(None)).await?;
-    reply::json(StatusCode::OK, &all.without_secrets())
+    Ok(all.without_secrets())
 }

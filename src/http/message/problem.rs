@@ -118,15 +118,18 @@ impl Problem {
 
     /// The JSON text.
     pub fn body(&self) -> String {
-        let view = ProblemView {
+        format!("{}\n", json!(self.view()))
+    }
+
+    pub fn view(&self) -> ProblemView {
+        ProblemView {
             r#type: "about:blank".to_owned(),
             title: self.status.canonical_reason().unwrap_or("Error").to_owned(),
             status: self.status.as_u16(),
             detail: self.detail.clone(),
             code: self.code.to_owned(),
             members: Members::clone(&self.members),
-        };
-        format!("{}\n", json!(view))
+        }
     }
 }
 

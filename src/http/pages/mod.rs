@@ -1,10 +1,12 @@
 //! The handlers of the pages at `/ui/`: they fetch the data, and act on forms. `crate::ui` creates the HTML.
 //!
 //! - `overview`, `jobs`, `runs`, `run`, `plan`, `why`, `cluster`, `targets` and `rights` have the pages with these names.
+//! - `files`: importing and exporting.
 //! - `visit` is what they share. `preferences`: theme and time zone. `assets`: styles and scripts.
 
 pub mod assets;
 pub mod cluster;
+pub mod files;
 pub mod jobs;
 pub mod overview;
 pub mod plan;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::engine::api::{ClusterInfo, Coming, Plan};
 use crate::http::api::cluster::{self, clock, health, invitations, metrics};
 use crate::http::api::jobs::revisions::{self, RevisionView};
-use crate::http::api::jobs::{self, folders, plan, schedules, why};
+use crate::http::api::jobs::{self, batch, folders, plan, schedules, why};
 use crate::http::api::rights::{access, audit, tokens};
 use crate::http::api::runs::fates::{self, FatesView};
 use crate::http::api::runs::{self, output};
@@ -17,6 +17,7 @@ use crate::http::context::Context;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::{AccessRule, Announcements, AuditRecord, Folder, FolderInfo, JobSpec, Run, Target, WorkerInfo, form};
+use crate::views::batch::{BatchResults, NewJobs};
 use crate::views::cluster::{ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Transfer};
 use crate::views::jobs::{JobView, Next, Preview};
 use crate::views::rights::{NewToken, TokenView, WhoAmI};
@@ -67,6 +68,10 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(201, Json(job))])
         // If the request is repeated with its key after the job was deleted.
         .fails(&[404, 409]),
+    route("POST", "/jobs/batch", EDITOR, "Creates several jobs, with ids in their order. Each has its own result.", by!(batch::create))
+        .heeds(KEY)
+        .reads(form::schema_of::<NewJobs>)
+        .answers(&[(200, Json(form::schema_of::<BatchResults>))]),
     route("GET", "/jobs/by-name/{name}", VIEWER, "Returns the job with this name.", by!(jobs::read_by_name))
         .answers(&[(200, Json(job))])
         .fails(&[404]),

@@ -1,6 +1,7 @@
 //! The table of the pages at `/ui/`, and of their forms.
 
 use crate::http::message::query;
+use crate::http::pages::files::{export, import};
 use crate::http::pages::jobs::{buttons, confirm, edit, job, list};
 use crate::http::pages::rights::{access, audit, sign_in, tokens};
 use crate::http::pages::{assets, cluster, overview, plan, preferences, run, runs, targets, why};
@@ -32,6 +33,9 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/jobs/{id}/changes", VIEWER, &[], by!(job::changes)),
     page("GET", "/ui/jobs/{id}/edit", EDITOR, &[], by!(edit::existing)),
     page("GET", "/ui/jobs/{id}/delete", EDITOR, &[], by!(confirm::deletion)),
+    page("GET", "/ui/import", EDITOR, &["folder"], by!(import::read)),
+    page("POST", "/ui/import", EDITOR, &[], by!(import::change)),
+    page("GET", "/ui/export", VIEWER, &["folder", "job", "download"], by!(export::read)),
     page("GET", "/ui/runs", VIEWER, &["show", "cursor"], by!(runs::read)),
     page("GET", "/ui/runs/{run}", VIEWER, run::PARAMETERS, by!(run::read)),
     page("GET", "/ui/why", VIEWER, &["job", "at"], by!(why::read)),

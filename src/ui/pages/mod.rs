@@ -1,6 +1,7 @@
 //! The content of each page.
 //!
 //! - `overview`, `jobs`, `job`, `runs`, `run`, `plan`, `why`, `cluster`, `targets` and `audit`: the pages with these names.
+//! - `files`: importing and exporting.
 //! - `edit`: the form of a job. `access`: signing in, tokens and access rules. `confirm`: asks before an action.
 
 pub mod access;
@@ -8,6 +9,7 @@ pub mod audit;
 pub mod cluster;
 pub mod confirm;
 pub mod edit;
+pub mod files;
 pub mod job;
 pub mod jobs;
 pub mod overview;

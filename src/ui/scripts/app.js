@@ -1,6 +1,7 @@
 // Loads all scripts. Every page works without them.
 import { start } from './live.js'
 import './copy.js'
+import './file.js'
 import './form.js'
 import './keys.js'
 import './output.js'

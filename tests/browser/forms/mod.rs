@@ -5,6 +5,7 @@
 //! source, for those that only appear in some states.
 
 mod admin;
+mod files;
 mod job_form;
 mod jobs;
 mod runs;
@@ -26,6 +27,7 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/cluster.rs", 2),
     ("pages/confirm.rs", 1),
     ("pages/edit.rs", 1),
+    ("pages/files/import.rs", 1),
     ("pages/job.rs", 1),
     ("pages/jobs.rs", 3),
     ("pages/run.rs", 1),
@@ -92,6 +94,7 @@ fn use_every_form(way: Way) {
     jobs::start(&mut user);
     runs::runs(&mut user, &api, &runs);
     jobs::several_jobs(&mut user);
+    files::import(&mut user);
     admin::targets(&mut user, &inbox);
     admin::access_and_tokens(&mut user, &api);
     admin::nodes(&mut user, &mut cluster);

@@ -24,7 +24,7 @@ const LAG_PATIENCE: Duration = Duration::from_secs(2);
 /// A new ledger raises its level within this time, if all controllers are up.
 const NEW_LEDGER_MS: u64 = 2_500;
 /// Maximum number of commands in one forwarded call.
-const FORWARDED_MAX: usize = 100;
+pub const FORWARDED_MAX: usize = 100;
 
 impl EngineState {
     /// Applies a command, here or at the leader, and returns its reply. Retries while a leader is being elected, so the command must be
@@ -34,21 +34,35 @@ impl EngineState {
     }
 
     /// Like `propose`, for several commands in one entry. Returns the reply to the first.
-    pub async fn propose_all(&self, mut commands: Vec<Command>) -> Result<Reply, EngineError> {
+    pub async fn propose_all(&self, commands: Vec<Command>) -> Result<Reply, EngineError> {
+        Ok(self.propose_each(commands).await?.into_iter().next().unwrap_or(Reply::Done))
+    }
+
+    /// Like `propose_all`. Returns the replies to all commands except the records for the audit.
+    pub async fn propose_each(&self, mut commands: Vec<Command>) -> Result<Vec<Reply>, EngineError> {
         let until = Instant::now() + LEADER_PATIENCE;
         let level = self.wait_for_level(&commands, until).await?;
         // During an upgrade, changes go on without the audit until all controllers can read it.
         commands.retain(|command| command.level() <= level);
         if commands.is_empty() {
-            return Ok(Reply::Done);
+            return Ok(Vec::new());
         }
         loop {
-            let answer = self.propose_once(&commands).await.map(|applied| applied.replies.into_iter().next());
+            let answer = self.propose_once(&commands).await.map(|applied| applied.replies);
+            // The leader accepts the command after its next decision.
+            let is_early = answer.as_ref().is_ok_and(|replies| replies.contains(&Reply::NotYet));
             match answer {
-                // The leader accepts the command after its next decision.
-                Err(EngineError::NoLeader(_)) | Ok(Some(Reply::NotYet)) if Instant::now() < until => tokio::time::sleep(AGAIN).await,
-                Ok(Some(Reply::NotYet)) => return Err(EngineError::Unavailable("the cluster is temporarily unavailable".into())),
-                Ok(reply) => return reply.ok_or_else(|| EngineError::Unavailable("the leader has sent no response".into())),
+                _ if (is_early || matches!(answer, Err(EngineError::NoLeader(_)))) && Instant::now() < until => {
+                    tokio::time::sleep(AGAIN).await
+                }
+                Ok(_) if is_early => return Err(EngineError::Unavailable("the cluster is temporarily unavailable".into())),
+                Ok(replies) if replies.len() < commands.len() => {
+                    return Err(EngineError::Unavailable("the leader has sent no response".into()));
+                }
+                Ok(replies) => {
+                    let asked = commands.iter().zip(replies).filter(|(command, _)| !matches!(command, Command::Audit(_)));
+                    return Ok(asked.map(|(_, reply)| reply).collect());
+                }
                 Err(error) => return Err(error),
             }
         }

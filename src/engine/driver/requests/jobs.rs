@@ -10,19 +10,16 @@ use uuid::Uuid;
 use crate::engine::api::{Changed, Coming, EngineError, JobChange, JobList, JobsApi, Plan, Requester, Spellings, WorkersApi};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::query::{plan, search};
-use crate::ledger::{Change, Command, Definition, FOLDER, Lane, Ledger, PackedJob, Reply, Request, Write, Written};
+use crate::ledger::{FOLDER, Lane, Ledger, Request};
 use crate::model::jobs::namer::Namer;
 use crate::model::limits::PAGE_BYTES_MAX;
 use crate::model::rights::folder_change;
-use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, PausedBy, UnixMs};
+use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, UnixMs};
 use crate::os::lock::Locked;
 use crate::store::{JobFilter, JobPage};
 
 use super::reads::in_turn;
 
-/// How long a pause or a deletion waits for workers to confirm that pending runs won't start (PROTOCOL B5).
-const PROOF_WAIT: Duration = Duration::from_secs(1);
-const PROOF_LOOK: Duration = Duration::from_millis(5);
 /// How long a search waits until the database has the newest changes.
 const RECORD_WAIT: Duration = Duration::from_millis(300);
 const RECORD_LOOK: Duration = Duration::from_millis(10);
@@ -37,44 +34,11 @@ const USUAL_PAGE: u32 = 10_000;
 #[async_trait]
 impl JobsApi for EngineHandle {
     async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
-        let name = match &change {
-            JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } => spec.name.to_string(),
-            JobChange::Delete { .. } => String::new(),
-        };
-        if let JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } = &change {
-            let old = |ledger: &Ledger| match &change {
-                JobChange::Replace { id, .. } => ledger.job(*id)?.spec.notify.to,
-                _ => ledger.job_named(&spec.name)?.unpack().spec.notify.to,
-            };
-            self.inner.check_targets(Namer::Job(spec.name.clone()), spec.notify.to.as_deref(), old).await?;
-        }
-        let request = self.inner.request(&requester);
-        let action = match &change {
-            JobChange::Create(_) => "create_job",
-            JobChange::Replace { .. } => "change_job",
-            JobChange::PutByName { .. } => "put_job",
-            JobChange::Delete { .. } => "delete_job",
-        };
-        let audit = requester.clone();
-        let change = self.inner.defined(change).map_err(|error| EngineError::Conflict(format!("can't save the job: {error}")))?;
-        let takes_back = !change.may_fire();
-        let write =
-            Write { request, author: requester.author.into(), at: self.inner.clock.wall(), beyond: UnixMs::MIN, change, missed: None };
-        let commands = [Command::Write(write)].into_iter().chain(self.inner.audited(&audit, action, String::new()));
-        let written = match self.inner.propose_all(commands.collect()).await? {
-            Reply::Written(written) => written,
-            Reply::NoSuchJob => return Err(EngineError::NoSuchJob),
-            Reply::Stale { current } => return Err(EngineError::Stale { current }),
-            Reply::NameTaken { by } => return Err(EngineError::NameTaken { name, by }),
-            Reply::Full => {
-                return Err(EngineError::Busy("all jobs together have reached their size limit. Delete some, or make them smaller".into()));
-            }
-            other => return Err(EngineError::Unavailable(format!("unexpected response from the leader: {other:?}"))),
-        };
-        let pending = if takes_back { self.proved(written.job).await } else { self.pending(written.job) };
-        let Written { job, effective_from, is_new, .. } = written;
-        let ledger = self.inner.shared.ledger();
-        Ok(Changed { job: ledger.packed_job(job).map(|job| search::as_it_fires(&ledger, job)), effective_from, is_new, pending })
+        self.change_job(change, requester).await
+    }
+
+    async fn create_all(&self, jobs: Vec<(JobSpec, Requester)>) -> Vec<Result<Changed, EngineError>> {
+        self.create_jobs(jobs).await
     }
 
     fn is_repeated(&self, requester: &Requester) -> bool {
@@ -185,19 +149,6 @@ impl JobsApi for EngineHandle {
     }
 }
 
-impl EngineHandle {
-    async fn proved(&self, job: JobId) -> u32 {
-        let until = Instant::now() + PROOF_WAIT;
-        loop {
-            let pending = self.pending(job);
-            if pending == 0 || Instant::now() >= until {
-                return pending;
-            }
-            tokio::time::sleep(PROOF_LOOK).await;
-        }
-    }
-}
-
 impl EngineState {
     /// The id of the request: random, or derived from the `Idempotency-Key`, so that a repeated request has the same id (PROTOCOL A3).
     pub fn request(&self, requester: &Requester) -> Request {
@@ -205,23 +156,6 @@ impl EngineState {
             Some(key) => Request { id: Uuid::new_v5(&self.cluster.0, key.as_bytes()), is_named: true },
             None => Request { id: Uuid::new_v4(), is_named: false },
         }
-    }
-
-    fn defined(&self, change: JobChange) -> Result<Change, serde_json::Error> {
-        let ledger = self.shared.ledger();
-        let replaced = |job: Option<&PackedJob>| job.map(PackedJob::text);
-        Ok(match change {
-            JobChange::Create(spec) => Change::Create(Definition::of(&spec, None)?),
-            JobChange::Replace { id, expected, spec } => {
-                let definition = Definition::of(&spec, replaced(ledger.packed_job(id)).as_ref())?;
-                Change::Replace { job: id, expected, definition }
-            }
-            JobChange::PutByName { expected, spec } => {
-                let definition = Definition::of(&spec, replaced(ledger.job_named(&spec.name)).as_ref())?;
-                Change::PutByName { expected, definition }
-            }
-            JobChange::Delete { id, expected } => Change::Delete { job: id, expected },
-        })
     }
 
     async fn search_database(&self, filter: &JobFilter, after: JobId, limit: u32) -> Option<JobPage> {

@@ -144,7 +144,7 @@ impl Callers {
 }
 
 /// The approximate size of a command in an entry.
-fn weight(command: &Command) -> usize {
+pub fn weight(command: &Command) -> usize {
     match command {
         Command::Write(write) => 100 + write.author.len() + change_bytes(&write.change),
         Command::Import(import) => import.jobs.iter().map(|job| 100 + definition_bytes(&job.definition)).sum(),

@@ -1,8 +1,10 @@
 //! Jobs and their folders.
 //!
 //! - `crud`: creates, reads, changes and deletes jobs. `revisions`: their versions. `folders`: the settings of folders.
+//! - `batch`: creates several jobs in their order.
 //! - `schedules`: when jobs run next. `plan`: how many run at once. `why`: why one ran, or did not.
 
+pub mod batch;
 mod crud;
 pub mod folders;
 pub mod plan;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
+use crate::documents::settings::RULES_MAX;
 use crate::http::context::Context;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
@@ -13,9 +14,6 @@ use crate::model::text::alike::same;
 use crate::model::{AccessRule, Misfit};
 
 use super::tokens;
-
-/// Maximum number of rules. Each request with an ID token checks all of them.
-const RULES_MAX: usize = 1_000;
 
 /// `GET /access`
 pub async fn list(context: Arc<Context>, _: Request) -> Answer {

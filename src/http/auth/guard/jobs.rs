@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use futures::StreamExt;
+
 use crate::engine::api::{Changed, Coming, EngineError, JobChange, JobList, Plan, Requester};
 use crate::model::jobs::folder::{folders_of, lies_in};
 use crate::model::jobs::namer::Namer;
@@ -11,11 +13,32 @@ use crate::store::JobFilter;
 
 use super::checks::{EngineGuard, Outcome};
 
+/// How many new jobs are checked at once. A check may wait for the leader.
+const CHECKS_AT_ONCE: usize = 64;
+
 impl EngineGuard {
     pub async fn change(&self, change: JobChange, requester: Requester) -> Outcome<Changed> {
         let change = self.allowed_change(self.respelled(change).await?).await?;
         let changed = self.engine.get()?.change(change, requester).await?;
         Ok(Changed { job: changed.job.and_then(|job| self.show(job)), ..changed })
+    }
+
+    /// Creates the jobs that the caller may create, with ids in this order. Returns one result for each.
+    pub async fn create_all(&self, jobs: Vec<(JobSpec, Requester)>) -> Outcome<Vec<Outcome<JobId>>> {
+        let check = |(spec, requester)| async move {
+            match self.allowed_change(self.respelled(JobChange::Create(spec)).await?).await? {
+                JobChange::Create(spec) => Ok((spec, requester)),
+                _ => unreachable!("the checks keep the kind of a change"),
+            }
+        };
+        let checks: Vec<_> = jobs.into_iter().map(check).collect();
+        let checked: Vec<Outcome<_>> = futures::stream::iter(checks).buffered(CHECKS_AT_ONCE).collect().await;
+        let mut allowed = Vec::new();
+        let checked: Vec<Outcome<()>> = checked.into_iter().map(|job| job.map(|job| allowed.push(job))).collect();
+        let mut created = self.engine.get()?.create_all(allowed).await.into_iter();
+        // A job may have been deleted in the meantime.
+        let mut next_id = || created.next().transpose()?.and_then(|changed| changed.job).map(|job| job.id).ok_or(EngineError::NoSuchJob);
+        Ok(checked.into_iter().map(|checked| checked.and_then(|()| next_id())).collect())
     }
 
     pub fn is_repeated(&self, requester: &Requester) -> bool {

@@ -94,6 +94,11 @@ impl AsText for String {
 }
 
 impl Documents {
+    /// With a lower limit for the texts after their aliases are expanded.
+    pub fn within(bytes_max: usize) -> Documents {
+        Documents { budget: Budget::within(bytes_max), ..Documents::default() }
+    }
+
     /// Adds the documents in a text. A text without any is an error.
     pub fn add(&mut self, file: &str, text: &(impl AsText + ?Sized)) {
         let (text, mut place, broken) = (text.as_text(), Place::of_file(file), self.broken.len());

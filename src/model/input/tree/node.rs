@@ -61,6 +61,7 @@ pub struct Budget {
     pub values: usize,
     pub bytes: usize,
     values_max: usize,
+    bytes_max: usize,
 }
 
 impl Default for Budget {
@@ -71,7 +72,13 @@ impl Default for Budget {
 
 impl Budget {
     pub fn of(values_max: usize) -> Budget {
-        Budget { values: 0, bytes: 0, values_max }
+        Budget { values: 0, bytes: 0, values_max, bytes_max: FILES_BYTES_MAX }
+    }
+
+    /// Lowers both limits of files by the same factor.
+    pub fn within(bytes_max: usize) -> Budget {
+        let values_max = VALUES_MAX.min(bytes_max / (FILES_BYTES_MAX / VALUES_MAX));
+        Budget { bytes_max: bytes_max.min(FILES_BYTES_MAX), ..Budget::of(values_max) }
     }
 
     pub fn spend(&mut self, values: usize, bytes: usize, at: Position) -> Result<(), Flaw> {
@@ -81,13 +88,13 @@ impl Budget {
         }
         let what = match self.values > self.values_max {
             true => format!("{} values", self.values_max),
-            false => format!("{FILES_BYTES_MAX} bytes of text after its aliases are expanded"),
+            false => format!("{} bytes of text after its aliases are expanded", self.bytes_max),
         };
         Err(at.limit(format!("the input has more than {what}, which is the limit")))
     }
 
     pub fn is_spent(&self) -> bool {
-        self.values > self.values_max || self.bytes > FILES_BYTES_MAX
+        self.values > self.values_max || self.bytes > self.bytes_max
     }
 }
 
