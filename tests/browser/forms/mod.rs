@@ -5,6 +5,7 @@
 //! source, for those that only appear in some states.
 
 mod admin;
+mod files;
 mod job_form;
 mod jobs;
 mod runs;
@@ -28,6 +29,7 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/cluster/mod.rs", 2),
     ("pages/confirm.rs", 1),
     ("pages/edit.rs", 1),
+    ("pages/files/import.rs", 1),
     ("pages/job/start.rs", 1),
     ("pages/job/versions.rs", 1),
     ("pages/jobs.rs", 3),
@@ -97,6 +99,7 @@ fn use_every_form(way: Way) {
     runs::runs(&mut user, &api, &runs);
     jobs::several_jobs(&mut user);
     jobs::start_with_parameters(&mut user, &api);
+    files::import(&mut user);
     admin::targets(&mut user, &inbox);
     admin::access_and_tokens(&mut user, &api);
     admin::nodes(&mut user, &mut cluster);
