@@ -29,13 +29,7 @@ impl Reading<'_> {
 /// Reads a complete job. Missing fields get their defaults. `current` is the job that it replaces. Its read-only fields may be sent back
 /// unchanged.
 pub fn parse(object: &Map<String, Value>, current: Option<&Job>, reading: Reading) -> Result<JobSpec, Problem> {
-    let is_written = |name: &str| JobSpec::schema()["properties"].get(name).is_some();
-    let (mut written, mut given) = (Map::new(), Map::new());
-    // Responses of the first release had `applied`, and its programs may send it back.
-    for (name, value) in object.iter().filter(|(name, value)| !(*name == "applied" && value.is_boolean() && current.is_some())) {
-        let is_given = JobView::schema()["properties"].get(name).is_some() && !is_written(name);
-        if is_given { &mut given } else { &mut written }.insert(name.clone(), value.clone());
-    }
+    let (mut written, mut given) = split(object, current);
     let kind = given.shift_remove("kind");
     given.iter().try_for_each(|(name, value)| check_read_only(name, value, current))?;
     fields::normalize(JobSpec::schema(), &mut written, &reading.present())?;
@@ -52,6 +46,47 @@ pub fn parse(object: &Map<String, Value>, current: Option<&Job>, reading: Readin
     let anchor = spec.starts_at.unwrap_or(current.map_or(reading.now, |job| job.created_at));
     spec.time_zone = time_zone(&spec, object.contains_key("time_zone"), anchor, reading.time_zone)?;
     Ok(spec)
+}
+
+/// Separates the fields that users write from those that the server sets.
+fn split(object: &Map<String, Value>, current: Option<&Job>) -> (Map<String, Value>, Map<String, Value>) {
+    let is_written = |name: &str| JobSpec::schema()["properties"].get(name).is_some();
+    let (mut written, mut given) = (Map::new(), Map::new());
+    // Responses of the first release had `applied`, and its programs may send it back.
+    for (name, value) in object.iter().filter(|(name, value)| !(*name == "applied" && value.is_boolean() && current.is_some())) {
+        let is_given = JobView::schema()["properties"].get(name).is_some() && !is_written(name);
+        if is_given { &mut given } else { &mut written }.insert(name.clone(), value.clone());
+    }
+    (written, given)
+}
+
+/// Like [`parse`], with all errors instead of the first one.
+pub fn parse_all(object: &Map<String, Value>, current: Option<&Job>, reading: Reading) -> Result<JobSpec, Vec<Problem>> {
+    parse(object, current, reading).map_err(|first| {
+        let mut all = problems(object, current, reading);
+        if !all.iter().any(|problem| problem.field_named() == first.field_named()) {
+            all.insert(0, first);
+        }
+        all
+    })
+}
+
+/// The errors of single fields, and then those of the job without the wrong fields.
+fn problems(object: &Map<String, Value>, current: Option<&Job>, reading: Reading) -> Vec<Problem> {
+    let (mut written, _) = split(object, current);
+    let mut misfits = fields::sift(JobSpec::schema(), &mut written, &reading.present());
+    let Ok(mut spec) = JobSpec::deserialize(&Value::Object(written.clone())) else {
+        return misfits.into_iter().map(Problem::from).collect();
+    };
+    // An action that was removed is not missing.
+    let has_action = ["command", "exec", "http"].iter().any(|name| object.get(*name).is_some_and(|action| !action.is_null()));
+    let broken = rules::broken(&spec, &written, current.map(|job| &job.spec), reading.now);
+    misfits.extend(broken.filter(|misfit| !(has_action && matches!(misfit, form::Misfit::Missing { .. }))));
+    let schedule = spec.schedule.take();
+    let of_zone = time_zone(&spec, written.contains_key("time_zone"), reading.now, reading.time_zone).err();
+    spec.schedule = schedule;
+    let of_schedule = time_zone(&spec, written.contains_key("time_zone") && of_zone.is_none(), reading.now, reading.time_zone).err();
+    misfits.into_iter().map(Problem::from).chain(of_schedule).chain(of_zone).collect()
 }
 
 /// Checks the schedule. Returns the time zone in its official spelling.

@@ -22,12 +22,30 @@ pub struct Relative {
 
 /// Converts all values. Times are in the `time_zone` or the `CRON_TZ=` of the document, otherwise in the zone of `now`.
 pub fn normalize(schema: &Value, fields: &mut Map<String, Value>, now: &Zoned) -> Result<Vec<Relative>, Misfit> {
+    let mut reader = Reader { now: in_zone_of(fields, now), relative: Vec::new() };
+    reader.object(schema, fields, "")?;
+    Ok(reader.relative)
+}
+
+/// The present in the zone in which the times of this document are read.
+pub(crate) fn in_zone_of(fields: &Map<String, Value>, now: &Zoned) -> Zoned {
     let text = |name: &str| fields.get(name).and_then(Value::as_str);
     let of_schedule = text("schedule").and_then(|schedule| schedule.split_whitespace().next()?.split_once("TZ=")).map(|(_, zone)| zone);
     let zone = text("time_zone").or(of_schedule).and_then(|zone| TimeZone::get(trim(zone)).ok());
-    let mut reader = Reader { now: zone.map_or_else(|| now.clone(), |zone| now.with_time_zone(zone)), relative: Vec::new() };
-    reader.object(schema, fields, "")?;
-    Ok(reader.relative)
+    zone.map_or_else(|| now.clone(), |zone| now.with_time_zone(zone))
+}
+
+/// Converts the value of the field with this name. A value that is refused stays as it is.
+pub(crate) fn normalized(schema: &Value, name: &str, value: &Value, now: &Zoned) -> Value {
+    let mut read = value.clone();
+    Reader { now: now.clone(), relative: Vec::new() }.value(schema, name, &mut read, name).map_or_else(|_| value.clone(), |()| read)
+}
+
+/// Converts and checks all values, and does not stop at an error. Removes the wrong values, and returns their errors.
+pub(crate) fn sift(schema: &Value, fields: &mut Map<String, Value>, now: &Zoned) -> Vec<Misfit> {
+    let mut found = Vec::new();
+    Reader { now: in_zone_of(fields, now), relative: Vec::new() }.sift(schema, fields, "", &mut found);
+    found
 }
 
 struct Reader {
@@ -36,6 +54,32 @@ struct Reader {
 }
 
 impl Reader {
+    fn sift(&mut self, schema: &Value, fields: &mut Map<String, Value>, path: &str, found: &mut Vec<Misfit>) {
+        let join = |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
+        let mut schema = schema.clone();
+        let required = schema.as_object_mut().and_then(|schema| schema.shift_remove("required")).unwrap_or_default();
+        let required = required.as_array().into_iter().flatten().filter_map(Value::as_str);
+        found.extend(required.filter(|name| !fields.contains_key(*name)).map(|name| Misfit::Missing { path: join(name), instead: "" }));
+        fields.retain(|name, value| match (&schema["properties"][name], value) {
+            (inner, Value::Object(fields)) if form::takes(inner, "object") && !form::takes_secret(inner) => {
+                self.sift(inner, fields, &join(name), found);
+                true
+            }
+            (_, value) => {
+                let mut alone = Map::from_iter([(name.clone(), value.take())]);
+                let read = self.object(&schema, &mut alone, path);
+                let mut alone = Value::Object(alone);
+                let checked = read.and_then(|()| form::check(&schema, &alone, path));
+                *value = alone[name].take();
+                checked.map_err(|misfit| found.push(misfit)).is_ok()
+            }
+        });
+        // Pairs also have limits for all of them together.
+        if !schema["properties"].is_object() {
+            found.extend(form::check(&schema, &Value::Object(fields.clone()), path).err());
+        }
+    }
+
     fn object(&mut self, schema: &Value, fields: &mut Map<String, Value>, path: &str) -> Result<(), Misfit> {
         for (name, value) in fields {
             let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };

@@ -47,6 +47,33 @@ impl Unit {
             Unit::Bytes => size(text),
         })
     }
+
+    /// A number of this unit for people, such as `1 h 30 min` or `512 MiB`. [`Unit::read`] returns exactly this number for it.
+    pub(crate) fn show(self, number: i64) -> String {
+        let shown = match self {
+            Unit::Count => None,
+            Unit::Milliseconds => show_duration(number),
+            Unit::Seconds if number == 0 => Some("0 s".to_owned()),
+            Unit::Seconds => number.checked_mul(1_000).and_then(show_duration),
+            Unit::Days => number.checked_mul(DAY_MS).and_then(show_duration),
+            Unit::Bytes => show_size(number),
+        };
+        shown.unwrap_or_else(|| number.to_string())
+    }
+}
+
+fn show_duration(ms: i64) -> Option<String> {
+    let days = if ms / DAY_MS == 1 { "day" } else { "days" };
+    let parts = [(ms / DAY_MS, days), (ms / 3_600_000 % 24, "h"), (ms / 60_000 % 60, "min"), (ms / 1_000 % 60, "s"), (ms % 1_000, "ms")];
+    let parts: Vec<String> = parts.iter().filter(|(count, _)| *count > 0).map(|(count, unit)| format!("{count} {unit}")).collect();
+    (ms > 0).then(|| parts.join(" "))
+}
+
+/// Uses the largest unit that leaves no fraction.
+fn show_size(bytes: i64) -> Option<String> {
+    let factors = ["PiB", "PB", "TiB", "TB", "GiB", "GB", "MiB", "MB", "KiB", "kB", "bytes"].map(|unit| (size(&format!("1{unit}")), unit));
+    let (factor, unit) = factors.into_iter().find(|(factor, _)| factor.is_some_and(|factor| bytes > 1 && bytes % factor == 0))?;
+    Some(format!("{} {unit}", bytes / factor?))
 }
 
 /// Includes the notations of YAML: `3600.0`, `1e3`, `1_000`, `0x1F`, `0o17` and `0b11`.
@@ -158,6 +185,14 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
+
+        #[test]
+        fn a_shown_number_reads_back(number in any::<i64>(), shift in 0..64_u32, factor in prop::sample::select(&[1, 60, 1_000, 1 << 20][..])) {
+            let number = (number >> shift).saturating_mul(factor);
+            for unit in [Unit::Count, Unit::Milliseconds, Unit::Seconds, Unit::Days, Unit::Bytes] {
+                prop_assert_eq!(unit.read(&unit.show(number)), Some(number), "{}", unit.show(number));
+            }
+        }
 
         #[test]
         fn the_parts_of_a_duration_add_up_and_a_tail_is_never_ignored(h in 0..999_i64, m in 0..999_i64, gap in " ?", tail in "[0-9.,:x-z]{1,3}") {

@@ -11,11 +11,20 @@ const AT_AHEAD_MS: i64 = 5_000;
 
 /// Checks a job whose single fields are valid. `given` is the text of its author, and `old` is the job that it replaces.
 pub fn check(spec: &mut JobSpec, given: &Map<String, Value>, old: Option<&JobSpec>, now: UnixMs) -> Result<(), Misfit> {
-    check_action(spec)?;
-    check_parameters(spec, old)?;
-    check_times(spec, old, now)?;
+    broken(spec, given, old, now).next().map_or(Ok(()), Err)?;
     spec.retry = settled(spec.retry, given.get("retry"))?;
     Ok(())
+}
+
+/// An error for each rule that the job breaks.
+pub(crate) fn broken(
+    spec: &JobSpec,
+    given: &Map<String, Value>,
+    old: Option<&JobSpec>,
+    now: UnixMs,
+) -> impl Iterator<Item = Misfit> + use<> {
+    let retry = settled(spec.retry, given.get("retry")).map(drop);
+    [check_action(spec), check_parameters(spec, old), check_span(spec), check_at(spec, old, now), retry].into_iter().filter_map(Result::err)
 }
 
 fn check_action(spec: &JobSpec) -> Result<(), Misfit> {
@@ -54,12 +63,16 @@ fn check_parameters(spec: &JobSpec, old: Option<&JobSpec>) -> Result<(), Misfit>
     }
 }
 
-fn check_times(spec: &JobSpec, old: Option<&JobSpec>, now: UnixMs) -> Result<(), Misfit> {
+fn check_span(spec: &JobSpec) -> Result<(), Misfit> {
     if let (Some(start), Some(end)) = (spec.starts_at, spec.ends_at)
         && start >= end
     {
         return Err(Misfit::value("ends_at", format!("`{end}`"), format!("a time after `starts_at`, which is `{start}`")));
     }
+    Ok(())
+}
+
+fn check_at(spec: &JobSpec, old: Option<&JobSpec>, now: UnixMs) -> Result<(), Misfit> {
     let Some(at) = spec.at else { return Ok(()) };
     if spec.schedule.is_some() {
         return Err(Misfit::value("at", "`schedule` too", "one of `schedule` and `at`"));
