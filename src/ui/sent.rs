@@ -3,6 +3,8 @@
 //! This works on the finished page, so that it applies to every form, and no page has to care. It needs no parser for HTML, because maud
 //! quotes all attributes, and escapes `<`, `>` and `"` in all texts.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use maud::{Markup, html};
 
 use super::harmless::harmless;
@@ -10,6 +12,9 @@ use super::widgets::{icon, prose};
 
 /// The hidden field with the page of a form. After an error, the address of the browser no longer tells it.
 pub const BACK: &str = "back";
+
+/// The escaped values of each name. A form with rows can have thousands of names.
+type Values = BTreeMap<String, Vec<String>>;
 
 /// A form, as the browser has sent it.
 pub struct Sent<'a> {
@@ -26,8 +31,10 @@ pub fn refill(page: &str, sent: &Sent, why: Option<&str>) -> Option<String> {
     let mut pieces = page.split('<');
     let start = pieces.next()?;
     let mut tags: Vec<Tag> = pieces.map(Tag::read).collect::<Option<_>>()?;
-    let typed: Vec<(String, String)> =
-        sent.fields.iter().filter(|(name, _)| name != BACK).map(|(name, value)| (escaped(name), escaped(value))).collect();
+    let mut typed = Values::new();
+    for (name, value) in sent.fields.iter().filter(|(name, _)| name != BACK) {
+        typed.entry(escaped(name)).or_default().push(escaped(value));
+    }
     let starts = (0..tags.len()).filter(|at| tags[*at].name == "form");
     let mut forms = starts.filter_map(|from| Some((from, from + tags[from..].iter().position(|tag| tag.name == "/form")?)));
     let (from, to) = forms.find(|(from, to)| is_form_of(&tags[*from..*to], &escaped(sent.action), &typed))?;
@@ -76,20 +83,20 @@ fn escaped(text: &str) -> String {
 }
 
 /// Several forms of a page can have the same address. Only one of them has all the sent fields.
-fn is_form_of(form: &[Tag], action: &str, typed: &[(String, String)]) -> bool {
-    let has = |name: &str| form.iter().any(|tag| tag.get("name") == Some(name));
+fn is_form_of(form: &[Tag], action: &str, typed: &Values) -> bool {
+    let names: BTreeSet<&str> = form.iter().filter_map(|tag| tag.get("name")).collect();
     let is_sent = form[0].get("method") == Some("post") && form[0].get("action") == Some(action);
-    is_sent && form.iter().any(Tag::is_field) && typed.iter().all(|(name, _)| has(name))
+    is_sent && form.iter().any(Tag::is_field) && typed.keys().all(|name| names.contains(name.as_str()))
 }
 
 /// Hidden fields keep the values of the new page.
-fn fill(form: &mut [Tag], typed: &[(String, String)]) {
+fn fill(form: &mut [Tag], typed: &Values) {
     let mut name = String::new();
     for tag in form.iter_mut().filter(|tag| tag.is_field() || tag.name == "option") {
         if tag.name != "option" {
             name = tag.get("name").unwrap_or_default().to_owned();
         }
-        let mut values = typed.iter().filter(|(known, _)| *known == name).map(|(_, value)| value);
+        let mut values = typed.get(&name).into_iter().flatten();
         let is_chosen = values.clone().any(|value| value == tag.get("value").unwrap_or("on"));
         match (tag.name, tag.get("type"), values.next()) {
             ("option", ..) => tag.set("selected", is_chosen.then_some("")),

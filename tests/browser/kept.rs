@@ -17,7 +17,11 @@ fn after_the_end_of_a_session_the_input_stays_and_can_be_sent_after_a_new_sign_i
         let mut user = User::new(server.address(), way);
         user.move_away();
         user.uses(Form::at("/ui/new", ".login button").with("token", token), &has(".edit"));
-        let job = Form::at("", "main .primary").with("name", "kept").with("command", "echo a\necho b").with("overlap", "skip");
+        let job = Form::at("", "main .primary")
+            .with("name", "kept")
+            .with("schedule", "@yearly")
+            .with("command", "echo a\necho b")
+            .with("overlap", "skip");
         user.prepare(&job);
         user.browser.devtools("Network.clearBrowserCookies", &json!({}));
         user.press("main .primary");

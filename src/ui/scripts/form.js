@@ -1,45 +1,114 @@
-// The form of a job. Shows the next runs while the user types a schedule, underlines errors, and keeps the input after a reload.
-import { load, morph, rooted, tell, unsaved } from './live.js'
+// The form of a job. Renews its preview while the user types, adds and removes rows, and keeps the input after a reload.
+import { load, morph, tell, unsaved } from './live.js'
 
 const PAUSE_MS = 150
-const FIELDS = ['name', 'schedule', 'time_zone']
-const form = document.querySelector('form.edit:has([name="schedule"])')
+// Other fields renew the preview when the user leaves them.
+const WHILE_TYPING = ['name', 'schedule', 'time_zone', 'yaml']
+const DRAFT = `draft:${location.pathname}${location.search}`
+
+// A switch of the view replaces the form.
+const current = () => document.querySelector('[data-job-form]')
+const on = (type, handle) => addEventListener(type, event => current()?.contains(event.target) && handle(event), true)
+// Includes the revision at which the edit began, so that a restored draft does not overwrite the changes of others.
+const input = () => ({ action: current().getAttribute('action'), fields: [...new FormData(current())] })
+
+// The form that the server shows for this input. It saves nothing. `live.js` reports if the server is unreachable.
+async function shown({ action, fields }) {
+  const view = new URL(action, location.href).searchParams.get('view')
+  const answer = await load(action, { method: 'POST', body: new URLSearchParams([...fields, ['show', view]]) })
+  return answer?.ok ? answer.page.querySelector('[data-job-form]') : null
+}
+
+// ---- the preview
 
 let timer, last = 0
-async function preview() {
-  const asked = ++last
-  const answer = await load(rooted(`/ui/preview?${new URLSearchParams(FIELDS.map(name => [name, form.elements[name].value]))}`))
-  // `live.js` reports if the server is unreachable. If the user has typed more since this request, its answer is outdated.
-  if (!answer || asked !== last) return
-  for (const part of answer.page.querySelectorAll('[data-preview]')) morph(form.querySelector(`[data-preview="${part.dataset.preview}"]`), part)
-}
-
-function previewSoon({ target }) {
-  if (!FIELDS.includes(target.name)) return
-  // The line under an error stays until the next answer arrives.
-  for (const mark of target.parentElement.querySelectorAll('mark')) mark.replaceWith(mark.textContent)
+function cancelPreview() {
+  last++
   clearTimeout(timer)
-  timer = setTimeout(preview, PAUSE_MS)
 }
 
-// Also keeps the revision at which the edit began, so that changes by others are not overwritten.
-function keepDraft() {
-  const draft = `draft:${form.getAttribute('action')}`
-  const fields = () => [...form.elements].filter(field => field.name)
-  const forget = () => sessionStorage.removeItem(draft)
-  const saved = JSON.parse(sessionStorage.getItem(draft) ?? 'null')
-  if (saved && !form.querySelector('[role=alert]')) {
-    for (const field of fields()) if (field.name in saved) field.value = saved[field.name]
-    unsaved.add(form)
-    tell('restored', 'Your earlier input is restored. “Cancel” discards it.', 'staged')
-  }
-  form.addEventListener('input', () => sessionStorage.setItem(draft, JSON.stringify(Object.fromEntries(fields().map(field => [field.name, field.value])))))
-  form.addEventListener('saved', forget)
-  form.querySelector('a.cancel').addEventListener('click', forget)
+function previewSoon() {
+  cancelPreview()
+  const asked = last
+  timer = setTimeout(async () => {
+    const fresh = await shown(input())
+    if (asked !== last) return
+    for (const part of fresh?.querySelectorAll('[data-preview]') ?? []) {
+      const old = current().querySelector(`[data-preview="${part.dataset.preview}"]`)
+      if (old) morph(old, part)
+    }
+  }, PAUSE_MS)
 }
 
-if (form) {
+on('input', ({ target }) => {
   keepDraft()
-  form.addEventListener('input', previewSoon)
-  preview()
+  if (target.name === 'yaml') target.rows = target.value.split('\n').length + 2
+  // The line under an error stays until the next answer arrives.
+  if (target.name === 'schedule') for (const mark of target.parentElement.querySelectorAll('mark')) mark.replaceWith(mark.textContent)
+  if (WHILE_TYPING.includes(target.name)) previewSoon()
+  else cancelPreview()
+})
+on('change', previewSoon)
+on('submit', cancelPreview)
+// The browser can't point at a half-typed date in a folded section.
+on('invalid', ({ target }) => target.closest('details')?.setAttribute('open', ''))
+
+// ---- rows, and the links of errors
+
+function addRow(button) {
+  const before = button.previousElementSibling
+  const row = before.cloneNode(true)
+  const next = text => text.replace(/\[(\d+)]/, (_, number) => `[${Number(number) + 1}]`)
+  for (const field of row.querySelectorAll('input, select, textarea')) {
+    Object.assign(field, { name: next(field.name), value: '', rows: 1 })
+    field.removeAttribute('aria-invalid')
+  }
+  row.lastElementChild.value = next(row.lastElementChild.value)
+  before.after(row)
+  row.firstElementChild.focus()
 }
+
+function removeRow(button) {
+  const row = button.parentElement
+  const add = row.parentElement.lastElementChild
+  if (row.parentElement.querySelectorAll('.row').length === 1) addRow(add)
+  row.remove()
+  add.focus()
+  add.dispatchEvent(new Event('input', { bubbles: true }))
+  previewSoon()
+}
+
+function selectLine(link) {
+  const { yaml } = current().elements
+  const lines = yaml.value.split('\n').slice(0, link.dataset.line)
+  const end = lines.join('\n').length
+  yaml.setSelectionRange(end - lines.at(-1).length, end)
+  yaml.focus()
+}
+
+on('click', event => {
+  const pressed = event.target.closest('[name=add_row], [name=remove_row], [data-line]')
+  if (event.target.closest('a.cancel')) forgetDraft()
+  if (!pressed) return
+  event.preventDefault()
+  // The second click of a double click would hit the next row.
+  if (event.detail < 2) ({ add_row: addRow, remove_row: removeRow }[pressed.name] ?? selectLine)(pressed)
+})
+
+// ---- the draft
+
+const keepDraft = () => sessionStorage.setItem(DRAFT, JSON.stringify(input()))
+const forgetDraft = () => sessionStorage.removeItem(DRAFT)
+on('saved', forgetDraft)
+
+async function restoreDraft() {
+  const saved = JSON.parse(sessionStorage.getItem(DRAFT))
+  const fresh = saved && await shown(saved)
+  // Input that is newer than the draft stays.
+  if (!fresh || last > 0) return
+  current().replaceWith(fresh)
+  unsaved.add(fresh)
+  tell('restored', 'Your earlier input is restored. “Cancel” discards it.', 'staged')
+}
+
+if (current() && !current().querySelector('[role=alert]')) restoreDraft()

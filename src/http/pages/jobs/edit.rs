@@ -1,4 +1,4 @@
-//! The form of a job: shows it with the next runs of its schedule, and saves it.
+//! The form of a job: shows it in its two views, with the next runs of its schedule, and saves it.
 
 use std::sync::Arc;
 
@@ -11,89 +11,263 @@ use crate::http::api::lookup;
 use crate::http::context::Context;
 use crate::http::message::job_json;
 use crate::http::message::problem::Problem;
+use crate::http::message::query::not_allowed;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::http::pages::visit::Visit;
-use crate::model::{Job, JobId};
+use crate::model::input::fields::in_zone_of;
+use crate::model::input::tree::Document;
+use crate::model::jobs::namer::Namer;
+use crate::model::{Job, JobId, JobSpec, Role};
+use crate::ui::pages::edit::{self, Input, JobForm, Mistake, Offers, Typed, View};
 use crate::ui::{self, Ahead, Clock, Draft, Wrong};
 use crate::views::jobs::Preview;
 
 use super::job::written;
+use super::offers::{mistake, offers, refused_targets};
 
 /// How many runs the form shows.
 const RUNS_SHOWN: u32 = 5;
 
-/// `GET /ui/new`
+/// The status of the response, and the errors.
+type Refusal = (StatusCode, Vec<Mistake>);
+
+/// A form while somebody works on it.
+struct Editing<'a> {
+    visit: Visit<'a>,
+    /// The stored job. None for a new one.
+    current: Option<Job>,
+    /// The revision at which the edit began.
+    revision: Option<u64>,
+    view: View,
+    typed: Typed,
+    focus: Option<String>,
+}
+
+/// `GET /ui/new`: an empty form, or the copy of a job.
 pub async fn new(context: Arc<Context>, request: Request) -> Answer {
-    let visit = Visit::of(&context, &request.headers);
     let mut fields = Map::new();
-    if let Some(folder) = request.query.one("folder")?.filter(|folder| !folder.is_empty()) {
+    if let Some(id) = request.query.value("copy", "the number of a job")? {
+        let (Job { spec, .. }, _) = lookup::load(&context, JobId(id)).await?;
+        // Other readers get `***` in place of some values, and the copy would run with that.
+        if context.caller.rights.on_job(&spec.name) < Some(Role::Editor) {
+            return Err(Problem::forbidden(format!(
+                "a copy needs the role `editor` on the job `{}`, to read all of its values",
+                spec.name
+            )));
+        }
+        fields = written(&spec)?;
+        fields.insert("name".into(), format!("{}-copy", spec.name).into());
+    } else if let Some(folder) = request.query.one("folder")?.filter(|folder| !folder.is_empty()) {
         fields.insert("name".into(), format!("{folder}/").into());
     }
-    visit.show("jobs", "New job", &ui::edit(&Draft { id: None, revision: None, fields: &fields, wrong: None, ahead: None }))
+    Editing::open(&context, &request, None, &fields)?.show(None).await
 }
 
 /// `GET /ui/jobs/{id}/edit`
 pub async fn existing(context: Arc<Context>, request: Request) -> Answer {
-    let mut visit = Visit::of(&context, &request.headers);
     let (job, _) = lookup::load(&context, request.job_id()?).await?;
-    visit.offer_zone(&job.spec.time_zone);
-    let fields = written(&job.spec)?;
-    let ahead = ahead(&context, &fields).ok().flatten();
-    let draft = Draft { id: Some(job.id.0), revision: Some(job.revision), fields: &fields, wrong: None, ahead: ahead.as_ref() };
-    visit.show("jobs", &job.spec.name, &ui::edit(&draft))
+    let mut fields = written(&job.spec)?;
+    // Without this field, saving keeps a pause that somebody makes meanwhile.
+    fields.shift_remove("is_enabled");
+    Editing::open(&context, &request, Some(job), &fields)?.show(None).await
 }
 
-/// `POST /ui/save`: creates a job, or replaces the job with this `id`.
+/// `POST /ui/save`: creates a job, or replaces the job with this `id`. The buttons `show`, `add_row` and `remove_row` only change the form.
 pub async fn save(context: Arc<Context>, request: Request) -> Answer {
-    let form = request.form()?;
-    let id: Option<i64> = request.query.value("id", "the number of a job")?;
-    let current = match id {
+    let current = match request.query.value("id", "the number of a job")? {
         Some(id) => Some(lookup::load(&context, JobId(id)).await?.0),
         None => None,
     };
-    let known = current.as_ref().map(|job| written(&job.spec)).transpose()?.unwrap_or_default();
-    let mut fields = ui::fields_of_form(&form.fields, &known);
-    let mut visit = Visit::of(&context, &request.headers);
-    if let Some(of_job) = form.all("time_zone").find(|zone| !zone.is_empty()) {
+    let (mut visit, mut typed) = (Visit::of(&context, &request.headers), Typed::of(&request.form()?.fields));
+    let (view, wanted) = (view_named("view", request.query.one("view")?)?, view_named("show", typed.get("show"))?);
+    if view.is_none() {
+        read_times_of_release(&mut typed, &mut visit);
+    }
+    let (revision, focus) = (typed.text("revision").parse().ok(), typed.press_row_button());
+    let mut editing = Editing { visit, current, revision, view: view.unwrap_or(View::Form), typed, focus };
+    let refusal = match wanted {
+        Some(view) => editing.switch(view).err(),
+        None if editing.focus.is_some() => None,
+        None => match editing.save().await {
+            Ok(job) => return Ok(reply::redirect(&format!("/ui/jobs/{job}"))),
+            Err(refusal) => Some(refusal),
+        },
+    };
+    editing.show(refusal).await
+}
+
+impl<'a> Editing<'a> {
+    fn open(
+        context: &'a Arc<Context>,
+        request: &Request,
+        current: Option<Job>,
+        fields: &Map<String, Value>,
+    ) -> Result<Editing<'a>, Problem> {
+        let view = view_named("view", request.query.one("view")?)?.unwrap_or(View::Form);
+        let (visit, revision) = (Visit::of(context, &request.headers), current.as_ref().map(|job| job.revision));
+        Ok(Editing { visit, current, revision, view, typed: fill(context, view, fields), focus: None })
+    }
+
+    /// The job in the form. For the YAML view, also its lines.
+    fn read(&self) -> (Input, Option<Document>) {
+        match self.view {
+            View::Form => {
+                let known = self.current.as_ref().and_then(|job| written(&job.spec).ok()).unwrap_or_default();
+                (edit::read_job(JobSpec::schema(), &self.typed, &known), None)
+            }
+            View::Yaml => match edit::read_yaml(&self.typed) {
+                Ok(document) => (
+                    Input { fields: document.as_ref().map(|read| read.fields.clone()).unwrap_or_default(), mistakes: Vec::new() },
+                    document,
+                ),
+                Err(mistakes) => (Input { mistakes, ..Input::default() }, None),
+            },
+        }
+    }
+
+    /// Wrong values move to the other view too. Only input that has no place there prevents the switch.
+    fn switch(&mut self, view: View) -> Result<(), Refusal> {
+        if view == self.view {
+            return Ok(());
+        }
+        let (context, (Input { fields, mut mistakes }, _)) = (self.visit.context, self.read());
+        let problems = job_json::parse_all(&fields, self.current.as_ref(), context.reading()).err().unwrap_or_default();
+        mistakes.extend(problems.iter().map(mistake).filter(|mistake| !edit::has_place(JobSpec::schema(), &mistake.path)));
+        if !mistakes.is_empty() {
+            return Err((StatusCode::UNPROCESSABLE_ENTITY, mistakes));
+        }
+        (self.view, self.typed) = (view, fill(context, view, &fields));
+        Ok(())
+    }
+
+    async fn save(&mut self) -> Result<JobId, Refusal> {
+        let (context, (Input { mut fields, mut mistakes }, _)) = (self.visit.context, self.read());
+        if self.view == View::Yaml && !mistakes.is_empty() {
+            return Err((StatusCode::UNPROCESSABLE_ENTITY, mistakes));
+        }
+        if let Some(job) = &self.current {
+            fields.entry("is_enabled").or_insert(job.spec.is_enabled.into());
+        }
+        mistakes.extend(edit::left_empty(JobSpec::schema(), &self.typed));
+        let spec = match job_json::parse_all(&fields, self.current.as_ref(), context.reading()) {
+            Ok(spec) if mistakes.is_empty() => spec,
+            parsed => {
+                // The form knows which action is chosen, so it has the better error for a missing one.
+                let is_told = |problem: &&Problem| {
+                    problem.code == "missing_field" && problem.field_named() != Some("name") && self.typed.get("what").is_some()
+                };
+                mistakes.extend(parsed.err().unwrap_or_default().iter().filter(|problem| !is_told(problem)).map(mistake));
+                mistakes.extend(self.conflicts(&fields));
+                return Err((StatusCode::UNPROCESSABLE_ENTITY, mistakes));
+            }
+        };
+        let change = match &self.current {
+            Some(job) => JobChange::Replace { id: job.id, expected: self.revision.or(Some(job.revision)), spec },
+            None => JobChange::Create(spec),
+        };
+        let changed = context.engine.change(change, context.caller.requester(None)).await.map_err(Problem::from);
+        let problem = match changed.and_then(|changed| changed.job.ok_or_else(Problem::no_such_job)) {
+            Ok(job) => return Ok(job.id),
+            Err(problem) => problem,
+        };
+        let mut mistakes = self.conflicts(&fields);
+        if problem.status == StatusCode::PRECONDITION_FAILED {
+            self.revision = problem.members.revision;
+            mistakes.push(Mistake::at("", "Somebody changed the job while you edited it. Save again to replace their version."));
+        } else if mistakes.is_empty() || problem.status.is_server_error() {
+            mistakes.push(mistake(&problem));
+        }
+        Err((problem.status, mistakes))
+    }
+
+    /// The refusals that the engine would give, one at a time and without their fields. They only explain a form that has failed, because
+    /// this controller may be behind.
+    fn conflicts(&self, fields: &Map<String, Value>) -> Vec<Mistake> {
+        let Some(name) = fields.get("name").and_then(Value::as_str) else { return Vec::new() };
+        let (context, current) = (self.visit.context, self.current.as_ref());
+        let ticked = fields.get("notify").and_then(|notify| notify["to"].as_array()).into_iter().flatten().filter_map(Value::as_str);
+        let old = current.and_then(|job| job.spec.notify.to.as_deref());
+        let mut found = refused_targets(context, &Namer::Job(name.into()), &ticked.collect::<Vec<_>>(), old);
+        if context.caller.rights.on_job(name) < Some(Role::Editor) {
+            found.push(Mistake::at(
+                "name",
+                "this needs the role `editor` on the folder of the job. Begin the name with one of your folders",
+            ));
+        } else if context.engine.job_named(name).is_some_and(|other| current.is_none_or(|job| job.id != other.id)) {
+            found.push(Mistake::at("name", format!("a job with the name `{name}` already exists")));
+        }
+        found
+    }
+
+    async fn show(mut self, refusal: Option<Refusal>) -> Answer {
+        let (context, (input, document)) = (self.visit.context, self.read());
+        let ahead = ahead(context, &input.fields);
+        let is_refused = refusal.is_some();
+        let of_preview = || {
+            if self.view == View::Yaml && !input.mistakes.is_empty() {
+                input.mistakes.clone()
+            } else {
+                ahead.as_ref().err().map(mistake).into_iter().collect()
+            }
+        };
+        let (status, mut mistakes) = refusal.unwrap_or_else(|| (StatusCode::OK, of_preview()));
+        if let Some(document) = &document {
+            mistakes
+                .iter_mut()
+                .filter(|mistake| !mistake.path.is_empty())
+                .for_each(|mistake| mistake.line = Some(document.place_of(&mistake.path).line));
+        }
+        // A name that ends with its folder is not finished yet.
+        let name = input.fields.get("name").and_then(Value::as_str).unwrap_or_default();
+        let namer = Namer::Job(if name.ends_with('/') { format!("{name}job").into() } else { name.into() });
+        let offers = Offers { is_paused: self.current.as_ref().is_some_and(|job| !job.spec.is_enabled), ..offers(context, &namer).await };
+        let clock = context.clock(in_zone_of(&input.fields, &context.present()).time_zone().iana_name());
+        self.visit.offer_zone(clock.zone_id());
+        let job = self.current.as_ref().map(|job| (job.id.0, &*job.spec.name));
+        let page = JobForm {
+            schema: JobSpec::schema(),
+            view: self.view,
+            job,
+            revision: self.revision,
+            typed: &self.typed,
+            document: &input.fields,
+            mistakes: &mistakes,
+            is_refused,
+            offers: &offers,
+            ahead: ahead.as_ref().ok().and_then(Option::as_ref),
+            clock: &clock,
+            focus: self.focus.as_deref(),
+        };
+        self.visit.answer(status, "jobs", job.map_or("New job", |(_, name)| name), &edit::job_form(&page))
+    }
+}
+
+fn view_named(parameter: &str, name: Option<&str>) -> Result<Option<View>, Problem> {
+    let find = |name| View::ALL.into_iter().find(|view| view.name() == name).ok_or_else(|| not_allowed(parameter, name, "`form`, `yaml`"));
+    name.map(find).transpose()
+}
+
+fn fill(context: &Context, view: View, fields: &Map<String, Value>) -> Typed {
+    match view {
+        View::Form => edit::fill_job(JobSpec::schema(), fields, &context.present()),
+        View::Yaml => edit::fill_yaml(JobSpec::schema(), fields),
+    }
+}
+
+/// The form of earlier releases has its times in the zone of its page. Invalid ones stay, so that the check of the job reports them.
+fn read_times_of_release(typed: &mut Typed, visit: &mut Visit) {
+    if let Some(of_job) = typed.get("time_zone").filter(|zone| !zone.is_empty()) {
         visit.offer_zone(of_job);
     }
-    read_times(&mut fields, &visit.clock);
-    let revision = form.get("revision").and_then(|revision| revision.parse().ok());
-    match save_job(&context, current.as_ref(), revision, fields.clone()).await {
-        Ok(job) => Ok(reply::redirect(&format!("/ui/jobs/{job}"))),
-        Err(problem) => {
-            let (ahead, mut revision) = (ahead(&context, &fields).ok().flatten(), revision);
-            let mut wrong = wrong(&problem);
-            if problem.status == StatusCode::PRECONDITION_FAILED {
-                wrong.why = "Somebody changed the job while you edited it. Save again to replace their version.";
-                revision = context.engine.job(JobId(id.unwrap_or_default())).map(|job| job.revision);
-            }
-            let draft = Draft { id, revision, fields: &fields, wrong: Some(wrong), ahead: ahead.as_ref() };
-            visit.answer(problem.status, "jobs", "Job", &ui::edit(&draft))
+    for name in ["at", "starts_at", "ends_at"] {
+        if let Ok(at) = visit.clock.read_typed(typed.text(name)) {
+            typed.set(name, at.to_string());
         }
     }
 }
 
-async fn save_job(
-    context: &Context,
-    current: Option<&Job>,
-    revision: Option<u64>,
-    mut fields: Map<String, Value>,
-) -> Result<JobId, Problem> {
-    if let Some(job) = current {
-        fields.insert("is_enabled".into(), job.spec.is_enabled.into());
-    }
-    let spec = job_json::parse(&fields, current, context.reading())?;
-    let change = match current {
-        Some(job) => JobChange::Replace { id: job.id, expected: revision.or(Some(job.revision)), spec },
-        None => JobChange::Create(spec),
-    };
-    let changed = context.engine.change(change, context.caller.requester(None)).await?;
-    changed.job.map(|job| job.id).ok_or_else(Problem::no_such_job)
-}
-
-/// `GET /ui/preview`: the parts of the form that change while the user types a schedule.
+/// `GET /ui/preview`: the next runs of a schedule, for the form of earlier releases.
 pub async fn preview(context: Arc<Context>, request: Request) -> Answer {
     let mut fields = Map::new();
     for name in ["name", "schedule", "time_zone"] {
@@ -130,16 +304,6 @@ fn ahead(context: &Arc<Context>, fields: &Map<String, Value>) -> Result<Option<A
         clock,
         plan: context.engine.known_plan(context.now_to_show()),
     }))
-}
-
-/// Reads typed times in the zone of `clock`. Invalid ones stay, so that the check of the job reports them.
-fn read_times(fields: &mut Map<String, Value>, clock: &Clock) {
-    for name in ["at", "starts_at", "ends_at"] {
-        let at = fields.get(name).and_then(Value::as_str).and_then(|typed| clock.read_typed(typed).ok());
-        if let Some(at) = at {
-            fields.insert(name.to_owned(), Value::String(at.to_string()));
-        }
-    }
 }
 
 fn wrong(problem: &Problem) -> Wrong<'_> {

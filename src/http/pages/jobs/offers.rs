@@ -1,0 +1,45 @@
+//! The lists in the forms of jobs and folders, as far as the caller may use them, and the errors that both forms can have.
+
+use crate::http::context::Context;
+use crate::http::message::problem::Problem;
+use crate::model::jobs::folder::{folders_of, lies_in};
+use crate::model::jobs::namer::Namer;
+use crate::model::{Role, Target, TargetKind};
+use crate::ui::pages::edit::{Mistake, Offers};
+
+/// A job without a name gets all lists, because it can still move into any folder.
+pub async fn offers(context: &Context, namer: &Namer) -> Offers {
+    let name = match namer {
+        Namer::Job(name) | Namer::Folder(name) => &**name,
+        Namer::AllJobs | Namer::Cluster => "",
+    };
+    let (rights, notifications) = (&context.caller.rights, context.engine.notifications());
+    let may_start = |target: &Target| target.job.as_deref().and_then(|job| rights.on_job(job)) >= Some(Role::Operator);
+    let is_usable = |target: &Target| (name.is_empty() || target.serves(namer)) && (target.kind != TargetKind::Job || may_start(target));
+    let targets = notifications.targets.iter().filter(|(_, target, _)| is_usable(target));
+    let folders = if folders_of(name).next().is_some() { context.engine.folders().await.unwrap_or_default() } else { Vec::new() };
+    let above = folders_of(name).filter_map(|path| folders.iter().find(|folder| folder.path == path));
+    let above = above.map(|folder| (folder.path.clone(), folder.notify.clone()));
+    let mut workers = context.engine.workers();
+    workers.retain(|worker| name.is_empty() || worker.folders.is_empty() || worker.folders.iter().any(|folder| lies_in(name, folder)));
+    Offers {
+        targets: targets.map(|(name, target, _)| (name.clone(), target.kind.name())).collect(),
+        inherited: above.chain([(String::new(), notifications.announcements.notify)]).collect(),
+        is_partly_hidden: folders_of(name).any(|path| rights.on_folder(path).is_none()),
+        workers: workers.into_iter().map(|worker| (worker.id.to_string(), worker.labels)).collect(),
+        time_zone: context.settings.time_zone.clone(),
+        is_paused: false,
+    }
+}
+
+/// An error for each of the `ticked` targets that can't be added to the `old` ones.
+pub fn refused_targets(context: &Context, namer: &Namer, ticked: &[&str], old: Option<&[Box<str>]>) -> Vec<Mistake> {
+    let targets = context.engine.notifications().targets;
+    let added = ticked.iter().filter(|name| !old.unwrap_or_default().iter().any(|old| **old == ***name));
+    added.filter_map(|name| namer.choose(name, &targets).err()).map(|why| Mistake::at("notify.to", why)).collect()
+}
+
+pub fn mistake(problem: &Problem) -> Mistake {
+    let place = problem.members.column.zip(problem.members.length);
+    Mistake { place, ..Mistake::at(problem.field_named().unwrap_or_default(), &problem.detail) }
+}

@@ -1,0 +1,109 @@
+//! Saving an unchanged form changes nothing, for random jobs. Their values come from the schema, so new fields are included.
+
+use chrono_flow::model::{JobSpec, form};
+use serde_json::{Map, Value, json};
+
+use crate::random::{OnPanic, Random, seeds};
+use crate::server::TestServer;
+
+use super::page::Page;
+
+#[rustfmt::skip]
+const PIECES: &[&str] = &[
+    "a", "B", "é", " ", " ", "\n", "\r\n", "\r", "\t", "=", ",", ": ", " #", "/", "\"", "'", "\\", "&amp;", "</textarea>", "***", "null", "1.10", "10 min",
+    "{\"secret\": \"db\"}", "---", "- ", "|", "[0]", ".", "\u{a0}", "\u{85}", "\u{202e}", "\u{feff}", "\u{2028}", "\u{1b}",
+];
+/// The last three are in an hour that Berlin has twice, or have milliseconds.
+const TIMES: &[&str] =
+    &["2030-01-31T08:00:00Z", "2031-07-01T23:59:59Z", "2030-10-27T00:30:00Z", "2030-10-27T01:30:00Z", "2032-02-29T12:00:00.250Z"];
+
+fn text(random: &mut Random) -> String {
+    (0..random.below(5)).map(|_| random.pick(PIECES)).collect()
+}
+
+/// A value that the schema allows.
+fn value(random: &mut Random, name: &str, schema: &Value) -> Value {
+    loop {
+        let value = attempt(random, name, schema);
+        if form::check(schema, &value, "").is_ok() {
+            return value;
+        }
+    }
+}
+
+fn attempt(random: &mut Random, name: &str, schema: &Value) -> Value {
+    let (choices, takes) = (form::choices(schema), |kind| form::takes(schema, kind));
+    match (name, schema["format"].as_str()) {
+        _ if takes("null") && random.chance(10) => Value::Null,
+        ("schedule", _) => random.pick(&["@daily", " 30  2 * * * ", "@every 90m", "H 3 * * MON"]).into(),
+        ("time_zone", _) => random.pick(&["UTC", "Europe/Berlin", "Europe/Berlin", "Asia/Kathmandu"]).into(),
+        ("to", _) => (0..random.below(4)).map(|_| random.pick(&["ops", "pager"])).collect(),
+        (_, Some("date-time")) => random.pick(TIMES).into(),
+        _ if !choices.is_empty() => random.pick(&choices).0.into(),
+        _ if takes("string") && takes("object") && random.chance(30) => json!({"secret": "db"}),
+        (_, Some("http-url")) => "https://u:p@a.example/?b=c&d".into(),
+        (_, Some("absolute-path")) => format!("/{}", text(random)).into(),
+        _ if takes("string") => text(random).into(),
+        _ if takes("boolean") => random.chance(50).into(),
+        _ if takes("number") => (random.below(4_000) as f64 / 1_000.0).into(),
+        _ if takes("integer") => (random.below(400) * random.pick(&[0, 1, 1, 60, 3_600, 1_000_000, 1 << 20])).into(),
+        _ if takes("array") => (0..random.below(4)).map(|_| value(random, "", &schema["items"])).collect(),
+        _ if schema["properties"].is_object() => {
+            let mut object = Map::new();
+            for (name, schema) in form::properties(schema) {
+                object.extend(random.chance(60).then(|| (name.to_owned(), value(random, name, schema))));
+            }
+            object.into()
+        }
+        _ => (0..random.below(4)).map(|_| (text(random), value(random, "", &schema["additionalProperties"]))).collect(),
+    }
+}
+
+/// Creates a random job. Removes the fields that contradict others.
+fn create(server: &TestServer, random: &mut Random, seed: u64) -> Value {
+    loop {
+        let mut job = value(random, "", JobSpec::schema());
+        job["name"] = format!("{}{seed}", job["name"].as_str().unwrap()).into();
+        let kept = random.pick(&["command", "exec", "http"]);
+        job.as_object_mut().unwrap().retain(|name, _| name == kept || !["command", "exec", "http"].contains(&name.as_str()));
+        loop {
+            let answer = server.send_json("POST", "/jobs", &job);
+            if answer.status == 201 {
+                return answer.json();
+            }
+            let problem = answer.json();
+            let field = problem["field"].as_str().unwrap_or_else(|| panic!("{problem}")).split('.').next().unwrap();
+            if job.as_object_mut().unwrap().shift_remove(field).is_none() {
+                break;
+            }
+        }
+    }
+}
+
+fn written(job: &Value) -> Map<String, Value> {
+    form::properties(JobSpec::schema()).map(|(name, _)| (name.to_owned(), job[name].clone())).collect()
+}
+
+#[test]
+fn an_unchanged_form_changes_nothing_in_either_view_and_makes_an_exact_copy() {
+    let server = TestServer::start();
+    for name in ["ops", "pager"] {
+        server.send_json("PUT", &format!("/targets/{name}"), &json!({"kind": "slack", "url": "https://example.com/hook"}));
+    }
+    for seed in seeds(30) {
+        let _seed = OnPanic(seed);
+        let job = create(&server, &mut Random(seed), seed);
+        let id = &job["id"];
+        let open = |query: &str| Page::open(&server, &format!("/ui/jobs/{id}/edit{query}"));
+        let ways: [&dyn Fn(); 3] =
+            [&|| open("").saves(), &|| open("?view=yaml").saves(), &|| open("").press("show", "yaml").press("show", "form").saves()];
+        for (way, save) in ways.iter().enumerate() {
+            save();
+            assert_eq!(written(&server.get(&format!("/jobs/{id}")).json()), written(&job), "way {way}");
+        }
+        Page::open(&server, &format!("/ui/new?copy={id}")).with(&[("name", &format!("copy-{seed}"))]).saves();
+        let mut copy = server.get(&format!("/jobs/by-name/copy-{seed}")).json();
+        copy["name"] = job["name"].clone();
+        assert_eq!(written(&copy), written(&job), "the copy");
+    }
+}
