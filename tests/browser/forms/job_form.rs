@@ -11,10 +11,10 @@ const SAVE: &str = ".edit .primary";
 
 pub fn one_job(user: &mut User, api: &Api) {
     let step = |button: &str| Form::at("", button).changing(0);
-    let rows = Form::at("/ui/new", "[name=add_row][value=env]").with("name", "new/one").with("env[0].name", "GONE").changing(0);
+    let rows = Form::at("/ui/new", "[name=add_row][value=env]").with("name", "new/one").with("env[0].name", "A").changing(0);
     user.uses(rows, &has("[name='env[1].name']"));
-    user.prepare(&step(SAVE).with("env[1].name", "A").with("env[1].value", "1=2\n3"));
-    user.uses(step("[name=remove_row][value='env[0]']"), &format!("!{}", has("[name='env[0].name']")));
+    user.prepare(&step(SAVE).with("env[1].name", "GONE").with("env[0].value", "1=2\n3"));
+    user.uses(step("[name=remove_row][value='env[1]']"), &format!("!{}", has("[name='env[1].name']")));
     let new = Form::at("", SAVE).with("schedule", "30 2 1 1 *").with("time_zone", "Europe/Berlin");
     let new = new.with("command", "\necho '<b>' \"&amp;\"").with("overlap", "skip").with("timeout_s", "10 min");
     user.uses(new.with("ends_at", "2099").refusing("timeout_s", "ten", "Stop a run after"), "location.pathname === '/ui/jobs/7'");
