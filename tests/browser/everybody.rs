@@ -45,6 +45,8 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
         ("changes", "/ui/jobs/1/changes".into()),
         ("edit", "/ui/jobs/4/edit".into()),
         ("new", "/ui/new".into()),
+        ("yaml", "/ui/jobs/4/edit?view=yaml".into()),
+        ("folder", "/ui/folder?folder=billing".into()),
         ("delete", "/ui/jobs/1/delete".into()),
         ("runs", "/ui/runs".into()),
         ("run", format!("/ui/runs/{}", run.id)),

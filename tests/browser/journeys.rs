@@ -20,7 +20,7 @@ fn the_first_job_is_created_on_the_empty_page_and_errors_are_shown_at_their_fiel
     browser.fill(".edit [name=name]", "first");
     browser.fill("[name=command]", "echo hello");
     browser.fill("[name=schedule]", "0 25 * * *");
-    browser.sees("hour, column 3: found 25");
+    browser.sees("Hour, column 3: found 25");
     browser.until("document.querySelector('.typed mark').textContent === '25'");
     browser.press("Save");
     browser.until("document.querySelector('[role=alert]')");
@@ -120,7 +120,7 @@ fn everything_can_be_done_by_keyboard() {
     browser.keys("n");
     browser.until("location.pathname === '/ui/new' && document.readyState === 'complete'");
     browser.eval("void document.querySelector('.edit [name=name]').focus()");
-    browser.keys(&format!("by-key{TAB}@daily{TAB}{TAB}true"));
+    browser.keys(&format!("by-key{TAB}{TAB}@daily{TAB}{TAB}{TAB}true"));
     browser.until("document.querySelector('[name=command]').value === 'true'");
     // Enter sends the form from every text field.
     browser.eval("void document.querySelector('[name=schedule]').focus()");
@@ -138,6 +138,7 @@ fn everything_works_without_scripts() {
     browser.go("/ui/");
     browser.press("New job");
     browser.fill(".edit [name=name]", "plain/one");
+    browser.click("[name=when][value=manual]");
     browser.fill("[name=command]", "seq 1 600");
     browser.press("Save");
     browser.sees("Only when somebody starts it");

@@ -12,7 +12,7 @@ use crate::wait::eventually;
 const MEANING: &str = "button => {
     const { form } = button
     const action = (button.getAttribute('formaction') ?? form.getAttribute('action')).replace(/[0-9a-f-]{36}|\\?.*/, '')
-    const names = [...new Set([...form.elements].filter(one => one.name && one.name !== 'back' && !one.matches('button')).map(one => one.name))]
+    const names = [...new Set([...form.elements].filter(one => one.name && !['back', 'revision'].includes(one.name) && !one.matches('button')).map(one => one.name))]
     const does = button.name === 'do' ? button.value : [button.name, form.elements.do?.value].filter(Boolean).join(' ')
     return `${action} ${form.elements.sure ? '' : does} (${names.slice(0, 3)})`
 }";

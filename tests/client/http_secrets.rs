@@ -22,7 +22,7 @@ fn every_way_to_write_a_job_takes_secrets_in_a_request() {
 
     let id = api.get("/jobs/by-name/flags").json()["id"].clone();
     let page = api.get(&format!("/ui/jobs/{id}/edit")).text;
-    assert!(page.contains(&format!("value=\"{}\"", URL.replace('"', "&quot;"))), "{page}");
+    assert!(page.contains("name=\"http.url\" value=\"hook\""), "{page}");
     let fields = [("name", "form"), ("http.url", URL), ("http.method", "POST"), ("http.body", r#"{"secret": "payload"}"#)];
     let origin = format!("http://{}", server.address());
     let browser = [("origin", origin.as_str()), ("content-type", "application/x-www-form-urlencoded")];

@@ -43,6 +43,7 @@ fn an_open_page_reports_the_death_of_the_leader_recovers_and_keeps_what_was_type
     browser.expect("503");
     browser.go("/ui/new");
     browser.fill(".edit [name=name]", "kept");
+    browser.click("[name=when][value=manual]");
     browser.fill("[name=command]", "echo typed with care");
     cluster.controller(leader).kill();
     browser.sees("The server does not respond");

@@ -121,6 +121,7 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
         ("POST", "/cluster/members") => json!({"id": 2, "address": "host:1"}),
         ("POST", "/ui/cluster") => return (target, FORM, "do=drain&worker=worker-1".into()),
         ("POST", "/ui/save") => return (target, FORM, format!("name=a/new-{job}&command=true")),
+        ("POST", "/ui/folder") => return (format!("{target}?folder=a"), FORM, "notify.after_failures=2".into()),
         ("POST", "/ui/do") => return (target, FORM, format!("do=run&job={job}")),
         ("POST", "/ui/targets") => return (target, FORM, "test=ops".into()),
         ("POST", "/ui/access") => return (target, FORM, "kind=group&who=ops&role=viewer".into()),
@@ -132,6 +133,7 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
     };
     let target = match pattern {
         "/jobs/{id}/explain" => format!("{target}?at=2026-01-31T08:00:00Z"),
+        "/ui/folder" => format!("{target}?folder=a"),
         "/runs/{run}/output" => format!("{target}?follow=true"),
         _ => target,
     };

@@ -11,12 +11,15 @@ mod earlier;
 mod engine;
 mod hostile;
 mod identity;
+mod job_form;
 mod jobs;
 mod output;
 mod pages;
 mod prefix;
 #[path = "../support/provider.rs"]
 mod provider;
+#[path = "../support/random.rs"]
+mod random;
 mod requests;
 mod runs;
 mod server;

@@ -289,7 +289,7 @@ fn a_refused_form_comes_back_with_its_input_as_text_and_never_for_another_site()
     let cases: [(&str, &[&str], String, u16); 4] = [
         ("/ui/do", &[], pause.clone(), 422),
         ("/ui/do", &["x-forwarded-for: 192.0.2.7"], pause.clone(), 401),
-        ("/ui/save", &[], format!("name=x&command={typed}&timeout_s=ten"), 422),
+        ("/ui/save?view=form", &[], format!("name=x&command={typed}&timeout_s=ten"), 422),
         ("/ui/save?id=7", &[], format!("name=deleted&command={typed}"), 404),
     ];
     for (path, headers, form, status) in cases {

@@ -28,7 +28,9 @@ fn attributes(page: &str) -> Vec<(&str, String)> {
 
 /// The addresses in a page. Any attribute that begins with a slash counts, unless it is the value of a field.
 fn addresses(page: &str) -> impl Iterator<Item = (&str, String)> {
-    attributes(page).into_iter().filter(|(name, value)| value.len() > 1 && value.starts_with('/') && *name != "value")
+    attributes(page)
+        .into_iter()
+        .filter(|(name, value)| value.len() > 1 && value.starts_with('/') && !["value", "placeholder"].contains(name))
 }
 
 #[test]
@@ -112,7 +114,7 @@ fn a_form_returns_to_its_page_and_keeps_its_input_after_an_error() {
         |path: &str, form: &str| server.send("POST", path, &[FORM, ORIGIN, "referer: https://example.com:8443/cron/ui/jobs?name=a"], form);
     assert_eq!(post("/cron/ui/do", "do=pause&job=1").header("location"), Some("/cron/ui/jobs?name=a"));
     for (path, form, typed) in
-        [("/cron/ui/save", "name=b&schedule=never&command=typed", "typed"), ("/cron/ui/do", "do=delete&job=1", "Delete")]
+        [("/cron/ui/save?view=form", "name=b&schedule=never&command=typed", "typed"), ("/cron/ui/do", "do=delete&job=1", "Delete")]
     {
         let page = post(path, form).text();
         assert!(page.contains(typed) && page.contains(&format!("action=\"{path}\"")), "{page}");

@@ -1,7 +1,7 @@
 //! The table of the pages at `/ui/`, and of their forms.
 
 use crate::http::message::query;
-use crate::http::pages::jobs::{buttons, confirm, edit, job, list};
+use crate::http::pages::jobs::{buttons, confirm, edit, folder, job, list};
 use crate::http::pages::rights::{access, audit, sign_in, tokens};
 use crate::http::pages::{assets, cluster, overview, plan, preferences, run, runs, targets, why};
 use crate::model::Role;
@@ -25,12 +25,12 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/plan", VIEWER, &[], by!(plan::read)),
     page("GET", "/ui/assets/{version}/{file}", ANYONE, &[], by!(assets::read)),
     page("GET", "/ui/jobs", VIEWER, &["folder", "name", "label", "last", "paused", "cursor"], by!(list::read)),
-    page("GET", "/ui/new", EDITOR, &["folder"], by!(edit::new)),
+    page("GET", "/ui/new", EDITOR, &["folder", "copy", "view"], by!(edit::new)),
     page("GET", "/ui/preview", VIEWER, &["name", "schedule", "time_zone"], by!(edit::preview)),
     page("GET", "/ui/jobs/{id}", VIEWER, &[], by!(job::runs)),
     page("GET", "/ui/jobs/{id}/definition", VIEWER, &[], by!(job::definition)),
     page("GET", "/ui/jobs/{id}/changes", VIEWER, &[], by!(job::changes)),
-    page("GET", "/ui/jobs/{id}/edit", EDITOR, &[], by!(edit::existing)),
+    page("GET", "/ui/jobs/{id}/edit", EDITOR, &["view"], by!(edit::existing)),
     page("GET", "/ui/jobs/{id}/delete", EDITOR, &[], by!(confirm::deletion)),
     page("GET", "/ui/runs", VIEWER, &["show", "cursor"], by!(runs::read)),
     page("GET", "/ui/runs/{run}", VIEWER, run::PARAMETERS, by!(run::read)),
@@ -40,7 +40,9 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/cluster/remove", ADMIN, &["member"], by!(cluster::confirm_removal)),
     page("GET", "/ui/cluster/forgive-clock", ADMIN, &[], by!(cluster::confirm_forgiving)),
     page("POST", "/ui/cluster", ADMIN, &[], by!(cluster::change)),
-    page("POST", "/ui/save", EDITOR, &["id"], by!(edit::save)),
+    page("POST", "/ui/save", EDITOR, &["id", "view"], by!(edit::save)),
+    page("GET", "/ui/folder", EDITOR, &["folder"], by!(folder::read)),
+    page("POST", "/ui/folder", EDITOR, &["folder"], by!(folder::save)),
     page("POST", "/ui/do", OPERATOR, &[], by!(buttons::act)),
     page("POST", "/ui/theme", ANYONE, &[], by!(preferences::choose_theme)),
     page("POST", "/ui/zone", ANYONE, &[], by!(preferences::choose_zone)),

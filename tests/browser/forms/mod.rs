@@ -25,7 +25,8 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/access.rs", 7),
     ("pages/cluster.rs", 2),
     ("pages/confirm.rs", 1),
-    ("pages/edit.rs", 1),
+    ("pages/edit/folder.rs", 1),
+    ("pages/edit/job.rs", 1),
     ("pages/job.rs", 1),
     ("pages/jobs.rs", 3),
     ("pages/run.rs", 1),
@@ -89,6 +90,7 @@ fn use_every_form(way: Way) {
 
     searches_and_settings(&mut user, way, &runs[0]);
     job_form::one_job(&mut user, &api);
+    job_form::folder(&mut user, &api);
     jobs::start(&mut user);
     runs::runs(&mut user, &api, &runs);
     jobs::several_jobs(&mut user);

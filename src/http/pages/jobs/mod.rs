@@ -1,10 +1,12 @@
 //! The pages about jobs.
 //!
-//! - `list`: all jobs. `job`: one job. `edit`: its form.
+//! - `list`: all jobs. `job`: one job. `edit`: its form. `folder`: the notifications of a folder. `offers`: the lists in both forms.
 //! - `buttons`: actions on jobs, runs and folders. `confirm`: asks before them, and reports failures.
 
 pub mod buttons;
 pub mod confirm;
 pub mod edit;
+pub mod folder;
 pub mod job;
 pub mod list;
+mod offers;

@@ -94,6 +94,11 @@ impl AsText for String {
 }
 
 impl Documents {
+    /// For text from a request, which has the limit of a body.
+    pub(crate) fn of_request() -> Documents {
+        Documents { budget: Budget::of(json::BODY_VALUES_MAX), ..Documents::default() }
+    }
+
     /// Adds the documents in a text. A text without any is an error.
     pub fn add(&mut self, file: &str, text: &(impl AsText + ?Sized)) {
         let (text, mut place, broken) = (text.as_text(), Place::of_file(file), self.broken.len());
