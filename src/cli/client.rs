@@ -13,7 +13,6 @@ pub use super::rights::{AccessCommand, AuditCommand, TokenCommand};
 pub use super::runs::{RunGrep, RunList};
 pub use super::service::ServiceCommand;
 use super::values;
-use crate::model::input::words;
 use crate::model::jobs::order::JobOrder;
 
 /// The default server.

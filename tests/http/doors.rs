@@ -124,6 +124,7 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
         ("POST", "/ui/cluster/invite") => return (target, FORM, "worker=worker-9".into()),
         ("POST", "/ui/save") => return (target, FORM, format!("name=a/new-{job}&command=true")),
         ("POST", "/ui/import") => return (target, FORM, "format=documents&text=name:+a/new&do=plan".into()),
+        ("POST", "/ui/folder") => return (format!("{target}?folder=a"), FORM, "notify.after_failures=2".into()),
         ("POST", "/ui/do") => return (target, FORM, format!("do=run&job={job}")),
         ("POST", "/ui/targets") => return (target, FORM, "test=ops".into()),
         ("POST", "/ui/access") => return (target, FORM, "kind=group&who=ops&role=viewer".into()),
@@ -136,6 +137,7 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
     let target = match pattern {
         "/jobs/{id}/explain" => format!("{target}?at=2026-01-31T08:00:00Z"),
         "/runs/search" => format!("{target}?text=e"),
+        "/ui/folder" => format!("{target}?folder=a"),
         "/runs/{run}/output" => format!("{target}?follow=true"),
         _ => target,
     };

@@ -13,6 +13,7 @@ mod finding;
 mod hostile;
 mod identity;
 mod job_charts;
+mod job_form;
 mod jobs;
 mod output;
 mod overview;
@@ -20,6 +21,8 @@ mod pages;
 mod prefix;
 #[path = "../support/provider.rs"]
 mod provider;
+#[path = "../support/random.rs"]
+mod random;
 mod requests;
 mod runs;
 mod server;

@@ -2,7 +2,7 @@
 
 use crate::http::message::query;
 use crate::http::pages::files::{export, import};
-use crate::http::pages::jobs::{buttons, confirm, edit, job, list, start};
+use crate::http::pages::jobs::{buttons, confirm, edit, folder, job, list, start};
 use crate::http::pages::rights::{access, audit, sign_in, tokens};
 use crate::http::pages::{assets, cluster, overview, plan, preferences, run, runs, targets, why};
 use crate::model::Role;
@@ -26,13 +26,13 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/plan", VIEWER, &[], by!(plan::read)),
     page("GET", "/ui/assets/{version}/{file}", ANYONE, &[], by!(assets::read)),
     page("GET", "/ui/jobs", VIEWER, &["folder", "name", "label", "last", "paused", "sort", "cursor"], by!(list::read)),
-    page("GET", "/ui/new", EDITOR, &["folder"], by!(edit::new)),
+    page("GET", "/ui/new", EDITOR, &["folder", "copy", "view"], by!(edit::new)),
     page("GET", "/ui/preview", VIEWER, &["name", "schedule", "time_zone"], by!(edit::preview)),
     page("GET", "/ui/jobs/{id}", VIEWER, &["days"], by!(job::runs)),
     page("GET", "/ui/jobs/{id}/run", OPERATOR, &["from"], by!(start::read)),
     page("GET", "/ui/jobs/{id}/definition", VIEWER, &[], by!(job::definition)),
     page("GET", "/ui/jobs/{id}/changes", VIEWER, &[], by!(job::changes)),
-    page("GET", "/ui/jobs/{id}/edit", EDITOR, &[], by!(edit::existing)),
+    page("GET", "/ui/jobs/{id}/edit", EDITOR, &["view"], by!(edit::existing)),
     page("GET", "/ui/jobs/{id}/delete", EDITOR, &[], by!(confirm::deletion)),
     page("GET", "/ui/import", EDITOR, &["folder"], by!(import::read)),
     page("POST", "/ui/import", EDITOR, &[], by!(import::change)),
@@ -48,7 +48,9 @@ pub const PAGES: &[Route] = &[
     page("POST", "/ui/cluster/invite", ADMIN, &[], by!(cluster::create_invitation)),
     page("GET", "/ui/cluster/revoke", ADMIN, &["worker"], by!(cluster::confirm_revoking)),
     page("POST", "/ui/cluster", ADMIN, &[], by!(cluster::change)),
-    page("POST", "/ui/save", EDITOR, &["id"], by!(edit::save)),
+    page("POST", "/ui/save", EDITOR, &["id", "view"], by!(edit::save)),
+    page("GET", "/ui/folder", EDITOR, &["folder"], by!(folder::read)),
+    page("POST", "/ui/folder", EDITOR, &["folder"], by!(folder::save)),
     page("POST", "/ui/do", OPERATOR, &[], by!(buttons::act)),
     page("POST", "/ui/theme", ANYONE, &[], by!(preferences::choose_theme)),
     page("POST", "/ui/zone", ANYONE, &[], by!(preferences::choose_zone)),

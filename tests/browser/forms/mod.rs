@@ -28,7 +28,8 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/cluster/invite.rs", 1),
     ("pages/cluster/mod.rs", 2),
     ("pages/confirm.rs", 1),
-    ("pages/edit.rs", 1),
+    ("pages/edit/folder.rs", 1),
+    ("pages/edit/job.rs", 1),
     ("pages/files/import.rs", 1),
     ("pages/job/start.rs", 1),
     ("pages/job/versions.rs", 1),
@@ -95,6 +96,7 @@ fn use_every_form(way: Way) {
 
     searches_and_settings(&mut user, way, &runs[0]);
     job_form::one_job(&mut user, &api);
+    job_form::folder(&mut user, &api);
     jobs::start(&mut user);
     runs::runs(&mut user, &api, &runs);
     jobs::several_jobs(&mut user);

@@ -1,13 +1,15 @@
 //! The pages about jobs.
 //!
-//! - `list`: all jobs. `job`: one job. `edit`: its form.
+//! - `list`: all jobs. `job`: one job. `edit`: its form. `folder`: the notifications of a folder. `offers`: the lists in both forms.
 //! - `history`: reads the runs of a job for its charts. `start`: runs it with parameters.
 //! - `buttons`: actions on jobs, runs and folders. `confirm`: asks before them, and reports failures.
 
 pub mod buttons;
 pub mod confirm;
 pub mod edit;
+pub mod folder;
 mod history;
 pub mod job;
 pub mod list;
+mod offers;
 pub mod start;
