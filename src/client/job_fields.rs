@@ -4,8 +4,9 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
-use crate::documents::fields::{carriage_return, shorten};
+use crate::documents::fields::carriage_return;
 use crate::model::JobSpec;
+use crate::model::form::shorten;
 use crate::model::input::encoding::{self, Text};
 use crate::model::input::tree::{Document, Documents, Place, write};
 use crate::model::jobs::spec;

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use crate::model::form::shorten;
 use crate::model::input::tree::Document;
 use crate::model::notifications::target::HIDDEN;
 use crate::views::targets::{CompareSecrets, SameSecrets};
 
-use super::fields::shorten;
 use super::kinds::Kind;
 pub use super::names::There;
 

@@ -1,4 +1,4 @@
-//! Checks, measures and shortens the fields of documents.
+//! Checks and measures the fields of documents.
 
 use serde_json::{Map, Value};
 
@@ -15,23 +15,6 @@ pub fn carriage_return(fields: &Map<String, Value>) -> Option<(&'static str, Str
     let path = field!(JobSpec, command);
     let why = "`command` has a carriage return (`\\r`). The shell takes it for a part of the word before it. End lines with `\\n` alone";
     fields.get(path)?.as_str()?.contains('\r').then(|| (path, why.to_owned()))
-}
-
-/// Removes fields with their default value. Keeps required fields, and the time zone, because its default depends on the server.
-pub fn shorten(fields: &mut Map<String, Value>, schema: &Value) {
-    fields.retain(|name, value| {
-        let is_required = schema["required"].as_array().is_some_and(|required| required.iter().any(|field| field == name));
-        let schema = &schema["properties"][name.as_str()];
-        if is_required || name == "time_zone" || schema["default"] != *value {
-            if let (Value::Object(inner), true) = (&mut *value, schema["properties"].is_object()) {
-                shorten(inner, schema);
-            }
-            return true;
-        }
-        false
-    });
-    // Frees the room of the removed fields, because a plan keeps very many jobs.
-    *fields = std::mem::take(fields).into_iter().collect();
 }
 
 /// The size of the texts, and `VALUE_BYTES` for each value.

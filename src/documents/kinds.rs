@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
+use crate::model::form::shorten;
 use crate::model::jobs::{rules, spec};
 use crate::model::notifications::target::HIDDEN;
 use crate::model::{
@@ -19,7 +20,6 @@ use crate::views::fields::{field, fields};
 use crate::views::summaries::JobSummary;
 use crate::views::targets::TargetView;
 
-use super::fields::shorten;
 use super::settings;
 
 /// The name of an object that exists only once: `notifications: all`.

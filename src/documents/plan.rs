@@ -6,6 +6,7 @@ use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
+use crate::model::form::shorten;
 use crate::model::input::fields::{self, Relative};
 use crate::model::input::times::{self, Lasts};
 use crate::model::input::tree::{BODY_VALUES_MAX, Document, Place};
@@ -14,7 +15,7 @@ use crate::schedule;
 use crate::views::fields::field;
 
 use super::changes::{Change, action_lines, differences};
-use super::fields::{carriage_return, cut, shorten, size};
+use super::fields::{carriage_return, cut, size};
 use super::kinds::{Kind, World, Wrong};
 use super::names::{Names, There, lies_in_any_form};
 

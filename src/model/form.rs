@@ -371,6 +371,23 @@ fn cut(text: &str) -> String {
     text.chars().take(FOUND_CHARS_MAX).collect()
 }
 
+/// Removes fields with their default value. Keeps required fields, and the time zone, because its default depends on the server.
+pub(crate) fn shorten(fields: &mut Map<String, Value>, schema: &Value) {
+    fields.retain(|name, value| {
+        let is_required = schema["required"].as_array().is_some_and(|required| required.iter().any(|field| field == name));
+        let schema = &schema["properties"][name.as_str()];
+        if is_required || name == "time_zone" || schema["default"] != *value {
+            if let (Value::Object(inner), true) = (&mut *value, schema["properties"].is_object()) {
+                shorten(inner, schema);
+            }
+            return true;
+        }
+        false
+    });
+    // Frees the room of the removed fields, because a plan keeps very many jobs.
+    *fields = std::mem::take(fields).into_iter().collect();
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

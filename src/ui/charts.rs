@@ -6,8 +6,7 @@ use crate::model::fates::{start_of, step_of};
 use crate::model::{Fates, Run, RunState, UnixMs};
 
 use super::time::Clock;
-pub use super::widgets::number;
-use super::widgets::{note, plural, word};
+use super::widgets::{note, number, plural, prose, word};
 
 /// The number of five-minute steps in 24 hours.
 pub const DAY: i32 = 288;
@@ -109,7 +108,7 @@ fn mark_of(run: &Run, first: i32, clock: &Clock) -> Markup {
                 _ => { rect x=(x) y="96" width="3" height="13" {} }
             }
             foreignObject x=(x) y="114" width="1" height="1" {
-                p.end[from > 60.0] { (clock.when(run.scheduled_at)) " " b { (word(run.state)) } ": " bdi { (run.job_name) } ", " (note(run)) }
+                p.end[from > 60.0] { (clock.when(run.scheduled_at)) " " b { (word(run.state)) } ": " bdi { (run.job_name) } ", " (prose(&note(run))) }
             }
         }
     }

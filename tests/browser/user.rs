@@ -93,6 +93,8 @@ pub struct User {
     mouse: Value,
     pub seen: BTreeSet<String>,
     pub pressed: BTreeSet<String>,
+    /// The page and the selector of each pressed button.
+    pub trail: Vec<(String, String)>,
 }
 
 impl User {
@@ -103,7 +105,16 @@ impl User {
         browser.expect("the server responded with a status of 4");
         browser.devtools("Emulation.setScriptExecutionDisabled", &json!({"value": way == Way::WithoutScripts}));
         let api = Api::new(address);
-        User { browser, way, changes: recorded(&api), api, mouse: Value::Null, seen: BTreeSet::new(), pressed: BTreeSet::new() }
+        User {
+            browser,
+            way,
+            changes: recorded(&api),
+            api,
+            mouse: Value::Null,
+            seen: BTreeSet::new(),
+            pressed: BTreeSet::new(),
+            trail: Vec::new(),
+        }
     }
 
     /// Needs a token from now on, as if it were on another machine.
@@ -237,6 +248,7 @@ impl User {
         if self.browser.eval(&format!("{element}.matches('input')")) == true {
             return self.browser.with_enter(button);
         }
+        self.trail.push((self.browser.path(), button.to_owned()));
         self.pressed.insert(self.browser.eval(&format!("({MEANING})({element})")).as_str().unwrap().to_owned());
         let is_scripted = self.browser.eval(&format!("{element}.matches('[method=post] *') && !{element}.closest('[data-plain]')"));
         let is_held = is_scripted == true && self.way != Way::WithoutScripts;

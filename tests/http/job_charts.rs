@@ -63,7 +63,10 @@ fn the_period_drives_the_numbers_and_the_charts_and_a_recovered_run_has_succeede
 
     let [day, week, month] = ["?days=1", "", "?days=30"].map(|query| server.get(&format!("/ui/jobs/1{query}")).text());
     says(&day, &["2 due · 1 succeeded · 0 failed · 1 skipped · 0 unexplained", "1 succeeded only after a retry", "2 succeeded, 1 skipped"]);
-    says(&week, &["4 due · 1 succeeded · 1 failed · 1 skipped · 1 unexplained", "Took half within 2.0 s, at most 2.0 s", "half within 4 ms"]);
+    says(
+        &week,
+        &["4 due · 1 succeeded · 1 failed · 1 skipped · 1 unexplained", "Took half within 2.0 s, at most 2.0 s", "half within 4 ms"],
+    );
     says(&month, &["5 due · 2 succeeded · 1 failed", "at most 1 min 30 s", "1 run that was started by hand"]);
     for (page, name) in [(&day, "24 hours"), (&week, "4 days"), (&month, "21 days")] {
         assert!(rows(page) == 1 && page.contains(&format!("<time>{name}</time>")), "few runs share a row, from the first one on: {page}");

@@ -14,6 +14,7 @@ use crate::http::message::reply::Answer;
 use crate::http::message::request::Request;
 use crate::model::{JobId, Run, RunState};
 use crate::store::{JobFilter, RunSelection};
+use crate::ui::pages::overview::attention::BAD;
 use crate::ui::pages::runs::{Choices, Filters};
 use crate::ui::{self, RunsPage};
 
@@ -30,8 +31,6 @@ const LINES_OF_RUN_SHOWN: usize = 5;
 const JOBS_OFFERED: u32 = 200;
 /// A page that has read more rows does not refresh itself.
 const LIVE_ROWS_MAX: usize = 5_000;
-/// The states of runs that need attention.
-pub const BAD: [RunState; 5] = [RunState::Failed, RunState::TimedOut, RunState::Skipped, RunState::Lost, RunState::Unreachable];
 
 /// `GET /ui/runs`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {

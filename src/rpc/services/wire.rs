@@ -316,7 +316,6 @@ pub struct Report {
     pub usage: Vec<Option<Usage>>,
 }
 
-
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct RunReport {
     pub run: RunId,

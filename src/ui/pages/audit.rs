@@ -3,9 +3,8 @@
 use maud::{Markup, html};
 
 use crate::model::{AuditRecord, UnixMs};
-use crate::ui::charts::number;
 use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, plural, prose, query_value};
+use crate::ui::widgets::{icon, number, plural, prose, query_value};
 
 /// The actions, each with its words before the object.
 const ACTIONS: &[(&str, &str)] = &[

@@ -7,9 +7,9 @@ use maud::{Markup, html};
 use crate::model::jobs::folder::{folders_of, lies_in};
 use crate::model::jobs::order::{JobOrder, SortBy, name_key};
 use crate::model::{FolderInfo, Job, Run, UnixMs};
-use crate::ui::charts::{Day, Hours, number, strip};
+use crate::ui::charts::{Day, Hours, strip};
 use crate::ui::time::Clock;
-use crate::ui::widgets::{button, icon, mark, name, plural, query_value, state};
+use crate::ui::widgets::{button, icon, mark, name, number, plural, query_value, state};
 
 use super::job::schedule;
 

@@ -6,9 +6,8 @@ use maud::{Markup, html};
 
 use crate::engine::api::{Peak, Plan};
 use crate::model::UnixMs;
-use crate::ui::charts::number;
 use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, plural, query_value};
+use crate::ui::widgets::{icon, number, plural, query_value};
 
 const MINUTE_MS: i64 = 60_000;
 /// A column for each minute would be narrower than a pixel.

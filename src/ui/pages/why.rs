@@ -62,7 +62,7 @@ pub(crate) fn page(page: &WhyPage, clock: &Clock) -> Markup {
                         @for run in page.skipped {
                             tr {
                                 td { a href={ "/ui/why?job=" (run.job_id) "&at=" (query_value(&run.scheduled_at.to_string())) } { (clock.when(run.scheduled_at)) } }
-                                td.say { (note(run)) }
+                                td.say { (prose(&note(run))) }
                             }
                         }
                     }

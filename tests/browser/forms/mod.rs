@@ -8,6 +8,7 @@ mod admin;
 mod files;
 mod job_form;
 mod jobs;
+mod routes;
 mod runs;
 
 use std::path::Path;
@@ -107,6 +108,7 @@ fn use_every_form(way: Way) {
     admin::nodes(&mut user, &mut cluster);
     user.uses(Form::at("/ui/", "[formaction='/ui/sign-out']"), &has("[name=token]"));
 
+    routes::all_were_used(&user);
     let unused: Vec<_> = user.seen.difference(&user.pressed).collect();
     assert!(unused.is_empty(), "no test presses these buttons: {unused:#?}");
     for (_, path, _) in chrono_flow::http::routes().filter(|(method, path, _)| *method == "POST" && path.starts_with("/ui/")) {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use maud::Markup;
 
+use crate::http::api::lookup::history;
 use crate::http::api::runs::fates;
 use crate::http::context::Context;
 use crate::http::message::problem::Problem;
@@ -17,6 +18,7 @@ use crate::model::fates::start_of;
 use crate::model::{JobId, Run, RunState, Scope};
 use crate::store::{JobFilter, RunFilter};
 use crate::ui::pages::overview::attention::BAD;
+use crate::ui::pages::runs::attempts;
 use crate::ui::{self, Overview, last_day};
 
 use super::visit::Visit;
@@ -43,7 +45,7 @@ async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
     let jobs = engine.jobs(&JobFilter::default(), None, 1).await?;
     let recent = RunFilter { states: BAD.to_vec(), since: Some(visit.now() - 24 * HOUR_MS), ..RunFilter::default() };
     let recent = visit.runs(&recent, TROUBLE_LOOKED_AT).await?;
-    let (attention, marks) = tokio::try_join!(attention::find(visit, &recent), marks(visit, &recent))?;
+    let (attention, marks) = (attention::find(visit, &recent).await?, marks(visit, &recent).await);
     let day = visit.last_days(&[Scope::All]).await?.remove(0);
     let running = RunFilter { states: vec![RunState::Running], ..RunFilter::default() };
     let running = engine.live_runs(&running, None, RUNNING_SHOWN).await;
@@ -73,24 +75,12 @@ async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
 }
 
 /// The newest of these runs, for the chart. A run with several attempts has one mark, or none if it has recovered.
-async fn marks(visit: &Visit<'_>, recent: &[Run]) -> Result<Vec<Run>, Problem> {
-    let mut marks = Vec::new();
-    for run in recent.iter().filter(|run| !recent.iter().any(|later| later.retry_of == Some(run.id))).take(MARKS_SHOWN) {
-        if !has_recovered(visit, run).await? {
-            marks.push(run.clone());
-        }
-    }
-    Ok(marks)
-}
-
-/// Whether a later attempt of this run has succeeded.
-async fn has_recovered(visit: &Visit<'_>, run: &Run) -> Result<bool, Problem> {
-    if visit.job(run.job_id).is_none_or(|job| job.spec.retry.max_attempts <= run.attempt) {
-        return Ok(false);
-    }
-    let (since, until) = (Some(run.scheduled_at), Some(run.scheduled_at + 1));
-    let successes = RunFilter { job: Some(run.job_id), states: vec![RunState::Succeeded], since, until, ..RunFilter::default() };
-    Ok(visit.runs(&successes, 1).await?.iter().any(|other| other.attempt > run.attempt))
+async fn marks(visit: &Visit<'_>, recent: &[Run]) -> Vec<Run> {
+    let last_attempts = recent.iter().filter(|run| !recent.iter().any(|later| later.retry_of == Some(run.id)));
+    let mut marks: Vec<Run> = last_attempts.take(MARKS_SHOWN).cloned().collect();
+    let retries = history::retries(&visit.context.store, &visit.context.engine, &marks, false).await;
+    marks.retain(|run| !attempts::later(run, retries.iter()).any(|later| later.state == RunState::Succeeded));
+    marks
 }
 
 /// How many runs were due in the last 24 hours and have no record.

@@ -10,9 +10,8 @@ use maud::{Markup, html};
 
 use crate::engine::api::{ClusterInfo, DatabaseInfo, MemberInfo};
 use crate::model::WorkerInfo;
-use crate::ui::charts::number;
 use crate::ui::time::Clock;
-use crate::ui::widgets::{mark, plural, trouble};
+use crate::ui::widgets::{mark, number, plural, trouble};
 
 use cells::{button, version};
 

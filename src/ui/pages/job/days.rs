@@ -8,9 +8,9 @@ use maud::{Markup, html};
 
 use crate::model::fates::{start_of, step_of};
 use crate::model::{Fates, Run, RunState, UnixMs};
-use crate::ui::charts::{RESULTS, number};
+use crate::ui::charts::RESULTS;
 use crate::ui::time::Clock;
-use crate::ui::widgets::{note, word};
+use crate::ui::widgets::{note, number, word};
 
 use super::history::{History, Period, sum};
 

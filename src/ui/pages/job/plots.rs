@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 
 use crate::model::{Run, RunState, UnixMs};
-use crate::ui::charts::number;
 use crate::ui::time::{Clock, rough, span};
+use crate::ui::widgets::number;
 
 use super::history::History;
 

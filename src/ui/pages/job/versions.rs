@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use serde_json::{Map, Value, json};
 
 use crate::model::input::tree::write;
-use crate::model::{JobRecord, JobSpec};
+use crate::model::{JobRecord, JobSpec, form};
 use crate::ui::time::Clock;
 
 use super::head::{JobPage, Tab, head};
@@ -15,20 +15,9 @@ const CONTEXT_LINES: usize = 2;
 
 /// The job as a document for `apply`, without the fields that have their defaults.
 pub fn as_yaml(spec: &JobSpec) -> String {
-    write::yaml(&without_defaults(&json!(spec), JobSpec::schema()))
-}
-
-fn without_defaults(object: &Value, schema: &Value) -> Map<String, Value> {
-    let set = object.as_object().into_iter().flatten().filter_map(|(name, value)| {
-        let schema = &schema["properties"][name];
-        // The default time zone is that of the server.
-        (name == "time_zone" || schema["default"] != *value).then(|| (name.clone(), shortened(value, schema)))
-    });
-    set.collect()
-}
-
-fn shortened(value: &Value, schema: &Value) -> Value {
-    if value.is_object() && schema["properties"].is_object() { without_defaults(value, schema).into() } else { value.clone() }
+    let mut fields = if let Value::Object(fields) = json!(spec) { fields } else { Map::new() };
+    form::shorten(&mut fields, JobSpec::schema());
+    write::yaml(&fields)
 }
 
 pub fn definition(page: &JobPage, text: &str, clock: &Clock) -> Markup {

@@ -1,0 +1,58 @@
+//! Holds the routes of the API that change something against the pages: a colleague can do each of them without the command line.
+
+use std::collections::BTreeSet;
+
+use crate::user::User;
+
+/// Routes, and the page and the button that do the same. `use_every_form` presses the button, and checks its effect.
+const ON_PAGES: &[(&[&str], &str, &str)] = &[
+    (&["POST /jobs"], "/ui/new", ".edit .primary"),
+    (&["PUT /jobs/{id}", "PATCH /jobs/{id}"], "/ui/jobs/7/edit", ".edit .primary"),
+    (&["PUT /jobs/by-name/{name}", "POST /jobs/batch"], "/ui/import", "[value=apply]"),
+    (&["DELETE /jobs/{id}"], "/ui/jobs/7/delete", ".primary"),
+    (&["POST /jobs/{id}/run"], "/ui/jobs/1/run", "[value=start]"),
+    (&["POST /runs/{run}/cancel"], "/ui/runs/", "[value=cancel]"),
+    (&["PATCH /folders/{path}"], "/ui/jobs", ".menu [value=pause]"),
+    (&["PUT /folders/{path}"], "/ui/folder", ".edit .primary"),
+    (&["DELETE /folders/{path}"], "/ui/folder", "[name=clear]"),
+    (&["POST /workers/{worker}/drain"], "/ui/cluster", "[value=drain]"),
+    (&["DELETE /workers/{worker}/drain"], "/ui/cluster", "[value=undrain]"),
+    (&["DELETE /workers/{worker}"], "/ui/cluster/forget", ".primary"),
+    (&["POST /workers/{worker}/invitation"], "/ui/cluster/invite", ".primary"),
+    (&["DELETE /workers/{worker}/invitation"], "/ui/cluster/revoke", ".primary"),
+    (&["POST /cluster/members"], "/ui/cluster", "[value=add]"),
+    (&["DELETE /cluster/members/{member}"], "/ui/cluster/remove", ".primary"),
+    (&["POST /cluster/transfer"], "/ui/cluster", "[value=lead]"),
+    (&["POST /tokens"], "/ui/tokens", "[name=make]"),
+    (&["DELETE /tokens/{token}"], "/ui/tokens", "[name=revoke]"),
+    (&["DELETE /sessions/{person}"], "/ui/tokens", "[name=person]"),
+    (&["PUT /targets/{target}"], "/ui/targets", "[name=set]"),
+    (&["DELETE /targets/{target}"], "/ui/targets", "[name=delete]"),
+    (&["POST /targets/{target}/test"], "/ui/targets", "[name=test]"),
+    (&["PUT /notifications"], "/ui/targets", "[name=announce]"),
+    (&["PUT /access/{rule}"], "/ui/access", ".primary"),
+    (&["DELETE /access/{rule}"], "/ui/access", "[name=delete]"),
+];
+
+const EXCEPTIONS: &[(&str, &str)] = &[
+    ("POST /schedules/preview", "It changes nothing. The form of a job has the preview."),
+    ("POST /notifications/compare", "It changes nothing. The plan of an import compares secrets."),
+    ("POST /cluster/forgive-clock", "/ui/cluster/forgive-clock has its button only after a wrong clock, which this cluster never has."),
+];
+
+#[test]
+fn every_route_that_changes_something_has_a_page_or_a_reason() {
+    let routes = chrono_flow::http::routes().filter(|(method, path, _)| *method != "GET" && !path.starts_with("/ui/"));
+    let routes: BTreeSet<String> = routes.map(|(method, path, _)| format!("{method} {path}")).collect();
+    let listed = ON_PAGES.iter().flat_map(|(routes, ..)| *routes).chain(EXCEPTIONS.iter().map(|(route, _)| route));
+    let listed: BTreeSet<String> = listed.map(|route| (*route).to_owned()).collect();
+    let differing: Vec<_> = routes.symmetric_difference(&listed).collect();
+    assert!(differing.is_empty(), "give these routes a page and a line in `ON_PAGES`, or a reason in `EXCEPTIONS`: {differing:?}");
+}
+
+pub fn all_were_used(user: &User) {
+    for (routes, page, button) in ON_PAGES {
+        let is_used = user.trail.iter().any(|(at, pressed)| at.starts_with(page) && pressed.contains(button));
+        assert!(is_used, "no test presses {button} on {page}, which stands for {routes:?}");
+    }
+}
