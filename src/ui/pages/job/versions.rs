@@ -15,9 +15,16 @@ const CONTEXT_LINES: usize = 2;
 
 /// The job as a document for `apply`, without the fields that have their defaults.
 pub fn as_yaml(spec: &JobSpec) -> String {
-    let mut fields = if let Value::Object(fields) = json!(spec) { fields } else { Map::new() };
-    form::shorten(&mut fields, JobSpec::schema());
+    let Value::Object(fields) = shortened(&json!(spec), JobSpec::schema()) else { return String::new() };
     write::yaml(&fields)
+}
+
+fn shortened(value: &Value, schema: &Value) -> Value {
+    let mut value = value.clone();
+    if let (Value::Object(fields), true) = (&mut value, schema["properties"].is_object()) {
+        form::shorten(fields, schema);
+    }
+    value
 }
 
 pub fn definition(page: &JobPage, text: &str, clock: &Clock) -> Markup {
