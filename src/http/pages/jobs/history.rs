@@ -55,7 +55,7 @@ async fn sample(visit: &Visit<'_>, job: JobId, from: UnixMs, to: UnixMs) -> Resu
     let part_ms = PARTS_MS.into_iter().find(|part_ms| part_ms * PARTS_MAX >= to.since(from)).unwrap_or(24 * HOUR_MS);
     let part = |until: UnixMs| {
         let states = vec![RunState::Succeeded, RunState::Failed, RunState::TimedOut];
-        RunFilter { job: Some(job), states, since: Some(from.max(until - part_ms)), until: Some(until), ..RunFilter::default() }
+        RunFilter { job: Some(job), states, since: Some(from.max(until - part_ms)), until: Some(until) }
     };
     let ends = (0..).map(|ago| to - ago * part_ms).take_while(|until| *until > from);
     let parts: Vec<RunFilter> = ends.map(part).collect();

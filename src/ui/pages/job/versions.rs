@@ -1,7 +1,7 @@
 //! The definition of a job as YAML, and the differences between its versions.
 
 use maud::{Markup, html};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::model::input::tree::write;
 use crate::model::{JobRecord, JobSpec, form};
