@@ -16,7 +16,7 @@ pub fn start_with_parameters(user: &mut User, api: &Api) {
     let job =
         api.create(json!({"name": "load", "command": "echo loads $DAY", "parameters": {"DAY": null}, "worker_selector": {"stays": "yes"}}));
     user.has_changed(1);
-    let form = Form::at(&format!("/ui/jobs/{}/run", job["id"]), "[value=start]").with("value.DAY", "monday");
+    let form = Form::at(format!("/ui/jobs/{}/run", job["id"]), "[value=start]").with("value.DAY", "monday");
     user.uses(form.refusing("value.DAY", "", "needs a value"), &says("DAY=monday"));
 }
 
