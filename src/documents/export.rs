@@ -17,7 +17,7 @@ pub struct Export {
     /// Each with the position of its kind, and its name.
     texts: Vec<(Option<usize>, String, String)>,
     bytes: usize,
-    /// How many jobs have `at` in the past.
+    /// The number of jobs with `at` in the past.
     over: usize,
     /// The objects with secrets that nobody can read.
     hidden: Vec<String>,

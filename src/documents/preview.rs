@@ -20,7 +20,7 @@ use super::turns::{self, Unpaused};
 
 /// The most errors that are shown, and the most warnings.
 const MESSAGES_MAX: usize = 1_000;
-/// How much of a line a message quotes.
+/// A message cuts a longer line.
 const QUOTE_CHARS_MAX: usize = 200;
 
 pub struct Preview {

@@ -17,7 +17,7 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
         explanation.advice.push(output);
     }
     if let Some(started) = run.started_at {
-        explanation.evidence.push(format!("It started at {started}, {} ms after it was due.", started.since(run.scheduled_at)));
+        explanation.evidence.push(format!("It started at {started}, {} after it was due.", ending::span(started.since(run.scheduled_at))));
     }
     let mut earlier: Vec<&Run> = facts.runs.iter().filter(|other| facts.is_about(other) && other.attempt < run.attempt).collect();
     earlier.sort_by_key(|run| run.attempt);

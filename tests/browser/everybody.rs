@@ -30,7 +30,7 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
     let failing = every("shop/database/backup", coloured, json!({"time_zone": "Europe/Berlin", "labels": {"team": "ops"}}));
     every("shop/orders/fetch", "sleep 30", json!({"overlap": "skip"}));
     every("shop/orders/sync", "true", json!({}));
-    api.create(json!({"name": "web/report", "schedule": "30 2 * * MON-FRI", "time_zone": "Europe/Berlin", "command": "make report"}));
+    api.create(json!({"name": "web/report", "schedule": "30 2 * * MON-FRI", "time_zone": "Europe/Berlin", "command": "make report", "parameters": {"DAY": null}}));
     api.create(json!({"name": "web/paused", "schedule": "@hourly", "command": "true", "is_enabled": false}));
     let run = eventually("one fails", || api.runs_of(&failing).into_iter().find(|run| run.state == "failed"));
     eventually("one is skipped", || api.runs().into_iter().find(|run| run.state == "skipped"));
@@ -45,8 +45,9 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
         ("changes", "/ui/jobs/1/changes".into()),
         ("edit", "/ui/jobs/4/edit".into()),
         ("new", "/ui/new".into()),
+        ("start", "/ui/jobs/4/run".into()),
         ("yaml", "/ui/jobs/4/edit?view=yaml".into()),
-        ("folder", "/ui/folder?folder=billing".into()),
+        ("folder-notifications", "/ui/folder?folder=billing".into()),
         ("delete", "/ui/jobs/1/delete".into()),
         ("import", "/ui/import".into()),
         ("export", "/ui/export".into()),

@@ -87,10 +87,10 @@ fn the_charts_of_a_frequent_job_cover_the_whole_period_and_name_their_sample() {
     let (recovered, failed) = (ago(10 * DAY_S + 1, RunState::Failed), ago(28 * DAY_S + 1, RunState::Failed));
     let took_s = |run: Run, seconds: i64| Run { finished_at: run.started_at.map(|at| at.plus_secs(seconds)), ..run };
     // Only the oldest runs are slow.
-    let runs = (0..2_000).map(|number| took_s(ago(number * 1_250, RunState::Succeeded), if number < 1_900 { 1 } else { 45 }));
+    let runs = (0..2_500).map(|number| took_s(ago(number * 1_000, RunState::Succeeded), if number < 2_375 { 1 } else { 45 }));
     record(&server, runs.chain([retry(&recovered), recovered.clone(), failed.clone()]).collect());
     let page = server.get("/ui/jobs/1?days=30").text();
-    says(&page, &["2,002 due · 2,001 succeeded · 1 failed", "at most 45 s", "a sample of", "the last 20 of every 24 h"]);
+    says(&page, &["2,502 due · 2,501 succeeded · 1 failed", "at most 45 s", "a sample of", "the last 20 of every 24 h"]);
     assert!(rows(&page) == 30 && !page.contains("No runs"), "{page}");
     assert!(page.contains(&failed.id.to_string()) && !page.contains(&recovered.id.to_string()));
 }

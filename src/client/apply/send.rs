@@ -22,7 +22,7 @@ use crate::views::targets::TargetView;
 
 /// The largest batch, as its JSON plus its `size`. That keeps it below the server's limits for bytes and for values.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX / 2 - 1_024;
-/// How long a batch is repeated while some of its jobs fail with a temporary error, and the pause before each repetition.
+/// A batch is repeated for this long, with these pauses, while some of its jobs fail with a temporary error.
 const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_secs(1);
 

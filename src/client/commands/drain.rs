@@ -13,7 +13,7 @@ use crate::views::summaries::{RunSummary, WorkerSummary};
 
 /// The pause between checks of the worker.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
-/// How many running runs of all workers are searched for those of this one.
+/// The runs of this worker are sought among this many running runs.
 const SEARCHED_RUNS_MAX: u32 = 1_000;
 
 /// Waits until a worker has no runs, and shows those that are left.

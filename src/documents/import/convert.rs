@@ -37,7 +37,7 @@ pub enum Syntax {
 /// The result of an import.
 pub struct Output {
     pub text: String,
-    /// How many jobs it has.
+    /// The number of its jobs.
     pub count: usize,
     pub failed: Vec<(String, String)>,
     pub lost: Vec<(String, String)>,

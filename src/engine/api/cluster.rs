@@ -93,7 +93,7 @@ pub struct DatabaseInfo {
     pub place: String,
     /// Whether this controller can use it.
     pub reachable: bool,
-    /// How many ended runs wait to be written.
+    /// The number of ended runs that wait to be written.
     pub unrecorded_runs: u64,
     /// The size of the changes of jobs that wait to be written.
     pub unrecorded_changes_bytes: u64,

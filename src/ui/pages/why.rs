@@ -85,7 +85,7 @@ fn answer(told: &Explained, job: Option<JobId>, clock: &Clock) -> Markup {
         }
         @if !told.evidence.is_empty() {
             h2 { "Evidence" }
-            ol.proof { @for line in told.evidence { li { span.succeeded { (icon("succeeded")) } p { b { (sentence(line, clock)) } } span {} } } }
+            ol.proof { @for line in told.evidence { li { span.staged { (icon("staged")) } p { b { (sentence(line, clock)) } } span {} } } }
         }
         @if !told.advice.is_empty() { h2 { "What you can do" } ul { @for line in told.advice { li { (prose(line)) } } } }
     }

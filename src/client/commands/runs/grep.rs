@@ -20,9 +20,9 @@ use super::selection::{Selection, job_id};
 
 /// After this time, the search sends no further request, unless all lines are wanted.
 const TIME_MAX: Duration = Duration::from_secs(30);
-/// How many lines one request asks for.
+/// One request asks for this many lines.
 const PAGE_LINES: u64 = 1_000;
-/// How many runs with unreadable output are named, and how many with dropped output.
+/// At most this many runs with unreadable output are named, and as many with dropped output.
 const GAPS_NAMED_MAX: usize = 5;
 
 /// As for grep, the exit code 1 means only that no line matches.

@@ -9,8 +9,8 @@ use crate::model::{JobId, RunState, Scope, UnixMs};
 use crate::store::{RunFilter, StoreError};
 use crate::ui::pages::job::{History, Period, Sample};
 
-/// A period with this many runs gets a sample.
-const RUNS_MAX: u32 = 1_500;
+/// A period with this many runs gets a sample. A week of runs every five minutes has fewer.
+const RUNS_MAX: u32 = 2_100;
 /// With a sample: how many runs without success are read for marks.
 const PROBLEMS_MAX: u32 = 150;
 /// A sample divides the period into this many parts at most, and reads this many runs of each.

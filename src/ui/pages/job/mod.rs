@@ -17,7 +17,7 @@ use maud::{Markup, html};
 use crate::model::JobId;
 use crate::model::fates::start_of;
 use crate::ui::time::Clock;
-use crate::ui::widgets::{self, icon, number, plural};
+use crate::ui::widgets::{self, icon, number, plural, query_value};
 
 use super::runs;
 
@@ -40,7 +40,7 @@ pub fn job(page: &JobPage, clock: &Clock) -> Markup {
                     @if history.counted.is_some() { (no_runs(page, clock)) }
                 } @else {
                     header.sum {
-                        h2.tally { (balance(history, id, chart.is_some())) }
+                        h2.tally { (balance(history, id, chart.is_some(), clock)) }
                         nav.choice aria-label="Period" {
                             @for period in Period::ALL {
                                 a href={ "/ui/jobs/" (id) "?days=" (period.days()) } aria-current=[(period == history.period).then_some("true")] { (period.name()) }
@@ -77,13 +77,13 @@ fn no_runs(page: &JobPage, clock: &Clock) -> Markup {
 }
 
 /// The scheduled runs of the period.
-fn balance(history: &History, job: JobId, has_runs: bool) -> Markup {
-    let total = history.total();
+fn balance(history: &History, job: JobId, has_runs: bool, clock: &Clock) -> Markup {
+    let (total, since) = (history.total(), query_value(&clock.field_value(history.period.bounds(clock).0)));
     html! {
         @if total.due.max(total.recorded()) == 0 {
             @if !has_runs { "No runs in" } @else { "Runs of" } " the last " (history.period.name())
         } @else {
-            (widgets::balance(total, history.unexplained, &format!("job={job}&since={}d&", history.period.days())))
+            (widgets::balance(total, history.unexplained, &format!("job={job}&since={since}&")))
             @if history.has_more_unexplained { " or more" }
         }
     }

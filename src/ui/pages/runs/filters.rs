@@ -84,7 +84,7 @@ pub fn form(show: &str, filters: &Filters, choices: &Choices, wrong: Option<&str
             (named("folder", "Folder", filters.folder, &choices.folders))
             (named("worker", "Worker", filters.worker, &choices.workers))
             (choice("trigger", "Started by", filters.trigger, &triggers))
-            (typed("since", "Due from", filters.since, "2h ago", Some("times")))
+            (typed("since", "Due from", filters.since, "Such as 2h", Some("times")))
             (typed("until", "Until", filters.until, "now", Some("times")))
             div.actions {
                 button { "Filter" }

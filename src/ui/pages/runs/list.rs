@@ -44,7 +44,7 @@ fn row(run: &Run, last: Option<&Run>, clock: &Clock, has_jobs: bool) -> Markup {
     html! {
         tr.recovered[last.is_some_and(|last| last.state == RunState::Succeeded)] {
             td { a.name href={ "/ui/runs/" (run.id) } { time { (clock.when(run.scheduled_at)) } } }
-            td { (state(run.state)) @if run.attempt > 1 { " " span.muted { "attempt " (run.attempt) } } }
+            td { (state(run.state)) @if run.attempt > 1 { " " span.muted { "· attempt " (run.attempt) } } }
             @if has_jobs { td.full { (name(run.job_id, &run.job_name)) } }
             // A retry waits on purpose.
             td.num.wide { @if let (Some(started), None) = (run.started_at, run.retry_of) { (span(started.since(run.scheduled_at))) } }

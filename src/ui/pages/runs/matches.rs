@@ -6,7 +6,7 @@ use crate::model::text::alike::{folded, places};
 use crate::model::{Run, RunState, Stream};
 use crate::ui::output::{Findings, Match, RunMatches};
 use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, name, plural, prose, query_value, state};
+use crate::ui::widgets::{icon, name, number, plural, prose, query_value, state};
 
 use super::attempts;
 use super::list::moment;
@@ -16,7 +16,7 @@ pub fn findings(findings: &Findings, text: &str, retries: &[Run], is_continued: 
     html! {
         p.searched role="status" {
             b { @if count == 0 { "Not found" } @else { "Found in " (count) (plural(count, " run", " runs")) } "." }
-            " Searched the output of " (findings.runs) @if is_continued { " more" } (plural(findings.runs, " run", " runs"))
+            " Searched the output of " (number(findings.runs as i64)) @if is_continued { " more" } (plural(findings.runs, " run", " runs"))
             @match &findings.stop {
                 Some((at, _)) => { ", back to " (moment(*at, clock)) }
                 None if findings.is_from_ledger => {}

@@ -88,7 +88,7 @@ const VALUES: &[(&str, &str, &str)] = &[
 /// The words of a folded section: the path of a field, the words for its default, and those for a value. `(s)` marks a plural.
 #[rustfmt::skip]
 const SUMMARIES: &[(&str, &str, &str)] = &[
-    ("notify.on", "the usual events", "{}"),
+    ("notify.on", "failures, recoveries and missed runs", "{}"),
     ("notify.after_failures", "", "after {} failure(s)"),
     ("notify.late_after_s", "", "late after {}"),
     ("notify.long_running_after_s", "", "too long after {}"),
