@@ -15,7 +15,7 @@ Examples:
   chrono-flow                          Start a server. Its web pages are at http://127.0.0.1:8080/ui/
   chrono-flow job create backup --schedule '30 2 * * *' --command 'tar czf /tmp/etc.tgz /etc'
   chrono-flow job run backup --wait    Run the job now, and show its output
-  chrono-flow run list --state failed  List the runs that have failed
+  chrono-flow run list --since 12h     List the runs of the last 12 hours
 
 {all-args}";
 

@@ -51,6 +51,9 @@ pub struct RunGrep {
     /// Continue an earlier search with the same arguments, which has printed this cursor.
     #[arg(long, value_name = "CURSOR")]
     pub cursor: Option<String>,
+    /// Has no effect, because case never matters. Users of grep type it by habit.
+    #[arg(short, long, hide = true)]
+    pub ignore_case: bool,
 }
 
 fn trigger(text: &str) -> Result<Trigger, String> {

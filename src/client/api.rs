@@ -17,6 +17,7 @@ use crate::net::{self, Cause, Request};
 use crate::os::clock::wall_now;
 use crate::os::lock::Locked;
 use crate::views::escape::encode;
+use crate::views::runs::SEARCHED_TO_HEADER;
 
 use super::connection::{Connections, Response};
 use super::credentials;
@@ -304,7 +305,7 @@ impl Api {
             pairs.extend(cursor.map(|cursor| format!("cursor={cursor}")));
             let answer = self.get(format!("{path}?{}", pairs.join("&")))?;
             let wants_more = take(&answer)?;
-            is_from_ledger |= answer.header("x-chrono-flow-source") == Some("ledger");
+            is_from_ledger |= answer.header("x-chrono-flow-source") == Some("ledger") && answer.header(SEARCHED_TO_HEADER).is_none();
             // A page may stop early.
             left = left.saturating_sub(answer.read::<Vec<IgnoredAny>>().map_or(limit, |rows| rows.len() as u64));
             cursor = answer.header("link").and_then(next_cursor);

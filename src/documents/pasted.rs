@@ -77,6 +77,10 @@ impl Pasted {
             return Err("the text is empty. Paste a crontab or documents".to_owned());
         }
         check_size(&self.text, "")?;
+        let is_documents = self.text.lines().any(|line| ["name: ", "- name: "].iter().any(|start| line.starts_with(start)));
+        if is_documents && matches!(self.importer(), Some(Importer::Crontab(_))) {
+            return Err("this looks like YAML, not like a crontab. Choose the format “Chrono-Flow’s YAML or JSON”".to_owned());
+        }
         let text = encoding::document(self.text.as_bytes()).map_err(|why| format!("the text can't be read: {why}"))?;
         let source = Source { path: TEXT.to_owned(), full_path: PathBuf::new(), text };
         let import = self.importer().map(|importer| self.convert(importer, source, now)).transpose()?;

@@ -88,6 +88,8 @@ impl Preview {
         let mut notes: HashMap<String, Vec<String>> = HashMap::new();
         if let Some(import) = import {
             warnings.extend(import.advice_on_users().map(|advice| (String::new(), advice)));
+            let place = |step: &Step| step.place.as_ref().map(ToString::to_string).unwrap_or_default();
+            warnings.extend(plan.steps.iter().filter_map(|step| Some((place(step), clash(step)?))));
             errors.extend(import.failed);
             warnings.extend(import.lost);
             import.notes.into_iter().for_each(|[name, _, note]| notes.entry(name).or_default().push(cut(&note, MESSAGE_CHARS_MAX)));
@@ -114,6 +116,22 @@ impl Step {
     /// The existing job, as the plan has seen it.
     pub fn known_job(&self) -> Option<(JobId, Revision)> {
         Some((JobId(self.there[field!(JobSummary, id)].as_i64()?), self.there[field!(JobSummary, revision)].as_u64()?))
+    }
+}
+
+/// Warns if an imported job takes the place of an existing one. The user has not chosen its name, so they may be unrelated.
+fn clash(step: &Step) -> Option<String> {
+    let changes = |names: &[&str]| step.changes.iter().any(|change| names.iter().any(|name| change.path.split('.').next() == Some(name)));
+    let name = &step.name;
+    match step.action {
+        Action::Change if changes(&[field!(JobSpec, command), field!(JobSpec, exec), field!(JobSpec, http)]) => Some(format!(
+            "the job `{name}` exists and runs something else, and this plan replaces it. To keep both, change the name in the YAML, or \
+             choose another folder"
+        )),
+        Action::Change if step.there[field!(JobSpec, is_enabled)] == false && changes(&[field!(JobSpec, is_enabled)]) => {
+            Some(format!("the job `{name}` is paused, and this plan resumes it"))
+        }
+        _ => None,
     }
 }
 

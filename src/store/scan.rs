@@ -13,7 +13,7 @@ use crate::model::{JobId, Run, RunId, Trigger};
 
 use super::filter::{RunCursor, RunFilter};
 
-/// How many lists are read at once.
+/// This many lists are read at once.
 const AT_ONCE: usize = 4;
 /// The first read of a list has its share of the limit, but at least this many rows. Each further read doubles, up to the maximum.
 const READ_ROWS_MIN: usize = 8;

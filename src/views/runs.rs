@@ -26,13 +26,13 @@ pub struct RunNow {
 pub struct OutputSearch<L = MatchingLine> {
     /// The matching lines: the newest run first, and the lines of a run in their order.
     pub matches: Vec<L>,
-    /// How many runs were searched.
+    /// The number of searched runs.
     pub runs: u64,
-    /// How many bytes of output were searched.
+    /// The searched bytes of output.
     pub bytes: u64,
-    /// How many of these runs have lost a part of their output, because it was longer than `max_output_bytes`.
+    /// The number of these runs that have lost a part of their output, because it was longer than `max_output_bytes`.
     pub cut_runs: u64,
-    /// How many of these runs have output that can't be read now.
+    /// The number of these runs with output that can't be read now.
     pub unreadable_runs: u64,
     /// The first 20 runs of each of these two kinds.
     pub gaps: Vec<OutputGap>,

@@ -92,4 +92,9 @@ fn a_job_with_parameters_starts_only_with_the_values_of_its_form() {
     has(&admin.form("/ui/do", "do=run&job=1&job=2&sure=yes").text, &["1 of 2 jobs", "<code>DAY</code> has no default"]);
     assert_eq!(parameters(&admin).len(), 3);
     has(&admin.get(&format!("/ui{}/delete", path(&job))).text, &["It starts no more runs"]);
+
+    let job = admin.send("POST", "/jobs", json!({"name": "lines", "command": "true", "parameters": {"TEXT": "a\r\nb\rc"}})).expect(201);
+    admin.form("/ui/do", &format!("do=start&job={}&value.TEXT=a%0D%0Ab%0D%0Ac", job["id"]));
+    let kept = admin.get(&format!("{}/runs", path(&job))).expect(200);
+    assert_eq!(kept[0]["parameters"]["TEXT"], "a\r\nb\rc", "the browser has changed the line breaks, not the user");
 }

@@ -102,6 +102,17 @@ fn a_crontab_is_planned_edited_and_applied_in_its_order() {
 }
 
 #[test]
+fn a_crontab_that_would_replace_or_resume_a_job_gets_a_warning() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    let paste = |text: &str| Page::paste(&admin, "crontab", text);
+    paste("0 8 1 1 * echo one").set("paused", "yes").press("plan").press("apply").says(&["1 created"]);
+    paste("0 8 1 1 * echo one").press("plan").says(&["old/echo is paused, and this plan resumes it"]);
+    paste("0 9 1 1 * echo two").press("plan").says(&["old/echo exists and runs something else"]);
+    paste("name: a\ncommand: date").press("plan").says(&["looks like YAML, not like a crontab"]);
+}
+
+#[test]
 fn a_plan_is_not_applied_after_somebody_has_changed_its_job() {
     let teams = Teams::start();
     let admin = teams.admin();

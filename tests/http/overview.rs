@@ -82,6 +82,7 @@ fn times_are_in_the_zone_of_the_browser_unless_the_reader_has_chosen_one() {
         ("browser_zone=Asia/Tokyo", "Tokyo time"),
         ("browser_zone=Asia/Tokyo; zone=browser", "Tokyo time"),
         ("browser_zone=Asia/Tokyo; zone=job", "Tokyo time"),
+        ("browser_zone=Europe/Kiev", "Kyiv time"),
         ("browser_zone=Etc/GMT+5", "UTC−5"),
         ("browser_zone=Asia/Tokyo; zone=Europe/Berlin", "Berlin time"),
         ("browser_zone=Asia/Tokyo; zone=", "UTC"),

@@ -82,6 +82,7 @@ fn a_form_creates_a_job_shows_errors_and_keeps_concurrent_changes() {
     assert_eq!(late.status, 412);
     let page = late.text();
     assert!(page.contains("Somebody changed the job") && page.contains("name=\"revision\" value=\"2\""), "{page}");
+    assert!(page.contains("<code>description</code> is now &quot;theirs&quot;."), "{page}");
     assert_eq!(server.get("/jobs/1").json()["description"], "theirs");
     assert_eq!(post(&server, "/ui/save?id=1", "revision=2&name=web%2Fone&command=mine").status, 303);
     let job = server.get("/jobs/1").json();
@@ -228,6 +229,17 @@ fn typed_times_are_read_in_the_shown_zone_unless_they_have_an_offset() {
     assert!(server.send("GET", "/ui/jobs?folder=a", &headers[..1], "").text().contains("name=\"zone\" value=\"Asia/Tokyo\""));
     assert_eq!(post(&server, "/ui/do", "do=pause&folder=a&zone=Asia%2FTokyo&until=2030-01-31T10:00").status, 303);
     assert_eq!(server.get("/folders/a").json()["pause"]["until"], "2030-01-31T01:00:00Z");
+}
+
+#[test]
+fn a_new_job_begins_in_the_zone_of_the_page_and_takes_no_command_line_as_a_program() {
+    let server = TestServer::start();
+    let page = server.send("GET", "/ui/new", &["cookie: browser_zone=Asia/Tokyo"], "").text();
+    let field = page.split('<').find(|tag| tag.starts_with("input") && tag.contains(" name=\"time_zone\"")).unwrap();
+    assert!(field.contains("value=\"Asia/Tokyo\""), "{field}");
+    let save = |exec: &str| post(&server, "/ui/save?view=form", &format!("name=a&when=manual&what=exec&exec={exec}"));
+    assert!(save("/bin/echo+hello").text().contains("each argument on its own line, or choose Command"));
+    assert_eq!(save("/bin/echo%0D%0Ahello+world").status, 303);
 }
 
 #[test]

@@ -123,6 +123,12 @@ fn a_form_returns_to_its_page_and_keeps_its_input_after_an_error() {
 }
 
 #[test]
+fn the_zone_of_the_browser_also_applies_under_a_path() {
+    let page = start("/a", true).send("GET", "/a/ui/", &["cookie: other=1; browser_zone=Asia/Tokyo"], "").text();
+    assert!(page.contains("Time zone: Tokyo time"), "{page}");
+}
+
+#[test]
 fn servers_under_one_host_do_not_share_cookies() {
     let servers = ["", "/a", "/b"].map(|prefix| start(prefix, true));
     for (owner, server) in servers.iter().enumerate() {

@@ -19,7 +19,7 @@ const REVOKED_MAX: usize = 100;
 /// Maximum number of refused workers, in all and for one invitation. The holder of an invitation can claim any name.
 pub(crate) const REFUSED_MAX: usize = 100;
 const OF_INVITATION_MAX: usize = 10;
-/// How long a refusal is shown after the last attempt.
+/// A refusal is shown for this long after the last attempt.
 const SHOWN_MS: u64 = 300_000;
 /// A worker retries many times a second. Its attempts are stored this often, or a different reason after the shorter pause.
 const RENEW_MS: u64 = 30_000;

@@ -15,6 +15,18 @@ use crate::ui::Clock;
 /// With this choice, pages about one job use its zone. Other pages use the zone of the browser.
 pub const ZONE_OF_JOB: &str = "job";
 const ZONE_OF_BROWSER: &str = "browser";
+/// `zone.js` sets it.
+pub const BROWSER_ZONE_COOKIE: &str = "browser_zone";
+/// Chromium reports these zones by their earlier names.
+const RENAMED: [(&str, &str); 7] = [
+    ("Europe/Kiev", "Europe/Kyiv"),
+    ("Asia/Calcutta", "Asia/Kolkata"),
+    ("Asia/Saigon", "Asia/Ho_Chi_Minh"),
+    ("Asia/Katmandu", "Asia/Kathmandu"),
+    ("Asia/Rangoon", "Asia/Yangon"),
+    ("America/Godthab", "America/Nuuk"),
+    ("Atlantic/Faeroe", "Atlantic/Faroe"),
+];
 const COOKIE_AGE_S: i64 = 365 * 86_400;
 
 /// None for the setting of the system.
@@ -27,10 +39,13 @@ pub fn zone_choice(headers: &HeaderMap) -> String {
     cookies::read(headers, &["zone"]).first().map_or(ZONE_OF_BROWSER.to_owned(), |choice| known_zone(choice).unwrap_or_default())
 }
 
-/// The zone that a choice stands for. None for the zone of the server. `zone.js` notes the zone of the browser in a cookie.
+/// The zone that a choice stands for. None for the zone of the server.
 pub fn zone(headers: &HeaderMap, choice: &str) -> Option<String> {
     match choice {
-        ZONE_OF_BROWSER | ZONE_OF_JOB => cookies::read(headers, &["browser_zone"]).into_iter().find_map(Clock::known_zone),
+        ZONE_OF_BROWSER | ZONE_OF_JOB => {
+            let reported = *cookies::read(headers, &[BROWSER_ZONE_COOKIE]).first()?;
+            Clock::known_zone(RENAMED.iter().find(|(old, _)| *old == reported).map_or(reported, |(_, new)| new))
+        }
         name => Clock::known_zone(name),
     }
 }

@@ -20,7 +20,7 @@ use super::visit::Visit;
 const VERSIONS_MAX: u32 = 1_000;
 /// How many open runs of a job are searched for the one that a run waits for.
 const OPEN_RUNS_MAX: usize = 100;
-/// How many runs of one job and instant are searched for the other attempts.
+/// This many runs of one job and instant are searched for the other attempts.
 const ATTEMPTS_MAX: u32 = 500;
 
 /// The query selects the lines to show: from the place `at`, around a `line`, `before` a line, or the next one with the text `find`,

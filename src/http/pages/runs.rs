@@ -24,10 +24,10 @@ pub const PARAMETERS: &[&str] = &["show", "text", "job", "folder", "worker", "tr
 
 /// How many runs a page shows.
 const RUNS_SHOWN: u32 = 100;
-/// How many matching lines a page shows, and how many of one run.
+/// The most matching lines on a page, and of one run.
 const LINES_SHOWN: usize = 100;
 const LINES_OF_RUN_SHOWN: usize = 5;
-/// How many names of jobs the form offers.
+/// The form offers this many names of jobs.
 const JOBS_OFFERED: u32 = 200;
 /// A page that has read more rows does not refresh itself.
 const LIVE_ROWS_MAX: usize = 5_000;

@@ -17,10 +17,10 @@ use crate::ui::pages::why::{WhyPage, page};
 
 use super::visit::Visit;
 
-/// How many names of jobs the list offers, and how many an error suggests.
+/// The most names of jobs in the list, and in the suggestion of an error.
 const NAMES_MAX: u32 = 500;
 const SIMILAR_MAX: usize = 3;
-/// How many skipped runs are listed, and how far back.
+/// The number and the greatest age of the listed skipped runs.
 const SKIPS_MAX: u32 = 6;
 const SKIPS_MS: i64 = 7 * 86_400_000;
 

@@ -9,6 +9,7 @@ use warp::reply::Response;
 
 use crate::http::message::buffered::Buffered;
 use crate::http::pages::assets::hash;
+use crate::http::pages::preferences::BROWSER_ZONE_COOKIE;
 use crate::http::routes::find::{self, is_route};
 use crate::http::site::Site;
 use crate::ui;
@@ -52,7 +53,12 @@ pub fn take_cookies(site: &Site, headers: &mut HeaderMap) {
         return;
     }
     let suffix = cookie_suffix(site);
-    let own = |pair: &str| pair.split_once('=').and_then(|(name, value)| Some(format!("{}={value}", name.strip_suffix(&suffix)?)));
+    let own = |pair: &str| {
+        let (name, value) = pair.split_once('=')?;
+        // A script sets this one. It is the same for all sites.
+        let name = if name.trim() == BROWSER_ZONE_COOKIE { name } else { name.strip_suffix(&suffix)? };
+        Some(format!("{name}={value}"))
+    };
     rewrite(headers, COOKIE, |cookies| cookies.split(';').filter_map(own).collect::<Vec<_>>().join(";"));
 }
 

@@ -78,7 +78,7 @@ fn check_at(spec: &JobSpec, old: Option<&JobSpec>, now: UnixMs) -> Result<(), Mi
         return Err(Misfit::value("at", "`schedule` too", "one of `schedule` and `at`"));
     }
     if old.and_then(|old| old.at) != Some(at) && at < now + AT_AHEAD_MS {
-        let allowed = "a time at least 5 seconds ahead. To run a job now, use `job run`";
+        let allowed = "a time at least 5 seconds ahead. To run a job now, use `job run` or \"Run now\"";
         return Err(Misfit::value("at", format!("`{at}`; it is `{now}`"), allowed));
     }
     Ok(())

@@ -38,7 +38,7 @@ pub use super::certificates::key_text;
 
 /// The first byte of a TLS connection (RFC 8446, 5.1). The handshake without TLS begins with a letter.
 const TLS_FIRST_BYTE: u8 = 22;
-/// How many refusals wait for their reader. Older ones are lost, but workers retry.
+/// This many refusals wait for their reader. Older ones are lost, but workers retry.
 const REFUSED_MAX: usize = 64;
 
 pub struct Credentials {

@@ -13,10 +13,10 @@ const EXCERPT_BEFORE_CHARS: usize = 100;
 #[derive(Default)]
 pub struct Findings {
     pub matches: Vec<RunMatches>,
-    /// How much was searched.
+    /// The amount that was searched.
     pub runs: u64,
     pub bytes: u64,
-    /// How many runs have dropped output, and how many have output that can't be read now.
+    /// The number of runs with dropped output, and of those with output that can't be read now.
     pub cut_runs: u64,
     pub unreadable_runs: u64,
     /// Some runs of both kinds.

@@ -17,7 +17,7 @@ pub const TEXT_CHARS_MAX: usize = 256;
 /// The beginning of a line. Its text form is `offset.line.style`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Place {
-    /// How many bytes of output are before it.
+    /// The bytes of output before it.
     pub offset: u64,
     /// The number of the line.
     pub line: u64,

@@ -53,7 +53,7 @@ pub(crate) struct AuditPage<'a> {
     pub filters: Filters<'a>,
     /// The reason why the filters are not valid.
     pub wrong: Option<&'a str>,
-    /// How many records were searched, and the time of the oldest one.
+    /// The number of searched records, and the time of the oldest one.
     pub searched: Option<(usize, UnixMs)>,
     /// The queries of the first page, unless this is it, and of the next one.
     pub newest: Option<&'a str>,

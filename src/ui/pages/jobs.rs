@@ -59,7 +59,7 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                             a.button data-needs="admin" href={ "/ui/access?folder=" (folder) } { "Access" }
                         }
                         a.button data-needs="editor" href={ "/ui/import?folder=" (folder) } { "Import…" }
-                        a.button href={ "/ui/export?folder=" (folder) } { "Export" }
+                        a.button data-needs="editor" href={ "/ui/export?folder=" (folder) } { "Export" }
                         a.button.primary data-needs="editor" href={ "/ui/new?folder=" (folder) } { (icon("plus")) "New job" }
                     }
                 }
@@ -80,7 +80,7 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                     // Enter in a checkbox presses the first button of its form. Outside of a dialog, this one does nothing.
                     button hidden formmethod="dialog" {}
                     div data-live="jobs" { (table(page, clock)) }
-                    div.bulk role="group" aria-label="Selected jobs" {
+                    div.bulk data-needs="operator" role="group" aria-label="Selected jobs" {
                         p { "Selected jobs" }
                         button name="do" value="run" { (icon("run")) "Run now" }
                         button name="do" value="pause" { (icon("paused")) "Pause" }
@@ -102,10 +102,10 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
 
 const LAST: &[(&str, &str)] = &[
     ("", "Any last run"),
-    ("bad", "Failed or lost"),
+    ("bad", "Failed, timed out or lost"),
     ("succeeded", "Succeeded"),
     ("running", "Running"),
-    ("failed", "Failed"),
+    ("failed", "Failed with an error"),
     ("timed_out", "Timed out"),
     ("cancelled", "Cancelled"),
     ("unreachable", "Unreachable"),

@@ -116,6 +116,6 @@ fn report(screen: &Screen, all: &OutputSearch<Value>) {
         Some((at, cursor)) => {
             note(format_args!("searched {}, back to {}. To go on, add {}", runs(all.runs), screen.when(at), flag("--cursor", cursor)));
         }
-        None => note(format_args!("searched {}, back to the oldest one", runs(all.runs))),
+        None => note(format_args!("searched {}, back to the oldest that the filters allow", runs(all.runs))),
     }
 }

@@ -23,7 +23,7 @@ use crate::schedule::ZoneDataVersion;
 
 /// How often to check for troubles, so that each gets the time when it began.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// How often to query the database for its version, and for runs without a record.
+/// The pause between two queries for the version of the database, and for runs without a record.
 const UNEXPLAINED_EVERY: Duration = Duration::from_secs(30);
 const UNEXPLAINED_MAX: u32 = 10_000;
 const DAY_MS: i64 = 86_400_000;

@@ -16,7 +16,7 @@ use crate::store::{RunCursor, RunFilter, RunSelection, Scanned, StoreError};
 const AHEAD_MS_MAX: i64 = 60_000;
 /// How many runs are read at a time to find the retries of an instant.
 const RETRIES_PAGE_ROWS: u32 = 500;
-/// How many retries of the ledger are read for a page, and for how many runs the database is asked at once.
+/// The most retries that a page reads from the ledger, and the most queries that it sends at once.
 const LIVE_RETRIES_MAX: usize = 10_000;
 const AT_ONCE: usize = 4;
 

@@ -88,6 +88,8 @@ async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path:
     if let Some(at) = page.searched_to {
         reply::set(&mut response, HeaderName::from_static(SEARCHED_TO_HEADER), &at.to_string());
     }
-    reply::mark(&mut response, is_current, page.is_from_ledger);
+    // Clients of release 2 don't know pages that stop early, but they warn that runs are missing if they see this mark.
+    let is_cut_by_rights = page.searched_to.is_some() && selection.is_indexed();
+    reply::mark(&mut response, is_current, page.is_from_ledger || is_cut_by_rights);
     Ok(response)
 }

@@ -32,9 +32,9 @@ const LINES_MAX: u32 = 1_000;
 const TIME_MAX: Duration = Duration::from_secs(2);
 /// Output that takes longer to arrive counts as unreadable.
 const READ_TIME_MAX: Duration = Duration::from_secs(3);
-/// How many runs are listed at a time.
+/// One read lists this many runs.
 const LIST_ROWS: u32 = 500;
-/// How many runs with dropped output are named, and how many with unreadable output.
+/// At most this many runs with dropped output are named, and as many with unreadable output.
 const GAPS_MAX: u64 = 20;
 
 /// `GET /runs/search`

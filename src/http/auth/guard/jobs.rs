@@ -13,7 +13,7 @@ use crate::store::JobFilter;
 
 use super::checks::{EngineGuard, Outcome};
 
-/// How many new jobs are checked at once. A check may wait for the leader.
+/// This many new jobs are checked at once. A check may wait for the leader.
 const CHECKS_AT_ONCE: usize = 64;
 
 impl EngineGuard {

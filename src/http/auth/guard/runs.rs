@@ -10,7 +10,7 @@ use crate::store::{RunCursor, RunFilter, RunSelection, Scan, Scanned};
 
 use super::checks::{EngineGuard, Outcome};
 
-/// How many runs of the ledger are searched for those that the caller may see and has selected.
+/// This many runs of the ledger are searched for those that the caller may see and has selected.
 const LIVE_MAX: usize = 10_000;
 
 impl EngineGuard {

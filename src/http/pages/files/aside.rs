@@ -6,9 +6,9 @@ use tokio::sync::Semaphore;
 
 use crate::http::message::problem::Problem;
 
-/// How long a plan or an export may take, including its wait for others.
+/// The time limit of a plan or an export, including its wait for others.
 const WORK_S_MAX: u64 = 20;
-/// How many threads of this process work on documents at once.
+/// At most this many threads of this process work on documents at once.
 static THREADS: Semaphore = Semaphore::const_new(2);
 
 /// Runs pure work on another thread. It keeps its place until it ends, even if its caller has given up.

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
+use crate::documents::fields::cut;
 use crate::engine::api::JobChange;
 use crate::http::api::jobs::schedules;
 use crate::http::api::lookup;
@@ -18,13 +19,17 @@ use crate::http::pages::visit::Visit;
 use crate::model::input::fields::in_zone_of;
 use crate::model::input::tree::Document;
 use crate::model::jobs::namer::Namer;
-use crate::model::{Job, JobId, JobSpec, Role};
+use crate::model::{Job, JobId, JobRecord, JobSpec, Role};
 use crate::ui::pages::edit::{self, Input, JobForm, Mistake, Offers, Typed, View};
 use crate::ui::{self, Ahead, Clock, Draft, Wrong};
 use crate::views::jobs::Preview;
 
 use super::job::written;
 use super::offers::{mistake, offers, refused_targets};
+
+/// The version at which an edit began is sought among this many.
+const VERSIONS_MAX: u32 = 100;
+const VALUE_CHARS_SHOWN: usize = 120;
 
 /// How many runs the form shows.
 const RUNS_SHOWN: u32 = 5;
@@ -46,7 +51,8 @@ struct Editing<'a> {
 
 /// `GET /ui/new`: an empty form, or the copy of a job.
 pub async fn new(context: Arc<Context>, request: Request) -> Answer {
-    let mut fields = Map::new();
+    // The reader types times as the pages show them.
+    let mut fields = Map::from_iter([("time_zone".to_owned(), Visit::of(&context, &request.headers).clock.zone_id().into())]);
     if let Some(id) = request.query.value("copy", "the number of a job")? {
         let (Job { spec, .. }, _) = lookup::load(&context, JobId(id)).await?;
         // Other readers get `***` in place of some values, and the copy would run with that.
@@ -150,6 +156,7 @@ impl<'a> Editing<'a> {
             fields.entry("is_enabled").or_insert(job.spec.is_enabled.into());
         }
         mistakes.extend(edit::left_empty(JobSpec::schema(), &self.typed));
+        mistakes.extend(self.command_as_program(&fields));
         let spec = match job_json::parse_all(&fields, self.current.as_ref(), context.reading()) {
             Ok(spec) if mistakes.is_empty() => spec,
             parsed => {
@@ -173,12 +180,34 @@ impl<'a> Editing<'a> {
         };
         let mut mistakes = self.conflicts(&fields);
         if problem.status == StatusCode::PRECONDITION_FAILED {
+            let theirs = self.changes_of_others().await;
             self.revision = problem.members.revision;
-            mistakes.push(Mistake::at("", "Somebody changed the job while you edited it. Save again to replace their version."));
+            mistakes.push(Mistake::at(
+                "",
+                format!("Somebody changed the job while you edited it. {theirs}Save again to replace their version."),
+            ));
         } else if mistakes.is_empty() || problem.status.is_server_error() {
             mistakes.push(mistake(&problem));
         }
         Err((problem.status, mistakes))
+    }
+
+    /// Refuses a whole command line that was typed as the name of a program. The YAML view takes a path with spaces.
+    fn command_as_program(&self, fields: &Map<String, Value>) -> Option<Mistake> {
+        let exec = fields.get("exec").filter(|exec| self.current.as_ref().is_none_or(|job| json!(job.spec.exec) != **exec))?;
+        let is_line = matches!(exec.as_array()?.as_slice(), [Value::String(only)] if only.contains(' '));
+        let why = "put each argument on its own line, or choose Command. If the path of the program has a space, save it in the YAML view";
+        (is_line && self.view == View::Form).then(|| Mistake::at("exec", why))
+    }
+
+    /// A sentence for each field that has changed since the edit began. Empty if the history can't be read.
+    async fn changes_of_others(&self) -> String {
+        let Some(job) = &self.current else { return String::new() };
+        let records = lookup::revisions(self.visit.context, job.id, VERSIONS_MAX).await.unwrap_or_default();
+        let began = records.iter().find(|record| Some(record.revision) == self.revision).and_then(JobRecord::read_spec);
+        let (Some(old), Value::Object(new)) = (began.map(|spec| json!(spec)), json!(job.spec)) else { return String::new() };
+        let changed = new.iter().filter(|(name, value)| *name != "is_enabled" && old[*name] != **value);
+        changed.map(|(name, value)| format!("`{name}` is now {}. ", cut(&value.to_string(), VALUE_CHARS_SHOWN))).collect()
     }
 
     /// The refusals that the engine would give, one at a time and without their fields. They only explain a form that has failed, because

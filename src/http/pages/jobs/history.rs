@@ -18,9 +18,9 @@ const PARTS_MAX: i64 = 30;
 const RUNS_OF_PART: u32 = 20;
 const PARTS_MS: [i64; 8] = [STEP_MS, 3 * STEP_MS, HOUR_MS, 2 * HOUR_MS, 3 * HOUR_MS, 6 * HOUR_MS, 12 * HOUR_MS, 24 * HOUR_MS];
 const HOUR_MS: i64 = 3_600_000;
-/// How many parts are read at the same time.
+/// This many parts are read at the same time.
 const AT_ONCE: usize = 4;
-/// How many unexplained runs of all jobs are searched for those of this one.
+/// This many unexplained runs of all jobs are searched for those of this one.
 const UNEXPLAINED_MAX: u32 = 1_000;
 
 pub async fn read(visit: &Visit<'_>, job: JobId, period: Period) -> Result<History, Problem> {

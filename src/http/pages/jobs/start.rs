@@ -41,10 +41,14 @@ pub async fn submit(context: &Context, form: &Form) -> Answer {
     for name in form.fields.iter().filter_map(|(field, _)| field.strip_prefix(VALUE)).filter(|name| !declared.contains_key(*name)) {
         wrong.push(format!("The job no longer declares `{name}`. Open the form again."));
     }
+    let from = match form.text("from").parse() {
+        Ok(id) => history::run(&context.store, &context.engine, RunId(id)).await.ok().flatten(),
+        Err(_) => None,
+    };
     let mut given = Map::new();
     for (name, default) in declared {
-        // Browsers send each line break as CRLF.
-        let value = form.get(&format!("{VALUE}{name}")).map(|value| value.replace("\r\n", "\n"));
+        let shown = from.as_ref().and_then(|run| run.parameters.get(name)).or(default.as_ref());
+        let value = form.get(&format!("{VALUE}{name}")).map(|sent| typed(sent, shown));
         let value = value.filter(|value| default.is_some() || !value.is_empty());
         match (value, default, form.all(UNSET).any(|unset| unset == name)) {
             (None, None, false) => wrong.push(format!("`{name}` needs a value. Enter one, or choose to run without it.")),
@@ -59,6 +63,12 @@ pub async fn submit(context: &Context, form: &Form) -> Answer {
     let RunNow { parameters } = json::read(Map::from_iter([("parameters".to_owned(), given.into())]), &context.present())?;
     let run = context.engine.trigger(job.id, parameters, context.caller.requester(None)).await?.run;
     Ok(reply::redirect(&format!("/ui/runs/{}", run.id)))
+}
+
+/// Browsers send each line break as CRLF. A value that the user has not changed keeps its own line breaks.
+fn typed(sent: &str, shown: Option<&String>) -> String {
+    let plain = |text: &str| text.replace("\r\n", "\n").replace('\r', "\n");
+    shown.filter(|shown| plain(shown) == plain(sent)).cloned().unwrap_or_else(|| plain(sent))
 }
 
 /// Refuses to run a job without the form if one of its parameters has no default.

@@ -83,7 +83,7 @@ async fn marks(visit: &Visit<'_>, recent: &[Run]) -> Vec<Run> {
     marks
 }
 
-/// How many runs were due in the last 24 hours and have no record.
+/// Counts the runs that were due in the last 24 hours and have no record.
 async fn unexplained(context: &Context) -> usize {
     let (first, end) = last_day(context.now_to_show());
     context.store.unexplained(start_of(first), start_of(end), fates::UNEXPLAINED_MAX).await.map_or(0, |runs| runs.len())

@@ -17,7 +17,7 @@ use crate::ui::Clock;
 use crate::ui::pages::audit::{AuditPage, Filters, page};
 
 pub const PARAMETERS: &[&str] = &["who", "action", "object", "since", "until", "cursor"];
-/// How many records a page shows, how many it searches at most, and how many it reads at once.
+/// The most records that a page shows, searches, and reads at once.
 const SHOWN: usize = 100;
 const SEARCHED_MAX: usize = 20_000;
 const BATCH: usize = 1_000;

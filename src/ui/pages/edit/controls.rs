@@ -14,7 +14,7 @@ use super::content::mistake::{Mistake, capital, sentence};
 use super::content::typed::{SECRET, Typed, UNSET};
 use super::offers::Offers;
 
-/// How many errors the list on top names.
+/// The list on top names this many errors.
 const LISTED_MAX: usize = 50;
 /// A longer text scrolls.
 const TEXT_ROWS_MAX: usize = 20;

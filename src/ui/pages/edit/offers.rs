@@ -9,7 +9,7 @@ use crate::ui::widgets::plural;
 
 use super::content::field::{Field, TARGETS};
 
-/// How many workers or labels a hint names.
+/// A hint names this many workers or labels.
 const NAMED_MAX: usize = 6;
 
 #[derive(Default)]

@@ -18,7 +18,7 @@ use super::history::{History, Period, sum};
 const WIDTH: i64 = 1_440;
 /// With up to this many runs a day, one row has room for all days.
 const FEW_A_DAY: usize = 4;
-/// How many runs are links with a tooltip. Older ones are only drawn.
+/// This many runs are links with a tooltip. Older ones are only drawn.
 const MARKS_MAX: usize = 150;
 
 struct Row {

@@ -10,7 +10,7 @@ use crate::ui::widgets::{button, icon, linked, mark, plural, prose, query_value,
 
 use super::history::History;
 
-/// How much of a command the head shows. The definition has all of it.
+/// The head cuts a longer command. The definition has all of it.
 const LINES_SHOWN: usize = 6;
 const CHARS_SHOWN: usize = 600;
 
@@ -25,7 +25,7 @@ pub struct JobPage<'a> {
     pub runs: &'a [Run],
     /// The latest run that was not skipped.
     pub last: Option<Run>,
-    /// How many workers take runs, and have the labels that the job needs.
+    /// The number of workers that take runs, and have the labels that the job needs.
     pub workers: usize,
     /// The notifications, with inherited ones. It has no targets if the reader may not know them.
     pub rule: Option<Rule>,
@@ -105,7 +105,7 @@ fn actions(job: &Job) -> Markup {
                 summary.button { "More" }
                 div {
                     a data-needs="editor" href={ "/ui/new?copy=" (job.id) } { "Copy…" }
-                    a href={ "/ui/export?job=" (job.id) } { "Export" }
+                    a data-needs="editor" href={ "/ui/export?job=" (job.id) } { "Export" }
                     a href={ "/ui/why?job=" (job.id) } { "Why didn’t it run?" }
                     a.delete data-needs="editor" href={ "/ui/jobs/" (job.id) "/delete" } { "Delete…" }
                 }

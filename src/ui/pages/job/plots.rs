@@ -1,4 +1,4 @@
-//! How long the runs of a job took, and how late they started: one dot for each run.
+//! The duration and the lateness of the runs of a job: one dot for each run.
 
 use std::collections::BTreeSet;
 

@@ -40,6 +40,7 @@ pub fn start(page: &StartPage, clock: &Clock) -> Markup {
             }
             form.fields method="post" action="/ui/do" {
                 input type="hidden" name="job" value=(job.id);
+                @if let Some(run) = page.from { input type="hidden" name="from" value=(run.id); }
                 @for (index, (name, default)) in declared.iter().enumerate() {
                     (parameter(index, name, default.as_deref(), page.from.and_then(|run| run.parameters.get(name))))
                 }

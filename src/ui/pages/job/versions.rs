@@ -10,7 +10,7 @@ use crate::ui::time::Clock;
 use super::head::{JobPage, Tab, head};
 use super::lines::{Line, compare};
 
-/// How many unchanged lines are shown on each side of a change.
+/// This many unchanged lines are shown on each side of a change.
 const CONTEXT_LINES: usize = 2;
 
 /// The job as a document for `apply`, without the fields that have their defaults.
@@ -35,7 +35,7 @@ pub fn definition(page: &JobPage, text: &str, clock: &Clock) -> Markup {
             section.definition aria-label="Definition" {
                 header {
                     p { "Version " (job.revision) ", since " (clock.when(job.updated_at)) ", " (clock.zone_words()) ". Missing fields have their defaults." }
-                    a.button href={ "/ui/export?job=" (job.id) } { "Export" }
+                    a.button data-needs="editor" href={ "/ui/export?job=" (job.id) } { "Export" }
                 }
                 pre {
                     @for line in text.split_inclusive('\n') {

@@ -20,7 +20,7 @@ pub fn findings(findings: &Findings, text: &str, retries: &[Run], is_continued: 
             @match &findings.stop {
                 Some((at, _)) => { ", back to " (moment(*at, clock)) }
                 None if findings.is_from_ledger => {}
-                None => ", back to the oldest one",
+                None => ", back to the oldest that the filters allow",
             }
             ". Times are in " (clock.zone_words()) "."
         }

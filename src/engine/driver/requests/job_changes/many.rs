@@ -42,7 +42,7 @@ impl EngineHandle {
     }
 }
 
-/// How many of the first changes fit into one entry: at least one. A job that needs a higher level than the cluster has would fail the
+/// The number of first changes that fit into one entry: at least one. A job that needs a higher level than the cluster has would fail the
 /// whole entry, so it shares none with the others.
 fn fitting(waiting: &[(usize, Prepared)], level: u32) -> usize {
     let is_too_new = |prepared: &Prepared| prepared.commands[0].level() > level;

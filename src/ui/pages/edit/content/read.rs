@@ -96,7 +96,10 @@ fn read_ticks(field: &Field, typed: &Typed, mistakes: &mut Vec<Mistake>) -> Opti
     let ticked: Vec<&str> = typed.all(&field.path).iter().flat_map(|text| words::list(text)).collect();
     let is_none = typed.get(&field.part("none")).is_some();
     if is_none && !ticked.is_empty() {
-        mistakes.push(Mistake::at(&field.path, "the last tick excludes all others. Remove it, or them"));
+        mistakes.push(Mistake::at(
+            &field.path,
+            "the last choice stands for none, so it can't be combined with others. Untick it, or the others",
+        ));
     }
     (is_none || !ticked.is_empty()).then(|| ticked.into())
 }
