@@ -156,7 +156,6 @@ impl<'a> Editing<'a> {
             fields.entry("is_enabled").or_insert(job.spec.is_enabled.into());
         }
         mistakes.extend(edit::left_empty(JobSpec::schema(), &self.typed));
-        mistakes.extend(self.command_as_program(&fields));
         let spec = match job_json::parse_all(&fields, self.current.as_ref(), context.reading()) {
             Ok(spec) if mistakes.is_empty() => spec,
             parsed => {
@@ -190,14 +189,6 @@ impl<'a> Editing<'a> {
             mistakes.push(mistake(&problem));
         }
         Err((problem.status, mistakes))
-    }
-
-    /// Refuses a whole command line that was typed as the name of a program. The YAML view takes a path with spaces.
-    fn command_as_program(&self, fields: &Map<String, Value>) -> Option<Mistake> {
-        let exec = fields.get("exec").filter(|exec| self.current.as_ref().is_none_or(|job| json!(job.spec.exec) != **exec))?;
-        let is_line = matches!(exec.as_array()?.as_slice(), [Value::String(only)] if only.contains(' '));
-        let why = "put each argument on its own line, or choose Command. If the path of the program has a space, save it in the YAML view";
-        (is_line && self.view == View::Form).then(|| Mistake::at("exec", why))
     }
 
     /// A sentence for each field that has changed since the edit began. Empty if the history can't be read.

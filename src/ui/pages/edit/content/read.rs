@@ -61,6 +61,11 @@ pub fn read(field: &Field, typed: &Typed, known: Option<&Value>, mistakes: &mut 
         }
         Widget::Number(_) => number(text),
         Widget::Numbers => words::list(text).map(number).collect(),
+        Widget::Lines if path == "exec" && text.contains(' ') && text.trim_end().lines().count() == 1 => {
+            let why = "put each argument on its own line, or choose Command. For a program with a space in its path, use the YAML view";
+            mistakes.push(Mistake::at(path, why));
+            return None;
+        }
         Widget::Lines => text.lines().filter(|line| !line.is_empty()).collect(),
         _ if kind == Some(SECRET) => json!({"secret": trim(text)}),
         _ if kind.is_none() && form::takes_secret(schema) => form::value_of_text(schema, text),
