@@ -14,6 +14,7 @@ use crate::ui::Clock;
 use super::auth::caller::Caller;
 use super::auth::guard::{EngineGuard, StoreGuard};
 use super::auth::refusals::Refusals;
+use super::cache::concerns::Concerns;
 use super::cache::forms::RecentForms;
 use super::cache::refreshes::Refreshes;
 use super::limits::budget::Budget;
@@ -41,6 +42,7 @@ impl Deref for Context {
 /// State that all callers share.
 pub(crate) struct ServerState {
     pub refreshes: Refreshes,
+    pub concerns: Concerns,
     pub recent_forms: RecentForms,
     pub settings: Settings,
     pub site: Site,
@@ -73,6 +75,7 @@ impl Context {
             bodies,
             answers,
             refreshes: Refreshes::default(),
+            concerns: Concerns::default(),
             recent_forms: RecentForms::default(),
             stopping,
         };

@@ -53,6 +53,18 @@ fn a_failing_job_says_since_when_and_counts_a_run_with_retries_once() {
 }
 
 #[test]
+fn an_entry_follows_the_runs_of_its_job() {
+    let server = TestServer::start();
+    server.create("job", json!({}));
+    let skipped = Run { reason: Some(Reason::Overlap), ..run(3, 1, RunState::Skipped) };
+    let steps = [(failed(1), "Since 14:13:21"), (failed(2), "2 runs in a row"), (skipped, "3 runs in a row")];
+    for (run, text) in steps.into_iter().chain([(run(4, 1, RunState::Succeeded), "All is well")]) {
+        server.record(&[run]);
+        assert!((0..2).all(|_| server.get("/ui/").text().contains(text)), "{text}");
+    }
+}
+
+#[test]
 fn a_job_that_failed_last_week_still_needs_attention() {
     let at = failed(1).scheduled_at - 7 * 86_400_000;
     let page = overview(&[Run { id: RunId::at(at, 1), scheduled_at: at, ..failed(1) }]);

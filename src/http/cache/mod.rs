@@ -1,6 +1,7 @@
 //! What the server remembers for a short time, for all callers.
 //!
-//! - `refreshes`: pages that browsers refresh. `forms`: the responses to recent forms.
+//! - `refreshes`: pages that browsers refresh. `forms`: the responses to recent forms. `concerns`: the failing jobs of the overview.
 
+pub mod concerns;
 pub mod forms;
 pub mod refreshes;

@@ -7,6 +7,7 @@ use futures::future::try_join_all;
 
 use crate::http::api::lookup;
 use crate::http::api::runs::output::Reader;
+use crate::http::cache::concerns::{Found, Key};
 use crate::http::message::problem::Problem;
 use crate::http::pages::visit::Visit;
 use crate::model::runs::output::last_line;
@@ -33,14 +34,13 @@ pub struct Attention {
 }
 
 /// `recent` are the bad runs of the last day, newest first. A job that failed before them stays in the list, unless it is paused.
-pub async fn find(visit: &Visit<'_>, recent: &[Run]) -> Result<Attention, Problem> {
+pub async fn find<'a>(visit: &Visit<'_>, recent: &'a [Run]) -> Result<Attention, Problem> {
     let states = [RunState::Failed, RunState::TimedOut, RunState::Lost];
     let earlier = visit.context.store.failing_jobs(&states, JobId(0), JOBS_EXAMINED_MAX as u32).await.unwrap_or_default();
-    let earlier = earlier.into_iter().filter_map(|id| visit.job(id)).filter(|job| job.spec.is_enabled).map(|job| (job, None));
     let mut seen = HashSet::new();
-    let recent = recent.iter().filter(|run| went_wrong(run) && seen.insert(run.job_id));
-    let mut suspects: Vec<(Job, Option<&Run>)> = recent.filter_map(|run| Some((visit.job(run.job_id)?, Some(run)))).collect();
-    suspects.extend(earlier.filter(|(job, _)| !seen.contains(&job.id)));
+    let mut suspects: Vec<_> =
+        recent.iter().filter(|run| went_wrong(run) && seen.insert(run.job_id)).map(|run| (run.job_id, Some(run))).collect();
+    suspects.extend(earlier.into_iter().filter(|job| !seen.contains(job)).map(|job| (job, None)));
 
     let (mut found, mut examined, mut has_more) = (Vec::new(), 0, false);
     for some in suspects.chunks(SHOWN) {
@@ -48,17 +48,24 @@ pub async fn find(visit: &Visit<'_>, recent: &[Run]) -> Result<Attention, Proble
         if has_more {
             break;
         }
+        let current =
+            |(job, bad): &(JobId, Option<&'a Run>)| Some((visit.job(*job).filter(|job| bad.is_some() || job.spec.is_enabled)?, *bad));
+        let (jobs, bad): (Vec<Job>, Vec<Option<&Run>>) = some.iter().filter_map(current).unzip();
         // One query rules out most jobs that have recovered.
-        let jobs: Vec<Job> = some.iter().map(|(job, _)| job.clone()).collect();
-        let last = lookup::last_runs(visit.context, &jobs).await?.newest;
-        let has_recovered = |job: &Job, bad: Option<&Run>| {
-            last.get(&job.id)
-                .is_some_and(|last| last.state == RunState::Succeeded && bad.is_none_or(|bad| RunCursor::of(last) > RunCursor::of(bad)))
-        };
-        let left: Vec<JobId> = some.iter().filter(|(job, bad)| !has_recovered(job, *bad)).map(|(job, _)| job.id).collect();
+        let last = lookup::last_runs(visit.context, &jobs).await?;
+        let mut left = Vec::new();
+        for (job, bad) in jobs.iter().zip(bad) {
+            let newest = last.newest.get(&job.id);
+            let is_recovery = |run: &Run| run.state == RunState::Succeeded && bad.is_none_or(|bad| RunCursor::of(run) > RunCursor::of(bad));
+            // An open run hides the end of the one before it, and without the database, the history is incomplete.
+            let is_settled = !last.is_from_ledger && newest.is_some_and(|run| run.state.is_final());
+            if !newest.is_some_and(is_recovery) {
+                left.push((job.id, is_settled.then(|| [newest, bad].map(|run| run.map(|run| (run.id, run.state))))));
+            }
+        }
         examined += left.len();
         for jobs in left.chunks(AT_ONCE) {
-            found.extend(try_join_all(jobs.iter().map(|job| examine(visit, *job))).await?.into_iter().flatten());
+            found.extend(try_join_all(jobs.iter().map(|(job, key)| remembered(visit, *job, *key))).await?.into_iter().flatten());
         }
     }
     found.sort_by_key(|(run, _)| std::cmp::Reverse(RunCursor::of(run)));
@@ -67,7 +74,22 @@ pub async fn find(visit: &Visit<'_>, recent: &[Run]) -> Result<Attention, Proble
     Ok(Attention { runs, concerns, has_more })
 }
 
-async fn examine(visit: &Visit<'_>, job: JobId) -> Result<Option<(Run, Concern)>, Problem> {
+/// Without a key, the job is examined anew.
+async fn remembered(visit: &Visit<'_>, job: JobId, key: Option<Key>) -> Result<Found, Problem> {
+    if let Some(found) = key.and_then(|key| visit.context.concerns.get(job, &key)) {
+        return Ok(found);
+    }
+    let found = examine(visit, job).await?;
+    // The output may arrive later.
+    let is_whole =
+        found.as_ref().is_none_or(|(run, concern)| !concern.is_retried && (run.output_bytes == 0 || concern.last_line.is_some()));
+    if let Some(key) = key.filter(|_| is_whole) {
+        visit.context.concerns.put(job, key, found.clone());
+    }
+    Ok(found)
+}
+
+async fn examine(visit: &Visit<'_>, job: JobId) -> Result<Found, Problem> {
     let of_job = |states: &[RunState]| RunFilter { job: Some(job), states: states.to_vec(), ..RunFilter::default() };
     let runs = visit.runs(&of_job(&[&BAD[..], &[RunState::Succeeded]].concat()), RUNS_OF_JOB).await?;
     let Some((run, mut concern)) = Concern::of(&runs, runs.len() == RUNS_OF_JOB as usize) else { return Ok(None) };
