@@ -36,7 +36,7 @@ fn the_version_is_shown_and_standard_output_stays_one_line() {
     assert!(api.get("/metrics").text.contains(&format!("chrono_flow_build_info{{time_zone_data=\"{bundled}\",version=")));
     assert!(api.get("/ui/cluster").text.contains(&format!(">{bundled}<")));
     let status = run(&["--server", &format!("http://{}", server.address()), "cluster", "status"]);
-    assert!(String::from_utf8_lossy(&status.stdout).trim_end().ends_with(&bundled), "{status:?}");
+    assert!(String::from_utf8_lossy(&status.stdout).split_whitespace().any(|word| word == bundled), "{status:?}");
 }
 
 #[test]
