@@ -250,7 +250,9 @@ impl User {
         }
         self.trail.push((self.browser.path(), button.to_owned()));
         self.pressed.insert(self.browser.eval(&format!("({MEANING})({element})")).as_str().unwrap().to_owned());
-        let is_scripted = self.browser.eval(&format!("{element}.matches('[method=post] *') && !{element}.closest('[data-plain]')"));
+        // With scripts, the buttons of rows send nothing.
+        let is_scripted =
+            self.browser.eval(&format!("{element}.matches('[method=post] :not([name$=_row])') && !{element}.closest('[data-plain]')"));
         let is_held = is_scripted == true && self.way != Way::WithoutScripts;
         if is_held {
             self.browser.eval(HOLD);
