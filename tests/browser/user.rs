@@ -93,6 +93,8 @@ pub struct User {
     mouse: Value,
     pub seen: BTreeSet<String>,
     pub pressed: BTreeSet<String>,
+    /// The address that the user opened last.
+    opened: String,
     /// The page and the selector of each pressed button.
     pub trail: Vec<(String, String)>,
 }
@@ -113,6 +115,7 @@ impl User {
             mouse: Value::Null,
             seen: BTreeSet::new(),
             pressed: BTreeSet::new(),
+            opened: String::new(),
             trail: Vec::new(),
         }
     }
@@ -157,6 +160,7 @@ impl User {
     pub fn prepare(&mut self, form: &Form) {
         if !form.page.is_empty() {
             self.browser.go(&form.page);
+            self.opened.clone_from(&form.page);
         }
         self.wait(&has(&form.button));
         self.look();
@@ -248,7 +252,7 @@ impl User {
         if self.browser.eval(&format!("{element}.matches('input')")) == true {
             return self.browser.with_enter(button);
         }
-        self.trail.push((self.browser.path(), button.to_owned()));
+        self.trail.push((self.opened.clone(), button.to_owned()));
         self.pressed.insert(self.browser.eval(&format!("({MEANING})({element})")).as_str().unwrap().to_owned());
         // With scripts, the buttons of rows send nothing.
         let is_scripted =
