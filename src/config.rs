@@ -70,6 +70,8 @@ pub struct Execution {
     pub slots: u32,
     pub labels: BTreeMap<String, String>,
     pub drain_s: u64,
+    /// Commands outlive this process for so long. 0: they end with it.
+    pub keep_runs_s: u64,
     /// Folders, and the users that their jobs may run as. If empty, all jobs run as the server's own user.
     pub run_as: Vec<(String, String)>,
     /// The user that a server started as root changes to.
@@ -241,12 +243,14 @@ impl Execution {
             guardian_exe: "/proc/self/exe".into(),
             secrets_dir: self.secrets_dir.clone(),
             drain_ms: self.drain_s * 1000,
+            keep_runs_ms: self.keep_runs_s * 1000,
             spool_bytes_max: SPOOL_BYTES_MAX_DEFAULT,
         }
     }
 
     fn validate(&self) -> Checked {
         within("slots", self.slots.into(), 1, limits::WORKER_SLOTS_MAX.into(), "")?;
+        within("keep-runs-s", self.keep_runs_s.into(), 0, 86_400, " s")?;
         within("drain-s", self.drain_s.into(), 0, 86_400, " s")
     }
 }
@@ -339,7 +343,16 @@ mod tests {
     }
 
     fn execution() -> Execution {
-        Execution { slots: 64, labels: BTreeMap::new(), drain_s: 10, run_as: Vec::new(), user: None, setuid: None, secrets_dir: None }
+        Execution {
+            slots: 64,
+            labels: BTreeMap::new(),
+            drain_s: 10,
+            keep_runs_s: 0,
+            run_as: Vec::new(),
+            user: None,
+            setuid: None,
+            secrets_dir: None,
+        }
     }
 
     fn http() -> HttpConfig {

@@ -108,6 +108,8 @@ pub struct AgentConfig {
     pub secrets_dir: Option<PathBuf>,
     /// How long runs may continue after a call of `drain`.
     pub drain_ms: u64,
+    /// Commands outlive the agent for so long. 0: they end with it.
+    pub keep_runs_ms: u64,
     /// Maximum size of output that waits for the database.
     pub spool_bytes_max: u64,
 }

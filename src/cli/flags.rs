@@ -208,6 +208,11 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_DRAIN_S", value_name = "S", value_parser = values::seconds)]
     pub(super) drain_s: Option<u64>,
 
+    /// How long running commands outlive this process after SIGTERM or a crash, in seconds. The next process in the data directory takes
+    /// them over. [default: 0]
+    #[arg(long, env = "CHRONO_FLOW_KEEP_RUNS_S", value_name = "S", value_parser = values::seconds)]
+    pub(super) keep_runs_s: Option<u64>,
+
     /// How many days the history keeps. [default: 30]
     #[arg(long, env = "CHRONO_FLOW_HISTORY_DAYS", value_name = "DAYS", value_parser = values::days)]
     pub(super) history_days: Option<u32>,

@@ -197,6 +197,7 @@ impl Flags {
             slots: self.slots.unwrap_or(limits::WORKER_SLOTS_DEFAULT),
             labels: self.labels.iter().cloned().collect::<BTreeMap<_, _>>(),
             drain_s: self.drain_s.unwrap_or(DRAIN_S_DEFAULT),
+            keep_runs_s: self.keep_runs_s.unwrap_or(0),
             run_as: self.run_as.clone(),
             user: self.user.clone(),
             setuid: match (self.no_new_privileges, self.allow_setuid) {
@@ -268,11 +269,12 @@ impl Flags {
         ]
     }
 
-    fn of_execution(&self) -> [(&'static str, bool); 7] {
+    fn of_execution(&self) -> [(&'static str, bool); 8] {
         [
             ("slots", self.slots.is_some()),
             ("label", !self.labels.is_empty()),
             ("drain-s", self.drain_s.is_some()),
+            ("keep-runs-s", self.keep_runs_s.is_some()),
             ("run-as", !self.run_as.is_empty()),
             ("user", self.user.is_some()),
             ("no-new-privileges", self.no_new_privileges == Some(true)),

@@ -2,6 +2,7 @@
 //!
 //! - `standalone`, `controller`, `worker`: the three roles.
 //! - `setup`: the steps that they share. `self_check`: troubles of the process itself, such as its certificates and its disk.
+//! - `own_secret`: the cluster secret of a server without `--role`.
 //! - `greeting`: the address of the pages, and a first example.
 //! - `system_zones`: notices that the system has newer time zone data.
 //! - `worker_identity`: the key and the certificate of an invited worker.
@@ -10,6 +11,7 @@
 pub mod controller;
 mod greeting;
 pub mod healthcheck;
+mod own_secret;
 pub mod self_check;
 pub mod setup;
 pub mod standalone;

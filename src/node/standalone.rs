@@ -24,17 +24,22 @@ use uuid::Uuid;
 
 use crate::agent::guardian::Waiting;
 use crate::agent::{self, Agent};
-use crate::config::{Execution, StandaloneConfig};
+use crate::config::{Execution, RpcConfig, SecretConfig, StandaloneConfig};
 use crate::consensus::{self, NoPeers, NodeConfig};
 use crate::engine::api::{ClusterApi, EngineSlot};
-use crate::engine::driver::{self, EngineHandle, IN_PROCESS, Machine, NobodyElse};
+use crate::engine::driver::{self, EngineHandle, IN_PROCESS, Machine, NobodyElse, Peers};
 use crate::http;
 use crate::model::{ClusterId, NodeId, WorkerId};
-use crate::node::greeting;
 use crate::node::self_check::SelfCheck;
-use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, give_back_memory, take_data_dir};
+use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, cluster_secret, credentials, give_back_memory, take_data_dir};
+use crate::node::{greeting, own_secret};
 use crate::os::shutdown::Shutdown;
+use crate::rpc::auth::credentials::Credentials;
+use crate::rpc::auth::handshake::Name;
+use crate::rpc::auth::secret::ClusterSecret;
 use crate::rpc::link::{Connection, Dial};
+use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
+use crate::rpc::services::wire::Refusal;
 use crate::store::ClusterBinding;
 use crate::store::sqlite::SqliteStore;
 use crate::tls::certificate::ShownCertificate;
@@ -60,6 +65,9 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     let started = std::time::Instant::now();
     let data_dir = config.data_dir.clone();
     let _lock = take_data_dir(&data_dir)?;
+    let secret_file = SecretConfig::File(own_secret::ensure(&data_dir)?);
+    let (credentials, renewal) = credentials(&RpcConfig::default(), &secret_file, cluster_secret(&secret_file)?, Name::Controller(NODE))?;
+    let _renewal = AbortOnDropHandle::new(tokio::spawn(renewal));
     let certificate = api_certificate(&config.http, None, "")?;
     let premises = Arc::new(SelfCheck {
         data_dir: data_dir.clone(),
@@ -104,7 +112,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     }
     let to_worker = Arc::new(ToWorker(Arc::downgrade(&agent)));
     let (engine, tasks) =
-        driver::start(engine_config, store.clone(), node.clone(), shared, to_worker, Arc::new(NobodyElse), shutdown.clone());
+        driver::start(engine_config, store.clone(), node.clone(), shared, to_worker, Arc::new(Alone { credentials }), shutdown.clone());
     to_engine.0.send_replace(Some(engine.clone()));
     let _watching = AbortOnDropHandle::new(tokio::spawn(premises.watch(engine.clone())));
 
@@ -194,6 +202,27 @@ async fn recorded(engine: &EngineHandle) {
     let patience = tokio::time::Instant::now() + RECORD_WAIT;
     while engine.unrecorded() > 0 && tokio::time::Instant::now() < patience {
         tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+/// The only controller of its cluster.
+struct Alone {
+    credentials: Arc<Credentials>,
+}
+
+#[async_trait]
+impl Peers for Alone {
+    async fn propose(&self, to: NodeId, commands: Vec<u8>) -> io::Result<Result<Proposed, Refusal>> {
+        NobodyElse.propose(to, commands).await
+    }
+    async fn change_members(&self, to: NodeId, wish: MembersWish) -> io::Result<Result<(), Refusal>> {
+        NobodyElse.change_members(to, wish).await
+    }
+    async fn pulse(&self, of: NodeId) -> io::Result<Pulse> {
+        NobodyElse.pulse(of).await
+    }
+    fn secret(&self) -> Option<Arc<ClusterSecret>> {
+        self.credentials.secret()
     }
 }
 

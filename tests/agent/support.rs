@@ -51,6 +51,7 @@ pub fn config(data_dir: &Path) -> AgentConfig {
         guardian_exe: PathBuf::from(env!("CARGO_BIN_EXE_chrono-flow")),
         secrets_dir: None,
         drain_ms: 60_000,
+        keep_runs_ms: 0,
         spool_bytes_max: SPOOL_BYTES_MAX_DEFAULT,
     }
 }

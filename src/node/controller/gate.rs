@@ -14,6 +14,7 @@ use crate::model::NodeId;
 use crate::peers::{CallError, PeerCalls, PeerRequests, PeerServer};
 use crate::rpc::auth::credentials::{Caller, Credentials};
 use crate::rpc::auth::handshake::{Name, Service};
+use crate::rpc::auth::secret::ClusterSecret;
 use crate::rpc::link::Connection;
 use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::services::wire::Refusal;
@@ -89,6 +90,8 @@ impl PeerRequests for ForPeers {
 pub struct ToPeers {
     pub calls: PeerCalls,
     pub credentials: Arc<Credentials>,
+    /// The secret at the start. It counts if the certificates come from a company's authority.
+    pub secret: Option<Arc<ClusterSecret>>,
 }
 
 fn answer<T>(result: Result<T, CallError>) -> io::Result<Result<T, Refusal>> {
@@ -112,5 +115,8 @@ impl Peers for ToPeers {
     }
     fn authority(&self) -> Option<[u8; 32]> {
         self.credentials.authority()
+    }
+    fn secret(&self) -> Option<Arc<ClusterSecret>> {
+        self.credentials.secret().or_else(|| self.secret.clone())
     }
 }

@@ -39,6 +39,7 @@ use crate::peers::founding::{self, Founding};
 use crate::peers::{PeerCalls, PeerLinks};
 use crate::rpc::auth::credentials::Credentials;
 use crate::rpc::auth::handshake::{Name, Service};
+use crate::rpc::auth::secret::ClusterSecret;
 use crate::rpc::tcp::dial::TcpDial;
 use crate::rpc::tcp::listen::Listener;
 use crate::store::postgres::{PostgresConfig, PostgresStore};
@@ -74,6 +75,7 @@ struct Surroundings {
     config: ControllerConfig,
     store: Arc<PostgresStore>,
     credentials: Arc<Credentials>,
+    secret: Option<Arc<ClusterSecret>>,
     dial: TcpDial,
     cluster: watch::Sender<Option<ClusterId>>,
     slot: Arc<EngineSlot>,
@@ -101,7 +103,7 @@ async fn serve(config: ControllerConfig) -> Result<()> {
     let secret = cluster_secret(&config.cluster_secret)?;
     let host = config.cluster[&config.node_id].rsplit_once(':').map_or("", |(host, _)| host);
     let certificate = api_certificate(&config.http, secret.as_deref(), host)?;
-    let (credentials, renewal) = credentials(&config.rpc, &config.cluster_secret, secret, Name::Controller(config.node_id))?;
+    let (credentials, renewal) = credentials(&config.rpc, &config.cluster_secret, secret.clone(), Name::Controller(config.node_id))?;
     let _renewal = AbortOnDropHandle::new(tokio::spawn(renewal));
     let premises = Arc::new(SelfCheck {
         data_dir: config.data_dir.clone(),
@@ -133,7 +135,7 @@ async fn serve(config: ControllerConfig) -> Result<()> {
         })
     };
     let earlier = Arc::new(upgrade::Postgres(store.clone()));
-    let surroundings = Surroundings { config, store, credentials, dial, cluster, slot, gate, premises, earlier, answer_peers };
+    let surroundings = Surroundings { config, store, credentials, secret, dial, cluster, slot, gate, premises, earlier, answer_peers };
     let started = tokio::select! {
         started = surroundings.start() => Some(started),
         () = signals.next() => None,
@@ -197,7 +199,7 @@ impl Surroundings {
         let links = PeerLinks::start(config.node_id, config.cluster.clone(), queues, Arc::new(node.clone()), &self.dial);
         let engine_config = config.engine.clone();
         let workers = self.dial.to(Service::Worker);
-        let peers = Arc::new(ToPeers { calls, credentials: self.credentials.clone() });
+        let peers = Arc::new(ToPeers { calls, credentials: self.credentials.clone(), secret: self.secret.clone() });
         let (engine, tasks) = driver::start(engine_config, self.store.clone(), node.clone(), shared, workers, peers, shutdown.clone());
         self.gate.open(node.clone(), engine.clone());
         let watching = futures::future::join(self.premises.clone().watch(engine.clone()), self.gate.clone().note_refusals(engine.clone()));

@@ -134,6 +134,11 @@ impl Credentials {
         }
     }
 
+    /// The cluster secret in its current state, if the certificate of this node comes from it.
+    pub(crate) fn secret(&self) -> Option<Arc<ClusterSecret>> {
+        self.proof().secret.clone()
+    }
+
     /// Whether this node can check others at all.
     pub fn are_any(&self) -> bool {
         self.proof().tls.is_some()

@@ -2,13 +2,14 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
 
 use crate::model::NodeId;
 use crate::model::worker::NodeVersion;
 use crate::os::lock::Locked;
+use crate::rpc::auth::secret::ClusterSecret;
 use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::services::wire::Refusal;
 use crate::schedule::ZoneDataVersion;
@@ -24,6 +25,14 @@ pub trait Peers: Send + Sync + 'static {
     async fn pulse(&self, of: NodeId) -> io::Result<Pulse>;
     /// The key of the certificate authority that workers check controllers by. None if workers can't be invited.
     fn authority(&self) -> Option<[u8; 32]> {
+        None
+    }
+    /// The cluster secret in its current state. None if this controller has none.
+    fn secret(&self) -> Option<Arc<ClusterSecret>> {
+        None
+    }
+    /// The address at which workers reach a server without `--role`. None if it takes no workers, and for members of a cluster.
+    fn own_address(&self) -> Option<String> {
         None
     }
 }
