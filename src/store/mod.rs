@@ -28,6 +28,7 @@ pub mod postgres;
 mod reader;
 mod scan;
 pub mod sqlite;
+pub(crate) mod transfer;
 mod writer;
 
 pub use error::{Result, StoreError};

@@ -16,6 +16,10 @@ pub enum Mutation {
     DecidesWhileImporting,
     /// PROTOCOL A5: a new ledger decides from now on, without a gap.
     BeginsNow,
+    /// PROTOCOL A6: a restored ledger decides while it is on hold.
+    DecidesOnHold,
+    /// PROTOCOL A6: a restored ledger admits workers while it is on hold.
+    AdmitsOnHold,
     /// PROTOCOL B1: a leader decides before it has applied an entry of its own term.
     LicenceAtElection,
     /// PROTOCOL B2: a decision is applied even if it is outdated.
@@ -68,6 +72,8 @@ pub enum Mutation {
     SilenceIsProof,
     /// PROTOCOL D2: the next attempt begins as soon as the session is closed.
     RetriesAtOnce,
+    /// PROTOCOL D3: the leader gives up a run that its guardian may still keep.
+    GivesUpKeptRun,
     /// PROTOCOL E1: the worker does not remember revoked runs.
     NoTombstone,
     /// PROTOCOL E1: after a restart of the process, the worker forgets that the journal lacks records.
@@ -78,6 +84,10 @@ pub enum Mutation {
     SpoolDeletedEarly,
     /// PROTOCOL E5: the leader acknowledges an end when it is proposed.
     AcknowledgesProposals,
+    /// PROTOCOL E6: a worker takes over a kept run, and does not name it when it opens its session.
+    KeptRunNotNamed,
+    /// PROTOCOL E6: a kept run goes on although the ledger has closed it.
+    KeepsClosedRun,
     /// PROTOCOL F1: an older row replaces a newer one.
     UnguardedRow,
     /// PROTOCOL F1: a ledger writes to a database that a later one has claimed.
@@ -86,6 +96,10 @@ pub enum Mutation {
     RecordedBeyond,
     /// PROTOCOL F6: the recorder does not compare the position in the database.
     PositionNotCompared,
+    /// PROTOCOL F8: a new ledger begins without the settings of the database.
+    BeginsWithoutSettings,
+    /// PROTOCOL F8: the seal of the whole set is not checked, so an old row counts again.
+    SetNotSealed,
     /// PROTOCOL G1: the others listen to a voter with a wiped disk.
     WipedVoterVotes,
     /// PROTOCOL H2: controllers don't compare their clocks.

@@ -21,13 +21,17 @@
 
 mod check;
 mod deciding;
+mod dialing;
 mod founding;
 mod joining;
+mod keeping;
 mod launch;
 mod lists;
 mod members;
 mod overlap;
 mod recording;
 mod requests;
+mod restoring;
+mod sealing;
 mod start_time;
 mod taking_back;

@@ -22,6 +22,7 @@ mod wait;
 #[path = "../support/witness.rs"]
 mod witness;
 
+mod backup;
 mod balance;
 mod crash;
 mod damage;
@@ -32,7 +33,9 @@ mod explained;
 mod exporter;
 mod far_side;
 mod first_steps;
+mod fleet;
 mod isolation;
+mod kept;
 mod like_curl;
 mod logs;
 mod mailed;
@@ -46,6 +49,7 @@ mod providers;
 mod python;
 mod requests;
 mod restart;
+mod sealed;
 mod second;
 mod services;
 mod sign_in;

@@ -24,6 +24,7 @@ mod runs;
 mod schema;
 mod sift;
 mod sql;
+pub(crate) mod transfer;
 
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -20,6 +20,7 @@ mod output;
 mod queue;
 mod runs;
 mod sql;
+pub(crate) mod transfer;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

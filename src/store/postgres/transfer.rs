@@ -1,0 +1,1 @@
+//! Reads and writes the whole record, for a backup and a restore.

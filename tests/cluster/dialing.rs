@@ -1,0 +1,1 @@
+//! Workers only dial out.

@@ -1,0 +1,1 @@
+//! A restart of a worker keeps its runs.

@@ -1,0 +1,1 @@
+//! A backup moves one server into a cluster, and back.

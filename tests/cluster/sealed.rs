@@ -1,0 +1,1 @@
+//! The database and the secret are a whole backup.

@@ -1,0 +1,1 @@
+//! Orders over connections that the worker makes (PROTOCOL C8).

@@ -1,0 +1,1 @@
+//! Runs that outlive their worker (PROTOCOL E6, D3).

@@ -1,0 +1,1 @@
+//! A ledger that begins from a backup (PROTOCOL A6).

@@ -1,0 +1,1 @@
+//! Settings in the database (PROTOCOL F8).

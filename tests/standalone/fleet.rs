@@ -1,0 +1,1 @@
+//! One server takes workers.
