@@ -22,6 +22,9 @@ const ELECTION_TIMEOUT_MS_MAX: u64 = 60_000;
 /// Maximum number of controllers in a cluster. More would only make commits slower.
 const CONTROLLERS_MAX: usize = 9;
 
+/// The default of `--rpc-listen` on a worker.
+pub(crate) const WORKER_LISTEN_DEFAULT: &str = "127.0.0.1:50051";
+
 /// Secrets come from environment variables or files, never from the command line, which all users of the machine can read.
 pub const CLUSTER_SECRET_VARIABLE: &str = "CHRONO_FLOW_CLUSTER_SECRET";
 pub const INVITATION_VARIABLE: &str = "CHRONO_FLOW_INVITATION";
@@ -88,6 +91,10 @@ pub struct StandaloneConfig {
     pub http: HttpConfig,
     pub engine: EngineConfig,
     pub execution: Execution,
+    /// The address on which the server listens for workers. None if it takes no others.
+    pub rpc_listen: Option<String>,
+    /// The address at which workers reach it. None: `rpc_listen`, or the name of this host if that is a wildcard.
+    pub rpc_advertise: Option<String>,
 }
 
 /// The source of a secret: the cluster secret or an invitation.
@@ -142,10 +149,13 @@ pub struct ControllerConfig {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct WorkerConfig {
+    /// Empty: the invited name, or else that of the host.
     pub name: String,
+    /// Empty: those of the invitation, and later those that the leader names.
     pub controllers: Vec<String>,
+    /// With `controllers`, the worker listens here for as long as the cluster may have controllers of release 2.
     pub rpc_listen: String,
-    /// The address of this worker for the leader.
+    /// The address of this worker for such controllers.
     pub rpc_advertise: String,
     pub rpc: RpcConfig,
     /// None if the worker was invited, or if it uses plain text on loopback.
@@ -164,6 +174,8 @@ impl Config {
             Config::Standalone(config) => {
                 config.http.validate()?;
                 config.engine.validate()?;
+                config.rpc_listen.iter().try_for_each(|place| address("rpc-listen", place, 0))?;
+                config.rpc_advertise.iter().try_for_each(|place| advertised(place, "workers reach this server"))?;
                 config.execution.validate()
             }
             Config::Controller(config) => config.validate(),
@@ -285,7 +297,7 @@ impl ControllerConfig {
 
 impl WorkerConfig {
     fn validate(&self) -> Checked {
-        if !WorkerId::is_name(&self.name) {
+        if !self.name.is_empty() && !WorkerId::is_name(&self.name) {
             return Err(format!("--node-id is not a valid worker name; allowed: 1 to {} characters without `/`", limits::NAME_CHARS_MAX));
         }
         if self.invitation != SecretConfig::None && (self.cluster_secret != SecretConfig::None || self.rpc.files.is_some()) {
@@ -293,20 +305,22 @@ impl WorkerConfig {
                 "a worker with an invitation needs no cluster secret and no --rpc-cert-file. Remove them, or remove the invitation".into(),
             );
         }
-        if self.controllers.is_empty() {
-            return Err("--controllers is empty. List all controllers: HOST:PORT,HOST:PORT,HOST:PORT".into());
-        }
         self.controllers.iter().try_for_each(|place| address("controllers", place, 1))?;
         address("rpc-listen", &self.rpc_listen, 0)?;
-        address("rpc-advertise", &self.rpc_advertise, 1)?;
-        let host = self.rpc_advertise.rsplit_once(':').map_or("", |(host, _)| host);
-        if ["0.0.0.0", "[::]"].contains(&host) {
-            return Err(format!(
-                "--rpc-advertise is `{}`; set it to the host name or IP address at which controllers reach this worker",
-                self.rpc_advertise
-            ));
+        if !self.controllers.is_empty() {
+            advertised(&self.rpc_advertise, "controllers reach this worker")?;
         }
         self.execution.validate()
+    }
+}
+
+fn advertised(place: &str, purpose: &str) -> Checked {
+    address("rpc-advertise", place, 1)?;
+    match place.rsplit_once(':') {
+        Some(("0.0.0.0" | "[::]", _)) => {
+            Err(format!("--rpc-advertise is `{place}`; set it to the host name or IP address at which {purpose}"))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -360,7 +374,14 @@ mod tests {
     }
 
     fn standalone() -> StandaloneConfig {
-        StandaloneConfig { data_dir: "data".into(), http: http(), engine: engine(), execution: execution() }
+        StandaloneConfig {
+            data_dir: "data".into(),
+            http: http(),
+            engine: engine(),
+            execution: execution(),
+            rpc_listen: None,
+            rpc_advertise: None,
+        }
     }
 
     fn controller() -> ControllerConfig {
@@ -450,7 +471,7 @@ mod tests {
         assert!(
             says(WorkerConfig { rpc_advertise: "0.0.0.0:50051".into(), ..worker() }).contains("at which controllers reach this worker")
         );
-        assert!(says(WorkerConfig { controllers: Vec::new(), ..worker() }).contains("--controllers"));
+        assert!(says(WorkerConfig { controllers: vec!["a".into()], ..worker() }).contains("--controllers"));
         assert!(says(WorkerConfig { name: "a/b".into(), ..worker() }).contains("--node-id"));
     }
 }

@@ -11,6 +11,11 @@ use crate::testing;
 /// for monitors and about hung runs.
 const LEVEL_MAX: u32 = 4;
 
+/// From this level on, every controller sends its orders over the connections of the workers, so no worker needs a port.
+pub(crate) const WORKERS_DIAL_OUT: u32 = 4;
+/// The level of a worker that does not name one: release 2.
+pub(crate) const OF_OLDEST_WORKER: u32 = 3;
+
 released_paths!(level);
 
 /// The highest level that this process reads and proposes. A build for tests can pretend to be an earlier version, so that they can upgrade

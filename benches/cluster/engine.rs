@@ -201,7 +201,8 @@ impl Leader {
         loop {
             let worker = self.ledger.session(session).context("the worker's session")?.clone();
             let outstanding = self.core.staging.outstanding(session);
-            let health = Health { session: worker, limits: None, takes_work: true, answers: true, is_full: false, outstanding };
+            let health =
+                Health { session: worker, level: u32::MAX, limits: None, takes_work: true, answers: true, is_full: false, outstanding };
             let mut fleet = Fleet { sessions: HashMap::from([(session, health)]) };
             let Some(command) = self.core.plan(&self.ledger, now, &mut fleet, false).first else { return Ok(fires) };
             if let Command::Decide(decide) = &command {

@@ -60,7 +60,7 @@ use crate::model::{JobId, Origin, Outcome, OutputPart, RunId, RunState, Stream, 
 use cluster::calls::Caller;
 use cluster::links::Links;
 use cluster::rpc_link::RpcLink;
-use cluster::service::{Connections, WorkerService};
+use cluster::service::Server;
 use datadir::DataDir;
 use driver::{Driver, Parts};
 use guardian::{Guardian, Waiting};
@@ -97,7 +97,7 @@ pub struct AgentConfig {
     pub worker: WorkerId,
     /// The agent locks this directory, and creates it if necessary.
     pub data_dir: PathBuf,
-    /// The address of this worker for the controllers.
+    /// The address at which this worker listens. Empty if it only dials out.
     pub address: String,
     pub labels: BTreeMap<String, String>,
     /// Maximum number of concurrent commands.
@@ -118,7 +118,7 @@ pub struct AgentConfig {
 pub struct Agent {
     shared: Arc<AgentContext>,
     drain_ms: u64,
-    connections: Connections,
+    server: Server,
     shutdown: CancellationToken,
     fatal: watch::Receiver<Option<String>>,
     thread: Option<std::thread::JoinHandle<()>>,
@@ -187,8 +187,9 @@ impl Agent {
         cluster::tasks::start(shared.clone(), report_queue, move |task| {
             drop(tokio::spawn(for_tasks.clone().run_until_cancelled_owned(task)))
         });
+        let server = Server::new(shared.requests.clone(), shared.status.clone(), shutdown.clone());
         let thread = Some(thread);
-        Ok(Agent { shared, drain_ms: config.drain_ms, connections: Connections::default(), shutdown, fatal, thread })
+        Ok(Agent { shared, drain_ms: config.drain_ms, server, shutdown, fatal, thread })
     }
 
     /// Serves a connection that a controller has opened, until it closes. When the leader uses a newer connection, orders over this one no
@@ -196,12 +197,17 @@ impl Agent {
     ///
     /// The task continues even if its handle is dropped.
     pub fn serve(&self, io: impl Io) -> JoinHandle<()> {
-        let service = WorkerService {
-            requests: self.shared.requests.clone(),
-            connection: self.connections.next(),
-            status: self.shared.status.clone(),
-        };
-        tokio::spawn(cluster::service::serve(io, service, self.shutdown.clone()))
+        tokio::spawn(self.server.serve(io, Duration::MAX))
+    }
+
+    /// Opens a connection to each controller with `dial`, and serves it like one that the controller has opened.
+    pub(crate) fn offer(&self, dial: Arc<dyn Dial>) {
+        let offers = cluster::offers::run(self.shared.clone(), dial, self.server.clone());
+        tokio::spawn(self.shutdown.clone().run_until_cancelled_owned(offers));
+    }
+
+    pub(crate) fn context(&self) -> Arc<AgentContext> {
+        self.shared.clone()
     }
 
     /// The current state of the agent.

@@ -403,6 +403,21 @@ pub enum WorkerCommand {
         #[arg(long)]
         undo: bool,
     },
+    /// Change the labels of a worker, without a restart. The change overrides its --label.
+    Label {
+        /// The --node-id of the worker.
+        #[arg(value_name = "WORKER")]
+        name: String,
+        /// The labels to add or to replace.
+        #[arg(value_name = "NAME=VALUE", value_parser = values::label, value_delimiter = ',', required_unless_present_any = ["remove", "reset"])]
+        labels: Vec<(String, String)>,
+        /// Remove this label (repeatable).
+        #[arg(long, value_name = "NAME", value_delimiter = ',')]
+        remove: Vec<String>,
+        /// First undo all earlier changes.
+        #[arg(long)]
+        reset: bool,
+    },
     /// Create an invitation for a worker, and print it. It can't be shown again.
     Invite {
         /// The --node-id of the worker. `web-*` is for all names that start with `web-`.
@@ -411,7 +426,7 @@ pub enum WorkerCommand {
         /// Allow the worker only jobs in this folder and its subfolders (repeatable).
         #[arg(long = "folder", value_name = "FOLDER")]
         folders: Vec<String>,
-        /// Allow the worker to have this label (repeatable).
+        /// Give the worker this label (repeatable).
         #[arg(long = "label", value_name = "NAME=VALUE", value_parser = values::label)]
         labels: Vec<(String, String)>,
         /// How many workers may use the invitation.

@@ -18,7 +18,7 @@ pub struct Flags {
     pub(super) role: Option<String>,
 
     /// The folder with all data. Keep it across restarts. The server creates it if it is missing.
-    /// [default: ./chrono-flow-data/standalone, or ./chrono-flow-data/ROLE-NODE_ID]
+    /// [default: ./chrono-flow-data/standalone, ./chrono-flow-data/worker, or with --node-id ./chrono-flow-data/ROLE-NODE_ID]
     #[arg(long, env = "CHRONO_FLOW_DATA_DIR", value_name = "DIR")]
     pub(super) data_dir: Option<PathBuf>,
 
@@ -94,7 +94,7 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_DEFAULT_TIME_ZONE", value_name = "ZONE")]
     pub(super) default_time_zone: Option<String>,
 
-    /// The number of a controller, from 1, or the name of a worker.
+    /// The number of a controller, from 1, or the name of a worker. [default for a worker: the invited name, else that of the host]
     #[arg(long, env = "CHRONO_FLOW_NODE_ID", value_name = "ID", help_heading = "Cluster")]
     pub(super) node_id: Option<String>,
 
@@ -102,16 +102,19 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_CLUSTER", value_name = "ID=HOST:PORT,…", help_heading = "Cluster")]
     pub(super) cluster: Option<String>,
 
-    /// Worker: the addresses of all controllers: HOST:PORT,HOST:PORT,HOST:PORT
+    /// Worker: the addresses of all controllers: HOST:PORT,HOST:PORT,HOST:PORT. [default: those in the invitation, and later those
+    /// that the leader names]
     #[arg(long, env = "CHRONO_FLOW_CONTROLLERS", value_name = "HOST:PORT,…", help_heading = "Cluster")]
     pub(super) controllers: Option<String>,
 
-    /// The address on which this node listens for other nodes. Without a cluster secret, it must be loopback.
+    /// The address on which this node listens for other nodes. Without a cluster secret, it must be loopback. With this flag, a server
+    /// without --role takes workers. A worker listens only with --controllers, and only while its cluster is being upgraded.
     /// [default: controller 127.0.0.1:12000, worker 127.0.0.1:50051]
     #[arg(long, env = "CHRONO_FLOW_RPC_LISTEN", value_name = "HOST:PORT", help_heading = "Cluster")]
     pub(super) rpc_listen: Option<String>,
 
-    /// Worker: the address at which controllers reach this worker. [default: --rpc-listen]
+    /// The address at which workers reach a server without --role, or older controllers a worker. [default: --rpc-listen. If a server
+    /// listens on all addresses: the name of its host]
     #[arg(long, env = "CHRONO_FLOW_RPC_ADVERTISE", value_name = "HOST:PORT", help_heading = "Cluster")]
     pub(super) rpc_advertise: Option<String>,
 

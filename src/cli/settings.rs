@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use crate::config::{
     CLUSTER_SECRET_VARIABLE, Config, ControllerConfig, Execution, HttpConfig, HttpTls, INVITATION_VARIABLE, RpcConfig, SecretConfig,
-    Secrets, Setuid, StandaloneConfig, WorkerConfig,
+    Secrets, Setuid, StandaloneConfig, WORKER_LISTEN_DEFAULT, WorkerConfig,
 };
 use crate::engine::core::{FATES_PER_ENTRY_MAX, Settings};
 use crate::engine::driver::EngineConfig;
@@ -71,16 +71,20 @@ impl Flags {
 
     fn standalone(self) -> Result<Config, String> {
         self.refuse("needs --role", &[&self.of_cluster()[..], &self.of_controller()[..], &self.of_worker_alone()[..]].concat())?;
+        self.refuse("needs --rpc-listen", &[("rpc-advertise", self.rpc_advertise.is_some() && self.rpc_listen.is_none())])?;
         Ok(Config::Standalone(StandaloneConfig {
             data_dir: self.data_dir.clone().unwrap_or_else(|| "./chrono-flow-data/standalone".into()),
             http: self.http(),
             engine: self.engine(),
             execution: self.execution(),
+            rpc_listen: self.rpc_listen.clone(),
+            rpc_advertise: self.rpc_advertise.clone(),
         }))
     }
 
     fn controller(self, secrets: Secrets) -> Result<Config, String> {
         self.refuse("is not a flag of a controller", &[&self.of_worker_alone()[..], &self.of_execution()[..]].concat())?;
+        self.refuse("is not a flag of a controller", &[("rpc-advertise", self.rpc_advertise.is_some())])?;
         let id = self.node_id.as_deref().ok_or("--node-id is missing. Give this controller a number, from 1")?;
         let node_id: NodeId = id.parse().map_err(|_| format!("--node-id is `{id}`; for a controller, it must be a number, from 1"))?;
         let cluster = self.cluster.as_deref().ok_or("--cluster is missing. List all controllers: 1=HOST:PORT,2=HOST:PORT,3=HOST:PORT")?;
@@ -105,14 +109,19 @@ impl Flags {
 
     fn worker(self, secrets: Secrets) -> Result<Config, String> {
         self.refuse("is not a flag of a worker", &[&self.of_controller()[..], &self.of_engine()[..]].concat())?;
-        let name = self.node_id.clone().ok_or("--node-id is missing. Give this worker a unique name")?;
-        let controllers =
-            self.controllers.as_deref().ok_or("--controllers is missing. List all controllers: HOST:PORT,HOST:PORT,HOST:PORT")?;
-        let rpc_listen = self.rpc_listen.clone().unwrap_or_else(|| "127.0.0.1:50051".into());
+        let places = self.controllers.iter().flat_map(|list| list.split(',')).map(str::trim);
+        let controllers: Vec<String> = places.filter(|place| !place.is_empty()).map(str::to_owned).collect();
+        let empty =
+            [("node-id", self.node_id.as_deref() == Some("")), ("controllers", self.controllers.is_some() && controllers.is_empty())];
+        self.refuse("is empty. Give it a value, or leave it out", &empty)?;
+        let rpc_listen = self.rpc_listen.clone().unwrap_or_else(|| WORKER_LISTEN_DEFAULT.into());
         Ok(Config::Worker(WorkerConfig {
-            data_dir: self.data_dir_of("worker", &name),
-            name,
-            controllers: controllers.split(',').map(str::trim).filter(|place| !place.is_empty()).map(str::to_owned).collect(),
+            data_dir: match &self.node_id {
+                Some(name) => self.data_dir_of("worker", name),
+                None => self.data_dir.clone().unwrap_or_else(|| "./chrono-flow-data/worker".into()),
+            },
+            name: self.node_id.clone().unwrap_or_default(),
+            controllers,
             rpc_advertise: self.rpc_advertise.clone().unwrap_or_else(|| rpc_listen.clone()),
             rpc_listen,
             rpc: self.rpc()?,
@@ -210,10 +219,9 @@ impl Flags {
     }
 
     /// The flags of both cluster roles.
-    fn of_cluster(&self) -> [(&'static str, bool); 7] {
+    fn of_cluster(&self) -> [(&'static str, bool); 6] {
         [
             ("node-id", self.node_id.is_some()),
-            ("rpc-listen", self.rpc_listen.is_some()),
             ("cluster-secret-file", self.cluster_secret_file.is_some()),
             ("rpc-plain", self.rpc_plain.is_some()),
             ("rpc-ca-file", self.rpc_ca_file.is_some()),
@@ -261,12 +269,8 @@ impl Flags {
         ]
     }
 
-    fn of_worker_alone(&self) -> [(&'static str, bool); 3] {
-        [
-            ("controllers", self.controllers.is_some()),
-            ("rpc-advertise", self.rpc_advertise.is_some()),
-            ("invitation-file", self.invitation_file.is_some()),
-        ]
+    fn of_worker_alone(&self) -> [(&'static str, bool); 2] {
+        [("controllers", self.controllers.is_some()), ("invitation-file", self.invitation_file.is_some())]
     }
 
     fn of_execution(&self) -> [(&'static str, bool); 8] {

@@ -1,12 +1,16 @@
 //! Chooses the worker for a run: the one with the fewest outstanding runs for each slot, among those that take runs, have the labels, and
 //! may run jobs of this folder. Workers that are full or don't acknowledge orders are used only if there is no other. Pure.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::ledger::Session;
+use crate::level::level_max;
 use crate::model::jobs::folder::folders_of;
+use crate::model::jobs::spec_text::level_of;
 use crate::model::rights::invitation;
+use crate::model::worker::selects;
 use crate::model::{JobSpec, Reason, SessionId, WorkerLimits, has_labels};
 
 /// The state of the open sessions, in addition to the ledger.
@@ -18,6 +22,8 @@ pub struct Fleet {
 #[derive(Clone, PartialEq, Debug)]
 pub struct Health {
     pub session: Arc<Session>,
+    /// The highest level of jobs that the worker can run.
+    pub level: u32,
     /// Limits of an invited worker.
     pub limits: Option<WorkerLimits>,
     /// The worker is in contact, not draining, has no trouble, and its clock is right.
@@ -30,14 +36,24 @@ pub struct Health {
     pub outstanding: u32,
 }
 
-/// Whether a worker with these labels and folders may run a job. No folders: all jobs. The plan counts slots by the same rule.
+/// Whether a worker with these labels and folders may run a job, whatever its name is. No folders: all jobs.
 pub fn may_run(job: &JobSpec, labels: &BTreeMap<String, String>, folders: &[Box<str>]) -> bool {
     has_labels(job, labels) && invitation::allow(folders, &job.name)
 }
 
+/// Tells whether a worker can take a run of this job now.
+fn taker_of(job: &JobSpec) -> impl Fn(&Health) -> bool {
+    // Costly, and needed only while there are older workers.
+    let level = LazyCell::new(|| level_of(job));
+    move |health| {
+        let is_allowed = health.matches(job) && invitation::allow(health.folders(), &job.name);
+        health.takes_work && health.session.slots > 0 && is_allowed && (health.level >= level_max() || health.level >= *level)
+    }
+}
+
 impl Health {
-    fn may_take(&self, job: &JobSpec) -> bool {
-        self.takes_work && self.session.slots > 0 && may_run(job, &self.session.labels, self.folders())
+    fn matches(&self, job: &JobSpec) -> bool {
+        selects(&job.worker_selector, &self.session.worker, &self.session.labels)
     }
 
     /// The folders whose jobs this worker may run. Empty: all jobs.
@@ -59,7 +75,8 @@ impl Fleet {
     }
 
     fn choose_among(&mut self, job: &JobSpec, is_candidate: impl Fn(&Health) -> bool) -> Option<SessionId> {
-        let candidates = self.sessions.iter_mut().filter(|(_, health)| health.may_take(job) && is_candidate(health));
+        let may_take = taker_of(job);
+        let candidates = self.sessions.iter_mut().filter(|(_, health)| may_take(health) && is_candidate(health));
         let (id, health) = candidates.min_by(|(a_id, a), (b_id, b)| {
             let a_load = u64::from(a.outstanding) * u64::from(b.session.slots);
             let b_load = u64::from(b.outstanding) * u64::from(a.session.slots);
@@ -77,7 +94,8 @@ impl Fleet {
 
     /// Takes a free slot of another worker that can run this job. Returns whether there was one.
     pub fn take_room_beside(&self, session: SessionId, job: &JobSpec, room: &mut BTreeMap<SessionId, u32>) -> bool {
-        let may_take = |id: &SessionId| *id != session && self.sessions.get(id).is_some_and(|health| health.may_take(job));
+        let is_taker = taker_of(job);
+        let may_take = |id: &SessionId| *id != session && self.sessions.get(id).is_some_and(&is_taker);
         match room.iter_mut().find(|(id, free)| **free > 0 && may_take(id)) {
             Some((_, free)) => {
                 *free -= 1;
@@ -89,7 +107,8 @@ impl Fleet {
 
     /// The workers that can run this job, if all of them are full.
     pub fn full_workers(&self, job: &JobSpec) -> Option<BTreeSet<SessionId>> {
-        let able = || self.sessions.iter().filter(|(_, health)| health.may_take(job));
+        let may_take = taker_of(job);
+        let able = || self.sessions.iter().filter(|(_, health)| may_take(health));
         let is_full = able().next().is_some() && able().all(|(_, health)| health.outstanding >= health.session.slots);
         is_full.then(|| able().map(|(id, _)| *id).collect())
     }
@@ -97,9 +116,13 @@ impl Fleet {
     /// Explains why no worker has taken a run. `holders` names the jobs that use all slots, if that is the reason.
     pub fn why_nobody(&self, job: &JobSpec, waited_ms: i64, holders: Option<&str>) -> (Reason, String) {
         let s = waited_ms / 1000;
-        let mut fitting = self.sessions.values().filter(|health| has_labels(job, &health.session.labels)).peekable();
+        let mut fitting = self.sessions.values().filter(|health| health.matches(job)).peekable();
         let whom = if fitting.peek().is_some() {
-            if fitting.any(|health| invitation::allow(health.folders(), &job.name)) {
+            let allowed = fitting.filter(|health| invitation::allow(health.folders(), &job.name));
+            if let Some(newest) = allowed.map(|health| health.level).max() {
+                if newest < level_of(job) {
+                    return (Reason::NoWorker, format!("all workers for this job had a version that is too old for it, for {s} s"));
+                }
                 let cause = match holders {
                     Some(holders) => format!("for {s} s, {holders} used all slots of the workers for this job"),
                     None => format!("all workers for this job were busy for {s} s"),
@@ -154,7 +177,15 @@ mod tests {
             };
             (
                 SessionId(*id),
-                Health { session: Arc::new(session), limits: None, takes_work: *takes_work, answers: true, is_full: false, outstanding: 0 },
+                Health {
+                    session: Arc::new(session),
+                    level: level_max(),
+                    limits: None,
+                    takes_work: *takes_work,
+                    answers: true,
+                    is_full: false,
+                    outstanding: 0,
+                },
             )
         };
         Fleet { sessions: workers.iter().map(health).collect() }
@@ -186,6 +217,24 @@ mod tests {
         assert_eq!(choose(&[("zone", "eu")]), Some(1));
         assert_eq!(choose(&[("zone", "us")]), None);
         assert_eq!(choose(&[("zone", "")]), None);
+    }
+
+    #[test]
+    fn the_label_worker_is_the_name_unless_a_worker_has_such_a_label() {
+        let mut fleet = fleet(&[(1, 9, true, &[]), (2, 1, true, &[]), (3, 1, true, &[("worker", "big")])]);
+        let chosen = ["w2", "big", "w3"].map(|name| fleet.choose(&job("x", &[("worker", name)])).map(|id| id.0));
+        assert_eq!(chosen, [Some(2), Some(3), None]);
+    }
+
+    #[test]
+    fn a_job_that_needs_a_newer_worker_is_never_placed_on_an_older_one() {
+        let mut fleet = fleet(&[(1, 64, true, &[]), (2, 1, true, &[])]);
+        fleet.sessions.get_mut(&SessionId(1)).unwrap().level = 2;
+        let newer = JobSpec { overlap: crate::model::Overlap::QueueAll, ..job("x", &[]) };
+        assert!((0..3).all(|_| fleet.choose(&newer) == Some(SessionId(2))));
+        fleet.sessions.remove(&SessionId(2));
+        assert_eq!((fleet.choose(&newer), fleet.choose(&JobSpec::default())), (None, Some(SessionId(1))));
+        assert!(fleet.why_nobody(&newer, 1, None).1.contains("too old"));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use crate::model::jobs::folder::is_path;
 use super::apply::invitations::{INVITATION, INVITED_WORKER};
 use super::apply::notifications::{ANNOUNCEMENTS, TARGET};
 use super::command::{Change, Command, Fate, WaitingFate};
+use super::labels::WORKER_LABELS;
 use super::state::{ACCESS, FOLDER, TOKEN};
 
 /// The first byte of every entry. A controller does not start if it can't read the version of an entry in its log.
@@ -20,6 +21,7 @@ impl Command {
         match self {
             Command::Raise { level } => *level,
             Command::Put { kind, .. } if [ACCESS, ANNOUNCEMENTS, FOLDER, INVITATION, INVITED_WORKER, TARGET, TOKEN].contains(&&**kind) => 3,
+            Command::Put { kind, .. } if **kind == *WORKER_LABELS => 4,
             Command::Put { .. } => 2,
             Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } | Command::Tell(_) => 3,
             Command::ForgetOutput { .. } => 3,

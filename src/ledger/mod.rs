@@ -16,11 +16,12 @@
 //! `engine` decides what to do with this state. The workers know the state of running processes.
 //!
 //! - `state`: the ledger, with `packed` jobs and the `messages` to send. `command`: the ways to change it. `apply`: their rules.
-//! - `entry` and `snapshot`: commands and state as bytes.
+//! - `entry` and `snapshot`: commands and state as bytes. `labels`: those of a worker, as admins have changed them.
 
 mod apply;
 mod command;
 mod entry;
+mod labels;
 mod messages;
 mod packed;
 mod snapshot;
@@ -33,6 +34,7 @@ pub use command::{
     NotificationUpdate, Reply, Request, Skip, WaitingFate, Write, Written,
 };
 pub use entry::{EntryError, decode_entry, encode_entry};
+pub use labels::WORKER_LABELS;
 pub use messages::{About, Message};
 pub use packed::{Definition, Head, PackedJob};
 pub use snapshot::SnapshotError;

@@ -9,6 +9,10 @@ use serde::{Deserialize, Serialize};
 use super::text::shell::operand;
 use super::{ClusterId, NotInvited, UnixMs, WorkerId};
 
+/// The name of the worker inside a server without `--role`.
+pub(crate) const OWN_WORKER: &str = "standalone";
+/// In a `worker_selector`, this label stands for the name of each worker that has no such label.
+pub(crate) const NAME_LABEL: &str = "worker";
 /// A reason repeats at most this much of a worker's label.
 const LABEL_CHARS_MAX: usize = 300;
 
@@ -34,10 +38,13 @@ pub enum WorkerState {
 pub struct WorkerInfo {
     /// The name of the worker.
     pub id: WorkerId,
-    /// The address at which controllers reach the worker.
+    /// The address at which the worker listens for controllers of release 2. Empty if it only dials out.
     pub address: String,
     /// The labels of the worker.
     pub labels: BTreeMap<String, String>,
+    /// The names of the labels that an admin has set or removed. For these, `--label` of the worker has no effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changed_labels: Vec<String>,
     /// The worker may only run the jobs of these folders. Empty: all jobs.
     pub folders: Vec<Box<str>>,
     /// How many commands the worker runs at once.
@@ -70,6 +77,7 @@ impl WorkerInfo {
             id,
             address: String::new(),
             labels: BTreeMap::new(),
+            changed_labels: Vec::new(),
             folders: Vec::new(),
             slots: 0,
             running: 0,
@@ -83,9 +91,44 @@ impl WorkerInfo {
         }
     }
 
+    /// Whether it matches the `worker_selector` of the job.
+    pub(crate) fn matches(&self, job: &super::JobSpec) -> bool {
+        selects(&job.worker_selector, &self.id, &self.labels)
+    }
+
     /// Whether it has a session, and responds.
     pub(crate) fn is_connected(&self) -> bool {
         !matches!(self.state, WorkerState::Unreachable | WorkerState::Refused)
+    }
+}
+
+/// A change of the labels of a worker.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[schemars(example = serde_json::json!({"set": {"zone": "eu"}, "remove": ["gpu"]}))]
+pub struct LabelChange {
+    /// The labels to add or to replace.
+    #[serde(default)]
+    #[schemars(schema_with = "super::jobs::spec::labels")]
+    pub set: BTreeMap<String, String>,
+    /// The names of the labels to remove.
+    #[serde(default)]
+    #[schemars(length(max = super::limits::LABELS_MAX))]
+    pub remove: Vec<String>,
+    /// First undo all earlier changes, so that the worker has the labels that it has started with.
+    #[serde(default)]
+    pub reset: bool,
+}
+
+/// By the name of a label: its new value, or None if it is removed.
+type Overrides = BTreeMap<String, Option<String>>;
+
+impl LabelChange {
+    /// `is_own` tells whether the worker has started with a label. Only these need a note that they are removed.
+    pub(crate) fn applied_to(self, mut overrides: Overrides, is_own: impl Fn(&str) -> bool) -> Overrides {
+        overrides.retain(|name, _| !self.reset && !self.remove.contains(name));
+        overrides.extend(self.remove.into_iter().filter(|name| is_own(name)).map(|name| (name, None)));
+        overrides.extend(self.set.into_iter().map(|(name, value)| (name, Some(value))));
+        overrides
     }
 }
 
@@ -174,7 +217,12 @@ impl fmt::Display for NodeVersion {
     }
 }
 
-/// Whether a worker with these labels matches the `worker_selector` of the job.
+/// Whether a `worker_selector` chooses the worker with this name and these labels.
+pub(crate) fn selects(selector: &BTreeMap<String, String>, worker: &WorkerId, labels: &BTreeMap<String, String>) -> bool {
+    selector.iter().all(|(name, value)| labels.get(name).or((name == NAME_LABEL).then_some(&worker.0)) == Some(value))
+}
+
+/// Whether these labels match the `worker_selector` of the job, whatever the name of their worker is.
 pub fn has_labels(job: &super::JobSpec, labels: &BTreeMap<String, String>) -> bool {
     job.worker_selector.iter().all(|(name, value)| labels.get(name) == Some(value))
 }

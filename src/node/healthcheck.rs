@@ -5,17 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use hyper::Method;
-use tokio::sync::watch;
 
-use crate::config::{Config, HttpConfig, SecretConfig, WorkerConfig};
-use crate::model::WorkerId;
+use crate::config::{Config, HttpConfig, SecretConfig};
 use crate::net::{Client, Dialer, Proxies, Request, within};
-use crate::node::setup::{ApiTls, api_tls, block_on, cluster_secret, credentials};
-use crate::node::worker_identity::Membership;
-use crate::rpc::WorkerClient;
-use crate::rpc::auth::handshake::{Name, Service};
-use crate::rpc::codec::transport;
-use crate::rpc::tcp::dial::TcpDial;
+use crate::node::setup::{ApiTls, api_tls, block_on};
+use crate::node::worker::health;
 use crate::tls::trust::{Check, Trust};
 
 /// The timeout of the request.
@@ -29,7 +23,7 @@ pub fn check(config: &Config, is_ready: bool) -> Result<String> {
     match config {
         Config::Standalone(config) => ask_api(&config.http, false, is_ready),
         Config::Controller(config) => ask_api(&config.http, config.cluster_secret != SecretConfig::None, is_ready),
-        Config::Worker(config) => ask_worker(config, is_ready),
+        Config::Worker(config) => health::ask(config, is_ready, PATIENCE),
     }
 }
 
@@ -48,38 +42,6 @@ fn ask_api(config: &HttpConfig, has_secret: bool, is_ready: bool) -> Result<Stri
         bail!("{place}{path} says {status}: {text}");
     }
     Ok(text)
-}
-
-fn ask_worker(config: &WorkerConfig, is_ready: bool) -> Result<String> {
-    // The invitation may have been replaced since the start. The running worker has the certificate in its data directory.
-    let credentials = match Membership::open(&WorkerConfig { invitation: SecretConfig::None, ..config.clone() })? {
-        Some(membership) => membership.credentials(),
-        None => {
-            let secret = cluster_secret(&config.cluster_secret)?;
-            credentials(&config.rpc, &config.cluster_secret, secret, Name::Worker(WorkerId(config.name.clone())))?.0
-        }
-    };
-    let place = here(&config.rpc_listen);
-    block_on(async {
-        let dial = TcpDial::new(credentials, watch::Sender::new(None).subscribe());
-        let ask = async {
-            let stream = dial.connect(&place, Service::Worker).await?;
-            let client = WorkerClient::new(tarpc::client::Config::default(), transport(stream)).spawn();
-            anyhow::Ok(client.health(tarpc::context::current()).await?)
-        };
-        let asked = tokio::time::timeout(PATIENCE, ask).await.unwrap_or_else(|_| bail!("no response for {} s", PATIENCE.as_secs()));
-        let health = asked.with_context(|| format!("no response from {place}"))?;
-        let trouble = match health {
-            health if health.is_draining => "it is draining".to_owned(),
-            health if health.session.is_none() => "it is not connected to a leader".to_owned(),
-            health => health.trouble.unwrap_or_default(),
-        };
-        match trouble.as_str() {
-            "" => Ok("ready".into()),
-            trouble if is_ready => bail!("not ready: {trouble}"),
-            trouble => Ok(format!("alive, not ready: {trouble}")),
-        }
-    })
 }
 
 /// The local address of a server that listens on `listen` (`host:port`).

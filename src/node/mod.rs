@@ -5,7 +5,6 @@
 //! - `own_secret`: the cluster secret of a server without `--role`.
 //! - `greeting`: the address of the pages, and a first example.
 //! - `system_zones`: notices that the system has newer time zone data.
-//! - `worker_identity`: the key and the certificate of an invited worker.
 //! - `healthcheck`: the command that asks a running node for its health.
 
 pub mod controller;
@@ -17,4 +16,3 @@ pub mod setup;
 pub mod standalone;
 mod system_zones;
 pub mod worker;
-pub mod worker_identity;

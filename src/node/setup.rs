@@ -178,9 +178,13 @@ pub fn print_authority(file: Option<PathBuf>, text: Option<String>) -> Result<St
     Ok(both.map(|secret| Authority::of_api(secret).pem().trim_end().to_owned()).collect::<Vec<_>>().join("\n"))
 }
 
+pub fn host_name() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}
+
 /// All known names and addresses of the API, for its certificate.
 fn api_names(config: &HttpConfig, host: &str) -> Vec<String> {
-    let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let machine = host_name();
     let listen = config.listen.rsplit_once(':').map_or("", |(host, _)| host).trim_matches(['[', ']']);
     let addresses = (machine.as_str(), 0).to_socket_addrs().map(|found| found.map(|address| address.ip().to_string()).collect::<Vec<_>>());
     let mut names: Vec<String> = ["localhost", "127.0.0.1", "::1", listen, host, &machine].map(str::to_owned).to_vec();

@@ -1,4 +1,4 @@
-//! All roles in one process: API, controller, worker, and an embedded database. Only the API listens on a port.
+//! All roles in one process: API, controller, worker, and an embedded database. `links` connects them, and lets other workers in.
 //!
 //! It starts in this order:
 //! 1. Start the guardian, while the process is small and still has all its rights.
@@ -8,15 +8,15 @@
 //!
 //! It stops in the reverse order. While the worker drains, the engine still accepts its reports.
 
+mod links;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use async_trait::async_trait;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::task::AbortOnDropHandle;
@@ -27,30 +27,28 @@ use crate::agent::{self, Agent};
 use crate::config::{Execution, RpcConfig, SecretConfig, StandaloneConfig};
 use crate::consensus::{self, NoPeers, NodeConfig};
 use crate::engine::api::{ClusterApi, EngineSlot};
-use crate::engine::driver::{self, EngineHandle, IN_PROCESS, Machine, NobodyElse, Peers};
+use crate::engine::driver::{self, EngineHandle, IN_PROCESS, Machine};
 use crate::http;
+use crate::model::worker::OWN_WORKER;
 use crate::model::{ClusterId, NodeId, WorkerId};
+use crate::node::controller::workers::WorkerGate;
 use crate::node::self_check::SelfCheck;
 use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, cluster_secret, credentials, give_back_memory, take_data_dir};
 use crate::node::{greeting, own_secret};
 use crate::os::shutdown::Shutdown;
-use crate::rpc::auth::credentials::Credentials;
-use crate::rpc::auth::handshake::Name;
-use crate::rpc::auth::secret::ClusterSecret;
-use crate::rpc::link::{Connection, Dial};
-use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
-use crate::rpc::services::wire::Refusal;
+use crate::rpc::auth::handshake::{Name, Service};
+use crate::rpc::offers::Offers;
+use crate::rpc::tcp::dial::TcpDial;
 use crate::store::ClusterBinding;
 use crate::store::sqlite::SqliteStore;
 use crate::tls::certificate::ShownCertificate;
 use crate::upgrade;
 
+use links::{Alone, ToEngine, ToWorkers, WorkerPort};
+
 const NODE: NodeId = 1;
-const WORKER: &str = "standalone";
 /// The name of the controller in the log of the worker.
 const CONTROLLER: &str = "the controller of this process";
-/// The size of the buffer for a connection in this process.
-const PIPE_BYTES: usize = 256 * 1024;
 /// At the end, how long to wait until ended runs are in the database. The rest stays in the ledger, and is recorded after the next start.
 const RECORD_WAIT: Duration = Duration::from_secs(5);
 
@@ -73,10 +71,12 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
         data_dir: data_dir.clone(),
         is_open: config.http.settings.is_open,
         api: certificate.as_ref().map(ShownCertificate::shown),
-        credentials: None,
+        credentials: config.rpc_listen.is_some().then(|| credentials.clone()),
     });
     let server = http::Server::bind(&config.http.listen, config.http.settings.clone()).await?.with_certificate(certificate);
     let (address, url) = (server.local_addr(), server.url());
+    let port = WorkerPort::bind(&config, credentials.clone()).await?;
+    let rpc = port.as_ref().map(|port| port.address.clone());
 
     let file = data_dir.join("chrono-flow.sqlite");
     let earlier = Arc::new(upgrade::Sqlite::new(&file));
@@ -87,7 +87,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     upgrade::convert(&*earlier).await?;
 
     let to_engine = Arc::new(ToEngine(watch::Sender::new(None)));
-    let agent_config = config.execution.for_worker(WorkerId(WORKER.into()), IN_PROCESS, &data_dir);
+    let agent_config = config.execution.for_worker(WorkerId(OWN_WORKER.into()), IN_PROCESS, &data_dir);
     let agent = Agent::start_with(guardian, agent_config, vec![CONTROLLER.into()], to_engine.clone());
     let agent = Arc::new(agent.await.context("the worker can't start")?);
     let store = Arc::new(SqliteStore::open(&file).context("can't open the database")?);
@@ -110,9 +110,12 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
         // Messages have links to the pages, and the reader is probably on this machine.
         engine_config.notify.public_url = Some(url.clone());
     }
-    let to_worker = Arc::new(ToWorker(Arc::downgrade(&agent)));
-    let (engine, tasks) =
-        driver::start(engine_config, store.clone(), node.clone(), shared, to_worker, Arc::new(Alone { credentials }), shutdown.clone());
+    let others = TcpDial::new(credentials.clone(), watch::Sender::new(Some(cluster)).subscribe()).to(Service::Worker);
+    let offers = Arc::new(Offers::new(Arc::new(ToWorkers { own: Arc::downgrade(&agent), others })));
+    let peers = Arc::new(Alone { credentials: credentials.clone(), address: rpc.clone() });
+    let (engine, tasks) = driver::start(engine_config, store.clone(), node.clone(), shared, offers.clone(), peers, shutdown.clone());
+    let gate = WorkerGate { engine: engine.clone(), credentials, offers };
+    let _workers = port.map(|port| AbortOnDropHandle::new(tokio::spawn(port.serve(gate, cluster))));
     to_engine.0.send_replace(Some(engine.clone()));
     let _watching = AbortOnDropHandle::new(tokio::spawn(premises.watch(engine.clone())));
 
@@ -127,7 +130,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     wait_until_ready(&engine, has_failed).await;
     give_back_memory();
     if !has_failed() {
-        greet(&config, address, &url, &data_dir, started.elapsed());
+        greet(&config, address, &url, rpc.as_deref(), &data_dir, started.elapsed());
     }
 
     let ended = until_stop(&mut signals, &agent, &node, tasks).await;
@@ -166,12 +169,13 @@ async fn wait_until_ready(engine: &EngineHandle, has_failed: impl Fn() -> bool) 
     }
 }
 
-fn greet(config: &StandaloneConfig, address: SocketAddr, url: &str, data_dir: &Path, took: Duration) {
+fn greet(config: &StandaloneConfig, address: SocketAddr, url: &str, rpc: Option<&str>, data_dir: &Path, took: Duration) {
     let data_dir = std::fs::canonicalize(data_dir).unwrap_or_else(|_| data_dir.to_owned());
     log::info!("chrono-flow {} is ready after {} ms", env!("CARGO_PKG_VERSION"), took.as_millis());
     log::info!("  data  {}", data_dir.display());
     log::info!("  API   {url}");
     greeting::pages(config.http.settings.public_url.as_deref(), url, address);
+    rpc.inspect(|rpc| log::info!("  RPC   {rpc} (for workers: chrono-flow worker invite NAME)"));
     greeting::example(url, address);
     if config.http.settings.is_open {
         log::warn!("the API is open: everybody who reaches {address} can run commands as this user (--http-open)");
@@ -202,55 +206,5 @@ async fn recorded(engine: &EngineHandle) {
     let patience = tokio::time::Instant::now() + RECORD_WAIT;
     while engine.unrecorded() > 0 && tokio::time::Instant::now() < patience {
         tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-}
-
-/// The only controller of its cluster.
-struct Alone {
-    credentials: Arc<Credentials>,
-}
-
-#[async_trait]
-impl Peers for Alone {
-    async fn propose(&self, to: NodeId, commands: Vec<u8>) -> io::Result<Result<Proposed, Refusal>> {
-        NobodyElse.propose(to, commands).await
-    }
-    async fn change_members(&self, to: NodeId, wish: MembersWish) -> io::Result<Result<(), Refusal>> {
-        NobodyElse.change_members(to, wish).await
-    }
-    async fn pulse(&self, of: NodeId) -> io::Result<Pulse> {
-        NobodyElse.pulse(of).await
-    }
-    fn secret(&self) -> Option<Arc<ClusterSecret>> {
-        self.credentials.secret()
-    }
-}
-
-/// The worker's connection to the controller.
-struct ToEngine(watch::Sender<Option<EngineHandle>>);
-
-#[async_trait]
-impl Dial for ToEngine {
-    async fn dial(&self, _address: &str) -> io::Result<Connection> {
-        // The worker starts before the engine.
-        let mut started = self.0.subscribe();
-        let engine = started.wait_for(Option::is_some).await.ok().and_then(|engine| engine.clone());
-        let engine = engine.ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "the engine has stopped"))?;
-        let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
-        tokio::spawn(async move { engine.serve_worker(WorkerId(WORKER.into()), None, theirs).await });
-        Ok(Box::new(ours))
-    }
-}
-
-/// The leader's connection to the worker.
-struct ToWorker(Weak<Agent>);
-
-#[async_trait]
-impl Dial for ToWorker {
-    async fn dial(&self, _address: &str) -> io::Result<Connection> {
-        let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
-        let agent = self.0.upgrade().ok_or_else(|| io::Error::new(io::ErrorKind::NotConnected, "the worker has stopped"))?;
-        agent.serve(theirs);
-        Ok(Box::new(ours))
     }
 }

@@ -29,7 +29,7 @@ macro_rules! released_paths {
         moved!(controller = crate::node::controller);
         moved!(failpoint = crate::testing::failpoint);
         moved!(health = crate::node::healthcheck);
-        moved!(membership = crate::node::worker_identity);
+        moved!(membership = crate::node::worker::identity);
         moved!(metrics = crate::telemetry::metrics);
         moved!(mutation = crate::testing::mutation);
         moved!(premises = crate::node::self_check, Premises = SelfCheck);

@@ -43,6 +43,14 @@ impl<C: Clone> Connected<C> {
         answer
     }
 
+    pub(crate) fn close(&self) {
+        self.closed.cancel();
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.is_cancelled()
+    }
+
     /// Waits until the connection closes. Dropping this future closes it.
     pub async fn hold(&self) {
         let _closes = self.closed.clone().drop_guard();
@@ -64,7 +72,7 @@ impl<C: Clone> Reconnecting<C> {
     pub async fn get(&self, timeout: Duration, connect: impl Future<Output = io::Result<Connected<C>>>) -> io::Result<Connected<C>> {
         let getting = async {
             let mut kept = self.0.lock().await;
-            let open = match kept.take().filter(|open| !open.closed.is_cancelled()) {
+            let open = match kept.take().filter(|open| !open.is_closed()) {
                 Some(open) => open,
                 None => connect.await?,
             };

@@ -5,8 +5,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use tokio::io::{AsyncRead, AsyncWrite};
+use uuid::Uuid;
 
 use crate::model::WorkerId;
+
+use super::client::Connected;
+use super::services::wire::WorkerClient;
 
 /// The first and the longest pause between connection attempts.
 const BACKOFF_FIRST: Duration = Duration::from_millis(20);
@@ -30,6 +34,18 @@ pub trait Dial: Send + Sync + 'static {
     async fn dial_worker(&self, address: &str, _worker: &WorkerId) -> io::Result<Connection> {
         self.dial(address).await
     }
+
+    /// Waits until this worker has a connection to this node for the purpose.
+    async fn offered(&self, _worker: &WorkerId, _data_dir: Uuid, _purpose: Purpose) -> Connected<WorkerClient> {
+        std::future::pending().await
+    }
+}
+
+/// A controller has one connection to a worker for each purpose, so that output can't delay an order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Purpose {
+    Orders,
+    Output,
 }
 
 /// A pause that doubles after each attempt.

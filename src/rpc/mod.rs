@@ -3,12 +3,13 @@
 //! - `services`: the calls and their messages. `codec`: their frames.
 //! - `link`: a connection as a stream of bytes. `client`: calls on it, with deadlines.
 //! - `auth`: who is at the other end. Nodes use mutual TLS, or plain text on loopback if they have no secret.
-//! - `tcp`: opens and accepts connections.
+//! - `tcp`: opens and accepts connections. `offers`: those that workers open to get their orders.
 
 pub(crate) mod auth;
 pub mod client;
 pub mod codec;
 pub mod link;
+pub(crate) mod offers;
 pub(crate) mod services;
 pub(crate) mod tcp;
 

@@ -68,6 +68,8 @@ pub enum Mutation {
     RunsOutliveLease,
     /// PROTOCOL C6: a worker starts runs only by its wall clock.
     StartsByWall,
+    /// PROTOCOL C8: a worker obeys an order from a connection that a newer one has replaced.
+    ObeysOldConnection,
     /// PROTOCOL D1: a stage without an answer counts as not delivered.
     SilenceIsProof,
     /// PROTOCOL D2: the next attempt begins as soon as the session is closed.

@@ -6,14 +6,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::model::text::shell::{flag, quoted};
+use crate::model::rights::invitation::Directions;
+use crate::model::text::shell::flag;
 use crate::model::{Invitation, NodeId, Run, UnixMs, WorkerId, WorkerLimits, limits};
 
 use super::open::Open;
 
 const USES_MAX: u32 = 10_000;
-/// The usual port of a worker.
-pub const WORKER_PORT: u16 = 50051;
+/// The port on which a worker listens for controllers of release 2.
+const WORKER_PORT: u16 = 50051;
 /// The name of the machine on which a command runs, for a shell.
 const OWN_HOST: &str = "\"$(uname -n)\"";
 
@@ -70,7 +71,7 @@ pub struct NewInvitation {
     #[serde(default)]
     #[schemars(length(max = limits::GRANTS_MAX))]
     pub folders: Vec<Box<str>>,
-    /// The labels that the worker may have.
+    /// The labels of the worker. With `--label`, it can take only some of them.
     #[serde(default)]
     #[schemars(schema_with = "crate::model::jobs::spec::labels")]
     pub labels: BTreeMap<String, String>,
@@ -92,28 +93,26 @@ pub struct InvitationView {
     pub invitation: String,
     /// When it expires.
     pub expires_at: UnixMs,
-    /// The addresses of the controllers, for `--controllers`.
+    /// The addresses of the controllers. The invitation contains them.
     pub controllers: Vec<String>,
 }
 
 impl InvitationView {
-    /// The shell command that starts the worker, without the invitation. The name of the worker's machine stands in for a missing `host`,
-    /// and for the `*` in a name.
-    pub fn command(&self, labels: &BTreeMap<String, String>, host: Option<&str>, port: u16) -> String {
+    /// The shell command that starts the worker, without the invitation. It needs flags only in a cluster with controllers of release 2.
+    pub fn command(&self, labels: &BTreeMap<String, String>) -> String {
+        if Directions::of(&self.invitation).is_some() {
+            return "chrono-flow --role worker".into();
+        }
         let id = match self.worker.strip_suffix('*') {
             Some("") => format!("--node-id {OWN_HOST}"),
             Some(start) => flag("--node-id", start) + OWN_HOST,
             None => flag("--node-id", &self.worker),
         };
-        let listen = match host {
-            Some(host) if host.starts_with("127.") || host == "[::1]" => host,
-            Some(host) if host.starts_with('[') => "[::]",
-            _ => "0.0.0.0",
-        };
-        let advertise = host.map_or_else(|| format!("{OWN_HOST}:{port}"), |host| quoted(&format!("{host}:{port}")));
-        let (controllers, listen) = (flag("--controllers", &self.controllers.join(",")), quoted(&format!("{listen}:{port}")));
+        let controllers = flag("--controllers", &self.controllers.join(","));
         let labels: String = labels.iter().map(|(name, value)| format!(" {}", flag("--label", &format!("{name}={value}")))).collect();
-        format!("chrono-flow --role worker {id} {controllers} --rpc-listen {listen} --rpc-advertise {advertise}{labels}")
+        format!(
+            "chrono-flow --role worker {id} {controllers} --rpc-listen 0.0.0.0:{WORKER_PORT} --rpc-advertise {OWN_HOST}:{WORKER_PORT}{labels}"
+        )
     }
 }
 
@@ -169,8 +168,8 @@ mod tests {
         let labels = [("a", "$(x);b"), ("zone", "eu west")].map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let controllers = vec!["[::1]:1".into(), "b:2".into()];
         let invitation = InvitationView { worker: "a b-*".into(), invitation: String::new(), expires_at: UnixMs(0), controllers };
-        let command = invitation.command(&labels, Some("[2001:db8::1]"), 7);
-        assert!(command.contains(r#" --node-id 'a b-'"$(uname -n)" --controllers '[::1]:1,b:2' --rpc-listen '[::]:7' "#), "{command}");
+        let command = invitation.command(&labels);
+        assert!(command.contains(r#" --node-id 'a b-'"$(uname -n)" --controllers '[::1]:1,b:2' --rpc-listen 0.0.0.0:50051 "#), "{command}");
         assert!(command.ends_with(" --label 'a=$(x);b' --label 'zone=eu west'"), "{command}");
     }
 }

@@ -1,6 +1,6 @@
 //! Creates the explanation: first from the history of the instant, then from the present.
 
-use crate::model::{Job, JobSpec, RunState, Trigger, UnixMs, WorkerInfo, has_labels};
+use crate::model::{Job, JobSpec, RunState, Trigger, UnixMs, WorkerInfo};
 use crate::schedule::{self, JobFires};
 use crate::views::runs::Explanation;
 
@@ -109,7 +109,7 @@ fn explain_wait(explanation: &mut Explanation, effective_from: UnixMs, now: Unix
 /// Names the labels for which a run waits.
 fn explain_missing_labels(explanation: &mut Explanation, spec: &JobSpec, workers: &[WorkerInfo]) {
     let is_waiting = explanation.run.as_ref().is_some_and(|run| run.state == RunState::Queued);
-    let fits = |worker: &WorkerInfo| worker.is_connected() && has_labels(spec, &worker.labels);
+    let fits = |worker: &WorkerInfo| worker.is_connected() && worker.matches(spec);
     if is_waiting && !spec.worker_selector.is_empty() && !workers.iter().any(fits) {
         let labels: Vec<String> = spec.worker_selector.iter().map(|(name, value)| format!("{name}={value}")).collect();
         explanation.answer = format!("It waits, because no connected worker has the labels {}.", labels.join(", "));

@@ -59,6 +59,7 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
         ("why", format!("/ui/why?job=1&at={}", jiff::Timestamp::from_millisecond(run.at_ms).unwrap())),
         ("plan", "/ui/plan".into()),
         ("cluster", "/ui/cluster".into()),
+        ("labels", "/ui/cluster/labels?worker=standalone".into()),
         ("invite", "/ui/cluster/invite".into()),
         ("access", "/ui/access?folder=shop".into()),
         ("tokens", "/ui/tokens".into()),

@@ -221,12 +221,14 @@ async fn join(address: &str, name: &str, text: &str) -> Hostile {
     let (private_key, key) = new_node_key().unwrap();
     let authority = invitation::read(text).unwrap().authority;
     let guest = Credentials::invited(WorkerId(name.into()), vec![authority], None).unwrap();
-    for service in [Service::Controller, Service::Peer] {
+    for service in [Service::Controller, Service::Peer, Service::Orders, Service::Output] {
         assert!(dial(&guest).connect(address, service).await.is_err(), "without a certificate there is nothing but joining");
     }
     let stream = dial(&guest).connect(address, Service::Join).await.unwrap();
     let client = AdmissionClient::new(Default::default(), transport_of(stream, ADMISSION_BYTES_MAX)).spawn();
-    let ask = |invitation: Option<&str>| client.certify(context::current(), Certify { key, invitation: invitation.map(str::to_owned) });
+    let ask = |invitation: Option<&str>| {
+        client.certify(context::current(), Certify { key, invitation: invitation.map(str::to_owned), wants_labels: false })
+    };
     assert!(ask(None).await.unwrap().is_err(), "a certificate is for who shows something");
     let admitted = ask(Some(text)).await.unwrap().unwrap();
     let with = |name: &str| {

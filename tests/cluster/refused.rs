@@ -139,15 +139,13 @@ fn the_line_from_the_page_starts_the_worker_in_a_shell() {
     cluster.wait_level(3);
     let (api, origin) = (cluster.api_of(1), format!("http://{}", cluster.http_address(1)));
     let send = |path: &str, form: &str| api.form(path, &[("origin", &origin), ("content-type", "application/x-www-form-urlencoded")], form);
-    for (wrong, named) in [("address=a+b", "address"), ("labels=a%3D1+b%3D2", "labels"), ("uses=0", "uses"), ("folders=a//b", "folder")] {
+    for (wrong, named) in [("labels=a%3D1+b%3D2", "labels"), ("uses=0", "uses"), ("folders=a//b", "folder")] {
         let answer = send("/ui/cluster/invite", &format!("worker=w&{wrong}"));
         assert!(answer.status >= 400 && answer.text.contains(&format!("<code>{named}")), "{wrong}: {}", answer.status);
     }
     assert_eq!(api.get("/invitations").expect(200), json!([]));
 
-    // The address of a controller that this cluster does not have is free.
-    let form = format!("worker=it's+*&address={}&labels=note%3D$(exit)+%26+more&folders=shop&uses=1&expires_at=1h", cluster.rpc_address(9));
-    let page = send("/ui/cluster/invite", &form).text;
+    let page = send("/ui/cluster/invite", "worker=it's+*&labels=note%3D$(exit)+%26+more&folders=shop&uses=1&expires_at=1h").text;
     let line = page.split(['<', '>']).find(|text| text.starts_with("CHRONO_FLOW_INVITATION=")).expect("a line");
     let line = line.replace("&quot;", "\"").replace("&amp;", "&");
     let mut shell = Node::new("shell", &cluster.path("shell"), vec!["-c".into(), line]);

@@ -200,6 +200,7 @@ impl World {
                 session.id,
                 Health {
                     session: session.clone(),
+                    level: chrono_flow::level::level_max(),
                     limits: None,
                     takes_work,
                     answers: true,

@@ -40,6 +40,7 @@ mod deaths;
 mod disks;
 mod latency;
 mod loads;
+mod nat;
 mod partitions;
 mod pauses;
 mod standby;

@@ -67,6 +67,29 @@ impl Network {
         run(from.netns.as_deref(), &format!("iptables -w -A OUTPUT -d {} -j DROP", to.host));
     }
 
+    /// A machine behind this node, which translates its address. Both drop all connections that come from outside.
+    pub fn behind_nat(&self, router: &str) -> Arc<OwnedFd> {
+        let ((inside, path), router) = (namespace(), self.places[router].netns.as_deref());
+        run(router, &format!("ip link add lan type veth peer name wan netns {path}"));
+        run(router, "ip addr add 10.78.0.1/24 dev lan");
+        run(router, "ip link set lan up");
+        within(router, || std::fs::write("/proc/sys/net/ipv4/ip_forward", "1")).expect("each namespace has this setting");
+        run(router, "iptables -w -t nat -A POSTROUTING -s 10.78.0.0/24 -j MASQUERADE");
+        run(router, "iptables -w -A FORWARD -o lan -p tcp --syn -j DROP");
+        for line in ["ip link set lo up", "ip addr add 10.78.0.2/24 dev wan", "ip link set wan up", "ip route add default via 10.78.0.1"] {
+            run(Some(&inside), line);
+        }
+        run(Some(&inside), "iptables -w -A INPUT -p tcp --syn -j DROP");
+        Arc::new(inside)
+    }
+
+    /// The router drops the connection from this port of the machine behind it, and tells nobody.
+    pub fn drop_connection(&self, router: &str, port: u16) {
+        for way in ["-i lan -p tcp --sport", "-o lan -p tcp --dport"] {
+            run(self.places[router].netns.as_deref(), &format!("iptables -w -A FORWARD {way} {port} -j DROP"));
+        }
+    }
+
     /// All packets arrive again.
     pub fn heal(&self) {
         for place in self.places.values() {
@@ -81,15 +104,20 @@ fn enter_new() -> rustix::io::Result<()> {
     unsafe { unshare_unsafe(UnshareFlags::NEWNET) }
 }
 
-/// A namespace with an address on the bridge.
-fn join(number: usize) -> Place {
+/// A new namespace, and its path for `ip`.
+fn namespace() -> (OwnedFd, String) {
     let make = || {
         enter_new().expect("it worked before");
         File::open("/proc/thread-self/ns/net").expect("a thread is in a network namespace")
     };
     let netns = OwnedFd::from(std::thread::spawn(make).join().expect("a namespace"));
-    let host = format!("{PREFIX}.{}", 10 + number);
     let path = format!("/proc/{}/fd/{}", std::process::id(), netns.as_raw_fd());
+    (netns, path)
+}
+
+/// A namespace with an address on the bridge.
+fn join(number: usize) -> Place {
+    let ((netns, path), host) = (namespace(), format!("{PREFIX}.{}", 10 + number));
     run(None, &format!("ip link add hub-{number} type veth peer name node-{number}"));
     run(None, &format!("ip link set hub-{number} master hub up"));
     run(None, &format!("ip link set node-{number} netns {path}"));
@@ -100,9 +128,10 @@ fn join(number: usize) -> Place {
 }
 
 #[track_caller]
-fn run(netns: Option<&OwnedFd>, line: &str) {
+pub fn run(netns: Option<&OwnedFd>, line: &str) -> String {
     let mut words = line.split(' ');
     let mut command = Command::new(words.next().expect("a program"));
     let output = within(netns, || command.args(words).output()).expect("it starts");
     assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).into_owned()
 }

@@ -472,6 +472,7 @@ fn heartbeat() -> Heartbeat {
         is_draining: false,
         trouble: Some("full".into()),
         version: None,
+        level: None,
     }
 }
 

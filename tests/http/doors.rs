@@ -122,6 +122,7 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
         ("POST", "/cluster/members") => json!({"id": 2, "address": "host:1"}),
         ("POST", "/ui/cluster") => return (target, FORM, "do=drain&worker=worker-1".into()),
         ("POST", "/ui/cluster/invite") => return (target, FORM, "worker=worker-9".into()),
+        ("POST", "/ui/cluster/labels") => return (format!("{target}?worker=worker-1"), FORM, "set=a%3Db".into()),
         ("POST", "/ui/save") => return (target, FORM, format!("name=a/new-{job}&command=true")),
         ("POST", "/ui/import") => return (target, FORM, "format=documents&text=name:+a/new&do=plan".into()),
         ("POST", "/ui/folder") => return (format!("{target}?folder=a"), FORM, "notify.after_failures=2".into()),

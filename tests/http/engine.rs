@@ -339,6 +339,7 @@ impl Engine for TestEngine {
             id: WorkerId("worker-1".into()),
             version: None,
             invited: false,
+            changed_labels: Vec::new(),
             refusal: None,
             address: "127.0.0.1:50051".into(),
             labels: BTreeMap::new(),

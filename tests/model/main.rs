@@ -10,6 +10,9 @@
 //! | `overlap` | B7, B8: fires during an open run |
 //! | `launch` | B2, B11, C1 to C5, D, E, F3: leaders, a worker, and everything that can happen between them |
 //! | `start_time` | C6: a worker's clock is set |
+//! | `dialing` | C8: orders over the connections of a worker |
+//! | `keeping` | D3, E6: runs that outlive their worker |
+//! | `sealing`, `restoring` | A6, F8: settings in the database, and a ledger that begins from a backup |
 //! | `recording` | F1, F2, F4: from the ledger into the database |
 //! | `members` | G1, H1: controllers with a wiped disk or a bad clock |
 //!

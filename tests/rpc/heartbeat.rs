@@ -1,8 +1,8 @@
-//! Workers and controllers of release 2 and of this version read each other's heartbeats.
+//! Workers and controllers of release 2 and of this version read each other's heartbeats and grants.
 
 use chrono_flow::model::worker::NodeVersion;
 use chrono_flow::model::{ClusterId, SessionId, UnixMs, WorkerId};
-use chrono_flow::rpc::wire::{ControllerRequest, Heartbeat};
+use chrono_flow::rpc::wire::{ControllerRequest, Grant, Heartbeat, Layout};
 use tarpc::context::Context;
 use uuid::Uuid;
 
@@ -25,7 +25,20 @@ fn the_version_is_an_optional_end_of_the_frame() {
     let old = read(&frame(&released));
     assert_eq!((old.version, old.trouble.as_deref()), (None, Some("full")));
 
-    let new = Heartbeat { version: Some(NodeVersion::OWN), ..old };
+    let new = Heartbeat { version: Some(NodeVersion::OWN), level: Some(4), ..old };
     assert_eq!(read(&frame(&new)), new);
     assert_eq!(postcard::from_bytes::<Frame<Released>>(&frame(&new)).unwrap().4, released);
+}
+
+#[test]
+fn the_layout_is_an_optional_end_of_a_grant() {
+    let released = (1_u64, 2_u64, UnixMs(3), 4_u64, 5_u64, 6_u64);
+    let bytes = postcard::to_stdvec(&released).unwrap();
+    let old: Grant = postcard::from_bytes(&bytes).unwrap();
+    assert_eq!((old.recorded_up_to, &old.layout), (6, &None));
+
+    let new = Grant { layout: Some(Layout { controllers: vec!["a:1".into()], level: 4 }), ..old };
+    let longer = [&bytes[..], b"\x01\x01\x03a:1\x04"].concat();
+    assert_eq!(postcard::to_stdvec(&new).unwrap(), longer);
+    assert_eq!(postcard::from_bytes::<Grant>(&longer).unwrap(), new);
 }

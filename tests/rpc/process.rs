@@ -95,6 +95,6 @@ impl Drop for Process {
 }
 
 fn address_in(log: &str) -> Option<String> {
-    let rest = log.split("slots listens on ").nth(1)?;
+    let rest = log.split("listening on ").nth(1)?;
     rest.contains(' ').then(|| rest.split(' ').next().unwrap_or_default().to_owned())
 }

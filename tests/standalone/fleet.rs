@@ -1,1 +1,148 @@
-//! One server takes workers.
+//! One server takes workers, which need nothing but an invitation.
+
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::{Child, Command, Output};
+
+use serde_json::{Value, json};
+
+use crate::server::{Place, Server, eventually};
+
+const LISTEN: &[&str] = &["--rpc-listen", "127.0.0.1:0"];
+
+fn program(place: &Place) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_chrono-flow"));
+    command.current_dir(place).env_clear().env("PATH", "/usr/bin:/bin").env("HOME", place.as_ref());
+    command
+}
+
+fn said(output: Output) -> Result<String, String> {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+}
+
+fn client(server: &Server, line: &str) -> Result<String, String> {
+    said(program(&Place::new()).args(["--server", &format!("http://{}", server.address())]).args(line.split(' ')).output().unwrap())
+}
+
+/// Killed when it is dropped.
+struct Worker(Child, PathBuf);
+
+impl Worker {
+    fn start(machine: &Place, invitation: &str, flags: &[&str]) -> Worker {
+        let (mut command, log) = (program(machine), machine.path("log"));
+        command.args(["--role", "worker"]).args(flags).env("CHRONO_FLOW_INVITATION", invitation).stderr(File::create(&log).unwrap());
+        Worker(command.spawn().unwrap(), log)
+    }
+
+    fn ready(machine: &Place, invitation: &str, flags: &[&str]) -> Worker {
+        let worker = Worker::start(machine, invitation, flags);
+        eventually("the worker is ready", || health(machine).ok());
+        worker
+    }
+
+    fn error(mut self) -> String {
+        assert!(!eventually("the worker ends", || self.0.try_wait().unwrap()).success());
+        fs::read_to_string(&self.1).unwrap()
+    }
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and(self.0.wait());
+        if std::thread::panicking() {
+            eprintln!("--- log of the worker\n{}", fs::read_to_string(&self.1).unwrap_or_default());
+        }
+    }
+}
+
+fn health(machine: &Place) -> Result<String, String> {
+    said(program(machine).args(["healthcheck", "--ready", "--role", "worker"]).output().unwrap())
+}
+
+/// Starts a run with more output than a report carries.
+fn start_run(server: &Server, selector: Value) -> String {
+    let job = server.api().put(json!({"name": "job", "command": "seq 20000", "worker_selector": selector}));
+    server.api().run_now(&job, None)["id"].as_str().unwrap().to_owned()
+}
+
+#[track_caller]
+fn worker_of(server: &Server, run: &str) -> String {
+    let row = server.api().wait_ended(run);
+    assert_eq!((&*row.state, server.api().output(run).lines().count()), ("succeeded", 20_000));
+    row.worker
+}
+
+fn labels(server: &Server, name: &str) -> Value {
+    server.api().get("/workers").expect(200).as_array().unwrap().iter().find(|worker| worker["id"] == name).unwrap()["labels"].clone()
+}
+
+#[test]
+fn a_worker_gets_its_name_its_labels_and_its_server_from_the_invitation_and_keeps_them() {
+    let (place, machine) = (Place::new(), Place::new());
+    let server = place.start_with(LISTEN, &[]);
+    let worker = Worker::ready(&machine, &client(&server, "worker invite web-1 --label zone=eu").unwrap(), &[]);
+    for name in ["web-1", "standalone"] {
+        assert_eq!(worker_of(&server, &start_run(&server, json!({"worker": name}))), name);
+    }
+    drop(worker);
+    assert!(health(&machine).unwrap_err().contains("no response from the worker"));
+    let _worker = Worker::ready(&machine, "", &[]);
+    assert_eq!(worker_of(&server, &start_run(&server, json!({"zone": "eu"}))), "web-1");
+}
+
+#[test]
+fn an_admin_changes_labels_without_a_restart_and_they_outlast_one() {
+    let (place, machine) = (Place::new(), Place::new());
+    let server = place.start_with(LISTEN, &[]);
+    let worker = Worker::ready(&machine, &client(&server, "worker invite w --label zone=eu --label disk=ssd").unwrap(), &[]);
+    let waiting = start_run(&server, json!({"gpu": "yes"}));
+    assert_eq!(client(&server, "worker label w gpu=yes,zone=us --remove disk").unwrap(), "worker w has the labels gpu=yes, zone=us");
+    assert_eq!(worker_of(&server, &waiting), "w");
+    drop(worker);
+    let _worker = Worker::ready(&machine, "", &[]);
+    assert_eq!((labels(&server, "w"), labels(&server, "standalone")), (json!({"gpu": "yes", "zone": "us"}), json!({})));
+    for (wrong, named) in
+        [("nobody a=b", "worker"), ("w a=b --remove a", "`a`"), ("w --remove gpu=yes", "without `=`"), ("w a", "name=value")]
+    {
+        assert!(client(&server, &format!("worker label {wrong}")).unwrap_err().contains(named), "{wrong}");
+    }
+    client(&server, "worker label w --reset").unwrap();
+    assert_eq!(labels(&server, "w"), json!({"disk": "ssd", "zone": "eu"}));
+    eventually("the audit has both changes", || (server.api().get("/audit").text.matches("label_worker").count() == 2).then_some(()));
+}
+
+#[test]
+fn one_start_with_controllers_leads_a_worker_to_a_server_that_has_moved() {
+    let (place, machine) = (Place::new(), Place::new());
+    let mut server = place.start_with(LISTEN, &[]);
+    let invitation = client(&server, "worker invite w").unwrap();
+    drop(Worker::ready(&machine, &invitation, &[]));
+    server.stop();
+    // The advertised address leads nowhere, as behind a forwarded port.
+    let port = crate::port::reserve_port("127.0.0.1");
+    let listen = port.local_addr().unwrap().to_string();
+    let server = place.start_with(&["--rpc-listen", &listen, "--rpc-advertise", "127.0.0.1:1"], &[]);
+    let worker =
+        Worker::ready(&machine, &invitation, &["--controllers", &listen, "--rpc-listen=127.0.0.1:0", "--rpc-advertise=127.0.0.1:1"]);
+    let file = machine.path("chrono-flow-data/worker/cluster.json");
+    eventually("it saves the address", || fs::read_to_string(&file).ok().filter(|text| text.contains(&listen)));
+    drop(worker);
+    let _worker = Worker::ready(&machine, &invitation, &[]);
+    assert_eq!(worker_of(&server, &start_run(&server, json!({"worker": "w"}))), "w");
+}
+
+#[test]
+fn mistakes_with_an_invitation_are_named() {
+    let (place, machine) = (Place::new(), Place::new());
+    assert!(client(&Place::new().start(), "worker invite w").unwrap_err().contains("--rpc-listen"));
+    let server = place.start_with(LISTEN, &[]);
+    assert!(client(&server, "worker invite standalone").unwrap_err().contains("own worker"));
+    let invitation = client(&server, "worker invite w").unwrap();
+    for (text, why) in [("", "CHRONO_FLOW_INVITATION"), (&invitation[..82], "does not name them"), (&invitation[..90], "copied all of it")]
+    {
+        assert!(Worker::start(&machine, text, &[]).error().contains(why), "{why}");
+    }
+    drop(Worker::ready(&machine, &invitation, &[]));
+    assert!(Worker::start(&machine, &client(&server, "worker invite x").unwrap(), &[]).error().contains("belongs to worker w"));
+}

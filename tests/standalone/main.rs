@@ -13,6 +13,8 @@ mod audit;
 #[allow(dead_code)]
 #[path = "../support/inbox.rs"]
 mod inbox;
+#[path = "../support/port.rs"]
+mod port;
 #[path = "../support/random.rs"]
 mod random;
 mod server;

@@ -9,10 +9,8 @@ use serde_json::{Value, json};
 
 use crate::api::Api;
 use crate::inbox::{Inbox, Manner};
+use crate::port;
 use crate::server::{Place, eventually};
-
-#[path = "../support/port.rs"]
-mod port;
 
 const FLAGS: &[&str] = &["--private-targets"];
 const ROUTING_KEY: &str = "0123456789abcdef0123456789abcdef";

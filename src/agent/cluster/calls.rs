@@ -7,6 +7,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use crate::agent::runs::{Claims, Granted};
+use crate::level::level_max;
 use crate::model::worker::NodeVersion;
 use crate::model::{SessionId, UnixMs, WorkerId};
 use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Report, RunReport};
@@ -30,7 +31,7 @@ pub struct Caller {
     pub worker: WorkerId,
     /// The UUID of its data directory.
     pub data_dir: Uuid,
-    /// Its address for the leader.
+    /// The address at which it listens. Empty if it only dials out.
     pub address: String,
     pub labels: BTreeMap<String, String>,
     pub slots: u32,
@@ -71,6 +72,7 @@ impl Caller {
             is_draining: status.is_draining,
             trouble: status.trouble.as_deref().map(str::to_owned),
             version: Some(NodeVersion::OWN),
+            level: Some(level_max()),
         })
     }
 

@@ -4,15 +4,17 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 use async_trait::async_trait;
+use futures::FutureExt as _;
 use tarpc::client::RpcError;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::os::lock::RwLocked;
-use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, Refusal, Report, ReportAck, SessionOpened};
+use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, Layout, OpenSession, Refusal, Report, ReportAck, SessionOpened};
 
-/// Maximum number of controllers to connect to.
-const LINKS_MAX: usize = 32;
+/// Maximum number of controllers to connect to, and of all links, with the retired ones.
+const ACTIVE_MAX: usize = 32;
+const LINKS_MAX: usize = 1_024;
 /// If no leader has granted anything for this long, the worker follows a hint about the leader's address. Longer than a heartbeat, and much
 /// shorter than the permit.
 const REFER_AFTER_MS: u64 = 1_500;
@@ -37,13 +39,18 @@ pub trait Link: Send + Sync {
     async fn is_connected(&self);
     /// Waits until the connection is lost.
     async fn is_lost(&self);
+    /// A retired link makes no new connection, because its controller has left the cluster.
+    fn set_retired(&self, _is_retired: bool) {}
+    fn is_retired(&self) -> bool {
+        false
+    }
     async fn open_session(&self, request: OpenSession) -> Result<SessionOpened, Missed>;
     async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<Grant, Missed>;
     async fn report(&self, report: Report) -> Result<ReportAck, Missed>;
     async fn close_session(&self, request: CloseSession) -> Result<(), Missed>;
 }
 
-/// The links to the controllers: first those in the worker's configuration, and then leaders that it learned about later.
+/// The links to the controllers: first those in the worker's configuration, and then those that it learned about later.
 pub struct Links {
     all: RwLock<Vec<Arc<dyn Link>>>,
     /// The index of the presumed leader.
@@ -53,6 +60,8 @@ pub struct Links {
     started: Instant,
     /// The number of links, for the tasks that work on each of them.
     count: watch::Sender<usize>,
+    /// The cluster, as the last grant has described it.
+    layout: watch::Sender<Layout>,
     connect: Box<dyn Fn(String) -> Arc<dyn Link> + Send + Sync>,
 }
 
@@ -65,6 +74,7 @@ impl Links {
             granted_ms: AtomicU64::new(0),
             started: Instant::now(),
             count: watch::Sender::new(0),
+            layout: watch::Sender::default(),
             connect: Box::new(connect),
         };
         controllers.into_iter().for_each(|address| links.add(address));
@@ -73,7 +83,10 @@ impl Links {
 
     fn add(&self, address: String) {
         let mut all = self.all.write_locked();
-        if all.len() >= LINKS_MAX || all.iter().any(|link| link.address() == address) {
+        if let Some(known) = all.iter().find(|link| link.address() == address) {
+            return known.set_retired(false);
+        }
+        if all.len() >= LINKS_MAX || all.iter().filter(|link| !link.is_retired()).count() >= ACTIVE_MAX {
             return;
         }
         all.push((self.connect)(address));
@@ -83,12 +96,37 @@ impl Links {
     /// Handles a hint that the leader is at `address`. The worker follows it if no leader has granted anything for a while. Then the leader
     /// is probably a member that was added later.
     pub fn refer(&self, address: &str) {
-        let silent_ms = self.now_ms().saturating_sub(self.granted_ms.load(Ordering::Relaxed));
-        let is_known = self.read().iter().any(|link| link.address() == address);
-        if silent_ms >= REFER_AFTER_MS && !is_known {
-            log::info!("the leader is at {address}, which is not in --controllers");
+        let is_known = self.read().iter().any(|link| link.address() == address && !link.is_retired());
+        if self.silent_ms() >= REFER_AFTER_MS && !is_known {
+            log::info!("the leader is at {address}, which this worker did not know");
             self.add(address.to_owned());
         }
+    }
+
+    pub(crate) fn note(&self, layout: &Layout) {
+        if *self.layout.borrow() != *layout {
+            self.layout.send_replace(layout.clone());
+        }
+    }
+
+    pub(crate) fn layout(&self) -> watch::Receiver<Layout> {
+        self.layout.subscribe()
+    }
+
+    /// The members, and the other addresses at which a controller answers, because this worker may reach the members only there. None
+    /// without a connection to a leader: then a silent address proves nothing.
+    pub(crate) fn useful_addresses(&self, members: &[String]) -> Option<Vec<String>> {
+        let is_connected = |link: &&Arc<dyn Link>| link.is_connected().now_or_never().is_some();
+        let connected: Vec<String> = self.read().iter().filter(is_connected).map(|link| link.address().to_owned()).collect();
+        let is_led = self.silent_ms() < REFER_AFTER_MS && connected.iter().any(|address| address == self.leader().address());
+        let others = connected.into_iter().filter(|address| !members.contains(address));
+        (is_led && !members.is_empty()).then(|| members.iter().cloned().chain(others).collect())
+    }
+
+    /// Connects to these controllers from now on, and to no other.
+    pub(crate) fn use_only(&self, addresses: &[String]) {
+        self.read().iter().for_each(|link| link.set_retired(!addresses.iter().any(|address| address == link.address())));
+        addresses.iter().cloned().for_each(|address| self.add(address));
     }
 
     /// The number of links. It only grows.
@@ -118,13 +156,18 @@ impl Links {
 
     /// The presumed leader does not lead: tries the next one.
     pub fn try_another_leader(&self) {
-        let next = (self.leader.load(Ordering::Relaxed) + 1) % self.read().len();
-        self.leader.store(next, Ordering::Relaxed);
+        let (all, last) = (self.read(), self.leader.load(Ordering::Relaxed));
+        let next = (1..all.len()).map(|step| (last + step) % all.len()).find(|index| !all[*index].is_retired());
+        self.leader.store(next.unwrap_or(last), Ordering::Relaxed);
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Vec<Arc<dyn Link>>> {
         // No code panics while it holds the write lock.
         self.all.read_locked()
+    }
+
+    fn silent_ms(&self) -> u64 {
+        self.now_ms().saturating_sub(self.granted_ms.load(Ordering::Relaxed))
     }
 
     fn now_ms(&self) -> u64 {

@@ -1,12 +1,13 @@
 //! The worker's side of the conversation with the controllers.
 //!
-//! - `service`: receives orders. `requests`: the messages to the driver.
+//! - `service`: receives orders, over the connections of `offers`. `requests`: the messages to the driver.
 //! - `session`: keeps the lease. `reports`, `ends`: report runs until the leader acknowledges them. `tasks`: starts both.
 //! - `calls`: the content and the timeouts of calls. `links`: the known controllers. `rpc_link`: the connection to one.
 
 pub mod calls;
 pub mod ends;
 pub mod links;
+pub mod offers;
 pub mod reports;
 pub mod requests;
 pub mod rpc_link;

@@ -23,12 +23,13 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct RpcLink {
     address: String,
     connected: watch::Sender<Option<Connected<ControllerClient>>>,
+    is_retired: watch::Sender<bool>,
 }
 
 impl RpcLink {
     /// Starts a task that keeps the connection open until `shutdown`.
     pub fn start(address: String, dial: Arc<dyn Dial>, shutdown: CancellationToken) -> Arc<dyn Link> {
-        let link = Arc::new(RpcLink { address, connected: watch::Sender::new(None) });
+        let link = Arc::new(RpcLink { address, connected: watch::Sender::new(None), is_retired: watch::Sender::new(false) });
         let for_task = link.clone();
         tokio::spawn(async move { shutdown.run_until_cancelled(for_task.keep_open(&*dial)).await });
         link
@@ -38,6 +39,8 @@ impl RpcLink {
         let mut backoff = Backoff::default();
         let mut is_said = false;
         loop {
+            // The sender lives as long as `self`.
+            drop(self.is_retired.subscribe().wait_for(|is_retired| !is_retired).await);
             match tokio::time::timeout(DIAL_TIMEOUT, dial.dial(&self.address)).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
             {
                 Ok(io) => {
@@ -91,6 +94,14 @@ impl Link for RpcLink {
 
     async fn is_lost(&self) {
         let _ = self.connected.subscribe().wait_for(Option::is_none).await;
+    }
+
+    fn set_retired(&self, is_retired: bool) {
+        self.is_retired.send_replace(is_retired);
+    }
+
+    fn is_retired(&self) -> bool {
+        *self.is_retired.borrow()
     }
 
     async fn open_session(&self, request: OpenSession) -> Result<SessionOpened, Missed> {

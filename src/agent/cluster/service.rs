@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt;
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -23,25 +24,50 @@ use super::requests::{AgentRequest, AgentStatus, OutputSource, Reply};
 
 /// Maximum number of concurrent calls on one connection. Each follower of output holds one, so this leaves room beside 256 of them.
 const CALLS_MAX: usize = 512;
+/// Maximum number of reads in the queue of the driver, so that they neither fill it nor delay an order.
+const READS_QUEUED_MAX: usize = 4;
 /// How long one call may wait for more output.
 const READ_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The pause between checks for output of a run that has not started, or that has closed its output.
 const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
-/// The service for one connection.
+/// Serves the connections over which controllers call this worker.
 #[derive(Clone)]
-pub(crate) struct WorkerService {
-    pub requests: mpsc::Sender<AgentRequest>,
-    /// Connections are numbered in the order in which they were accepted.
-    pub connection: u64,
-    pub status: watch::Receiver<AgentStatus>,
+pub(crate) struct Server {
+    requests: mpsc::Sender<AgentRequest>,
+    status: watch::Receiver<AgentStatus>,
+    shutdown: CancellationToken,
+    /// The number of the newest connection (PROTOCOL C8).
+    newest: Arc<AtomicU64>,
+    reads: Arc<Semaphore>,
 }
 
-/// Serves one connection until it closes or the agent stops.
-pub(crate) async fn serve(io: impl Io, service: WorkerService, shutdown: CancellationToken) {
+impl Server {
+    pub fn new(requests: mpsc::Sender<AgentRequest>, status: watch::Receiver<AgentStatus>, shutdown: CancellationToken) -> Server {
+        Server { requests, status, shutdown, newest: Arc::default(), reads: Arc::new(Semaphore::new(READS_QUEUED_MAX)) }
+    }
+
+    /// Gives a connection its number now. The future serves it until it closes, has no call for `silence_max`, or the agent stops.
+    pub fn serve<I: Io>(&self, io: I, silence_max: Duration) -> impl Future<Output = ()> + use<I> {
+        let Server { requests, status, shutdown, newest, reads } = self.clone();
+        let connection = newest.fetch_add(1, Ordering::Relaxed) + 1;
+        serve(io, WorkerService { requests, connection, status, reads }, silence_max, shutdown)
+    }
+}
+
+/// The service for one connection.
+#[derive(Clone)]
+struct WorkerService {
+    requests: mpsc::Sender<AgentRequest>,
+    connection: u64,
+    status: watch::Receiver<AgentStatus>,
+    reads: Arc<Semaphore>,
+}
+
+async fn serve(io: impl Io, service: WorkerService, silence_max: Duration, shutdown: CancellationToken) {
     let channel = BaseChannel::with_defaults(codec::serving(io, FRAME_BYTES_MAX)).max_concurrent_requests(CALLS_MAX);
     let mut calls = std::pin::pin!(channel.execute(service.serve()));
-    while let Some(Some(call)) = shutdown.run_until_cancelled(calls.next()).await {
+    while let Some(Ok(Some(call))) = shutdown.run_until_cancelled(tokio::time::timeout(silence_max, calls.next())).await {
         // Polling once here passes the order on, so orders keep their sequence.
         let mut call = Box::pin(call);
         if futures::poll!(call.as_mut()).is_pending() {
@@ -65,7 +91,10 @@ impl WorkerService {
     /// The current page, and a channel that reports more output, if there is one.
     async fn read_once(&self, request: &ReadOutput) -> Result<(OutputPage, Option<watch::Receiver<u64>>), Refusal> {
         let asked = request.clone();
-        match self.ask(|reply| AgentRequest::ReadOutput { request: asked, reply }).await? {
+        let place = self.reads.acquire().await;
+        let source = self.ask(|reply| AgentRequest::ReadOutput { request: asked, reply }).await?;
+        drop(place);
+        match source {
             OutputSource::Page(page) => Ok((page, None)),
             OutputSource::Growing { page, readable } => Ok((page, Some(readable))),
             OutputSource::NotYet => Ok((OutputPage { parts: Vec::new(), next: request.from, is_complete: false }, None)),
@@ -132,14 +161,4 @@ async fn read_spooled(path: PathBuf, request: ReadOutput) -> Result<OutputPage, 
 
 fn stopped() -> Refusal {
     Refusal::Failed("the worker has stopped".into())
-}
-
-/// Numbers connections in the order in which they are accepted.
-#[derive(Clone, Default)]
-pub(crate) struct Connections(Arc<std::sync::atomic::AtomicU64>);
-
-impl Connections {
-    pub(crate) fn next(&self) -> u64 {
-        self.0.fetch_add(1, std::sync::atomic::Ordering::Relaxed) + 1
-    }
 }

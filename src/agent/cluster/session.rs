@@ -221,6 +221,7 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
         match link.heartbeat(heartbeat).await {
             Ok(grant) => {
                 shared.links.set_leader(index);
+                grant.layout.iter().for_each(|layout| shared.links.note(layout));
                 if !shared.request(SessionRequest::Granted(granted(sent_us, session, &grant))).await {
                     return;
                 }

@@ -15,7 +15,7 @@ const JOB_NAME_BYTES_MAX: usize = 4 * NAME_CHARS_MAX;
 const ORDER_MS_MAX: i64 = 1_000 * 366 * 86_400_000;
 
 impl Runs {
-    /// Checks whether an order is valid (PROTOCOL C2). Connections are numbered in the order in which they were accepted. When a leader has
+    /// Checks whether an order is valid (PROTOCOL C2, C8). Connections are numbered in the order in which they were made. When a leader has
     /// used a newer one, orders from an older one are outdated.
     pub fn check<T>(&mut self, order: &Order<T>, connection: u64) -> Result<(), Refusal> {
         match self.cluster {
@@ -45,7 +45,7 @@ impl Runs {
             self.actions.push(Action::AskForGrant);
             return Err(Refusal::Busy { what: format!("no controller has confirmed term {} yet", order.term) });
         }
-        if connection < self.connection {
+        if connection < self.connection && !mutation::is(Mutation::ObeysOldConnection) {
             return Err(Refusal::Failed("this connection has been replaced by a newer one".into()));
         }
         self.connection = connection;

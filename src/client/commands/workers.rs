@@ -10,7 +10,8 @@ use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, listed, note, pairs};
 use crate::client::times;
 use crate::model::WorkerState;
-use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation, WORKER_PORT};
+use crate::model::worker::LabelChange;
+use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 use crate::views::escape::encode;
 use crate::views::summaries::WorkerSummary;
 
@@ -43,6 +44,14 @@ pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
             let answer = api.call(&Ask::send("POST", format!("/workers/{}/invitation", encode(&name)), Some(json!(wish))))?;
             return answer.show(screen, |invitation| invited(screen, &invitation, &wish.labels));
         }
+        WorkerCommand::Label { name, labels, remove, reset } => {
+            let change = LabelChange { set: labels.into_iter().collect(), remove, reset };
+            let answer = api.call(&Ask::send("POST", format!("/workers/{}/labels", encode(&name)), Some(json!(change))).repeatable())?;
+            return answer.show(screen, |WorkerSummary { labels, .. }| match labels.is_empty() {
+                true => screen.line(format_args!("worker {name} has no labels")),
+                false => screen.line(format_args!("worker {name} has the labels {}", pairs(&labels))),
+            });
+        }
         WorkerCommand::Invitations => return invitations(api, screen),
         WorkerCommand::Revoke { name } => {
             api.delete(format!("/workers/{}/invitation", encode(&name)), "no_such_worker")?;
@@ -68,8 +77,9 @@ fn invited(screen: &Screen, invitation: &InvitationView, labels: &BTreeMap<Strin
     screen.line(&invitation.invitation)?;
     screen.flush()?;
     note(format_args!("This invitation is shown only once. It expires at {}.", screen.when(invitation.expires_at)));
+    note(format_args!("The worker will connect to {}.", invitation.controllers.join(", ")));
     note("On the worker, put it into CHRONO_FLOW_INVITATION, and run:");
-    note(invitation.command(labels, None, WORKER_PORT));
+    note(invitation.command(labels));
     Ok(())
 }
 
@@ -94,6 +104,7 @@ fn list(api: &Api, screen: &Screen) -> Outcome {
         let refused = if state == WorkerState::Ready { "another worker is refused: " } else { "" };
         let trouble = refusal.map(|refusal| format!("{refused}{}", refusal.reason)).or(trouble).unwrap_or_default();
         let (lease, version) = (screen.when(lease_expires_at), version.unwrap_or_else(|| "unknown".into()));
+        let address = if address.is_empty() { "dials-out".into() } else { address };
         vec![id.0, address, state.to_string(), running, staged, slots, pairs(&labels), lease, version, trouble]
     };
     let heading = ["ID", "ADDRESS", "STATE", "#RUNNING", "#STAGED", "#SLOTS", "LABELS", "LEASE ENDS", "VERSION", "TROUBLE"];

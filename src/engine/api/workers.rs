@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 
+use crate::model::worker::LabelChange;
 use crate::model::{Invitation, WorkerId, WorkerInfo};
 
 use super::error::EngineError;
@@ -12,6 +13,10 @@ pub trait WorkersApi: Send + Sync + 'static {
     fn workers(&self) -> Vec<WorkerInfo>;
     /// Starts or ends draining a worker: it gets no new runs, and returns those that it has not started.
     async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Result<(), EngineError>;
+    /// Changes the labels of a worker. The change outlasts its restarts.
+    async fn label_worker(&self, _worker: WorkerId, _change: LabelChange, _requester: Requester) -> Result<(), EngineError> {
+        Err(EngineError::NoSuchWorker)
+    }
     /// Declares a worker as lost for good. Its open runs end as `lost`. Refused while the worker may be alive.
     async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError>;
 

@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::engine::placement::may_run;
 use crate::engine::query::search::as_it_fires;
 use crate::ledger::{Ledger, PackedJob};
 use crate::model::jobs::folder::folders_of;
+use crate::model::rights::invitation;
 use crate::model::{Job, JobId, Overlap, UnixMs, WorkerInfo, WorkerState};
 use crate::schedule::JobFires;
 
@@ -160,7 +160,10 @@ pub fn plan(ledger: &Ledger, usual_ms: &HashMap<JobId, u64>, workers: &[WorkerIn
     let fires_max = (FIRES_MAX / enabled().count().max(1)).clamp(MINUTES, 86_400);
     let ready = || workers.iter().filter(|worker| worker.state == WorkerState::Ready);
     let slots = |job: &Job| -> u32 {
-        ready().filter(|worker| may_run(&job.spec, &worker.labels, &worker.folders)).map(|worker| worker.slots).sum()
+        ready()
+            .filter(|worker| worker.matches(&job.spec) && invitation::allow(&worker.folders, &job.spec.name))
+            .map(|worker| worker.slots)
+            .sum()
     };
     let folders: BTreeSet<&str> = ready().flat_map(|worker| &worker.folders).map(|folder| &**folder).collect();
     // By labels, and by the innermost folder that a worker was invited for. Both together decide which workers may run a job.

@@ -1,21 +1,20 @@
 //! `/ui/cluster`: the nodes of the cluster, with buttons to change its members, and the invitations of workers.
 
-use std::net::Ipv6Addr;
 use std::sync::Arc;
 
 use serde_json::{Map, json};
 
-use crate::http::api::cluster::{clock, invitations};
+use crate::http::api::cluster::{clock, invitations, worker};
 use crate::http::context::Context;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::input::words;
-use crate::model::{Misfit, NodeId, WorkerId};
+use crate::model::{NodeId, WorkerId};
 use crate::ui::pages::cluster::invite::{InvitePage, invite};
 use crate::ui::{self, Question};
-use crate::views::cluster::{NewInvitation, NewMember, WORKER_PORT};
+use crate::views::cluster::{NewInvitation, NewMember};
 
 use super::pairs::named_values;
 use super::visit::Visit;
@@ -46,7 +45,6 @@ fn show_invitations(context: &Arc<Context>, request: &Request, made: Option<(&st
 /// `POST /ui/cluster/invite`. The response shows the invitation, because it must not appear in an address.
 pub async fn create_invitation(context: Arc<Context>, request: Request) -> Answer {
     let form = request.form()?;
-    let (host, port) = address(form.text("address"))?;
     let labels = named_values(form, "labels")?;
     let mut wish = Map::from_iter([("labels".into(), labels.into()), ("folders".into(), words::list(form.text("folders")).collect())]);
     for name in ["uses", "expires_at"].into_iter().filter(|name| !form.text(name).is_empty()) {
@@ -55,23 +53,28 @@ pub async fn create_invitation(context: Arc<Context>, request: Request) -> Answe
     let wish: NewInvitation = json::read(wish, &context.present())?;
     let labels = wish.labels.clone();
     let made = invitations::create(&context, form.text("worker").to_owned(), wish).await?;
-    let line = format!("CHRONO_FLOW_INVITATION={} {}", made.invitation, made.command(&labels, host, port));
+    let line = format!("CHRONO_FLOW_INVITATION={} {}", made.invitation, made.command(&labels));
     show_invitations(&context, &request, Some((&made.worker, &line)))
 }
 
-/// Reads `HOST`, `HOST:PORT` or `:PORT`.
-fn address(text: &str) -> Result<(Option<&str>, u16), Misfit> {
-    let (host, port) = match text.rsplit_once(':').filter(|_| !text.ends_with(']')) {
-        Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0)),
-        None => (text, Some(WORKER_PORT)),
+/// `GET /ui/cluster/labels`
+pub async fn labels(context: Arc<Context>, request: Request) -> Answer {
+    context.engine.catch_up().await;
+    let worker = worker(&context, request.query.one("worker")?.unwrap_or_default())?;
+    Visit::of(&context, &request.headers).show("cluster", "Labels of a worker", &ui::pages::cluster::labels::labels(&worker))
+}
+
+/// `POST /ui/cluster/labels`
+pub async fn change_labels(context: Arc<Context>, request: Request) -> Answer {
+    let (form, worker) = (request.form()?, request.query.one("worker")?.unwrap_or_default());
+    let change = match (form.text("do"), form.text("remove")) {
+        ("reset", _) => ("reset".into(), true.into()),
+        (_, "") => ("set".into(), named_values(form, "set")?.into()),
+        (_, name) => ("remove".into(), json!([name])),
     };
-    let is_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-        Some(ip) => ip.parse::<Ipv6Addr>().is_ok_and(|ip| !ip.is_unspecified()),
-        None => host.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) && !host.starts_with('-') && host != "0.0.0.0",
-    };
-    let allowed = "the host at which controllers reach the worker, such as `web-1.example.com`, `10.0.0.7:50051` or `[2001:db8::7]`";
-    let port = port.filter(|_| is_host).ok_or_else(|| Misfit::value("address", format!("`{text}`"), allowed))?;
-    Ok((Some(host).filter(|host| !host.is_empty()), port))
+    let change = json::read(Map::from_iter([change]), &context.present())?;
+    context.engine.label_worker(WorkerId(worker.to_owned()), change, context.caller.requester(None)).await?;
+    Ok(reply::redirect(&ui::pages::cluster::labels::address(worker)))
 }
 
 /// `GET /ui/cluster/revoke`

@@ -16,6 +16,7 @@ use crate::http::api::targets;
 use crate::http::context::Context;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
+use crate::model::worker::LabelChange;
 use crate::model::{AccessRule, Announcements, AuditRecord, Folder, FolderInfo, JobSpec, Run, Target, WorkerInfo, form};
 use crate::views::batch::{BatchResults, NewJobs};
 use crate::views::cluster::{ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Transfer};
@@ -207,6 +208,10 @@ pub const ROUTES: &[Route] = &[
     .fails(&[404, 409]),
     route("DELETE", "/workers/{worker}/drain", ADMIN, "Ends the drain of a worker. It gets new runs again.", by!(cluster::undrain_worker))
         .answers(&[(204, Content::None)])
+        .fails(&[404, 409]),
+    route("POST", "/workers/{worker}/labels", ADMIN, "Changes the labels of a worker, without a restart.", by!(cluster::label_worker))
+        .reads(form::schema_of::<LabelChange>)
+        .answers(&[(200, Json(form::schema_of::<WorkerInfo>))])
         .fails(&[404, 409]),
     route(
         "POST",

@@ -46,6 +46,8 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/cluster/forgive-clock", ADMIN, &[], by!(cluster::confirm_forgiving)),
     page("GET", "/ui/cluster/invite", ADMIN, &[], by!(cluster::invitations)),
     page("POST", "/ui/cluster/invite", ADMIN, &[], by!(cluster::create_invitation)),
+    page("GET", "/ui/cluster/labels", ADMIN, &["worker"], by!(cluster::labels)),
+    page("POST", "/ui/cluster/labels", ADMIN, &["worker"], by!(cluster::change_labels)),
     page("GET", "/ui/cluster/revoke", ADMIN, &["worker"], by!(cluster::confirm_revoking)),
     page("POST", "/ui/cluster", ADMIN, &[], by!(cluster::change)),
     page("POST", "/ui/save", EDITOR, &["id", "view"], by!(edit::save)),

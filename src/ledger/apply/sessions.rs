@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use crate::ledger::command::{Assign, Command, Effect, ForeignRun, Reply};
+use crate::ledger::labels::WORKER_LABELS;
 use crate::ledger::packed::{Head, PackedJob};
 use crate::ledger::state::{Assignment, DRAINED, Ledger, OpenRun, Session};
 use crate::model::{JobSpec, OnWorkerLost, Origin, Outcome, Reason, RunId, RunState, SessionId, SpecText, Trigger, UnixMs, WorkerId};
@@ -164,6 +165,7 @@ impl Ledger {
         outputs.iter().for_each(|run| drop(self.outputs.remove(run)));
         self.settings.remove(&(DRAINED.into(), worker.0.as_str().into()));
         self.keep(INVITED_WORKER, &worker.0, None);
+        self.label_overrides(worker).keys().for_each(|name| self.keep(WORKER_LABELS, &format!("{worker}/{name}"), None));
         self.forget_sessions(turn, &sessions)
     }
 

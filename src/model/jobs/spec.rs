@@ -182,7 +182,7 @@ pub struct JobSpec {
     /// How many seconds late a run may start before it counts as missed.
     #[schemars(range(min = 1, max = limits::START_DEADLINE_S_MAX))]
     pub start_deadline_s: u32,
-    /// Run the job only on workers with these labels.
+    /// Run the job only on workers with these labels. The label `worker` is the name of a worker.
     #[schemars(schema_with = "labels")]
     pub worker_selector: BTreeMap<String, String>,
     /// What happens to a run if its worker does not respond.

@@ -48,6 +48,13 @@ fn level(spec: &JobSpec, fields: &Map<String, Value>) -> u32 {
     fields.keys().map(of_field).max().unwrap_or(1).max(of_overlap).max(of_env).max(of_http)
 }
 
+/// The level that a worker needs to run this job.
+pub(crate) fn level_of(spec: &JobSpec) -> u32 {
+    let mut fields = object(spec).unwrap_or_default();
+    fields.retain(|name, value| ORIGINAL.get(name) != Some(value));
+    level(spec, &fields)
+}
+
 /// The level in the mark of a text. 1 if there is no mark. Fails if this program does not know the mark.
 fn marked(text: &str) -> Result<u32, serde_json::Error> {
     #[derive(Deserialize)]

@@ -3,9 +3,14 @@
 //! The text of an invitation is `cflow_join_`, followed by 22 characters for the secret, 43 for the key of the controllers' authority, and
 //! 6 for a checksum against typing errors. The worker accepts only controllers with a certificate of this authority. The ledger has a hash
 //! of the secret.
+//!
+//! These 82 characters are the short form, which release 2 reads. The long form goes on with `_`, the [`Directions`] in base64url, and 6
+//! characters for a checksum of everything.
 
 use std::collections::BTreeMap;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 
 use crate::model::jobs::folder::lies_in;
@@ -19,6 +24,8 @@ pub const SECRET_BYTES: usize = 16;
 pub const KEY_BYTES: usize = 32;
 const SECRET_CHARS: usize = 22;
 const KEY_CHARS: usize = 43;
+const CHECK_CHARS: usize = 6;
+const SHORT_CHARS: usize = PREFIX.len() + SECRET_CHARS + KEY_CHARS + CHECK_CHARS;
 /// At the end of a name, this stands for all names that begin like that.
 const ANY_END: char = '*';
 
@@ -112,10 +119,50 @@ pub fn write(random: [u8; SECRET_BYTES], authority: &[u8; KEY_BYTES]) -> String 
 
 /// None if this is not an invitation, or if it was not copied completely.
 pub fn read(text: &str) -> Option<Parts<'_>> {
-    let rest = text.strip_prefix(PREFIX).filter(|rest| rest.bytes().all(|byte| byte.is_ascii_alphanumeric()))?;
+    if text.len() > SHORT_CHARS {
+        Directions::of(text)?;
+    }
+    let rest = short(text).strip_prefix(PREFIX).filter(|rest| rest.bytes().all(|byte| byte.is_ascii_alphanumeric()))?;
     let (named, given) = rest.split_at_checked(SECRET_CHARS + KEY_CHARS)?;
     let (secret, authority) = named.split_at(SECRET_CHARS);
     (given == check(named)).then_some(Parts { secret, authority: number(authority)? })
+}
+
+/// The short form of an invitation.
+pub fn short(text: &str) -> &str {
+    text.get(..SHORT_CHARS).unwrap_or(text)
+}
+
+/// The part of an invitation that replaces the flags of a worker.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Directions {
+    /// The invited name, which may end with `*`.
+    pub worker: String,
+    pub controllers: Vec<String>,
+}
+
+impl Directions {
+    /// None for the short form, and if the text was not copied completely.
+    pub fn of(text: &str) -> Option<Directions> {
+        let (checked, given) = text.split_at_checked(text.len().checked_sub(CHECK_CHARS)?)?;
+        let encoded = checked.get(SHORT_CHARS..)?.strip_prefix('_').filter(|_| given == check(checked))?;
+        postcard::from_bytes(&URL_SAFE_NO_PAD.decode(encoded).ok()?).ok()
+    }
+
+    /// The long form of an invitation.
+    pub fn added_to(&self, short: &str) -> String {
+        // postcard fails only for types without a length.
+        let checked = format!("{short}_{}", URL_SAFE_NO_PAD.encode(postcard::to_stdvec(self).unwrap_or_default()));
+        format!("{checked}{}", check(&checked))
+    }
+
+    /// The name of the worker. For an invitation with `*`, it is `usual`, with the invited beginning in front if it lacks that.
+    pub fn name(&self, usual: &str) -> String {
+        match self.worker.strip_suffix(ANY_END) {
+            Some(begin) => format!("{begin}{}", usual.strip_prefix(begin).unwrap_or(usual)),
+            None => self.worker.clone(),
+        }
+    }
 }
 
 /// Reverses `digits`. None if the number is too large.
@@ -156,6 +203,31 @@ mod tests {
             assert_eq!(read(bad), None, "{bad:?}");
         }
         assert_eq!(token::read(&write([7; SECRET_BYTES], &[1; KEY_BYTES])), None);
+    }
+
+    proptest::proptest! {
+        #![proptest_config(proptest::test_runner::Config {
+            cases: 32, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..Default::default()
+        })]
+
+        #[test]
+        fn the_long_form_reads_back_and_any_cut_or_typo_is_refused(worker in ".{1,12}", first in ".{1,12}", second in ".{1,12}") {
+            let (directions, begin) = (Directions { worker, controllers: vec![first, second] }, write([7; SECRET_BYTES], &[9; KEY_BYTES]));
+            let text = directions.added_to(&begin);
+            assert_eq!((Directions::of(&text), read(&text), Directions::of(&begin)), (Some(directions), read(&begin), None));
+            for at in 0..text.len() {
+                assert_eq!(read(&text[..at]).is_some(), at == begin.len());
+                for typo in ["x", "é"].into_iter().filter(|typo| **typo != text[at..=at]) {
+                    assert_eq!(read(&[&text[..at], typo, &text[at + 1..]].concat()), None);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_star_is_filled_with_the_name_of_the_host() {
+        let name = |invited: &str, host: &str| Directions { worker: invited.into(), controllers: Vec::new() }.name(host);
+        assert_eq!([name("db", "a"), name("*", "a"), name("web-*", "a"), name("web-*", "web-3")], ["db", "a", "web-a", "web-3"]);
     }
 
     #[test]

@@ -43,6 +43,7 @@ impl Admission for AdmissionService {
                 ));
             }
         }
-        self.credentials.admit(&self.worker, &request.key).map_err(|error| Refusal::Failed(format!("{error:#}")))
+        let admitted = self.credentials.admit(&self.worker, &request.key).map_err(|error| Refusal::Failed(format!("{error:#}")))?;
+        Ok(if request.wants_labels { Admitted { labels: self.engine.invited_labels(&self.worker), ..admitted } } else { admitted })
     }
 }

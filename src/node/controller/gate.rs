@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::sync::broadcast::error::RecvError;
 
 use crate::consensus::Handle;
 use crate::engine::driver::{EngineHandle, Peers};
@@ -13,59 +12,38 @@ use crate::ledger::Reply;
 use crate::model::NodeId;
 use crate::peers::{CallError, PeerCalls, PeerRequests, PeerServer};
 use crate::rpc::auth::credentials::{Caller, Credentials};
-use crate::rpc::auth::handshake::{Name, Service};
+use crate::rpc::auth::handshake::Service;
 use crate::rpc::auth::secret::ClusterSecret;
 use crate::rpc::link::Connection;
 use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::services::wire::Refusal;
 
-use super::admission::AdmissionService;
+use super::workers::WorkerGate;
 
 /// Longer than any timeout that the engine sets for its calls.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 const PULSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Accepts connections from the start of the process. Until the engine exists, workers are refused, and retry.
+#[derive(Default)]
 pub struct Gate {
     peers: PeerServer,
-    engine: OnceLock<EngineHandle>,
-    credentials: Arc<Credentials>,
+    workers: OnceLock<WorkerGate>,
 }
 
 impl Gate {
-    pub fn new(credentials: Arc<Credentials>) -> Gate {
-        Gate { peers: PeerServer::default(), engine: OnceLock::new(), credentials }
-    }
-
     /// Passes connections on from now on.
-    pub fn open(&self, node: Handle<Vec<Reply>>, engine: EngineHandle) {
-        self.peers.open(Arc::new(node), Arc::new(ForPeers(engine.clone())));
-        let _ = self.engine.set(engine);
-    }
-
-    /// Tells the engine about workers that are refused before they reach it.
-    pub async fn note_refusals(self: Arc<Gate>, engine: EngineHandle) {
-        let mut refused = self.credentials.refused.subscribe();
-        loop {
-            match refused.recv().await {
-                Ok((worker, cause)) => engine.note_refusal(&worker, &cause, None),
-                Err(RecvError::Lagged(_)) => {}
-                Err(RecvError::Closed) => return,
-            }
-        }
+    pub fn open(&self, node: Handle<Vec<Reply>>, workers: WorkerGate) {
+        self.peers.open(Arc::new(node), Arc::new(ForPeers(workers.engine.clone())));
+        let _ = self.workers.set(workers);
     }
 
     /// Serves one connection until it closes.
     pub async fn serve(self: Arc<Gate>, caller: Caller, stream: Connection) {
-        let Caller { hello, key } = caller;
-        match (hello.service, hello.from, self.engine.get()) {
-            (Service::Controller, Name::Worker(worker), Some(engine)) => engine.serve_worker(worker, key, stream).await,
-            (Service::Join, Name::Worker(worker), Some(engine)) => {
-                let (engine, credentials) = (engine.clone(), self.credentials.clone());
-                AdmissionService { engine, credentials, worker, key }.serve_connection(stream).await;
-            }
-            (Service::Peer | Service::PeerSnapshots, ..) => self.peers.serve(stream).await,
-            _ => {}
+        match (caller.hello.service, self.workers.get()) {
+            (Service::Peer | Service::PeerSnapshots, _) => self.peers.serve(stream).await,
+            (_, Some(workers)) => workers.clone().serve(caller, stream).await,
+            (_, None) => {}
         }
     }
 }

@@ -9,10 +9,11 @@
 //! If the database or a peer is missing, the controller waits, and the log says so. It stops in the reverse order. A leader first transfers
 //! its leadership.
 //!
-//! `gate` passes the connections of workers and peers on, and `admission` signs the certificates of invited workers.
+//! `gate` passes connections on. `workers` serves those of workers, and `admission` signs the certificates of invited workers.
 
 mod admission;
 mod gate;
+pub(super) mod workers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,6 +41,7 @@ use crate::peers::{PeerCalls, PeerLinks};
 use crate::rpc::auth::credentials::Credentials;
 use crate::rpc::auth::handshake::{Name, Service};
 use crate::rpc::auth::secret::ClusterSecret;
+use crate::rpc::offers::Offers;
 use crate::rpc::tcp::dial::TcpDial;
 use crate::rpc::tcp::listen::Listener;
 use crate::store::postgres::{PostgresConfig, PostgresStore};
@@ -48,9 +50,10 @@ use crate::tls::certificate::ShownCertificate;
 use crate::upgrade;
 
 use gate::{Gate, ToPeers};
+use workers::WorkerGate;
 
 /// The services of a controller.
-const SERVICES: &[Service] = &[Service::Controller, Service::Peer, Service::PeerSnapshots, Service::Join];
+const SERVICES: &[Service] = &[Service::Controller, Service::Peer, Service::PeerSnapshots, Service::Join, Service::Orders, Service::Output];
 /// The pause between attempts to reach the database, and between log messages about it.
 const STORE_AGAIN: Duration = Duration::from_millis(500);
 const STORE_SAID_EVERY: Duration = Duration::from_secs(10);
@@ -119,7 +122,7 @@ async fn serve(config: ControllerConfig) -> Result<()> {
     let cluster = watch::Sender::new(None);
     let slot = Arc::new(EngineSlot::empty(config.cluster.clone()));
     let dial = TcpDial::new(credentials.clone(), cluster.subscribe());
-    let gate = Arc::new(Gate::new(credentials.clone()));
+    let gate = Arc::new(Gate::default());
     let (stop_http, stop_rpc) = (Shutdown::default(), Shutdown::default());
     let api = {
         let (slot, store, stop_http) = (slot.clone(), store.clone(), stop_http.clone());
@@ -198,11 +201,13 @@ impl Surroundings {
         let calls = PeerCalls::new(config.node_id, config.cluster.clone(), queues.watch_members(), self.dial.to(Service::Peer));
         let links = PeerLinks::start(config.node_id, config.cluster.clone(), queues, Arc::new(node.clone()), &self.dial);
         let engine_config = config.engine.clone();
-        let workers = self.dial.to(Service::Worker);
+        let offers = Arc::new(Offers::new(self.dial.to(Service::Worker)));
         let peers = Arc::new(ToPeers { calls, credentials: self.credentials.clone(), secret: self.secret.clone() });
-        let (engine, tasks) = driver::start(engine_config, self.store.clone(), node.clone(), shared, workers, peers, shutdown.clone());
-        self.gate.open(node.clone(), engine.clone());
-        let watching = futures::future::join(self.premises.clone().watch(engine.clone()), self.gate.clone().note_refusals(engine.clone()));
+        let (engine, tasks) =
+            driver::start(engine_config, self.store.clone(), node.clone(), shared, offers.clone(), peers, shutdown.clone());
+        let workers = WorkerGate { engine: engine.clone(), credentials: self.credentials.clone(), offers };
+        self.gate.open(node.clone(), workers.clone());
+        let watching = futures::future::join(self.premises.clone().watch(engine.clone()), workers.note_refusals());
         let watching = AbortOnDropHandle::new(tokio::spawn(watching));
         self.slot.fill(Arc::new(engine));
         give_back_memory();

@@ -164,7 +164,7 @@ impl Credentials {
         let names = [uri(&Name::Worker(worker.clone())), key_uri(key)];
         let certificate = authorities.own.node_with_key(&names.each_ref().map(String::as_str), key, SystemTime::now() + life)?;
         let chain = [certificate].into_iter().chain(authorities.vouched).map(|certificate| ByteBuf::from(certificate.to_vec())).collect();
-        Ok(Admitted { chain, life_ms: u64::try_from(life.as_millis())?, authorities: authorities.keys })
+        Ok(Admitted { chain, life_ms: u64::try_from(life.as_millis())?, authorities: authorities.keys, labels: Default::default() })
     }
 
     /// The handshake of the caller. `reach` opens a connection. `whom` is the only accepted node.
@@ -175,6 +175,10 @@ impl Credentials {
         let (trust, proof) = (self.trust.subscribe(), self.proof());
         let mut stream = reach().await?;
         let Some(tls) = &proof.tls else {
+            // Anybody on the way could pose as the controller, and run commands.
+            if matches!(hello.service, Service::Orders | Service::Output) && !stream.peer_addr()?.ip().is_loopback() {
+                return Err(HandshakeError::OtherSecret);
+            }
             handshake::dial(&mut stream, hello).await?;
             return Ok(Box::new(stream));
         };
@@ -232,7 +236,7 @@ impl Credentials {
     /// Whether the caller may use the service. A worker may call itself, for its health check.
     fn may_ask(&self, Hello { from, service, .. }: &Hello) -> bool {
         match service {
-            Service::Controller | Service::Join => matches!(from, Name::Worker(_)),
+            Service::Controller | Service::Join | Service::Orders | Service::Output => matches!(from, Name::Worker(_)),
             Service::Peer | Service::PeerSnapshots => matches!(from, Name::Controller(_)),
             Service::Worker => matches!(from, Name::Controller(_)) || *from == self.name,
         }

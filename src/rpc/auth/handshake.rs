@@ -77,6 +77,10 @@ pub enum Service {
     PeerSnapshots,
     /// A controller's service for workers that show an invitation or need their next certificate.
     Join,
+    /// The worker offers its own service to the controller that it calls, for orders (`rpc::offers`).
+    Orders,
+    /// Like `Orders`, on a separate connection for output.
+    Output,
 }
 
 /// The acceptor's reply to a hello.

@@ -1,5 +1,6 @@
 //! The service by which invited workers get their certificates from a controller.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -7,10 +8,10 @@ use serde_bytes::ByteBuf;
 
 use crate::tls::authority::NodeKey;
 
-use super::wire::Refusal;
+use super::wire::{Refusal, if_present};
 
-/// Maximum size of a frame. Small, because the caller may be unknown.
-pub const ADMISSION_BYTES_MAX: usize = 16 * 1024;
+/// Maximum size of a frame. Small, because the caller may be unknown, but it has room for the labels of an invitation.
+pub const ADMISSION_BYTES_MAX: usize = 128 * 1024;
 /// How long the certificate of an invited worker is valid.
 const LIFE: Duration = Duration::from_secs(30 * 86_400);
 
@@ -26,6 +27,9 @@ pub struct Certify {
     pub key: NodeKey,
     /// The text of an invitation. None if the connection uses a certificate for this key.
     pub invitation: Option<String>,
+    /// The worker wants the labels of its invitation. Release 2 ends its request before this field.
+    #[serde(deserialize_with = "if_present")]
+    pub wants_labels: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -36,6 +40,9 @@ pub struct Admitted {
     pub life_ms: u64,
     /// The keys of the authorities that sign for controllers. There are several while the cluster secret is being replaced.
     pub authorities: Vec<NodeKey>,
+    /// The labels of the invitation, if the worker has asked for them. Release 2 ends its answer before this field.
+    #[serde(deserialize_with = "if_present")]
+    pub labels: BTreeMap<String, String>,
 }
 
 /// Tests can set a shorter time, to check the renewal.

@@ -225,7 +225,7 @@ pub struct OpenSession {
     pub worker: WorkerId,
     /// The UUID of the worker's data directory.
     pub data_dir: Uuid,
-    /// The address of the worker for the leader.
+    /// The address at which the worker listens. Empty if it only dials out.
     pub address: String,
     pub labels: BTreeMap<String, String>,
     pub slots: u32,
@@ -280,6 +280,9 @@ pub struct Heartbeat {
     /// A heartbeat is the end of its frame, so release 2 ignores this field, and ends its heartbeat before it.
     #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
     pub version: Option<NodeVersion>,
+    /// The highest level of jobs that the worker can run. Set only together with `version`.
+    #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
+    pub level: Option<u32>,
 }
 
 /// Reads an optional field at the end of a frame.
@@ -301,6 +304,17 @@ pub struct Grant {
     /// The database has all runs of this worker that were closed up to this index, with their output. The worker can delete them from its
     /// spool (PROTOCOL E4).
     pub recorded_up_to: u64,
+    /// A grant is the end of its frame, so release 2 ignores this field, and ends its grant before it.
+    #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
+    pub layout: Option<Layout>,
+}
+
+/// The cluster, as its leader describes it to workers.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Layout {
+    /// The addresses of all controllers.
+    pub controllers: Vec<String>,
+    pub level: u32,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

@@ -20,8 +20,8 @@ use super::complaints::Complaints;
 use super::socket;
 use super::unauthenticated::UnknownCallers;
 
-/// Maximum number of connections. Each peer needs three, and each worker one.
-const CONNECTIONS_MAX: usize = 4_096;
+/// Maximum number of connections. Each peer and each worker needs three.
+const CONNECTIONS_MAX: usize = 3 * 4_096;
 /// Maximum number of connections of one caller, so that one worker can't use all of them.
 const CONNECTIONS_OF_ONE_MAX: usize = 64;
 /// Maximum number of callers that are not identified yet. If there are more, one of them is disconnected (`unauthenticated`).

@@ -26,6 +26,7 @@ const ACTIONS: &[(&str, &str)] = &[
     ("delete_access_rule", "delete access rule"),
     ("invite_worker", "invite worker"),
     ("join", "join as worker"),
+    ("label_worker", "change the labels of worker"),
     ("drain_worker", "drain worker"),
     ("undrain_worker", "end drain of worker"),
     ("revoke_worker", "revoke worker"),

@@ -59,6 +59,11 @@ pub fn nodes(user: &mut User, cluster: &mut Cluster) {
     user.uses(Form::at(page, "[value=worker-1] ~ [value=drain]"), &has("[value=undrain]"));
     user.uses(Form::at(page, "[value=undrain]"), &has("[value=worker-1] ~ [value=drain]"));
 
+    let labels = "/ui/cluster/labels?worker=worker-1";
+    user.uses(Form::at(labels, "main .primary").with("set", "rack=7, gpu=yes").refusing("set", "rack", "NAME=VALUE"), &says("rack=7"));
+    user.uses(Form::at(labels, "[name=remove][value=gpu]"), &format!("{} && !{}", has("table"), has("[value=gpu]")));
+    user.uses(Form::at(labels, "[value=reset]"), &format!("{} && !{}", has("[name=set]"), has("[value=rack]")));
+
     let invite = Form::at("/ui/cluster/invite", "main .primary").with("worker", "web-1").with("labels", "zone=eu").with("expires_at", "7d");
     user.uses(invite.refusing("labels", "zone", "labels"), &says("CHRONO_FLOW_INVITATION="));
     user.uses(Form::at("/ui/cluster/revoke?worker=web-1", YES), &format!("{} && !{}", has("[name=labels]"), has("table")));

@@ -17,6 +17,7 @@ const ON_PAGES: &[(&[&str], &str, &str)] = &[
     (&["DELETE /folders/{path}"], "/ui/folder", "[name=clear]"),
     (&["POST /workers/{worker}/drain"], "/ui/cluster", "[value=drain]"),
     (&["DELETE /workers/{worker}/drain"], "/ui/cluster", "[value=undrain]"),
+    (&["POST /workers/{worker}/labels"], "/ui/cluster/labels", ".primary"),
     (&["DELETE /workers/{worker}"], "/ui/cluster/forget", ".primary"),
     (&["POST /workers/{worker}/invitation"], "/ui/cluster/invite", ".primary"),
     (&["DELETE /workers/{worker}/invitation"], "/ui/cluster/revoke", ".primary"),

@@ -9,6 +9,7 @@ use crate::client::api::{Api, Ask};
 use crate::client::progress::Watch;
 use crate::client::screen::{or_empty, pairs};
 use crate::client::times;
+use crate::model::worker::selects;
 use crate::model::{RunState, WorkerState};
 use crate::os::clock::wall_now;
 use crate::views::open::Open;
@@ -53,7 +54,7 @@ fn queued(api: &Api, run: &RunSummary) -> String {
 
 fn no_worker(api: &Api, run: &RunSummary) -> Option<String> {
     let Needs { worker_selector } = read(api, &format!("/jobs/{}", run.job_id))?;
-    let fits = |worker: &WorkerSummary| worker_selector.iter().all(|(name, value)| worker.labels.get(name) == Some(value));
+    let fits = |worker: &WorkerSummary| selects(&worker_selector, &worker.id, &worker.labels);
     let fitting: Vec<WorkerSummary> = read::<Vec<_>>(api, "/workers")?.into_iter().filter(fits).collect();
     match fitting.first() {
         None if worker_selector.is_empty() => Some("no worker is connected".to_owned()),

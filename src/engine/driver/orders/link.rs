@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tarpc::client::NewClient;
 use tokio::sync::mpsc;
 
 use crate::engine::staging::Orders;
@@ -11,8 +10,8 @@ use crate::ledger::Session;
 use crate::model::ClusterId;
 use crate::os::clock::Clock;
 use crate::rpc::client::{Connected, Reconnecting};
-use crate::rpc::codec::transport;
-use crate::rpc::link::{Backoff, Dial};
+use crate::rpc::link::{Backoff, Dial, Purpose};
+use crate::rpc::offers;
 use crate::rpc::services::wire::{Order, Refusal, WorkerClient};
 
 use super::delivery::{Call, CallResult, Delivery, LinkEvent, OrderBatch};
@@ -84,14 +83,14 @@ impl Carrier {
         let mut delivery = Delivery::new(self.session.id, batch.stages, batch.orders);
         while !delivery.is_done() {
             // Connects first, because `in_ms` is relative to the time of sending.
-            let client = connect(&self.client, &*self.config.workers, &self.session).await;
+            let client = connect(&self.client, &*self.config.workers, &self.session, Purpose::Orders).await;
             // The clock may have jumped since it was judged, and the worker trusts this time more than its own (PROTOCOL C6).
             let now = batch.reading.wall + (self.config.clock.boot_ms() - batch.reading.boot_ms);
             let Some(call) = delivery.next(now, self.config.skew_ms) else { break };
             let answer = match client {
                 Ok(client) => self.call(client, (batch.ledger, batch.term), call).await.unwrap_or(CallResult::Failed),
                 Err(error) => {
-                    log::debug!("can't reach worker {} at {}: {error}", self.session.worker, self.session.address);
+                    log::debug!("can't reach worker {}: {error}", self.session.worker);
                     CallResult::Failed
                 }
             };
@@ -104,17 +103,17 @@ impl Carrier {
         Ok(match call {
             Call::Stage(stages) => {
                 let acks = worker.call(CALL_TIMEOUT, |client, context| async move { client.stage(context, self.order(of, stages)).await });
-                let acks = self.done("prepare upcoming runs", acks.await)?;
+                let acks = self.done(&worker, "prepare upcoming runs", acks.await)?;
                 failpoint!("after-stage");
                 CallResult::Staged(acks)
             }
             Call::Revoke(runs) => {
                 let acks = worker.call(CALL_TIMEOUT, |client, context| async move { client.revoke(context, self.order(of, runs)).await });
-                CallResult::Revoked(self.done("give back unstarted runs", acks.await)?)
+                CallResult::Revoked(self.done(&worker, "give back unstarted runs", acks.await)?)
             }
             Call::Cancel(runs) => {
                 let ack = worker.call(CALL_TIMEOUT, |client, context| async move { client.cancel(context, self.order(of, runs)).await });
-                self.done("cancel runs", ack.await)?;
+                self.done(&worker, "cancel runs", ack.await)?;
                 CallResult::Cancelled
             }
         })
@@ -124,12 +123,20 @@ impl Carrier {
         Order { cluster: self.config.cluster, ledger, term, session: self.session.id, body }
     }
 
-    fn done<T>(&self, what: &str, result: Result<Result<T, Refusal>, tarpc::client::RpcError>) -> Result<T, Failed> {
+    fn done<T>(
+        &self,
+        connection: &Connected<WorkerClient>,
+        what: &str,
+        result: Result<Result<T, Refusal>, tarpc::client::RpcError>,
+    ) -> Result<T, Failed> {
         let worker = &self.session.worker;
         match result {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(refusal)) => {
                 log::debug!("worker {worker} has refused to {what}: {refusal}");
+                if matches!(refusal, Refusal::Failed(_)) {
+                    connection.close(); // The worker may know a newer one. It then makes a new offer (PROTOCOL C8).
+                }
                 Err(Failed)
             }
             Err(error) => {
@@ -140,16 +147,17 @@ impl Carrier {
     }
 }
 
-/// Connects to a worker, unless `client` has a connection.
+/// The connection that a worker offers. If there is none, dials the worker, unless `dialled` has a connection.
 pub async fn connect(
-    client: &Reconnecting<WorkerClient>,
+    dialled: &Reconnecting<WorkerClient>,
     workers: &dyn Dial,
     session: &Session,
+    purpose: Purpose,
 ) -> std::io::Result<Connected<WorkerClient>> {
-    let connect = async {
-        let connection = workers.dial_worker(&session.address, &session.worker).await?;
-        let NewClient { client, dispatch } = WorkerClient::new(tarpc::client::Config::default(), transport(connection));
-        Ok(Connected::new(client, dispatch))
-    };
-    client.get(CALL_TIMEOUT, connect).await
+    let dial = async { workers.dial_worker(&session.address, &session.worker).await.map(offers::client) };
+    tokio::select! {
+        biased;
+        offered = workers.offered(&session.worker, session.data_dir, purpose) => Ok(offered),
+        dialled = dialled.get(CALL_TIMEOUT, dial) => dialled,
+    }
 }

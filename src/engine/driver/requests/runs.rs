@@ -11,7 +11,7 @@ use crate::engine::core::MANUAL_WAIT_MS;
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::query::live_runs;
 use crate::ledger::{Command, Ledger, Reply, WaitingKind};
-use crate::model::{JobId, Reason, Run, RunId, RunState, WorkerInfo, WorkerState, has_labels};
+use crate::model::{JobId, Reason, Run, RunId, RunState, WorkerInfo, WorkerState};
 use crate::store::{RunCursor, RunFilter};
 
 /// How long a request waits until the leader has applied `overlap`, and the pause between checks. It takes one more entry.
@@ -129,7 +129,7 @@ impl EngineState {
 /// Says that no worker can take a run. None if one has it, or will get it.
 fn wait_for_worker(ledger: &Ledger, run: RunId, workers: impl FnOnce() -> Vec<WorkerInfo>) -> Option<String> {
     let spec = ledger.job(ledger.open_run(run).filter(|run| run.assigned.is_none())?.job)?.spec;
-    if workers().iter().any(|worker| worker.state == WorkerState::Ready && has_labels(&spec, &worker.labels)) {
+    if workers().iter().any(|worker| worker.state == WorkerState::Ready && worker.matches(&spec)) {
         return None;
     }
     let which = if spec.worker_selector.is_empty() { "" } else { " with the labels of `worker_selector`" };

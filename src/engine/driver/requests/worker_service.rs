@@ -14,7 +14,7 @@ use crate::model::{ClusterId, Origin, SessionId, UnixMs, WorkerId, limits};
 use crate::rpc::codec::serving;
 use crate::rpc::link::Io;
 use crate::rpc::services::wire::{
-    CloseSession, Controller, FRAME_BYTES_MAX, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Refusal, Report, ReportAck, RunRef,
+    CloseSession, Controller, FRAME_BYTES_MAX, Grant, Heartbeat, Layout, OpenSession, PROTOCOL_VERSION, Refusal, Report, ReportAck, RunRef,
     RunReport, SessionOpened,
 };
 use crate::testing::mutation::{self, Mutation};
@@ -160,6 +160,7 @@ impl EngineHandle {
             is_draining: false,
             trouble: None,
             version: None,
+            level: None,
         };
         let grant = self.grant(*session, heartbeat).await?;
         log::info!("worker {} has joined with {} slots (session {session})", request.worker, request.slots);
@@ -236,6 +237,7 @@ impl EngineHandle {
             permit_ms: limits::START_PERMIT_MS as u64,
             lease_ms: lease_ms() as u64,
             recorded_up_to: self.recorded_up_to(worker),
+            layout: Some(Layout { controllers: self.inner.controllers(), level: self.inner.shared.ledger().level() }),
         }
     }
 

@@ -1,4 +1,6 @@
-//! Drains, forgets, invites, admits and revokes workers. All of this is in the ledger, so every controller knows it without the database.
+//! Drains, labels, forgets, invites, admits and revokes workers. All of this is in the ledger, so it works without the database.
+
+use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use rustix::rand::{GetRandomFlags, getrandom};
@@ -7,10 +9,11 @@ use crate::engine::api::{ClockApi, EngineError, Requester, WorkersApi};
 use crate::engine::driver::state::members::IN_PROCESS;
 use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
 use crate::engine::query::refusals::{self, REFUSED, REVOKED};
-use crate::ledger::{Command, DRAINED, INVITATION, INVITED_WORKER, Ledger, Reply};
+use crate::ledger::{Command, DRAINED, INVITATION, INVITED_WORKER, Ledger, Reply, WORKER_LABELS};
+use crate::level;
 use crate::model::rights::invitation;
-use crate::model::worker::RefusalCause;
-use crate::model::{Invitation, InvitedWorker, NotInvited, WorkerId, WorkerInfo};
+use crate::model::worker::{LabelChange, OWN_WORKER, RefusalCause};
+use crate::model::{Invitation, InvitedWorker, NotInvited, WorkerId, WorkerInfo, limits};
 use crate::rpc::services::wire::{OpenSession, Refusal};
 
 /// Maximum number of invitations.
@@ -36,6 +39,30 @@ impl WorkersApi for EngineHandle {
         self.inner.propose_all([put].into_iter().chain(audit).collect()).await.map(drop)
     }
 
+    async fn label_worker(&self, worker: WorkerId, change: LabelChange, requester: Requester) -> Result<(), EngineError> {
+        self.inner.catch_up().await;
+        let ledger = self.inner.shared.ledger();
+        if !self.inner.workers(&ledger).iter().any(|known| known.id == worker) {
+            return Err(EngineError::NoSuchWorker);
+        }
+        let session = ledger.sessions().chain(ledger.ended_sessions()).find(|session| session.worker == worker);
+        let before = ledger.label_overrides(&worker);
+        let after = change.applied_to(before.clone(), |name| session.is_some_and(|session| session.labels.contains_key(name)));
+        if after.len() > limits::LABELS_MAX {
+            return Err(EngineError::Conflict(format!("you can change up to {} labels of a worker. Remove some", limits::LABELS_MAX)));
+        }
+        // Each label is a setting of its own, so that two admins don't undo each other's changes.
+        let gone = before.keys().filter(|name| !after.contains_key(*name)).map(|name| (name, None));
+        let changed = after.iter().filter(|(name, value)| before.get(*name) != Some(*value)).map(|(name, value)| (name, Some(value)));
+        let put = |(name, value)| self.inner.put(WORKER_LABELS, &format!("{worker}/{name}"), value, &Requester::default());
+        let mut commands = gone.chain(changed).map(put).collect::<Result<Vec<_>, _>>()?;
+        if commands.is_empty() {
+            return Ok(());
+        }
+        commands.extend(self.inner.audited(&requester, "label_worker", worker.0));
+        self.inner.keep(commands).await
+    }
+
     async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Result<(), EngineError> {
         if !self.workers().iter().any(|known| known.id == worker) {
             return Err(EngineError::NoSuchWorker);
@@ -56,6 +83,9 @@ impl WorkersApi for EngineHandle {
     async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Result<String, EngineError> {
         let now = self.checked_now().await?;
         let authority = self.inner.authority().map_err(|why| EngineError::Conflict(why.into()))?;
+        if self.inner.peers.own_address().is_some() && *invitation.worker == *OWN_WORKER {
+            return Err(EngineError::Conflict(format!("`{OWN_WORKER}` is the name of this server's own worker. Choose another name")));
+        }
         let mut random = [0; invitation::SECRET_BYTES];
         let unwritable = |error: &dyn std::fmt::Display| EngineError::Conflict(format!("can't create the invitation: {error}"));
         // Up to 256 bytes are never a partial read (getrandom(2)).
@@ -64,7 +94,7 @@ impl WorkersApi for EngineHandle {
         let hash = invitation::read(&text).ok_or_else(|| unwritable(&"it can't be read"))?.hash();
         let value = serde_json::to_string(&invitation).map_err(|error| unwritable(&error))?;
         let mut commands = vec![self.inner.set(INVITATION, &hash, Some(value))];
-        commands.extend(self.inner.audited(&requester, "invite_worker", invitation.worker.into()));
+        commands.extend(self.inner.audited(&requester, "invite_worker", invitation.worker.to_string()));
         let ledger = self.inner.shared.ledger();
         let now = now.min(self.inner.volatile.clocks.steady(&self.inner.clock));
         let (over, valid): (Vec<_>, Vec<_>) = ledger.invitations().partition(|(_, invitation)| now.since(invitation.expires_at) > KEPT_MS);
@@ -72,7 +102,11 @@ impl WorkersApi for EngineHandle {
             return Err(EngineError::Conflict(format!("there are already {INVITATIONS_MAX} invitations, which is the limit. Revoke some")));
         }
         commands.extend(over.iter().take(FORGOTTEN_MAX).map(|(hash, _)| self.inner.set(INVITATION, hash, None)));
-        self.inner.keep(commands).await.map(|()| text)
+        self.inner.keep(commands).await?;
+        // An older controller can't reach a worker that only dials out.
+        let is_enough = self.inner.shared.ledger().level() >= level::WORKERS_DIAL_OUT;
+        let directions = invitation::Directions { worker: invitation.worker.into(), controllers: self.inner.controllers() };
+        Ok(if is_enough { directions.added_to(&text) } else { text })
     }
 
     fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
@@ -116,9 +150,15 @@ impl EngineState {
     /// The key that an invitation names, or the reason why this server can't invite workers.
     pub fn authority(&self) -> Result<[u8; 32], &'static str> {
         self.peers.authority().ok_or_else(|| match self.shared.status().members.iter().any(|member| member.address == IN_PROCESS) {
-            true => "this server runs in one process, and can't have other workers. Start a cluster with `--role controller`",
+            true => "this server runs in one process, and does not listen for workers. Start it with `--rpc-listen 0.0.0.0:12000`",
             false => "invitations need a cluster with a cluster secret, and don't work with `--rpc-cert-file`",
         })
+    }
+
+    /// The addresses at which workers reach the controllers.
+    pub fn controllers(&self) -> Vec<String> {
+        let members = self.shared.status().members.into_iter().map(|member| member.address);
+        members.filter(|address| address != IN_PROCESS).chain(self.peers.own_address()).collect()
     }
 
     fn set(&self, kind: &str, key: &str, value: Option<String>) -> Command {
@@ -165,13 +205,22 @@ impl EngineHandle {
         }
     }
 
-    /// Checks whether a worker may connect. `key` identifies an invited worker.
-    pub fn check_worker(&self, worker: &WorkerId, key: Option<&str>) -> Result<(), Refusal> {
-        let is_welcome = match self.inner.shared.ledger().invited_worker(worker) {
+    /// The labels in the invitation by which a worker has joined.
+    pub(crate) fn invited_labels(&self, worker: &WorkerId) -> BTreeMap<String, String> {
+        self.inner.shared.ledger().invited_worker(worker).map(|invited| invited.limits.labels).unwrap_or_default()
+    }
+
+    /// Whether the ledger lets this worker in. `key` identifies an invited worker.
+    pub(crate) fn is_welcome(&self, worker: &WorkerId, key: Option<&str>) -> bool {
+        match self.inner.shared.ledger().invited_worker(worker) {
             None => key.is_none(),
             Some(invited) => invited.key.is_some() && key.is_none_or(|key| invited.key.as_deref() == Some(key)),
-        };
-        if is_welcome { Ok(()) } else { Err(self.refuse(worker, &RefusalCause::NoInvitation)) }
+        }
+    }
+
+    /// Checks whether a worker may connect. `key` identifies an invited worker.
+    pub fn check_worker(&self, worker: &WorkerId, key: Option<&str>) -> Result<(), Refusal> {
+        if self.is_welcome(worker, key) { Ok(()) } else { Err(self.refuse(worker, &RefusalCause::NoInvitation)) }
     }
 
     /// An invited worker may have only the labels in its invitation, and only its own runs.

@@ -14,7 +14,7 @@ use crate::ledger::{Ledger, Session};
 use crate::model::{ClusterId, RunId, SessionId, WorkerId};
 use crate::os::lock::Locked;
 use crate::rpc::client::Reconnecting;
-use crate::rpc::link::Dial;
+use crate::rpc::link::{Dial, Purpose};
 use crate::rpc::services::wire::{OutputPage, ReadOutput, Refusal, WorkerClient};
 
 use super::machine::SharedLedger;
@@ -129,7 +129,7 @@ impl Spools for Connections {
             clients.retain(|id, _| ledger.session(*id).is_some());
             clients.entry(session.id).or_default().clone()
         };
-        let worker = connect(&client, &*self.workers, session).await.map_err(|error| away(&error))?;
+        let worker = connect(&client, &*self.workers, session, Purpose::Output).await.map_err(|error| away(&error))?;
         let answer = worker.call(patience, |client, context| async move { client.read_output(context, request).await }).await;
         answer.map_err(|error| away(&error))?
     }

@@ -9,6 +9,7 @@ use crate::engine::placement::{Fleet, Health};
 use crate::engine::query::refusals::{self, Record, Records};
 use crate::engine::staging::Staging;
 use crate::ledger::{Command, DRAINED, Ledger, Session};
+use crate::level::OF_OLDEST_WORKER;
 use crate::model::{SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState};
 use crate::os::lock::Locked;
 use crate::rpc::services::wire::Heartbeat;
@@ -148,7 +149,8 @@ impl Workers {
             Some((
                 id,
                 Health {
-                    session: session.clone(),
+                    session: ledger.labelled(session),
+                    level: heartbeat.level.unwrap_or(OF_OLDEST_WORKER),
                     limits: invited.map(|invited| invited.limits),
                     takes_work,
                     answers: answers(id),
@@ -182,7 +184,7 @@ impl Workers {
             }
         }
         let is_off = |session: &Session| self.clocks.is_worker_off(session.id);
-        newest.into_values().map(|session| state.worker(session, ledger, is_led, is_off(session), now_boot_ms)).collect()
+        newest.into_values().map(|session| state.worker(&ledger.labelled(session), ledger, is_led, is_off(session), now_boot_ms)).collect()
     }
 
     /// Like `list`, with the refusals. A refused worker may never have had a session.
@@ -249,6 +251,7 @@ impl State {
             id: session.worker.clone(),
             address: session.address.clone(),
             labels: session.labels.clone(),
+            changed_labels: ledger.label_overrides(&session.worker).into_keys().collect(),
             invited: invited.is_some() && revoked.is_none(),
             folders: invited.map(|invited| invited.limits.folders).unwrap_or_default(),
             slots: session.slots,

@@ -10,6 +10,7 @@ use crate::http::message::problem::Problem;
 use crate::http::message::query::folder_path;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
+use crate::model::rights::invitation::Directions;
 use crate::model::{Invitation, Misfit, WorkerId, WorkerLimits};
 use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 
@@ -52,7 +53,8 @@ pub async fn create(context: &Context, worker: String, wish: NewInvitation) -> R
     let (uses_left, limits) = (uses.unwrap_or(1), WorkerLimits { folders, labels });
     let invitation = Invitation { worker: worker.as_str().into(), limits, uses_left, expires_at };
     let invitation = context.engine.invite_worker(invitation, context.caller.requester(None)).await?;
-    let controllers = context.engine.cluster().members.into_iter().map(|member| member.address).collect();
+    let members = || context.engine.cluster().members.into_iter().map(|member| member.address).collect();
+    let controllers = Directions::of(&invitation).map_or_else(members, |directions| directions.controllers);
     Ok(InvitationView { worker, invitation, expires_at, controllers })
 }
 

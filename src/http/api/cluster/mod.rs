@@ -9,4 +9,4 @@ pub mod invitations;
 pub mod metrics;
 mod nodes;
 
-pub use nodes::{add_member, cluster, drain_worker, forget_worker, remove_member, transfer, undrain_worker, workers};
+pub use nodes::{add_member, cluster, drain_worker, forget_worker, label_worker, remove_member, transfer, undrain_worker, worker, workers};

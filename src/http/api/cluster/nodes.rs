@@ -5,12 +5,14 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use hyper::header::LOCATION;
 
+use crate::engine::api::EngineError;
 use crate::http::context::Context;
 use crate::http::message::json;
 use crate::http::message::problem::Problem;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::model::WorkerId;
+use crate::model::worker::LabelChange;
+use crate::model::{Misfit, WorkerId, WorkerInfo};
 use crate::views::cluster::{NewMember, Transfer};
 
 /// `GET /workers`
@@ -35,6 +37,21 @@ async fn set_drained(context: Arc<Context>, mut request: Request, is_drained: bo
     request.no_body().await?;
     context.engine.drain_worker(WorkerId(request.path_value().to_owned()), is_drained, context.caller.requester(request.key()?)).await?;
     Ok(reply::empty(StatusCode::NO_CONTENT))
+}
+
+/// `POST /workers/{worker}/labels`
+pub async fn label_worker(context: Arc<Context>, mut request: Request) -> Answer {
+    let change: LabelChange = json::read(request.object().await?, &context.present())?;
+    if let Some(name) = change.remove.iter().find(|name| change.set.contains_key(*name) || name.contains('=')) {
+        return Err(Misfit::value("remove", format!("`{name}`"), "names of labels that are not also set, without `=` and a value").into());
+    }
+    let name = request.path_value();
+    context.engine.label_worker(WorkerId(name.to_owned()), change, context.caller.requester(None)).await?;
+    reply::json(StatusCode::OK, &worker(&context, name)?)
+}
+
+pub fn worker(context: &Context, name: &str) -> Result<WorkerInfo, EngineError> {
+    context.engine.workers().into_iter().find(|worker| worker.id.0 == name).ok_or(EngineError::NoSuchWorker)
 }
 
 /// `DELETE /workers/{name}`: declares the worker as lost for good. Refused while it may be alive.

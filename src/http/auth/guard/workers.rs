@@ -1,6 +1,7 @@
 //! Only admins manage workers and see their invitations.
 
 use crate::engine::api::Requester;
+use crate::model::worker::LabelChange;
 use crate::model::{Invitation, WorkerId, WorkerInfo};
 
 use super::checks::{EngineGuard, Outcome};
@@ -12,6 +13,10 @@ impl EngineGuard {
 
     pub async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Outcome<()> {
         self.as_admin()?.drain_worker(worker, is_drained, requester).await
+    }
+
+    pub async fn label_worker(&self, worker: WorkerId, change: LabelChange, requester: Requester) -> Outcome<()> {
+        self.as_admin()?.label_worker(worker, change, requester).await
     }
 
     pub async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Outcome<()> {

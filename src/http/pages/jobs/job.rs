@@ -13,7 +13,7 @@ use crate::http::message::query::not_allowed;
 use crate::http::message::reply::Answer;
 use crate::http::message::request::Request;
 use crate::http::pages::visit::Visit;
-use crate::model::{Job, JobSpec, WorkerState, has_labels};
+use crate::model::{Job, JobSpec, WorkerState};
 use crate::store::RunFilter;
 use crate::ui::pages::job::{History, Period, as_yaml};
 use crate::ui::{self, JobPage, Tab};
@@ -65,7 +65,7 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
         paused_by: context.engine.paused_by(&job.spec.name),
         runs: &runs,
         last: last_runs.newest.remove(&job.id),
-        workers: workers.iter().filter(|worker| worker.state == WorkerState::Ready && has_labels(&job.spec, &worker.labels)).count(),
+        workers: workers.iter().filter(|worker| worker.state == WorkerState::Ready && worker.matches(&job.spec)).count(),
         rule: context.engine.notification_rule(job.id),
         history,
     };

@@ -26,7 +26,7 @@ pub async fn offers(context: &Context, namer: &Namer) -> Offers {
         targets: targets.map(|(name, target, _)| (name.clone(), target.kind.name())).collect(),
         inherited: above.chain([(String::new(), notifications.announcements.notify)]).collect(),
         is_partly_hidden: folders_of(name).any(|path| rights.on_folder(path).is_none()),
-        workers: workers.into_iter().map(|worker| (worker.id.to_string(), worker.labels)).collect(),
+        workers: workers.into_iter().map(|worker| (worker.id, worker.labels)).collect(),
         time_zone: context.settings.time_zone.clone(),
         is_paused: false,
     }

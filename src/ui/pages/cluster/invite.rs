@@ -20,12 +20,12 @@ pub fn invite(page: &InvitePage, clock: &Clock) -> Markup {
         main #main.settings {
             p.crumbs { a href="/ui/cluster" { "Cluster" } }
             header.title { h1 { "Invite a worker" } }
-            p.lead { "An invited worker needs neither the cluster secret nor the database, and you can revoke it." }
+            p.lead { "An invited worker needs no open port, no cluster secret and no database, and you can revoke it." }
             @if let Some((worker, command)) = page.made {
                 div.notice.ready role="status" data-once {
                     (icon("succeeded"))
                     div {
-                        p { b { "Paste this line into a shell on the machine of " bdi { (worker) } "." } " It is shown only once. Later starts need the same flags and directory, but no invitation." }
+                        p { b { "Paste this line into a shell on the machine of " bdi { (worker) } "." } " It is shown only once. Later starts need the same directory, but no invitation." }
                         (copyable(command))
                     }
                 }
@@ -52,7 +52,6 @@ fn form() -> Markup {
     html! {
         form.fields.two method="post" action="/ui/cluster/invite" {
             (input("worker", "Name", "", "Such as `web-1`. `web-*` is for all names that begin with `web-`."))
-            (input("address", "Address of its machine", "", "The controllers call it there: `HOST` or `HOST:PORT`. Empty: its host name."))
             (input("labels", "Labels", "", "Jobs choose workers by them, such as `zone=eu, disk=ssd`."))
             (input("folders", "Folders", "", "It runs only the jobs of these folders, separated by commas. Empty: all jobs."))
             (input("uses", "Number of workers", "1", "How many workers may join by this invitation."))

@@ -1,9 +1,10 @@
 //! The page with the controllers, the database and the workers.
 //!
-//! `workers` has their table, and `cells` the pieces of both tables. `invite` is the page that invites them.
+//! `workers` has their table, and `cells` the pieces of both tables. `invite` is the page that invites them, and `labels` changes theirs.
 
 mod cells;
 pub(crate) mod invite;
+pub(crate) mod labels;
 mod workers;
 
 use maud::{Markup, html};
@@ -28,7 +29,7 @@ pub fn cluster(cluster: &ClusterInfo, workers: &[WorkerInfo], clock: &Clock) -> 
                 (controllers(cluster))
             }
             @if cluster.standalone {
-                p.muted.alone { "This server runs in one process, so it can’t have other controllers or workers. For those, start a cluster with " code { "--role controller" } "." }
+                p.muted.alone { "This server runs in one process, so it can’t have other controllers. For those, start a cluster with " code { "--role controller" } "." }
             } @else {
                 details.fold data-needs="admin" {
                     summary { "Add a controller " span { "It joins as a follower after it has caught up" } }

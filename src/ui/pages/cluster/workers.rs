@@ -26,11 +26,11 @@ pub fn list(cluster: &ClusterInfo, workers: &[WorkerInfo], clock: &Clock) -> Mar
             div.empty { h2 { "There are no workers" } p { "Start a worker. It then runs the commands that wait." } }
         } @else {
             table.rows.nodes {
-                thead { tr { th { "Worker" } th { "State" } th { "Running" } th { "Version" } th.wide { "Labels" } th.wide { "Address" } th { span.hidden { "Note" } } th { span.hidden { "Change" } } } }
+                thead { tr { th { "Worker" } th { "State" } th { "Running" } th { "Version" } th.wide { "Labels" } th { span.hidden { "Note" } } th { span.hidden { "Change" } } } }
                 tbody { @for worker in workers { (row(worker, clock)) } }
             }
         }
-        @if let Some(why) = cluster.no_invitations.filter(|_| !cluster.standalone) { p.muted { (why_not(why)) } }
+        @if let Some(why) = cluster.no_invitations { p.muted { (why_not(why)) } }
     }
 }
 
@@ -52,7 +52,6 @@ fn row(worker: &WorkerInfo, clock: &Clock) -> Markup {
             td { @if worker.is_connected() { span.state { (squares(worker)) (worker.running) " of " (worker.slots) } } }
             (version(worker.version.as_deref()))
             td.wide.muted.labels { @for (name, value) in &worker.labels { bdi { (name) "=" (value) } " " } }
-            td.wide.muted { (worker.address) }
             td.say { (note(worker, clock)) }
             td.end {
                 div.actions data-needs="admin" {
@@ -61,6 +60,7 @@ fn row(worker: &WorkerInfo, clock: &Clock) -> Markup {
                         WorkerState::Draining => { (button("undrain", "worker", &worker.id.0, "End the drain")) }
                         _ => { (button("drain", "worker", &worker.id.0, "Drain")) }
                     }
+                    a.button href=(super::labels::address(&worker.id.0)) { "Labels…" }
                     @if worker.invited { a.button href={ "/ui/cluster/revoke?worker=" (name) } { "Revoke…" } }
                 }
             }

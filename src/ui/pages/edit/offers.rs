@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-use crate::model::Notify;
+use crate::model::worker::{NAME_LABEL, selects};
+use crate::model::{Notify, WorkerId};
 use crate::ui::widgets::plural;
 
 use super::content::field::{Field, TARGETS};
@@ -21,7 +22,7 @@ pub(crate) struct Offers {
     /// The reader may not see all of these folders.
     pub is_partly_hidden: bool,
     /// The workers that serve the folder, with their labels.
-    pub workers: Vec<(String, BTreeMap<String, String>)>,
+    pub workers: Vec<(WorkerId, BTreeMap<String, String>)>,
     /// The zone of a job that names none.
     pub time_zone: String,
     /// Whether the edited job is paused.
@@ -70,9 +71,12 @@ impl Offers {
     fn workers_in_words(&self, wanted: Option<&Map<String, Value>>) -> String {
         let labels = named(self.labels().iter().map(|(name, value)| format!("{name}={value}")).collect());
         let labels = if labels.is_empty() { "No worker has labels.".to_owned() } else { format!("Workers have {labels}.") };
-        let Some(wanted) = wanted else { return format!("Without labels, any worker runs the job. {labels}") };
-        let fits = |has: &BTreeMap<String, String>| wanted.iter().all(|(name, value)| has.get(name).is_some_and(|has| value == has));
-        let fitting: Vec<String> = self.workers.iter().filter(|(_, has)| fits(has)).map(|(name, _)| name.clone()).collect();
+        let Some(wanted) = wanted else {
+            return format!("Without labels, any worker runs the job. {labels} The label `{NAME_LABEL}` chooses one by its name.");
+        };
+        let wanted = wanted.iter().map(|(name, value)| (name.clone(), value.as_str().unwrap_or_default().to_owned())).collect();
+        let fitting: Vec<String> =
+            self.workers.iter().filter(|(id, has)| selects(&wanted, id, has)).map(|(id, _)| id.to_string()).collect();
         match fitting.len() {
             0 => format!("No worker has these labels now, so runs would wait. {labels}"),
             count => format!("{} {} these labels.", named(fitting), plural(count, "has", "have")),

@@ -21,7 +21,8 @@ use tokio::time::{sleep, timeout};
 use crate::config::{INVITATION_VARIABLE, SecretConfig, WorkerConfig};
 use crate::model::WorkerId;
 use crate::model::input::encoding;
-use crate::model::rights::invitation;
+use crate::model::rights::invitation::{self, Directions};
+use crate::node::setup::host_name;
 use crate::os::files;
 use crate::os::privacy;
 use crate::rpc::auth::credentials::Credentials;
@@ -32,12 +33,14 @@ use crate::rpc::services::wire::Refusal;
 use crate::rpc::tcp::dial::TcpDial;
 use crate::tls::authority::{Certified, NodeKey, new_node_key};
 
+use super::learnt::Learnt;
+
 const FILE: &str = "membership";
 /// A request without an answer so far.
 const NEW_FILE: &str = "membership.new";
 const MAGIC: &[u8] = b"chrono-flow membership 1\n";
 /// How much of an invitation's file is read.
-const INVITATION_BYTES_MAX: usize = 4 * 1024;
+const INVITATION_BYTES_MAX: usize = 8 * 1024;
 /// How often the certificate is renewed. Often, so that the worker soon learns of a new cluster secret.
 const RENEW_EVERY: Duration = Duration::from_secs(3_600);
 /// The timeout for one controller.
@@ -64,7 +67,10 @@ struct Kept {
 
 pub struct Membership {
     dir: PathBuf,
-    controllers: Vec<String>,
+    /// The controllers to ask. They change with the cluster.
+    pub(super) controllers: watch::Sender<Vec<String>>,
+    /// For a worker with the flags of release 2, an invitation only allows labels. All other workers also get them.
+    wants_labels: bool,
     kept: Kept,
     /// The text of an invitation that is not accepted yet.
     invitation: Option<String>,
@@ -84,9 +90,11 @@ impl Membership {
         if config.cluster_secret != SecretConfig::None || config.rpc.files.is_some() {
             return Ok(None);
         }
-        let (dir, worker) = (&config.data_dir, WorkerId(config.name.clone()));
+        let (dir, text) = (&config.data_dir, invitation_text(&config.invitation));
         let kept = read(&dir.join(FILE))?;
-        let (kept, invitation) = match (invitation_text(&config.invitation), kept) {
+        let directions = text.iter().flatten().find_map(|text| Directions::of(text));
+        let worker = name(config, kept.as_ref(), directions.as_ref())?;
+        let (kept, invitation) = match (text, kept) {
             (Ok(Some(text)), kept) => {
                 let parts = invitation::read(&text).context("this is not a valid invitation. Check that you have copied all of it")?;
                 let is_its = |kept: &Kept| kept.invitation == parts.hash() && kept.worker == worker;
@@ -109,7 +117,19 @@ impl Membership {
             (Ok(None), None) => return Ok(None),
         };
         let credentials = kept.credentials()?;
-        Ok(Some(Membership { dir: dir.clone(), controllers: config.controllers.clone(), kept, invitation, credentials }))
+        let (invited, learnt) = (directions.map(|directions| directions.controllers).unwrap_or_default(), Learnt::read(dir)?.controllers);
+        // A new invitation may lead to another place than the last one.
+        let known = if invitation.is_some() { [invited, learnt] } else { [learnt, invited] };
+        let controllers = [config.controllers.clone()].into_iter().chain(known).find(|list| !list.is_empty());
+        let controllers = watch::Sender::new(controllers.context(
+            "--controllers is missing, and the invitation of this worker does not name them. List all controllers: HOST:PORT,HOST:PORT",
+        )?);
+        let wants_labels = config.name.is_empty() || config.controllers.is_empty();
+        Ok(Some(Membership { dir: dir.clone(), controllers, wants_labels, kept, invitation, credentials }))
+    }
+
+    pub(super) fn name(&self) -> WorkerId {
+        self.kept.worker.clone()
     }
 
     pub fn credentials(&self) -> Arc<Credentials> {
@@ -126,8 +146,10 @@ impl Membership {
         self.kept.write(&self.dir.join(NEW_FILE)).context("can't write to the data directory")?;
         let mut said: Option<(String, Instant)> = None;
         loop {
-            match self.ask(Some(&invitation)).await {
+            match self.ask(Some(invitation::short(&invitation))).await {
                 Ok(admitted) => {
+                    let learnt = Learnt { controllers: self.controllers.borrow().clone(), labels: admitted.labels.clone() };
+                    learnt.write(&self.dir).context("can't write to the data directory")?;
                     self.take(admitted)?;
                     log::info!("worker {} has joined the cluster. You can delete the invitation", self.kept.worker);
                     return Ok(());
@@ -135,7 +157,7 @@ impl Membership {
                 Err(Missed::Refused(why)) => bail!("worker {} can't join: {why}", self.kept.worker),
                 Err(Missed::Later(why)) => {
                     if said.as_ref().is_none_or(|(text, at)| *text != why || at.elapsed() >= SAID_EVERY) {
-                        log::warn!("waiting to join: {why}");
+                        log::warn!("waiting to join: {why}. If the controllers have other addresses from here, set --controllers");
                         said = Some((why, Instant::now()));
                     }
                     sleep(JOIN_PAUSE).await;
@@ -176,8 +198,9 @@ impl Membership {
     async fn ask(&self, invitation: Option<&str>) -> Result<Admitted, Missed> {
         let dial = TcpDial::new(self.credentials.clone(), watch::Sender::new(None).subscribe());
         let mut later = String::new();
-        for address in &self.controllers {
-            let request = Certify { key: self.kept.key, invitation: invitation.map(str::to_owned) };
+        let controllers = self.controllers.borrow().clone();
+        for address in &controllers {
+            let request = Certify { key: self.kept.key, invitation: invitation.map(str::to_owned), wants_labels: self.wants_labels };
             let asking = async {
                 let stream = dial.connect(address, Service::Join).await.map_err(|error| error.to_string())?;
                 let client = AdmissionClient::new(tarpc::client::Config::default(), transport_of(stream, ADMISSION_BYTES_MAX)).spawn();
@@ -231,6 +254,23 @@ impl Kept {
         file.write_all(&bytes)?;
         file.sync_all()
     }
+}
+
+/// `--node-id`, else the invited name, else that of the host. A worker keeps the name under which it has joined, because the name of a
+/// container's host changes.
+fn name(config: &WorkerConfig, kept: Option<&Kept>, directions: Option<&Directions>) -> Result<WorkerId> {
+    if !config.name.is_empty() {
+        return Ok(WorkerId(config.name.clone()));
+    }
+    let usual = kept.map_or_else(host_name, |kept| kept.worker.0.clone());
+    let name = directions.map_or_else(|| usual.clone(), |directions| directions.name(&usual));
+    ensure!(
+        kept.is_none() || name == usual,
+        "the data directory {} belongs to worker {usual}, but the invitation is for another name. Use another --data-dir",
+        config.data_dir.display()
+    );
+    ensure!(WorkerId::is_name(&name), "`{name}` is not a valid name for a worker. Set --node-id");
+    Ok(WorkerId(name))
 }
 
 /// None if the file does not exist or is incomplete.

@@ -1,0 +1,55 @@
+//! Keeps a connection open to each controller, over which that controller calls this worker (PROTOCOL C8).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+use uuid::Uuid;
+
+use crate::rpc::link::{Backoff, Dial};
+use crate::rpc::offers::{SILENCE_MAX, begin};
+
+use super::links::Link;
+use super::service::Server;
+use super::session::AgentContext;
+
+/// A controller of release 2 refuses every offer. After this many failures in a row, the worker tries less often.
+const QUICK_ATTEMPTS: u32 = 10;
+const SLOW_PAUSE: Duration = Duration::from_secs(3);
+
+/// Makes offers to all controllers, including those that are added later. Never returns.
+pub(crate) async fn run(shared: Arc<AgentContext>, dial: Arc<dyn Dial>, server: Server) {
+    let (mut count, mut tasks) = (shared.links.count(), JoinSet::new());
+    while count.wait_for(|count| *count > tasks.len()).await.is_ok() {
+        tasks.spawn(keep_open(shared.links.get(tasks.len()), dial.clone(), server.clone(), shared.caller.data_dir));
+    }
+}
+
+async fn keep_open(link: Arc<dyn Link>, dial: Arc<dyn Dial>, server: Server, data_dir: Uuid) {
+    let (mut backoff, mut failures) = (Backoff::default(), 0_u32);
+    loop {
+        // The link waits for a controller that is down, and logs that.
+        link.is_connected().await;
+        let offer = async {
+            let mut connection = dial.dial(link.address()).await?;
+            begin(&mut connection, data_dir).await.map(|()| connection)
+        };
+        match offer.await {
+            Ok(connection) => {
+                let since = Instant::now();
+                server.serve(connection, SILENCE_MAX).await;
+                backoff.reset_after(since.elapsed());
+                failures = 0;
+            }
+            Err(error) => {
+                log::debug!("can't open a connection for the calls of {}: {error}", link.address());
+                failures = failures.saturating_add(1);
+            }
+        }
+        let pause = if failures < QUICK_ATTEMPTS { backoff.pause() } else { SLOW_PAUSE };
+        if timeout(pause, link.is_lost()).await.is_ok() {
+            (backoff, failures) = (Backoff::default(), 0);
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! The way of a worker to its cluster: its name, its credentials, the addresses of the controllers, and the connections to them.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use crate::agent::{Agent, AgentConfig, AgentStatus};
+use crate::config::{INVITATION_VARIABLE, WORKER_LISTEN_DEFAULT, WorkerConfig};
+use crate::level;
+use crate::model::{ClusterId, WorkerId};
+use crate::node::setup::{cluster_secret, credentials, host_name};
+use crate::rpc::auth::credentials::{Caller, Credentials};
+use crate::rpc::auth::handshake::{Name, Service};
+use crate::rpc::link::Dial;
+use crate::rpc::tcp::dial::TcpDial;
+use crate::rpc::tcp::listen::Listener;
+
+use super::identity::Membership;
+use super::learnt::Learnt;
+
+pub struct Network {
+    pub agent_config: AgentConfig,
+    dir: PathBuf,
+    learnt: Learnt,
+    controllers: watch::Sender<Vec<String>>,
+    /// `--controllers` overrides the learnt addresses.
+    are_controllers_given: bool,
+    cluster: watch::Sender<Option<ClusterId>>,
+    dial: TcpDial,
+    listener: Option<Listener>,
+    tasks: JoinSet<()>,
+}
+
+impl Network {
+    /// Reads the cluster secret, or shows the invitation until a controller accepts it.
+    pub async fn join(config: &WorkerConfig) -> Result<Network> {
+        let mut tasks = JoinSet::new();
+        let (name, credentials, controllers) = match Membership::open(config)? {
+            Some(mut membership) => {
+                membership.join().await?;
+                let known = (membership.name(), membership.credentials(), membership.controllers.clone());
+                tasks.spawn(membership.keep_current());
+                known
+            }
+            None => {
+                let known =
+                    if config.controllers.is_empty() { Learnt::read(&config.data_dir)?.controllers } else { config.controllers.clone() };
+                ensure!(
+                    !known.is_empty(),
+                    "the worker in {} has not joined a cluster. Put an invitation from `chrono-flow worker invite` into \
+                     {INVITATION_VARIABLE}, or set --controllers",
+                    config.data_dir.display()
+                );
+                let name = WorkerId(if config.name.is_empty() { host_name() } else { config.name.clone() });
+                let secret = cluster_secret(&config.cluster_secret)?;
+                let (credentials, renewal) = credentials(&config.rpc, &config.cluster_secret, secret, Name::Worker(name.clone()))?;
+                tasks.spawn(renewal);
+                (name, credentials, watch::Sender::new(known))
+            }
+        };
+        let learnt = Learnt::read(&config.data_dir)?;
+        let listener = listen(config, credentials.clone()).await?;
+        let address = if listener.is_some() { &config.rpc_advertise } else { "" };
+        let mut agent_config = config.execution.for_worker(name, address, &config.data_dir);
+        if agent_config.labels.is_empty() {
+            agent_config.labels = learnt.labels.clone();
+        }
+        let (dir, cluster, are_controllers_given) = (config.data_dir.clone(), watch::Sender::new(None), !config.controllers.is_empty());
+        let dial = TcpDial::new(credentials, cluster.subscribe());
+        Ok(Network { agent_config, dir, learnt, controllers, are_controllers_given, cluster, dial, listener, tasks })
+    }
+
+    pub fn controllers(&self) -> Vec<String> {
+        self.controllers.borrow().clone()
+    }
+
+    pub fn to_controllers(&self) -> Arc<dyn Dial> {
+        self.dial.to(Service::Controller)
+    }
+
+    /// Lets the controllers reach the agent, and keeps addresses and credentials up to date. Returns the tasks that do so.
+    pub fn serve(self, agent: &Arc<Agent>) -> JoinSet<()> {
+        let Network { dir, learnt, controllers, are_controllers_given, cluster, dial, listener, mut tasks, .. } = self;
+        agent.offer(dial.to(Service::Orders));
+        agent.offer(dial.to(Service::Output));
+        if let Some(listener) = listener {
+            tasks.spawn(serve_older_controllers(listener, agent, cluster.subscribe()));
+        }
+        tasks.spawn(follow_cluster(agent.watch_status(), cluster));
+        tasks.spawn(learnt.follow(dir, agent.context(), (!are_controllers_given).then_some(controllers)));
+        tasks
+    }
+}
+
+/// Only a worker with `--controllers` can belong to a cluster with controllers of release 2, which dial their workers.
+async fn listen(config: &WorkerConfig, credentials: Arc<Credentials>) -> Result<Option<Listener>> {
+    if config.controllers.is_empty() {
+        return Ok(None);
+    }
+    match Listener::bind(&config.rpc_listen, credentials).await {
+        Ok(listener) => {
+            log::info!("listening on {} until the leader says that no controller needs this port", listener.local_addr()?);
+            Ok(Some(listener))
+        }
+        // Nobody has asked for this port, and several workers may share the machine.
+        Err(error) if config.rpc_advertise == WORKER_LISTEN_DEFAULT && config.rpc_listen == WORKER_LISTEN_DEFAULT => {
+            log::warn!("{error}. Only controllers of release 2 need this port");
+            Ok(None)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn serve_older_controllers(
+    listener: Listener,
+    agent: &Arc<Agent>,
+    cluster: watch::Receiver<Option<ClusterId>>,
+) -> impl Future<Output = ()> + use<> {
+    let (mut layout, agent) = (agent.context().links.layout(), Arc::downgrade(agent));
+    let handle = move |_: Caller, stream| {
+        let served = agent.upgrade().map(|agent| agent.serve(stream));
+        async move { drop(futures::future::OptionFuture::from(served).await) }
+    };
+    listener.run(&[Service::Worker], cluster, handle, async move {
+        drop(layout.wait_for(|layout| layout.level >= level::WORKERS_DIAL_OUT).await);
+        log::info!("this worker no longer listens on a port");
+    })
+}
+
+/// A worker joins the first cluster that accepts it. From then on, it names this cluster in all connections.
+async fn follow_cluster(mut status: watch::Receiver<AgentStatus>, cluster: watch::Sender<Option<ClusterId>>) {
+    loop {
+        let known = status.borrow_and_update().cluster;
+        cluster.send_if_modified(|cluster| std::mem::replace(cluster, known) != known);
+        if status.changed().await.is_err() {
+            return;
+        }
+    }
+}
