@@ -34,8 +34,8 @@ COPY --from=build /build/target/dist/chrono-flow /usr/local/bin/chrono-flow
 USER chrono-flow
 WORKDIR /var/lib/chrono-flow
 ENV CHRONO_FLOW_DATA_DIR=/var/lib/chrono-flow
-# 8080: the API. 12000: controllers listen for controllers and workers. 50051: workers listen for controllers.
-EXPOSE 8080 12000 50051
+# 8080: the API. 12000: controllers listen for controllers and workers. Workers need no port.
+EXPOSE 8080 12000
 # On SIGTERM, a controller transfers leadership. A worker lets its commands run for --drain-s (10 s), and then stops them. Set the stop
 # timeout to --drain-s plus one minute.
 STOPSIGNAL SIGTERM

@@ -63,9 +63,9 @@ x-worker: &worker
 
 x-worker-environment: &worker-environment
   CHRONO_FLOW_ROLE: worker
+  # Only an invitation that was made before or during an upgrade from release 2 lacks these.
   CHRONO_FLOW_CONTROLLERS: chrono-controller-1:12000,chrono-controller-2:12000,chrono-controller-3:12000
   CHRONO_FLOW_INVITATION_FILE: /var/lib/chrono-flow-invitation/invitation
-  CHRONO_FLOW_RPC_LISTEN: 0.0.0.0:50051
 
 services:
   chrono-postgres:
@@ -132,21 +132,21 @@ services:
   chrono-worker-1:
     <<: *worker
     container_name: chrono-worker-1
-    environment: { <<: *worker-environment, CHRONO_FLOW_NODE_ID: worker-1, CHRONO_FLOW_RPC_ADVERTISE: "chrono-worker-1:50051" }
+    environment: { <<: *worker-environment, CHRONO_FLOW_NODE_ID: worker-1 }
     volumes: ["worker-1:/var/lib/chrono-flow", "invitation:/var/lib/chrono-flow-invitation:ro"]
 
   chrono-worker-2:
     <<: *worker
     container_name: chrono-worker-2
     profiles: [more-workers]
-    environment: { <<: *worker-environment, CHRONO_FLOW_NODE_ID: worker-2, CHRONO_FLOW_RPC_ADVERTISE: "chrono-worker-2:50051" }
+    environment: { <<: *worker-environment, CHRONO_FLOW_NODE_ID: worker-2 }
     volumes: ["worker-2:/var/lib/chrono-flow", "invitation:/var/lib/chrono-flow-invitation:ro"]
 
   chrono-worker-3:
     <<: *worker
     container_name: chrono-worker-3
     profiles: [more-workers]
-    environment: { <<: *worker-environment, CHRONO_FLOW_NODE_ID: worker-3, CHRONO_FLOW_RPC_ADVERTISE: "chrono-worker-3:50051" }
+    environment: { <<: *worker-environment, CHRONO_FLOW_NODE_ID: worker-3 }
     volumes: ["worker-3:/var/lib/chrono-flow", "invitation:/var/lib/chrono-flow-invitation:ro"]
 
 volumes:

@@ -69,14 +69,14 @@ def check_pod(pod, workload, env, secrets, services, binary):
     name, spec = pod["name"], workload["spec"]["template"]["spec"]
     container = spec["containers"][0]
     role = env["CHRONO_FLOW_ROLE"]
-    headless = services[workload["spec"]["serviceName"]]
-    place = f"{name}.{headless['metadata']['name']}"
-    ports = {port["name"]: port["containerPort"] for port in container["ports"]}
-    finds_pods = headless["spec"].get("clusterIP") == "None" and headless["spec"].get("publishNotReadyAddresses")
-    expect(finds_pods, f"{place}: its Service must be headless and set publishNotReadyAddresses")
-    expect(int(env["CHRONO_FLOW_RPC_LISTEN"].rsplit(":")[-1]) == ports["rpc"], f"{name}: the RPC port differs from the container's")
     grace, drain = spec["terminationGracePeriodSeconds"], int(env.get("CHRONO_FLOW_DRAIN_S", 10))
     if role == "controller":
+        headless = services[workload["spec"]["serviceName"]]
+        place = f"{name}.{headless['metadata']['name']}"
+        ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+        finds_pods = headless["spec"].get("clusterIP") == "None" and headless["spec"].get("publishNotReadyAddresses")
+        expect(finds_pods, f"{place}: its Service must be headless and set publishNotReadyAddresses")
+        expect(int(env["CHRONO_FLOW_RPC_LISTEN"].rsplit(":")[-1]) == ports["rpc"], f"{name}: the RPC port differs from the container's")
         members = dict(member.strip().split("=") for member in env["CHRONO_FLOW_CLUSTER"].split(","))
         expect(members.get(env["CHRONO_FLOW_NODE_ID"]) == f"{place}:{ports['rpc']}", f"{name}: wrong address in --cluster: {members}")
         expect(len(members) == workload["spec"]["replicas"], f"{name}: --cluster does not name all pods")
@@ -85,7 +85,7 @@ def check_pod(pod, workload, env, secrets, services, binary):
         expect({place, API_SERVICE} <= hosts, f"{name}: the API refuses requests to {place} or {API_SERVICE}: {hosts}")
         expect(grace >= CONTROLLER_STOP_S, f"{name}: a grace period of {grace} s is too short")
     else:
-        expect(env["CHRONO_FLOW_NODE_ID"] == name and env["CHRONO_FLOW_RPC_ADVERTISE"] == f"{place}:{ports['rpc']}", f"{name}: {env}")
+        expect(env["CHRONO_FLOW_NODE_ID"] == name and "CHRONO_FLOW_RPC_LISTEN" not in env and "ports" not in container, f"{name}: {env}")
         expect(grace >= drain + DRAIN_MARGIN_S, f"{name}: a grace period of {grace} s is too short for a drain time of {drain} s")
     mounts = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}
     claims = {claim["metadata"]["name"] for claim in workload["spec"]["volumeClaimTemplates"]}

@@ -48,12 +48,5 @@ spec:
       app.kubernetes.io/name: chrono-flow
       app.kubernetes.io/component: worker
   policyTypes: ["Ingress"]
-  ingress:
-    - from:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/name: chrono-flow
-              app.kubernetes.io/component: controller
-      ports:
-        - protocol: TCP
-          port: rpc
+  # Workers only dial out.
+  ingress: []

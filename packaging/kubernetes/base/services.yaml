@@ -22,26 +22,6 @@ spec:
       port: 8080
       targetPort: http
 ---
-# Gives each worker a DNS name. Controllers use these names to reach the workers.
-apiVersion: v1
-kind: Service
-metadata:
-  name: chrono-worker
-  labels:
-    app.kubernetes.io/name: chrono-flow
-    app.kubernetes.io/component: worker
-spec:
-  clusterIP: None
-  # While a worker drains, controllers still fetch its output and cancel its runs.
-  publishNotReadyAddresses: true
-  selector:
-    app.kubernetes.io/name: chrono-flow
-    app.kubernetes.io/component: worker
-  ports:
-    - name: rpc
-      port: 50051
-      targetPort: rpc
----
 # The API. This Service sends requests to any controller that is ready. You can also reach each controller by its own name, even if it is
 # not ready: http://chrono-controller-1.chrono-controller:8080.
 apiVersion: v1

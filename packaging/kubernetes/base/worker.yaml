@@ -1,5 +1,5 @@
 # The workers: chrono-worker-0, -1, … They run the commands of jobs in this image. If commands need more programs, build your own image from
-# it. You can scale this set freely. For workers with other labels or another image, add a second StatefulSet with its own Service.
+# it. You can scale this set freely. For workers with other labels or another image, add a second StatefulSet.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -8,6 +8,7 @@ metadata:
     app.kubernetes.io/name: chrono-flow
     app.kubernetes.io/component: worker
 spec:
+  # Nobody calls a worker, so this Service does not exist. Kubernetes does not allow a change of the name.
   serviceName: chrono-worker
   replicas: 2
   # Workers start without waiting for each other. Updates still replace one pod at a time.
@@ -97,6 +98,7 @@ spec:
               value: worker
             - name: CHRONO_FLOW_NODE_ID
               value: $(POD_NAME)
+            # Only an invitation of release 2 lacks these.
             - name: CHRONO_FLOW_CONTROLLERS
               value: >-
                 chrono-controller-1.chrono-controller:12000,
@@ -104,25 +106,13 @@ spec:
                 chrono-controller-3.chrono-controller:12000
             - name: CHRONO_FLOW_DATA_DIR
               value: /var/lib/chrono-flow/data
-            - name: CHRONO_FLOW_RPC_LISTEN
-              value: 0.0.0.0:50051
-            - name: CHRONO_FLOW_RPC_ADVERTISE
-              value: $(POD_NAME).chrono-worker:50051
             - name: CHRONO_FLOW_INVITATION_FILE
               value: /run/secrets/chrono-flow/invitation
             - name: CHRONO_FLOW_DRAIN_S
               value: "60"
             - name: CHRONO_FLOW_SLOTS
               value: "64"
-          ports:
-            - name: rpc
-              containerPort: 50051
           # No liveness probe: a worker exits by itself if it can't continue, and a restart would kill its commands.
-          startupProbe:
-            tcpSocket:
-              port: rpc
-            periodSeconds: 2
-            failureThreshold: 30
           # A worker is ready when it has a session and accepts runs. An update waits for that before it replaces the next pod.
           readinessProbe:
             exec:
