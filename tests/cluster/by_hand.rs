@@ -55,7 +55,7 @@ fn the_commands_of_the_documents_start_and_operate_a_cluster() {
     // The examples add the number of the node to these ports, as the last digit.
     let (host, port) = unshared_address();
     let mut script = steps.join("\n");
-    for (ours, theirs) in (port / 10..).zip(["127.0.0.1:1200", "127.0.0.1:808", "127.0.0.1:5005"]) {
+    for (ours, theirs) in (port / 10..).zip(["127.0.0.1:1200", "127.0.0.1:808"]) {
         script = script.replace(theirs, &format!("{host}:{ours}"));
     }
     bash(dir.path(), &script.replace("postgres://USER:PASSWORD@127.0.0.1:5432/DATABASE", &postgres.url()));

@@ -56,6 +56,7 @@ pub enum Trouble {
     SetsAllClocks,
     TogglesMuch,
     ForgivesClocks,
+    StallsAConnection,
 }
 
 use Trouble::*;
@@ -120,7 +121,7 @@ const PLOTS: [Trouble; 13] = [
 
 /// All faults.
 pub fn kinds() -> BTreeSet<Trouble> {
-    TROUBLES.into_iter().chain(PLOTS).chain([PausesMachine, ForgivesClocks]).collect()
+    TROUBLES.into_iter().chain(PLOTS).chain([PausesMachine, StallsAConnection, ForgivesClocks]).collect()
 }
 
 impl Trouble {
@@ -202,6 +203,7 @@ impl Sim {
             FillsDisk => self.fill_disk(),
             LeaderSleeps => self.leader_sleeps_over_its_lease(),
             FillsSpool => self.fill_spool(),
+            StallsAConnection => self.stall_connection(),
             SlowsStore => self.store_is_slow(),
             PausesMachine => self.pause_machine(),
             WorkerSleepsAtItsBeat => self.worker_sleeps_at_its_beat(),
@@ -402,6 +404,15 @@ impl Sim {
         self.workers[index].is_spool_full = true;
         let at = self.later(8_000);
         self.mend_at(at, Mend::Spool(index));
+    }
+
+    /// A firewall holds back an order. The worker declines its repetition on a new connection, and has room again when the first copy
+    /// arrives (PROTOCOL C8).
+    fn stall_connection(&mut self) {
+        let index = self.some_worker();
+        self.workers[index].is_spool_full = true;
+        self.mend_at(self.now_ms + 3_200, Mend::Spool(index));
+        self.network.stall = Some((Place::Worker(index), self.now_ms + 3_500));
     }
 
     /// The leader is paused, and a worker hears no other. When the leader continues, its messages must have no effect (PROTOCOL C3).

@@ -100,6 +100,7 @@ caught! {
     c4_new_leader_does_not_wait NewLeaderDoesNotWait by OneAttemptAlive | ProofIsTrue within 20 with HearsOnlyTheOldLeader;
     c5_runs_outlive_lease RunsOutliveLease by OneAttemptAlive within 16 with IsolatesWorker;
     c6_starts_by_wall StartsByWall by NoEarlyStart within (5 to 22) with WorkersClock;
+    c8_obeys_old_connection ObeysOldConnection by RunStartsOnce | ProofIsTrue within 8 with StallsAConnection;
     d1_silence_is_proof SilenceIsProof by ProofIsTrue within 12 with CutsWorkerFromLeader;
     d2_retries_at_once RetriesAtOnce by OneAttemptAlive within (14 to 29) with IsolatesWorker;
     e1_no_tombstone NoTombstone by ProofIsTrue within 6 with CutsLeaderAtAnEdit;

@@ -105,6 +105,8 @@ pub struct Network {
     pub keeps: BTreeSet<(Place, Place)>,
     /// Larger Raft frames are lost.
     pub frame_bytes_max: usize,
+    /// The next order for this worker arrives at this time. Other connections overtake it.
+    pub stall: Option<(Place, u64)>,
     /// By arrival time, then in the order of sending.
     under_way: BTreeMap<(u64, u64), Packet>,
     held: Vec<Packet>,
@@ -123,6 +125,7 @@ impl Network {
             blocked: BTreeSet::new(),
             keeps: BTreeSet::new(),
             frame_bytes_max: usize::MAX,
+            stall: None,
             under_way: BTreeMap::new(),
             held: Vec::new(),
             sent: 0,
@@ -187,7 +190,9 @@ impl Network {
 
     fn enqueue(&mut self, now_ms: u64, packet: Packet) {
         let mut due_ms = now_ms + 1 + self.weather.delay_ms_min + self.random.below(self.weather.delay_ms_max + 1);
-        if !packet.message.is_frame() {
+        if let Some((_, until_ms)) = self.stall.take_if(|(to, _)| *to == packet.to && matches!(packet.message, Message::Order { .. })) {
+            due_ms = due_ms.max(until_ms);
+        } else if !packet.message.is_frame() {
             // A lost segment is sent again, and delays everything after it.
             if self.random.chance(self.weather.drop_percent) {
                 due_ms += 200;

@@ -79,7 +79,6 @@ pub struct Agent {
     pub runs: Runs,
     tasks: WorkerTasks,
     /// Connections in the order of their beginnings.
-    connections: BTreeMap<u64, u64>,
     /// Answers that wait until the journal is written.
     answers: Vec<(Place, Message)>,
     replies: Vec<PendingReply>,
@@ -160,8 +159,8 @@ impl Worker {
             slots: self.slots,
         };
         let tasks = WorkerTasks::start(number, caller, &self.controllers, now);
-        let (connections, outputs) = (BTreeMap::new(), BTreeMap::new());
-        self.agent = Some(Agent { number, runs, tasks, connections, answers: Vec::new(), replies: Vec::new(), outputs, rewritten_len: 0 });
+        let outputs = BTreeMap::new();
+        self.agent = Some(Agent { number, runs, tasks, answers: Vec::new(), replies: Vec::new(), outputs, rewritten_len: 0 });
         self.act(now_ms);
         if self.agent.is_some() {
             // The relevant records are written again.
@@ -354,8 +353,6 @@ impl Worker {
 
     fn obey(&mut self, now: Now, connection: u64, order: wire::Order<()>, call: Call) -> CallResult {
         let Some(agent) = &mut self.agent else { return CallResult::Failed };
-        let next = agent.connections.len() as u64 + 1;
-        let connection = *agent.connections.entry(connection).or_insert(next);
         if agent.runs.check(&order, connection).is_err() {
             return CallResult::Failed;
         }

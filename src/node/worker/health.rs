@@ -1,5 +1,5 @@
-//! Tells `chrono-flow healthcheck` the health of a worker, which has no port. An abstract Unix socket serves it: like a port on loopback, it
-//! belongs to the network namespace, and disappears with its process.
+//! Tells `chrono-flow healthcheck` the health of a worker, which has no port. An abstract Unix socket serves it: like a port on loopback,
+//! it belongs to the network namespace, and disappears with its process.
 
 use std::fs;
 use std::io::{self, Read};
