@@ -44,6 +44,13 @@ pub struct Settings {
     pub fates_max: usize,
 }
 
+impl Settings {
+    /// Every fire that another ledger can have staged by now is due up to this instant (PROTOCOL A5).
+    pub(crate) fn staged_up_to(&self, now: UnixMs) -> UnixMs {
+        now + self.lookahead_ms + 2 * self.skew_ms_max
+    }
+}
+
 /// The commands of the next entry. The driver inserts the callers' commands between `first` and the rest.
 #[derive(Default, Debug)]
 pub struct TurnCommands {
@@ -281,7 +288,11 @@ impl Core {
 
     /// Whether fires are due for a decision.
     pub fn has_due(&self, ledger: &Ledger, now: UnixMs) -> bool {
-        let is_due = self.timers.earliest().is_some_and(|due| due <= now + self.settings.lookahead_ms);
+        let is_due = match ledger.unknown_until() {
+            // The unknown time is decided when it ends, so that each job gets one row for it (PROTOCOL A6).
+            Some(until) => until <= self.beyond(now),
+            None => self.timers.earliest().is_some_and(|due| due <= now + self.settings.lookahead_ms),
+        };
         ledger.has_begun() && !self.is_full(ledger) && (ledger.half().is_some() || is_due)
     }
 

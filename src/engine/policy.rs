@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::ledger::{Fate, Fire, Ledger, OpenRun, Skip, Waiting, WaitingFate, WaitingKind};
 use crate::model::{CatchUp, Job, JobId, Overlap, Reason, RunId, Trigger, UnixMs};
 use crate::schedule::JobFires;
+use crate::testing::mutation::{self, Mutation};
 
 use super::placement::Fleet;
 
@@ -30,9 +31,13 @@ pub struct Span<'a> {
 impl Span<'_> {
     pub fn decide(&self, ledger: &Ledger, fleet: &mut Fleet, now: UnixMs) -> Fates {
         let mut fates = Fates::default();
+        // The original of a restored cluster may have run these fires, so `catch_up` does not apply (PROTOCOL A6).
+        let unknown_until = ledger.unknown_until().filter(|_| !mutation::is(Mutation::DecidesOnHold));
+        let from = unknown_until.map_or(self.from, |until| until.clamp(self.from, self.to));
+        fates.skips.extend(unknown_until.and_then(|_| self.skip_span(self.from, from, Reason::Unknown)));
         // While a folder is paused, only fires after the pause are launched.
-        let paused_to = ledger.paused_until(&self.job.spec.name).map_or(self.from, |until| (until - 1).clamp(self.from, self.to));
-        fates.skips.extend(self.skip_span(self.from, paused_to, Reason::Paused));
+        let paused_to = ledger.paused_until(&self.job.spec.name).map_or(from, |until| (until - 1).clamp(from, self.to));
+        fates.skips.extend(self.skip_span(from, paused_to, Reason::Paused));
         let span = Span { from: paused_to, ..*self };
         let launches = span.sort(now, &mut fates);
         span.meet_overlap(ledger, fleet, now, launches, &mut fates);

@@ -161,6 +161,13 @@ pub enum Command {
     },
     /// Level 4. Lifts the wait after a wrong clock (PROTOCOL H5).
     ForgiveClock(Forgive),
+    /// Level 4. Imports settings from the database: kind, key and value (PROTOCOL A5).
+    ImportSettings(Vec<(Box<str>, Box<str>, Box<str>)>),
+    /// Level 4. Ends the hold after a restore (PROTOCOL A6).
+    Resume {
+        /// Jobs fire after this instant. If it is missing, the leader sets it by a good clock.
+        after: Option<UnixMs>,
+    },
 }
 
 /// The id of a client's request, by which repetitions are recognized (PROTOCOL A3).

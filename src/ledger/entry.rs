@@ -25,7 +25,7 @@ impl Command {
             Command::Put { .. } => 2,
             Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } | Command::Tell(_) => 3,
             Command::ForgetOutput { .. } => 3,
-            Command::ForgiveClock(_) => 4,
+            Command::ForgiveClock(_) | Command::ImportSettings(_) | Command::Resume { .. } => 4,
             Command::Decide(decide) if decide.fires.iter().any(|fire| matches!(fire.fate, Fate::Delay { .. })) => 3,
             Command::Resolve { fires, .. } if fires.iter().any(|(.., fate)| matches!(fate, WaitingFate::Delay { .. })) => 3,
             Command::Write(write) => match &write.change {

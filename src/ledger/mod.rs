@@ -43,4 +43,9 @@ pub use state::{
     WaitingKind,
 };
 
+pub(crate) use apply::audit::NEWEST as AUDIT_NEWEST;
+pub(crate) use apply::hold::{RESTORED, Restored};
+pub(crate) use apply::import::{SETTINGS_ORIGIN, SettingsOrigin};
+pub(crate) use state::SettingsMap;
+
 released_paths!(ledger);

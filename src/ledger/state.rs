@@ -30,6 +30,7 @@ pub const TOKEN: &str = "token";
 pub const ACCESS: &str = "access";
 
 pub type Jobs = OrdMap<JobId, PackedJob>;
+pub(crate) type SettingsMap = OrdMap<(Box<str>, Box<str>), Arc<str>>;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Ledger {
@@ -51,7 +52,7 @@ pub struct Ledger {
     /// The size of all jobs and settings.
     pub(super) configured_bytes: u64,
     /// Configuration other than jobs, by kind and key.
-    pub(super) settings: OrdMap<(Box<str>, Box<str>), Arc<str>>,
+    pub(super) settings: SettingsMap,
     /// The results of recent requests (PROTOCOL A3), with the time when each is forgotten.
     pub(super) requests: OrdMap<Uuid, (UnixMs, RequestResult)>,
     pub(super) requests_by_age: OrdSet<(UnixMs, Uuid)>,
@@ -308,6 +309,10 @@ impl Ledger {
     }
     pub fn setting(&self, kind: &str, key: &str) -> Option<&Arc<str>> {
         self.settings.get(&(kind.into(), key.into()))
+    }
+    /// All settings. As long as none has changed, it is the same map (`ptr_eq`).
+    pub(crate) fn all_settings(&self) -> &SettingsMap {
+        &self.settings
     }
     /// All settings of a kind, by key.
     pub(crate) fn settings_of(&self, wanted: &'static str) -> impl Iterator<Item = (&str, &Arc<str>)> {

@@ -3,7 +3,7 @@
 use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 use crate::store::{
     ChangeRecord, Claim, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result,
-    Retention, RunCursor, RunFilter, Step, StoredOutput,
+    Retention, RunCursor, RunFilter, SettingsChange, Step, StoredOutput, StoredSettings,
 };
 
 use super::bridge::released_trait;
@@ -54,6 +54,15 @@ released_trait! {
         async fn prune_runs(&self, retention: Retention) -> Result<u64>;
         async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()>;
         async fn check(&self) -> Result<()>;
+        default async fn settings(&self) -> Result<StoredSettings> {
+            Ok(StoredSettings::default())
+        }
+        default async fn record_settings(&self, _ledger: u64, _change: SettingsChange) -> Result<()> {
+            Ok(())
+        }
+        default async fn delete_restore_mark(&self, _ledger: u64) -> Result<()> {
+            Ok(())
+        }
         default async fn count_anew(&self, _from: UnixMs, _ledger: u64, _index: u64) -> Result<()> {
             Ok(())
         }

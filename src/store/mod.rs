@@ -1,8 +1,9 @@
-//! The database: a record of all jobs with their revisions, and of the history. It serves lists, searches and backups. The ledger is the
-//! authority (PROTOCOL A1, F).
+//! The database: a record of all jobs with their revisions, of the settings, and of the history. It serves lists, searches and backups. The
+//! ledger is the authority (PROTOCOL A1, F).
 //!
 //! - `reader`, `writer` and `binding` are the interface: one trait for the API, one for the recorder, and one for the start of a node.
 //!   `filter` and `error` have the types that they share. `scan` finds runs by conditions that have no index.
+//! - `settings` has the rows of settings, and `seal` protects them. `transfer` reads and writes the whole database for backups.
 //! - `sqlite` implements it for standalone, and `postgres` for clusters.
 //! - Both use `codec` for formats, `position` for lanes, `counts` for the counts of runs, and `aside` for rows that can't be written.
 //!
@@ -27,6 +28,8 @@ mod position;
 pub mod postgres;
 mod reader;
 mod scan;
+pub(crate) mod seal;
+mod settings;
 pub mod sqlite;
 pub(crate) mod transfer;
 mod writer;
@@ -34,6 +37,7 @@ mod writer;
 pub use error::{Result, StoreError};
 pub use filter::{JobFilter, RunCursor, RunFilter};
 pub use reader::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, JobPage, StoredOutput};
+pub use settings::{RestoreMark, SettingRow, SettingsChange, StoredSettings};
 pub use writer::{ChangeRecord, Claim, OutputRecord, PastPage, PastRevision, RecordBatch, Recorded, Retention, RunRecord, SetAside, Step};
 
 pub(crate) use binding::ClusterBinding;

@@ -7,6 +7,7 @@ use crate::model::{AuditRecord, JobId, JobRecord, OutputPart, Revision, Run, Run
 use super::binding::ClusterBinding;
 use super::error::Result;
 use super::reader::HistoryReader;
+use super::settings::{SettingsChange, StoredSettings};
 
 #[async_trait]
 pub trait HistoryWriter: HistoryReader + ClusterBinding {
@@ -40,6 +41,12 @@ pub trait HistoryWriter: HistoryReader + ClusterBinding {
     /// Removes history beyond `retention`, oldest first. Then removes revisions of jobs that were replaced before `older_than` (PROTOCOL
     /// F5). Returns how many rows it removed. If these are fewer than `batch_max`, nothing is left to remove.
     async fn prune_runs(&self, retention: Retention) -> Result<u64>;
+
+    /// All rows of settings as they were at one instant, and the mark of a restore.
+    async fn settings(&self) -> Result<StoredSettings>;
+    /// Deletes and adds rows of settings in one transaction. Does nothing if the change is outdated (PROTOCOL F8).
+    async fn record_settings(&self, ledger: u64, change: SettingsChange) -> Result<()>;
+    async fn delete_restore_mark(&self, ledger: u64) -> Result<()>;
 
     /// Adds the number of runs that were due in (`from`, `to`], by scope and five-minute step. Returns false and adds nothing if another
     /// controller has already counted them.

@@ -73,7 +73,12 @@ fn explain_history(facts: &Facts) -> Explanation {
 fn explain_absence(facts: &Facts, explanation: &mut Explanation, job: &Job) {
     let fires = JobFires::of(job).ok();
     let is_due = fires.as_ref().is_some_and(|fires| fires.has(facts.at));
-    if is_due && facts.at > facts.now {
+    if let Some(backup_at) = facts.hold.filter(|backup_at| is_due && facts.at > *backup_at) {
+        explanation.answer = format!("The cluster is on hold and starts nothing, because it was restored from a backup of {backup_at}.");
+        explanation
+            .advice
+            .push("Admins can end the hold: `chrono-flow cluster resume`. Runs that were due until then don't start.".to_owned());
+    } else if is_due && facts.at > facts.now {
         explanation.answer = "It is due at that time, and has not run yet.".to_owned();
         if let Some(pause) = &facts.paused_by
             && pause.until.is_none_or(|until| facts.at < until)

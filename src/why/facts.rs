@@ -17,6 +17,8 @@ pub struct Facts {
     pub now: UnixMs,
     /// The current pause of a folder of the job.
     pub paused_by: Option<PausedBy>,
+    /// The time of the backup, while the cluster is on hold after a restore.
+    pub hold: Option<UnixMs>,
     /// The runs of the job at the instant, and before it.
     pub runs: Vec<Run>,
     /// The first attempts for the instant, if it counts again after a clock that was ahead.
@@ -72,9 +74,9 @@ impl Facts {
         }
     }
 
-    /// The last attempt.
+    /// The last attempt. A worker may have reported a run of the time that a restore has left unknown.
     pub fn run(&self) -> Option<&Run> {
-        self.runs.iter().filter(|run| self.is_about(run)).max_by_key(|run| run.attempt)
+        self.runs.iter().filter(|run| self.is_about(run)).max_by_key(|run| (run.attempt, run.reason != Some(Reason::Unknown)))
     }
 
     /// The folders whose pauses can explain this instant. The job may have moved since.

@@ -293,7 +293,7 @@ impl Store for Client {
         not_here()
     }
     async fn audit(&self, _: Option<(u64, u64)>, _: u32) -> Result<Vec<AuditRecord>> {
-        not_here()
+        Ok(Vec::new())
     }
     async fn check(&self) -> Result<()> {
         self.call(|_| Ok(())).await

@@ -27,6 +27,27 @@ pub trait ClusterApi: Send + Sync + 'static {
     async fn remove_member(&self, id: NodeId, requester: Requester) -> Result<(), EngineError>;
     /// Transfers the leadership to `to`, or to the most up-to-date voter. Returns when the new leader is elected.
     async fn transfer_leadership(&self, to: Option<NodeId>, requester: Requester) -> Result<(), EngineError>;
+
+    /// The time of the backup, while the cluster is on hold after a restore (PROTOCOL A6).
+    fn hold(&self) -> Option<UnixMs> {
+        None
+    }
+    /// Ends the hold. Returns the instant after which jobs fire.
+    async fn resume(&self, _: Requester) -> Result<UnixMs, EngineError> {
+        Err(EngineError::Conflict("the cluster is not on hold".into()))
+    }
+    /// Notes a backup in the audit, and waits until the database has everything that the ledger has now.
+    async fn begin_backup(&self, _: Requester) -> Result<BackupStart, EngineError> {
+        Err(EngineError::Conflict("this server can't make backups".into()))
+    }
+}
+
+/// The parts of a backup that are not in the database.
+pub struct BackupStart {
+    /// The fires after this instant are unknown to the backup.
+    pub at: UnixMs,
+    /// The content of a file with the cluster secret.
+    pub secret: Vec<u8>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, JsonSchema)]
@@ -103,6 +124,7 @@ pub struct DatabaseInfo {
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Measures {
     pub is_leader: bool,
+    pub is_on_hold: bool,
     pub jobs: u64,
     /// Runs that were decided and have not ended.
     pub open_runs: u64,

@@ -22,7 +22,7 @@ mod workers;
 pub use crate::engine::query::plan::{Peak, Plan};
 pub use crate::engine::query::search::{Coming, JobList};
 pub use clock::ClockWait;
-pub use cluster::{ClusterInfo, DatabaseInfo, JobMeasures, Measures, MemberInfo};
+pub use cluster::{BackupStart, ClusterInfo, DatabaseInfo, JobMeasures, Measures, MemberInfo};
 pub use error::EngineError;
 pub use jobs::{Changed, JobChange};
 pub use notifications::{Notifications, NotificationsChange};

@@ -9,6 +9,7 @@ use crate::engine::api::EngineError;
 use crate::engine::clock::Reading;
 use crate::engine::core::{Core, Settings};
 use crate::engine::placement::Fleet;
+use crate::engine::query::recorded::{IMPORTING, ON_HOLD};
 use crate::engine::timers;
 use crate::ledger::{Change, Command, Effect, Ledger, OpenRun, Reply, Session, Skip, encode_entry};
 use crate::model::text::shell::operand;
@@ -189,13 +190,22 @@ impl Turns {
     }
 
     pub fn request(&mut self, request: Request) {
-        let is_trigger = request.commands.iter().any(|command| matches!(command, Command::Trigger { .. }));
-        if is_trigger && self.core.unassigned_len() >= UNASSIGNED_MAX {
-            let why = format!("{UNASSIGNED_MAX} runs are already waiting for a worker");
-            let _ = request.answer.send(Err(EngineError::Busy(why)));
-            return;
+        match request.commands.iter().find_map(|command| self.refuses(command)) {
+            Some(error) => drop(request.answer.send(Err(error))),
+            None => self.queue.push(request),
         }
-        self.queue.push(request);
+    }
+
+    fn refuses(&self, command: &Command) -> Option<EngineError> {
+        match command {
+            Command::Trigger { .. } if self.ledger.on_hold_since().is_some() => Some(EngineError::Conflict(ON_HOLD.into())),
+            Command::Trigger { .. } if self.core.unassigned_len() >= UNASSIGNED_MAX => {
+                Some(EngineError::Busy(format!("{UNASSIGNED_MAX} runs are already waiting for a worker")))
+            }
+            // The import would undo a deletion.
+            Command::Put { .. } if self.volatile.database.has_settings_for(&self.ledger) => Some(EngineError::NoLeader(IMPORTING.into())),
+            _ => None,
+        }
     }
 
     /// Handles the result of a batch of orders.
@@ -408,6 +418,9 @@ impl Turns {
                     (write.at, write.beyond) = (now.wall, beyond);
                     write.missed = self.missed(&write.change, now);
                 }
+                Command::Resume { after: after @ None } if self.volatile.clocks.is_good() => {
+                    *after = Some(self.settings.staged_up_to(now.wall))
+                }
                 Command::ForgiveClock(forgive) => forgive.times = self.volatile.clocks.is_good().then_some((now.wall, beyond)),
                 _ => {}
             }
@@ -430,7 +443,8 @@ impl Turns {
         let first = fires.next_after(decided_up_to).filter(|first| *first <= now.wall)?;
         let last = fires.last_between(decided_up_to, now.wall, 1).pop()?;
         let count = fires.count_between(decided_up_to, now.wall);
-        Some(Skip { job: id, from: first, to: last, count, reason: Reason::Missed })
+        let reason = if self.ledger.unknown_until().is_some() { Reason::Unknown } else { Reason::Missed };
+        Some(Skip { job: id, from: first, to: last, count, reason })
     }
 
     /// Logs runs of lost workers, and the jobs that wait for them.

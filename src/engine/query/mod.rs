@@ -5,11 +5,14 @@
 //! - `troubles`: what is wrong with the cluster. `spellings`: names in another Unicode form.
 //! - `sorted`: jobs by name or by time. `time_zones`: the jobs that newer time zone data would move.
 //! - `target_health`: the state of notification targets, and their troubles. `refusals`: the workers that controllers have refused.
+//! - `recorded`: the settings that go into the database. `credentials`: those that let somebody in.
 
+pub mod credentials;
 pub mod due;
 pub mod live_runs;
 pub mod namers;
 pub mod plan;
+pub(crate) mod recorded;
 pub(crate) mod refusals;
 pub mod search;
 pub(crate) mod sorted;

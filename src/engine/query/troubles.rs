@@ -97,6 +97,14 @@ pub struct Facts {
     /// The targets that rules name in vain, each with the reason.
     pub unreached: Vec<(String, String)>,
     pub premises: HostFacts,
+    /// The time of the backup, while the cluster is on hold after a restore.
+    pub on_hold_since: Option<UnixMs>,
+    /// There are settings, and no secret to seal them with.
+    pub lacks_secret: bool,
+    /// The rows of settings in the database that don't count.
+    pub settings_left_out: Option<String>,
+    /// The settings that the database had lost when this ledger began.
+    pub settings_missing: Option<String>,
 }
 
 /// Lists the troubles. An empty list means that all is well.
@@ -113,9 +121,10 @@ pub fn troubles(facts: &Facts) -> Vec<Trouble> {
     found.extend(deciding(facts));
     found.extend(clock(facts));
     found.extend(time_zones(facts));
-    found.extend(workers(facts));
+    found.extend(facts.on_hold_since.map_or_else(|| workers(facts), |backup_at| vec![on_hold(backup_at)]));
     found.extend(stuck(facts));
     found.extend(database(facts));
+    found.extend(settings(facts));
     found.extend(premises(&facts.premises, facts.now));
     found.extend(facts.unreached.iter().map(|(target, why)| unreached(target, why)));
     found.sort_by_key(|trouble| !trouble.stops_runs());
@@ -181,6 +190,13 @@ fn deciding(facts: &Facts) -> Option<Trouble> {
             .means("No job runs until the leader has read all of them.")
             .advise("Wait. If the database is down, start it.")
     })
+}
+
+/// The controller stays ready, because people need its API to check the data and to resume.
+fn on_hold(backup_at: UnixMs) -> Trouble {
+    trouble("on_hold", &format!("the cluster is on hold, because it was restored from a backup of {backup_at}"))
+        .means("It starts no runs, sends no notifications and admits no workers.")
+        .advise("To use it in place of the original, stop the original, and then run: chrono-flow cluster resume")
 }
 
 fn clock(facts: &Facts) -> Vec<Trouble> {
@@ -341,6 +357,28 @@ fn database(facts: &Facts) -> Vec<Trouble> {
     found
 }
 
+fn settings(facts: &Facts) -> Vec<Trouble> {
+    let unsealed = facts.lacks_secret.then(|| {
+        trouble("no_secret", "this controller has no cluster secret, so it does not write settings to the database")
+            .means("A backup of the database has no tokens, access rules, targets or pauses of folders.")
+            .advise("Give every controller the same secret with --cluster-secret-file.")
+    });
+    let left_out = facts.settings_left_out.as_ref().map(|names| {
+        trouble("settings_unreadable", &format!("these settings in the database were changed there, or need another secret: {names}"))
+            .means("These rows have no effect, and stay in the database.")
+            .advise(
+                "If the secret is wrong, restore again with the right one. Otherwise run `DELETE FROM settings` in the database: the leader \
+                 then writes its own settings again.",
+            )
+    });
+    let missing = facts.settings_missing.as_ref().map(|names| {
+        trouble("settings_missing", &format!("these settings were removed from the database, or damaged there: {names}"))
+            .means("The cluster has begun without them.")
+            .advise("Set them again, and find out who has changed the database. This warning ends after a day.")
+    });
+    [unsealed, left_out, missing].into_iter().flatten().collect()
+}
+
 fn premises(premises: &HostFacts, now: UnixMs) -> Vec<Trouble> {
     let mut found = Vec::new();
     for (whose, ends_at) in premises.certificates.iter().filter(|(_, ends_at)| ends_at.since(now) < CERTIFICATE_DAYS * DAY_MS) {
@@ -403,7 +441,7 @@ fn trouble(code: &'static str, summary: &str) -> Trouble {
 impl Trouble {
     /// Whether no new run can start through this controller.
     pub(crate) fn stops_runs(&self) -> bool {
-        self.blocks.is_some() || self.code == "no_worker"
+        self.blocks.is_some() || matches!(self.code, "no_worker" | "on_hold")
     }
     fn about(self, subject: impl ToString) -> Trouble {
         Trouble { subject: Some(subject.to_string()), ..self }
@@ -466,7 +504,11 @@ mod tests {
     #[test]
     fn each_trouble_has_a_code_and_says_whether_the_controller_is_ready() {
         type Case = (&'static str, Option<&'static str>, fn(&mut Facts));
-        let cases: [Case; 26] = [
+        let cases: [Case; 30] = [
+            ("on_hold", None, |facts| (facts.on_hold_since, facts.workers, facts.is_standalone) = (Some(NOW), Vec::new(), true)),
+            ("no_secret", None, |facts| facts.lacks_secret = true),
+            ("settings_unreadable", None, |facts| facts.settings_left_out = Some("token a".into())),
+            ("settings_missing", None, |facts| facts.settings_missing = Some("token a".into())),
             ("starting", Some("leader"), |facts| facts.starting = Some("waiting for the database".into())),
             ("no_leader", Some("leader"), |facts| facts.leader = None),
             ("controller_away", None, |facts| facts.voters[0].1 = false),

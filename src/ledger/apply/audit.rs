@@ -12,8 +12,8 @@ use crate::model::AuditRecord;
 use crate::model::rights::audit;
 
 /// The kinds of settings.
-const RECORD: &str = "audit";
-const NEWEST: &str = "audit_newest";
+pub(super) const RECORD: &str = "audit";
+pub(crate) const NEWEST: &str = "audit_newest";
 /// Maximum number of records that wait for the database. Beyond that, the oldest are dropped, and a check of the audit reports the gap.
 const WAITING_MAX: u64 = 100_000;
 

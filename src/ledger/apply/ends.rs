@@ -21,7 +21,7 @@ impl Ledger {
         run: RunId,
         session: Option<SessionId>,
     ) -> Reply {
-        if !self.has_begun {
+        if !self.has_begun || self.on_hold_since().is_some() {
             return Reply::NotYet;
         }
         if let Some(result) = self.result_of(&request) {

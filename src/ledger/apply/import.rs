@@ -1,4 +1,6 @@
-//! Imports the jobs of the database when a new ledger begins. There are none, or those of a lost ledger (PROTOCOL A5).
+//! Imports the settings and jobs of the database when a new ledger begins. There are none, or those of a lost ledger (PROTOCOL A5).
+
+use serde::{Deserialize, Serialize};
 
 use crate::ledger::command::{Import, Imported, Reply};
 use crate::ledger::packed::{Head, PackedJob};
@@ -7,8 +9,44 @@ use crate::model::JobId;
 use crate::testing::mutation::{self, Mutation};
 
 use super::turn::Turn;
+use super::{audit, hold};
+
+/// The kind of the setting with the [`SettingsOrigin`]. It is imported last.
+pub(crate) const SETTINGS_ORIGIN: &str = "settings origin";
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SettingsOrigin {
+    /// The ledger that had the imported settings.
+    pub ledger: Option<u64>,
+    /// The kinds and keys of settings that it had, and the database has lost.
+    pub missing: Vec<(Box<str>, Box<str>)>,
+}
 
 impl Ledger {
+    /// The kinds of settings that describe this ledger, and that the next one must not get.
+    pub(crate) const OWN_KINDS: [&str; 4] = [audit::RECORD, audit::NEWEST, hold::RESTORED, SETTINGS_ORIGIN];
+
+    pub(crate) fn settings_origin(&self) -> Option<SettingsOrigin> {
+        serde_json::from_str(self.setting(SETTINGS_ORIGIN, "")?).ok()
+    }
+
+    /// Whether the import of settings is over.
+    pub(crate) fn has_its_settings(&self) -> bool {
+        self.has_begun || self.setting(SETTINGS_ORIGIN, "").is_some()
+    }
+
+    pub(super) fn import_settings(&mut self, settings: Vec<(Box<str>, Box<str>, Box<str>)>) -> Reply {
+        if self.has_its_settings() {
+            return Reply::Refused;
+        }
+        for (kind, key, value) in settings {
+            if self.setting(&kind, &key).is_none() {
+                self.keep(&kind, &key, Some(value.into()));
+            }
+        }
+        Reply::Done
+    }
+
     pub(super) fn renumber(&mut self, number: u64) -> Reply {
         if self.has_begun || self.imported != JobId(0) || number <= self.number {
             return Reply::Refused;

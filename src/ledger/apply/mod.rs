@@ -3,14 +3,15 @@
 //! - Configuration: `changes` of jobs and settings, the `import` into a new ledger, `invitations`, and the `audit` of all these.
 //! - Runs: `decide` opens them, `sessions` assigns them, `parameters` keeps their values, and `ends` closes them.
 //! - `notifications` creates messages about them, and `monitors` those for PagerDuty and Healthchecks.
-//! - `forgive` lifts the wait after a wrong clock.
+//! - `forgive` lifts the wait after a wrong clock. `hold` keeps a restored cluster from running anything.
 
-mod audit;
+pub(super) mod audit;
 mod changes;
 mod decide;
 mod ends;
 mod forgive;
-mod import;
+pub(super) mod hold;
+pub(super) mod import;
 pub(super) mod invitations;
 mod monitors;
 pub(super) mod notifications;
@@ -87,6 +88,8 @@ impl Ledger {
             Command::Join { at, invitation, worker, key } => self.join(at, invitation, &worker, key),
             Command::SetParameters { run, parameters } => self.set_parameters(run, parameters),
             Command::ForgiveClock(forgive) => self.forgive(turn, &forgive),
+            Command::ImportSettings(settings) => self.import_settings(settings),
+            Command::Resume { after } => self.resume(after),
             Command::Tell(tell) => self.apply_tell(tell),
             Command::ForgetOutput { run } => {
                 // A row that is about to be written again still needs its output.

@@ -53,6 +53,7 @@ fn skipped(run: &Run) -> String {
             format!("It was skipped, because no worker could take it: {cause}.")
         }
         Some(Reason::Paused) => "It was skipped, because the job or its folder was paused.".to_owned(),
+        Some(Reason::Unknown) => "It is unknown whether it ran, because the server was restored from an earlier backup.".to_owned(),
         Some(Reason::Deleted) => "It was skipped, because the job was deleted.".to_owned(),
         Some(Reason::Superseded) => "It was skipped, because a newer run took its place.".to_owned(),
         reason => format!("It was skipped: {}.", reason.map_or("unknown reason", Reason::name)),

@@ -154,10 +154,12 @@ pub enum Reason {
     NoWorker,
     /// Its workers died several times while it was running, so there are no more retries.
     Quarantined,
+    /// It was due between a backup and the resume of the restored server. The original server may have run it.
+    Unknown,
 }
 
 impl Reason {
-    pub const ALL: [Reason; 14] = [
+    pub const ALL: [Reason; 15] = [
         Reason::Overlap,
         Reason::Missed,
         Reason::Superseded,
@@ -172,6 +174,7 @@ impl Reason {
         Reason::Deleted,
         Reason::NoWorker,
         Reason::Quarantined,
+        Reason::Unknown,
     ];
 
     pub fn name(self) -> &'static str {
@@ -190,6 +193,7 @@ impl Reason {
             Reason::Deleted => "deleted",
             Reason::NoWorker => "no_worker",
             Reason::Quarantined => "quarantined",
+            Reason::Unknown => "unknown",
         }
     }
 

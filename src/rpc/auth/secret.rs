@@ -42,11 +42,21 @@ impl ClusterSecret {
         let mut bytes = Vec::new();
         let room = 2 * SECRET_BYTES_MAX as u64 + OLD.len() as u64 + b"\r\r\n!".len() as u64;
         File::open(path).and_then(|file| file.take(room).read_to_end(&mut bytes)).map_err(unreadable)?;
-        if bytes.last() == Some(&b'\n') {
-            bytes.pop();
-            bytes.pop_if(|byte| *byte == b'\r');
-        }
-        ClusterSecret::parse(&bytes, &path.display().to_string())
+        ClusterSecret::from_file_bytes(&bytes, &path.display().to_string())
+    }
+
+    /// The secret in the content of a file.
+    pub(crate) fn from_file_bytes(bytes: &[u8], place: &str) -> Result<ClusterSecret, SecretError> {
+        ClusterSecret::parse(bytes.strip_suffix(b"\r\n").or_else(|| bytes.strip_suffix(b"\n")).unwrap_or(bytes), place)
+    }
+
+    /// The content of a file with this secret.
+    pub(crate) fn to_file_bytes(&self) -> Vec<u8> {
+        // The reader takes one carriage return for a part of the line end.
+        let line = |secret: &Vec<u8>| if secret.ends_with(b"\r") { [secret, &b"\r"[..]].concat() } else { secret.clone() };
+        let mut bytes = [&self.current].into_iter().chain(&self.old).map(line).collect::<Vec<_>>().join(OLD);
+        bytes.push(b'\n');
+        bytes
     }
 
     /// The secret from the environment variable `place`.

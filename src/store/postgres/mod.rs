@@ -8,7 +8,8 @@
 //! - The history has one partition for each day (`days`), which retention drops as a whole (`retention`).
 //! - The SQL is in `sql/postgres`: numbered migrations, and one file for each query.
 //!
-//! `claim`, `jobs`, `runs`, `output`, `counts` and `audit` read and write one topic each. `sift` sets aside the rows that can't be written.
+//! `claim`, `jobs`, `runs`, `output`, `counts`, `settings` and `audit` read and write one topic each, and `transfer` all for backups.
+//! `sift` sets aside the rows that can't be written.
 //! `connection` reaches the server, `rights` explains its refusals, and `sql` finds the queries.
 
 mod audit;
@@ -22,6 +23,7 @@ mod retention;
 mod rights;
 mod runs;
 mod schema;
+mod settings;
 mod sift;
 mod sql;
 pub(crate) mod transfer;
@@ -46,7 +48,7 @@ use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Ru
 
 use super::{
     ChangeRecord, Claim, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result,
-    Retention, RunCursor, RunFilter, Step, StoreError, StoredOutput,
+    Retention, RunCursor, RunFilter, SettingsChange, Step, StoreError, StoredOutput, StoredSettings,
 };
 
 /// The timeout of a call, including the wait for a connection.
@@ -343,6 +345,18 @@ impl HistoryWriter for PostgresStore {
 
     async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()> {
         with_session!(self, CALL_MS_MAX, |session| audit::record(&session, &records))
+    }
+
+    async fn settings(&self) -> Result<StoredSettings> {
+        with_session!(self, CALL_MS_MAX, |session| settings::read(&session))
+    }
+
+    async fn record_settings(&self, ledger: u64, change: SettingsChange) -> Result<()> {
+        with_session!(self, CALL_MS_MAX, |session| settings::record(&mut session, ledger, &change))
+    }
+
+    async fn delete_restore_mark(&self, ledger: u64) -> Result<()> {
+        with_session!(self, CALL_MS_MAX, |session| settings::delete_mark(&mut session, ledger))
     }
 
     async fn check(&self) -> Result<()> {

@@ -17,7 +17,7 @@ use super::connection::statement::{execute, one, query};
 use super::rights;
 
 /// In the order of their versions. Never change a migration that was released.
-const MIGRATIONS: [(&str, &str); 7] = [
+const MIGRATIONS: [(&str, &str); 8] = [
     ("V1__jobs_and_history", include_str!("../../../sql/postgres/migrations/V1__jobs_and_history.sql")),
     ("V2__counted_runs", include_str!("../../../sql/postgres/migrations/V2__counted_runs.sql")),
     ("V3__audit", include_str!("../../../sql/postgres/migrations/V3__audit.sql")),
@@ -25,6 +25,7 @@ const MIGRATIONS: [(&str, &str); 7] = [
     ("V5__times_of_runs", include_str!("../../../sql/postgres/migrations/V5__times_of_runs.sql")),
     ("V6__job_searches", include_str!("../../../sql/postgres/migrations/V6__job_searches.sql")),
     ("V7__attempts_and_parameters", include_str!("../../../sql/postgres/migrations/V7__attempts_and_parameters.sql")),
+    ("V8__settings", include_str!("../../../sql/postgres/migrations/V8__settings.sql")),
 ];
 /// The table with the applied migrations.
 const MIGRATIONS_TABLE: &str = "chrono_flow_schema";

@@ -6,8 +6,9 @@
 //! - The SQL is in `sql/sqlite`: numbered migrations, and one file for each query.
 //! - The caller must lock the data directory, because the file itself has no lock against a second instance.
 //!
-//! `claim`, `jobs`, `runs`, `output`, `counts` and `audit` read and write one topic each. `error` tells bad rows from a failing database,
-//! and `aside` keeps these rows. `open` checks the file and updates its schema, and `sql` finds the queries.
+//! `claim`, `jobs`, `runs`, `output`, `counts`, `settings` and `audit` read and write one topic each, and `transfer` all for backups.
+//! `error` tells bad rows from a failing database, and `aside` keeps these rows.
+//! `open` checks the file and updates its schema, and `sql` finds the queries.
 
 mod aside;
 mod audit;
@@ -19,6 +20,7 @@ mod open;
 mod output;
 mod queue;
 mod runs;
+mod settings;
 mod sql;
 pub(crate) mod transfer;
 
@@ -36,7 +38,7 @@ use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Ru
 
 use super::{
     ChangeRecord, Claim, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result,
-    Retention, RunCursor, RunFilter, Step, StoreError, StoredOutput,
+    Retention, RunCursor, RunFilter, SettingsChange, Step, StoreError, StoredOutput, StoredSettings,
 };
 
 /// How many threads read, each with its own connection.
@@ -230,6 +232,18 @@ impl HistoryWriter for SqliteStore {
 
     async fn record_audit(&self, records: Vec<AuditRecord>) -> Result<()> {
         self.write(records.len(), move |connection| audit::record(connection, &records)).await
+    }
+
+    async fn settings(&self) -> Result<StoredSettings> {
+        self.read(settings::read).await
+    }
+
+    async fn record_settings(&self, ledger: u64, change: SettingsChange) -> Result<()> {
+        self.write(change.add.len() + change.delete.len(), move |connection| settings::record(connection, ledger, &change)).await
+    }
+
+    async fn delete_restore_mark(&self, ledger: u64) -> Result<()> {
+        self.write(1, move |connection| settings::delete_mark(connection, ledger)).await
     }
 
     async fn check(&self) -> Result<()> {

@@ -19,7 +19,7 @@ use crate::store::{Result, StoreError};
 /// "CrFl": the application id of databases of Chrono-Flow.
 const APPLICATION_ID: i32 = 0x4372_466C;
 /// In the order of their versions. Never change a migration that was released.
-pub(super) const MIGRATIONS: [(&str, &str); 7] = [
+pub(super) const MIGRATIONS: [(&str, &str); 8] = [
     ("V1__jobs_and_history", include_str!("../../../sql/sqlite/migrations/V1__jobs_and_history.sql")),
     ("V2__counted_runs", include_str!("../../../sql/sqlite/migrations/V2__counted_runs.sql")),
     ("V3__audit", include_str!("../../../sql/sqlite/migrations/V3__audit.sql")),
@@ -27,6 +27,7 @@ pub(super) const MIGRATIONS: [(&str, &str); 7] = [
     ("V5__times_of_runs", include_str!("../../../sql/sqlite/migrations/V5__times_of_runs.sql")),
     ("V6__job_searches", include_str!("../../../sql/sqlite/migrations/V6__job_searches.sql")),
     ("V7__attempts_and_parameters", include_str!("../../../sql/sqlite/migrations/V7__attempts_and_parameters.sql")),
+    ("V8__settings", include_str!("../../../sql/sqlite/migrations/V8__settings.sql")),
 ];
 /// The name of refinery's table with the applied migrations.
 const MIGRATIONS_TABLE: &str = "refinery_schema_history";

@@ -70,8 +70,8 @@ impl Version {
 pub async fn run(inner: &Arc<EngineState>, shutdown: &Shutdown) {
     let mut deliveries = None;
     while !shutdown.is_requested() {
-        if !inner.is_licensed() {
-            // Another leader sends the messages now.
+        if !inner.is_licensed() || !inner.shared.ledger().has_begun() || inner.shared.ledger().on_hold_since().is_some() {
+            // Another leader sends the messages now, or they wait.
             deliveries = None;
         } else if let Err(error) = deliveries.get_or_insert_with(Deliveries::new).step(inner).await {
             log::debug!("notifications wait: {error}");

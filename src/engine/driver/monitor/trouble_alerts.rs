@@ -22,14 +22,14 @@ const RETRY_MS: i64 = 10_000;
 const RETRIED_MS_MAX: i64 = 86_400_000;
 const NO_LEADER: &str = "no_leader";
 /// These follow from settings, so the operator knows about them.
-const KNOWN: &[&str] = &["api_open", "old_secret", "target_untested"];
+const KNOWN: &[&str] = &["api_open", "old_secret", "no_secret", "target_untested"];
 
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     let (mut lasting, mut leaderless) = (Lasting::default(), Leaderless::default());
     let telling = async {
         loop {
             let ledger = inner.shared.ledger();
-            if !ledger.announcements().cluster_to.is_empty() {
+            if !ledger.announcements().cluster_to.is_empty() && ledger.on_hold_since().is_none() {
                 let found = found(&inner);
                 leaderless.look(&inner, &found).await;
                 if inner.is_licensed()

@@ -10,6 +10,7 @@ use crate::engine::driver::state::members::IN_PROCESS;
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::driver::turns::CHANGES_BYTES_MAX;
 use crate::engine::driver::volatile::workers::still_drained;
+use crate::engine::query::recorded;
 use crate::engine::query::target_health;
 use crate::engine::query::time_zones;
 use crate::engine::query::troubles::{Facts, HostFacts, Queue, troubles};
@@ -104,6 +105,10 @@ impl EngineState {
             let worker = ledger.session(ledger.open_run(run)?.assigned.as_ref()?.session)?.worker.clone();
             Some((worker, run, why))
         };
+        let (mut premises, secret) = (self.trouble_facts.host.locked().clone(), self.peers.secret());
+        if secret.as_ref().is_some_and(|secret| secret.old().is_some()) && known.settings.sealed_with != secret {
+            premises.old_secret.push("the database".into());
+        }
         let mut found = troubles(&Facts {
             now,
             starting: None,
@@ -126,7 +131,11 @@ impl EngineState {
             left_out: known.left_out,
             unexplained: self.trouble_facts.unexplained.load(Ordering::Relaxed),
             unreached: self.trouble_facts.unreached.locked().clone(),
-            premises: self.trouble_facts.host.locked().clone(),
+            premises,
+            on_hold_since: ledger.on_hold_since(),
+            lacks_secret: secret.is_none() && recorded::has_settings(ledger),
+            settings_left_out: known.settings.left_out,
+            settings_missing: recorded::listed(&recorded::missing(ledger, now)),
         });
         found.extend(target_health::troubles(ledger, now));
         self.trouble_facts.since.locked().date(&mut found);

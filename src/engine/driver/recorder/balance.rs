@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::engine::driver::state::shared::EngineState;
 use crate::engine::query::{due, live_runs};
-use crate::ledger::{Lane, Ledger};
+use crate::ledger::{Command, Lane, Ledger};
 use crate::model::fates::{start_of, step_of};
 use crate::model::{JobId, Run, RunState, Unexplained, UnixMs};
 use crate::os::shutdown::Shutdown;
@@ -79,7 +79,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
 async fn count(inner: &EngineState, compared_to: &mut Option<i32>) -> anyhow::Result<bool> {
     let ledger = inner.shared.ledger();
     let end = inner.clock.wall() - LAG_MS;
-    if !ledger.has_begun() || !has_changes_of(inner, &ledger).await {
+    if !ledger.has_begun() || ledger.unknown_until().is_some() || !has_changes_of(inner, &ledger).await {
         return Ok(false);
     }
     let counted = inner.volatile.database.note(inner.store.due_up_to().await)?;
@@ -136,8 +136,16 @@ async fn compare(inner: &EngineState, ledger: &Ledger, counted_to: UnixMs, compa
             let past = past(inner, from, to).await?;
             let due = due::instants(ledger, &past, job, from, to);
             let missing = due::without_row(&due, &rows(inner, job, from, to).await?);
+            // A backup does not have the runs that were open (PROTOCOL A6).
+            let at = inner.clock.wall();
+            let unknown = missing.iter().map_while(|due| ledger.unknown_row(job, *due, at));
+            let unknown: Vec<Command> = unknown.map(|run| Command::Correct { at, run: Box::new(run) }).collect();
+            let missing = &missing[unknown.len()..];
+            if !unknown.is_empty() {
+                inner.proposer.propose(unknown).await?;
+            }
             if !missing.is_empty() {
-                report(inner, ledger, &past, job, &missing).await?;
+                report(inner, ledger, &past, job, missing).await?;
             }
         }
         *compared_to = Some(step + 1);

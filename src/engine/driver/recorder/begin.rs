@@ -1,16 +1,20 @@
-//! Connects the ledger with its database. A new leader claims the database for its ledger, and a new ledger imports the jobs in the
-//! database (PROTOCOL A5, F1).
+//! Connects the ledger with its database. A new leader claims the database for its ledger, and a new ledger imports the settings and
+//! the jobs in the database (PROTOCOL A5, A6, F1).
 
 use std::time::Duration;
 
 use crate::engine::api::ClockApi;
 use crate::engine::driver::state::queue::{ENTRY_BYTES_MAX, definition_bytes};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
+use crate::engine::query::recorded::{self, RECORDED_LEVEL};
 use crate::ledger::{Begin, Command, Definition, Import, Imported, Reply};
+use crate::level::level_max;
 use crate::model::{JobId, JobRecord};
 use crate::os::shutdown::Shutdown;
-use crate::store::{Claim, StoreError};
+use crate::store::{Claim, StoreError, StoredSettings};
 use crate::testing::mutation::{self, Mutation};
+
+use super::settings::keys;
 
 /// Maximum number of jobs in one read.
 const JOBS_MAX: u32 = 1_000;
@@ -74,13 +78,20 @@ async fn take_over(engine: &EngineHandle, term: u64) -> anyhow::Result<()> {
     if !ledger.has_begun() {
         import(engine, claim).await?;
     }
+    if inner.shared.ledger().on_hold_since().is_some() {
+        log::warn!("{}", recorded::ON_HOLD);
+    }
     inner.volatile.database.set_claimed(Some(term));
     Ok(())
 }
 
-/// Imports the jobs of the database from where the import stopped, and then lets the ledger decide.
+/// Imports the settings and the jobs of the database from where the import stopped, and then lets the ledger decide.
 async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
     let inner = &engine.inner;
+    let stored = inner.volatile.database.note(inner.store.settings().await)?;
+    if !inner.shared.ledger().has_its_settings() && level_max() >= RECORDED_LEVEL {
+        import_settings(inner, &stored).await?;
+    }
     let mut left_out = Vec::new();
     let mut last_said = tokio::time::Instant::now();
     let mut chunk = read_chunk(inner, inner.shared.ledger().imported(), &mut left_out).await?;
@@ -93,10 +104,39 @@ async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
             log::info!("reading the jobs from the database: {} so far", inner.shared.ledger().job_count());
         }
     }
-    chunk.begin = Some(begin(engine, claim).await?);
-    propose(inner, Command::Import(chunk)).await?;
+    let usual = begin(engine, claim).await?;
+    // A restored ledger begins at its backup, so that the fires since then get their rows (PROTOCOL A6).
+    let watermark = inner.shared.ledger().on_hold_since().map_or(usual.watermark, |backup_at| backup_at.min(usual.watermark));
+    chunk.begin = Some(Begin { watermark, ..usual });
+    let resume = stored.mark.filter(|mark| !mark.is_on_hold).map(|_| Command::Resume { after: Some(usual.watermark) });
+    propose_all(inner, [Command::Import(chunk)].into_iter().chain(resume).collect()).await?;
     finish(inner, claim, &left_out);
     Ok(())
+}
+
+async fn import_settings(inner: &EngineState, stored: &StoredSettings) -> anyhow::Result<()> {
+    let audit = inner.volatile.database.note(inner.store.audit(None, 1).await)?;
+    if *stored == StoredSettings::default() && audit.is_empty() {
+        return Ok(());
+    }
+    anyhow::ensure!(inner.shared.ledger().level() >= RECORDED_LEVEL, "not all controllers have told their level");
+    let mut opened = keys(inner.peers.secret().as_deref()).open(&stored.rows);
+    if mutation::is(Mutation::BeginsWithoutSettings) {
+        opened.settings.clear();
+    }
+    for name in &opened.left_out {
+        log::error!("a setting in the database is left out, because it is missing, was changed, or needs another cluster secret: {name}");
+    }
+    let (mut chunk, mut bytes) = (Vec::new(), 0);
+    for (kind, key, text) in recorded::to_import(opened, stored.mark, audit.first()) {
+        if bytes >= ENTRY_BYTES_MAX {
+            propose(inner, Command::ImportSettings(std::mem::take(&mut chunk))).await?;
+            bytes = 0;
+        }
+        bytes += kind.len() + key.len() + text.len();
+        chunk.push((kind, key, text));
+    }
+    propose(inner, Command::ImportSettings(chunk)).await
 }
 
 async fn read_chunk(inner: &EngineState, after: JobId, left_out: &mut Vec<String>) -> anyhow::Result<Import> {
@@ -136,11 +176,10 @@ fn readable(page: Vec<Result<JobRecord, (JobId, String)>>, after: JobId, left_ou
 /// The first watermark of the new ledger. It is after every fire that a lost ledger can have staged.
 async fn begin(engine: &EngineHandle, claim: Claim) -> anyhow::Result<Begin> {
     let now = engine.checked_now().await?;
-    let settings = engine.inner.settings;
     let is_new = claim.newest_job == 0 || mutation::is(Mutation::BeginsNow);
-    let margin_ms = if is_new { 0 } else { settings.lookahead_ms + 2 * settings.skew_ms_max };
+    let watermark = if is_new { now } else { engine.inner.settings.staged_up_to(now) };
     let next_job = if claim.newest_job == 0 { 1 } else { claim.newest_job + ID_GAP };
-    let (usual, shared) = (Begin { next_job, watermark: now + margin_ms }, &engine.inner.shared);
+    let (usual, shared) = (Begin { next_job, watermark }, &engine.inner.shared);
     match &shared.succession {
         Some(succession) => succession(shared.ledger().number(), usual).await,
         None => Ok(usual),
@@ -158,7 +197,11 @@ fn finish(inner: &EngineState, claim: Claim, left_out: &[String]) {
 }
 
 async fn propose(inner: &EngineState, command: Command) -> anyhow::Result<()> {
-    let applied = inner.proposer.propose(vec![command]).await?;
+    propose_all(inner, vec![command]).await
+}
+
+async fn propose_all(inner: &EngineState, commands: Vec<Command>) -> anyhow::Result<()> {
+    let applied = inner.proposer.propose(commands).await?;
     anyhow::ensure!(applied.replies.first() != Some(&Reply::Refused), "another leader has continued it");
     Ok(())
 }

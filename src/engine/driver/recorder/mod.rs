@@ -1,11 +1,13 @@
 //! The recorder: copies the ledger into the database.
 //!
-//! - `begin`: claims the database, and imports its jobs into a new ledger.
+//! - `begin`: claims the database, and imports its settings and jobs into a new ledger.
 //! - `tasks`: the loops that write. `revisions` is the lane of changes, and `history` the lane of runs.
+//! - `settings`: keeps the sealed settings up to date.
 //! - `balance`: compares the runs that were due with the recorded ones.
 
 pub(super) mod balance;
 pub(super) mod begin;
 pub(super) mod history;
 pub(super) mod revisions;
+pub(super) mod settings;
 pub(super) mod tasks;

@@ -91,7 +91,8 @@ pub async fn cut_history(inner: Arc<EngineState>, config: EngineConfig, shutdown
     while !shutdown.is_requested() {
         // Every controller follows its clock, so that a new leader knows about a jump.
         let now = inner.volatile.clocks.steady(&inner.clock);
-        if inner.may_write() && Instant::now() >= next {
+        // A restored server may have lower limits than its original. Until the resume, the operator can correct them.
+        if inner.may_write() && Instant::now() >= next && inner.shared.ledger().on_hold_since().is_none() {
             next = Instant::now() + RETENTION_EVERY;
             if let Err(error) = cut(&inner, &config, now).await {
                 log::warn!("can't delete old history: {error}");

@@ -2,10 +2,12 @@
 
 use async_trait::async_trait;
 
-use crate::engine::api::{ClusterApi, ClusterInfo, EngineError, Measures, Requester};
+use crate::engine::api::{BackupStart, ClusterApi, ClusterInfo, EngineError, Measures, Requester};
 use crate::engine::driver::state::shared::EngineHandle;
-use crate::model::NodeId;
+use crate::model::{NodeId, UnixMs};
 use crate::rpc::services::peer::MembersWish;
+
+use super::backup;
 
 #[async_trait]
 impl ClusterApi for EngineHandle {
@@ -19,6 +21,18 @@ impl ClusterApi for EngineHandle {
 
     async fn measure(&self, jobs_max: usize) -> Measures {
         self.inner.measure(jobs_max).await
+    }
+
+    fn hold(&self) -> Option<UnixMs> {
+        self.inner.shared.ledger().on_hold_since()
+    }
+
+    async fn resume(&self, requester: Requester) -> Result<UnixMs, EngineError> {
+        self.end_hold(requester).await
+    }
+
+    async fn begin_backup(&self, requester: Requester) -> Result<BackupStart, EngineError> {
+        backup::begin(self, &requester).await
     }
 
     async fn add_member(&self, id: NodeId, address: String, requester: Requester) -> Result<(), EngineError> {

@@ -148,7 +148,7 @@ impl EngineHandle {
     pub async fn propose_for_peer(&self, commands: &[u8]) -> Result<Proposed, Refusal> {
         let commands = decode_entry(commands).map_err(|error| Refusal::Failed(error.to_string()))?;
         let is_asked_for = |command: &Command| {
-            use Command::{Audit, Cancel, ForgetWorker, ForgiveClock, Join, Put, SetParameters, Trigger, Write};
+            use Command::{Audit, Cancel, ForgetWorker, ForgiveClock, Join, Put, Resume, SetParameters, Trigger, Write};
             matches!(
                 command,
                 Audit(_)
@@ -160,6 +160,7 @@ impl EngineHandle {
                     | ForgiveClock(_)
                     | Put { .. }
                     | Join { .. }
+                    | Resume { .. }
             )
         };
         if commands.len() > FORWARDED_MAX || !commands.iter().all(is_asked_for) {

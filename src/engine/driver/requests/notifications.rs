@@ -9,6 +9,7 @@ use uuid::Uuid;
 use crate::engine::api::{EngineError, Notifications, NotificationsApi, NotificationsChange, Requester};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::query::namers::NamerIndex;
+use crate::engine::query::recorded::ON_HOLD;
 use crate::engine::query::target_health;
 use crate::ledger::{ANNOUNCEMENTS, Command, Ledger, Request, TARGET};
 use crate::model::jobs::namer::{self, Namer};
@@ -61,6 +62,9 @@ impl NotificationsApi for EngineHandle {
     async fn test_target(&self, name: &str, requester: Requester) -> Result<(), EngineError> {
         let ledger = self.inner.shared.ledger();
         let target = ledger.target(name).ok_or_else(|| EngineError::Conflict(format!("there is no target `{name}`")))?;
+        if ledger.on_hold_since().is_some() {
+            return Err(EngineError::Conflict(ON_HOLD.into()));
+        }
         let letter = notify::test(Uuid::new_v4(), self.inner.clock.wall(), name, self.inner.mailer.settings.public_url.as_deref());
         let mut progress = Progress::default();
         let sending = self.inner.hand_over(&ledger, &target, &letter, &requester, "a test", &mut progress);

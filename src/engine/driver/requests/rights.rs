@@ -7,6 +7,7 @@ use async_trait::async_trait;
 
 use crate::engine::api::{AuditEnd, EngineError, Requester, RightsApi};
 use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
+use crate::engine::query::recorded::IMPORTING;
 use crate::ledger::{ACCESS, TOKEN};
 use crate::model::{AccessRule, Token};
 
@@ -79,9 +80,11 @@ impl RightsApi for EngineHandle {
 }
 
 impl EngineState {
-    /// Fails if there is no leader: a token may have been revoked, and this controller could not know.
+    /// Fails if there is no leader: a token may have been revoked, and this controller could not know. Also fails until a new
+    /// ledger has its tokens.
     pub fn needs_leader(&self) -> Result<(), EngineError> {
         match self.shared.status().leader {
+            Some(_) if self.volatile.database.has_settings_for(&self.shared.ledger()) => Err(EngineError::NoLeader(IMPORTING.into())),
             Some(_) => Ok(()),
             None => Err(EngineError::NoLeader("can't check tokens now".into())),
         }

@@ -148,6 +148,7 @@ pub fn weight(command: &Command) -> usize {
     match command {
         Command::Write(write) => 100 + write.author.len() + change_bytes(&write.change),
         Command::Import(import) => import.jobs.iter().map(|job| 100 + definition_bytes(&job.definition)).sum(),
+        Command::ImportSettings(settings) => settings.iter().map(|(kind, key, value)| kind.len() + key.len() + value.len()).sum(),
         Command::Close { runs, .. } => 200 * runs.len(),
         Command::OpenSession { not_started, held, strangers, .. } => 300 + 24 * (not_started.len() + held.len()) + 400 * strangers.len(),
         _ => 100,

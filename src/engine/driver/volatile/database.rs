@@ -1,8 +1,10 @@
 //! The state of the database as this controller knows it: whether it works, and which ledger has claimed it.
 
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
+use crate::ledger::Ledger;
 use crate::os::lock::Locked;
+use crate::rpc::auth::secret::ClusterSecret;
 use crate::store::{Recorded, StoreError};
 
 #[derive(Default)]
@@ -22,6 +24,18 @@ pub struct State {
     history: History,
     /// The jobs that could not be imported.
     pub left_out: Option<String>,
+    pub(crate) settings: SettingsSeen,
+}
+
+/// The settings in the database, at the last look.
+#[derive(Clone, Default)]
+pub(crate) struct SettingsSeen {
+    /// It has neither settings nor the mark of a restore.
+    pub is_blank: bool,
+    /// The rows that don't count.
+    pub left_out: Option<String>,
+    /// The secret of that time, if the rows did not need its old part.
+    pub sealed_with: Option<Arc<ClusterSecret>>,
 }
 
 /// The last writes of runs.
@@ -110,6 +124,15 @@ impl Database {
 
     pub fn set_version(&self, version: Option<String>) {
         self.lock().version = version;
+    }
+
+    pub(crate) fn set_settings(&self, seen: SettingsSeen) {
+        self.lock().settings = seen;
+    }
+
+    /// Whether this new ledger may still get settings or a hold from the database.
+    pub(crate) fn has_settings_for(&self, ledger: &Ledger) -> bool {
+        !ledger.has_its_settings() && !self.lock().settings.is_blank
     }
 
     pub fn set_left_out(&self, jobs: String) {

@@ -1,0 +1,1 @@
+SELECT id, kind, name, sealed FROM settings;

@@ -1,0 +1,87 @@
+//! Keeps the settings in the database equal to those of the ledger (PROTOCOL F8).
+//!
+//! There is no lane for them. The leader compares both after each change and every few seconds, and writes the difference. That also covers
+//! an upgrade, a new secret, and a database that was lost. Followers only read, for their list of troubles.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use crate::engine::driver::requests::reads::in_turn;
+use crate::engine::driver::state::shared::EngineState;
+use crate::engine::driver::volatile::database::SettingsSeen;
+use crate::engine::query::recorded::{self, RECORDED_LEVEL};
+use crate::ledger::SettingsMap;
+use crate::os::shutdown::Shutdown;
+use crate::rpc::auth::secret::ClusterSecret;
+use crate::store::StoreError;
+use crate::store::seal::{Keys, Settings};
+
+/// How often to check the ledger.
+const POLL: Duration = Duration::from_millis(50);
+/// How often to read the database if nothing changes. Each row makes the pause longer.
+const COMPARE_EVERY: Duration = Duration::from_secs(3);
+const PAUSE_PER_ROW: Duration = Duration::from_millis(3);
+/// More rows than this are opened and sealed on a separate thread.
+const FEW_ROWS: usize = 200;
+
+pub fn keys(secret: Option<&ClusterSecret>) -> Keys {
+    secret.map(|secret| Keys::new(secret.bytes(), secret.old())).unwrap_or_default()
+}
+
+pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
+    if inner.peers.secret().is_none() {
+        log::warn!("this controller has no cluster secret, so the database gets no tokens, pauses or other settings");
+    }
+    let (mut all, mut settings) = (SettingsMap::new(), Arc::new(Settings::new()));
+    let (mut compared, mut next) = (None, Instant::now());
+    while !shutdown.is_requested() {
+        let is_writer = is_writer(&inner);
+        if let Some(ledger) = is_writer.then(|| inner.shared.ledger()).filter(|ledger| !all.ptr_eq(ledger.all_settings())) {
+            (all, settings) = (ledger.all_settings().clone(), Arc::new(recorded::settings(&ledger)));
+        }
+        let state = Some((is_writer, inner.peers.secret(), settings.clone()));
+        if state != compared || Instant::now() >= next {
+            let pause = compare(&inner).await.unwrap_or_else(|error| {
+                log::debug!("the settings wait for the database: {error}");
+                COMPARE_EVERY
+            });
+            next = Instant::now() + pause;
+        }
+        compared = state;
+        shutdown.pause(POLL).await;
+    }
+}
+
+/// Whether this controller writes the settings. It does so only after the import.
+fn is_writer(inner: &EngineState) -> bool {
+    inner.may_write() && inner.shared.ledger().level() >= RECORDED_LEVEL
+}
+
+/// Returns the pause until the next comparison.
+async fn compare(inner: &EngineState) -> Result<Duration, StoreError> {
+    let stored = inner.store.settings().await?;
+    let (is_writer, ledger, secret) = (is_writer(inner), inner.shared.ledger(), inner.peers.secret());
+    let (number, rows, keys) = (ledger.number(), stored.rows.len(), keys(secret.as_deref()));
+    if is_writer && stored.mark.is_some() && ledger.unknown_until().is_none() {
+        inner.store.delete_restore_mark(number).await?;
+    }
+    let is_small = rows.max(ledger.all_settings().len()) <= FEW_ROWS;
+    let plan = move || {
+        let (opened, origin) = (keys.open(&stored.rows), ledger.settings_origin().and_then(|origin| origin.ledger));
+        let change = || keys.change(&opened, &recorded::settings(&ledger), (number, ledger.applied()), origin, Uuid::new_v4());
+        (is_writer.then(change).flatten(), opened)
+    };
+    let (change, opened) = if is_small { plan() } else { in_turn(&inner.reads.searches, plan).await };
+    inner.volatile.database.set_settings(SettingsSeen {
+        is_blank: rows == 0 && stored.mark.is_none(),
+        left_out: recorded::listed(&opened.left_out),
+        sealed_with: secret.filter(|_| !opened.needs_old_secret),
+    });
+    let Some(change) = change else { return Ok(COMPARE_EVERY + PAUSE_PER_ROW * rows as u32) };
+    inner.volatile.database.note(inner.store.record_settings(number, change).await)?;
+    // The next comparison shows whether another controller was first.
+    Ok(Duration::ZERO)
+}

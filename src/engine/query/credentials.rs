@@ -1,0 +1,46 @@
+//! The credentials among the settings of a backup. They may have been revoked since, so a restore shows them, or leaves them out.
+
+use serde::de::DeserializeOwned;
+use uuid::Uuid;
+
+use crate::ledger::{INVITATION, INVITED_WORKER, TOKEN};
+use crate::model::{Invitation, InvitedWorker, Token, WorkerId};
+use crate::store::SettingRow;
+use crate::store::seal::{Keys, Opened};
+
+pub struct Credentials {
+    /// With their ids. Includes the sessions of browsers.
+    pub tokens: Vec<(String, Token)>,
+    pub invitations: Vec<Invitation>,
+    /// The invited workers that are not revoked.
+    pub workers: Vec<WorkerId>,
+}
+
+pub fn list(opened: &Opened) -> Credentials {
+    let workers = of_kind::<InvitedWorker>(opened, INVITED_WORKER).filter(|(_, worker)| worker.key.is_some());
+    Credentials {
+        tokens: of_kind(opened, TOKEN).collect(),
+        invitations: of_kind(opened, INVITATION).map(|(_, invitation)| invitation).collect(),
+        workers: workers.map(|(name, _)| WorkerId(name)).collect(),
+    }
+}
+
+/// Seals the rows again without the credentials. Revoked workers stay revoked. `salt` must be random.
+pub fn without(keys: &Keys, mut rows: Vec<SettingRow>, salt: Uuid) -> Vec<SettingRow> {
+    let opened = keys.open(&rows);
+    let mut settings = opened.settings.clone();
+    settings.retain(|(kind, _), text| match &**kind {
+        TOKEN | INVITATION => false,
+        INVITED_WORKER => matches!(serde_json::from_str(text), Ok(InvitedWorker { key: None, .. })),
+        _ => true,
+    });
+    if let Some(change) = opened.place.and_then(|place| keys.change(&opened, &settings, place, None, salt)) {
+        change.apply(&mut rows);
+    }
+    rows
+}
+
+fn of_kind<T: DeserializeOwned>(opened: &Opened, wanted: &str) -> impl Iterator<Item = (String, T)> {
+    let found = opened.settings.iter().filter(move |((kind, _), _)| **kind == *wanted);
+    found.filter_map(|((_, name), text)| Some((name.to_string(), serde_json::from_str(text).ok()?)))
+}

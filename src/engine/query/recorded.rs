@@ -1,0 +1,68 @@
+//! Chooses the settings that go into the database, and those that a new ledger gets from it (PROTOCOL A5, F8).
+
+use serde::Serialize;
+
+use crate::ledger::{AUDIT_NEWEST, DRAINED, Ledger, RESTORED, Restored, SETTINGS_ORIGIN, SettingsOrigin};
+use crate::model::notifications::health::HEALTH;
+use crate::model::{AuditRecord, UnixMs};
+use crate::store::RestoreMark;
+use crate::store::seal::{self, Opened, Settings};
+
+use super::refusals::REFUSED;
+
+/// Below this level, a leader of an earlier version would leave outdated settings in the database.
+pub const RECORDED_LEVEL: u32 = 4;
+pub const IMPORTING: &str = "the leader is still reading the settings from the database";
+pub const ON_HOLD: &str = "the cluster is on hold after a restore. An admin ends the hold with `chrono-flow cluster resume`";
+/// How many settings a message names.
+const NAMED_MAX: usize = 20;
+/// How long a new ledger names the settings that it could not import.
+const MISSING_SHOWN_MS: i64 = 86_400_000;
+
+/// Every kind is recorded, except what this ledger has only observed.
+fn is_recorded(kind: &str) -> bool {
+    !Ledger::OWN_KINDS.contains(&kind) && ![REFUSED, HEALTH].contains(&kind)
+}
+
+pub fn has_settings(ledger: &Ledger) -> bool {
+    ledger.all_settings().keys().any(|(kind, _)| is_recorded(kind))
+}
+
+pub fn settings(ledger: &Ledger) -> Settings {
+    ledger.all_settings().iter().filter(|((kind, _), _)| is_recorded(kind)).map(|(name, text)| (name.clone(), text.clone())).collect()
+}
+
+/// The settings of a new ledger, in the order of their import. `audit` is the newest record in the database.
+pub fn to_import(opened: Opened, mark: Option<RestoreMark>, audit: Option<&AuditRecord>) -> Vec<(Box<str>, Box<str>, Box<str>)> {
+    let own = |kind: &str, text: String| (kind.into(), "".into(), text.into());
+    let restored = mark.map(|mark| own(RESTORED, json(&Restored { backup_at: mark.backup_at, resumed_after: None })));
+    // Each ledger counts its records from 1. The first one gets this hash as that of its predecessor.
+    let audit = audit.map(|newest| own(AUDIT_NEWEST, format!("0 {}", newest.hash)));
+    let origin = SettingsOrigin { ledger: opened.place.map(|(ledger, _)| ledger), missing: opened.missing };
+    let settings = opened.settings.into_iter().map(|((kind, key), text)| {
+        // The value of a drain is an index of the lost ledger.
+        let text = if *kind == *DRAINED { "0" } else { &text }.into();
+        (kind, key, text)
+    });
+    restored.into_iter().chain(audit).chain(settings).chain([own(SETTINGS_ORIGIN, json(&origin))]).collect()
+}
+
+fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("it has only numbers and texts")
+}
+
+/// The settings that this ledger could not import, and that nobody has set again.
+pub fn missing(ledger: &Ledger, now: UnixMs) -> Vec<String> {
+    // The number of a ledger is the time of its founding.
+    let origin = (now.since(UnixMs(ledger.number() as i64)) < MISSING_SHOWN_MS).then(|| ledger.settings_origin()).flatten();
+    origin.iter().flat_map(|origin| &origin.missing).filter(|(kind, key)| ledger.setting(kind, key).is_none()).map(seal::in_words).collect()
+}
+
+/// None if there are no names.
+pub fn listed(names: &[String]) -> Option<String> {
+    match names.len() {
+        0 => None,
+        1..=NAMED_MAX => Some(names.join(", ")),
+        all => Some(format!("{} and {} more", names[..NAMED_MAX].join(", "), all - NAMED_MAX)),
+    }
+}

@@ -1,0 +1,166 @@
+//! Seals settings with the cluster secret, and opens them (PROTOCOL F8). Pure: the caller provides the random bytes.
+//!
+//! - Each row is encrypted with ChaCha20-Poly1305. Its key is an HMAC of its id, kind and name, so it opens only under these.
+//! - One more row, the seal, lists the rows of the set. A row counts only if the newest seal that opens lists it.
+//! - A ledger deletes only rows that open, and that belong to its own set or to the set that it has imported.
+//!
+//! The derivation of keys and the content of a seal are a format. Backups have them, so they never change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
+use ring::hmac;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::testing::mutation::{self, Mutation};
+
+use super::settings::{SettingRow, SettingsChange};
+
+/// The kind of the rows that list a set.
+const SEAL: &str = "seal";
+const PURPOSE: &[u8] = b"chrono-flow settings 1";
+/// Each key encrypts only once, because each row has a new id.
+const NONCE: [u8; 12] = [0; 12];
+
+/// The kind and the name of a setting.
+pub type Name = (Box<str>, Box<str>);
+pub type Settings = BTreeMap<Name, Arc<str>>;
+/// A ledger number and an index.
+pub type Place = (u64, u64);
+
+/// The key for sealing, followed by that of the old secret. Without a secret, there is none, and nothing opens.
+#[derive(Default)]
+pub struct Keys(Vec<hmac::Key>);
+
+#[derive(Serialize, Deserialize)]
+struct Seal {
+    place: Place,
+    /// By the ids of their rows.
+    names: BTreeMap<String, Name>,
+}
+
+/// The content of the rows.
+#[derive(Default)]
+pub struct Opened {
+    pub settings: Settings,
+    /// The state of the ledger that they come from. None if no seal opens.
+    pub place: Option<Place>,
+    /// The rows that don't count, and the missing ones, such as `token AbCd1234`.
+    pub left_out: Vec<String>,
+    /// The settings that the seal lists in vain.
+    pub missing: Vec<Name>,
+    pub needs_old_secret: bool,
+    /// The rows of `settings`.
+    ids: BTreeMap<Name, String>,
+    /// The ids of all seals, also of those that don't open.
+    seals: BTreeSet<String>,
+    /// Each row that opens and has a seal, with the ledger of that seal.
+    owned: BTreeSet<(u64, String)>,
+}
+
+impl Keys {
+    pub fn new(secret: &[u8], old: Option<&[u8]>) -> Keys {
+        let key = |bytes: &[u8]| hmac::Key::new(hmac::HMAC_SHA256, bytes);
+        Keys([secret].into_iter().chain(old).map(|secret| key(hmac::sign(&key(secret), PURPOSE).as_ref())).collect())
+    }
+
+    pub fn open(&self, rows: &[SettingRow]) -> Opened {
+        let texts: BTreeMap<&String, (Arc<str>, bool)> = rows.iter().filter_map(|row| Some((&row.id, self.decrypt(row)?))).collect();
+        let mut opened =
+            Opened { seals: rows.iter().filter(|row| row.kind == SEAL).map(|row| row.id.clone()).collect(), ..Opened::default() };
+        let read = |id: &String| Some((id.clone(), serde_json::from_str::<Seal>(&texts.get(id)?.0).ok()?));
+        let seals: Vec<(String, Seal)> = opened.seals.iter().filter_map(read).collect();
+        for (id, seal) in &seals {
+            let ids = seal.names.keys().chain([id]).filter(|id| texts.contains_key(id));
+            opened.owned.extend(ids.map(|id| (seal.place.0, id.clone())));
+        }
+        let mut counted = BTreeSet::new();
+        if let Some((id, mut seal)) = seals.into_iter().max_by_key(|(_, seal)| seal.place) {
+            if mutation::is(Mutation::SetNotSealed) {
+                seal.names = rows.iter().filter(|row| row.kind != SEAL).map(|row| (row.id.clone(), name_of(row))).collect();
+            }
+            (opened.place, opened.needs_old_secret) = (Some(seal.place), texts[&id].1);
+            counted.insert(id);
+            for (id, name) in seal.names {
+                let Some((text, _)) = texts.get(&id) else {
+                    opened.missing.push(name);
+                    continue;
+                };
+                opened.settings.insert(name.clone(), text.clone());
+                opened.ids.insert(name, id.clone());
+                counted.insert(id);
+            }
+        }
+        let others = rows.iter().filter(|row| !counted.contains(&row.id)).map(name_of);
+        opened.left_out = others.chain(opened.missing.clone()).collect::<BTreeSet<Name>>().iter().map(in_words).collect();
+        opened
+    }
+
+    /// The change after which the rows have `settings`, as the ledger had them at `place`. `origin` is the ledger whose set it has imported.
+    /// `salt` must be random. None if the rows are right already, or newer, or if there is no secret.
+    pub fn change(&self, opened: &Opened, settings: &Settings, place: Place, origin: Option<u64>, salt: Uuid) -> Option<SettingsChange> {
+        let key = self.0.first()?;
+        let own = opened.owned.iter().filter(|(ledger, _)| *ledger == place.0 || Some(*ledger) == origin);
+        let mut delete: BTreeSet<String> = own.map(|(_, id)| id.clone()).collect();
+        let is_only_set = opened.place.is_none_or(|(ledger, _)| ledger == place.0 && delete.len() == settings.len() + 1);
+        if opened.place > Some(place) || (is_only_set && opened.is_whole() && opened.settings == *settings) {
+            return None;
+        }
+        let (mut seal, mut add) = (Seal { place, names: BTreeMap::new() }, Vec::new());
+        let mut add_row = |kind: &str, name: &str, text: &str| {
+            let id = format!("{}-{}", salt.simple(), add.len());
+            add.push(encrypt(key, SettingRow { id: id.clone(), kind: kind.into(), name: name.into(), sealed: text.into() }));
+            id
+        };
+        for (name, text) in settings {
+            let same = opened.ids.get(name).filter(|_| !opened.needs_old_secret && opened.settings.get(name) == Some(text));
+            let id = same.and_then(|id| delete.take(id)).unwrap_or_else(|| add_row(&name.0, &name.1, text));
+            seal.names.insert(id, name.clone());
+        }
+        add_row(SEAL, &format!("of ledger {}", place.0), &serde_json::to_string(&seal).expect("a seal has only numbers and texts"));
+        Some(SettingsChange { seals: opened.seals.clone(), delete, add })
+    }
+
+    /// The text of a row, and whether it needed the old secret.
+    fn decrypt(&self, row: &SettingRow) -> Option<(Arc<str>, bool)> {
+        self.0.iter().enumerate().find_map(|(age, key)| {
+            let mut bytes = row.sealed.clone();
+            let plain = key_of(key, row).open_in_place(Nonce::assume_unique_for_key(NONCE), Aad::empty(), &mut bytes).ok()?;
+            Some((str::from_utf8(plain).ok()?.into(), age > 0))
+        })
+    }
+}
+
+impl Opened {
+    /// Whether the current secret opens every row that the seal lists.
+    pub fn is_whole(&self) -> bool {
+        self.missing.is_empty() && !self.needs_old_secret
+    }
+}
+
+/// Names a setting for people. Anybody with access to the database may have written the name.
+pub fn in_words((kind, name): &Name) -> String {
+    const CHARS_MAX: usize = 100;
+    format!("{kind} {name}").trim_end().escape_debug().take(CHARS_MAX).collect()
+}
+
+fn name_of(row: &SettingRow) -> Name {
+    (row.kind.as_str().into(), row.name.as_str().into())
+}
+
+fn encrypt(key: &hmac::Key, mut row: SettingRow) -> SettingRow {
+    let sealed = key_of(key, &row).seal_in_place_append_tag(Nonce::assume_unique_for_key(NONCE), Aad::empty(), &mut row.sealed);
+    sealed.expect("a setting is smaller than 256 GiB");
+    row
+}
+
+fn key_of(key: &hmac::Key, row: &SettingRow) -> LessSafeKey {
+    let mut context = hmac::Context::with_key(key);
+    for part in [&row.id, &row.kind, &row.name] {
+        context.update(&(part.len() as u64).to_be_bytes());
+        context.update(part.as_bytes());
+    }
+    LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, context.sign().as_ref()).expect("SHA-256 has the size of a key"))
+}
