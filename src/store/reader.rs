@@ -14,6 +14,11 @@ pub const AUDIT_OF_FOLDER_MAX: u32 = 100;
 
 #[async_trait]
 pub trait HistoryReader: Send + Sync + 'static {
+    /// Sends all rows of one snapshot, table by table. They are complete only if it returns `Ok`.
+    async fn dump(&self, _dump: super::transfer::Dump) -> Result<()> {
+        Err(super::error::StoreError::Refused("this database can't be backed up".into()))
+    }
+
     /// Matching jobs with ids greater than `after`, in their current revision. Leaves out deleted jobs, and those that can't be read, which
     /// are logged.
     async fn jobs(&self, filter: &JobFilter, after: Option<JobId>, limit: u32) -> Result<JobPage>;

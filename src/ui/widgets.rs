@@ -181,6 +181,7 @@ fn in_words(reason: Reason) -> &'static str {
         Reason::Deleted => "the job was deleted",
         Reason::Revoked => "the job was paused or deleted",
         Reason::NoWorker => "no worker could take it",
+        Reason::Unknown => "the server was restored from an earlier backup, so it may have run",
         Reason::Quarantined => "its workers died several times",
     }
 }

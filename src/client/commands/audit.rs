@@ -78,7 +78,11 @@ impl Chain {
         if self.seen == 0 && self.expected.as_ref().is_some_and(|newest| place > (newest.ledger, newest.number)) {
             return;
         }
-        if self.expected.as_ref().is_some_and(|expected| expected.ledger != record.ledger) {
+        if let Some(expected) = self.expected.as_ref().filter(|expected| expected.ledger != record.ledger) {
+            // The first record of a ledger follows the last one that the database had. Earlier versions have left this hash empty.
+            if expected.number == 0 && !expected.hash.is_empty() && *expected.hash != *record.hash {
+                self.wrong.push(format!("the records before ledger {} do not end as they did when it began", expected.ledger));
+            }
             self.end();
         }
         let is_next = self.expected.as_ref().is_none_or(|expected| expected.number == record.number);
@@ -146,6 +150,16 @@ mod tests {
         records.iter().rev().for_each(|record| chain.take(record));
         chain.end();
         chain.wrong.join("; ")
+    }
+
+    #[test]
+    fn the_chain_goes_on_in_the_next_ledger() {
+        let mut all = records(1, 3);
+        let newest = AuditRecord { ledger: 2, number: 1, ..AuditRecord::default() }.behind(&all[2].hash);
+        all.push(newest.clone());
+        assert_eq!(verified(&newest, &all), "");
+        all.remove(2);
+        assert_eq!(verified(&newest, &all), "the records before ledger 2 do not end as they did when it began");
     }
 
     #[test]

@@ -124,7 +124,6 @@ pub struct DatabaseInfo {
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Measures {
     pub is_leader: bool,
-    pub is_on_hold: bool,
     pub jobs: u64,
     /// Runs that were decided and have not ended.
     pub open_runs: u64,

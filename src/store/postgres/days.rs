@@ -126,11 +126,17 @@ impl Table {
     /// Creates the missing partitions for these days.
     pub(super) async fn create(self, session: &mut Session, days: &[i32]) -> Outcome<()> {
         session.begin().await?;
-        execute(session, "SELECT pg_advisory_xact_lock($1)", &[&PARTITIONS_LOCK]).await?;
+        self.create_in(session, days).await?;
+        session.commit().await
+    }
+
+    /// Like `create`, in a transaction of the caller.
+    pub(super) async fn create_in(self, client: &tokio_postgres::Client, days: &[i32]) -> Outcome<()> {
+        execute(client, "SELECT pg_advisory_xact_lock($1)", &[&PARTITIONS_LOCK]).await?;
         let (table, register) = (self.name(), self.register());
         for day in days.iter().copied().filter(|day| *day != UNDATED) {
             let columns = if self == Table::Runs { "(day, runs) VALUES ($1, 0)" } else { "(day) VALUES ($1)" };
-            let is_new = execute(session, &format!("INSERT INTO {register} {columns} ON CONFLICT DO NOTHING"), &[&day]).await? == 1;
+            let is_new = execute(client, &format!("INSERT INTO {register} {columns} ON CONFLICT DO NOTHING"), &[&day]).await? == 1;
             if is_new {
                 // Creates the table first and attaches it then, so that readers and writers of other days can continue.
                 let partition = self.partition(day)?;
@@ -139,11 +145,11 @@ impl Table {
                     "CREATE TABLE {partition} (LIKE {table} INCLUDING ALL);
                      ALTER TABLE {table} ATTACH PARTITION {partition} FOR VALUES FROM ({day}) TO ({end})"
                 );
-                session.batch_execute(&make).await?;
+                client.batch_execute(&make).await?;
                 log::info!("history: created partition {partition}");
             }
         }
-        session.commit().await
+        Ok(())
     }
 
     /// Drops a day. `before` runs first in the same transaction. Returns the number of its runs: 0 for output, or if the day did not

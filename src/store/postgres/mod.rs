@@ -292,6 +292,10 @@ impl HistoryReader for PostgresStore {
         with_session!(self, CALL_MS_MAX, |session| audit::of_folders(&session, folders, at))
     }
 
+    async fn dump(&self, dump: super::transfer::Dump) -> Result<()> {
+        Ok(transfer::dump(&self.connector, dump).await?)
+    }
+
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
         with_session!(self, CALL_MS_MAX, |session| audit::of_run(&session, run))
     }

@@ -177,6 +177,10 @@ impl HistoryReader for SqliteStore {
         self.read(move |connection| audit::of_folders(connection, &folders, at)).await
     }
 
+    async fn dump(&self, dump: super::transfer::Dump) -> Result<()> {
+        transfer::dump(&self.path, dump).await
+    }
+
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>> {
         self.read(move |connection| audit::of_run(connection, run)).await
     }

@@ -24,7 +24,6 @@ impl EngineState {
         let (ledger, status) = (self.shared.ledger(), self.shared.status());
         let mut measures = Measures {
             is_leader: status.is_leader(),
-            is_on_hold: ledger.on_hold_since().is_some(),
             jobs: ledger.job_count() as u64,
             open_runs: ledger.open_runs_len() as u64,
             unrecorded_runs: Queue { is: ledger.unrecorded_len(), max: self.settings.unrecorded_max },

@@ -13,9 +13,9 @@ pub const BATCH_ROWS_MAX: usize = 1_000;
 /// Approximate size limit of job specifications in one transaction.
 const BATCH_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// Writes the oldest changes in complete entries. Returns their number.
+/// Writes the oldest changes in complete entries. Returns their number. Also without changes, it notices a database that has lost some.
 pub async fn record(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<usize> {
-    let (mut rows, mut bytes, mut to) = (Vec::new(), 0, 0);
+    let (mut rows, mut bytes, mut to) = (Vec::new(), 0, ledger.recorded_up_to(Lane::Changes));
     for (index, job) in ledger.changes() {
         if index != to && (rows.len() >= BATCH_ROWS_MAX || bytes >= BATCH_BYTES_MAX) {
             break;
@@ -37,7 +37,9 @@ pub async fn record(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<usiz
         write_anew(inner, ledger).await?;
         return Ok(BATCH_ROWS_MAX);
     }
-    inner.proposer.propose(vec![Command::Recorded { lane: Lane::Changes, up_to: to, without_output: Vec::new() }]).await?;
+    if count > 0 {
+        inner.proposer.propose(vec![Command::Recorded { lane: Lane::Changes, up_to: to, without_output: Vec::new() }]).await?;
+    }
     Ok(count)
 }
 

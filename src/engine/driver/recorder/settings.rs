@@ -16,8 +16,9 @@ use crate::engine::query::recorded::{self, RECORDED_LEVEL};
 use crate::ledger::SettingsMap;
 use crate::os::shutdown::Shutdown;
 use crate::rpc::auth::secret::ClusterSecret;
-use crate::store::StoreError;
 use crate::store::seal::{Keys, Settings};
+
+use super::revisions;
 
 /// How often to check the ledger.
 const POLL: Duration = Duration::from_millis(50);
@@ -61,7 +62,7 @@ fn is_writer(inner: &EngineState) -> bool {
 }
 
 /// Returns the pause until the next comparison.
-async fn compare(inner: &EngineState) -> Result<Duration, StoreError> {
+async fn compare(inner: &EngineState) -> anyhow::Result<Duration> {
     let stored = inner.store.settings().await?;
     let (is_writer, ledger, secret) = (is_writer(inner), inner.shared.ledger(), inner.peers.secret());
     let (number, rows, keys) = (ledger.number(), stored.rows.len(), keys(secret.as_deref()));
@@ -82,6 +83,8 @@ async fn compare(inner: &EngineState) -> Result<Duration, StoreError> {
     });
     let Some(change) = change else { return Ok(COMPARE_EVERY + PAUSE_PER_ROW * rows as u32) };
     inner.volatile.database.note(inner.store.record_settings(number, change).await)?;
+    // If the database had lost the settings, it has lost jobs, too.
+    revisions::record(inner, &inner.shared.ledger()).await?;
     // The next comparison shows whether another controller was first.
     Ok(Duration::ZERO)
 }

@@ -1,10 +1,13 @@
 //! Writes audit records: first into the ledger, in the same entry as the change, and from there into the database.
 
 use crate::engine::api::Requester;
+use crate::engine::driver::recorder::revisions;
 use crate::engine::driver::state::shared::EngineState;
 use crate::ledger::{Audit, Command, Ledger};
 use crate::model::AuditRecord;
 
+/// The action of a backup.
+pub const BACKUP: &str = "backup";
 /// Maximum number of records in one transaction.
 const RECORDS_MAX: usize = 500;
 
@@ -37,6 +40,10 @@ impl EngineState {
 pub async fn record(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<()> {
     let records: Vec<AuditRecord> = ledger.audit().take(RECORDS_MAX).collect();
     let Some(newest) = records.last().map(|record| record.number) else { return Ok(()) };
+    if records.iter().any(|record| *record.action == *BACKUP) {
+        // The backup waits for this record. Until now, nobody may have noticed that the database has lost jobs (PROTOCOL F6).
+        revisions::record(inner, ledger).await?;
+    }
     inner.volatile.database.note(inner.store.record_audit(records).await)?;
     inner.proposer.propose(vec![Command::ForgetAudit { up_to: newest }]).await?;
     Ok(())

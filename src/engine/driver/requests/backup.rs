@@ -9,6 +9,8 @@ use crate::engine::query::recorded::{self, RECORDED_LEVEL};
 use crate::ledger::{Lane, Ledger};
 use crate::rpc::auth::secret::ClusterSecret;
 
+use super::audit::BACKUP;
+
 /// How long to wait for the recorder, and the pause between checks.
 const RECORDER_WAIT: Duration = Duration::from_secs(20);
 const LOOK: Duration = Duration::from_millis(50);
@@ -18,7 +20,7 @@ pub async fn begin(engine: &EngineHandle, requester: &Requester) -> Result<Backu
     let no_secret = "a backup needs a cluster secret. Give every controller one with `--cluster-secret-file`";
     let secret = inner.peers.secret().ok_or_else(|| EngineError::Conflict(no_secret.into()))?;
     // The secret must not leave without a record.
-    inner.propose_all(inner.audited(requester, "backup", String::new()).into_iter().collect()).await?;
+    inner.propose_all(inner.audited(requester, BACKUP, String::new()).into_iter().collect()).await?;
     if !inner.catch_up().await {
         return Err(EngineError::NoLeader("there is no leader, or it is still reading the database".into()));
     }

@@ -76,6 +76,8 @@ impl Gauges {
         }
         self.one("chrono_flow_ready", "Whether this controller is ready.", f64::from(cluster.is_ready()))?;
         self.by("chrono_flow_troubles", "The problems that this controller sees, by their codes in GET /cluster.", "code", troubles)?;
+        let is_on_hold = cluster.troubles.iter().any(|trouble| trouble.code == "on_hold");
+        self.one("chrono_flow_on_hold", "Whether the cluster is on hold after a restore.", f64::from(is_on_hold))?;
         self.one("chrono_flow_raft_leader", "Whether this controller is the leader.", f64::from(measures.is_leader))?;
         self.one("chrono_flow_raft_leader_known", "Whether this controller knows a leader.", f64::from(cluster.leader.is_some()))?;
         self.one("chrono_flow_raft_term", "The number of the current term. Each election raises it.", cluster.term as f64)?;
