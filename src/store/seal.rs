@@ -164,3 +164,74 @@ fn key_of(key: &hmac::Key, row: &SettingRow) -> LessSafeKey {
     }
     LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, context.sign().as_ref()).expect("SHA-256 has the size of a key"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn settings(pairs: &[(&str, &str)]) -> Settings {
+        pairs.iter().map(|(name, text)| (("lock".into(), (*name).into()), (*text).into())).collect()
+    }
+
+    /// Returns the number of new rows.
+    fn record(keys: &Keys, rows: &mut Vec<SettingRow>, settings: &Settings, place: Place, origin: Option<u64>) -> usize {
+        let Some(change) = keys.change(&keys.open(rows), settings, place, origin, Uuid::from_u64_pair(place.0, place.1)) else { return 0 };
+        let added = change.add.len();
+        change.apply(rows);
+        added
+    }
+
+    /// The bytes come from Python's `cryptography`.
+    #[test]
+    fn the_format_does_not_change() {
+        let row = |id: &str, kind: &str, text| SettingRow {
+            id: id.into(),
+            kind: kind.into(),
+            name: "a".into(),
+            sealed: hex::decode(text).unwrap(),
+        };
+        let seal = "3902927b2216d30b1d3b021adb19d3f129df1f63ffc873e25d8b6ba19756d846126093bccf5dc0d5faf7d3e0e81532112e2b63826f58b9930f1c";
+        let opened = Keys::new(b"one", None).open(&[row("0", "lock", "5cc8f6b1d30f0561872556429655f9d39d"), row("1", SEAL, seal)]);
+        assert_eq!((opened.settings, opened.place), (settings(&[("a", "1")]), Some((1, 2))));
+    }
+
+    #[test]
+    fn only_differences_are_written_and_never_older_ones() {
+        let (keys, mut rows) = (Keys::new(b"one", None), Vec::new());
+        let (first, second) = (settings(&[("a", "1"), ("b", "1")]), settings(&[("a", "1"), ("b", "2")]));
+        let steps = [(&first, (1, 1)), (&first, (1, 2)), (&second, (1, 4)), (&first, (1, 3)), (&second, (2, 1))];
+        assert_eq!(steps.map(|(settings, place)| record(&keys, &mut rows, settings, place, Some(1))), [3, 0, 2, 0, 1]);
+        assert_eq!((keys.open(&rows).settings, rows.len()), (second, 3));
+    }
+
+    #[test]
+    fn every_flipped_bit_is_noticed_and_its_row_stays() {
+        let (keys, mut whole, all) = (Keys::new(b"one", None), Vec::new(), settings(&[("a", "1")]));
+        record(&keys, &mut whole, &all, (1, 1), None);
+        for (row, bit) in (0..2).flat_map(|row| (0..whole[row].sealed.len() * 8).map(move |bit| (row, bit))) {
+            let mut rows = whole.clone();
+            rows[row].sealed[bit / 8] ^= 1 << (bit % 8);
+            let (opened, damaged) = (keys.open(&rows), rows[row].clone());
+            assert!(opened.settings.is_empty() && opened.left_out.contains(&"lock a".to_owned()));
+            record(&keys, &mut rows, &all, (1, 2), None);
+            assert!(keys.open(&rows).settings == all && rows.contains(&damaged));
+        }
+    }
+
+    #[test]
+    fn leaders_with_and_without_the_new_secret_leave_one_set() {
+        let (both, mut rows, all) = (Keys::new(b"two", Some(b"one")), Vec::new(), settings(&[("a", "1")]));
+        for (index, keys) in (1..).zip([&both, &Keys::new(b"one", None), &both]) {
+            record(keys, &mut rows, &all, (1, index), None);
+        }
+        assert_eq!((Keys::new(b"two", None).open(&rows).settings, rows.len()), (all, 2));
+    }
+
+    #[test]
+    fn a_ledger_keeps_a_set_that_it_has_not_imported_even_if_it_opens_later() {
+        let (right, mut rows, all) = (Keys::new(b"one", None), Vec::new(), settings(&[("a", "1")]));
+        record(&right, &mut rows, &all, (1, 1), None);
+        record(&Keys::new(b"wrong", Some(b"one")), &mut rows, &Settings::new(), (2, 1), None);
+        assert_eq!(right.open(&rows).settings, all);
+    }
+}

@@ -170,6 +170,15 @@ fn the_format_of_forgiving_a_clock_does_not_change() {
 }
 
 #[test]
+fn the_format_of_a_restore_does_not_change() {
+    let commands = vec![Command::ImportSettings(vec![("k".into(), "a".into(), "1".into())]), Command::Resume { after: Some(UnixMs(4)) }];
+    assert_eq!(commands.iter().map(Command::level).min(), Some(4));
+    let bytes = encode_entry(&commands);
+    assert_frozen(&bytes, "entry-4-restore");
+    assert_eq!(decode_entry(&bytes).unwrap(), commands);
+}
+
+#[test]
 fn an_entry_that_cant_be_read_says_why() {
     assert_eq!(decode_entry(&[]), Err(EntryError::Empty));
     assert_eq!(decode_entry(&[9, 0]), Err(EntryError::Version(9)));

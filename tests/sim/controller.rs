@@ -137,7 +137,7 @@ impl Controller {
         self.clock.show(now_ms);
         let (machine, shared) = Machine::new();
         let seen = Arc::new(Mutex::new(Vec::new()));
-        let outside = Outside::default();
+        let outside = Outside::with_secret(self.store.state.lock().unwrap().secret.clone());
         let watched = Watched { machine, seen: seen.clone() };
         let (seed, store) = (random.next(), Uuid::from_u128(u128::from(number)));
         let (stepper, node) = Stepper::open(self.disk.clone(), self.config.clone(), watched, outside.clone(), seed, store, now_ms)?;

@@ -25,6 +25,7 @@ mod mutations;
 mod network;
 mod outside;
 mod plots;
+mod restoring;
 mod shrink;
 mod sim;
 mod store;

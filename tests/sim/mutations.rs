@@ -1,5 +1,5 @@
 //! Tests that the simulation finds each deliberate bug within a number of histories, by a check that belongs to the broken rule. If a fault
-//! is named, every fourth fault is of this kind.
+//! is named, every fourth fault is of this kind. If a module is named, the histories are its own.
 
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,20 +14,20 @@ use crate::violation::Check;
 const CAUGHT_ELSEWHERE: Mutation = Mutation::SessionNotChecked;
 
 /// The check that fails in this history with this bug, if any.
-fn failed_check(mutation: Mutation, seed: u64, focus: Option<Trouble>) -> Option<Check> {
+fn failed_check(mutation: Mutation, seed: u64, live: fn(u64)) -> Option<Check> {
     switch(&[mutation]);
-    let lived = catch_unwind(AssertUnwindSafe(|| live_with(seed, focus)));
+    let lived = catch_unwind(AssertUnwindSafe(|| live(seed)));
     switch(&[]);
     let check = Check::of_panic(lived.err()?.as_ref());
     Some(check.unwrap_or_else(|| panic!("{mutation:?} causes a panic with seed {seed}, and no check has noticed it")))
 }
 
-fn is_caught(mutation: Mutation, by: &[Check], seeds: RangeInclusive<u64>, focus: Option<Trouble>) {
-    let caught = seeds.clone().find_map(|seed| Some((seed, failed_check(mutation, seed, focus)?)));
+fn is_caught(mutation: Mutation, by: &[Check], seeds: RangeInclusive<u64>, live: fn(u64)) {
+    let caught = seeds.clone().find_map(|seed| Some((seed, failed_check(mutation, seed, live)?)));
     let (seed, check) = caught.unwrap_or_else(|| panic!("{mutation:?} was not noticed in the histories {seeds:?}"));
-    println!("{mutation:?} (with {focus:?}): caught by {check:?} with seed {seed} of {seeds:?}");
+    println!("{mutation:?}: caught by {check:?} with seed {seed} of {seeds:?}");
     assert!(by.contains(&check), "{mutation:?} must be caught by one of {by:?}, but {check:?} fails with seed {seed}");
-    live_with(seed, focus); // Without the bug, this must succeed.
+    live(seed); // Without the bug, this must succeed.
 }
 
 #[test]
@@ -56,20 +56,21 @@ fn every_mutation_is_caught() {
 }
 
 macro_rules! caught {
-    ($($name:ident $mutation:ident by $($check:ident)|+ within $seeds:tt $(with $trouble:ident)?;)*) => {
+    ($($name:ident $mutation:ident by $($check:ident)|+ within $seeds:tt $(with $trouble:ident)? $(in $module:ident)?;)*) => {
         const CAUGHT: &[Mutation] = &[$(Mutation::$mutation),*];
         $(
             #[test]
             #[ignore = "takes minutes together with the other mutations"]
             fn $name() {
-                is_caught(Mutation::$mutation, &[$(Check::$check),+], caught!(@seeds $seeds), caught!(@focus $($trouble)?));
+                is_caught(Mutation::$mutation, &[$(Check::$check),+], caught!(@seeds $seeds), caught!(@live $($trouble)? $(in $module)?));
             }
         )*
     };
     (@seeds ($first:literal to $last:literal)) => { $first..=$last };
     (@seeds $last:literal) => { 1..=$last };
-    (@focus) => { None };
-    (@focus $trouble:ident) => { Some(Trouble::$trouble) };
+    (@live) => { |seed| _ = live_with(seed, None) };
+    (@live in $module:ident) => { |seed| _ = crate::$module::live(seed) };
+    (@live $trouble:ident) => { |seed| _ = live_with(seed, Some(Trouble::$trouble)) };
 }
 
 caught! {
@@ -82,6 +83,9 @@ caught! {
     a4_reads_stale ReadsStale by ReadIsCurrent within 6 with IsolatesController;
     a5_decides_while_importing DecidesWhileImporting by NoDecisionDuringImport within 6 with LosesLedger;
     a5_begins_now BeginsNow by FireStartsOnce within 12 with LosesLedger;
+    a5_begins_without_settings BeginsWithoutSettings by SettingsKept within 3 in restoring;
+    a6_decides_on_hold DecidesOnHold by IdleOnHold within 3 in restoring;
+    a6_admits_on_hold AdmitsOnHold by NoWorkerOnHold within 3 in restoring;
     b3_changes_at_once ChangesAtOnce by OneFate within 3;
     b3_one_watermark_for_all OneWatermarkForAll by OneFate within (2 to 13) with TogglesMuch;
     b3_change_not_refused ChangeNotRefused by NoFireInThePast within (3 to 14) with LosesLargeFrames;
@@ -112,6 +116,7 @@ caught! {
     f1_stale_ledger_writes StaleLedgerWrites by JobsRecorded within 12 with LosesLedger;
     f2_recorded_beyond RecordedBeyond by ResultKept | HistoryRecorded within 6;
     f6_position_not_compared PositionNotCompared by JobsRecorded within (16 to 40) with RestoresStore;
+    f8_set_not_sealed SetNotSealed by SettingsKept within 3 in restoring;
     g1_wiped_voter_votes WipedVoterVotes by SameLog within 12 with WipesController;
     h2_clock_not_compared ClockNotCompared by WrongClockNoticed within 12 with ControllersClock;
     h2_unproved_is_good UnprovedIsGood by WrongClockNoticed within 12 with StartsByAnotherTime;

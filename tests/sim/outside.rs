@@ -11,6 +11,7 @@ use chrono_flow::engine::driver::{Peers, Spools};
 use chrono_flow::ledger::Session;
 use chrono_flow::model::NodeId;
 use chrono_flow::rpc::peer::{MembersWish, Proposed, Pulse};
+use chrono_flow::rpc::secret::ClusterSecret;
 use chrono_flow::rpc::wire::{OutputPage, ReadOutput, Refusal};
 use tokio::sync::oneshot;
 
@@ -23,11 +24,16 @@ pub struct Outside(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     next_call: u64,
+    secret: Option<Arc<ClusterSecret>>,
     outgoing: Vec<(Place, Message)>,
     waiting: BTreeMap<u64, oneshot::Sender<PeerTold>>,
 }
 
 impl Outside {
+    pub fn with_secret(secret: Option<Arc<ClusterSecret>>) -> Outside {
+        Outside(Arc::new(Mutex::new(State { secret, ..State::default() })))
+    }
+
     pub fn send(&self, to: Place, message: Message) {
         self.0.lock().unwrap().outgoing.push((to, message));
     }
@@ -64,6 +70,10 @@ fn odd() -> io::Error {
 
 #[async_trait]
 impl Peers for Outside {
+    fn secret(&self) -> Option<Arc<ClusterSecret>> {
+        self.0.lock().unwrap().secret.clone()
+    }
+
     async fn propose(&self, to: NodeId, commands: Vec<u8>) -> io::Result<Result<Proposed, Refusal>> {
         match self.call(Place::Controller(to), PeerAsk::Propose(commands)).await? {
             PeerTold::Proposed(answer) => Ok(answer),

@@ -10,9 +10,10 @@ use chrono_flow::model::{
     AuditRecord, ClusterId, Fates, JobId, JobRecord, NodeId, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs,
 };
 use chrono_flow::mutation::{self, Mutation};
+use chrono_flow::rpc::secret::ClusterSecret;
 use chrono_flow::store::{
-    ChangeRecord, JobFilter, JobPage, OutputRecord, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, Standing,
-    Step, Store, StoreError, StoredOutput,
+    ChangeRecord, JobFilter, JobPage, OutputRecord, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter,
+    SettingsChange, Standing, Step, Store, StoreError, StoredOutput, StoredSettings,
 };
 
 use crate::random::Random;
@@ -39,6 +40,8 @@ pub struct State {
     pub kept: Kept,
     /// Rows that a restored backup has changed or removed.
     pub undone: BTreeSet<RunId>,
+    /// The secret of the controllers. Without one, they record no settings.
+    pub secret: Option<Arc<ClusterSecret>>,
 }
 
 /// The data on its disk.
@@ -51,6 +54,9 @@ pub struct Kept {
     jobs: BTreeMap<JobId, (Place, JobRecord)>,
     pub rows: BTreeMap<RunId, (Place, Run)>,
     outputs: BTreeSet<RunId>,
+    pub settings: StoredSettings,
+    /// How often old history was deleted.
+    pub prunes: u64,
 }
 
 /// The connection of one controller.
@@ -72,6 +78,7 @@ impl State {
             stalled: None,
             kept: Kept::default(),
             undone: BTreeSet::new(),
+            secret: None,
         }
     }
 
@@ -142,6 +149,15 @@ impl Kept {
         jobs.into_iter().for_each(|job| self.put((ledger, at), job));
         if is_last {
             self.changes_at = self.changes_at.max(at);
+        }
+        Ok(())
+    }
+
+    fn record_settings(&mut self, ledger: u64, change: SettingsChange) -> Result<()> {
+        self.check(ledger)?;
+        let rows = &mut self.settings.rows;
+        if change.seals == rows.iter().filter(|row| row.kind == "seal").map(|row| row.id.clone()).collect() {
+            change.apply(rows);
         }
         Ok(())
     }
@@ -281,7 +297,23 @@ impl Store for Client {
         not_here()
     }
     async fn prune_runs(&self, _: Retention) -> Result<u64> {
-        self.call(|_| Ok(0)).await
+        self.call(|kept| {
+            kept.prunes += 1;
+            Ok(0)
+        })
+        .await
+    }
+    async fn settings(&self) -> Result<StoredSettings> {
+        if self.lock().secret.is_none() {
+            return Ok(StoredSettings::default());
+        }
+        self.call(|kept| Ok(kept.settings.clone())).await
+    }
+    async fn record_settings(&self, ledger: u64, change: SettingsChange) -> Result<()> {
+        self.call(|kept| kept.record_settings(ledger, change)).await
+    }
+    async fn delete_restore_mark(&self, ledger: u64) -> Result<()> {
+        self.call(|kept| kept.check(ledger).map(|()| kept.settings.mark = None)).await
     }
     async fn record_audit(&self, _: Vec<AuditRecord>) -> Result<()> {
         not_here()

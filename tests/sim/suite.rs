@@ -42,7 +42,7 @@ pub fn live_in(seed: u64, storm: &Storm) -> Outcome {
 }
 
 impl Sim {
-    async fn come_to_rest(&mut self) -> Outcome {
+    pub async fn come_to_rest(&mut self) -> Outcome {
         self.is_calm = true;
         let aftermath = self.aftermath();
         self.heal();

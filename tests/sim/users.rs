@@ -137,7 +137,7 @@ impl Sim {
     }
 
     /// Sends a request to a controller, and waits for the response.
-    fn ask<A: Future<Output = ()> + Send + 'static>(&mut self, id: NodeId, ask: impl FnOnce(EngineHandle, Arc<Mutex<Answers>>) -> A) {
+    pub fn ask<A: Future<Output = ()> + Send + 'static>(&mut self, id: NodeId, ask: impl FnOnce(EngineHandle, Arc<Mutex<Answers>>) -> A) {
         let Some(life) = self.controllers.get_mut(&id).and_then(|it| it.life.as_mut()) else { return };
         life.tasks.spawn(ask(life.engine.clone(), self.users.answers.clone()));
     }

@@ -32,6 +32,12 @@ pub enum Check {
     // ---- the ledger
     /// Nothing is decided before the last chunk of the import (A5).
     NoDecisionDuringImport,
+    /// A new ledger has exactly the settings that the lost one had recorded (A5, F8).
+    SettingsKept,
+    /// A restored ledger launches no run that was due before its resume, and deletes no history until then (A6).
+    IdleOnHold,
+    /// No worker joins a ledger that is on hold (A6).
+    NoWorkerOnHold,
     /// Each fire has exactly one fate, and no other instant has one (B2, B3, B4).
     OneFate,
     /// A change takes effect after it was made (B3).
@@ -74,6 +80,10 @@ pub enum Check {
     NewestLeaderObeyed,
     /// A worker that restarts kills the processes that its journal names (E2).
     LeftoversKilled,
+    /// A worker with a session has stopped the kept runs that the ledger had closed (E6).
+    ClosedRunStopped,
+    /// No run is given up while a guardian still keeps it for a worker that ended within its lease (D3).
+    KeptRunAwaited,
     /// A worker deletes output only if the database has the run (E4, E5, F2).
     ResultKept,
 

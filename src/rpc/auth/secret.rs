@@ -114,3 +114,19 @@ impl fmt::Debug for ClusterSecret {
         f.write_str("ClusterSecret(…)")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_reads_back_from_its_file_with_any_ending() {
+        for ending in [&b""[..], b"\r", b"\n", b"\r\n", b"\xff"] {
+            let current = [b"sixteen bytes or more", ending].concat();
+            for old in [None, Some(current.clone())] {
+                let secret = ClusterSecret { current: current.clone(), old };
+                assert_eq!(ClusterSecret::from_file_bytes(&secret.to_file_bytes(), "a test").unwrap(), secret);
+            }
+        }
+    }
+}

@@ -10,6 +10,7 @@ pub mod jobs;
 pub mod lanes;
 pub mod output;
 pub mod retention;
+pub mod settings;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -86,6 +87,7 @@ macro_rules! promises {
                 output_reads_back_from_any_offset, a_page_written_again_is_replaced, holes_stay_holes,
                 long_output_is_read_in_bounded_pieces,
             ]
+            settings: [only_a_current_change_of_settings_is_written, only_the_newest_ledger_deletes_the_mark_of_a_restore]
             retention: [
                 old_runs_are_deleted_with_their_output, the_oldest_runs_above_the_limit_are_deleted,
                 pruning_goes_in_batches_until_nothing_is_left, the_number_of_runs_stays_exact,
