@@ -62,6 +62,11 @@ impl Cluster {
 
     /// Like `start`, with this log level for the worker.
     pub fn start_logging(slots: u32, election_timeout_ms: u64, worker_log: &'static str) -> Result<Cluster> {
+        Cluster::start_program(crate::support::EXE, slots, election_timeout_ms, worker_log)
+    }
+
+    /// Like `start_logging`, with any build of the program.
+    pub fn start_program(program: &str, slots: u32, election_timeout_ms: u64, worker_log: &'static str) -> Result<Cluster> {
         let dir = directory()?;
         let postgres = database::server();
         let host = own_address();
@@ -96,6 +101,7 @@ impl Cluster {
         let database = Database::open(&postgres.url())?;
         let mut cluster = Cluster { controllers, worker, database, postgres, host, dir };
         for process in cluster.controllers.values_mut().chain([&mut cluster.worker]) {
+            process.program = program.into();
             process.start()?;
         }
         cluster.wait_ready()?;

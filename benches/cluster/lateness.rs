@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use crate::cluster::Cluster;
-use crate::support::starts::{Fifo, compare, head, jobs};
+use crate::support::starts::{Fifo, Start, compare, head, jobs};
 use crate::support::{Effort, directory, now};
 use crate::takeover::ELECTION_TIMEOUT_MS;
 
@@ -18,16 +18,19 @@ pub fn run(effort: Effort) -> Result<()> {
     head();
     let mut cluster = Cluster::start(SLOTS, ELECTION_TIMEOUT_MS)?;
     for rate in RATES {
-        let mut round = 0;
+        let mut number = 0;
         compare(rate, seconds, rounds, || {
-            round += 1;
-            let name = format!("late-{rate}-{round}");
-            let dir = directory()?;
-            let fifo = Fifo::new(dir.path())?;
-            cluster.populate(jobs(rate, seconds, now() + AHEAD_MS, &name, &fifo))?;
-            fifo.read(rate * seconds)
+            number += 1;
+            round(&mut cluster, number, rate, seconds)
         })?;
     }
     println!("\naim: 2 or less at 100 fires/s");
     Ok(())
+}
+
+pub fn round(cluster: &mut Cluster, number: usize, rate: usize, seconds: usize) -> Result<Vec<Start>> {
+    let dir = directory()?;
+    let fifo = Fifo::new(dir.path())?;
+    cluster.populate(jobs(rate, seconds, now() + AHEAD_MS, &format!("late-{rate}-{number}"), &fifo))?;
+    fifo.read(rate * seconds)
 }

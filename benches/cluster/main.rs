@@ -26,6 +26,7 @@ mod process;
 mod support;
 mod takeover;
 mod throughput;
+mod versus;
 
 fn main() -> anyhow::Result<()> {
     support::run(&[
@@ -36,5 +37,6 @@ fn main() -> anyhow::Result<()> {
         ("kills", kills::run),
         ("jobs", jobs::run),
         ("pages", pages::run),
+        ("versus", versus::run),
     ])
 }

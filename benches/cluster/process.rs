@@ -15,6 +15,7 @@ pub struct Process {
     flags: Vec<String>,
     /// The value of RUST_LOG.
     pub log: &'static str,
+    pub program: String,
     child: Option<Child>,
 }
 
@@ -22,14 +23,14 @@ impl Process {
     /// A process that works in `dir`. It is not started yet.
     pub fn new(dir: &Path, flags: Vec<String>) -> Result<Process> {
         std::fs::create_dir(dir)?;
-        Ok(Process { dir: dir.to_owned(), flags, log: "info", child: None })
+        Ok(Process { dir: dir.to_owned(), flags, log: "info", program: EXE.into(), child: None })
     }
 
     /// Starts the process. Its log goes to the file `log` in its directory.
     pub fn start(&mut self) -> Result<()> {
         ensure!(self.child.is_none(), "it runs already");
         let log = OpenOptions::new().create(true).append(true).open(self.dir.join("log"))?;
-        let mut command = Command::new(EXE);
+        let mut command = Command::new(&self.program);
         command.args(&self.flags).arg("--data-dir").arg(self.dir.join("data"));
         let is_ours = |name: &str| name == "RUST_LOG" || name.starts_with("CHRONO_FLOW_") || name.starts_with("PG");
         for (name, _) in std::env::vars_os().filter(|(name, _)| is_ours(&name.to_string_lossy())) {
@@ -44,7 +45,7 @@ impl Process {
             command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?));
         }
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        self.child = Some(command.spawn().context(EXE)?);
+        self.child = Some(command.spawn().context(self.program.clone())?);
         Ok(())
     }
 
