@@ -9,16 +9,18 @@
 //! | `main` | The executable. | all below |
 //! | `program` | Runs the command or the role in the arguments. | all below |
 //! | `released` | The public names of earlier releases. | all below |
-//! | `client` | The commands that call the API. | `cli` `documents` `views` |
+//! | `client` | The commands that call the API, or need no server. | `restore` `cli` `config` `documents` `views` `backup` |
+//! | `restore` | Fills an empty place from a backup. | `node` `backup` `rpc` `engine::query` `store` |
 //! | `node` | Starts a role from its parts. | all below |
 //! | `cli` | The command line. | `config` `http` `oidc` `engine::driver` `agent` `notify` `rpc` `engine` `store` |
 //! | `config` | The settings of the roles. | `http` `oidc` `engine::driver` `agent` `rpc` `store` |
 //! | `upgrade` | Opens the data of release 1. | `agent` `consensus` `store` `ledger` |
-//! | `http` | Serves the API and the pages. | `ui` `why` `documents` `views` `oidc` `engine::api` `engine::query` `store` |
+//! | `http` | Serves the API and the pages. | `ui` `why` `documents` `views` `backup` `oidc` `engine::api` `engine::query` `store` |
 //! | `why` | Explains why a job ran, or did not. Pure. | `views` `store` |
 //! | `ui` | The HTML of the pages. Pure. | `documents` `engine::api` `engine::query` |
 //! | `documents` | Plans, exports and imports of jobs and settings. Pure. | `views` |
 //! | `views` | The JSON bodies of the API. Pure. | `engine::api` |
+//! | `backup` | The file of a backup. | `store` |
 //! | `oidc` | Sign-in at identity providers. | |
 //! | `engine::driver` | Carries out decisions. | `notify` `consensus` `rpc` `engine::api` `engine::query` `engine` `store` `ledger` |
 //! | `agent` | Runs commands on a worker. | `rpc` |
@@ -48,6 +50,7 @@ mod released;
 mod testing;
 
 pub mod agent;
+mod backup;
 pub mod cli;
 pub mod client;
 pub mod config;
@@ -65,6 +68,7 @@ pub mod oidc;
 mod os;
 pub mod peers;
 mod program;
+mod restore;
 pub mod rpc;
 pub mod schedule;
 pub mod store;

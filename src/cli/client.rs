@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+pub use super::backup::{Backup, Restore};
 pub use super::cluster::ClusterCommand;
 pub use super::job_flags::JobFields;
 pub use super::rights::{AccessCommand, AuditCommand, TokenCommand};
@@ -100,6 +101,10 @@ pub enum ClientCommand {
     /// Show, add, replace and remove controllers.
     #[command(subcommand, after_help = EXIT_CODES)]
     Cluster(ClusterCommand),
+    /// Save everything of a running server or cluster in one file: jobs, history, settings, tokens and the cluster secret.
+    Backup(Backup),
+    /// Fill an empty data directory or database from a backup. Needs no server.
+    Restore(Box<Restore>),
     /// Manage notification targets, such as a Slack channel or an email address.
     #[command(subcommand, after_help = EXIT_CODES)]
     Target(TargetCommand),

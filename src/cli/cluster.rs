@@ -31,6 +31,8 @@ pub enum ClusterCommand {
         /// The --node-id of the new leader. Default: the controller that is most up to date.
         id: Option<u64>,
     },
+    /// End the hold after a restore: run jobs, send notifications and admit workers. Stop the original first, or jobs run twice.
+    Resume,
     /// Let jobs run again that wait because the clocks were ahead. First shows which times may run a second time, and asks.
     ForgiveClock {
         /// Only show the wait, and change nothing.

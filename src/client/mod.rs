@@ -1,6 +1,6 @@
-//! The client commands for people and scripts. They use only the REST API.
+//! The client commands for people and scripts. They reach a server only by the REST API.
 //!
-//! - The commands: `commands` has one file for each noun. `apply`, `import` and `completion` are commands too.
+//! - The commands: `commands` has one file for each noun. `apply`, `backup`, `import` and `completion` are commands too.
 //! - `api` sends requests over `connection`, with `credentials`. It retries them if that is safe, and changes the server if necessary.
 //!   `many` sends them in parallel. The types of the bodies are in `crate::views`.
 //! - `screen` prints results as tables or as unchanged JSON. `failure` has all errors, with messages and exit codes.
@@ -14,6 +14,7 @@
 
 mod api;
 mod apply;
+mod backup;
 mod commands;
 pub mod completion;
 mod connection;
@@ -61,6 +62,8 @@ fn dispatch(options: &ClientOptions, screen: &Screen, command: ClientCommand) ->
         ClientCommand::Run(command) => commands::runs::run(&api()?, screen, command),
         ClientCommand::Worker(command) => commands::workers::run(&api()?, screen, command),
         ClientCommand::Cluster(command) => commands::cluster::run(&api()?, screen, command),
+        ClientCommand::Backup(command) => backup::save::run(&api()?, screen, &command),
+        ClientCommand::Restore(command) => backup::restore::run(screen, &command),
         ClientCommand::Target(command) => commands::targets::run(&api()?, screen, command),
         ClientCommand::Token(command) => commands::tokens::run(&api()?, screen, command),
         ClientCommand::Access(command) => commands::access::run(&api()?, screen, command),

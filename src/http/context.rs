@@ -23,6 +23,9 @@ use super::message::job_json::Reading;
 use super::settings::Settings;
 use super::site::Site;
 
+/// How many backups a server sends at once. Each keeps a snapshot of the database open.
+const BACKUPS_MAX: usize = 2;
+
 /// Everything that a handler needs, restricted to one caller.
 pub(crate) struct Context {
     pub store: StoreGuard,
@@ -53,6 +56,7 @@ pub(crate) struct ServerState {
     pub refusals: Refusals,
     /// A place for each client that follows output.
     pub followers: Arc<Semaphore>,
+    pub backups: Arc<Semaphore>,
     pub bodies: Budget,
     pub answers: Budget,
     /// Cancelled when the server stops, to end long streams.
@@ -72,6 +76,7 @@ impl Context {
             is_loopback_only,
             places,
             followers,
+            backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             bodies,
             answers,
             refreshes: Refreshes::default(),

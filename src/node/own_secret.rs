@@ -1,29 +1,26 @@
-//! The cluster secret of a server without `--role`. The server makes it at its first start, and keeps it in its data directory.
+//! The cluster secret of a server without `--role`. The server makes it at its first start, unless a restore has brought one.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use rustix::rand::{GetRandomFlags, getrandom};
 
-use crate::os::privacy;
-
-pub const FILE: &str = "cluster-secret";
+use crate::backup::{NewFile, SECRET_FILE, UNFINISHED_FILE};
 
 /// Returns the file with the secret. Creates it if it is missing.
 pub fn ensure(data_dir: &Path) -> Result<PathBuf> {
-    let (path, new) = (data_dir.join(FILE), data_dir.join(FILE).with_extension("new"));
+    ensure!(
+        !data_dir.join(UNFINISHED_FILE).exists(),
+        "a restore into {} was interrupted. Run `chrono-flow restore` again, or empty the directory",
+        data_dir.display()
+    );
+    let path = data_dir.join(SECRET_FILE);
     let create = || -> io::Result<()> {
         let mut random = [0; 32];
         // Up to 256 bytes are never a partial read (getrandom(2)).
         getrandom(&mut random, GetRandomFlags::empty())?;
-        let mut file = privacy::open_file(&new)?;
-        file.set_len(0)?;
-        writeln!(file, "{}", hex::encode(random))?;
-        file.sync_all()?;
-        fs::rename(&new, &path)?;
-        File::open(data_dir)?.sync_all()
+        NewFile::write(&path, format!("{}\n", hex::encode(random)).as_bytes())
     };
     if !path.try_exists().with_context(|| format!("can't read {}", path.display()))? {
         create().with_context(|| format!("can't create {}", path.display()))?;

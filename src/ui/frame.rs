@@ -2,7 +2,7 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use crate::model::Role;
+use crate::model::{Role, UnixMs};
 
 use super::harmless::harmless;
 use super::time::Clock;
@@ -28,6 +28,8 @@ pub struct Frame<'a> {
     pub who: Option<&'a str>,
     /// The value of the chosen entry in the menu of time zones.
     pub zone_choice: &'a str,
+    /// The time of the backup, while the cluster is on hold after its restore.
+    pub hold: Option<UnixMs>,
 }
 
 const PAGES: &[(&str, &str)] =
@@ -70,11 +72,26 @@ pub fn document(frame: &Frame, main: &Markup) -> Markup {
                     (zones(frame))
                     (settings(frame))
                 }
+                @if let Some(backup_at) = frame.hold { (hold(backup_at, frame.clock)) }
                 (main)
             }
         }
     };
     PreEscaped(harmless(page.into_string()))
+}
+
+/// It is on every page, so that nobody takes a restored copy for the original.
+fn hold(backup_at: UnixMs, clock: &Clock) -> Markup {
+    html! {
+        aside #hold.notice.skipped aria-label="On hold" {
+            (icon("skipped"))
+            p {
+                b { "On hold." } " This is a restored copy. It starts no runs, notifies nobody and admits no worker. Time of the backup: "
+                (clock.when(backup_at)) "."
+            }
+            a.button data-needs="admin" href="/ui/cluster/resume" { "Resume…" }
+        }
+    }
 }
 
 /// `zone.js` reloads the page if it should have the zone of the browser, and has another one.

@@ -55,6 +55,13 @@ pub struct ClockWaitView<R = Run> {
     pub is_complete: bool,
 }
 
+/// The end of the hold after a restore.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Resumed {
+    /// Jobs run at their times after this one.
+    pub effective_from: UnixMs,
+}
+
 /// A request to lift the wait.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(example = json!({"until": "2027-12-25T12:00:02.25Z"}))]

@@ -12,7 +12,7 @@ use crate::browser::Browser;
 use crate::server::{Place, eventually};
 
 /// `scripts/install-test-tools` installs it there.
-const AXE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/python/axe.min.js");
+pub const AXE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/python/axe.min.js");
 const WIDE: u32 = 1440;
 const NARROW: u32 = 390;
 /// The minimum width that a page must support.
@@ -115,7 +115,7 @@ fn every_page_passes_axe_in_both_themes_and_fits_a_phone() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-fn shoot(browser: &Browser, folder: Option<&str>, name: &str) {
+pub fn shoot(browser: &Browser, folder: Option<&str>, name: &str) {
     let Some(folder) = folder else { return };
     for width in [WIDE, NARROW] {
         browser.resize(width, 900);

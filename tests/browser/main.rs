@@ -33,6 +33,7 @@ mod postgres;
 #[path = "../support/provider.rs"]
 mod provider;
 mod proxied;
+mod restored;
 #[allow(dead_code)]
 #[path = "../support/reverse_proxy.rs"]
 mod reverse_proxy;

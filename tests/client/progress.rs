@@ -90,3 +90,17 @@ fn a_server_that_is_silent_or_gone_is_named() {
     drop(silent);
     terminal.shows(&format!("retrying: can't reach {url}"));
 }
+
+#[test]
+fn backup_and_restore_show_their_progress_and_no_secret() {
+    let place = Place::new();
+    let server = place.start();
+    let (shell, file) = (Shell::new(&server), place.path("file").display().to_string());
+    server.api().create_manual("a", "true");
+    for (args, progress) in [(&["backup", &file][..], "saving: "), (&["restore", &file, "--dry-run"], "checking: ")] {
+        let mut terminal = Terminal::start(shell.command(args));
+        assert_eq!(terminal.end(), 0);
+        assert!(terminal.written().contains(progress) && !terminal.lines().concat().contains(progress), "{}", terminal.written());
+    }
+    assert_eq!(Terminal::start(shell.command(&["backup", "-"])).end(), 2);
+}

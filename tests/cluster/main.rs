@@ -12,6 +12,8 @@ mod api;
 #[allow(dead_code)]
 #[path = "../support/audit.rs"]
 mod audit;
+#[path = "../support/backups.rs"]
+mod backups;
 #[allow(dead_code)]
 #[path = "../browser/browser.rs"]
 mod browser;
@@ -42,6 +44,7 @@ mod witness;
 mod work;
 
 mod by_hand;
+mod carried;
 mod database;
 mod dialing;
 mod edits;

@@ -10,6 +10,8 @@ mod api;
 #[allow(dead_code)]
 #[path = "../support/audit.rs"]
 mod audit;
+#[path = "../support/backups.rs"]
+mod backups;
 #[allow(dead_code)]
 #[path = "../support/inbox.rs"]
 mod inbox;

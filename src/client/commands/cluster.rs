@@ -13,7 +13,7 @@ use crate::client::api::{Api, ApiResponse, Ask};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, Waiting, note, or_empty};
 use crate::model::text::shell::operand;
-use crate::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Transfer};
+use crate::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Resumed, Transfer};
 use crate::views::summaries::{ClusterSummary, DatabaseSummary, MemberSummary, RunSummary, TroubleSummary};
 
 /// The pause between checks of a new member, and between repeated requests.
@@ -31,6 +31,9 @@ pub fn run(api: &Api, screen: &Screen, command: ClusterCommand) -> Outcome {
             Ok(0)
         }
         ClusterCommand::Replace { id, address } => replace(api, screen, id, address),
+        ClusterCommand::Resume => api.call(&Ask::send("POST", "/cluster/resume", None))?.show(screen, |Resumed { effective_from }| {
+            screen.line(format_args!("the hold has ended. Jobs run after {}", screen.when(effective_from)))
+        }),
         ClusterCommand::ForgiveClock { dry_run, yes } => forgive_clock(api, screen, dry_run, yes),
         ClusterCommand::Transfer { id } => {
             let ask = Ask::send("POST", "/cluster/transfer", Some(json!(Transfer { to: id })));

@@ -156,6 +156,25 @@ pub async fn confirm_forgiving(context: Arc<Context>, request: Request) -> Answe
     Visit::of(&context, &request.headers).show("cluster", "Lift the wait", &ui::confirm(&question))
 }
 
+/// `GET /ui/cluster/resume`
+pub async fn confirm_resuming(context: Arc<Context>, request: Request) -> Answer {
+    if context.engine.hold().is_none() {
+        return Ok(reply::redirect(PAGE));
+    }
+    let question = Question {
+        title: "Is the original stopped?",
+        text: "This copy will run all jobs, send notifications and admit workers. If the original still runs, jobs run twice. Runs that \
+               were due since the backup are not caught up.",
+        names: &[],
+        action: PAGE,
+        fields: &[("do", "resume".to_owned())],
+        yes: "End the hold",
+        no: "Cancel",
+        back: PAGE,
+    };
+    Visit::of(&context, &request.headers).show("cluster", "Resume", &ui::confirm(&question))
+}
+
 /// `POST /ui/cluster`
 pub async fn change(context: Arc<Context>, request: Request) -> Answer {
     let form = request.form()?;
@@ -187,6 +206,7 @@ pub async fn change(context: Arc<Context>, request: Request) -> Answer {
             let until = form.text("until").parse().map_err(|_| Problem::malformed("the end of the wait is missing. Reload the page"))?;
             engine.forgive_clock(until, requester).await?;
         }
+        "resume" => drop(engine.resume(requester).await?),
         "hand_over" => engine.transfer_leadership(None, requester).await?,
         _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
     }

@@ -88,7 +88,8 @@ impl<'a> Visit<'a> {
         let caller = &self.context.caller;
         let who = caller.is_session.then_some(&*caller.name);
         let (theme, clock, sees_all) = (self.theme, &self.clock, caller.rights.everywhere().is_some());
-        let frame = Frame { title, page, theme, clock, version: &VERSION, role: self.role, sees_all, who, zone_choice: &self.zone_choice };
+        let (zone_choice, hold) = (&self.zone_choice, self.context.engine.hold());
+        let frame = Frame { title, page, theme, clock, version: &VERSION, role: self.role, sees_all, who, zone_choice, hold };
         let text = ui::document(&frame, main).into_string();
         // The router adds the prefix to the links later.
         let tag = format!("\"{}\"", hash(&(hash(&text) + &self.context.site.prefix)));

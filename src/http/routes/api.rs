@@ -6,7 +6,7 @@ use hyper::StatusCode;
 use serde_json::{Value, json};
 
 use crate::engine::api::{ClusterInfo, Coming, Plan};
-use crate::http::api::cluster::{self, clock, health, invitations, metrics};
+use crate::http::api::cluster::{self, backup, clock, health, invitations, metrics};
 use crate::http::api::jobs::revisions::{self, RevisionView};
 use crate::http::api::jobs::{self, batch, folders, plan, schedules, why};
 use crate::http::api::rights::{access, audit, tokens};
@@ -19,7 +19,7 @@ use crate::http::message::request::Request;
 use crate::model::worker::LabelChange;
 use crate::model::{AccessRule, Announcements, AuditRecord, Folder, FolderInfo, JobSpec, Run, Target, WorkerInfo, form};
 use crate::views::batch::{BatchResults, NewJobs};
-use crate::views::cluster::{ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Transfer};
+use crate::views::cluster::{ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Resumed, Transfer};
 use crate::views::jobs::{JobView, Next, Preview};
 use crate::views::rights::{NewToken, TokenView, WhoAmI};
 use crate::views::runs::{Explanation, OutputSearch, RunNow};
@@ -248,6 +248,13 @@ pub const ROUTES: &[Route] = &[
         .reads(form::schema_of::<Transfer>)
         .answers(&[(200, Json(form::schema_of::<ClusterInfo>))])
         .fails(&[404, 409]),
+    route("POST", "/backup", ADMIN, "Returns a backup of everything, with the cluster secret.", by!(backup::create))
+        .takes(&["output"])
+        .answers(&[(200, Content::Binary)])
+        .fails(&[409]),
+    route("POST", "/cluster/resume", ADMIN, "Ends the hold after a restore.", by!(backup::resume))
+        .answers(&[(200, Json(form::schema_of::<Resumed>))])
+        .fails(&[409]),
     route("GET", "/cluster/clock-wait", ADMIN, "Shows the wait after a clock that was ahead, and what may run twice.", by!(clock::read))
         .answers(&[(200, Json(form::schema_of::<ClockWaitView>))]),
     route("POST", "/cluster/forgive-clock", ADMIN, "Lifts the wait after a clock that was ahead.", by!(clock::forgive))

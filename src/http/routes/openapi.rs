@@ -106,6 +106,7 @@ fn success(status: u16, content: Content) -> Value {
         Content::None => return json!({"description": meaning}),
         Content::Json(schema) => json!({"application/json": {"schema": schema()}}),
         Content::Page(schema) => json!({"application/json": {"schema": {"type": "array", "items": schema()}}}),
+        Content::Binary => json!({"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}),
         Content::Text => {
             let text = json!({"type": "string"});
             let event = json!({"type": "object", "properties": {"id": text, "event": text, "data": text}});
@@ -195,6 +196,7 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         "stream" => ("Only this stream.", json!({"enum": ["stdout", "stderr"]}), json!("stderr")),
         "from" => ("Skips this number of bytes.", json!({"type": "integer", "minimum": 0}), json!(0)),
         "follow" => ("Sends the output as server-sent events until the run ends.", json!({"type": "boolean"}), json!(false)),
+        "output" => ("`false` leaves out the output of runs.", json!({"type": "boolean"}), json!(true)),
         "force" => ("Deletes the target even if a job, a folder or a rule names it.", json!({"type": "boolean"}), json!(false)),
         "made_by" => {
             let about = "Only tokens that were created, directly or not, by the token with this id, or by the identity with this name.";

@@ -44,6 +44,7 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/cluster/forget", ADMIN, &["worker"], by!(cluster::confirm_forgetting)),
     page("GET", "/ui/cluster/remove", ADMIN, &["member"], by!(cluster::confirm_removal)),
     page("GET", "/ui/cluster/forgive-clock", ADMIN, &[], by!(cluster::confirm_forgiving)),
+    page("GET", "/ui/cluster/resume", ADMIN, &[], by!(cluster::confirm_resuming)),
     page("GET", "/ui/cluster/invite", ADMIN, &[], by!(cluster::invitations)),
     page("POST", "/ui/cluster/invite", ADMIN, &[], by!(cluster::create_invitation)),
     page("GET", "/ui/cluster/labels", ADMIN, &["worker"], by!(cluster::labels)),

@@ -42,6 +42,7 @@ pub enum Content {
     /// An array, in pages.
     Page(Schema),
     Text,
+    Binary,
 }
 
 pub const ANYONE: Option<Role> = None;

@@ -35,6 +35,8 @@ const ACTIONS: &[(&str, &str)] = &[
     ("remove_controller", "remove controller"),
     ("transfer_leadership", "transfer leadership"),
     ("forgive_clock", "lift the wait"),
+    ("backup", "back up"),
+    ("resume_cluster", "end the hold"),
 ];
 
 /// The filters, as the user has typed them.

@@ -78,10 +78,11 @@ function drop(node) {
   return next
 }
 
-// Takes over the theme and the time zone. The user may have switched them, also in another tab.
+// Takes over the theme, the time zone and the end of a hold. The user may have changed them, also in another tab.
 export function adopt(fresh) {
   document.documentElement.dataset.theme = fresh.documentElement.dataset.theme ?? ''
   for (const menu of ['.top .zone', '.top .settings']) morph(document.querySelector(menu), fresh.querySelector(menu))
+  if (!fresh.getElementById('hold')) document.getElementById('hold')?.remove()
 }
 
 // ---- messages

@@ -38,6 +38,8 @@ const ON_PAGES: &[(&[&str], &str, &str)] = &[
 const EXCEPTIONS: &[(&str, &str)] = &[
     ("POST /schedules/preview", "It changes nothing. The form of a job has the preview."),
     ("POST /notifications/compare", "It changes nothing. The plan of an import compares secrets."),
+    ("POST /backup", "It changes nothing. A browser would not check the file, and would save the secret readable for others."),
+    ("POST /cluster/resume", "Only a restored server has its button. tests/browser/restored.rs presses it."),
     ("POST /cluster/forgive-clock", "/ui/cluster/forgive-clock has its button only after a wrong clock, which this cluster never has."),
 ];
 

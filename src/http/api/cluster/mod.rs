@@ -1,8 +1,9 @@
 //! The cluster.
 //!
 //! - `nodes`: workers and controllers. `invitations`: for new workers. `clock`: the wait after a clock that was ahead.
-//! - `health`, `metrics`: for monitoring.
+//! - `health`, `metrics`: for monitoring. `backup`: backups, and the hold after a restore.
 
+pub mod backup;
 pub mod clock;
 pub mod health;
 pub mod invitations;

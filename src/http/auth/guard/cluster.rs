@@ -1,13 +1,15 @@
-//! The state of the cluster, without what it tells of the jobs of others. Only admins change its members.
+//! The state of the cluster, without what it tells of the jobs of others. Only admins change its members, or back it up.
 
-use crate::engine::api::{ClusterInfo, Measures, Requester};
-use crate::model::{NodeId, Trouble};
-use crate::store::JobFilter;
+use crate::engine::api::{BackupStart, ClusterInfo, Measures, Requester};
+use crate::model::{NodeId, Trouble, UnixMs};
+use crate::store::transfer::Dump;
+use crate::store::{JobFilter, StoreError};
 
 use super::checks::{EngineGuard, Outcome};
 
-/// The troubles that name or count the jobs of any folder.
-const TROUBLES_OF_JOBS: [&str; 4] = ["target_unreached", "jobs_unreadable", "runs_unexplained", "time_zones_outdated"];
+/// The troubles that name or count the jobs or settings of any folder.
+const TROUBLES_OF_JOBS: [&str; 6] =
+    ["settings_unreadable", "settings_missing", "target_unreached", "jobs_unreadable", "runs_unexplained", "time_zones_outdated"];
 
 /// Whether this controller can do its work. Everybody may ask, because probes have no token.
 pub struct Readiness {
@@ -44,6 +46,24 @@ impl EngineGuard {
         let own = self.jobs(&JobFilter::default(), None, 1).await;
         let jobs = own.map_or(measures.of_jobs.len() as u64, |own| own.total);
         Measures { is_leader: measures.is_leader, jobs, of_jobs: measures.of_jobs, ..Measures::default() }
+    }
+
+    /// The time of the backup, while the cluster is on hold after its restore.
+    pub fn hold(&self) -> Option<UnixMs> {
+        self.caller.rights.somewhere().and(self.engine.read(|engine| engine.hold()))
+    }
+
+    pub async fn resume(&self, requester: Requester) -> Outcome<UnixMs> {
+        self.as_admin()?.resume(requester).await
+    }
+
+    pub async fn begin_backup(&self, requester: Requester) -> Outcome<BackupStart> {
+        self.as_admin()?.begin_backup(requester).await
+    }
+
+    pub async fn dump(&self, dump: Dump) -> Result<(), StoreError> {
+        self.as_admin().map_err(|error| StoreError::Refused(error.to_string()))?;
+        self.store.dump(dump).await
     }
 
     pub async fn add_member(&self, id: NodeId, address: String, requester: Requester) -> Outcome<()> {

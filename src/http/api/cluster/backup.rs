@@ -1,0 +1,84 @@
+//! Backups, and the end of the hold after a restore.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::StatusCode;
+use hyper::header::HeaderName;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::backup::{Head, Writer};
+use crate::http::context::Context;
+use crate::http::message::problem::Problem;
+use crate::http::message::reply::{self, Answer};
+use crate::http::message::request::Request;
+use crate::store::transfer::Dump;
+use crate::views::cluster::Resumed;
+
+/// How long a client that reads nothing may keep a snapshot of the database open.
+const STALL_MAX: Duration = Duration::from_secs(60);
+/// How long a client has to read the reason of a failure. Breaking off the response drops the bytes that are not sent yet.
+const REASON_WAIT: Duration = Duration::from_secs(5);
+
+/// `POST /backup`
+pub async fn create(context: Arc<Context>, request: Request) -> Answer {
+    let has_output = request.query.boolean("output")?.unwrap_or(true);
+    let place = context.backups.clone().try_acquire_owned();
+    let place = place.map_err(|_| Problem::crowded("busy", "the server is already sending as many backups as it may"))?;
+    let start = context.engine.begin_backup(context.caller.requester(None)).await?;
+    let head = Head { version: env!("CARGO_PKG_VERSION").into(), created_at: start.at, has_output, secret: start.secret };
+    let (sender, receiver) = mpsc::channel(1);
+    tokio::spawn(async move {
+        let sent = tokio::select! {
+            biased;
+            sent = send(&context, &head, &sender) => sent,
+            () = sender.closed() => Err("the client has left".to_owned()),
+            () = context.stopping.cancelled() => Err("the server stops".to_owned()),
+        };
+        drop(place);
+        match sent {
+            Ok(()) => log::info!("sent a backup to {}", context.caller.name),
+            Err(why) => {
+                log::warn!("the backup for {} has failed: {why}", context.caller.name);
+                // Breaks off the response, for clients that don't check the file.
+                let _ = sender.send(Err(io::Error::other(why))).await;
+            }
+        }
+    });
+    let mut response = reply::stream("application/octet-stream", ReceiverStream::new(receiver));
+    // Otherwise nginx would write the secret to its disk.
+    reply::set(&mut response, HeaderName::from_static("x-accel-buffering"), "no");
+    Ok(response)
+}
+
+async fn send(context: &Context, head: &Head, sender: &mpsc::Sender<io::Result<Bytes>>) -> Result<(), String> {
+    let put = |bytes: Vec<u8>| async {
+        sender.send_timeout(Ok(bytes.into()), STALL_MAX).await.map_err(|_| "the client has stopped reading".to_owned())
+    };
+    let (mut writer, first) = Writer::begin(head);
+    put(first).await?;
+    let (dump, mut batches) = Dump::new(head.has_output);
+    let reading = async { Ok(context.engine.dump(dump).await.map_err(|error| error.to_string())) };
+    let writing = async {
+        while let Some(batch) = batches.recv().await {
+            put(writer.rows(batch)).await?;
+        }
+        Ok::<(), String>(())
+    };
+    let (read, ()) = futures::try_join!(reading, writing)?;
+    put(writer.end(read.as_ref().err().map(String::as_str))).await?;
+    if read.is_err() {
+        let _ = timeout(REASON_WAIT, sender.closed()).await;
+    }
+    read
+}
+
+/// `POST /cluster/resume`
+pub async fn resume(context: Arc<Context>, _: Request) -> Answer {
+    let effective_from = context.engine.resume(context.caller.requester(None)).await?;
+    reply::json(StatusCode::OK, &Resumed { effective_from })
+}

@@ -1,0 +1,14 @@
+//! Fills an empty data directory or database from a backup. It needs no server.
+//!
+//! - `verified` reads the file twice: first to check all of it, then to write it.
+//! - `destination` checks that the place is empty, and writes the secret.
+//!
+//! Invariants:
+//! - Nothing is written before the whole file and the place are checked.
+//! - All rows appear at once, together with the hold. An interrupted restore can be repeated.
+
+mod destination;
+mod verified;
+
+pub use destination::Destination;
+pub use verified::{Options, Verified};
