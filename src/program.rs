@@ -1,5 +1,6 @@
 //! The program: finds the command or the role in the arguments, runs it, and returns the exit code.
 
+use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -8,7 +9,7 @@ use clap::Parser;
 use crate::agent::{guardian, http_request};
 use crate::config::{CLUSTER_SECRET_VARIABLE, Config, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, INVITATION_VARIABLE, Secrets};
 use crate::model::text::visible;
-use crate::node::{controller, healthcheck, setup, standalone, worker};
+use crate::node::{controller, healthcheck, reload, setup, standalone, supervisor, worker};
 use crate::os::privacy;
 use crate::{cli, client, telemetry};
 
@@ -39,6 +40,11 @@ pub fn main() -> ExitCode {
             Err(error) => refuse(&error),
         };
     }
+    let is_first = |word: &str| std::env::args_os().nth(1).is_some_and(|arg| arg == word);
+    // Must come before the umask changes, because commands get the original one.
+    if is_first("supervise") {
+        return supervise(std::env::args_os().skip(2).collect());
+    }
     privacy::begin();
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let secrets = Secrets {
@@ -47,7 +53,6 @@ pub fn main() -> ExitCode {
         database_url: variable(DATABASE_URL_VARIABLE),
         database_password: variable(DATABASE_PASSWORD_VARIABLE),
     };
-    let is_first = |word: &str| std::env::args_os().nth(1).is_some_and(|arg| arg == word);
     if is_first("--version") {
         let code = tell(Ok(concat!("chrono-flow ", env!("CARGO_PKG_VERSION")).into()));
         // Programs read all of standard output as the version.
@@ -62,6 +67,9 @@ pub fn main() -> ExitCode {
         let cli::HealthcheckCommand::Healthcheck(check) = cli::HealthcheckCli::parse().command;
         let is_ready = check.ready;
         return tell(check.flags.config(secrets).map_err(anyhow::Error::msg).and_then(|config| healthcheck::check(&config, is_ready)));
+    }
+    if is_first("reload") {
+        return request_reload(secrets);
     }
     if is_first("ca") {
         let cli::CaCommand::Ca { cluster_secret_file } = cli::CaCli::parse().command;
@@ -91,6 +99,32 @@ pub fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn supervise(arguments: Vec<OsString>) -> ExitCode {
+    match server_flags(&arguments) {
+        Ok(flags) => telemetry::start(flags.logs_json()),
+        Err(error) => error.exit(),
+    }
+    supervisor::run(arguments)
+}
+
+fn request_reload(secrets: Secrets) -> ExitCode {
+    let pid = std::env::args_os().nth(2).filter(|_| std::env::args_os().len() == 3).and_then(|pid| pid.to_str()?.parse().ok());
+    let Some(pid) = pid else {
+        return wrong_usage("`reload` needs the process id of `chrono-flow supervise`. Under systemd, use `systemctl reload`");
+    };
+    tell(reload::request(pid, |arguments| {
+        let first_line = |error: clap::Error| error.to_string().trim_start_matches("error: ").lines().take(1).collect::<String>();
+        server_flags(&arguments).map_err(first_line)?.config(secrets).map(drop)
+    }))
+}
+
+/// Parses the flags of a supervised server.
+fn server_flags(arguments: &[OsString]) -> Result<cli::Flags, clap::Error> {
+    let command = <cli::Flags as clap::Args>::augment_args(clap::Command::new("chrono-flow supervise"));
+    let command = command.about("Start a server, and start it again after a crash or SIGHUP. The systemd units use this.");
+    clap::FromArgMatches::from_arg_matches(&command.no_binary_name(true).try_get_matches_from(arguments)?)
 }
 
 /// Prints the help that was asked for, or the error in the arguments.

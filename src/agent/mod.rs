@@ -20,7 +20,7 @@
 //! - Its output stays until the database has it.
 //!
 //! If the guardian dies or the journal can't be written, the agent can't keep these guarantees. It then stops, gives the reason
-//! (`Agent::fatal`), and kills all its commands.
+//! (`Agent::fatal`), and its commands fare as after a crash.
 
 #[doc(hidden)]
 pub mod fuzz;
@@ -63,7 +63,7 @@ use cluster::rpc_link::RpcLink;
 use cluster::service::Server;
 use datadir::DataDir;
 use driver::{Driver, Parts};
-use guardian::{Guardian, Waiting};
+use guardian::{Guardian, Predecessors, Waiting};
 use journal::{Journal, Owner};
 use output::joblog::JobLog;
 use output::spool::Spool;
@@ -114,10 +114,11 @@ pub struct AgentConfig {
     pub spool_bytes_max: u64,
 }
 
-/// A running agent. If it is dropped without `stop`, its commands are killed, as after a crash.
+/// A running agent. If it is dropped without `stop`, its commands are killed or kept, as after a crash.
 pub struct Agent {
     shared: Arc<AgentContext>,
     drain_ms: u64,
+    keeps_runs: bool,
     server: Server,
     shutdown: CancellationToken,
     fatal: watch::Receiver<Option<String>>,
@@ -189,7 +190,7 @@ impl Agent {
         });
         let server = Server::new(shared.requests.clone(), shared.status.clone(), shutdown.clone());
         let thread = Some(thread);
-        Ok(Agent { shared, drain_ms: config.drain_ms, server, shutdown, fatal, thread })
+        Ok(Agent { shared, drain_ms: config.drain_ms, keeps_runs: config.keep_runs_ms > 0, server, shutdown, fatal, thread })
     }
 
     /// Serves a connection that a controller has opened, until it closes. When the leader uses a newer connection, orders over this one no
@@ -230,14 +231,30 @@ impl Agent {
         cluster::tasks::drain(&self.shared, self.drain_ms).await;
     }
 
+    /// Ends the agent's work, and leaves running commands to the next agent in this data directory. They wait for `keep_runs_ms`.
+    pub async fn hand_over(&self) {
+        cluster::tasks::hand_back(&self.shared).await;
+        self.end(AgentRequest::HandOver).await;
+    }
+
+    /// Ends the agent's work, and kills running commands.
+    pub(crate) async fn kill(&self) {
+        self.end(AgentRequest::Stop).await;
+    }
+
+    /// Sends the driver its last request. Returns whether it has ended in time.
+    async fn end(&self, last: AgentRequest) -> bool {
+        // If the queue stays full, dropping the sender stops the driver a little later.
+        let _ = tokio::time::timeout(Duration::from_secs(1), self.shared.requests.send(last)).await;
+        let mut fatal = self.fatal.clone();
+        let ended = async { while fatal.changed().await.is_ok() {} };
+        tokio::time::timeout(STOP_WAIT, ended).await.is_ok()
+    }
+
     /// Stops the agent within a time limit. Kills running commands. They are reported as lost after the next start.
     pub async fn stop(mut self) {
         let Some(thread) = self.thread.take() else { return };
-        // If the queue stays full, dropping the sender has the same effect a little later.
-        let _ = tokio::time::timeout(Duration::from_secs(1), self.shared.requests.send(AgentRequest::Stop)).await;
-        let mut fatal = self.fatal.clone();
-        let ended = async { while fatal.changed().await.is_ok() {} };
-        let has_ended = tokio::time::timeout(STOP_WAIT, ended).await.is_ok();
+        let has_ended = self.end(AgentRequest::Stop).await;
         self.shutdown.cancel();
         if !has_ended {
             log::warn!("the agent's thread does not end");
@@ -249,7 +266,7 @@ impl Agent {
 
 impl Drop for Agent {
     fn drop(&mut self) {
-        let _ = self.shared.requests.try_send(AgentRequest::Stop);
+        let _ = self.shared.requests.try_send(if self.keeps_runs { AgentRequest::HandOver } else { AgentRequest::Stop });
         self.shutdown.cancel();
     }
 }
@@ -290,12 +307,12 @@ impl Life {
         let Life { guardian, config, data_dir, requests, report_queue, status, grant_wish } = self;
         let prepare = || -> Result<_> {
             let owner = Owner { data_dir: data_dir.id, boot: journal::boot_id()? };
-            // When the guardian is ready, no earlier command is running.
+            // When the guardian is ready, no earlier command is running, except kept ones.
             let mut launched = guardian.begin(&data_dir.path)?;
             let mut replay = journal::replay(&data_dir.path, owner)?;
             let mut journal = Journal::begin(&data_dir.path, owner, &replay)?;
             let mut spool = Spool::open(data_dir.path.join("spool"), config.spool_bytes_max, INLINE_HELD_BYTES_MAX)?;
-            let past = Past::of(std::mem::take(&mut replay.records));
+            let mut past = Past::of(std::mem::take(&mut replay.records));
             if let Some(session) = past.session_record() {
                 journal.append(&session)?;
             }
@@ -306,11 +323,20 @@ impl Life {
             }
             let limits = Limits { slots: config.slots, held_max: HELD_RUNS_MAX };
             let mut runs = Runs::new(limits, past.cluster, past.ledger, past.session);
+            let keep_ms = config.keep_runs_ms;
+            runs.keep_for(keep_ms);
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("can't start a runtime")?;
+            let entered = runtime.enter();
+            let (predecessors, mut inherited) = Predecessors::take_over(&data_dir.path, keep_ms)?;
+            inherited.retain(|_| !replay.is_of_other_boot); // Files with results are not synced.
+            let restored: Vec<_> = inherited.iter().map(|run| past.take_over(run.kept.run, &run.kept.job, &mut runs)).collect();
             let mut remains = OnThisMachine { kill: |pid, since| launched.kill_leftover(pid, since), spool: &mut spool };
             recover::recover(past, replay.is_of_other_boot, &mut runs, &mut remains, driver::timer::now())?;
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("can't start a runtime")?;
-            let driver = {
-                let _entered = runtime.enter();
+            if keep_ms > 0 {
+                let kept = Predecessors::register(&data_dir.path).and_then(|fds| launched.keep(keep_ms, fds));
+                kept.with_context(|| format!("can't create a socket in {}, which --keep-runs-s needs", data_dir.path.display()))?;
+            }
+            let mut driver = {
                 let enforced = launched.enforced();
                 let (guardian, notices) = launched.attach().context("can't talk to the guardian")?;
                 Driver::new(Parts {
@@ -322,6 +348,8 @@ impl Life {
                     spool,
                     guardian,
                     notices,
+                    predecessors,
+                    keep_ms,
                     requests,
                     report_queue,
                     status,
@@ -329,6 +357,8 @@ impl Life {
                     log,
                 })?
             };
+            inherited.into_iter().zip(restored).try_for_each(|(run, restored)| driver.take_over(run, restored))?;
+            drop(entered);
             Ok((runtime, driver))
         };
         let prepared = prepare();

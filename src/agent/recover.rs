@@ -1,5 +1,6 @@
 //! Recovers runs after a restart of the worker (PROTOCOL E2). Runs that surely did not start are reported as such. Runs that may have
 //! started are killed and reported as lost. Runs that have ended are reported again. Nothing is started from the journal.
+//! Runs that a guardian has kept go on (E6).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use crate::testing::mutation::{self, Mutation};
 use super::guardian::Leftover;
 use super::output::buffer;
 use super::output::spool::Spool;
-use super::runs::{Captured, Ended, Now, Record, Runs};
+use super::runs::{Captured, Ended, KeptJob, Launch, Now, Record, Runs, Token};
 
 /// The combined records of a journal.
 #[derive(Default)]
@@ -24,6 +25,8 @@ pub struct Past {
     lacks_records: bool,
     runs: BTreeMap<RunId, PastRun>,
     recorded_up_to: u64,
+    /// Runs that are in the table already.
+    kept: BTreeSet<RunId>,
 }
 
 enum PastRun {
@@ -52,6 +55,15 @@ impl Past {
     /// The first record of the new journal.
     pub fn session_record(&self) -> Option<Record> {
         Some(Record::Session { cluster: self.cluster?, ledger: self.ledger, session: self.session? })
+    }
+
+    /// Moves a run that a guardian has kept into the table. None if the journal has its end, or does not know of its start.
+    pub fn take_over(&mut self, run: RunId, job: &KeptJob, runs: &mut Runs) -> Option<(Token, Arc<Launch>)> {
+        let PastRun::MaybeStarted { epoch, origin, .. } = self.runs.get(&run)? else { return None };
+        let restored = runs.restore_kept(run, *epoch, origin.clone(), job);
+        self.runs.remove(&run);
+        self.kept.insert(run);
+        Some(restored)
     }
 
     /// Adds a record. A record that was copied to a newer file has no new information, and changes nothing.
@@ -164,7 +176,7 @@ impl<K: FnMut(u32, u64) -> Leftover> Remains for OnThisMachine<'_, K> {
 /// Adds the earlier runs to the table. The guardian must be ready: then no earlier command is running, unless the earlier guardian was
 /// killed. Blocks while it waits for processes to end.
 pub fn recover(past: Past, is_of_other_boot: bool, runs: &mut Runs, remains: &mut impl Remains, now: Now) -> Result<()> {
-    let mut wanted = BTreeSet::new();
+    let mut wanted = past.kept;
     let (mut lost, mut unreported) = (0, 0);
     if is_of_other_boot || past.lacks_records && !mutation::is(Mutation::ForgetsLostRecords) {
         runs.restore_not_whole();

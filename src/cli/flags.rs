@@ -207,7 +207,8 @@ pub struct Flags {
     #[arg(long, env = "CHRONO_FLOW_MAX_CLOCK_SKEW_MS", value_name = "MS", value_parser = values::milliseconds::<i64>)]
     pub(super) max_clock_skew_ms: Option<i64>,
 
-    /// How long running commands may continue after SIGTERM or Ctrl-C, in seconds. Then they are stopped. [default: 10]
+    /// How long running commands may continue after SIGTERM or Ctrl-C, in seconds. Then they are stopped. With --keep-runs-s, this
+    /// applies only to Ctrl-C. [default: 10]
     #[arg(long, env = "CHRONO_FLOW_DRAIN_S", value_name = "S", value_parser = values::seconds)]
     pub(super) drain_s: Option<u64>,
 

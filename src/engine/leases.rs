@@ -1,5 +1,5 @@
-//! Calculates what a silent worker can still do (PROTOCOL C1, C4, C5, D1, D2). The leader notes when it last heard from each session. From
-//! that it calculates when the start permit, the lease and the commands have surely ended. Pure.
+//! Calculates what a silent worker can still do (PROTOCOL C1, C4, C5, D1 to D3). The leader notes when it last heard from each session.
+//! From that it calculates when the start permit, the lease and the commands have surely ended. Pure.
 //!
 //! Invariants:
 //! - The worker counts from when it *sent* a heartbeat, the leader from when it *received* it, which is later. So when a permit has ended
@@ -22,6 +22,8 @@ use crate::testing::mutation::{self, Mutation};
 use super::clock::Reading;
 use super::staging::Staging;
 
+/// The kind of setting that says for how many milliseconds commands outlive a worker. Its key is the UUID of the data directory.
+pub(crate) const KEEPS_RUNS: &str = "keeps_runs";
 /// A worker that has been silent for longer gets no new runs: its permit could end before they start.
 pub const FRESH_MS: i64 = 2_500;
 /// The permit must cover look-ahead and `DECIDE_SLACK_MS`.
@@ -176,6 +178,18 @@ impl Leases {
         ends
     }
 
+    /// How much longer a guardian may keep this run if its worker has ended (PROTOCOL D3). That can have happened at any time in the
+    /// session, so the wait begins at its end.
+    pub(crate) fn kept_ms(&self, ledger: &Ledger, run: &OpenRun, boot_ms: i64) -> Option<i64> {
+        let assigned = run.assigned.as_ref()?;
+        let session = ledger.any_session(assigned.session)?;
+        let keep_ms: u32 = ledger.setting(KEEPS_RUNS, &session.data_dir.to_string())?.parse().ok()?;
+        let over_boot_ms = self.sessions.get(&session.id).and_then(|lease| lease.over_boot_ms).unwrap_or(boot_ms + lease_ms());
+        let kill_grace_ms = i64::from(assigned.job.unpack().spec.kill_grace_s) * 1000;
+        let left_ms = over_boot_ms + drifted(i64::from(keep_ms) + kill_grace_ms + KILL_MS_MAX) - boot_ms;
+        (left_ms > 0 && !mutation::is(Mutation::GivesUpKeptRun)).then_some(left_ms)
+    }
+
     /// Closes an unreachable run as lost, if it is time (PROTOCOL D2).
     fn lost(&self, ledger: &Ledger, run: &OpenRun, now: Reading) -> Option<Closing> {
         let assigned = run.assigned.as_ref()?;
@@ -189,7 +203,8 @@ impl Leases {
         } else {
             let silent_since = ended_at - lease_ms();
             let is_given_up = now.wall.since(silent_since) >= i64::from(spec.lost_after_s) * 1000;
-            is_given_up.then(|| format!("its worker has been silent for {} s", spec.lost_after_s))
+            (is_given_up && self.kept_ms(ledger, run, now.boot_ms).is_none())
+                .then(|| format!("its worker has been silent for {} s", spec.lost_after_s))
         };
         let mut outcome = Outcome::unstarted(RunState::Lost, Some(Reason::WorkerLost), now.wall);
         outcome.error = Some(error?);

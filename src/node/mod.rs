@@ -5,14 +5,17 @@
 //! - `own_secret`: the cluster secret of a server without `--role`.
 //! - `greeting`: the address of the pages, and a first example.
 //! - `system_zones`: notices that the system has newer time zone data.
+//! - `supervisor`: the main process of the systemd units, which restarts a server. `reload`: gives it new settings.
 //! - `healthcheck`: the command that asks a running node for its health.
 
 pub mod controller;
 mod greeting;
 pub mod healthcheck;
 mod own_secret;
+pub(crate) mod reload;
 pub mod self_check;
 pub mod setup;
 pub mod standalone;
+pub(crate) mod supervisor;
 mod system_zones;
 pub mod worker;

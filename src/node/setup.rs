@@ -13,6 +13,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use crate::agent::Agent;
 use crate::config::{CLUSTER_SECRET_VARIABLE, HttpConfig, RpcConfig, SecretConfig};
 use crate::os::privacy;
 use crate::rpc::auth::credentials::Credentials;
@@ -199,19 +200,30 @@ fn api_names(config: &HttpConfig, host: &str) -> Vec<String> {
 pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
+    was_interrupted: bool,
 }
 
 impl Signals {
     pub fn listen() -> Result<Signals> {
         let listen = |kind| signal(kind).context("can't listen for signals");
-        Ok(Signals { terminate: listen(SignalKind::terminate())?, interrupt: listen(SignalKind::interrupt())? })
+        Ok(Signals { terminate: listen(SignalKind::terminate())?, interrupt: listen(SignalKind::interrupt())?, was_interrupted: false })
     }
 
     pub async fn next(&mut self) {
         tokio::select! {
             _ = self.terminate.recv() => {}
-            _ = self.interrupt.recv() => {}
+            _ = self.interrupt.recv() => self.was_interrupted = true,
         }
+    }
+
+    /// Leaves running commands to the next process, if `--keep-runs-s` asks for that and nobody has pressed ctrl-C. Returns whether it did.
+    pub(super) async fn hand_over(&self, agent: &Agent, keep_runs_s: u64) -> bool {
+        let hands_over = keep_runs_s > 0 && !self.was_interrupted;
+        if hands_over {
+            log::info!("stopping: running commands go on, and wait up to {keep_runs_s} s for the next start (--keep-runs-s)");
+            agent.hand_over().await;
+        }
+        hands_over
     }
 }
 

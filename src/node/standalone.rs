@@ -134,7 +134,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     }
 
     let ended = until_stop(&mut signals, &agent, &node, tasks).await;
-    if ended.is_ok() {
+    if !signals.hand_over(&agent, config.execution.keep_runs_s).await && ended.is_ok() {
         log::info!("stopping: waiting up to {} s for running commands (press Ctrl-C again to stop them at once)", config.execution.drain_s);
         tokio::select! {
             () = agent.drain() => {}
@@ -150,7 +150,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     match Arc::try_unwrap(agent) {
         Ok(agent) => agent.stop().await,
         // A call from the engine is still in progress.
-        Err(agent) => drop(agent),
+        Err(agent) => agent.kill().await,
     }
     if let Err(error) = store.close().await {
         log::warn!("the database was not closed cleanly: {error}");

@@ -61,7 +61,7 @@ async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
         () = signals.next() => Ok(()),
         _ = fails.wait_for(Option::is_some) => Err(agent.fatal().borrow().clone().unwrap_or_default()),
     };
-    if ended.is_ok() {
+    if !signals.hand_over(&agent, config.execution.keep_runs_s).await && ended.is_ok() {
         log::info!("stopping: waiting up to {} s for running commands (a second signal stops them at once)", config.execution.drain_s);
         tokio::select! {
             () = agent.drain() => {}
@@ -71,8 +71,8 @@ async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
     let _ = tokio::time::timeout(STOP_WAIT, tasks.shutdown()).await;
     match Arc::try_unwrap(agent) {
         Ok(agent) => agent.stop().await,
-        // A connection is still closing. The agent ends with the last connection.
-        Err(agent) => drop(agent),
+        // A connection is still closing.
+        Err(agent) => agent.kill().await,
     }
     match ended {
         Ok(()) => {

@@ -201,6 +201,7 @@ fn request(previous: Option<SessionId>, ahead_ms: i64) -> OpenSession {
         to_report: Vec::new(),
         journal_is_whole: true,
         strangers: Vec::new(),
+        keeping: None,
     }
 }
 

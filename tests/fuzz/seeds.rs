@@ -456,6 +456,7 @@ fn open_session() -> OpenSession {
         to_report: vec![RunRef { run: RUN, epoch: 2 }],
         journal_is_whole: true,
         strangers: vec![(RunRef { run: RUN, epoch: 2 }, origin())],
+        keeping: None,
     }
 }
 

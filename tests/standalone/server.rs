@@ -103,6 +103,12 @@ impl Server {
             command = Command::new(program);
             command.uid(user).gid(user);
         }
+        let (subcommand, flags) = flags.split_at(usize::from(flags.first() == Some(&"supervise")));
+        if !subcommand.is_empty() {
+            // A supervisor starts the program by this name, so a test can install another one.
+            std::os::unix::fs::symlink(command.get_program(), dir.join("installed")).expect("a link");
+            command.arg0(dir.join("installed")).args(subcommand);
+        }
         command.current_dir(dir).arg("--data-dir").arg(data);
         if !flags.contains(&"--http-listen") {
             command.args(["--http-listen", "127.0.0.1:0"]);
@@ -194,6 +200,13 @@ impl Server {
     pub fn stop(&mut self) {
         self.signal(Signal::TERM);
         assert_eq!(self.wait_exit().code(), Some(0), "a stop that was asked for is a success");
+    }
+
+    /// Like `stop`, but does not wait for a guardian that keeps runs.
+    #[track_caller]
+    pub fn hand_over(&mut self) {
+        self.signal(Signal::TERM);
+        assert_eq!(eventually("the process ends", || self.child.try_wait().unwrap()).code(), Some(0));
     }
 
     /// Waits until the process and all others that have its log open have ended.

@@ -56,6 +56,7 @@ impl Caller {
             to_report: claims.to_report,
             journal_is_whole: claims.journal_is_whole,
             strangers: claims.strangers,
+            keeping: claims.keeping,
         }
     }
 

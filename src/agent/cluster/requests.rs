@@ -14,13 +14,34 @@ pub type Reply<T> = oneshot::Sender<T>;
 
 /// A request to the driver.
 pub enum AgentRequest {
-    Stage { order: Order<Vec<Stage>>, connection: u64, reply: Reply<Result<Vec<StageAck>, Refusal>> },
-    Revoke { order: Order<Vec<RunRef>>, connection: u64, reply: Reply<Result<Vec<RevokeAck>, Refusal>> },
-    Cancel { order: Order<Vec<Cancel>>, connection: u64, reply: Reply<Result<(), Refusal>> },
-    List { order: Order<()>, connection: u64, reply: Reply<Result<Vec<HeldRun>, Refusal>> },
-    ReadOutput { request: ReadOutput, reply: Reply<Result<OutputSource, Refusal>> },
+    Stage {
+        order: Order<Vec<Stage>>,
+        connection: u64,
+        reply: Reply<Result<Vec<StageAck>, Refusal>>,
+    },
+    Revoke {
+        order: Order<Vec<RunRef>>,
+        connection: u64,
+        reply: Reply<Result<Vec<RevokeAck>, Refusal>>,
+    },
+    Cancel {
+        order: Order<Vec<Cancel>>,
+        connection: u64,
+        reply: Reply<Result<(), Refusal>>,
+    },
+    List {
+        order: Order<()>,
+        connection: u64,
+        reply: Reply<Result<Vec<HeldRun>, Refusal>>,
+    },
+    ReadOutput {
+        request: ReadOutput,
+        reply: Reply<Result<OutputSource, Refusal>>,
+    },
     Session(SessionRequest),
     Stop,
+    /// Stop, and leave the running commands to their guardians.
+    HandOver,
 }
 
 /// A request of the tasks that call the controllers. It needs only the run table.

@@ -18,6 +18,10 @@ const DRAIN_REPORTS_MS: u64 = 5_000;
 /// How long it then waits until the database has all output, and the pause between checks.
 const DRAIN_OUTPUT_MS: u64 = 10_000;
 const DRAIN_OUTPUT_POLL: Duration = Duration::from_millis(100);
+/// How long a handover waits for the leader.
+const HAND_BACK_WAIT: Duration = Duration::from_secs(1);
+/// The drain of a handover must stop no command.
+const NEVER_US: i64 = 365 * 86_400_000_000;
 
 /// Starts all tasks with `spawn`. Each controller gets heartbeats and reports of starts, including those that are added later.
 pub fn start(shared: Arc<AgentContext>, report_queue: Arc<ReportQueue>, spawn: impl Fn(BoxFuture<'static, ()>) + Clone + Send + 'static) {
@@ -72,4 +76,13 @@ pub async fn drain(shared: &AgentContext, drain_ms: u64) {
         );
     }
     session::leave(shared).await;
+}
+
+/// Prepares a handover: starts no more runs, and gives the leader a moment to take back those that wait. The session stays open, because
+/// closing it would prove that nothing runs.
+pub async fn hand_back(shared: &AgentContext) {
+    shared.request(SessionRequest::Drain { in_us: NEVER_US, grace_max_ms: DRAIN_GRACE_MS_MAX }).await;
+    let mut status = shared.status.clone();
+    let is_done = status.wait_for(|status| status.is_draining && status.counts.waiting + status.counts.unreported == 0);
+    let _ = tokio::time::timeout(HAND_BACK_WAIT, is_done).await;
 }

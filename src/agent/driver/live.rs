@@ -28,6 +28,11 @@ pub struct LiveRun {
     pub lines: Option<Lines>,
     /// Set when somebody follows the output.
     pub readable: Option<watch::Sender<u64>>,
+    /// An earlier process of the worker has crashed while it was reading the output.
+    pub has_gap: bool,
+    pub has_pipes: bool,
+    /// The output of a kept run stays in its file until the processes are gone, because the next worker may need it.
+    pub waits_for_processes: bool,
 }
 
 impl LiveRun {
@@ -54,6 +59,11 @@ impl LiveRun {
 
     fn keep(&mut self, spool: &mut Spool, now_us: i64, stream: Stream, bytes: &[u8]) {
         self.output.push(spool, stream, bytes);
+        self.show(now_us, stream, bytes);
+    }
+
+    /// Passes stored output on to the log and to readers.
+    pub fn show(&mut self, now_us: i64, stream: Stream, bytes: &[u8]) {
         if let Some(report) = self.report.as_mut().filter(|_| stream == Stream::Stderr) {
             report.push(bytes);
         }
@@ -75,7 +85,8 @@ impl LiveRun {
             lines.finish();
         }
         let captured = self.output.finish(spool);
-        Captured { error: self.report.and_then(Report::error).or(captured.error), ..captured }
+        let is_truncated = captured.is_truncated || self.has_gap;
+        Captured { is_truncated, error: self.report.and_then(Report::error).or(captured.error), ..captured }
     }
 }
 

@@ -8,8 +8,10 @@
 //!
 //! - `processes`: starts commands by the guardian, and handles their ends. `environment`: their variables.
 //! - `live`: the output and the log lines of a live run. `timer`: wakes the thread on time.
+//! - `kept`: takes runs over from the last process, and hands them over to the next one.
 
 mod environment;
+mod kept;
 mod live;
 mod processes;
 pub(super) mod timer;
@@ -25,14 +27,14 @@ use tokio::sync::{mpsc, watch};
 use crate::agent::cluster::reports::ReportQueue;
 use crate::agent::cluster::requests::{self, AgentRequest, AgentStatus, OutputSource, PendingReply, Reply};
 use crate::agent::cluster::session::GrantWish;
-use crate::agent::guardian::{self, Guardian, Notice};
+use crate::agent::guardian::{self, Guardian, KeptOrder, Notice, Predecessors};
 use crate::agent::journal::{Journal, Replay};
 use crate::agent::output::buffer;
 use crate::agent::output::capture::{Capture, Event};
 use crate::agent::output::joblog::JobLog;
 use crate::agent::output::spool::Spool;
-use crate::agent::runs::{Action, Ending, Launch, OutputPlace, Record, Runs, Token};
-use crate::model::{OutputPart, RunState};
+use crate::agent::runs::{Action, KeptEvent, Launch, OutputPlace, Record, Runs, Token};
+use crate::model::{OutputPart, RunId, RunState};
 use crate::os::clock;
 use crate::rpc::services::wire::{ReadOutput, Refusal};
 
@@ -45,6 +47,8 @@ pub const REQUESTS_QUEUED_MAX: usize = 1024;
 const EVENTS_A_TURN_MAX: usize = 512;
 /// How often the output of running commands is written to the spool.
 const FLUSH_US: i64 = 1_000_000;
+/// The same with `--keep-runs-s`. A crash leaves a gap of about this time in the output.
+const FLUSH_KEPT_US: i64 = 100_000;
 /// Maximum size of a page of live output, which this thread reads itself.
 const LIVE_PAGE_BYTES_MAX: u32 = 128 * 1024;
 
@@ -56,6 +60,9 @@ pub struct Parts {
     pub replay: Replay,
     pub spool: Spool,
     pub guardian: Guardian,
+    pub predecessors: Predecessors,
+    /// How long commands outlive this process.
+    pub keep_ms: u64,
     pub notices: mpsc::Receiver<Notice>,
     pub requests: mpsc::Receiver<AgentRequest>,
     pub report_queue: Arc<ReportQueue>,
@@ -77,14 +84,17 @@ pub struct Driver {
     /// Replies to send after the journal is written.
     answers: Vec<PendingReply>,
     flushed_at_us: i64,
+    flush_us: i64,
     is_guardian_silent: bool,
     is_limit_warned: bool,
+    hands_over: bool,
 }
 
 impl Driver {
     /// Must be called in the runtime in which the driver will run.
     pub fn new(parts: Parts) -> Result<Driver> {
         Ok(Driver {
+            flush_us: if parts.keep_ms > 0 { FLUSH_KEPT_US } else { FLUSH_US },
             parts,
             capture: Capture::new().context("can't watch pipes")?,
             alarm: Alarm::new().context("can't set timers")?,
@@ -95,6 +105,7 @@ impl Driver {
             flushed_at_us: clock::boottime_us(),
             is_guardian_silent: false,
             is_limit_warned: false,
+            hands_over: false,
         })
     }
 
@@ -102,6 +113,7 @@ impl Driver {
     pub async fn run(mut self) -> Result<()> {
         self.act()?;
         self.parts.journal.drop_replayed(&self.parts.replay)?;
+        self.set_alarm()?;
         loop {
             if !self.take_in().await? {
                 break;
@@ -111,7 +123,10 @@ impl Driver {
             self.act()?;
             self.set_alarm()?;
         }
-        self.parts.guardian.shutdown().await;
+        if self.hands_over {
+            return self.hand_over().await;
+        }
+        tokio::join!(self.parts.guardian.shutdown(), self.parts.predecessors.end(KeptOrder::Shutdown));
         Ok(())
     }
 
@@ -122,6 +137,7 @@ impl Driver {
             tokio::select! {
                 biased;
                 rung = alarm.ring() => { rung.context("the timer failed")?; Taken::Nothing }
+                events = parts.predecessors.events() => Taken::Kept(events),
                 spawned = spawns.next(), if !spawns.is_empty() => {
                     spawned.map_or(Taken::Nothing, |(token, result)| Taken::Spawned(token, result))
                 }
@@ -132,6 +148,10 @@ impl Driver {
         };
         let mut is_going_on = match first {
             Taken::Nothing => true,
+            Taken::Kept(events) => {
+                events.into_iter().for_each(|(run, event)| self.kept_event(run, event));
+                true
+            }
             Taken::Spawned(token, result) => self.spawned(token, result)?,
             Taken::Notice(notice) => self.notice(notice)?,
             Taken::Request(request) => self.request(request),
@@ -183,6 +203,10 @@ impl Driver {
                 self.answer(reply, answer);
             }
             Some(AgentRequest::Session(request)) => self.answers.extend(request.apply(now, runs)),
+            Some(AgentRequest::HandOver) => {
+                self.hands_over = true;
+                return false;
+            }
             Some(AgentRequest::Stop) | None => return false,
         }
         true
@@ -242,9 +266,18 @@ impl Driver {
             })
             .context("can't read a command's output")?;
         for token in closed {
-            self.finish_output(token);
+            self.update_output(token, |live| live.has_pipes = false);
         }
         Ok(())
+    }
+
+    /// Changes a live run, and finishes its output if that waits for nothing more.
+    fn update_output(&mut self, token: Token, change: impl FnOnce(&mut LiveRun)) {
+        let Some(live) = self.live.get_mut(&token) else { return };
+        change(live);
+        if !live.has_pipes && !live.waits_for_processes {
+            self.finish_output(token);
+        }
     }
 
     fn finish_output(&mut self, token: Token) {
@@ -257,17 +290,17 @@ impl Driver {
     /// Periodically writes the output of running commands to the spool.
     fn flush_outputs(&mut self) {
         let now_us = clock::boottime_us();
-        if now_us - self.flushed_at_us < FLUSH_US {
+        if now_us - self.flushed_at_us < self.flush_us {
             return;
         }
         self.flushed_at_us = now_us;
-        for live in self.live.values_mut().filter(|live| now_us - live.asked_at_us >= FLUSH_US) {
+        for live in self.live.values_mut().filter(|live| now_us - live.asked_at_us >= self.flush_us) {
             live.output.flush(&mut self.parts.spool);
         }
     }
 
     fn set_alarm(&mut self) -> Result<()> {
-        let flush = (!self.live.is_empty()).then_some(self.flushed_at_us + FLUSH_US);
+        let flush = (!self.live.is_empty()).then_some(self.flushed_at_us + self.flush_us);
         let due = [self.parts.runs.next_deadline_us(timer::now()), flush].into_iter().flatten().min();
         self.alarm.set(due).context("can't set the timer")
     }
@@ -316,15 +349,12 @@ impl Driver {
             Action::AskForGrant => self.parts.grant_wish.wish(),
             Action::Spawn { token, launch, not_after_us, late_us } => self.spawn(token, launch, not_after_us, late_us),
             Action::Stop { token, grace_ms, why } => {
-                guardian.stop(token, grace_ms);
-                if let Some(Launch { run, origin, .. }) = self.live.get(&token).map(|live| &*live.launch) {
-                    let why = match why {
-                        Ending::TimedOut => "it has reached `timeout_s`",
-                        Ending::Cancelled(reason) => reason.name(),
-                        Ending::Drained => "the worker is stopping",
-                        Ending::LeaseOver => "the worker has lost its lease",
-                    };
-                    self.parts.log.event(&origin.job_name, *run, || format!("stopping: {why}"));
+                let launch = self.live.get(&token).map(|live| live.launch.clone());
+                if !launch.as_ref().is_some_and(|launch| self.order_kept(launch.run, KeptOrder::Stop { run: launch.run, grace_ms, why })) {
+                    self.parts.guardian.stop(token, grace_ms);
+                }
+                if let Some(launch) = launch {
+                    self.parts.log.event(&launch.origin.job_name, launch.run, || format!("stopping: {}", why.cause()));
                 }
             }
             Action::ReportHang { token, epoch, hang } => {
@@ -368,6 +398,7 @@ impl Driver {
                     }
                     _ => self.parts.log.event(job, ended.run, || live::end_line(&ended)),
                 }
+                self.order_kept(ended.run, KeptOrder::Release { run: ended.run });
                 self.parts.report_queue.ended(ended);
             }
             Action::ReportAgain(ended) => report_queue.ended(ended),
@@ -377,7 +408,10 @@ impl Driver {
                     spool.remove(ended.run, ended.spooled_bytes);
                 }
             }
-            Action::SetLease { permit_end_us, lease_end_us } => guardian.set_lease(boot_ms(permit_end_us), boot_ms(lease_end_us)),
+            Action::SetLease { permit_end_us, lease_end_us } => {
+                guardian.set_lease(boot_ms(permit_end_us), boot_ms(lease_end_us));
+                self.parts.predecessors.set_lease(boot_ms(lease_end_us), self.parts.keep_ms);
+            }
         }
         Ok(())
     }
@@ -385,6 +419,7 @@ impl Driver {
 
 enum Taken {
     Nothing,
+    Kept(Vec<(RunId, KeptEvent)>),
     Spawned(Token, Result<guardian::Spawned, guardian::SpawnError>),
     Notice(Option<Notice>),
     Request(Option<AgentRequest>),

@@ -9,7 +9,7 @@ use crate::agent::http_request;
 use crate::agent::output::buffer::Output;
 use crate::agent::output::joblog::Lines;
 use crate::agent::output::mask::{self, Mask};
-use crate::agent::runs::{Exit, Hang, Launch, Now, SpawnFailure, Token};
+use crate::agent::runs::{Hang, Launch, Now, SpawnFailure, Token};
 use crate::model::JobSpec;
 use crate::os::secrets;
 
@@ -20,7 +20,8 @@ impl Driver {
     /// Asks the guardian to start a process with two new pipes as its output.
     pub(super) fn spawn(&mut self, token: Token, launch: Arc<Launch>, not_after_us: i64, late_us: i64) {
         let now = timer::now();
-        let [stdout, stderr] = match self.capture.open(token) {
+        let (run, is_kept) = (launch.run, self.parts.keep_ms > 0);
+        let ([stdout, stderr], pipes) = match self.capture.open(token, is_kept) {
             Ok(ends) => ends,
             Err(error) => {
                 self.capture.close(token);
@@ -51,9 +52,10 @@ impl Driver {
                 Ok(mut filled) => {
                     filled.secrets.extend(order.spec.http.iter().flat_map(|request| http_request::credentials(request, &filled.env)));
                     // The mask must know the secrets before the command can print them.
-                    let _ = secrets.set(mask::in_order(&filled.secrets));
+                    let secrets = secrets.get_or_init(|| mask::in_order(&filled.secrets));
+                    let keep = pipes.map(|pipes| guardian::Keep { run, secrets: secrets.clone(), pipes });
                     order.env = filled.env;
-                    (token, guardian.spawn(order).await)
+                    (token, guardian.spawn_with(order, keep).await)
                 }
                 Err(text) => (token, Err(guardian::SpawnError::Io { errno: libc::ENOENT, text })),
             }
@@ -69,6 +71,9 @@ impl Driver {
             lines: Lines::new(&self.parts.log, &launch.origin.job_name, launch.run, now.boot_us),
             readable: None,
             launch,
+            has_gap: false,
+            has_pipes: true,
+            waits_for_processes: is_kept,
         };
         self.live.insert(token, live);
     }
@@ -122,7 +127,7 @@ impl Driver {
     /// Kills all known processes after the guardian has died, in case that their keepers have died, too. Returns the error.
     fn guardian_lost(&self) -> anyhow::Error {
         let mut leftovers = guardian::Leftovers::default();
-        for (pid, start_time_ticks) in self.parts.runs.processes() {
+        for (pid, start_time_ticks) in self.parts.runs.processes().filter(|main| !self.parts.predecessors.has_process(*main)) {
             leftovers.kill(pid, start_time_ticks, |_| true);
         }
         anyhow!("the guardian process has died, and this worker can't control its commands any more. Restart the worker")
@@ -130,22 +135,12 @@ impl Driver {
 
     pub(super) fn notice(&mut self, notice: Option<Notice>) -> Result<bool> {
         match notice {
-            Some(Notice::Exceeded { token, limit }) => {
-                let why = match limit {
-                    guardian::Limit::Memory => "it exceeded `memory_max_bytes`",
-                    guardian::Limit::Processes => "it exceeded `processes_max`",
-                };
-                self.parts.runs.exceeded(token, why);
-            }
+            Some(Notice::Exceeded { token, limit }) => self.parts.runs.exceeded(token, limit.error()),
             Some(Notice::Exited { token, end, at, is_last }) => {
                 if !is_last {
                     self.parts.runs.left_processes(token);
                 }
-                let exit = match end {
-                    guardian::End::Code(code) => Exit::Code(code),
-                    guardian::End::Signal(signal) => Exit::Signal(signal),
-                };
-                self.parts.runs.exited(timer::now(), token, exit, at.wall);
+                self.parts.runs.exited(timer::now(), token, end.into(), at.wall);
             }
             Some(Notice::Hangs { token, hang }) => {
                 let since = Now { boot_us: hang.since.boot_ms as i64 * 1000, wall_us: hang.since.wall.0 * 1000 };
@@ -154,6 +149,7 @@ impl Driver {
             Some(Notice::Stopped { token, processes }) => self.parts.runs.stopped_processes(token, processes),
             Some(Notice::Unkillable { token, processes }) => self.parts.runs.unkillable(timer::now(), token, processes),
             Some(Notice::GroupGone { token, usage }) => {
+                self.update_output(token, |live| live.waits_for_processes = false);
                 self.parts.runs.used(token, usage);
                 self.parts.runs.group_gone(timer::now(), token);
             }

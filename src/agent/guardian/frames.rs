@@ -48,6 +48,12 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
+    pub fn of(message: &impl Serialize) -> io::Result<Outbox> {
+        let mut out = Outbox::default();
+        append(&mut out.bytes, message)?;
+        Ok(out)
+    }
+
     pub fn is_empty(&self) -> bool {
         self.sent == self.bytes.len()
     }
@@ -103,6 +109,11 @@ pub(super) struct Inbox {
 impl Inbox {
     pub fn new() -> Inbox {
         Inbox { bytes: Vec::new(), taken: 0, chunk: vec![0; CHUNK_BYTES].into_boxed_slice(), fds: VecDeque::new() }
+    }
+
+    /// An inbox that has received these bytes.
+    pub fn of(bytes: Vec<u8>) -> Inbox {
+        Inbox { bytes, ..Inbox::new() }
     }
 
     /// Receives once without blocking (`WouldBlock`). Callers must read all complete frames before they call it again, so the buffer is
@@ -161,6 +172,11 @@ impl Inbox {
             self.bytes.shrink_to(KEPT_BYTES);
         }
     }
+}
+
+/// Takes the two descriptors of a frame.
+pub(super) fn take_pair(fds: &mut VecDeque<OwnedFd>) -> io::Result<[OwnedFd; 2]> {
+    fds.pop_front().zip(fds.pop_front()).map(Into::into).ok_or_else(|| breach("a frame without its descriptors"))
 }
 
 /// A protocol error of the other side. The connection is closed, so the guardian kills everything.

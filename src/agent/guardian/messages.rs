@@ -4,10 +4,13 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{JobSpec, Usage};
+use crate::agent::runs::Exit;
+pub use crate::agent::runs::Limit;
+use crate::model::{JobSpec, RunId, Usage};
 use crate::os::clock::Moment;
 
 use super::descendants::leftover::Leftover;
+use super::handover::KeptOrder;
 
 /// From the agent to the guardian. The guardian follows them in the order in which they arrive.
 #[derive(Serialize, Deserialize, Debug)]
@@ -18,18 +21,36 @@ pub(super) enum Order<'a> {
     #[serde(borrow)]
     Spawn(Box<SpawnOrder<'a>>),
     /// Send SIGTERM to the run's processes now, and SIGKILL after the grace.
-    Stop { token: u64, grace_ms: u64 },
+    Stop {
+        token: u64,
+        grace_ms: u64,
+    },
     /// Send SIGKILL to the run's processes now.
-    Kill { token: u64 },
+    Kill {
+        token: u64,
+    },
     /// Never start this token, if that is still possible. Give up a start that hangs.
-    Revoke { token: u64 },
+    Revoke {
+        token: u64,
+    },
     /// Start nothing after the permit, and end marked runs after the lease (PROTOCOL C5). The last order counts. Each order gets a reply,
     /// which shows that the guardian works.
-    SetLease { permit_end_boot_ms: u64, lease_end_boot_ms: u64 },
+    SetLease {
+        permit_end_boot_ms: u64,
+        lease_end_boot_ms: u64,
+    },
     /// Kill the processes that remain after a guardian was killed. Allowed only before the first lease.
-    KillLeftover { pid: u32, start_time_ticks: u64 },
+    KillLeftover {
+        pid: u32,
+        start_time_ticks: u64,
+    },
     /// Kill everything and exit.
     Shutdown,
+    /// Outlive the agent for so long. A listening socket for later agents, and a file for the last results, come with this frame.
+    Keep {
+        keep_ms: u64,
+    },
+    Kept(KeptOrder),
 }
 
 #[derive(Serialize, Deserialize, Debug)]
@@ -42,6 +63,8 @@ pub(super) struct SpawnOrder<'a> {
     pub not_after_boot_ms: u64,
     pub kill_on_lease_end: bool,
     pub kill_grace_ms: u64,
+    /// For a run that outlives the agent: its id, and the texts to mask. The reading ends of its pipes follow the other two descriptors.
+    pub keep: Option<(RunId, Vec<Vec<u8>>)>,
 }
 
 /// From the guardian to the agent.
@@ -116,13 +139,6 @@ pub struct Enforced {
     pub processes: bool,
 }
 
-/// A limit that a run has reached.
-#[derive(Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Limit {
-    Memory,
-    Processes,
-}
-
 /// The reason why a spawn order failed. The command was not started.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq)]
 pub(super) enum Refusal {
@@ -145,4 +161,13 @@ pub enum End {
     Code(i32),
     /// The signal that killed the process.
     Signal(i32),
+}
+
+impl From<End> for Exit {
+    fn from(end: End) -> Exit {
+        match end {
+            End::Code(code) => Exit::Code(code),
+            End::Signal(signal) => Exit::Signal(signal),
+        }
+    }
 }

@@ -10,6 +10,8 @@
 //! - **The fence.** When the connection to the agent closes (even by kill -9), the guardian kills all its descendants, and then ends. Only
 //!   processes that can't be killed remain. If the guardian itself is killed, the keepers do the same. When the session's lease lapses,
 //!   the guardian ends the marked runs (PROTOCOL C5). It locks the data directory, and the next guardian starts nothing without that lock.
+//! - **Kept runs** (PROTOCOL E6). With `--keep-runs-s`, the fence waits so long for the next agent. The guardian gives up the lock, and
+//!   starts nothing more.
 //! - **A start that hangs**, for example in a working directory on a dead network file system, is reported and delays nothing else.
 //! - **Rights.** Commands can't read this process, and gain rights only if [`Setuid`] allows it. If they run as other users, only the
 //!   guardian can change the user. It follows only the rules in its arguments, not the agent.
@@ -25,6 +27,8 @@
 //! messages, frames       the connection: length-prefixed postcard over a socket pair, descriptors by SCM_RIGHTS
 //! process, signals       in the guardian: its loop, and its signals
 //! supervisor, runs       its decisions; which processes a run has, and when it is over
+//! kept, retired          its notes for the next agent; its loop after the end of its own agent
+//! handover               the frozen messages between it and later agents
 //! spawning               creates the processes of a run, with their user and their limits
 //! descendants            finds and kills processes
 //! ```
@@ -32,18 +36,25 @@
 mod client;
 mod descendants;
 mod frames;
+mod handover;
+mod kept;
 mod messages;
 mod process;
+mod retired;
 mod runs;
 mod signals;
 mod spawning;
 mod supervisor;
 
+pub(super) use client::handle::Keep;
 pub use client::handle::{Guardian, Notice, Spawn, SpawnError, Spawned};
 pub use client::launch::{GuardianError, Launch, Launched, Waiting};
+pub(super) use client::predecessors::{Inherited, Predecessors};
 pub(super) use descendants::leftover::Leftovers;
 pub use descendants::leftover::{Leftover, kill_leftover};
 pub use descendants::proc_table::Named;
+pub(crate) use descendants::proc_table::has_name;
+pub(super) use handover::KeptOrder;
 pub use messages::{End, Enforced, Hang, Limit};
 pub use process::run_process;
 
@@ -80,6 +91,8 @@ const SAME_UMASK: &str = "-";
 
 /// The name in `ps` and `top`. Linux keeps 15 bytes.
 const PROCESS_NAME: &std::ffi::CStr = c"chrono-guardian";
+/// The parent of a server under our systemd units.
+pub(crate) const SUPERVISOR_NAME: &std::ffi::CStr = c"chrono-super";
 const KEEPER_NAME: &std::ffi::CStr = c"chrono-keeper";
 
 /// The file that a guardian locks in its data directory. It contains the process id, for people. When the guardian ends, it adds

@@ -26,7 +26,7 @@ use super::spawning::cgroup::Cgroups;
 use super::spawning::keeper::Keepers;
 use super::spawning::scripts::{self, Scripts};
 use super::supervisor::{Next, Supervisor};
-use super::{KEEPER_NAME, PROCESS_NAME, SAME_UMASK, SWEEP, Setuid};
+use super::{KEEPER_NAME, PROCESS_NAME, SAME_UMASK, SWEEP, Setuid, retired};
 
 /// The pause between attempts to get the lock of an older guardian.
 const LOCK_RETRY_MS: i64 = 20;
@@ -128,11 +128,11 @@ fn run(run_as: &[RunAs], setuid: Setuid) -> io::Result<()> {
         newest_start: None,
         start_poll_ms: None,
     };
-    let outcome = guardian.serve();
+    let outcome = guardian.serve().and_then(|next| if next == Next::Leave { guardian.keep(&lock) } else { Ok(()) });
     guardian.supervisor.starts.give_up_all();
     for survivor in end_everything() {
         if let Some(main) = guardian.supervisor.runs.main_of(&survivor) {
-            let _ = lock.write_all(Leftovers::note(main, &survivor).as_bytes());
+            let _ = lock.seek(io::SeekFrom::End(0)).and_then(|_| lock.write_all(Leftovers::note(main, &survivor).as_bytes()));
         }
     }
     guardian.supervisor.scripts.finish();
@@ -214,16 +214,16 @@ struct Process {
 
 impl Process {
     /// Serves orders until the connection closes or the agent sends `Shutdown`.
-    fn serve(&mut self) -> io::Result<()> {
+    fn serve(&mut self) -> io::Result<Next> {
         self.supervisor.report(&Report::Ready { enforced: self.supervisor.enforced() })?;
         loop {
             self.supervisor.settle()?;
             if !self.send()? {
-                return Ok(());
+                return Ok(Next::Leave);
             }
             let ready = self.wait()?;
             if ready.is_link_closed {
-                return Ok(());
+                return Ok(Next::Leave);
             }
             if ready.has_news {
                 self.supervisor.hear()?;
@@ -234,12 +234,26 @@ impl Process {
             }
             self.supervisor.handle_due()?;
             if ready.is_link_readable && !self.receive()? {
-                return Ok(());
+                return Ok(Next::Leave);
             }
-            if self.obey()? == Next::Shutdown {
-                return Ok(());
+            if let next @ (Next::Shutdown | Next::Leave) = self.obey()? {
+                return Ok(next);
             }
         }
+    }
+
+    /// With `--keep-runs-s`, looks after the runs of an agent that is gone. The next guardian gets the lock meanwhile.
+    fn keep(&mut self, lock: &File) -> io::Result<()> {
+        if let Some([listener, results]) = self.supervisor.handover.take()
+            && self.supervisor.retire()?
+        {
+            let _ = rustix::net::shutdown(&self.link, rustix::net::Shutdown::Both);
+            flock(lock, FlockOperation::Unlock)?;
+            retired::serve(&mut self.supervisor, &self.child_ends, &listener, results.into())?;
+            // An agent that connects now must wait until all descendants have ended.
+            std::mem::forget(listener);
+        }
+        Ok(())
     }
 
     fn wait(&mut self) -> io::Result<Ready> {
@@ -307,7 +321,7 @@ impl Process {
             match self.supervisor.obey(frame, fds)? {
                 Next::Continue => {}
                 Next::Spawned => spawned += 1,
-                Next::Shutdown => return Ok(Next::Shutdown),
+                next @ (Next::Shutdown | Next::Leave) => return Ok(next),
             }
         }
         Ok(Next::Continue)

@@ -5,12 +5,15 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::io;
 use std::os::fd::OwnedFd;
 
+use crate::agent::runs::Ending;
 use crate::agent::users::Users;
 use crate::model::Usage;
 use crate::os::clock::{Moment, boottime_ms};
 
 use super::descendants::leftover::{Leftover, Leftovers};
 use super::frames::{self, Outbox, breach};
+use super::handover::KeptOrder;
+use super::kept::{Entry, Kept};
 use super::messages::{Enforced, Order, Refusal, Report, SpawnOrder};
 use super::runs::{Event, Runs};
 use super::spawning::cgroup::{Cgroups, Group};
@@ -30,6 +33,8 @@ pub(super) enum Next {
     /// A process was started. This takes long compared to other orders, so the loop checks the other descriptors from time to time.
     Spawned,
     Shutdown,
+    /// The agent is gone, or leaves its runs to the next one.
+    Leave,
 }
 
 pub(super) struct Supervisor {
@@ -43,6 +48,9 @@ pub(super) struct Supervisor {
     pub scripts: Scripts,
     leftovers: Leftovers,
     pub out: Outbox,
+    pub kept: Kept,
+    /// The descriptors of `Order::Keep`.
+    pub handover: Option<[OwnedFd; 2]>,
     permit_end_boot_ms: u64,
     lease_end_boot_ms: u64,
     is_lease_end_handled: bool,
@@ -63,6 +71,8 @@ impl Supervisor {
             scripts,
             leftovers,
             out: Outbox::default(),
+            kept: Kept::default(),
+            handover: None,
             permit_end_boot_ms: 0,
             lease_end_boot_ms: 0,
             is_lease_end_handled: true,
@@ -77,26 +87,27 @@ impl Supervisor {
     }
 
     pub fn report(&mut self, report: &Report) -> io::Result<()> {
+        self.kept.note(report);
         frames::append(&mut self.out.bytes, report)
     }
 
     /// Follows one order. Fails on a protocol error.
     pub fn obey(&mut self, frame: &[u8], fds: &mut VecDeque<OwnedFd>) -> io::Result<Next> {
         let order = postcard::from_bytes(frame).map_err(|_| breach("an order that can't be read"))?;
-        let now = boottime_ms();
         match order {
             Order::Begin => return Err(breach("a second `Begin` order")),
-            Order::Spawn(order) => {
-                let (Some(stdout), Some(stderr)) = (fds.pop_front(), fds.pop_front()) else {
-                    return Err(breach("a spawn order without its descriptors"));
-                };
-                self.spawn(&order, [stdout, stderr])?;
+            Order::Spawn(mut order) => {
+                let output = frames::take_pair(fds)?;
+                if let Some((run, secrets)) = order.keep.take() {
+                    self.kept.insert(&order, run, secrets, frames::take_pair(fds)?);
+                }
+                self.spawn(&order, output)?;
                 return Ok(Next::Spawned);
             }
-            // A start that hangs needs no grace.
-            Order::Stop { token, .. } | Order::Kill { token } if self.starts.give_up(token) => self.given_up(token)?,
-            Order::Stop { token, grace_ms } => self.runs.stop(token, grace_ms, &self.keepers, now),
-            Order::Kill { token } => self.runs.kill(token, now),
+            Order::Stop { token, grace_ms } => self.stop(token, Some(grace_ms))?,
+            Order::Kill { token } => self.stop(token, None)?,
+            Order::Keep { keep_ms } => (self.kept.keep_ms, self.handover) = (keep_ms, Some(frames::take_pair(fds)?)),
+            Order::Kept(order) => return self.obey_kept(order),
             Order::Revoke { token } => self.revoke(token)?,
             Order::SetLease { permit_end_boot_ms, lease_end_boot_ms } => {
                 self.permit_end_boot_ms = permit_end_boot_ms;
@@ -115,6 +126,62 @@ impl Supervisor {
             Order::Shutdown => return Ok(Next::Shutdown),
         }
         Ok(Next::Continue)
+    }
+
+    /// Follows an order about kept runs, from its own agent or a later one. None of them starts anything.
+    pub fn obey_kept(&mut self, order: KeptOrder) -> io::Result<Next> {
+        match order {
+            KeptOrder::Take { keep_ms } => {
+                self.kept.keep_ms = self.kept.keep_ms.min(keep_ms);
+                self.kept.runs.values_mut().for_each(Entry::taken);
+            }
+            KeptOrder::Lease { end_boot_ms, keep_ms } => {
+                (self.lease_end_boot_ms, self.is_lease_end_handled, self.kept.keep_ms) = (end_boot_ms, false, keep_ms);
+            }
+            KeptOrder::Stop { run, grace_ms, why } => {
+                if let Some((token, entry)) = self.kept.find(run) {
+                    entry.stopping(why);
+                    self.stop(token, Some(grace_ms))?;
+                }
+            }
+            KeptOrder::Release { run } => {
+                if let Some((token, _)) = self.kept.find(run) {
+                    self.kept.remove(token);
+                    self.stop(token, None)?;
+                }
+            }
+            KeptOrder::Suspend { run, mask, output } => {
+                if let Some((_, entry)) = self.kept.find(run) {
+                    entry.suspend(mask, output);
+                }
+            }
+            KeptOrder::Leave => return Ok(Next::Leave),
+            KeptOrder::Shutdown => return Ok(Next::Shutdown),
+        }
+        Ok(Next::Continue)
+    }
+
+    /// Kills the runs that have not become their commands, because nothing may start without an agent. Returns whether any run is kept.
+    pub fn retire(&mut self) -> io::Result<bool> {
+        self.settle()?;
+        let starting: Vec<u64> = self.kept.runs.iter().filter(|(_, entry)| !entry.has_started()).map(|(token, _)| *token).collect();
+        for token in starting {
+            self.kept.remove(token);
+            self.stop(token, None)?;
+        }
+        self.handle_due()?;
+        Ok(!self.kept.runs.is_empty())
+    }
+
+    /// Stops a run. Without a grace, kills it.
+    fn stop(&mut self, token: u64, grace_ms: Option<u64>) -> io::Result<()> {
+        match grace_ms {
+            // A start that hangs needs no grace.
+            _ if self.starts.give_up(token) => self.given_up(token)?,
+            Some(grace_ms) => self.runs.stop(token, grace_ms, &self.keepers, boottime_ms()),
+            None => self.runs.kill(token, boottime_ms()),
+        }
+        Ok(())
     }
 
     /// Checks and starts in one step (PROTOCOL E3).
@@ -271,6 +338,7 @@ impl Supervisor {
         let now = boottime_ms();
         if !self.is_lease_end_handled && now > self.lease_end_boot_ms {
             self.is_lease_end_handled = true;
+            self.kept.runs.values_mut().filter(|entry| entry.ends_with_lease).for_each(|entry| entry.stopping(Ending::LeaseOver));
             self.runs.stop_marked(&self.keepers, now);
         }
         self.runs.look(&self.keepers, now);

@@ -9,6 +9,8 @@
 
 use std::io;
 
+use serde::{Deserialize, Serialize};
+
 use crate::agent::runs::Captured;
 use crate::model::{OutputPart, RunId, Stream};
 use crate::rpc::services::wire::{INLINE_OUTPUT_BYTES_MAX, OutputPage};
@@ -29,10 +31,54 @@ pub struct Output {
     error: Option<String>,
 }
 
+/// The facts about an output that its file does not have. They go from one process of the worker to the next.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub struct Suspended {
+    total: u64,
+    error: Option<String>,
+}
+
 impl Output {
     pub fn new(run: RunId, bytes_max: u64) -> Output {
         let keep = Keep::half_and_half(bytes_max);
         Output { run, keep, total: 0, stored: 0, pending: Batch::default(), flushed: 0, file: None, error: None }
+    }
+
+    /// Writes everything to the file, for the next process of the worker.
+    pub fn suspend(mut self, spool: &mut Spool) -> Suspended {
+        self.seal_or_lose(spool);
+        Suspended { total: self.total, error: self.error }
+    }
+
+    /// Continues the file of an earlier process, and adds the parts that the guardian has read since. Their offsets begin at 0.
+    pub fn resume(spool: &mut Spool, run: RunId, bytes_max: u64, before: Suspended, backlog: &[OutputPart]) -> Output {
+        let file = SpoolFile::recover(&spool.path(run), run).ok();
+        match &file {
+            Some(file) => spool.hold_file(file.disk_bytes()),
+            None => spool.remove(run, 0),
+        }
+        let stored = file.as_ref().map_or(0, SpoolFile::end);
+        let damage = (stored < before.total && bytes_max > 0).then(|| format!("output after byte {stored} was lost: its file is damaged"));
+        let (total, error) = (before.total.max(stored), before.error.or(damage));
+        let mut output = Output { total, stored, pending: Batch::at(stored), file, error, ..Output::new(run, bytes_max) };
+        for part in backlog {
+            if total + part.offset > output.total {
+                output.total = total + part.offset;
+                output.seal_or_lose(spool);
+                if output.error.is_none() && bytes_max > 0 {
+                    (output.stored, output.pending) = (output.total, Batch::at(output.total));
+                }
+            }
+            output.push(spool, part.stream, &part.bytes);
+        }
+        output.flush(spool);
+        output
+    }
+
+    fn seal_or_lose(&mut self, spool: &mut Spool) {
+        if let Err(error) = self.seal(spool) {
+            self.error.get_or_insert(format!("output after byte {} was lost: {error}", self.pending.offset));
+        }
     }
 
     /// The end offset of the readable output.
@@ -105,9 +151,8 @@ impl Output {
                 Ok(page) => captured.inline = Some(page.parts),
                 Err(error) => self.lose_all(&error),
             }
-        } else if let Err(error) = self.seal(spool) {
-            self.error.get_or_insert(format!("output after byte {} was lost: {error}", self.pending.offset));
-            captured.is_truncated = true;
+        } else {
+            self.seal_or_lose(spool);
         }
         if let Some(file) = self.file.take() {
             if captured.inline.is_some() || file.end() == 0 {
@@ -257,6 +302,31 @@ mod tests {
                 return parts;
             }
             from = page.next;
+        }
+    }
+
+    #[test]
+    fn restarts_change_nothing_in_an_output() {
+        let lengths = [0, 10, 400_000];
+        for (bytes_max, case) in [0, 100, 150_000].into_iter().flat_map(|max| (0..9).map(move |case| (max, case))) {
+            let dir = tempfile::tempdir().unwrap();
+            let mut spool = Spool::open(dir.path().into(), u64::MAX, 0).unwrap();
+            let mut output = Output::new(RUN, bytes_max.into());
+            let (attended, away) = (lengths[case / 3], lengths[case % 3]);
+            for _ in 0..2 {
+                push(&mut output, &mut spool, [attended]);
+                let mut backlog = crate::agent::output::backlog::Backlog::new(bytes_max);
+                backlog.push(Stream::Stdout, &(output.total..).take(away).map(byte).collect::<Vec<_>>());
+                let parts: Vec<_> =
+                    backlog.segments().map(|(offset, stream, bytes)| OutputPart { offset, stream, bytes: bytes.into() }).collect();
+                assert!(parts.iter().map(|part| part.bytes.len()).sum::<usize>() <= bytes_max as usize + 3 * BATCH_BYTES);
+                let suspended = output.suspend(&mut spool);
+                output = Output::resume(&mut spool, RUN, bytes_max.into(), suspended, &parts);
+            }
+            let (keep, captured, total) = (output.keep, output.finish(&mut spool), 2 * (attended + away));
+            assert_eq!((captured.bytes, captured.error), (total as u64, None));
+            let parts = captured.inline.unwrap_or_else(|| read_spooled(&spool.path(RUN), RUN, 0, u64::MAX).unwrap().parts);
+            check(&parts, &vec![Stream::Stdout; total], keep);
         }
     }
 

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::io;
 use std::os::fd::OwnedFd;
+use std::sync::Arc;
 
 use rustix::event::{Timespec, epoll};
 use rustix::fs::{Mode, fchmod};
@@ -29,9 +30,24 @@ pub enum Event<'a> {
     Closed(Token),
 }
 
+/// The reading end of a pipe.
+struct Pipe {
+    fd: OwnedFd,
+    /// The epoll set, if a guardian has this end, too. Closing it then does not remove it from the set.
+    shared_in: Option<Arc<AsyncFd<OwnedFd>>>,
+}
+
+impl Drop for Pipe {
+    fn drop(&mut self) {
+        if let Some(set) = &self.shared_in {
+            let _ = epoll::delete(set.get_ref(), &self.fd);
+        }
+    }
+}
+
 pub struct Capture {
-    epoll: AsyncFd<OwnedFd>,
-    pipes: HashMap<Token, [Option<OwnedFd>; 2]>,
+    epoll: Arc<AsyncFd<OwnedFd>>,
+    pipes: HashMap<Token, [Option<Pipe>; 2]>,
     buffer: Box<[u8]>,
     ready: Vec<epoll::Event>,
 }
@@ -39,24 +55,32 @@ pub struct Capture {
 impl Capture {
     /// Must be called in a runtime with IO.
     pub fn new() -> io::Result<Capture> {
-        let epoll = readiness::watch(epoll::create(epoll::CreateFlags::CLOEXEC)?)?;
+        let epoll = Arc::new(readiness::watch(epoll::create(epoll::CreateFlags::CLOEXEC)?)?);
         Ok(Capture { epoll, pipes: HashMap::new(), buffer: vec![0; READ_BYTES].into_boxed_slice(), ready: Vec::with_capacity(READS_MAX) })
     }
 
-    /// Opens the two pipes of a run. Returns the command's ends: standard output and standard error.
-    pub fn open(&mut self, token: Token) -> io::Result<[OwnedFd; 2]> {
+    /// Opens the two pipes of a run. Returns the command's ends: standard output and standard error. If `is_shared`, also returns
+    /// copies of the reading ends.
+    pub fn open(&mut self, token: Token, is_shared: bool) -> io::Result<([OwnedFd; 2], Option<[OwnedFd; 2]>)> {
         let (stdout, stdout_end) = pipe_with(PipeFlags::CLOEXEC)?;
         let (stderr, stderr_end) = pipe_with(PipeFlags::CLOEXEC)?;
-        for (pipe, stream) in [(&stdout, Stream::Stdout), (&stderr, Stream::Stderr)] {
-            let key = epoll::EventData::new_u64(token << 1 | u64::from(stream == Stream::Stderr));
-            epoll::add(self.epoll.get_ref(), pipe, key, epoll::EventFlags::IN)?;
-        }
         // A command of another user opens the pipes again through `/dev/stdout` and `/dev/stderr`. No other process can reach them there.
         for end in [&stdout_end, &stderr_end] {
             fchmod(end, Mode::from_raw_mode(0o666))?;
         }
-        self.pipes.insert(token, [Some(stdout), Some(stderr)]);
-        Ok([stdout_end, stderr_end])
+        let copies = if is_shared { Some([stdout.try_clone()?, stderr.try_clone()?]) } else { None };
+        self.watch(token, [stdout, stderr], is_shared)?;
+        Ok(([stdout_end, stderr_end], copies))
+    }
+
+    /// Reads these pipes from now on.
+    pub fn watch(&mut self, token: Token, pipes: [OwnedFd; 2], is_shared: bool) -> io::Result<()> {
+        let pipes = pipes.map(|fd| Pipe { fd, shared_in: is_shared.then(|| self.epoll.clone()) });
+        for (index, pipe) in (0..).zip(&pipes) {
+            epoll::add(self.epoll.get_ref(), &pipe.fd, epoll::EventData::new_u64(token << 1 | index), epoll::EventFlags::IN)?;
+        }
+        self.pipes.insert(token, pipes.map(Some));
+        Ok(())
     }
 
     /// Stops reading the pipes of a run. There will be no `Closed` event.
@@ -103,7 +127,7 @@ impl Capture {
             let mut left = 1024 * 1024 / READ_BYTES;
             while let Some(pipe) = self.pipes.get(&token).and_then(|pipes| pipes[index].as_ref())
                 && left > 0
-                && rustix::io::ioctl_fionread(pipe)? > 0
+                && rustix::io::ioctl_fionread(&pipe.fd)? > 0
             {
                 read_pipe(&mut self.pipes, &mut self.buffer, token, stream, epoll::EventFlags::IN, &mut handle)?;
                 left -= 1;
@@ -115,7 +139,7 @@ impl Capture {
 
 /// Reads a pipe that epoll reported, so the read does not block. Reads again to notice the end, if all writers are gone.
 fn read_pipe(
-    pipes: &mut HashMap<Token, [Option<OwnedFd>; 2]>,
+    pipes: &mut HashMap<Token, [Option<Pipe>; 2]>,
     buffer: &mut [u8],
     token: Token,
     stream: Stream,
@@ -126,7 +150,7 @@ fn read_pipe(
     let end = &mut ends[usize::from(stream == Stream::Stderr)];
     let Some(pipe) = end else { return Ok(()) };
     loop {
-        match rustix::io::read(&*pipe, &mut *buffer) {
+        match rustix::io::read(&pipe.fd, &mut *buffer) {
             Ok(0) => {
                 *end = None;
                 if ends.iter().all(Option::is_none) {
@@ -141,6 +165,7 @@ fn read_pipe(
                     return Ok(());
                 }
             }
+            Err(rustix::io::Errno::AGAIN) => return Ok(()),
             Err(rustix::io::Errno::INTR) => {}
             Err(error) => return Err(error.into()),
         }

@@ -5,6 +5,8 @@
 
 use std::sync::{Arc, OnceLock};
 
+use serde::{Deserialize, Serialize};
+
 use crate::model::Stream;
 
 const MASK: &[u8] = b"***";
@@ -29,18 +31,39 @@ pub fn in_order(secrets: &[String]) -> Vec<Vec<u8>> {
 
 pub struct Mask {
     secrets: Secrets,
-    /// For each stream, the bytes that may be the beginning of a secret.
+    pub state: MaskState,
+}
+
+/// The state of a mask for each stream. It moves with the pipes between worker and guardian.
+#[derive(Clone, Default, Debug, Serialize, Deserialize)]
+pub struct MaskState {
+    /// The bytes that may be the beginning of a secret.
     held: [Vec<u8>; 2],
+    /// Output was lost, so the next bytes may be the end of a secret.
+    is_after_gap: [bool; 2],
+}
+
+impl MaskState {
+    pub const AFTER_GAP: MaskState = MaskState { held: [Vec::new(), Vec::new()], is_after_gap: [true; 2] };
 }
 
 impl Mask {
     pub fn new(secrets: Secrets) -> Mask {
-        Mask { secrets, held: Default::default() }
+        Mask { secrets, state: MaskState::default() }
+    }
+
+    /// Continues the work of another process. None if there is nothing to mask.
+    pub fn resume(secrets: Vec<Vec<u8>>, state: MaskState) -> Option<Mask> {
+        (!secrets.is_empty()).then(|| Mask { secrets: Arc::new(secrets.into()), state })
+    }
+
+    pub fn secrets(&self) -> Vec<Vec<u8>> {
+        self.secrets.get().cloned().unwrap_or_default()
     }
 
     /// Adds output. Returns the part that can be shown now.
     pub fn push(&mut self, stream: Stream, bytes: &[u8]) -> Vec<u8> {
-        self.held[index(stream)].extend_from_slice(bytes);
+        self.state.held[index(stream)].extend_from_slice(bytes);
         self.take(stream, false)
     }
 
@@ -51,10 +74,21 @@ impl Mask {
 
     fn take(&mut self, stream: Stream, is_end: bool) -> Vec<u8> {
         let secrets = self.secrets.get().map_or(&[][..], Vec::as_slice);
-        let held = &mut self.held[index(stream)];
+        let held = &mut self.state.held[index(stream)];
         let (mut shown, mut at) = (Vec::with_capacity(held.len()), 0);
+        if self.state.is_after_gap[index(stream)] {
+            let ends = secrets.iter().flat_map(|secret| (0..secret.len()).map(|cut| &secret[cut..]));
+            if !is_end && ends.clone().any(|end| end.len() > held.len() && end.starts_with(held)) {
+                return shown;
+            }
+            self.state.is_after_gap[index(stream)] = false;
+            if let Some(length) = ends.filter(|end| held.starts_with(end)).map(<[u8]>::len).max() {
+                shown.extend_from_slice(MASK);
+                at = length;
+            }
+        }
         while let Some(rest) = held.get(at..).filter(|rest| !rest.is_empty()) {
-            let mut alike = secrets.iter().filter(|secret| secret[0] == rest[0]);
+            let mut alike = secrets.iter().filter(|secret| secret.first() == rest.first());
             if !is_end && alike.clone().any(|secret| secret.len() > rest.len() && secret.starts_with(rest)) {
                 break;
             }
@@ -95,6 +129,15 @@ mod tests {
             let mut shown: Vec<u8> = text.as_bytes().chunks(size).flat_map(|piece| mask.push(Stream::Stdout, piece)).collect();
             shown.extend(mask.finish(Stream::Stdout));
             assert_eq!(String::from_utf8(shown).unwrap(), "a *** b *** hunt ****** hunte", "in pieces of {size}");
+        }
+    }
+
+    #[test]
+    fn the_end_of_a_secret_is_masked_after_a_gap() {
+        for (cut, size) in (0..7).flat_map(|cut| (1..9).map(move |size| (cut, size))) {
+            let mut mask = Mask { state: MaskState::AFTER_GAP, ..mask(&["hunter2"]) };
+            let shown: Vec<u8> = b"hunter2 er2 hunter2"[cut..].chunks(size).flat_map(|piece| mask.push(Stream::Stdout, piece)).collect();
+            assert_eq!(shown, b"*** er2 ***");
         }
     }
 

@@ -53,10 +53,26 @@ pub struct Granted {
 }
 
 /// How a main process ended.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Exit {
     Code(i32),
     Signal(i32),
+}
+
+/// A limit that a run has reached.
+#[derive(Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Limit {
+    Memory,
+    Processes,
+}
+
+impl Limit {
+    pub(crate) fn error(self) -> &'static str {
+        match self {
+            Limit::Memory => "it exceeded `memory_max_bytes`",
+            Limit::Processes => "it exceeded `processes_max`",
+        }
+    }
 }
 
 /// The reason why a start failed.
@@ -106,7 +122,7 @@ pub struct Captured {
 }
 
 /// The reason why a running command was stopped.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Ending {
     TimedOut,
     Cancelled(Reason),
@@ -114,6 +130,12 @@ pub enum Ending {
     Drained,
     /// The lease has lapsed, and another worker may have started a new attempt (PROTOCOL D2).
     LeaseOver,
+    /// The run was kept, but no worker came in time (PROTOCOL E6).
+    NotTakenOver,
+    /// The run was kept, and the ledger has closed it meanwhile.
+    GivenUp,
+    /// The run was kept, and somebody has killed its guardian.
+    GuardianLost,
 }
 
 impl Ending {
@@ -122,13 +144,30 @@ impl Ending {
             Ending::TimedOut => (RunState::TimedOut, None),
             Ending::Cancelled(reason) => (RunState::Cancelled, Some(reason)),
             Ending::Drained => (RunState::Lost, Some(Reason::Drained)),
-            Ending::LeaseOver => (RunState::Lost, Some(Reason::WorkerLost)),
+            Ending::NotTakenOver | Ending::GuardianLost => (RunState::Lost, Some(Reason::WorkerRestarted)),
+            Ending::LeaseOver | Ending::GivenUp => (RunState::Lost, Some(Reason::WorkerLost)),
         }
     }
 
     /// An explanation, if state and reason of the run are not enough.
     pub(super) fn error(self) -> Option<String> {
-        (self == Ending::Drained).then(|| "the worker was stopped while the command was running".to_owned())
+        match self {
+            Ending::Drained => Some("the worker was stopped while the command was running".to_owned()),
+            Ending::NotTakenOver | Ending::GivenUp | Ending::GuardianLost => Some(format!("the command was stopped: {}", self.cause())),
+            Ending::TimedOut | Ending::Cancelled(_) | Ending::LeaseOver => None,
+        }
+    }
+
+    pub(crate) fn cause(self) -> &'static str {
+        match self {
+            Ending::TimedOut => "it has reached `timeout_s`",
+            Ending::Cancelled(reason) => reason.name(),
+            Ending::Drained => "the worker is stopping",
+            Ending::LeaseOver => "the worker has lost its lease",
+            Ending::NotTakenOver => "its worker did not return within --keep-runs-s",
+            Ending::GivenUp => "the run was given up while its worker was away",
+            Ending::GuardianLost => "the guardian process that kept it has died",
+        }
     }
 }
 

@@ -16,9 +16,11 @@
 //!
 //! - `events`: the types of events, actions and journal records.
 //! - The table handles `orders` of the leader, its `sessions`, and the `progress` of runs.
+//! - `kept`: runs that have outlived the last process of the worker.
 //! - `queue`: runs that wait. `remains`: processes that keep a run open. `tombstones`: runs that have left the table.
 
 mod events;
+mod kept;
 mod orders;
 mod progress;
 mod queue;
@@ -34,7 +36,8 @@ use std::sync::Arc;
 use crate::model::{ClusterId, Epoch, OutputPart, RunId, SessionId, UnixMs, Usage};
 use crate::rpc::services::wire::{HeldPhase, HeldRun};
 
-pub use events::{Action, Captured, Ended, Ending, Exit, Granted, Hang, Launch, Now, Record, SpawnFailure, Token};
+pub use events::{Action, Captured, Ended, Ending, Exit, Granted, Hang, Launch, Limit, Now, Record, SpawnFailure, Token};
+pub use kept::{KeptEvent, KeptJob};
 use queue::Queue;
 use remains::Remains;
 pub use sessions::Claims;
@@ -90,6 +93,10 @@ pub struct Runs {
     /// Runs that the journal does not mention have not started in this session or the last one (PROTOCOL E1).
     journal_is_whole: bool,
     drain: Drain,
+    /// How long commands outlive this worker.
+    keep_ms: u64,
+    /// Kept runs that the ledger may have closed. The next session settles that.
+    unconfirmed: BTreeSet<RunId>,
     /// The reason why stages are declined.
     trouble: Option<Arc<str>>,
 
@@ -155,6 +162,8 @@ struct Waiting {
 struct Live {
     token: Token,
     waited: Waiting,
+    /// An earlier guardian has the processes.
+    is_kept: bool,
     process: Option<Process>,
     /// Set while the start hangs.
     hang: Option<Hang>,
@@ -196,6 +205,8 @@ impl Runs {
             recorded_up_to: 0,
             journal_is_whole: true,
             drain: Drain::No,
+            keep_ms: 0,
+            unconfirmed: BTreeSet::new(),
             trouble: None,
             held: BTreeMap::new(),
             queue: Queue::default(),

@@ -170,7 +170,7 @@ impl Runs {
         let is_lease_over = now.boot_us >= self.lease_end_us;
         let Some((_, _, live)) = self.live(token) else { return };
         // The guardian has its own clock, and may stop the run before this process notices that the lease has lapsed.
-        if is_lease_over && live.ends_with_lease() && live.exit.is_none() && matches!(exit, Exit::Signal(_)) {
+        if is_lease_over && !live.is_kept && live.ends_with_lease() && live.exit.is_none() && matches!(exit, Exit::Signal(_)) {
             live.ending.get_or_insert(Ending::LeaseOver);
         }
         live.exit.get_or_insert((exit, at));
@@ -386,10 +386,11 @@ impl Runs {
 }
 
 impl Live {
-    fn new(token: Token, waited: super::Waiting) -> Live {
+    pub(super) fn new(token: Token, waited: super::Waiting) -> Live {
         Live {
             token,
             waited,
+            is_kept: false,
             process: None,
             hang: None,
             time_out_at_us: None,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::model::limits::SESSION_LEASE_MS;
 use crate::model::{ClusterId, Epoch, Origin, RunId, SessionId};
-use crate::rpc::services::wire::{Refusal, RunRef};
+use crate::rpc::services::wire::{Keeping, Refusal, RunRef};
 use crate::testing::mutation::{self, Mutation};
 
 use super::{Action, Ended, Ending, Granted, Held, Now, Phase, Record, Runs};
@@ -20,6 +20,7 @@ pub struct Claims {
     pub adopted: Vec<RunRef>,
     pub to_report: Vec<RunRef>,
     pub journal_is_whole: bool,
+    pub keeping: Option<Keeping>,
 }
 
 impl Runs {
@@ -34,7 +35,8 @@ impl Runs {
             }
         }
         let is_bound = |run: &RunId| matches!(self.held.get(run), Some(Held { phase: Phase::Live(live), .. }) if live.ends_with_lease());
-        for run in self.tokens.values().copied().filter(is_bound).collect::<Vec<_>>() {
+        // A kept run lives on the lease of the last process until a session opens.
+        for run in self.tokens.values().copied().filter(|run| is_bound(run) && !self.unconfirmed.contains(run)).collect::<Vec<_>>() {
             self.stop(run, Ending::LeaseOver, u64::MAX);
         }
     }
@@ -76,6 +78,7 @@ impl Runs {
                 log::warn!("session {given} has ended; registering again");
                 self.lapse(now);
             }
+            Refusal::RunsClosed(ref closed) => return self.kill_closed(closed),
             _ => return false,
         }
         true
@@ -94,6 +97,7 @@ impl Runs {
         for (run, held) in &self.held {
             let of = RunRef { run: *run, epoch: held.epoch };
             let origin = match &held.phase {
+                Phase::Live(live) if live.is_kept && mutation::is(Mutation::KeptRunNotNamed) => continue,
                 Phase::Live(live) => {
                     claims.adopted.push(of);
                     &live.waited.launch.origin
@@ -108,6 +112,8 @@ impl Runs {
                 claims.strangers.push((of, Origin::clone(origin)));
             }
         }
+        let kept: Vec<RunRef> = claims.adopted.iter().copied().filter(|of| self.unconfirmed.contains(&of.run)).collect();
+        claims.keeping = (self.keep_ms > 0 || !kept.is_empty()).then_some(Keeping { keep_ms: self.keep_ms, kept });
         claims
     }
 
@@ -116,6 +122,7 @@ impl Runs {
         let Granted { ledger, session, term, .. } = *grant;
         (self.cluster, self.ledger, self.session) = (Some(cluster), ledger, Some(session));
         self.missed = None;
+        self.unconfirmed.clear();
         self.holds_foreign_runs = false;
         self.journal_is_whole = true;
         self.see_term(term);

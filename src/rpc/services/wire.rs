@@ -66,6 +66,9 @@ pub enum Refusal {
     /// The cluster has another ledger, and one side does not know about it yet (PROTOCOL C7).
     #[error("this is ledger {ours} of the cluster, not {theirs}")]
     OtherLedger { ours: u64, theirs: u64 },
+    /// For a request to open a session with `Keeping::kept`. The worker kills these runs, and retries (PROTOCOL E6).
+    #[error("{} kept runs were given up while the worker was away", .0.len())]
+    RunsClosed(Vec<RunId>),
 }
 
 fn known_leader(leader: &Option<NodeId>, address: &Option<String>) -> String {
@@ -244,6 +247,18 @@ pub struct OpenSession {
     pub journal_is_whole: bool,
     /// Those runs in `adopted` and `to_report` that an earlier ledger has started, because this ledger does not know them (PROTOCOL C7).
     pub strangers: Vec<(RunRef, Origin)>,
+    /// The request is the end of its frame, so older controllers ignore this field.
+    #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
+    pub keeping: Option<Keeping>,
+}
+
+/// The part of a request for a session that concerns `--keep-runs-s`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Keeping {
+    /// How long commands outlive the worker (PROTOCOL D3).
+    pub keep_ms: u64,
+    /// Those runs in `adopted` that have outlived its last process (PROTOCOL E6).
+    pub kept: Vec<RunRef>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

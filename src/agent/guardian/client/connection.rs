@@ -54,7 +54,9 @@ impl Connection {
         }
         let Connection { shared, notices, waiting, .. } = self;
         shared.forsake();
-        reap(child).await;
+        if !shared.is_leaving() {
+            reap(child).await;
+        }
         shared.gone.send_replace(true);
         let lost = (!shared.is_shutting_down()).then_some(Notice::GuardianLost);
         for notice in waiting.into_iter().chain(lost) {

@@ -16,8 +16,9 @@ use tokio::net::UnixStream;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 
 use crate::agent::guardian::frames::{self, FRAME_BYTES_MAX, Outbox};
+use crate::agent::guardian::handover::KeptOrder;
 use crate::agent::guardian::messages::{End, Hang, Limit, Order, Refusal, SpawnOrder};
-use crate::model::{JobSpec, Usage};
+use crate::model::{JobSpec, RunId, Usage};
 use crate::os::clock::Moment;
 use crate::os::lock::Locked;
 
@@ -49,6 +50,14 @@ pub struct Spawn {
     /// The time between SIGTERM and SIGKILL if the lease has lapsed. Processes that outlive the main process have this time before their
     /// SIGTERM, too. If the agent stops a run, it sends its own grace.
     pub kill_grace_ms: u64,
+}
+
+/// The guardian needs this to keep a run without the agent.
+pub(in crate::agent) struct Keep {
+    pub run: RunId,
+    pub secrets: Vec<Vec<u8>>,
+    /// The reading ends of standard output and standard error.
+    pub pipes: [OwnedFd; 2],
 }
 
 /// A process that was started.
@@ -121,10 +130,15 @@ impl Guardian {
     /// Starts a process, unless the permit, `not_after` or a revoke forbids it at the moment of the start (PROTOCOL E3). If the future is
     /// dropped, the run is killed.
     pub async fn spawn(&self, spawn: Spawn) -> Result<Spawned, SpawnError> {
+        self.spawn_with(spawn, None).await
+    }
+
+    pub(in crate::agent) async fn spawn_with(&self, spawn: Spawn, keep: Option<Keep>) -> Result<Spawned, SpawnError> {
         let shared = &self.owner.shared;
-        let turn = shared.window.clone().acquire_owned().await.map_err(|_| SpawnError::Lost)?;
+        let pairs_of_fds = 1 + u32::from(keep.is_some());
+        let turn = shared.window.clone().acquire_many_owned(pairs_of_fds).await.map_err(|_| SpawnError::Lost)?;
         let token = spawn.token;
-        let answer = shared.send_spawn(spawn, turn)?;
+        let answer = shared.send_spawn(spawn, keep, turn)?;
         let mut unclaimed = Unclaimed { shared, token, is_armed: true };
         let answer = answer.await;
         unclaimed.is_armed = false;
@@ -186,9 +200,23 @@ impl Guardian {
 
     /// Stops the guardian after all runs have ended. Kills those that still run. Waits for its end, up to a limit.
     pub async fn shutdown(self) {
+        self.end(Order::Shutdown).await;
+    }
+
+    pub(in crate::agent) fn order_kept(&self, order: KeptOrder) {
+        self.owner.shared.order(&Order::Kept(order));
+    }
+
+    /// Leaves the runs to the guardian. Waits until it has read all orders, up to a limit.
+    pub(in crate::agent) async fn leave(self) {
+        self.owner.shared.lock().is_leaving = true;
+        self.end(Order::Kept(KeptOrder::Leave)).await;
+    }
+
+    async fn end(self, last: Order<'_>) {
         let shared = self.owner.shared.clone();
         shared.lock().is_shutting_down = true;
-        shared.order(&Order::Shutdown);
+        shared.order(&last);
         let mut gone = shared.gone.subscribe();
         if tokio::time::timeout(SHUTDOWN_WAIT, gone.wait_for(|gone| *gone)).await.is_err() {
             log::warn!("the guardian did not end within {} s, because a command that it started does not end", SHUTDOWN_WAIT.as_secs());
@@ -245,6 +273,8 @@ pub(super) struct State {
     /// The connection closes, and sends nothing more.
     is_closed: bool,
     is_shutting_down: bool,
+    /// The guardian outlives the connection.
+    is_leaving: bool,
 }
 
 struct PendingSpawn {
@@ -311,8 +341,14 @@ impl GuardianLink {
         self.lock().is_closed
     }
 
-    fn send_spawn(&self, spawn: Spawn, turn: OwnedSemaphorePermit) -> Result<oneshot::Receiver<Result<Spawned, SpawnError>>, SpawnError> {
+    fn send_spawn(
+        &self,
+        spawn: Spawn,
+        keep: Option<Keep>,
+        turn: OwnedSemaphorePermit,
+    ) -> Result<oneshot::Receiver<Result<Spawned, SpawnError>>, SpawnError> {
         let (answer, answered) = oneshot::channel();
+        let (keep, pipes) = keep.map(|keep| ((keep.run, keep.secrets), keep.pipes)).unzip();
         let order = Order::Spawn(Box::new(SpawnOrder {
             token: spawn.token,
             spec: Cow::Borrowed(&spawn.spec),
@@ -320,6 +356,7 @@ impl GuardianLink {
             not_after_boot_ms: spawn.not_after_boot_ms,
             kill_on_lease_end: spawn.kill_on_lease_end,
             kill_grace_ms: spawn.kill_grace_ms,
+            keep,
         }));
         let mut state = self.lock();
         if state.is_closed {
@@ -329,7 +366,7 @@ impl GuardianLink {
             return Err(SpawnError::TokenInUse);
         }
         frames::append(&mut state.out.bytes, &order).map_err(|_| SpawnError::TooLarge)?;
-        state.out.fds.extend([spawn.stdout, spawn.stderr]);
+        state.out.fds.extend([spawn.stdout, spawn.stderr].into_iter().chain(pipes.into_iter().flatten()));
         state.spawns.insert(spawn.token, PendingSpawn { answer, turn: Some(turn) });
         self.send(state);
         Ok(answered)
@@ -369,6 +406,10 @@ impl GuardianLink {
         let mut state = self.lock();
         state.leases_unanswered = state.leases_unanswered.saturating_sub(1);
         state.unanswered_since = (state.leases_unanswered > 0).then(Instant::now);
+    }
+
+    pub fn is_leaving(&self) -> bool {
+        self.lock().is_leaving
     }
 
     pub fn is_shutting_down(&self) -> bool {

@@ -185,6 +185,13 @@ impl Launched {
         }
     }
 
+    /// Lets the guardian outlive this process. The descriptors come from `Predecessors::register`.
+    pub(in crate::agent) fn keep(&self, keep_ms: u64, fds: [OwnedFd; 2]) -> io::Result<()> {
+        let mut orders = Outbox::of(&Order::Keep { keep_ms })?;
+        orders.fds.extend(fds);
+        orders.send(self.link.as_fd())
+    }
+
     /// Waits for the first report, up to a limit.
     fn is_ready(&mut self, wait_max: Duration) -> io::Result<bool> {
         match self.report(wait_max)? {

@@ -181,6 +181,12 @@ fn parse(stat: &[u8]) -> Option<Process> {
     Some(Process { pid, name, is_dead, parent, group, session, threads, start_time_ticks })
 }
 
+/// Whether there is a process with this id and this name in `ps`.
+pub(crate) fn has_name(pid: i32, name: &std::ffi::CStr) -> bool {
+    let is_named = std::fs::read(format!("/proc/{pid}/comm")).is_ok_and(|found| found.trim_ascii_end() == name.to_bytes());
+    is_named && process(pid).is_some_and(|process| !process.is_dead)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,6 +9,8 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::agent::guardian::SUPERVISOR_NAME;
+use crate::agent::guardian::descendants::proc_table::{self, has_name};
 use crate::agent::guardian::messages::{Enforced, Limit};
 use crate::model::JobSpec;
 
@@ -38,8 +40,14 @@ impl Cgroups {
         let own = fs::read_to_string("/proc/self/cgroup").ok()?;
         let path = own.lines().find_map(|line| line.strip_prefix("0::/"))?;
         let (guardian, server) = (std::process::id(), rustix::process::getppid()?.as_raw_nonzero().get().unsigned_abs());
+        let supervisor =
+            proc_table::process(server.cast_signed()).map(|server| server.parent).filter(|pid| has_name(*pid, SUPERVISOR_NAME));
+        let mut root = Path::new(MOUNT).join(path);
+        if supervisor.is_some() && root.ends_with(SERVER) {
+            root.pop(); // An earlier guardian has moved the supervisor.
+        }
         // In a container, process 1 may be an init process that starts the server.
-        Cgroups::take(Path::new(MOUNT).join(path), &[guardian, server, 1])
+        Cgroups::take(root, &[guardian, server, 1, supervisor.map_or(1, i32::cast_unsigned)])
     }
 
     /// Uses this group if only the server is in it, and if it can limit something.
@@ -70,7 +78,8 @@ impl Cgroups {
             return Ok(None);
         }
         self.occupied.retain(|dir| fs::remove_dir(dir).is_err());
-        let dir = self.root.join(format!("run-{token}"));
+        // An earlier guardian may keep a run with the same token.
+        let dir = self.root.join(format!("run-{}-{token}", std::process::id()));
         let _ = fs::remove_dir(&dir); // It may remain from an earlier process.
         fs::create_dir(&dir)?;
         let make = || {
@@ -163,10 +172,10 @@ mod tests {
         assert_eq!((groups.enforced(), read("server/cgroup.procs").as_str()), (Enforced { memory: true, cpu: true, processes: true }, "8"));
         assert!(groups.group(1, &JobSpec::new("a", "@daily", "true")).unwrap().is_none());
         let group = groups.group(2, &limited()).unwrap().unwrap();
-        let limits =
-            ["memory.max", "memory.swap.max", "memory.oom.group", "cpu.max", "pids.max"].map(|file| read(&format!("run-2/{file}")));
+        let limits = ["memory.max", "memory.swap.max", "memory.oom.group", "cpu.max", "pids.max"]
+            .map(|file| read(&format!("run-{}-2/{file}", std::process::id())));
         assert_eq!(limits, ["67108864", "0", "1", "50000 100000", "9"]);
-        let event = |file: &str, text: &str| fs::write(root.path().join("run-2").join(file), text).unwrap();
+        let event = |file: &str, text: &str| fs::write(root.path().join(format!("run-{}-2", std::process::id())).join(file), text).unwrap();
         assert_eq!(group.exceeded(), None);
         event("pids.events", "max 3\n");
         assert_eq!(group.exceeded(), Some(Limit::Processes));

@@ -2,6 +2,7 @@
 //!
 //! A disk that does not respond must not block the guardian. So the starting child writes the file, as the run's user (`spawn`), and a
 //! thread removes it. The names begin with the identity of the lock file, so the next guardian finds the scripts that a crash has left.
+//! The id of their guardian follows, so it can leave those of kept runs alone.
 
 use std::collections::HashMap;
 use std::ffi::CString;
@@ -16,6 +17,9 @@ use std::time::Duration;
 
 use rustix::fs::{Access, Mode, OFlags};
 use rustix::process::Pid;
+
+use crate::agent::guardian::PROCESS_NAME;
+use crate::agent::guardian::descendants::proc_table::has_name;
 
 const NAME: &str = "chrono-flow-script";
 /// The places for the scripts of other users, who can't enter the data directory. The first one that is writable is used.
@@ -54,9 +58,14 @@ impl Scripts {
         let data_dir = std::fs::read_link(format!("/proc/self/fd/{}", lock.as_raw_fd()))?.with_file_name("");
         let shared = SHARED_PLACES.into_iter().find(|place| rustix::fs::access(*place, Access::WRITE_OK).is_ok());
         let shared = Path::new(shared.unwrap_or(SHARED_PLACES[0]));
+        let own = std::process::id().cast_signed();
+        let is_kept = |dir: &PathBuf| {
+            let guardian = dir.to_string_lossy().rsplit('-').nth(1).and_then(|pid| pid.parse().ok());
+            guardian.is_some_and(|pid| pid != own && has_name(pid, PROCESS_NAME))
+        };
         // The last guardian may have had other rules.
-        [&data_dir, shared].into_iter().for_each(|place| remove_all(&place.join(&name)));
-        let prefix = if has_other_users { shared } else { &data_dir }.join(name);
+        [&data_dir, shared].into_iter().flat_map(|place| find(&place.join(&name))).filter(|dir| !is_kept(dir)).for_each(|dir| remove(&dir));
+        let prefix = if has_other_users { shared } else { &data_dir }.join(format!("{name}{own}-"));
         let ((removals, dirs), (done, is_done)) = (mpsc::sync_channel::<PathBuf>(REMOVALS_MAX), mpsc::sync_channel(0));
         let all = prefix.clone();
         std::thread::Builder::new().name("scripts".into()).spawn(move || {
@@ -128,14 +137,18 @@ impl Script {
 
 /// Removes all directories of scripts whose paths begin with `prefix`.
 pub(crate) fn remove_all(prefix: &Path) {
+    find(prefix).iter().for_each(|dir| remove(dir));
+}
+
+fn find(prefix: &Path) -> Vec<PathBuf> {
     let (Some(place), Some(name)) =
         (prefix.parent(), prefix.file_name().filter(|name| name.as_encoded_bytes().starts_with(NAME.as_bytes())))
     else {
-        return;
+        return Vec::new();
     };
     let entries = std::fs::read_dir(place).into_iter().flatten().flatten();
     let ours = entries.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(name.as_encoded_bytes()));
-    ours.for_each(|entry| remove(&entry.path()));
+    ours.map(|entry| entry.path()).collect()
 }
 
 /// Removes a directory with everything that its run has put there. Does it as its owner: the guardian may have no right to enter it, or

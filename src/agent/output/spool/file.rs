@@ -149,6 +149,8 @@ impl SpoolFile {
         for region in 0..REGIONS {
             spool.scan(region, is_verified)?;
         }
+        let newest = (0..REGIONS).filter_map(|region| Some((spool.regions[region].batches.last()?.output_end(), region))).max();
+        spool.current = newest.map_or(HEAD, |(_, region)| region);
         Ok(spool)
     }
 
@@ -185,13 +187,13 @@ impl SpoolFile {
 
     /// Writes a batch that is still growing. The next write replaces it.
     pub fn write_open(&mut self, batch: &Batch) -> io::Result<()> {
-        self.put(&batch.encode()).map(|_| ())
+        self.put(batch.offset, &batch.encode()).map(|_| ())
     }
 
     /// Writes a complete batch.
     pub fn write(&mut self, batch: &Batch) -> io::Result<()> {
         let bytes = batch.encode();
-        let position = self.put(&bytes)?;
+        let position = self.put(batch.offset, &bytes)?;
         let mut header = [0; batch::HEADER_BYTES];
         header.copy_from_slice(&bytes[..batch::HEADER_BYTES]);
         let end = position + bytes.len() as u64;
@@ -202,8 +204,8 @@ impl SpoolFile {
     }
 
     /// Writes bytes at the position of the next batch. Returns that position.
-    fn put(&mut self, bytes: &[u8]) -> io::Result<u64> {
-        let position = self.place();
+    fn put(&mut self, offset: u64, bytes: &[u8]) -> io::Result<u64> {
+        let position = self.place(offset);
         let region = &mut self.regions[self.current];
         region.high_water = region.high_water.max(position + bytes.len() as u64);
         self.file.write_all_at(bytes, position).inspect_err(|_| {
@@ -213,10 +215,11 @@ impl SpoolFile {
         Ok(position)
     }
 
-    /// The position of the next batch. If a region is full, empties the other tail and uses it.
-    fn place(&mut self) -> u64 {
+    /// The position of the next batch. If a region is full, or the batch does not continue it, empties the other tail and uses it.
+    fn place(&mut self, offset: u64) -> u64 {
         let full = if self.current == HEAD { self.keep.head_max } else { self.keep.tail_max };
-        if self.regions[self.current].output_bytes >= full && !self.regions[self.current].batches.is_empty() {
+        let region = &self.regions[self.current];
+        if region.batches.last().is_some_and(|last| region.output_bytes >= full || last.output_end() != offset) {
             self.current = if self.current == 1 { 2 } else { 1 };
             let region = &mut self.regions[self.current];
             (region.end, region.output_bytes) = (region.start, 0);

@@ -1,5 +1,7 @@
 //! The service for workers: checks each caller, and handles sessions and heartbeats. `reports` handles the rest.
 
+use std::collections::HashSet;
+
 use futures::StreamExt;
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
@@ -7,8 +9,8 @@ use uuid::Uuid;
 
 use crate::engine::api::{ClockApi, EngineError};
 use crate::engine::driver::state::shared::EngineHandle;
-use crate::engine::leases::{lease_ms, unstarted_after};
-use crate::ledger::{Command, ForeignRun, Reply};
+use crate::engine::leases::{KEEPS_RUNS, lease_ms, unstarted_after};
+use crate::ledger::{Command, ForeignRun, Reply, Request};
 use crate::model::worker::RefusalCause;
 use crate::model::{ClusterId, Origin, SessionId, UnixMs, WorkerId, limits};
 use crate::rpc::codec::serving;
@@ -21,6 +23,8 @@ use crate::testing::mutation::{self, Mutation};
 
 /// Maximum number of concurrent calls from one worker.
 const CALLS_MAX: usize = 32;
+/// Maximum number of settings of forgotten workers to delete at once.
+const FORGOTTEN_MAX: usize = 50;
 
 impl EngineHandle {
     /// Serves a worker's connection until it closes. `key` identifies an invited worker.
@@ -88,6 +92,7 @@ impl Controller for ControllerService {
 impl EngineHandle {
     /// Checks that the worker means this ledger (PROTOCOL C2, C7). A worker without a ledger joins this one.
     pub(super) fn check_ledger(&self, cluster: Option<ClusterId>, ledger: u64) -> Result<(), Refusal> {
+        self.inner.admits_workers()?;
         let ours = self.inner.cluster;
         if let Some(theirs) = cluster.filter(|theirs| *theirs != ours) {
             return Err(Refusal::OtherCluster { ours, theirs });
@@ -148,6 +153,8 @@ impl EngineHandle {
             self.check_newer(request.data_dir, request.previous)?;
             return Err(Refusal::Busy { what: "another worker is connecting".into() });
         };
+        let (keep_ms, kept) = request.keeping.map(|keeping| (keeping.keep_ms, keeping.kept)).unwrap_or_default();
+        self.note_keeping(*session, request.data_dir, keep_ms).await?;
         let heartbeat = Heartbeat {
             cluster: self.inner.cluster,
             ledger: self.inner.shared.ledger().number(),
@@ -163,8 +170,35 @@ impl EngineHandle {
             level: None,
         };
         let grant = self.grant(*session, heartbeat).await?;
+        self.check_kept(&kept)?;
         log::info!("worker {} has joined with {} slots (session {session})", request.worker, request.slots);
         Ok(SessionOpened { cluster: self.inner.cluster, session: *session, grant })
+    }
+
+    /// Commits how long commands outlive this worker, before its first grant (PROTOCOL D3). Also deletes that for forgotten workers.
+    async fn note_keeping(&self, session: SessionId, data_dir: Uuid, keep_ms: u64) -> Result<(), Refusal> {
+        let (ledger, key) = (self.inner.shared.ledger(), data_dir.to_string());
+        let value = (keep_ms > 0).then(|| keep_ms.min(u32::MAX.into()).to_string());
+        if ledger.setting(KEEPS_RUNS, &key).map(|known| known.to_string()) == value {
+            return Ok(());
+        }
+        let put = |key: &str, value: Option<String>| {
+            let request = Request { id: Uuid::new_v5(&data_dir, format!("{session} {key}").as_bytes()), is_named: false };
+            Command::Put { request, kind: KEEPS_RUNS.into(), key: key.into(), value: value.map(Into::into) }
+        };
+        let in_use: HashSet<String> =
+            ledger.sessions().chain(ledger.ended_sessions()).map(|session| session.data_dir.to_string()).collect();
+        let unused = ledger.settings_of(KEEPS_RUNS).filter(|(key, _)| !in_use.contains(*key)).take(FORGOTTEN_MAX);
+        let commands = [put(&key, value)].into_iter().chain(unused.map(|(key, _)| put(key, None))).collect();
+        self.inner.keep(commands).await.map_err(|error| self.refusal(error))
+    }
+
+    /// Refuses a worker with kept runs that are closed (PROTOCOL E6). Its session must be open, so that the others can't be given up.
+    fn check_kept(&self, kept: &[RunRef]) -> Result<(), Refusal> {
+        let ledger = self.inner.shared.ledger();
+        let is_closed = |of: &&RunRef| ledger.open_run(of.run).is_none_or(|run| run.epoch != of.epoch);
+        let closed: Vec<_> = kept.iter().filter(is_closed).map(|of| of.run).collect();
+        if closed.is_empty() { Ok(()) } else { Err(Refusal::RunsClosed(closed)) }
     }
 
     /// Refuses a request that does not name the worker's newest session (PROTOCOL C1).

@@ -68,6 +68,11 @@ impl WorkersApi for EngineHandle {
             return Err(EngineError::NoSuchWorker);
         }
         let name = worker.0.clone();
+        if let Some(left_ms) = self.inner.volatile.workers.kept_ms(&self.inner.shared.ledger(), &worker, self.inner.clock.boot_ms()) {
+            let left_s = left_ms / 1000 + 1;
+            let why = format!("commands of worker {name} may still be running (--keep-runs-s). If it has stopped, try again in {left_s} s");
+            return Err(EngineError::Conflict(why));
+        }
         let audit = self.inner.audited(&requester, "forget_worker", name.clone());
         let forget = Command::ForgetWorker { at: self.inner.clock.wall(), worker, author: requester.author.into() };
         match self.inner.propose_all([forget].into_iter().chain(audit).chain([self.inner.set(REFUSED, &name, None)]).collect()).await? {
@@ -170,6 +175,7 @@ impl EngineState {
 impl EngineHandle {
     /// Admits a worker that shows an invitation. Idempotent, in case the worker misses the answer.
     pub async fn join(&self, worker: &WorkerId, key: &str, invitation: &str) -> Result<(), Refusal> {
+        self.inner.admits_workers()?;
         let Some(parts) = invitation::read(invitation) else {
             return Err(Refusal::Conflict("this is not a valid invitation. Check that you have copied all of it".into()));
         };
@@ -220,6 +226,7 @@ impl EngineHandle {
 
     /// Checks whether a worker may connect. `key` identifies an invited worker.
     pub fn check_worker(&self, worker: &WorkerId, key: Option<&str>) -> Result<(), Refusal> {
+        self.inner.admits_workers()?;
         if self.is_welcome(worker, key) { Ok(()) } else { Err(self.refuse(worker, &RefusalCause::NoInvitation)) }
     }
 

@@ -114,6 +114,13 @@ impl Workers {
         self.lock().leases.plan(ledger, staging, now, skew_ms_max)
     }
 
+    /// How much longer a guardian may keep runs of this worker (PROTOCOL D3).
+    pub(crate) fn kept_ms(&self, ledger: &Ledger, worker: &WorkerId, now_boot_ms: i64) -> Option<i64> {
+        let is_its = |session| ledger.any_session(session).is_some_and(|session| session.worker == *worker);
+        let runs = ledger.open_runs().filter(|run| run.assigned.as_ref().is_some_and(|assigned| is_its(assigned.session)));
+        runs.filter_map(|run| self.lock().leases.kept_ms(ledger, run, now_boot_ms)).max()
+    }
+
     // ---- refusals
 
     pub(crate) fn refused(&self, worker: WorkerId, record: Record) {

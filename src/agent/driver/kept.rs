@@ -1,0 +1,95 @@
+//! Takes over the runs that earlier guardians have kept, and leaves runs to the next process (PROTOCOL E6).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use futures::StreamExt;
+
+use crate::agent::guardian::{Inherited, KeptOrder};
+use crate::agent::http_request;
+use crate::agent::output::buffer::Output;
+use crate::agent::output::joblog::Lines;
+use crate::agent::output::mask::Mask;
+use crate::agent::runs::{KeptEvent, Launch, OutputPlace, Token};
+use crate::model::RunId;
+
+use super::live::LiveRun;
+use super::{Driver, timer};
+
+/// How long a handover waits for the replies to its last starts.
+const STARTS_WAIT: Duration = Duration::from_secs(2);
+
+impl Driver {
+    /// Continues a kept run. `restored` is its place in the table. Without one, the guardian drops the run.
+    pub fn take_over(&mut self, inherited: Inherited, restored: Option<(Token, Arc<Launch>)>) -> Result<()> {
+        let (Inherited { kept, pipes, backlog, events }, now_us) = (inherited, timer::now().boot_us);
+        let run = kept.run;
+        let Some((token, launch)) = restored else {
+            self.order_kept(run, KeptOrder::Release { run });
+            return Ok(());
+        };
+        self.parts.log.event(&launch.origin.job_name, run, || "taken over after a restart".into());
+        let mut live = LiveRun {
+            late_us: 0,
+            asked_at_us: now_us,
+            log: self.parts.log.clone(),
+            is_start_said: true,
+            mask: Mask::resume(kept.secrets, kept.mask),
+            report: kept.job.is_request.then(http_request::Report::default),
+            output: Output::resume(&mut self.parts.spool, run, kept.job.max_output_bytes.into(), kept.output, &backlog),
+            lines: Lines::new(&self.parts.log, &launch.origin.job_name, run, now_us),
+            readable: None,
+            launch,
+            has_gap: kept.has_gap,
+            has_pipes: pipes.is_some(),
+            waits_for_processes: true,
+        };
+        backlog.iter().for_each(|part| live.show(now_us, part.stream, &part.bytes));
+        self.live.insert(token, live);
+        if let Some(pipes) = pipes {
+            self.capture.watch(token, pipes, true).context("can't watch pipes")?;
+        }
+        events.into_iter().for_each(|event| self.kept_event(run, event));
+        Ok(())
+    }
+
+    pub(super) fn kept_event(&mut self, run: RunId, event: KeptEvent) {
+        let OutputPlace::Live(token) = self.parts.runs.output_place(run) else { return };
+        if matches!(event, KeptEvent::Gone { .. }) {
+            self.update_output(token, |live| live.waits_for_processes = false);
+        }
+        self.parts.runs.kept_event(timer::now(), token, event);
+    }
+
+    /// Sends an order to the guardian that keeps this run. Returns false if the run is not kept.
+    pub(super) fn order_kept(&mut self, run: RunId, order: KeptOrder) -> bool {
+        match self.parts.predecessors.order(run, order) {
+            Some(_) if self.parts.keep_ms == 0 => return false,
+            Some(order) => self.parts.guardian.order_kept(order),
+            None => {}
+        }
+        true
+    }
+
+    /// Stores all output, and leaves the runs to their guardians.
+    pub(super) async fn hand_over(mut self) -> Result<()> {
+        if !self.spawns.is_empty() {
+            // The journal should say whether these runs have started. This does nothing to those that have.
+            self.live.keys().for_each(|token| self.parts.guardian.give_up(*token));
+        }
+        let until = tokio::time::Instant::now() + STARTS_WAIT;
+        while let Ok(Some((token, result))) = tokio::time::timeout_at(until, self.spawns.next()).await {
+            self.spawned(token, result)?;
+        }
+        self.act()?;
+        for live in std::mem::take(&mut self.live).into_values() {
+            let (run, mask) = (live.launch.run, live.mask.map(|mask| mask.state).unwrap_or_default());
+            let output = live.output.suspend(&mut self.parts.spool);
+            live.lines.into_iter().for_each(Lines::finish);
+            self.order_kept(run, KeptOrder::Suspend { run, mask, output });
+        }
+        tokio::join!(self.parts.guardian.leave(), self.parts.predecessors.end(KeptOrder::Leave));
+        Ok(())
+    }
+}

@@ -1,0 +1,195 @@
+//! `chrono-flow supervise`: the main process of our systemd units. systemd kills all processes of a unit when this one ends, so it
+//! outlives the server. It also becomes the parent of guardians that keep runs.
+//!
+//! | event | effect |
+//! |---|---|
+//! | The server ends. | It starts again, unless its settings are wrong, or the first one could not start. |
+//! | SIGHUP | The server gets SIGTERM, and hands over. Then the installed executable starts. |
+//! | SIGTERM, SIGINT | The server gets SIGINT, and drains. Then this process ends. |
+
+use std::ffi::OsString;
+use std::io;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Command, ExitCode, ExitStatus};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait};
+
+use crate::agent::guardian::SUPERVISOR_NAME;
+use crate::os::privacy;
+
+use super::reload::{Environment, Reload};
+
+/// The exit code of a server with wrong settings.
+const WRONG_USAGE: u8 = 2;
+/// The pause before a restart doubles between these limits while the server keeps failing. The first restart has none.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
+/// A reload has succeeded if the new server still runs after this time.
+const RELOAD_PROBATION: Duration = Duration::from_secs(1);
+
+struct Supervisor {
+    /// The name by which this process was started. After an upgrade, it leads to the new executable.
+    program: OsString,
+    arguments: Vec<OsString>,
+    environment: Environment,
+    server: Option<Pid>,
+    /// When the server has started, or will start.
+    start_at: Instant,
+    pause: Duration,
+    /// The server was asked to make way for a new one.
+    is_replacing: bool,
+    is_stopping: bool,
+    is_first: bool,
+    /// The caller that waits for the result.
+    reload: Option<Reload>,
+}
+
+/// Runs a server with these arguments. Must be called while the process has one thread.
+pub fn run(arguments: Vec<OsString>) -> ExitCode {
+    let signals = block(&[libc::SIGCHLD, libc::SIGHUP, libc::SIGINT, libc::SIGTERM]);
+    privacy::hide_memory();
+    let _ = rustix::process::set_child_subreaper(Some(getpid()));
+    let _ = rustix::thread::set_name(SUPERVISOR_NAME);
+    let mut supervisor = Supervisor {
+        program: std::env::args_os().next().unwrap_or_default(),
+        arguments,
+        environment: std::env::vars_os().collect(),
+        server: None,
+        start_at: Instant::now(),
+        pause: Duration::ZERO,
+        is_replacing: false,
+        is_stopping: false,
+        is_first: true,
+        reload: None,
+    };
+    loop {
+        match next_signal(&signals, supervisor.due_at()) {
+            Some((libc::SIGHUP, sender)) => supervisor.reload(sender),
+            Some((libc::SIGINT | libc::SIGTERM, _)) if supervisor.server.is_none() => return ExitCode::SUCCESS,
+            Some((libc::SIGINT | libc::SIGTERM, _)) => {
+                supervisor.is_stopping = true;
+                supervisor.signal(Signal::INT);
+            }
+            _ => {}
+        }
+        if let Some(code) = supervisor.reap() {
+            return code;
+        }
+        if supervisor.due_at().is_some_and(|at| at <= Instant::now()) {
+            if supervisor.server.is_none() { supervisor.start() } else { supervisor.answer(Ok(())) }
+        }
+    }
+}
+
+impl Supervisor {
+    /// The time of the next start, or of the answer to a reload.
+    fn due_at(&self) -> Option<Instant> {
+        match self.server {
+            None => Some(self.start_at),
+            Some(_) => (self.reload.is_some() && !self.is_replacing).then(|| self.start_at + RELOAD_PROBATION),
+        }
+    }
+
+    fn start(&mut self) {
+        let mut command = Command::new(&self.program);
+        // In a group of its own, the server gets a ctrl-C only once.
+        command.args(&self.arguments).env_clear().envs(self.environment.iter().cloned()).process_group(0);
+        // SAFETY: this makes only system calls.
+        unsafe {
+            command.pre_exec(|| {
+                block(&[]);
+                rustix::process::set_parent_process_death_signal(Some(Signal::TERM)).map_err(io::Error::from)
+            });
+        }
+        (self.start_at, self.is_replacing) = (Instant::now(), false);
+        match command.spawn() {
+            Ok(server) => self.server = Some(Pid::from_child(&server)),
+            Err(error) => self.failed(format!("can't start {}: {error}", self.program.display())),
+        }
+    }
+
+    fn reload(&mut self, sender: Option<Pid>) {
+        if self.is_stopping {
+            return;
+        }
+        match sender.map_or(Ok(None), |sender| Reload::receive(sender, &self.arguments)) {
+            Ok(Some((reload, environment))) => (self.reload, self.environment) = (Some(reload), environment),
+            Ok(None) => {}
+            Err(error) => return log::warn!("not reloading: {error:#}"),
+        }
+        log::info!("reloading: {} starts when the server has stopped", self.program.display());
+        (self.start_at, self.pause) = (Instant::now(), Duration::ZERO);
+        // A second signal would end a drain.
+        if !std::mem::replace(&mut self.is_replacing, true) {
+            self.signal(Signal::TERM);
+        }
+    }
+
+    /// Reaps the server and guardians. Returns an exit code if this process must end.
+    fn reap(&mut self) -> Option<ExitCode> {
+        while let Ok(Some((pid, status))) = wait(WaitOptions::NOHANG) {
+            if self.server.take_if(|server| *server == pid).is_none() {
+                continue;
+            }
+            let status = ExitStatus::from_raw(status.as_raw());
+            if self.is_stopping {
+                return Some(if status.success() || status.signal() == Some(libc::SIGINT) { ExitCode::SUCCESS } else { ExitCode::FAILURE });
+            }
+            if status.code() == Some(WRONG_USAGE.into()) {
+                return Some(WRONG_USAGE.into());
+            }
+            // No runs are kept yet, and systemd should show that the service has not started.
+            if std::mem::take(&mut self.is_first) && status.code() == Some(1) && self.start_at.elapsed() < PAUSE.1 {
+                return Some(ExitCode::FAILURE);
+            }
+            if !self.is_replacing {
+                self.failed(format!("the server has ended ({status})"));
+            }
+        }
+        None
+    }
+
+    fn failed(&mut self, why: String) {
+        let pause = if self.start_at.elapsed() > PAUSE.1 { Duration::ZERO } else { self.pause };
+        log::error!("{why}. It starts again in {} ms", pause.as_millis());
+        (self.start_at, self.pause) = (Instant::now() + pause, (pause * 2).clamp(PAUSE.0, PAUSE.1));
+        self.answer(Err(format!("{why}. See its log, correct the cause, and reload again")));
+    }
+
+    fn answer(&mut self, result: Result<(), String>) {
+        if let Some(reload) = self.reload.take() {
+            reload.answer(&result);
+        }
+    }
+
+    fn signal(&self, signal: Signal) {
+        // The server is a child that is not reaped, so this can't fail.
+        let _ = self.server.map(|server| kill_process(server, signal));
+    }
+}
+
+/// Blocks exactly these signals, and ensures that they are not ignored.
+fn block(signals: &[libc::c_int]) -> libc::sigset_t {
+    // SAFETY: a set of zeros is empty, and SIG_DFL installs no handler.
+    unsafe {
+        let mut set = std::mem::zeroed();
+        for signal in signals {
+            libc::sigaddset(&raw mut set, *signal);
+            libc::signal(*signal, libc::SIG_DFL);
+        }
+        libc::sigprocmask(libc::SIG_SETMASK, &raw const set, std::ptr::null_mut());
+        set
+    }
+}
+
+/// Waits for a signal. Returns it with its sender, if the kernel vouches for that.
+fn next_signal(signals: &libc::sigset_t, until: Option<Instant>) -> Option<(libc::c_int, Option<Pid>)> {
+    let left = until.map(|until| until.saturating_duration_since(Instant::now()));
+    let timeout = left.map(|left| libc::timespec { tv_sec: left.as_secs() as _, tv_nsec: left.subsec_nanos().into() });
+    // SAFETY: the structure is plain data, and has a pid if its code is SI_USER. Without a timeout, the call has no limit.
+    unsafe {
+        let mut info: libc::siginfo_t = std::mem::zeroed();
+        let signal = libc::sigtimedwait(signals, &raw mut info, timeout.as_ref().map_or(std::ptr::null(), std::ptr::from_ref));
+        (signal > 0).then(|| (signal, (info.si_code == libc::SI_USER).then(|| Pid::from_raw(info.si_pid())).flatten()))
+    }
+}
