@@ -48,8 +48,8 @@ fn install() -> Result<(), Failure> {
         call("systemctl", &["daemon-reload"])?;
     }
     call("systemctl", &["--quiet", "enable", SERVICE])?;
-    // If the service is running, its commands may end first.
-    call("systemctl", &["restart", SERVICE])?;
+    // A reload keeps running commands. It fails if the service is not running, or has no supervisor.
+    call("systemctl", &["reload", SERVICE]).or_else(|_| call("systemctl", &["restart", SERVICE]))?;
     sleep(Duration::from_secs(START_S));
     call("systemctl", &["--quiet", "is-active", SERVICE])
         .map_err(|_| Failure::Failed(format!("the service has stopped again. `journalctl -u {SERVICE}` shows the reason")))?;
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn unit_program_and_user_fit_together() {
-        assert!(UNIT.contains(&format!("\nExecStart={PROGRAM_FILE}\n")));
+        assert!(UNIT.contains(&format!("\nExecStart={PROGRAM_FILE} supervise\n")));
         assert!(UNIT.contains("\nUser=chrono-flow\n"));
         let users = include_str!("../../../packaging/systemd/sysusers.conf");
         let mut users = users.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
