@@ -24,7 +24,7 @@ groups:
           description: Jobs run as usual while more than half of the controllers are up.
 
       - alert: ChronoFlowTrouble
-        expr: max by (job, code) (chrono_flow_troubles{code!~"starting|no_leader|controller_away|no_worker|reading_jobs|history_.*|api_open"}) > 0
+        expr: max by (job, code) (chrono_flow_troubles{code!~"starting|no_leader|controller_away|no_worker|reading_jobs|history_.*|api_open|no_secret"}) > 0
         for: 2m
         labels:
           severity: warning

@@ -13,7 +13,7 @@ pub struct Launch {
     pub scope: Scope,
 }
 
-/// A step of one part. `leader.rs`, `node/worker.rs` and `faults.rs` have its condition and its effect.
+/// A step of one part. `leader.rs`, `node/worker` and `faults.rs` have its condition and its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     // The current leader. It uses the applied state.
