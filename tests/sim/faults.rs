@@ -57,6 +57,7 @@ pub enum Trouble {
     TogglesMuch,
     ForgivesClocks,
     StallsAConnection,
+    KeepsRuns,
 }
 
 use Trouble::*;
@@ -121,7 +122,7 @@ const PLOTS: [Trouble; 13] = [
 
 /// All faults.
 pub fn kinds() -> BTreeSet<Trouble> {
-    TROUBLES.into_iter().chain(PLOTS).chain([PausesMachine, StallsAConnection, ForgivesClocks]).collect()
+    TROUBLES.into_iter().chain(PLOTS).chain([PausesMachine, StallsAConnection, ForgivesClocks, KeepsRuns]).collect()
 }
 
 impl Trouble {
@@ -227,6 +228,7 @@ impl Sim {
             RestoresStore => self.restore_store(),
             SetsAllClocks => self.set_all_clocks(),
             ForgivesClocks => self.forgive_clocks(),
+            KeepsRuns => self.keep_runs(),
             TogglesMuch => self.toggle_much(),
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use chrono_flow::agent::runs::{Exit, Launch, Token};
+use chrono_flow::agent::runs::{Ending, Exit, Launch, Token};
 use chrono_flow::model::Epoch;
 
 use crate::random::Random;
@@ -13,16 +13,30 @@ const SIGKILL: i32 = 9;
 
 pub enum Order {
     Spawn { token: Token, launch: Arc<Launch>, epoch: Epoch, not_after_ms: i64 },
-    Stop { token: Token, grace_ms: u64 },
+    Stop { token: Token, grace_ms: u64, why: Ending },
     SetLease { permit_end_ms: i64, lease_end_ms: i64 },
 }
 
 #[derive(Clone, Copy, Debug)]
 pub enum Notice {
-    Spawned { token: Token },
-    TooLate { token: Token },
-    Exited { token: Token, exit: Exit },
-    GroupGone { token: Token },
+    Spawned {
+        token: Token,
+    },
+    TooLate {
+        token: Token,
+    },
+    /// Only for later workers.
+    Stopping {
+        token: Token,
+        why: Ending,
+    },
+    Exited {
+        token: Token,
+        exit: Exit,
+    },
+    GroupGone {
+        token: Token,
+    },
 }
 
 pub struct Process {
@@ -31,7 +45,7 @@ pub struct Process {
     exit: Exit,
     /// How long children outlive the main process.
     lingers_ms: i64,
-    kill_at_ms: Option<i64>,
+    pub kill_at_ms: Option<i64>,
     ignores_term: bool,
     has_exited: bool,
 }
@@ -46,6 +60,16 @@ pub struct Guardian {
     /// It was killed. Its processes continue, and nobody is notified.
     pub is_dead: bool,
     pub processes: BTreeMap<Token, Process>,
+    /// How long its runs outlive their worker.
+    pub keep_ms: u64,
+    pub kept: BTreeMap<Token, KeptRun>,
+}
+
+/// The notes about a run for later workers.
+pub struct KeptRun {
+    pub launch: Arc<Launch>,
+    pub time_out_ms: Option<i64>,
+    pub notices: Vec<Notice>,
 }
 
 /// A process that has started.
@@ -64,6 +88,8 @@ impl Default for Guardian {
             is_lease_end_handled: true,
             is_dead: false,
             processes: BTreeMap::new(),
+            keep_ms: 0,
+            kept: BTreeMap::new(),
         }
     }
 }
@@ -82,9 +108,24 @@ impl Guardian {
     }
 
     fn tell(&mut self, boot_ms: i64, random: &mut Random, notice: Notice) {
+        self.note(notice);
         let due_ms = boot_ms + random.below(3) as i64;
         let due_ms = self.notices.back().map_or(due_ms, |(last, _)| due_ms.max(*last));
         self.notices.push_back((due_ms, notice));
+    }
+
+    fn note(&mut self, notice: Notice) {
+        use Notice::*;
+        let (Spawned { token } | TooLate { token } | Stopping { token, .. } | Exited { token, .. } | GroupGone { token }) = notice;
+        self.kept.entry(token).and_modify(|run| run.notices.push(notice));
+    }
+
+    /// Stops a run. Without a grace, it has that of its job.
+    pub fn stop(&mut self, boot_ms: i64, random: &mut Random, token: Token, grace_ms: Option<u64>, why: Ending) {
+        if let Some(process) = self.processes.get_mut(&token) {
+            process.stop(boot_ms, grace_ms.unwrap_or(process.launch.spec.kill_grace_ms()), random);
+            self.note(Notice::Stopping { token, why });
+        }
     }
 
     pub fn next_due_ms(&self) -> Option<i64> {
@@ -112,14 +153,14 @@ impl Guardian {
                         continue;
                     }
                     started.push(Started { launch: launch.clone(), epoch });
+                    if self.keep_ms > 0 {
+                        let time_out_ms = launch.spec.timeout_s.map(|timeout_s| boot_ms + i64::from(timeout_s) * 1_000);
+                        self.kept.insert(token, KeptRun { launch: launch.clone(), time_out_ms, notices: Vec::new() });
+                    }
                     self.processes.insert(token, Process::new(launch, boot_ms, random));
                     self.tell(boot_ms, random, Notice::Spawned { token });
                 }
-                Order::Stop { token, grace_ms } => {
-                    if let Some(process) = self.processes.get_mut(&token) {
-                        process.stop(boot_ms, grace_ms, random);
-                    }
-                }
+                Order::Stop { token, grace_ms, why } => self.stop(boot_ms, random, token, Some(grace_ms), why),
                 Order::SetLease { permit_end_ms, lease_end_ms } => {
                     (self.permit_end_ms, self.lease_end_ms) = (permit_end_ms, lease_end_ms);
                     self.is_lease_end_handled = false;
@@ -128,8 +169,9 @@ impl Guardian {
         }
         if !self.is_lease_end_handled && boot_ms > self.lease_end_ms {
             self.is_lease_end_handled = true;
-            for process in self.processes.values_mut().filter(|process| process.launch.ends_with_lease) {
-                process.stop(boot_ms, process.launch.spec.kill_grace_ms(), random);
+            let marked = self.processes.iter().filter(|(_, process)| process.launch.ends_with_lease);
+            for token in marked.map(|(token, _)| *token).collect::<Vec<_>>() {
+                self.stop(boot_ms, random, token, None, Ending::LeaseOver);
             }
         }
         self.end_processes(boot_ms, random);
@@ -172,9 +214,10 @@ impl Guardian {
         self.lease_end_ms
     }
 
-    /// The agent has died, so everything that it started is killed.
-    pub fn end_everything(&mut self) {
-        *self = Guardian::default();
+    /// The agent has died, so everything that it started is killed. Returns the guardian if it keeps the runs instead.
+    pub fn lose_agent(&mut self) -> Option<Guardian> {
+        self.orders.clear();
+        Some(std::mem::take(self)).filter(|guardian| !guardian.is_dead && !guardian.kept.is_empty())
     }
 }
 

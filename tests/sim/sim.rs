@@ -315,6 +315,7 @@ impl Sim {
         let now_ms = self.now_ms;
         let was_up = self.workers[index].agent.is_some();
         let outgoing = self.workers[index].pump(now_ms);
+        self.check_kept(index);
         for event in std::mem::take(&mut self.workers[index].events) {
             self.happened(index, event);
         }
@@ -356,7 +357,8 @@ impl Sim {
     fn alive(&self) -> Vec<(RunId, JobId, bool)> {
         let processes = |worker: &Worker| {
             let is_excused = worker.was_machine_paused || worker.guardian.is_dead;
-            let held = worker.guardian.processes.values().map(|process| (process, is_excused));
+            let kept = worker.retired.iter().flat_map(|retired| retired.guardian.processes.values());
+            let held = worker.guardian.processes.values().chain(kept).map(|process| (process, is_excused));
             let left = worker.leftovers.values().map(|process| (process, true));
             held.chain(left).map(|(process, is_excused)| (process.launch.run, process.launch.origin.job, is_excused)).collect::<Vec<_>>()
         };

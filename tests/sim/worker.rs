@@ -1,6 +1,8 @@
 //! A simulated worker. It has the agent's run table, its recovery from the journal, and its tasks that call the controllers. Files and
 //! processes are simulated.
 
+mod kept;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -21,6 +23,8 @@ use crate::guardian::{Guardian, Notice, Order, Process, Started, habit};
 use crate::network::{Ask, Message, Packet, PeerAsk, PeerTold, Place};
 use crate::random::Random;
 use crate::worker_tasks::WorkerTasks;
+
+use kept::Retired;
 
 /// The journal is rewritten when it has grown by this many records.
 const JOURNAL_RECORDS_MAX: usize = 500;
@@ -52,6 +56,9 @@ pub struct Worker {
     is_of_other_boot: bool,
     pub agent: Option<Agent>,
     pub guardian: Guardian,
+    pub retired: Vec<Retired>,
+    /// `--keep-runs-s` of its next start.
+    pub keep_ms: u64,
     /// Processes of a dead guardian, by process id and start time.
     pub leftovers: BTreeMap<(u32, u64), Process>,
     pub agent_paused_until_ms: u64,
@@ -101,6 +108,8 @@ impl Worker {
             is_of_other_boot: false,
             agent: None,
             guardian: Guardian::default(),
+            retired: Vec::new(),
+            keep_ms: 0,
             leftovers: BTreeMap::new(),
             agent_paused_until_ms: 0,
             machine_paused_until_ms: 0,
@@ -135,10 +144,13 @@ impl Worker {
 
     pub fn start(&mut self, now_ms: u64, number: u64) {
         let now = self.now(now_ms);
-        let past = Past::of(self.journal.clone());
+        let mut past = Past::of(self.journal.clone());
         let mut before = std::mem::take(&mut self.journal);
         self.journal.extend(past.session_record());
         let mut runs = Runs::new(Limits { slots: self.slots, held_max: 5_000 }, past.cluster, past.ledger, past.session);
+        runs.keep_for(self.keep_ms);
+        self.guardian.keep_ms = self.keep_ms;
+        self.retired.iter_mut().for_each(|retired| retired.hand_over(&mut past, &mut runs, self.keep_ms, now));
         let mut remains = Leftovers(&mut self.leftovers);
         recover(past, self.is_of_other_boot, &mut runs, &mut remains, now).expect("nothing fails");
         let is_known = |record: &Record| match record {
@@ -180,6 +192,11 @@ impl Worker {
         }
     }
 
+    /// SIGTERM with `--keep-runs-s`.
+    pub fn hand_over(&mut self) {
+        self.agent.iter_mut().for_each(|agent| agent.tasks.hand_over());
+    }
+
     pub fn is_leaving(&self) -> bool {
         self.agent.as_ref().is_some_and(|agent| agent.tasks.is_stopping)
     }
@@ -189,13 +206,14 @@ impl Worker {
         self.agent.as_ref().is_some_and(|agent| agent.tasks.has_left())
     }
 
-    /// Kills the agent. The guardian then kills its runs.
+    /// Kills the agent. The guardian then kills or keeps its runs.
     pub fn die(&mut self) {
         if let Some(agent) = self.agent.take().filter(|_| self.guardian.is_dead) {
             let left = std::mem::take(&mut self.guardian.processes).into_iter();
             self.leftovers.extend(left.map(|(token, process)| ((agent.number as u32, token), process)));
         }
-        self.guardian.end_everything();
+        let earlier = std::mem::take(&mut self.retired).into_iter().filter_map(Retired::lose_worker);
+        self.retired = earlier.chain(self.guardian.lose_agent().and_then(Retired::of)).collect();
         self.arrivals.clear();
         self.dies_after_records = None;
     }
@@ -228,6 +246,7 @@ impl Worker {
     pub fn power_off(&mut self) {
         self.die();
         self.leftovers.clear();
+        self.retired.clear();
         let lost = self.random.below(20) as usize;
         self.journal.truncate(self.journal.len().saturating_sub(lost));
         self.is_of_other_boot = true;
@@ -252,6 +271,8 @@ impl Worker {
         }
         let boot_ms = self.boot_us(now_ms) / 1_000;
         let started = self.guardian.run(boot_ms, &mut self.random);
+        self.retired.retain(|retired| !retired.guardian.kept.is_empty());
+        self.retired.iter_mut().for_each(|retired| retired.run(boot_ms, &mut self.random));
         self.leftovers.retain(|_, process| !process.has_ended(boot_ms));
         self.events.extend(started.into_iter().map(Event::Started));
         if now_ms < self.agent_paused_until_ms || self.agent.is_none() {
@@ -301,6 +322,7 @@ impl Worker {
             }
             agent.replies.extend(request.apply(now, &mut agent.runs));
         }
+        self.retired.iter_mut().for_each(|retired| retired.tell(&mut agent.runs, now));
         agent.runs.tick(now);
         self.act(now_ms);
         let Some(agent) = &mut self.agent else { return false };
@@ -314,6 +336,7 @@ impl Worker {
         let Some(agent) = &mut self.agent else { return };
         match notice {
             Notice::Spawned { token } => agent.runs.spawned(now, token, agent.number as u32, token, now.wall()),
+            Notice::Stopping { .. } => unreachable!("it is only noted"),
             Notice::TooLate { token } => agent.runs.spawn_failed(now, token, SpawnFailure::TooLate),
             Notice::Exited { token, exit } => {
                 agent.runs.exited(now, token, exit, now.wall());
@@ -437,14 +460,28 @@ impl Worker {
                 let order = Order::Spawn { token, launch, epoch, not_after_ms: not_after_us / 1_000 };
                 self.guardian.order(boot_ms, &mut self.random, order);
             }
-            Action::Stop { token, grace_ms, .. } => self.guardian.order(boot_ms, &mut self.random, Order::Stop { token, grace_ms }),
+            Action::Stop { token, grace_ms, why } => {
+                match self.retired.iter_mut().find_map(|retired| Some((retired.token(token)?, retired))) {
+                    Some((token, retired)) => retired.guardian.stop(boot_ms, &mut self.random, token, Some(grace_ms), why),
+                    None => self.guardian.order(boot_ms, &mut self.random, Order::Stop { token, grace_ms, why }),
+                }
+            }
             Action::DiscardOutput { token } => drop(agent.outputs.remove(&token)),
             Action::CloseOutput { token } => agent.runs.captured(token, captured(agent.outputs.remove(&token).unwrap_or(0))),
-            Action::ReportEnded(ended) | Action::ReportAgain(ended) => agent.tasks.reports.ended(ended),
+            Action::ReportEnded(ended) | Action::ReportAgain(ended) => {
+                for guardian in self.retired.iter_mut().map(|retired| &mut retired.guardian).chain([&mut self.guardian]) {
+                    guardian.kept.retain(|_, kept| kept.launch.run != ended.run);
+                }
+                agent.tasks.reports.ended(ended);
+            }
             Action::Forget(ended) => self.events.push(Event::Forgot(ended)),
             Action::SetLease { permit_end_us, lease_end_us } => {
-                let order = Order::SetLease { permit_end_ms: permit_end_us / 1_000, lease_end_ms: lease_end_us / 1_000 };
-                self.guardian.order(boot_ms, &mut self.random, order);
+                let keep_ms = self.guardian.keep_ms;
+                for guardian in self.retired.iter_mut().map(|retired| &mut retired.guardian).chain([&mut self.guardian]) {
+                    let order = Order::SetLease { permit_end_ms: permit_end_us / 1_000, lease_end_ms: lease_end_us / 1_000 };
+                    guardian.order(boot_ms, &mut self.random, order);
+                    guardian.keep_ms = keep_ms;
+                }
             }
         }
     }

@@ -83,6 +83,15 @@ impl WorkerTasks {
         });
     }
 
+    pub fn hand_over(&mut self) {
+        self.is_stopping = true;
+        let context = self.context.clone();
+        self.tasks.spawn(async move {
+            tasks::hand_back(&context).await;
+            let _ = context.requests.send(AgentRequest::HandOver).await;
+        });
+    }
+
     pub fn has_left(&self) -> bool {
         self.context.has_left.load(Ordering::Relaxed)
     }
