@@ -92,7 +92,7 @@ fn a_server_that_is_silent_or_gone_is_named() {
 }
 
 #[test]
-fn backup_and_restore_show_their_progress_and_no_secret() {
+fn backup_and_restore_show_their_progress_and_a_terminal_gets_no_backup() {
     let place = Place::new();
     let server = place.start();
     let (shell, file) = (Shell::new(&server), place.path("file").display().to_string());
