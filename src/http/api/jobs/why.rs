@@ -41,6 +41,7 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     let paused_by = newest.read_spec().and_then(|spec| context.engine.paused_by(&spec.name));
     let records = back_to(context, records, at).await?;
     let mut facts = Facts::new(records, at, context.now_to_show(), paused_by);
+    facts.hold = context.engine.hold();
     let exact = RunFilter { job: Some(id), since: Some(facts.at), until: Some(facts.at + 1), states: Vec::new() };
     let before = RunFilter { job: Some(id), since: Some(at - LONG_RUN_MS), until: Some(facts.at), states: RunState::launched() };
     for filter in [exact, before] {
