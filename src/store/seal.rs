@@ -98,7 +98,7 @@ impl Keys {
         opened
     }
 
-    /// The change after which the rows have `settings`, as the ledger had them at `place`. `origin` is the ledger whose set it has imported.
+    /// The change that gives the rows `settings`, as the ledger had them at `place`. `origin` is the ledger whose set it has imported.
     /// `salt` must be random. None if the rows are right already, or newer, or if there is no secret.
     pub fn change(&self, opened: &Opened, settings: &Settings, place: Place, origin: Option<u64>, salt: Uuid) -> Option<SettingsChange> {
         let key = self.0.first()?;

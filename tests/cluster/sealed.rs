@@ -117,6 +117,7 @@ fn a_cluster_on_hold_admits_and_certifies_no_worker_under_any_leader() {
         eventually(&format!("{} says why it waits", node.name), || node.log().into_iter().find(|line| line.contains("on hold")));
     }
     let follower = cluster.api_of(1 + 2 + 3 - first - leader);
+    eventually("the import is over", || (follower.get("/readyz").status == 200).then_some(()));
     assert_eq!(follower.get("/workers").expect(200), json!([]));
     assert!(follower.get("/invitations").expect(200).as_array().unwrap().iter().any(|invitation| invitation["joined"] == json!([])));
     follower.call("POST", &format!("/jobs/{}/run", job["id"]), &[], None).expect(409);

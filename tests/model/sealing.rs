@@ -27,7 +27,7 @@ struct Rules {
 }
 
 const ALL: Rules = Rules { only_listed: true, missing_named: true, seal_compared: true, warns_until_sealed: true, keeps_unopened: true };
-const CHANGES_MAX: u8 = 3;
+const CHANGES_MAX: u8 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Row {

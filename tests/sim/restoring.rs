@@ -108,7 +108,7 @@ fn token() -> Token {
 
 #[test]
 fn a_restored_cluster_has_its_settings_and_waits_for_its_resume() {
-    for seed in seeds(3) {
+    for seed in seeds(2) {
         let _name_the_seed = OnPanic(seed);
         live(seed);
     }

@@ -118,7 +118,7 @@ fn a_lost_database_gets_settings_and_jobs_without_a_change() {
 /// Leaves a database as `restore` does for a backup that is ten minutes old. Its job fires every second and catches up, and five of its
 /// runs were open at the backup. Returns the job and the time of the backup.
 fn restored(place: &Place, inbox: &Inbox, is_on_hold: bool) -> (Value, i64) {
-    let server = place.start();
+    let server = place.start_with(&["--private-targets"], &[]);
     let api = server.api();
     let command = Witness::new(place).command("w end");
     let job = api.create(json!({"name": "tick", "schedule": "0 0 29 2 *", "command": command, "catch_up": "all", "overlap": "allow"}));
@@ -159,7 +159,7 @@ fn a_restored_server_does_nothing_until_it_is_resumed_and_catches_nothing_up() {
     let letters = inbox.letters().len();
     lose_ledger(&place, place.start());
     place.start().kill();
-    let server = place.start_with(&[], &[("CHRONO_FLOW_TROUBLE_LASTS_MS", "1")]);
+    let server = place.start_with(&["--private-targets"], &[("CHRONO_FLOW_TROUBLE_LASTS_MS", "1")]);
     let api = server.api();
     assert!(trouble(&api, "on_hold").is_some() && api.get("/metrics").text.contains("chrono_flow_on_hold 1"));
     assert!(why(&api, &job, backup_ms + 1_000).contains("on hold"));

@@ -5,9 +5,8 @@
 //! - `troubles`: what is wrong with the cluster. `spellings`: names in another Unicode form.
 //! - `sorted`: jobs by name or by time. `time_zones`: the jobs that newer time zone data would move.
 //! - `target_health`: the state of notification targets, and their troubles. `refusals`: the workers that controllers have refused.
-//! - `recorded`: the settings that go into the database. `credentials`: those that let somebody in.
+//! - `recorded`: the settings that go into the database.
 
-pub mod credentials;
 pub mod due;
 pub mod live_runs;
 pub mod namers;
@@ -21,3 +20,5 @@ pub(crate) mod target_health;
 pub(crate) mod time_zones;
 pub mod troubles;
 pub mod upcoming;
+
+pub(crate) use recorded::credentials;

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use crate::engine::api::ClockApi;
+use crate::engine::driver::state::peers::keys;
 use crate::engine::driver::state::queue::{ENTRY_BYTES_MAX, definition_bytes};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::query::recorded::{self, RECORDED_LEVEL};
@@ -13,8 +14,6 @@ use crate::model::{JobId, JobRecord};
 use crate::os::shutdown::Shutdown;
 use crate::store::{Claim, StoreError, StoredSettings};
 use crate::testing::mutation::{self, Mutation};
-
-use super::settings::keys;
 
 /// Maximum number of jobs in one read.
 const JOBS_MAX: u32 = 1_000;

@@ -2,9 +2,10 @@
 //!
 //! - `begin`: claims the database, and imports its settings and jobs into a new ledger.
 //! - `tasks`: the loops that write. `revisions` is the lane of changes, and `history` the lane of runs.
-//! - `settings`: keeps the sealed settings up to date.
+//! - `settings`: keeps the sealed settings up to date. `audit`: writes the audit records.
 //! - `balance`: compares the runs that were due with the recorded ones.
 
+mod audit;
 pub(super) mod balance;
 pub(super) mod begin;
 pub(super) mod history;

@@ -10,13 +10,13 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::engine::driver::requests::reads::in_turn;
+use crate::engine::driver::state::peers::keys;
 use crate::engine::driver::state::shared::EngineState;
 use crate::engine::driver::volatile::database::SettingsSeen;
 use crate::engine::query::recorded::{self, RECORDED_LEVEL};
 use crate::ledger::SettingsMap;
 use crate::os::shutdown::Shutdown;
-use crate::rpc::auth::secret::ClusterSecret;
-use crate::store::seal::{Keys, Settings};
+use crate::store::seal::Settings;
 
 use super::revisions;
 
@@ -27,10 +27,6 @@ const COMPARE_EVERY: Duration = Duration::from_secs(3);
 const PAUSE_PER_ROW: Duration = Duration::from_millis(3);
 /// More rows than this are opened and sealed on a separate thread.
 const FEW_ROWS: usize = 200;
-
-pub fn keys(secret: Option<&ClusterSecret>) -> Keys {
-    secret.map(|secret| Keys::new(secret.bytes(), secret.old())).unwrap_or_default()
-}
 
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     if inner.peers.secret().is_none() {

@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::engine::driver::requests::audit;
 use crate::engine::driver::state::shared::{EngineConfig, EngineState};
 use crate::ledger::Lane;
 use crate::model::UnixMs;
 use crate::os::shutdown::Shutdown;
 use crate::store::Retention;
 
-use super::history;
 use super::revisions::{self, BATCH_ROWS_MAX};
+use super::{audit, history};
 
 /// How long to wait for a full batch, so that runs that end together are written together.
 const GATHER: Duration = Duration::from_millis(20);

@@ -1,16 +1,14 @@
 //! Serves the calls of the API and of workers.
 //!
 //! - `jobs`, `runs`, `workers`, `rights`, `notifications`, `clock` and `cluster` implement the traits of `engine::api`.
-//! - `job_changes` writes the changes of jobs. `backup` prepares a backup, and `hold` guards the cluster after a restore.
+//! - `job_changes` writes the changes of jobs.
 //! - `worker_service`: heartbeats and sessions of workers. `reports`: the starts and ends of their runs.
 //! - `reads` makes a read current, `forward` brings a write to the leader, and `audit` adds its record. `settings` writes a setting.
 
 pub mod audit;
-mod backup;
 mod clock;
 mod cluster;
 pub mod forward;
-mod hold;
 mod job_changes;
 mod jobs;
 pub mod notifications;

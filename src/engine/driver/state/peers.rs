@@ -13,6 +13,7 @@ use crate::rpc::auth::secret::ClusterSecret;
 use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
 use crate::rpc::services::wire::Refusal;
 use crate::schedule::ZoneDataVersion;
+use crate::store::seal::Keys;
 
 /// A peer is unreachable if its last pulse is older.
 const PULSE_FRESH_MS: i64 = 3_000;
@@ -35,6 +36,11 @@ pub trait Peers: Send + Sync + 'static {
     fn own_address(&self) -> Option<String> {
         None
     }
+}
+
+/// The keys for the settings in the database.
+pub fn keys(secret: Option<&ClusterSecret>) -> Keys {
+    secret.map(|secret| Keys::new(secret.bytes(), secret.old())).unwrap_or_default()
 }
 
 /// The peers of a cluster of one.

@@ -1,7 +1,11 @@
 //! Chooses the settings that go into the database, and those that a new ledger gets from it (PROTOCOL A5, F8).
+//! `credentials` finds those that let somebody in.
+
+pub mod credentials;
 
 use serde::Serialize;
 
+use crate::engine::leases::KEEPS_RUNS;
 use crate::ledger::{AUDIT_NEWEST, DRAINED, Ledger, RESTORED, Restored, SETTINGS_ORIGIN, SettingsOrigin};
 use crate::model::notifications::health::HEALTH;
 use crate::model::{AuditRecord, UnixMs};
@@ -21,7 +25,7 @@ const MISSING_SHOWN_MS: i64 = 86_400_000;
 
 /// Every kind is recorded, except what this ledger has only observed.
 fn is_recorded(kind: &str) -> bool {
-    !Ledger::OWN_KINDS.contains(&kind) && ![REFUSED, HEALTH].contains(&kind)
+    !Ledger::OWN_KINDS.contains(&kind) && ![REFUSED, HEALTH, KEEPS_RUNS].contains(&kind)
 }
 
 pub fn has_settings(ledger: &Ledger) -> bool {

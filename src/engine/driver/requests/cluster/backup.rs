@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use crate::engine::api::{BackupStart, ClockApi, EngineError, Requester};
-use crate::engine::driver::recorder::settings::keys;
+use crate::engine::driver::requests::audit::BACKUP;
+use crate::engine::driver::state::peers::keys;
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::query::recorded::{self, RECORDED_LEVEL};
 use crate::ledger::{Lane, Ledger};
 use crate::rpc::auth::secret::ClusterSecret;
-
-use super::audit::BACKUP;
 
 /// How long to wait for the recorder, and the pause between checks.
 const RECORDER_WAIT: Duration = Duration::from_secs(20);

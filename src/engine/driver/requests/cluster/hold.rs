@@ -27,7 +27,7 @@ impl EngineHandle {
     /// Ends the hold. Returns the instant after which jobs fire.
     pub async fn end_hold(&self, requester: Requester) -> Result<UnixMs, EngineError> {
         let inner = &self.inner;
-        if !inner.catch_up().await {
+        if !inner.catch_up().await && inner.shared.ledger().on_hold_since().is_none() {
             return Err(EngineError::NoLeader("there is no leader, or it is still reading the database".into()));
         }
         let not_on_hold = || EngineError::Conflict("the cluster is not on hold".into());

@@ -1,4 +1,7 @@
-//! Shows the state of the cluster, and changes its members.
+//! Shows the state of the cluster, and changes its members. `backup` prepares a backup, and `hold` guards the cluster after a restore.
+
+mod backup;
+mod hold;
 
 use async_trait::async_trait;
 
@@ -6,8 +9,6 @@ use crate::engine::api::{BackupStart, ClusterApi, ClusterInfo, EngineError, Meas
 use crate::engine::driver::state::shared::EngineHandle;
 use crate::model::{NodeId, UnixMs};
 use crate::rpc::services::peer::MembersWish;
-
-use super::backup;
 
 #[async_trait]
 impl ClusterApi for EngineHandle {
