@@ -371,6 +371,7 @@ fn an_expired_lease_drops_unstarted_runs_first_and_the_next_session_adopts_runni
         adopted: of(1, 1),
         to_report: of(2, 1),
         journal_is_whole: true,
+        keeping: None,
     };
     assert_eq!(claims, expected);
     runs.granted(at(16 * SECOND), &grant(SESSION, 3, (20, 30), 0));

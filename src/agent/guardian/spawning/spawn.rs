@@ -462,7 +462,8 @@ mod tests {
     fn run(command: &str, cwd: Option<&str>, deadline_boot_ms: u64) -> (Result<Started, Failure>, Option<i32>) {
         let spec = JobSpec { working_dir: cwd.map(Into::into), ..JobSpec::new("n", "@daily", command) };
         let spec = Cow::Owned(spec);
-        let order = SpawnOrder { token: 1, spec, env: Vec::new(), not_after_boot_ms: 0, kill_on_lease_end: false, kill_grace_ms: 0 };
+        let order =
+            SpawnOrder { token: 1, spec, env: Vec::new(), not_after_boot_ms: 0, kill_on_lease_end: false, kill_grace_ms: 0, keep: None };
         let null = || OwnedFd::from(std::fs::File::options().write(true).open("/dev/null").unwrap());
         let mut starts = Starts::default();
         let command = PreparedCommand::new(&order, &Users::of(&[]).unwrap(), |_, _| unreachable!("it has no script")).unwrap();
