@@ -107,11 +107,14 @@ caught! {
     c8_obeys_old_connection ObeysOldConnection by RunStartsOnce | ProofIsTrue within 8 with StallsAConnection;
     d1_silence_is_proof SilenceIsProof by ProofIsTrue within 12 with CutsWorkerFromLeader;
     d2_retries_at_once RetriesAtOnce by OneAttemptAlive within (14 to 29) with IsolatesWorker;
+    d3_gives_up_kept_run GivesUpKeptRun by KeptRunAwaited within 12 with KeepsRuns;
     e1_no_tombstone NoTombstone by ProofIsTrue within 6 with CutsLeaderAtAnEdit;
     e1_forgets_lost_records ForgetsLostRecords by ProofIsTrue within 16 with RebootsTwice;
     e2_starting_is_unstarted StartingIsUnstarted by ProofIsTrue within 12 with KillsWorker;
     e4_spool_deleted_early SpoolDeletedEarly by ResultKept within 6 with StopsStore;
     e5_acknowledges_proposals AcknowledgesProposals by ResultKept within 12 with CrashesController;
+    e6_kept_run_not_named KeptRunNotNamed by ProofIsTrue | ClosedRunStopped within 6 with KeepsRuns;
+    e6_keeps_closed_run KeepsClosedRun by ClosedRunStopped within (4 to 15) with KeepsRuns;
     f1_unguarded_row UnguardedRow by HistoryRecorded within 6 with RecorderStalls;
     f1_stale_ledger_writes StaleLedgerWrites by JobsRecorded within 12 with LosesLedger;
     f2_recorded_beyond RecordedBeyond by ResultKept | HistoryRecorded within 6;
