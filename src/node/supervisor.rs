@@ -4,8 +4,8 @@
 //! | event | effect |
 //! |---|---|
 //! | The server ends. | It starts again, unless its settings are wrong, or the first one could not start. |
-//! | SIGHUP | The server gets SIGTERM, and hands over. Then the installed executable starts. |
-//! | SIGTERM, SIGINT | The server gets SIGINT, and drains. Then this process ends. |
+//! | SIGHUP | The server hands over. Then the installed executable starts: with the old settings, if new ones fail. |
+//! | SIGTERM, SIGINT | The server gets SIGINT, and drains. Then this process ends. Between two servers, one more starts for that. |
 
 use std::ffi::OsString;
 use std::io;
@@ -26,18 +26,24 @@ const WRONG_USAGE: u8 = 2;
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
 /// A reload has succeeded if the new server still runs after this time.
 const RELOAD_PROBATION: Duration = Duration::from_secs(1);
+/// The pause between checks whether a new server can drain yet.
+const STOP_POLL: Duration = Duration::from_millis(20);
 
 struct Supervisor {
     /// The name by which this process was started. After an upgrade, it leads to the new executable.
     program: OsString,
     arguments: Vec<OsString>,
     environment: Environment,
+    /// The settings before the last reload.
+    previous: Option<Environment>,
     server: Option<Pid>,
     /// When the server has started, or will start.
     start_at: Instant,
     pause: Duration,
     /// The server was asked to make way for a new one.
     is_replacing: bool,
+    must_stop: bool,
+    /// The server was asked to drain.
     is_stopping: bool,
     is_first: bool,
     /// The caller that waits for the result.
@@ -54,28 +60,31 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
         program: std::env::args_os().next().unwrap_or_default(),
         arguments,
         environment: std::env::vars_os().collect(),
+        previous: None,
         server: None,
         start_at: Instant::now(),
         pause: Duration::ZERO,
         is_replacing: false,
+        must_stop: false,
         is_stopping: false,
         is_first: true,
         reload: None,
     };
     loop {
-        match next_signal(&signals, supervisor.due_at()) {
+        match next_signal(&signals, supervisor.must_stop.then(|| Instant::now() + STOP_POLL).or(supervisor.due_at())) {
             Some((libc::SIGHUP, sender)) => supervisor.reload(sender),
-            Some((libc::SIGINT | libc::SIGTERM, _)) if supervisor.server.is_none() => return ExitCode::SUCCESS,
-            Some((libc::SIGINT | libc::SIGTERM, _)) => {
-                supervisor.is_stopping = true;
-                supervisor.signal(Signal::INT);
-            }
+            Some((libc::SIGINT | libc::SIGTERM, _)) if supervisor.must_stop => supervisor.signal(Signal::INT),
+            Some((libc::SIGINT | libc::SIGTERM, _)) => supervisor.must_stop = true,
             _ => {}
         }
         if let Some(code) = supervisor.reap() {
             return code;
         }
-        if supervisor.due_at().is_some_and(|at| at <= Instant::now()) {
+        if supervisor.must_stop {
+            if !supervisor.drain() {
+                return ExitCode::FAILURE;
+            }
+        } else if supervisor.due_at().is_some_and(|at| at <= Instant::now()) {
             if supervisor.server.is_none() { supervisor.start() } else { supervisor.answer(Ok(())) }
         }
     }
@@ -108,12 +117,27 @@ impl Supervisor {
         }
     }
 
+    /// Asks a server to drain as soon as there is one that can. Without it, kept commands would get only systemd's SIGKILL. Returns false
+    /// if none starts.
+    fn drain(&mut self) -> bool {
+        if self.server.is_none() {
+            self.start();
+        }
+        if !self.is_stopping && !self.is_replacing && self.server.is_some_and(catches_interrupt) {
+            self.is_stopping = true;
+            self.signal(Signal::INT);
+        }
+        self.server.is_some()
+    }
+
     fn reload(&mut self, sender: Option<Pid>) {
-        if self.is_stopping {
+        if self.must_stop {
             return;
         }
         match sender.map_or(Ok(None), |sender| Reload::receive(sender, &self.arguments)) {
-            Ok(Some((reload, environment))) => (self.reload, self.environment) = (Some(reload), environment),
+            Ok(Some((reload, environment))) => {
+                (self.reload, self.previous) = (Some(reload), Some(std::mem::replace(&mut self.environment, environment)));
+            }
             Ok(None) => {}
             Err(error) => return log::warn!("not reloading: {error:#}"),
         }
@@ -132,14 +156,20 @@ impl Supervisor {
                 continue;
             }
             let status = ExitStatus::from_raw(status.as_raw());
-            if self.is_stopping {
+            if self.is_stopping || self.must_stop && !self.is_replacing {
                 return Some(if status.success() || status.signal() == Some(libc::SIGINT) { ExitCode::SUCCESS } else { ExitCode::FAILURE });
+            }
+            let has_not_started = status.code().is_some_and(|code| code != 0) && self.start_at.elapsed() < PAUSE.1;
+            if let Some(previous) = self.previous.take_if(|_| !self.is_replacing).filter(|_| has_not_started) {
+                self.environment = previous;
+                self.failed(format!("the server has ended with the new settings ({status}), and gets the previous ones"));
+                continue;
             }
             if status.code() == Some(WRONG_USAGE.into()) {
                 return Some(WRONG_USAGE.into());
             }
             // No runs are kept yet, and systemd should show that the service has not started.
-            if std::mem::take(&mut self.is_first) && status.code() == Some(1) && self.start_at.elapsed() < PAUSE.1 {
+            if std::mem::take(&mut self.is_first) && has_not_started && !self.is_replacing {
                 return Some(ExitCode::FAILURE);
             }
             if !self.is_replacing {
@@ -166,6 +196,13 @@ impl Supervisor {
         // The server is a child that is not reaped, so this can't fail.
         let _ = self.server.map(|server| kill_process(server, signal));
     }
+}
+
+/// Whether the process has a handler for SIGINT by now. True if /proc does not tell.
+fn catches_interrupt(pid: Pid) -> bool {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", pid.as_raw_nonzero())).unwrap_or_default();
+    let caught = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigCgt:")?.trim(), 16).ok());
+    caught.is_none_or(|caught| caught & 1 << (libc::SIGINT - 1) != 0)
 }
 
 /// Blocks exactly these signals, and ensures that they are not ignored.

@@ -103,6 +103,21 @@ fn nothing_is_left_if_no_server_returns_and_a_late_one_still_gets_the_results() 
     assert!(error.to_string().contains("did not return within --keep-runs-s"), "{error}");
 }
 
+#[test]
+fn a_server_that_keeps_failing_at_its_start_does_not_renew_the_wait() {
+    let (place, flags) = (Place::new(), ["--keep-runs-s", "3"]);
+    let mut server = place.start_with(&flags, &[]);
+    let run = LongRun::start(&server.api(), "sleep 300", json!({}));
+    server.hand_over();
+    rusqlite::Connection::open(place.path("data/chrono-flow.sqlite")).unwrap().execute_batch("DROP TABLE meta").unwrap();
+    eventually("the command is stopped", || {
+        let mut failing = place.launch(&flags, &[]);
+        eventually("the start fails", || failing.has_exited().then_some(()));
+        std::thread::sleep(std::time::Duration::from_millis(300));
+        (!run.is_alive()).then_some(())
+    });
+}
+
 /// Prints a secret across both ends of the time without a server, while its file changes.
 fn masks_through_a_restart(place: &Place, flags: &[&str], user: &str) {
     std::fs::create_dir(place.path("secrets")).unwrap();
@@ -193,6 +208,12 @@ fn a_supervisor_reloads_and_restarts_its_server_with_the_runs_and_drains_it_at_a
     let server = std::fs::read_to_string(place.path("server.pid")).unwrap();
     kill_process(Pid::from_raw(server.trim().parse().unwrap()).unwrap(), Signal::KILL).unwrap();
     api_of_start(&supervisor, 3);
+    // On a busy machine, the answer can come before the failure.
+    drop(reload("NEXT=1 CHRONO_FLOW_RUN_AS=x=no-such-user exec RELOAD"));
+    assert!(api_of_start(&supervisor, 4).get("/workers").text.contains("\"slots\":7"), "it has the previous settings");
+
+    // The stop comes in the middle of a reload.
+    supervisor.signal(Signal::HUP);
     supervisor.signal(Signal::TERM);
     supervisor.wait_log("waiting up to 60 s for running commands");
     run.wait_progress();

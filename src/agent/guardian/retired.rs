@@ -32,6 +32,8 @@ struct Retired<'a> {
     worker: Option<Worker>,
     /// When the runs are stopped. None while a worker has them, and after the stop.
     stop_at_boot_ms: Option<u64>,
+    /// The rest of the wait. Only a worker that gets a session renews it, so one that keeps crashing at its start does not.
+    left_ms: u64,
 }
 
 /// The connection of a later worker.
@@ -47,7 +49,7 @@ struct Worker {
 
 /// Keeps the runs. When it returns, the caller kills whatever is left.
 pub(super) fn serve(supervisor: &mut Supervisor, child_ends: &ChildEnds, listener: &OwnedFd, results: File) -> io::Result<()> {
-    let mut retired = Retired { supervisor, child_ends, listener, worker: None, stop_at_boot_ms: None };
+    let mut retired = Retired { supervisor, child_ends, listener, worker: None, stop_at_boot_ms: None, left_ms: u64::MAX };
     retired.lose_worker()?;
     loop {
         retired.handle_due()?;
@@ -81,7 +83,7 @@ fn write_results(kept: &mut Kept, mut file: File) -> io::Result<()> {
 impl Retired<'_> {
     fn lose_worker(&mut self) -> io::Result<()> {
         if self.worker.take().is_none_or(|worker| worker.take_by_boot_ms.is_none()) {
-            self.stop_at_boot_ms = Some(boottime_ms().saturating_add(self.supervisor.kept.keep_ms));
+            self.stop_at_boot_ms = Some(boottime_ms().saturating_add(self.supervisor.kept.keep_ms.min(self.left_ms)));
         }
         self.supervisor.kept.runs.values_mut().try_for_each(Entry::lose_worker)
     }
@@ -115,8 +117,13 @@ impl Retired<'_> {
             }
             while let Some((frame, _)) = worker.inbox.next()? {
                 let order = postcard::from_bytes(frame).map_err(|_| breach("an order that can't be read"))?;
-                if matches!(order, KeptOrder::Take { .. }) {
-                    (worker.take_by_boot_ms, self.stop_at_boot_ms) = (None, None);
+                match order {
+                    KeptOrder::Take { .. } => {
+                        worker.take_by_boot_ms = None;
+                        self.left_ms = self.stop_at_boot_ms.take().map_or(0, |at| at.saturating_sub(boottime_ms()));
+                    }
+                    KeptOrder::Lease { .. } => self.left_ms = u64::MAX,
+                    _ => {}
                 }
                 match self.supervisor.obey_kept(order)? {
                     Next::Continue => {}

@@ -48,8 +48,8 @@ fn install() -> Result<(), Failure> {
         call("systemctl", &["daemon-reload"])?;
     }
     call("systemctl", &["--quiet", "enable", SERVICE])?;
-    // A reload keeps running commands. It fails if the service is not running, or has no supervisor.
-    call("systemctl", &["reload", SERVICE]).or_else(|_| call("systemctl", &["restart", SERVICE]))?;
+    // A reload keeps running commands. If it refuses the settings, a restart would stop a server that works.
+    call("systemctl", &[if has_supervisor() { "reload" } else { "restart" }, SERVICE])?;
     sleep(Duration::from_secs(START_S));
     call("systemctl", &["--quiet", "is-active", SERVICE])
         .map_err(|_| Failure::Failed(format!("the service has stopped again. `journalctl -u {SERVICE}` shows the reason")))?;
@@ -59,6 +59,12 @@ fn install() -> Result<(), Failure> {
     note("To sign in at http://localhost:8080, create a token:");
     note("  sudo -u chrono-flow chrono-flow token create YOUR-NAME --role admin");
     Ok(())
+}
+
+fn has_supervisor() -> bool {
+    let shown = Command::new("systemctl").args(["show", "--property", "MainPID", "--value", SERVICE]).output();
+    let name = shown.and_then(|shown| fs::read_to_string(format!("/proc/{}/comm", String::from_utf8_lossy(&shown.stdout).trim())));
+    name.is_ok_and(|name| name.trim() == "chrono-super")
 }
 
 fn remove() -> Result<(), Failure> {

@@ -40,6 +40,7 @@ async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
     let mut signals = Signals::listen()?;
     upgrade::set_journal_aside(&config.data_dir)?;
     let network = tokio::select! {
+        biased; // A worker that has joined takes its kept runs over, also if it must stop at once.
         joined = Network::join(&config) => joined?,
         _ = signals.next() => return Ok(()),
     };
