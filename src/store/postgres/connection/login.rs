@@ -44,6 +44,13 @@ pub(crate) struct Connection {
     pub(super) task: JoinHandle<()>,
 }
 
+impl Connection {
+    /// Dropping the second part closes the connection, even if answers are pending.
+    pub(crate) fn closing_at_once(self) -> (Client, AbortOnDropHandle<()>) {
+        (self.client, AbortOnDropHandle::new(self.task))
+    }
+}
+
 impl Deref for Connection {
     type Target = Client;
     fn deref(&self) -> &Client {

@@ -29,10 +29,12 @@ use super::{days, rights, schema};
 /// A transfer takes as long as it needs. If its process hangs, the transaction still ends.
 const PATIENT: &str = "SET LOCAL statement_timeout = 0; SET LOCAL idle_in_transaction_session_timeout = '5min'";
 /// The lock comes before the snapshot, so that retention drops no day that the snapshot has.
-const SNAPSHOT: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; LOCK TABLE runs, run_output IN ACCESS SHARE MODE";
+const SNAPSHOT: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL lock_timeout = '1min';
+    LOCK TABLE runs, run_output IN ACCESS SHARE MODE";
 
 pub(super) async fn dump(connector: &Connector, mut dump: Dump) -> Outcome<()> {
-    let client = connector.open().await?;
+    // A backup that is given up must not go on reading a table.
+    let (client, _closes) = connector.open().await?.closing_at_once();
     client.batch_execute(&format!("{SNAPSHOT}; {PATIENT}")).await?;
     for table in dump.tables() {
         let select = if *table == META { sql!("meta_dump").to_owned() } else { table.select() };
