@@ -17,7 +17,7 @@ pub struct Backup {
 
 /// The place has no variables, so that the environment of a server can't choose it by accident.
 #[derive(Args, Debug)]
-#[command(group = ArgGroup::new("place").args(["data_dir", "cluster_secret_file", "dry_run"]).multiple(true).required(true))]
+#[command(group = ArgGroup::new("place").args(["data_dir", "database_url", "cluster_secret_file", "dry_run"]).multiple(true).required(true))]
 #[command(mut_arg("database_url", |url| url.requires("cluster_secret_file")))]
 pub struct Restore {
     /// The file that `chrono-flow backup` has written.

@@ -152,6 +152,7 @@ pub(crate) enum RefusalCause {
     Label(String),
     ForeignRuns,
     DataDirOf(WorkerId),
+    Copy,
     NameInUse,
     OtherCluster(ClusterId),
     OtherProtocol(u32),
@@ -170,6 +171,7 @@ impl RefusalCause {
             Self::Label(label) => format!("may not have the label {label:.LABEL_CHARS_MAX$}, because its invitation does not contain it"),
             Self::ForeignRuns => "has runs of jobs that it may not run".into(),
             Self::DataDirOf(other) => format!("uses the data directory of worker {other}"),
+            Self::Copy => "has a copy of the data directory of a worker that is connected".into(),
             Self::OtherCluster(other) => format!("has a data directory of another cluster ({other})"),
             Self::OtherProtocol(version) => format!("uses version {version} of the protocol, which the controllers don't"),
         }
@@ -186,6 +188,7 @@ impl RefusalCause {
             Self::Label(_) => invite("Remove this --label, or invite it again with all its labels"),
             Self::ForeignRuns => invite("Invite it again for the folders of these jobs"),
             Self::DataDirOf(_) => "Give it another --data-dir.".into(),
+            Self::Copy => "Stop it. Each worker needs an empty --data-dir and a name of its own.".into(),
             Self::OtherCluster(_) => "Correct its --controllers, or start it with an empty --data-dir.".into(),
             Self::OtherProtocol(_) => "Install the version of the controllers on it.".into(),
         }

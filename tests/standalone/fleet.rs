@@ -110,6 +110,9 @@ fn an_admin_changes_labels_without_a_restart_and_they_outlast_one() {
     client(&server, "worker label w --reset").unwrap();
     assert_eq!(labels(&server, "w"), json!({"disk": "ssd", "zone": "eu"}));
     eventually("the audit has both changes", || (server.api().get("/audit").text.matches("label_worker").count() == 2).then_some(()));
+    client(&server, "worker label w gpu=yes").unwrap();
+    client(&server, "worker revoke w").unwrap();
+    assert_eq!(labels(&server, "w")["gpu"], Value::Null, "the next machine with this name inherits nothing");
 }
 
 #[test]
@@ -145,4 +148,27 @@ fn mistakes_with_an_invitation_are_named() {
     }
     drop(Worker::ready(&machine, &invitation, &[]));
     assert!(Worker::start(&machine, &client(&server, "worker invite x").unwrap(), &[]).error().contains("belongs to worker w"));
+}
+
+#[test]
+fn an_old_copy_of_a_worker_is_refused_and_an_invitation_to_another_server_is_not_used_up() {
+    let (place, machine, copy) = (Place::new(), Place::new(), Place::new());
+    let server = place.start_with(LISTEN, &[]);
+    let worker = Worker::ready(&machine, &client(&server, "worker invite w").unwrap(), &[]);
+    let file = machine.path("chrono-flow-data/worker/cluster.json");
+    eventually("it saves its cluster", || fs::read_to_string(&file).ok().filter(|text| !text.contains("null")));
+    drop(worker);
+    assert!(Command::new("cp").arg("-a").arg(machine.path("chrono-flow-data")).arg(copy.as_ref()).status().unwrap().success());
+    let _original = Worker::ready(&machine, "", &[]);
+    assert_eq!(worker_of(&server, &start_run(&server, json!({"worker": "w"}))), "w");
+    let second = Worker::start(&copy, "", &[]);
+    eventually("the copy is refused", || server.api().get("/workers").text.contains("a copy of the data directory").then_some(()));
+    assert_eq!(server.log().iter().filter(|line| line.contains("worker w has joined")).count(), 2);
+    drop(second);
+
+    let elsewhere = Place::new();
+    let other = elsewhere.start_with(LISTEN, &[]);
+    let invitation = client(&other, "worker invite w").unwrap();
+    assert!(Worker::start(&copy, &invitation, &[]).error().contains("this invitation and an empty --data-dir"));
+    Worker::ready(&Place::new(), &invitation, &[]);
 }

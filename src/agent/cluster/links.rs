@@ -113,14 +113,14 @@ impl Links {
         self.layout.subscribe()
     }
 
-    /// The members, and the other addresses at which a controller answers, because this worker may reach the members only there. None
-    /// without a connection to a leader: then a silent address proves nothing.
+    /// The members, and the other known addresses, because this worker may reach the members only there. A silent one is left out when
+    /// all members answer at their own addresses. None if no leader has named the members.
     pub(crate) fn useful_addresses(&self, members: &[String]) -> Option<Vec<String>> {
-        let is_connected = |link: &&Arc<dyn Link>| link.is_connected().now_or_never().is_some();
-        let connected: Vec<String> = self.read().iter().filter(is_connected).map(|link| link.address().to_owned()).collect();
-        let is_led = self.silent_ms() < REFER_AFTER_MS && connected.iter().any(|address| address == self.leader().address());
-        let others = connected.into_iter().filter(|address| !members.contains(address));
-        (is_led && !members.is_empty()).then(|| members.iter().cloned().chain(others).collect())
+        let all = self.read();
+        let answers = |address: &String| all.iter().any(|link| link.address() == address && link.is_connected().now_or_never().is_some());
+        let known = all.iter().filter(|link| !link.is_retired()).map(|link| link.address().to_owned());
+        let others = known.filter(|address| !members.contains(address) && (answers(address) || !members.iter().all(answers)));
+        (!members.is_empty()).then(|| members.iter().cloned().chain(others).collect())
     }
 
     /// Connects to these controllers from now on, and to no other.

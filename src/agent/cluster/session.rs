@@ -29,6 +29,7 @@ const CONNECT_PATIENCE: Duration = Duration::from_millis(500);
 const ATTEMPTS_BETWEEN_WARNINGS: u32 = 120;
 /// The first refusals are not logged, because there may be an election.
 const ATTEMPTS_QUIET: u32 = 3;
+const NO_PORT: &str = "a leader of release 2 can't reach it. Upgrade the controllers, or give it --controllers and --rpc-listen";
 
 /// State that the agent's tasks share.
 pub struct AgentContext {
@@ -196,7 +197,7 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
     beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut drains = pin!(begins_to_drain(shared.clone()).fuse());
     let mut wishes = shared.grant_wish.0.subscribe();
-    let mut pause_end = Instant::now();
+    let (mut pause_end, mut only_dials_workers) = (Instant::now(), false);
     loop {
         let wish = async {
             tokio::time::sleep_until(pause_end).await;
@@ -215,12 +216,16 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
         if shared.has_left.load(Ordering::Relaxed) {
             return;
         }
-        let Some(heartbeat) = shared.heartbeat(session) else { continue };
+        let Some(mut heartbeat) = shared.heartbeat(session) else { continue };
+        if std::mem::take(&mut only_dials_workers) && shared.caller.address.is_empty() {
+            heartbeat.trouble = Some(NO_PORT.into());
+        }
         let sent_us = (shared.clock)().boot_us;
         pause_end = Instant::now() + HEARTBEAT_PAUSE_MIN;
         match link.heartbeat(heartbeat).await {
             Ok(grant) => {
                 shared.links.set_leader(index);
+                only_dials_workers = grant.layout.is_none();
                 grant.layout.iter().for_each(|layout| shared.links.note(layout));
                 if !shared.request(SessionRequest::Granted(granted(sent_us, session, &grant))).await {
                     return;

@@ -40,6 +40,9 @@ pub fn run(screen: &Screen, command: &Restore) -> Outcome {
             path("--cluster-secret-file", secret_file)
         ),
     })?;
+    if command.data_dir.is_some() && !command.dry_run && !command.without_credentials && !backup.credentials.workers.is_empty() {
+        screen.line("For its workers, it also needs --rpc-listen, at an address that they know.")?;
+    }
     match (command.dry_run, command.resume) {
         (true, _) => {}
         (false, true) => screen.line("Jobs run as soon as it starts, so stop the original first.")?,

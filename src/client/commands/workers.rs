@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::cli::client::WorkerCommand;
 use crate::client::api::{Api, Ask};
 use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, listed, note, pairs};
+use crate::client::screen::{Screen, listed, note, pairs, warn};
 use crate::client::times;
 use crate::model::WorkerState;
 use crate::model::worker::LabelChange;
@@ -46,6 +46,7 @@ pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
         }
         WorkerCommand::Label { name, labels, remove, reset } => {
             let change = LabelChange { set: labels.into_iter().collect(), remove, reset };
+            warn(&doubts(api, &name, &change)?);
             let answer = api.call(&Ask::send("POST", format!("/workers/{}/labels", encode(&name)), Some(json!(change))).repeatable())?;
             return answer.show(screen, |WorkerSummary { labels, .. }| match labels.is_empty() {
                 true => screen.line(format_args!("worker {name} has no labels")),
@@ -70,6 +71,15 @@ pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
         screen.line(format_args!("worker {name} {said}"))?;
     }
     Ok(0)
+}
+
+/// The parts of a change that may be typing errors.
+fn doubts(api: &Api, worker: &str, change: &LabelChange) -> Result<Vec<String>, Failure> {
+    let workers: Vec<WorkerSummary> = api.get("/workers")?.read()?;
+    let is_missing = |name: &&String| workers.iter().any(|known| known.id.0 == worker && !known.labels.contains_key(*name));
+    let missing = change.remove.iter().filter(is_missing).map(|name| format!("worker {worker} has no label `{name}`"));
+    let joined = change.set.iter().filter(|(_, value)| value.split_whitespace().skip(1).any(|word| word.contains('=')));
+    Ok(missing.chain(joined.map(|(name, value)| format!("`{value}` is one value of `{name}`. Separate labels by commas"))).collect())
 }
 
 /// Prints only the invitation on standard output, so that scripts can use it. The instructions go to standard error.

@@ -35,7 +35,7 @@ pub async fn invitations(context: Arc<Context>, request: Request) -> Answer {
     show_invitations(&context, &request, None)
 }
 
-fn show_invitations(context: &Arc<Context>, request: &Request, made: Option<(&str, &str)>) -> Answer {
+fn show_invitations(context: &Arc<Context>, request: &Request, made: Option<(&str, &str, &[String])>) -> Answer {
     let (visit, mut invitations) = (Visit::of(context, &request.headers), context.engine.invitations());
     invitations.sort_by_key(|(invitation, _)| (invitation.worker.clone(), invitation.expires_at));
     let page = InvitePage { refusal: context.engine.cluster().no_invitations, invitations: &invitations, made };
@@ -54,7 +54,7 @@ pub async fn create_invitation(context: Arc<Context>, request: Request) -> Answe
     let labels = wish.labels.clone();
     let made = invitations::create(&context, form.text("worker").to_owned(), wish).await?;
     let line = format!("CHRONO_FLOW_INVITATION={} {}", made.invitation, made.command(&labels));
-    show_invitations(&context, &request, Some((&made.worker, &line)))
+    show_invitations(&context, &request, Some((&made.worker, &line, &made.controllers)))
 }
 
 /// `GET /ui/cluster/labels`

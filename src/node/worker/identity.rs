@@ -19,14 +19,14 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::config::{INVITATION_VARIABLE, SecretConfig, WorkerConfig};
-use crate::model::WorkerId;
 use crate::model::input::encoding;
 use crate::model::rights::invitation::{self, Directions};
+use crate::model::{ClusterId, WorkerId};
 use crate::node::setup::host_name;
 use crate::os::files;
 use crate::os::privacy;
 use crate::rpc::auth::credentials::Credentials;
-use crate::rpc::auth::handshake::Service;
+use crate::rpc::auth::handshake::{HandshakeError, Service};
 use crate::rpc::codec::transport_of;
 use crate::rpc::services::admission::{ADMISSION_BYTES_MAX, AdmissionClient, Admitted, Certify};
 use crate::rpc::services::wire::Refusal;
@@ -50,6 +50,7 @@ const JOIN_PAUSE: Duration = Duration::from_millis(500);
 const RENEW_PAUSE: Duration = Duration::from_secs(60);
 /// The same problem is logged again after this time.
 const SAID_EVERY: Duration = Duration::from_secs(30);
+const OTHER_CLUSTER: &str = "its data directory belongs to another cluster. Start it with this invitation and an empty --data-dir";
 
 #[derive(Clone, Serialize, Deserialize)]
 struct Kept {
@@ -71,6 +72,8 @@ pub struct Membership {
     pub(super) controllers: watch::Sender<Vec<String>>,
     /// For a worker with the flags of release 2, an invitation only allows labels. All other workers also get them.
     wants_labels: bool,
+    /// The cluster of the data directory. An invitation to another one would be used up in vain.
+    cluster: Option<ClusterId>,
     kept: Kept,
     /// The text of an invitation that is not accepted yet.
     invitation: Option<String>,
@@ -117,7 +120,8 @@ impl Membership {
             (Ok(None), None) => return Ok(None),
         };
         let credentials = kept.credentials()?;
-        let (invited, learnt) = (directions.map(|directions| directions.controllers).unwrap_or_default(), Learnt::read(dir)?.controllers);
+        let Learnt { cluster, controllers: learnt, .. } = Learnt::read(dir)?;
+        let invited = directions.map(|directions| directions.controllers).unwrap_or_default();
         // A new invitation may lead to another place than the last one.
         let known = if invitation.is_some() { [invited, learnt] } else { [learnt, invited] };
         let controllers = [config.controllers.clone()].into_iter().chain(known).find(|list| !list.is_empty());
@@ -125,7 +129,7 @@ impl Membership {
             "--controllers is missing, and the invitation of this worker does not name them. List all controllers: HOST:PORT,HOST:PORT",
         )?);
         let wants_labels = config.name.is_empty() || config.controllers.is_empty();
-        Ok(Some(Membership { dir: dir.clone(), controllers, wants_labels, kept, invitation, credentials }))
+        Ok(Some(Membership { dir: dir.clone(), controllers, wants_labels, cluster, kept, invitation, credentials }))
     }
 
     pub(super) fn name(&self) -> WorkerId {
@@ -148,7 +152,8 @@ impl Membership {
         loop {
             match self.ask(Some(invitation::short(&invitation))).await {
                 Ok(admitted) => {
-                    let learnt = Learnt { controllers: self.controllers.borrow().clone(), labels: admitted.labels.clone() };
+                    let learnt =
+                        Learnt { cluster: self.cluster, controllers: self.controllers.borrow().clone(), labels: admitted.labels.clone() };
                     learnt.write(&self.dir).context("can't write to the data directory")?;
                     self.take(admitted)?;
                     log::info!("worker {} has joined the cluster. You can delete the invitation", self.kept.worker);
@@ -196,13 +201,17 @@ impl Membership {
 
     /// Asks one controller after the other.
     async fn ask(&self, invitation: Option<&str>) -> Result<Admitted, Missed> {
-        let dial = TcpDial::new(self.credentials.clone(), watch::Sender::new(None).subscribe());
+        let dial = TcpDial::new(self.credentials.clone(), watch::Sender::new(invitation.and(self.cluster)).subscribe());
         let mut later = String::new();
         let controllers = self.controllers.borrow().clone();
         for address in &controllers {
             let request = Certify { key: self.kept.key, invitation: invitation.map(str::to_owned), wants_labels: self.wants_labels };
             let asking = async {
-                let stream = dial.connect(address, Service::Join).await.map_err(|error| error.to_string())?;
+                let stream = match dial.connect(address, Service::Join).await.map_err(io::Error::downcast) {
+                    Ok(stream) => stream,
+                    Err(Ok(HandshakeError::OtherCluster { .. })) => return Ok(Err(Refusal::Conflict(OTHER_CLUSTER.into()))),
+                    Err(error) => return Err(error.map_or_else(|error| error.to_string(), |error| error.to_string())),
+                };
                 let client = AdmissionClient::new(tarpc::client::Config::default(), transport_of(stream, ADMISSION_BYTES_MAX)).spawn();
                 client.certify(tarpc::context::current(), request).await.map_err(|error| error.to_string())
             };

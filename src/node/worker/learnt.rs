@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 use crate::agent::AgentContext;
+use crate::model::ClusterId;
 use crate::os::privacy;
 
 const FILE: &str = "cluster.json";
@@ -22,6 +23,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(10);
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Learnt {
+    pub cluster: Option<ClusterId>,
     pub controllers: Vec<String>,
     /// The labels of the invitation, for a worker without `--label`.
     pub labels: BTreeMap<String, String>,
@@ -59,8 +61,9 @@ impl Learnt {
                         log::info!("the controllers are now {}", controllers.join(", "));
                     }
                 }
-                if controllers != self.controllers {
-                    let (new, dir) = (Learnt { controllers, ..self.clone() }, dir.clone());
+                let cluster = agent.status.borrow().cluster;
+                if controllers != self.controllers || cluster != self.cluster {
+                    let (new, dir) = (Learnt { cluster, controllers, ..self.clone() }, dir.clone());
                     match spawn_blocking(move || new.write(&dir).map(|()| new)).await.unwrap_or_else(|error| Err(error.into())) {
                         Ok(new) => self = new,
                         Err(error) => log::warn!("can't save the addresses of the controllers: {error}"),

@@ -69,6 +69,7 @@ impl Controller for ControllerService {
     async fn open_session(self, _: Context, request: OpenSession) -> Result<SessionOpened, Refusal> {
         self.check(&request.worker, request.ledger, None, &[])?;
         self.engine.check_limits(&request)?;
+        self.engine.check_original(&request)?;
         self.engine.open_session(request).await
     }
     async fn heartbeat(self, _: Context, heartbeat: Heartbeat) -> Result<Grant, Refusal> {

@@ -140,6 +140,12 @@ impl WorkersApi for EngineHandle {
             let why = format!("worker {worker} has no invitation, because it uses the cluster secret. To remove it, replace the secret");
             return Err(if is_there { EngineError::Conflict(why) } else { EngineError::NoSuchWorker });
         }
+        // The next machine with this name must not inherit them.
+        let labels = ledger.label_overrides(&worker).into_keys().filter(|_| invited.is_some());
+        let labels: Vec<Command> = labels.map(|name| self.inner.set(WORKER_LABELS, &format!("{worker}/{name}"), None)).collect();
+        if !labels.is_empty() {
+            self.inner.keep(labels).await?;
+        }
         if let Some(audit) = self.inner.audited(&requester, "revoke_worker", worker.0) {
             commands.insert(1, audit);
         }
@@ -247,6 +253,16 @@ impl EngineHandle {
         match sessions.find(|session| session.worker != *worker) {
             Some(session) => refuse(RefusalCause::DataDirOf(session.worker.clone())),
             None => Ok(()),
+        }
+    }
+
+    /// Refuses a copy of a data directory: its journal lacks a session that another process is using (PROTOCOL C1).
+    pub(crate) fn check_original(&self, request: &OpenSession) -> Result<(), Refusal> {
+        let ledger = self.inner.shared.ledger();
+        let newer = ledger.newest_session(request.data_dir).filter(|newest| Some(*newest) > request.previous && self.inner.is_licensed());
+        match newer.is_some_and(|session| self.inner.volatile.workers.is_in_use(session)) {
+            true => Err(self.refuse(&request.worker, &RefusalCause::Copy)),
+            false => Ok(()),
         }
     }
 

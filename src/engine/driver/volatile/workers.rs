@@ -94,6 +94,11 @@ impl Workers {
         true
     }
 
+    /// Whether a worker has sent a heartbeat for this open session. The one that stands for its opening has no version.
+    pub(crate) fn is_in_use(&self, session: SessionId) -> bool {
+        self.lock().sessions.get(&session).and_then(|seen| seen.heartbeat.as_ref()).is_some_and(|heartbeat| heartbeat.version.is_some())
+    }
+
     /// Whether a session may still start runs.
     pub fn has_permit(&self, session: SessionId, now_boot_ms: i64) -> bool {
         self.lock().leases.has_permit(session, now_boot_ms)

@@ -11,8 +11,8 @@ pub struct InvitePage<'a> {
     pub refusal: Option<&'a str>,
     /// Each with the workers that have joined by it.
     pub invitations: &'a [(Invitation, Vec<WorkerId>)],
-    /// The name in a new invitation, and the command that starts its worker.
-    pub made: Option<(&'a str, &'a str)>,
+    /// The name in a new invitation, the command that starts its worker, and the addresses that it will dial.
+    pub made: Option<(&'a str, &'a str, &'a [String])>,
 }
 
 pub fn invite(page: &InvitePage, clock: &Clock) -> Markup {
@@ -21,12 +21,13 @@ pub fn invite(page: &InvitePage, clock: &Clock) -> Markup {
             p.crumbs { a href="/ui/cluster" { "Cluster" } }
             header.title { h1 { "Invite a worker" } }
             p.lead { "An invited worker needs no open port, no cluster secret and no database, and you can revoke it." }
-            @if let Some((worker, command)) = page.made {
+            @if let Some((worker, command, controllers)) = page.made {
                 div.notice.ready role="status" data-once {
                     (icon("succeeded"))
                     div {
                         p { b { "Paste this line into a shell on the machine of " bdi { (worker) } "." } " It is shown only once. Later starts need the same directory, but no invitation." }
                         (copyable(command))
+                        p { "The worker will connect to " (controllers.join(", ")) "." }
                     }
                 }
             }

@@ -23,10 +23,13 @@ pub fn list(cluster: &ClusterInfo, workers: &[WorkerInfo], clock: &Clock) -> Mar
             @if cluster.no_invitations.is_none() { a.button href="/ui/cluster/invite" data-needs="admin" { "Invite a worker" } }
         }
         @if workers.is_empty() {
-            div.empty { h2 { "There are no workers" } p { "Start a worker. It then runs the commands that wait." } }
+            div.empty { h2 { "There are no workers" } p {
+                @if cluster.troubles.iter().any(|trouble| trouble.code == "on_hold") { "They are admitted when the hold ends." }
+                @else { "Start a worker. It then runs the commands that wait." }
+            } }
         } @else {
             table.rows.nodes {
-                thead { tr { th { "Worker" } th { "State" } th { "Running" } th { "Version" } th.wide { "Labels" } th { span.hidden { "Note" } } th { span.hidden { "Change" } } } }
+                thead { tr { th { "Worker" } th { "State" } th { "Running" } th { "Version" } th { "Labels" } th { span.hidden { "Note" } } th { span.hidden { "Change" } } } }
                 tbody { @for worker in workers { (row(worker, clock)) } }
             }
         }
@@ -51,7 +54,7 @@ fn row(worker: &WorkerInfo, clock: &Clock) -> Markup {
             }
             td { @if worker.is_connected() { span.state { (squares(worker)) (worker.running) " of " (worker.slots) } } }
             (version(worker.version.as_deref()))
-            td.wide.muted.labels { @for (name, value) in &worker.labels { bdi { (name) "=" (value) } " " } }
+            td.muted.labels { @for (name, value) in &worker.labels { bdi { (name) "=" (value) } " " } }
             td.say { (note(worker, clock)) }
             td.end {
                 div.actions data-needs="admin" {

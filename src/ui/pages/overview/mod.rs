@@ -94,7 +94,8 @@ fn health(page: &Overview, clock: &Clock) -> Markup {
     let (busy, slots) = page.workers.iter().fold((0, 0), |(busy, slots), worker| (busy + worker.running, slots + worker.slots));
     html! {
         div data-live="health" {
-            @for trouble in &page.cluster.troubles { (widgets::trouble(trouble, clock)) }
+            // The hold has a banner on every page.
+            @for trouble in page.cluster.troubles.iter().filter(|trouble| trouble.code != "on_hold") { (widgets::trouble(trouble, clock)) }
             p.health {
                 @match page.cluster.leader {
                     Some(leader) => { (mark("ready", &format!("Controller {leader} is the leader"))) }
