@@ -1,5 +1,6 @@
 //! Creates the explanation: first from the history of the instant, then from the present.
 
+use crate::model::rights::invitation::allow;
 use crate::model::{Job, JobSpec, RunState, Trigger, UnixMs, WorkerInfo};
 use crate::schedule::{self, JobFires};
 use crate::views::runs::Explanation;
@@ -111,7 +112,7 @@ fn explain_wait(explanation: &mut Explanation, effective_from: UnixMs, now: Unix
     }
 }
 
-/// Names the labels for which a run waits.
+/// Names the labels or the folder for which a run waits.
 fn explain_missing_labels(explanation: &mut Explanation, spec: &JobSpec, workers: &[WorkerInfo]) {
     let is_waiting = explanation.run.as_ref().is_some_and(|run| run.state == RunState::Queued);
     let fits = |worker: &WorkerInfo| worker.is_connected() && worker.matches(spec);
@@ -119,6 +120,9 @@ fn explain_missing_labels(explanation: &mut Explanation, spec: &JobSpec, workers
         let labels: Vec<String> = spec.worker_selector.iter().map(|(name, value)| format!("{name}={value}")).collect();
         explanation.answer = format!("It waits, because no connected worker has the labels {}.", labels.join(", "));
         explanation.advice.push("Start a worker with these labels, or change `worker_selector`.".to_owned());
+    } else if is_waiting && workers.iter().any(fits) && !workers.iter().any(|worker| fits(worker) && allow(&worker.folders, &spec.name)) {
+        explanation.answer = "It waits, because the connected workers that it could use are invited only for other folders.".to_owned();
+        explanation.advice.push("Invite a worker for the folder of this job, or move the job.".to_owned());
     }
 }
 
@@ -134,7 +138,25 @@ fn timing(spec: &JobSpec) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{JobId, JobRecord, SpecText};
+    use crate::model::{JobId, JobRecord, Reason, Run, RunId, SpecText, WorkerId, WorkerState};
+
+    #[test]
+    fn a_run_says_that_its_workers_are_invited_for_other_folders() {
+        let run = Run::blank(RunId(uuid::Uuid::nil()), JobId(1), Trigger::Manual, UnixMs(0), RunState::Queued);
+        let workers = [WorkerInfo { folders: vec!["a".into()], ..WorkerInfo::named(WorkerId("w".into()), WorkerState::Ready) }];
+        for (name, is_foreign) in [("a/x", false), ("b/x", true)] {
+            let mut explanation = Explanation { run: Some(run.clone()), ..explain(&Facts::default()) };
+            explain_missing_labels(&mut explanation, &JobSpec::new(name, "@daily", "true"), &workers);
+            assert_eq!(explanation.answer.contains("other folders"), is_foreign);
+        }
+    }
+
+    #[test]
+    fn a_reported_run_counts_more_than_the_unknown_time() {
+        let ran = Run::blank(RunId(uuid::Uuid::nil()), JobId(1), Trigger::Schedule, UnixMs(0), RunState::Succeeded);
+        let unknown = Run { state: RunState::Skipped, reason: Some(Reason::Unknown), ..ran.clone() };
+        assert_eq!(explain(&Facts { runs: vec![ran.clone(), unknown], ..Facts::default() }).run, Some(ran));
+    }
 
     #[test]
     fn a_job_that_waits_after_a_wrong_clock_says_until_when() {

@@ -5,8 +5,10 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
+use crate::backups::Admin;
 use crate::cluster::{Cluster, Options};
-use crate::invited::{invite, prepare};
+use crate::invited::{invite, prepare, revoke};
+use crate::node::Node;
 use crate::postgres::binaries;
 use crate::wait::{eventually, now_ms};
 
@@ -105,8 +107,10 @@ fn pg_dump_and_the_secret_restore_everything() {
 fn a_cluster_on_hold_admits_and_certifies_no_worker_under_any_leader() {
     let (mut cluster, job) = with_invited_worker();
     let unused = invite(&cluster, "worker-2", json!({}));
-    wait_count(&cluster, "settings", 4);
-    wait_count(&cluster, "jobs", 1);
+    let command = cluster.witness.command(&format!("until [ -e {} ]; do sleep 0.2; done", cluster.path("end").display()));
+    let long = cluster.api().create(json!({"name": "long", "schedule": "* * * * * *", "overlap": "skip", "command": command}));
+    let running = cluster.witness.wait_starts(&long, 1).remove(0).run;
+    Admin::new(cluster.path(""), &cluster.http_address(1)).ok("backup file");
     found_anew(&mut cluster, |cluster| drop(sql(cluster, &format!("INSERT INTO restored VALUES ({}, true)", now_ms()))));
     prepare(&mut cluster, 2, &unused).start();
     eventually("all are on hold", || (1..=3).all(|id| has_trouble(&cluster, id, "on_hold")).then_some(()));
@@ -121,9 +125,13 @@ fn a_cluster_on_hold_admits_and_certifies_no_worker_under_any_leader() {
     assert_eq!(follower.get("/workers").expect(200), json!([]));
     assert!(follower.get("/invitations").expect(200).as_array().unwrap().iter().any(|invitation| invitation["joined"] == json!([])));
     follower.call("POST", &format!("/jobs/{}/run", job["id"]), &[], None).expect(409);
+    assert_eq!(follower.wait_ended(&running).reason, "unknown");
     follower.call("POST", "/cluster/resume", &[], None).expect(200);
     cluster.wait_ready();
     wait_next_start(&cluster, &job);
+    assert_eq!(cluster.witness.starts_of(&long).len(), 1, "a run has started beside the old one");
+    fs::write(cluster.path("end"), "").unwrap();
+    wait_count(&cluster, &format!("runs WHERE id = '{running}' AND state = 'succeeded'"), 1);
 }
 
 #[test]
@@ -149,4 +157,27 @@ fn settings_are_sealed_with_a_first_secret_and_anew_before_the_warning_about_it_
     cluster.wait_ready();
     assert_eq!(cluster.api().get("/folders/bank").expect(200)["pause"]["reason"], "closed");
     assert!(!has_trouble(&cluster, 1, "settings_unreadable"));
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn one_server_names_the_workers_of_its_backup_that_do_not_return_and_keeps_its_own() {
+    let (mut cluster, _) = with_invited_worker();
+    let invitation = invite(&cluster, "standalone", json!({}));
+    prepare(&mut cluster, 2, &invitation).set_flag("--node-id", "standalone");
+    cluster.worker("worker-2").start();
+    cluster.wait_worker_state("standalone", "ready");
+    revoke(&cluster, "standalone");
+    let mut server = Node::new("server", &cluster.path("server"), vec!["--http-listen".into(), cluster.http_address(9)]);
+    let admin = Admin::new(cluster.path(""), &cluster.http_address(1));
+    admin.ok("backup file");
+    cluster.controllers.clear();
+    admin.ok("restore file --resume --data-dir server/data");
+    server.start();
+    eventually("it misses a worker", || has_trouble(&cluster, 9, "workers_not_returned").then_some(()));
+    let troubles = cluster.view(9).unwrap()["troubles"].to_string();
+    assert!(troubles.contains("restore: worker-1.") && troubles.contains("--rpc-listen"), "{troubles}");
+    eventually("its own worker is ready", || cluster.worker_state(9, "standalone").filter(|state| state == "ready"));
+    cluster.api_of(9).call("DELETE", "/workers/worker-1/invitation", &[], None).expect(204);
+    assert!(!has_trouble(&cluster, 9, "workers_not_returned"));
 }

@@ -6,6 +6,7 @@ use rusqlite::Connection;
 use serde_json::{Value, json};
 
 use crate::api::{Api, instant};
+use crate::backups::Admin;
 use crate::inbox::{Inbox, Manner};
 use crate::server::{Place, Server, eventually, now_ms, wait_until_ms};
 use crate::witness::Witness;
@@ -182,4 +183,21 @@ fn a_restore_without_a_hold_catches_nothing_up_either() {
     let (job, backup_ms) = restored(&place, &inbox, false);
     let (started_ms, server) = (now_ms(), place.start());
     check_resumed(&place, &server.api(), &job, backup_ms, started_ms);
+}
+
+#[test]
+fn runs_that_are_open_at_a_backup_are_unknown_in_its_copy() {
+    let place = Place::new();
+    let server = place.start();
+    let job = server.api().create(json!({"name": "long", "command": "sleep 600", "overlap": "queue_one"}));
+    let runs = [(); 2].map(|()| server.api().run_now(&job, None));
+    let admin = Admin::new(&place, server.address());
+    admin.ok("backup file");
+    admin.ok("restore file --data-dir copy");
+    let since = |copy: &Server| copy.api().get("/cluster").expect(200)["troubles"][0]["since"].clone();
+    let mut copy = place.start_in("copy");
+    assert_eq!(runs.map(|run| copy.api().wait_ended(run["id"].as_str().unwrap()).reason), ["unknown"; 2]);
+    let first = since(&copy);
+    copy.stop();
+    assert_eq!(since(&place.start_in("copy")), first, "the hold keeps its beginning");
 }

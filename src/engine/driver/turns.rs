@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::consensus::{Applied, Member, MemberRole, ProposeError, Status};
 use crate::engine::api::EngineError;
 use crate::engine::clock::Reading;
-use crate::engine::core::{Core, Settings};
+use crate::engine::core::{Core, Settings, WORKERS_COME_MS};
 use crate::engine::placement::Fleet;
 use crate::engine::query::recorded::{IMPORTING, ON_HOLD};
 use crate::engine::timers;
@@ -419,7 +419,7 @@ impl Turns {
                     write.missed = self.missed(&write.change, now);
                 }
                 Command::Resume { after: after @ None } if self.volatile.clocks.is_good() => {
-                    *after = Some(self.settings.staged_up_to(now.wall))
+                    *after = Some(self.settings.staged_up_to(now.wall) + WORKERS_COME_MS)
                 }
                 Command::ForgiveClock(forgive) => forgive.times = self.volatile.clocks.is_good().then_some((now.wall, beyond)),
                 _ => {}

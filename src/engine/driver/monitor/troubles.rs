@@ -17,7 +17,7 @@ use crate::engine::query::troubles::{Facts, HostFacts, Queue, troubles};
 use crate::ledger::Ledger;
 use crate::level::level_max;
 use crate::model::worker::NodeVersion;
-use crate::model::{NodeId, Trouble};
+use crate::model::{NodeId, Trouble, UnixMs};
 use crate::os::lock::Locked;
 use crate::os::shutdown::Shutdown;
 use crate::schedule::ZoneDataVersion;
@@ -138,7 +138,13 @@ impl EngineState {
             settings_missing: recorded::listed(&recorded::missing(ledger, now)),
         });
         found.extend(target_health::troubles(ledger, now));
+        if ledger.restored().is_some() {
+            let takes_workers = !is_standalone(members) || self.authority().is_ok();
+            found.extend(recorded::not_returned(ledger, &self.workers(ledger), takes_workers, now));
+        }
         self.trouble_facts.since.locked().date(&mut found);
+        // The hold began with the ledger, whose number is the time of its founding.
+        found.iter_mut().filter(|trouble| trouble.code == "on_hold").for_each(|hold| hold.since = now.min(UnixMs(ledger.number() as i64)));
         found
     }
 }

@@ -136,7 +136,7 @@ async fn compare(inner: &EngineState, ledger: &Ledger, counted_to: UnixMs, compa
             let past = past(inner, from, to).await?;
             let due = due::instants(ledger, &past, job, from, to);
             let missing = due::without_row(&due, &rows(inner, job, from, to).await?);
-            // A backup does not have the runs that were open (PROTOCOL A6).
+            // A backup names only so many of the runs that were open (PROTOCOL A6).
             let at = inner.clock.wall();
             let unknown = missing.iter().map_while(|due| ledger.unknown_row(job, *due, at));
             let unknown: Vec<Command> = unknown.map(|run| Command::Correct { at, run: Box::new(run) }).collect();

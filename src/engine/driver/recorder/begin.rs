@@ -4,16 +4,21 @@
 use std::time::Duration;
 
 use crate::engine::api::ClockApi;
+use crate::engine::core::WORKERS_COME_MS;
+use crate::engine::driver::state::members::IN_PROCESS;
 use crate::engine::driver::state::peers::keys;
 use crate::engine::driver::state::queue::{ENTRY_BYTES_MAX, definition_bytes};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
-use crate::engine::query::recorded::{self, RECORDED_LEVEL};
-use crate::ledger::{Begin, Command, Definition, Import, Imported, Reply};
+use crate::engine::query::recorded::{self, RECORDED_LEVEL, open_runs};
+use crate::ledger::{Begin, Command, Definition, INVITED_WORKER, Import, Imported, Reply};
 use crate::level::level_max;
+use crate::model::worker::OWN_WORKER;
 use crate::model::{JobId, JobRecord};
 use crate::os::shutdown::Shutdown;
-use crate::store::{Claim, StoreError, StoredSettings};
+use crate::store::{Claim, RecordBatch, RunRecord, Step, StoreError, StoredSettings};
 use crate::testing::mutation::{self, Mutation};
+
+use super::revisions::BATCH_ROWS_MAX;
 
 /// Maximum number of jobs in one read.
 const JOBS_MAX: u32 = 1_000;
@@ -107,7 +112,7 @@ async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
     // A restored ledger begins at its backup, so that the fires since then get their rows (PROTOCOL A6).
     let watermark = inner.shared.ledger().on_hold_since().map_or(usual.watermark, |backup_at| backup_at.min(usual.watermark));
     chunk.begin = Some(Begin { watermark, ..usual });
-    let resume = stored.mark.filter(|mark| !mark.is_on_hold).map(|_| Command::Resume { after: Some(usual.watermark) });
+    let resume = stored.mark.filter(|mark| !mark.is_on_hold).map(|_| Command::Resume { after: Some(usual.watermark + WORKERS_COME_MS) });
     propose_all(inner, [Command::Import(chunk)].into_iter().chain(resume).collect()).await?;
     finish(inner, claim, &left_out);
     Ok(())
@@ -123,6 +128,13 @@ async fn import_settings(inner: &EngineState, stored: &StoredSettings) -> anyhow
     if mutation::is(Mutation::BeginsWithoutSettings) {
         opened.settings.clear();
     }
+    if inner.shared.status().members.iter().any(|member| member.address == IN_PROCESS) {
+        // In a cluster, an invited worker may have had the name of this server's own one.
+        opened.settings.remove(&(INVITED_WORKER.into(), OWN_WORKER.into()));
+    }
+    if let Some(mark) = stored.mark {
+        record_unknown(inner, open_runs::rows(&opened, mark.backup_at)).await?;
+    }
     for name in &opened.left_out {
         log::error!("a setting in the database is left out, because it is missing, was changed, or needs another cluster secret: {name}");
     }
@@ -136,6 +148,21 @@ async fn import_settings(inner: &EngineState, stored: &StoredSettings) -> anyhow
         chunk.push((kind, key, text));
     }
     propose(inner, Command::ImportSettings(chunk)).await
+}
+
+/// Writes the rows of the runs that were open at the backup. Some have ended before it read the database, and keep their rows.
+async fn record_unknown(inner: &EngineState, rows: Vec<RunRecord>) -> anyhow::Result<()> {
+    let step = Step { ledger: inner.shared.ledger().number(), from: 0, to: 0 };
+    for rows in rows.chunks(BATCH_ROWS_MAX) {
+        let mut batch = RecordBatch::default();
+        for row in rows {
+            if inner.store.run(row.run.id).await?.is_none() {
+                batch.runs.push(row.clone());
+            }
+        }
+        inner.volatile.database.stepped(inner.store.record_runs(step, batch).await)?;
+    }
+    Ok(())
 }
 
 async fn read_chunk(inner: &EngineState, after: JobId, left_out: &mut Vec<String>) -> anyhow::Result<Import> {

@@ -1,14 +1,15 @@
 //! Chooses the settings that go into the database, and those that a new ledger gets from it (PROTOCOL A5, F8).
-//! `credentials` finds those that let somebody in.
+//! `credentials` finds those that let somebody in. `open_runs` carries the runs that have not ended.
 
 pub mod credentials;
+pub mod open_runs;
 
 use serde::Serialize;
 
 use crate::engine::leases::KEEPS_RUNS;
-use crate::ledger::{AUDIT_NEWEST, DRAINED, Ledger, RESTORED, Restored, SETTINGS_ORIGIN, SettingsOrigin};
+use crate::ledger::{AUDIT_NEWEST, DRAINED, INVITED_WORKER, Ledger, RESTORED, Restored, SETTINGS_ORIGIN, SettingsOrigin};
 use crate::model::notifications::health::HEALTH;
-use crate::model::{AuditRecord, UnixMs};
+use crate::model::{AuditRecord, Trouble, UnixMs, WorkerId, WorkerInfo};
 use crate::store::RestoreMark;
 use crate::store::seal::{self, Opened, Settings};
 
@@ -20,7 +21,7 @@ pub const IMPORTING: &str = "the leader is still reading the settings from the d
 pub const ON_HOLD: &str = "the cluster is on hold after a restore. An admin ends the hold with `chrono-flow cluster resume`";
 /// How many settings a message names.
 const NAMED_MAX: usize = 20;
-/// How long a new ledger names the settings that it could not import.
+/// How long a new ledger names the settings that it could not import, and the workers that have not returned.
 const MISSING_SHOWN_MS: i64 = 86_400_000;
 
 /// Every kind is recorded, except what this ledger has only observed.
@@ -43,7 +44,7 @@ pub fn to_import(opened: Opened, mark: Option<RestoreMark>, audit: Option<&Audit
     // Each ledger counts its records from 1. The first one gets this hash as that of its predecessor.
     let audit = audit.map(|newest| own(AUDIT_NEWEST, format!("0 {}", newest.hash)));
     let origin = SettingsOrigin { ledger: opened.place.map(|(ledger, _)| ledger), missing: opened.missing };
-    let settings = opened.settings.into_iter().map(|((kind, key), text)| {
+    let settings = opened.settings.into_iter().filter(|((kind, _), _)| **kind != *open_runs::OPEN_RUNS).map(|((kind, key), text)| {
         // The value of a drain is an index of the lost ledger.
         let text = if *kind == *DRAINED { "0" } else { &text }.into();
         (kind, key, text)
@@ -60,6 +61,25 @@ pub fn missing(ledger: &Ledger, now: UnixMs) -> Vec<String> {
     // The number of a ledger is the time of its founding.
     let origin = (now.since(UnixMs(ledger.number() as i64)) < MISSING_SHOWN_MS).then(|| ledger.settings_origin()).flatten();
     origin.iter().flat_map(|origin| &origin.missing).filter(|(kind, key)| ledger.setting(kind, key).is_none()).map(seal::in_words).collect()
+}
+
+/// The invited workers of a backup that have not come to the resumed cluster. `takes_workers` is false for a server without a port.
+pub fn not_returned(ledger: &Ledger, known: &[WorkerInfo], takes_workers: bool, now: UnixMs) -> Option<Trouble> {
+    ledger.restored()?.resumed_after.filter(|after| (0..MISSING_SHOWN_MS).contains(&now.since(*after)))?;
+    let invited = ledger.settings_of(INVITED_WORKER).map(|(name, _)| WorkerId(name.to_owned()));
+    let away = invited.filter(|id| !ledger.is_revoked(id) && !known.iter().any(|worker| worker.id == *id));
+    let names = listed(&away.map(|id| id.0).collect::<Vec<_>>())?;
+    let advice =
+        if takes_workers { "Start them, with --controllers if the address has changed" } else { "Start this server with --rpc-listen" };
+    Some(Trouble {
+        code: "workers_not_returned",
+        subject: None,
+        since: now,
+        blocks: None,
+        summary: format!("These invited workers are not connected after the restore: {names}."),
+        impact: "They get no runs. Commands that still run there are unknown, so a new run may start beside them.".into(),
+        action: format!("{advice}. If one is gone for good: chrono-flow worker revoke NAME"),
+    })
 }
 
 /// None if there are no names.

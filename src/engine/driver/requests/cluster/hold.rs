@@ -16,7 +16,8 @@ impl EngineState {
         if self.volatile.database.has_settings_for(&ledger) {
             Err(Refusal::Busy { what: IMPORTING.into() })
         } else if ledger.on_hold_since().is_some() && !mutation::is(Mutation::AdmitsOnHold) {
-            Err(Refusal::Busy { what: ON_HOLD.into() })
+            // Workers retry this, too. They give up only after a `Conflict`.
+            Err(Refusal::Failed(ON_HOLD.into()))
         } else {
             Ok(())
         }
