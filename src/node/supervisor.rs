@@ -198,11 +198,12 @@ impl Supervisor {
     }
 }
 
-/// Whether the process has a handler for SIGINT by now. True if /proc does not tell.
+/// Whether the process handles SIGINT and SIGTERM by now. A shell script that starts it handles only the first.
+/// True if /proc does not tell.
 fn catches_interrupt(pid: Pid) -> bool {
     let status = std::fs::read_to_string(format!("/proc/{}/status", pid.as_raw_nonzero())).unwrap_or_default();
     let caught = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigCgt:")?.trim(), 16).ok());
-    caught.is_none_or(|caught| caught & 1 << (libc::SIGINT - 1) != 0)
+    caught.is_none_or(|caught| [libc::SIGINT, libc::SIGTERM].iter().all(|signal| caught & 1 << (signal - 1) != 0))
 }
 
 /// Blocks exactly these signals, and ensures that they are not ignored.
