@@ -9,6 +9,7 @@ use jiff::Zoned;
 use serde_json::{Map, Value, json};
 
 use crate::model::input::{fields, words};
+use crate::model::text::visible;
 use crate::model::{JobSpec, Misfit, form};
 
 /// The fields of a job from the flags, as JSON.
@@ -145,7 +146,7 @@ impl FromArgMatches for JobFields {
             let given = match (shape(flag.schema), texts.as_slice()) {
                 (Shape::Pairs, texts) => {
                     let pairs: Result<Vec<_>, _> = texts.iter().map(|text| fields::pairs_of(flag.schema, text)).collect();
-                    Value::Object(pairs.map_err(|found| refused(&flag.name, &found, "NAME=VALUE"))?.into_iter().flatten().collect())
+                    last_of_each(&flag.name, pairs.map_err(|found| refused(&flag.name, &found, "NAME=VALUE"))?.into_iter().flatten())
                 }
                 (Shape::List, texts) if flag.name == "exec" || texts.iter().any(|text| text.is_empty()) => {
                     texts.iter().map(|text| text.as_str()).collect()
@@ -178,6 +179,18 @@ impl FromArgMatches for JobFields {
         *self = JobFields::from_arg_matches(matches)?;
         Ok(())
     }
+}
+
+/// A repeated name may be meant as "either of them". That is only a warning, because scripts repeat names to override their defaults.
+fn last_of_each(flag: &str, pairs: impl Iterator<Item = (String, Value)>) -> Value {
+    let mut last = Map::new();
+    for (name, value) in pairs {
+        if last.get(&name).is_some_and(|earlier| *earlier != value) {
+            eprintln!("warning: --{flag} has several values for `{}`. Only the last one counts", visible(&name));
+        }
+        last.insert(name, value);
+    }
+    last.into()
 }
 
 fn put(fields: &mut Map<String, Value>, path: &[&str], value: Value) {

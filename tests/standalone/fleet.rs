@@ -172,3 +172,17 @@ fn an_old_copy_of_a_worker_is_refused_and_an_invitation_to_another_server_is_not
     assert!(Worker::start(&copy, &invitation, &[]).error().contains("this invitation and an empty --data-dir"));
     Worker::ready(&Place::new(), &invitation, &[]);
 }
+
+#[test]
+fn labels_that_may_not_mean_what_was_typed_get_a_warning() {
+    let place = Place::new();
+    let server = place.start();
+    for (line, warning) in [
+        ("job|create|x|--command|true|--worker-selector|worker=a|--worker-selector|worker=b", "several values for `worker`"),
+        ("worker|label|standalone|a=b c=d", "Separate labels by commas"),
+        ("worker|label|standalone|--remove|dsk", "has no label `dsk`"),
+    ] {
+        let output = program(&place).args(["--server", &format!("http://{}", server.address())]).args(line.split('|')).output().unwrap();
+        assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains(warning), "{output:?}");
+    }
+}
