@@ -26,6 +26,7 @@ FROM debian:bookworm-slim
 RUN apt-get update -q \
  && apt-get install -qy --no-install-recommends ca-certificates curl tini tzdata \
  && rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/cache/debconf/*-old /var/log/apt /var/log/dpkg.log \
+      /var/lib/dpkg/*-old /usr/bin/tini-static /usr/share/doc/*/changelog* \
  && groupadd --system --gid 10001 chrono-flow \
  && useradd --system --uid 10001 --gid 10001 --home-dir /var/lib/chrono-flow --shell /usr/sbin/nologin chrono-flow \
  && install -d -o chrono-flow -g chrono-flow -m 750 /var/lib/chrono-flow /var/lib/chrono-flow-invitation
