@@ -67,7 +67,7 @@ pub async fn labels(context: Arc<Context>, request: Request) -> Answer {
 /// `POST /ui/cluster/labels`
 pub async fn change_labels(context: Arc<Context>, request: Request) -> Answer {
     let (form, worker) = (request.form()?, request.query.one("worker")?.unwrap_or_default());
-    let change = match (form.text("do"), form.text("remove")) {
+    let change = match (form.text("do"), form.text("unset")) {
         ("reset", _) => ("reset".into(), true.into()),
         (_, "") => ("set".into(), named_values(form, "set")?.into()),
         (_, name) => ("remove".into(), json!([name])),

@@ -61,7 +61,7 @@ pub fn nodes(user: &mut User, cluster: &mut Cluster) {
 
     let labels = "/ui/cluster/labels?worker=worker-1";
     user.uses(Form::at(labels, "main .primary").with("set", "rack=7, gpu=yes").refusing("set", "rack", "NAME=VALUE"), &says("rack=7"));
-    user.uses(Form::at(labels, "[name=remove][value=gpu]"), &format!("{} && !{}", has("table"), has("[value=gpu]")));
+    user.uses(Form::at(labels, "[name=unset][value=gpu]"), &format!("{} && !{}", has("table"), has("[value=gpu]")));
     user.uses(Form::at(labels, "[value=reset]"), &format!("{} && !{}", has("[name=set]"), has("[value=rack]")));
 
     let invite = Form::at("/ui/cluster/invite", "main .primary").with("worker", "web-1").with("labels", "zone=eu").with("expires_at", "7d");

@@ -29,7 +29,8 @@ pub fn labels(worker: &WorkerInfo) -> Markup {
                             tr {
                                 td { b { bdi { (name) "=" (value) } } }
                                 td.say.muted { @if changed_labels.contains(name) { "Set by an admin" } @else { "The worker has started with it" } }
-                                td.end { form.actions method="post" action=(action) { button name="remove" value=(name) { "Remove" } } }
+                                // A button named `remove` would hide that method of its form from the scripts.
+                                td.end { form.actions method="post" action=(action) { button name="unset" value=(name) { "Remove" } } }
                             }
                         }
                         @for name in changed_labels.iter().filter(|name| !labels.contains_key(*name)) {
