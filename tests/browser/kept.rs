@@ -62,6 +62,8 @@ fn a_one_time_key_and_the_input_of_other_forms_stay_through_refreshes_buttons_an
 
         let address = server.address().to_owned();
         server.stop();
+        // The notice moves the form. Between two clicks, that would bring a checkbox under the mouse.
+        user.wait(&has("#away"));
         user.press(button);
         user.wait(&format!("{} && {}", says("has not answered"), has("#away")));
         server = place.start_with(&["--http-listen", &address], &[]);

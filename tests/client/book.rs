@@ -19,6 +19,8 @@ const EXCEPTIONS: &[(&str, &[&str])] = &[
     ("docs/backup.md", &["chrono-flow-data"]),
     // tests/cluster/moved.rs runs these commands.
     ("docs/backup.md", &["--database-url", "cluster resume"]),
+    // tests/standalone/kept.rs restarts a server in this way.
+    ("docs/restarts.md", &["--keep-runs-s"]),
     // tests/cluster/by_hand.rs runs these.
     ("docs/operations.md", &["for n in", "worker invite", "worker drain", "worker forget"]),
     ("docs/operations.md", &["new-secret", "--cacert", "cluster add", "cluster remove", "cluster replace"]),

@@ -14,7 +14,7 @@ controller() {
   CHRONO_FLOW_DATABASE_URL=$DB chrono-flow --role controller --node-id $1 --cluster-secret-file cluster-secret \
     --rpc-listen 127.0.0.1:1200$1 "${@:2}" 2> controller-$1.log &
 }
-crash() { pkill -9 -P $$ -f -- "--node-id $1 "; }
+crash() { pkill -9 -P $$ -f -- "--node-id $1( |$)"; }
 "#;
 
 #[test]

@@ -24,7 +24,7 @@ fn wait_unready(cluster: &Cluster, id: u64, part: &str) {
 fn a_controller_is_ready_when_it_can_work_and_otherwise_gives_the_reason() {
     let mut cluster = Cluster::prepare(Default::default());
     assert!(cluster.controllers[&1].healthcheck(&[]).unwrap_err().starts_with("error: no response from 127."));
-    assert!(cluster.workers["worker-1"].healthcheck(&[]).unwrap_err().starts_with("error: no response from 127."));
+    assert!(cluster.workers["worker-1"].healthcheck(&[]).unwrap_err().starts_with("error: no response from the worker"));
     cluster.controller(1).start();
     wait_unready(&cluster, 1, "leader");
     assert_eq!(cluster.api_of(1).get("/healthz").status, 200, "it lives");
