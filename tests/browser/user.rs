@@ -16,11 +16,11 @@ const MEANING: &str = "button => {
     const does = button.name === 'do' ? button.value : [button.name, form.elements.do?.value].filter(Boolean).join(' ')
     return `${action} ${form.elements.sure ? '' : does} (${names.slice(0, 3)})`
 }";
-/// Holds back the responses to changes, so that the user can press again before they arrive.
+/// Holds back the responses to changes, and their failures, so that the user can press again before they arrive.
 const HOLD: &str = "(() => {
     const fetch = window.realFetch ??= window.fetch
     const held = new Promise(release => window.release = release)
-    window.fetch = (address, options) => fetch(address, options).then(answer => options?.method === 'POST' ? held.then(() => answer) : answer)
+    window.fetch = (address, options) => fetch(address, options).finally(() => options?.method === 'POST' && held)
 })()";
 
 #[derive(Clone, Copy, PartialEq, Debug)]
