@@ -112,7 +112,10 @@ fn a_cluster_on_hold_admits_and_certifies_no_worker_under_any_leader() {
     let running = cluster.witness.wait_starts(&long, 1).remove(0).run;
     Admin::new(cluster.path(""), &cluster.http_address(1)).ok("backup file");
     found_anew(&mut cluster, |cluster| drop(sql(cluster, &format!("INSERT INTO restored VALUES ({}, true)", now_ms()))));
-    prepare(&mut cluster, 2, &unused).start();
+    // The last address is that of a controller that is down.
+    let controllers = [1, 2, 3, 4].map(|id| cluster.rpc_address(id)).join(",");
+    prepare(&mut cluster, 2, &unused).set_flag("--controllers", &controllers);
+    cluster.worker("worker-2").start();
     eventually("all are on hold", || (1..=3).all(|id| has_trouble(&cluster, id, "on_hold")).then_some(()));
     let first = cluster.wait_leader();
     cluster.controller(first).kill();

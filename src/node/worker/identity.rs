@@ -202,7 +202,7 @@ impl Membership {
     /// Asks one controller after the other.
     async fn ask(&self, invitation: Option<&str>) -> Result<Admitted, Missed> {
         let dial = TcpDial::new(self.credentials.clone(), watch::Sender::new(invitation.and(self.cluster)).subscribe());
-        let mut later = String::new();
+        let (mut answered, mut later) = (None, String::new());
         let controllers = self.controllers.borrow().clone();
         for address in &controllers {
             let request = Certify { key: self.kept.key, invitation: invitation.map(str::to_owned), wants_labels: self.wants_labels };
@@ -218,12 +218,13 @@ impl Membership {
             match timeout(ASK_TIMEOUT, asking).await {
                 Ok(Ok(Ok(admitted))) => return Ok(admitted),
                 Ok(Ok(Err(Refusal::Conflict(why)))) => return Err(Missed::Refused(why)),
-                Ok(Ok(Err(refusal))) => later = format!("{address}: {refusal}"),
+                Ok(Ok(Err(refusal))) => answered = Some(format!("{address}: {refusal}")),
                 Ok(Err(why)) => later = format!("{address}: {why}"),
                 Err(_) => later = format!("{address} does not respond"),
             }
         }
-        Err(Missed::Later(later))
+        // A controller that is down must not hide the reason that another one has given.
+        Err(Missed::Later(answered.unwrap_or(later)))
     }
 
     fn take(&mut self, admitted: Admitted) -> Result<()> {
