@@ -28,6 +28,7 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/audit.rs", 1),
     ("pages/cluster/cells.rs", 1),
     ("pages/cluster/invite.rs", 1),
+    ("pages/cluster/labels.rs", 2),
     ("pages/cluster/mod.rs", 1),
     ("pages/confirm.rs", 1),
     ("pages/edit/folder.rs", 1),
