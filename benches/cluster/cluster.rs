@@ -1,6 +1,7 @@
 //! Three controllers, a worker and the database, as processes of this machine.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -10,8 +11,11 @@ use crate::api::Api;
 use crate::database::{self, Database};
 use crate::postgres::Postgres;
 use crate::process::Process;
+use crate::support::burst::SLOTS;
 use crate::support::directory;
 use crate::support::figures::{Cpu, guardian_of};
+use crate::support::versus::Side;
+use crate::takeover::ELECTION_TIMEOUT_MS;
 
 const CONTROLLERS: [u64; 3] = [1, 2, 3];
 /// Below the ports that the system assigns. The address is unique to this process.
@@ -66,7 +70,7 @@ impl Cluster {
     }
 
     /// Like `start_logging`, with any build of the program.
-    pub fn start_program(program: &str, slots: u32, election_timeout_ms: u64, worker_log: &'static str) -> Result<Cluster> {
+    fn start_program(program: &str, slots: u32, election_timeout_ms: u64, worker_log: &'static str) -> Result<Cluster> {
         let dir = directory()?;
         let postgres = database::server();
         let host = own_address();
@@ -178,6 +182,16 @@ impl Cluster {
     }
 }
 
+impl Side for Cluster {
+    fn launch(program: &str) -> Result<Cluster> {
+        Cluster::start_program(program, SLOTS, ELECTION_TIMEOUT_MS, "info")
+    }
+
+    fn add(&mut self, jobs: Vec<JobSpec>) -> Result<()> {
+        self.populate(jobs.into_iter())
+    }
+}
+
 impl Drop for Cluster {
     fn drop(&mut self) {
         if std::thread::panicking() || std::env::var_os("CHRONO_FLOW_KEEP").is_some() {
@@ -199,8 +213,10 @@ fn http_address(host: &str, id: u64) -> String {
     format!("{host}:{}", PORT + 20 + id)
 }
 
-/// A loopback address that no other process of this machine uses.
+/// A loopback address that no other process of this machine uses. Two clusters of this process can be up at once.
 fn own_address() -> String {
-    let pid = std::process::id();
+    static CLUSTERS: AtomicU32 = AtomicU32::new(0);
+    // The id of a process has at most 22 bits.
+    let pid = std::process::id() | CLUSTERS.fetch_add(1, Ordering::Relaxed) << 22;
     format!("127.{}.{}.{}", 1 + (pid >> 16 & 0x7F), pid >> 8 & 0xFF, pid & 0xFF)
 }

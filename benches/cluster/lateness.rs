@@ -28,7 +28,7 @@ pub fn run(effort: Effort) -> Result<()> {
     Ok(())
 }
 
-pub fn round(cluster: &mut Cluster, number: usize, rate: usize, seconds: usize) -> Result<Vec<Start>> {
+fn round(cluster: &mut Cluster, number: usize, rate: usize, seconds: usize) -> Result<Vec<Start>> {
     let dir = directory()?;
     let fifo = Fifo::new(dir.path())?;
     cluster.populate(jobs(rate, seconds, now() + AHEAD_MS, &format!("late-{rate}-{number}"), &fifo))?;

@@ -26,7 +26,6 @@ mod process;
 mod support;
 mod takeover;
 mod throughput;
-mod versus;
 
 fn main() -> anyhow::Result<()> {
     support::run(&[
@@ -37,6 +36,6 @@ fn main() -> anyhow::Result<()> {
         ("kills", kills::run),
         ("jobs", jobs::run),
         ("pages", pages::run),
-        ("versus", versus::run),
+        ("versus", support::versus::run::<cluster::Cluster>),
     ])
 }

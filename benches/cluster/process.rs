@@ -10,6 +10,9 @@ use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal
 
 use crate::support::EXE;
 
+/// The one setting that a worker inherits from the bench.
+const KEEP_RUNS: &str = "CHRONO_FLOW_KEEP_RUNS_S";
+
 pub struct Process {
     dir: PathBuf,
     flags: Vec<String>,
@@ -35,6 +38,9 @@ impl Process {
         let is_ours = |name: &str| name == "RUST_LOG" || name.starts_with("CHRONO_FLOW_") || name.starts_with("PG");
         for (name, _) in std::env::vars_os().filter(|(name, _)| is_ours(&name.to_string_lossy())) {
             command.env_remove(name);
+        }
+        if let (true, Ok(seconds)) = (self.flags.iter().any(|flag| flag == "worker"), std::env::var(KEEP_RUNS)) {
+            command.env(KEEP_RUNS, seconds);
         }
         // Without a secret, nodes on loopback would speak plain text.
         command

@@ -17,8 +17,8 @@ const AHEAD_MS: i64 = 12_000;
 const COUNT_FROM_MS: i64 = 3_000;
 const PATIENCE: Duration = Duration::from_secs(60);
 
-pub struct Round {
-    pub per_s: f64,
+struct Round {
+    per_s: f64,
     /// Until the last command has ended, recorded or not.
     ended_per_s: f64,
     bill: Bill,
@@ -58,7 +58,7 @@ pub fn run(effort: Effort) -> Result<()> {
     Ok(())
 }
 
-pub fn round(cluster: &mut Cluster, number: usize, runs: usize) -> Result<Round> {
+fn round(cluster: &mut Cluster, number: usize, runs: usize) -> Result<Round> {
     let name = format!("once-{number}");
     let instant = now() + AHEAD_MS;
     cluster.populate((0..runs).map(|n| burst::once(&format!("{name} {n}"), instant)))?;

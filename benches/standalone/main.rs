@@ -22,5 +22,6 @@ fn main() -> anyhow::Result<()> {
         ("lateness", lateness::run),
         ("jobs", jobs::run),
         ("input", input::run),
+        ("versus", support::versus::run::<(server::Server, tempfile::TempDir)>),
     ])
 }

@@ -12,12 +12,16 @@ use chrono_flow::store::sqlite::SqliteStore;
 use chrono_flow::store::{ChangeRecord, Step, Store};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::{EXE, bare, now};
+use crate::support::burst::SLOTS;
+use crate::support::versus::Side;
+use crate::support::{EXE, bare, directory, now};
 
 /// The timeout of every wait.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How many jobs one transaction adds to the database.
 const CHANGES_AT_ONCE: usize = 10_000;
+/// Clients create jobs in parallel, so that many share one fsync.
+const JOBS_PER_CLIENT: usize = 25;
 
 pub struct Server {
     child: Child,
@@ -29,15 +33,18 @@ pub struct Server {
 impl Server {
     /// Starts the program, and waits until it is ready. Its log goes to the file `log`.
     pub fn start(dir: &Path, slots: u32) -> Result<Server> {
+        // Another build, for comparison.
+        Server::start_program(&std::env::var("CHRONO_FLOW_BENCH_PROGRAM").unwrap_or_else(|_| EXE.to_owned()), dir, slots)
+    }
+
+    fn start_program(program: &str, dir: &Path, slots: u32) -> Result<Server> {
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
         let address = format!("127.0.0.1:{port}");
-        // Another build, for comparison.
-        let program = std::env::var("CHRONO_FLOW_BENCH_PROGRAM").unwrap_or_else(|_| EXE.to_owned());
         let mut command = Command::new(program);
         command.arg("--data-dir").arg(dir).args(["--http-listen", &address, "--slots", &slots.to_string()]);
         command.stderr(File::create(dir.join("log"))?);
         let started = Instant::now();
-        let child = command.spawn().context(EXE)?;
+        let child = command.spawn().context(program.to_owned())?;
         let mut server = Server { child, address, ready_after: Duration::ZERO };
         while get(&server.url("/readyz")).is_err() {
             ensure!(started.elapsed() < PATIENCE, "the server does not get ready; see {}", dir.join("log").display());
@@ -99,6 +106,25 @@ impl Server {
         }
         ensure!(self.child.wait()?.success(), "the server did not end well");
         Ok(())
+    }
+}
+
+impl Side for (Server, tempfile::TempDir) {
+    fn launch(program: &str) -> Result<Self> {
+        let dir = directory()?;
+        Ok((Server::start_program(program, dir.path(), SLOTS)?, dir))
+    }
+
+    fn add(&mut self, jobs: Vec<JobSpec>) -> Result<()> {
+        let url = self.0.url("/jobs");
+        let create = |job: &JobSpec| -> Result<()> {
+            ureq::post(&url).header("content-type", "application/json").send(serde_json::to_string(job)?)?;
+            Ok(())
+        };
+        std::thread::scope(|scope| {
+            let clients: Vec<_> = jobs.chunks(JOBS_PER_CLIENT).map(|jobs| scope.spawn(|| jobs.iter().try_for_each(create))).collect();
+            clients.into_iter().try_for_each(|client| client.join().ok().context("a client has panicked")?)
+        })
     }
 }
 

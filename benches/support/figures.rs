@@ -18,6 +18,14 @@ pub fn median(mut values: Vec<f64>) -> f64 {
     percentile(&values, 50.0)
 }
 
+/// The range that holds the true median with 95 % confidence, by the sign test. The list must not be empty.
+pub fn median_range(mut values: Vec<f64>) -> (f64, f64) {
+    values.sort_by(f64::total_cmp);
+    let margin = 1.96 * 50.0 / (values.len() as f64).sqrt();
+    let outside = (values.len() as f64 * (50.0 - margin) / 100.0 - 0.5) as usize;
+    (values[outside], values[values.len() - 1 - outside])
+}
+
 /// The load averages of the machine.
 pub fn load() -> Result<String> {
     let text = fs::read_to_string("/proc/loadavg")?;

@@ -4,6 +4,7 @@ pub mod bare;
 pub mod burst;
 pub mod figures;
 pub mod starts;
+pub mod versus;
 
 use std::time::Duration;
 

@@ -87,7 +87,7 @@ fn offset_ms(n: usize, rate: usize) -> i64 {
     (n * 1000 / rate) as i64
 }
 
-fn command(fifo: &Path) -> String {
+pub fn command(fifo: &Path) -> String {
     format!("echo ${VARIABLE} >{}", fifo.display())
 }
 
@@ -104,7 +104,7 @@ fn bare_round(rate: usize, seconds: usize) -> Result<Vec<Start>> {
 
 /// The FIFO for the starts of commands, and the thread that reads it.
 pub struct Fifo {
-    path: PathBuf,
+    pub path: PathBuf,
     lines: mpsc::Receiver<(SystemTime, String)>,
 }
 
