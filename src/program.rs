@@ -41,11 +41,6 @@ pub fn main() -> ExitCode {
         };
     }
     let is_first = |word: &str| std::env::args_os().nth(1).is_some_and(|arg| arg == word);
-    // Must come before the umask changes, because commands get the original one.
-    if is_first("supervise") {
-        return supervise(std::env::args_os().skip(2).collect());
-    }
-    privacy::begin();
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let secrets = Secrets {
         cluster_secret: variable(CLUSTER_SECRET_VARIABLE),
@@ -53,6 +48,17 @@ pub fn main() -> ExitCode {
         database_url: variable(DATABASE_URL_VARIABLE),
         database_password: variable(DATABASE_PASSWORD_VARIABLE),
     };
+    // Must come before the umask changes, because commands get the original one.
+    if is_first("supervise") || is_first("reload") {
+        return match cli::SupervisorCli::parse().command {
+            cli::SupervisorCommand::Supervise(flags) => {
+                telemetry::start(flags.logs_json());
+                supervisor::run(std::env::args_os().skip(2).collect())
+            }
+            cli::SupervisorCommand::Reload { pid } => request_reload(pid, secrets),
+        };
+    }
+    privacy::begin();
     if is_first("--version") {
         let code = tell(Ok(concat!("chrono-flow ", env!("CARGO_PKG_VERSION")).into()));
         // Programs read all of standard output as the version.
@@ -67,9 +73,6 @@ pub fn main() -> ExitCode {
         let cli::HealthcheckCommand::Healthcheck(check) = cli::HealthcheckCli::parse().command;
         let is_ready = check.ready;
         return tell(check.flags.config(secrets).map_err(anyhow::Error::msg).and_then(|config| healthcheck::check(&config, is_ready)));
-    }
-    if is_first("reload") {
-        return request_reload(secrets);
     }
     if is_first("ca") {
         let cli::CaCommand::Ca { cluster_secret_file } = cli::CaCli::parse().command;
@@ -101,19 +104,8 @@ pub fn main() -> ExitCode {
     }
 }
 
-fn supervise(arguments: Vec<OsString>) -> ExitCode {
-    match server_flags(&arguments) {
-        Ok(flags) => telemetry::start(flags.logs_json()),
-        Err(error) => error.exit(),
-    }
-    supervisor::run(arguments)
-}
-
-fn request_reload(secrets: Secrets) -> ExitCode {
-    let pid = std::env::args_os().nth(2).filter(|_| std::env::args_os().len() == 3).and_then(|pid| pid.to_str()?.parse().ok());
-    let Some(pid) = pid else {
-        return wrong_usage("`reload` needs the process id of `chrono-flow supervise`. Under systemd, use `systemctl reload`");
-    };
+fn request_reload(pid: i32, secrets: Secrets) -> ExitCode {
+    privacy::hide_memory(); // Its variables may have secrets.
     tell(reload::request(pid, |arguments| {
         let first_line = |error: clap::Error| error.to_string().trim_start_matches("error: ").lines().take(1).collect::<String>();
         server_flags(&arguments).map_err(first_line)?.config(secrets).map(drop)
@@ -123,7 +115,6 @@ fn request_reload(secrets: Secrets) -> ExitCode {
 /// Parses the flags of a supervised server.
 fn server_flags(arguments: &[OsString]) -> Result<cli::Flags, clap::Error> {
     let command = <cli::Flags as clap::Args>::augment_args(clap::Command::new("chrono-flow supervise"));
-    let command = command.about("Start a server, and start it again after a crash or SIGHUP. The systemd units use this.");
     clap::FromArgMatches::from_arg_matches(&command.no_binary_name(true).try_get_matches_from(arguments)?)
 }
 

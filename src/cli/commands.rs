@@ -28,7 +28,7 @@ pub struct Cli {
     #[command(flatten, next_help_heading = "Server options")]
     pub flags: Flags,
 
-    /// These have parsers of their own (`client::ClientCli`, `MigrateCli`, `HealthcheckCli`, `CaCli`); here they are for the help.
+    /// These have parsers of their own (`client::ClientCli`, and those below); here they are for the help.
     #[command(subcommand)]
     pub command: Option<CliCommand>,
 }
@@ -43,6 +43,27 @@ pub enum CliCommand {
     Healthcheck(HealthcheckCommand),
     #[command(flatten)]
     Ca(CaCommand),
+    #[command(flatten)]
+    Supervisor(SupervisorCommand),
+}
+
+/// The commands of the systemd units.
+#[derive(Parser, Debug)]
+#[command(name = "chrono-flow", version, max_term_width = 120)]
+pub(crate) struct SupervisorCli {
+    #[command(subcommand)]
+    pub command: SupervisorCommand,
+}
+
+#[derive(clap::Subcommand, Debug)]
+pub enum SupervisorCommand {
+    /// Start a server, and start it again after a crash or SIGHUP. The systemd units use this.
+    Supervise(Box<Flags>),
+    /// Restart the server of a supervisor with the variables of this command. Under systemd, use `systemctl reload`.
+    Reload {
+        /// The process id of `chrono-flow supervise`.
+        pid: i32,
+    },
 }
 
 /// Commands that need the cluster secret, but no server.

@@ -20,6 +20,7 @@ mod settings;
 mod values;
 
 pub use commands::{CaCli, CaCommand, Cli, CliCommand, Healthcheck, HealthcheckCli, HealthcheckCommand, MigrateCli, MigrateCommand};
+pub(crate) use commands::{SupervisorCli, SupervisorCommand};
 pub use flags::{DatabaseFlags, Flags};
 pub(crate) use mistakes::mistake;
 pub(crate) use values::mended_variables;
