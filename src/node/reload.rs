@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 
 use crate::agent::guardian::{SUPERVISOR_NAME, has_name};
 
-/// How long each side waits for the other one, until the reload begins.
+/// Each side waits this long for the other one, until the reload begins.
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Larger than the largest environment as JSON.
 const LINE_BYTES_MAX: u64 = 16 * 1024 * 1024;
@@ -93,4 +93,46 @@ fn socket_name(caller: Pid) -> String {
 fn standing(pid: Pid) -> io::Result<Vec<String>> {
     let status = std::fs::read_to_string(format!("/proc/{}/status", pid.as_raw_nonzero()))?;
     Ok(status.lines().filter(|line| ["PPid:", "Uid:", "CapPrm:"].iter().any(|name| line.starts_with(name))).map(str::to_owned).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::ffi::OsStringExt;
+
+    use super::*;
+
+    fn line_of(message: &impl Serialize) -> Vec<u8> {
+        let ((near, mut far), mut line) = (UnixStream::pair().unwrap(), Vec::new());
+        Reload(BufReader::new(near)).write(message).unwrap();
+        far.read_to_end(&mut line).unwrap();
+        line
+    }
+
+    fn environment_in(line: &[u8]) -> Result<Environment> {
+        let (near, mut far) = UnixStream::pair().unwrap();
+        far.write_all(line).unwrap();
+        drop(far);
+        Reload(BufReader::new(near)).read()
+    }
+
+    #[test]
+    fn the_lines_are_frozen() {
+        assert_eq!(line_of(&Ok::<_, String>([OsString::from("a")])), b"{\"Ok\":[{\"Unix\":[97]}]}\n");
+        assert_eq!(line_of(&Environment::from([("a".into(), "b".into())])), b"[[{\"Unix\":[97]},{\"Unix\":[98]}]]\n");
+        assert_eq!([Ok(()), Err("a")].map(|result| line_of(&result)), [b"{\"Ok\":null}\n", b"{\"Err\":\"a\"}\n"]);
+    }
+
+    proptest::proptest! {
+        #![proptest_config(proptest::test_runner::Config {
+            cases: 32, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..Default::default()
+        })]
+
+        #[test]
+        fn any_environment_arrives_whole_or_not_at_all(variables: [(Vec<u8>, Vec<u8>); 3], cut: proptest::sample::Index) {
+            let environment = Environment::from(variables.map(|(name, value)| (OsString::from_vec(name), OsString::from_vec(value))));
+            let line = line_of(&environment);
+            assert_eq!(environment_in(&line).unwrap(), environment);
+            assert!(environment_in(&line[..cut.index(line.len() - 1)]).is_err());
+        }
+    }
 }

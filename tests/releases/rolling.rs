@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use chrono_flow::level::level_max;
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Options};
 use crate::node::Node;
 use crate::stored::{check_same, items, old_program};
 use crate::wait::eventually;
@@ -111,4 +111,22 @@ fn the_leader_first_and_a_worker_goes_back_once() {
         let and_back = [WORKERS[0], (WORKERS[0].0, true)];
         and_back.into_iter().chain(controllers.into_iter().map(|id| (Restart::Controller(id), false))).chain(WORKERS).collect()
     });
+}
+
+#[test]
+#[ignore = "needs the program of a release: scripts/test-upgrade runs it"]
+fn a_worker_of_the_release_joins_new_controllers_by_the_short_form_of_an_invitation() {
+    let mut cluster = Cluster::start_with(Options { workers: 0, ..Options::default() });
+    cluster.wait_level(level_max().into());
+    let made = cluster.api().call("POST", "/workers/worker-1/invitation", &[], Some("{}")).expect(201);
+    let worker = cluster.prepare_worker(1);
+    worker.take_flag("--cluster-secret-file");
+    worker.env = vec![("CHRONO_FLOW_INVITATION", made["invitation"].as_str().unwrap()[..82].into())];
+    worker.exe = Some(old_program());
+    worker.start();
+    cluster.wait_ready();
+    let api = cluster.api();
+    let run = api.run_now(&api.put(json!({"name": "job", "command": "seq 20000", "worker_selector": {"worker": "worker-1"}})), None);
+    let row = api.wait_ended(run["id"].as_str().unwrap());
+    assert_eq!((&*row.state, api.output(&row.id).lines().count()), ("succeeded", 20_000));
 }

@@ -249,3 +249,49 @@ fn by_short_path<T>(socket: &Path, open: impl FnOnce(PathBuf) -> io::Result<T>) 
     let dir = File::open(socket.with_file_name(""))?;
     open(Path::new("/proc/self/fd").join(dir.as_raw_fd().to_string()).join(socket.file_name().unwrap_or_default()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::agent::runs::KeptJob;
+    use crate::model::{JobSpec, Stream, UnixMs};
+
+    /// A file of results with a run for each output, and the offsets at which the runs end.
+    fn results(outputs: &[Vec<u8>]) -> (Vec<u8>, Vec<usize>) {
+        let (mut file, mut ends) = (Outbox::of(&KeptReport::Hello { version: VERSION }).unwrap().bytes, Vec::new());
+        for (number, bytes) in (0..).zip(outputs) {
+            let (run, job) = (RunId(uuid::Uuid::from_u128(number)), KeptJob::of(&JobSpec::default()));
+            let kept = KeptRun { run, job, secrets: Vec::new(), mask: Default::default(), output: Default::default(), has_gap: false };
+            let part = OutputPart { offset: 0, stream: Stream::Stdout, bytes: bytes.clone() };
+            let gone = KeptEvent::Gone { at: UnixMs(1), usage: None };
+            for report in [KeptReport::Run(kept), KeptReport::Output(part), KeptReport::Event(run, gone)] {
+                frames::append(&mut file, &report).unwrap();
+            }
+            ends.push(file.len());
+        }
+        (file, ends)
+    }
+
+    fn outputs_in(bytes: &[u8]) -> Vec<Vec<u8>> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, bytes).unwrap();
+        read_results(file.path()).into_iter().map(|run| run.backlog.into_iter().flat_map(|part| part.bytes).collect()).collect()
+    }
+
+    proptest::proptest! {
+        #![proptest_config(proptest::test_runner::Config {
+            cases: 256, rng_seed: proptest::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..Default::default()
+        })]
+
+        #[test]
+        fn a_cut_or_damaged_file_keeps_the_results_before_that_place(outputs: [Vec<u8>; 3], place: proptest::sample::Index, byte: u8) {
+            let (mut file, ends) = results(&outputs);
+            assert_eq!(outputs_in(&file), outputs);
+            let at = place.index(file.len());
+            let whole = &outputs[..ends.partition_point(|end| *end <= at)];
+            assert_eq!(outputs_in(&file[..at]), whole);
+            file[at] = byte;
+            assert!(outputs_in(&file).starts_with(whole));
+        }
+    }
+}
