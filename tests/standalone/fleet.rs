@@ -6,6 +6,7 @@ use std::process::{Child, Command, Output};
 
 use serde_json::{Value, json};
 
+use crate::backups::Admin;
 use crate::server::{Place, Server, eventually};
 
 const LISTEN: &[&str] = &["--rpc-listen", "127.0.0.1:0"];
@@ -179,10 +180,32 @@ fn labels_that_may_not_mean_what_was_typed_get_a_warning() {
     let server = place.start();
     for (line, warning) in [
         ("job|create|x|--command|true|--worker-selector|worker=a|--worker-selector|worker=b", "several values for `worker`"),
+        ("job|edit|x|--worker-selector|worker=standalon", "no worker has the labels worker=standalon now"),
         ("worker|label|standalone|a=b c=d", "Separate labels by commas"),
         ("worker|label|standalone|--remove|dsk", "has no label `dsk`"),
     ] {
         let output = program(&place).args(["--server", &format!("http://{}", server.address())]).args(line.split('|')).output().unwrap();
         assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains(warning), "{output:?}");
     }
+    let edit = format!("--server http://{} job edit x --worker-selector worker=standalone", server.address());
+    assert_eq!(program(&place).args(edit.split(' ')).output().unwrap().stderr, b"");
+}
+
+#[test]
+fn the_commands_of_the_units_have_help() {
+    let help = |line: &str| said(program(&Place::new()).args(line.split(' ')).output().unwrap()).unwrap();
+    assert!(help("--help").contains("\n  supervise ") && help("--help").contains("\n  reload "));
+    assert!(help("supervise --help").contains("--keep-runs-s") && help("reload --help").contains("<PID>"));
+}
+
+#[test]
+fn a_restore_does_not_say_that_a_used_invitation_works_again() {
+    let (place, machine) = (Place::new(), Place::new());
+    let server = place.start_with(LISTEN, &[]);
+    let _worker = Worker::ready(&machine, &client(&server, "worker invite joined").unwrap(), &[]);
+    client(&server, "worker invite awaited").unwrap();
+    let admin = Admin::new(&place, server.address());
+    admin.ok("backup file");
+    let listed = said(program(&place).args(["restore", "file", "--dry-run"]).output().unwrap()).unwrap();
+    assert!(listed.contains("\nawaited ") && !listed.contains("\njoined ") && listed.contains("Invited workers: joined"), "{listed}");
 }

@@ -167,6 +167,7 @@ fn a_restored_server_does_nothing_until_it_is_resumed_and_catches_nothing_up() {
     for path in [&format!("/jobs/{}/run", job["id"]), "/targets/ops/test"] {
         assert!(api.call("POST", path, &[], None).expect(409).to_string().contains("cluster resume"));
     }
+    assert!(api.create(json!({"name": "new", "command": "true"}))["warnings"][0].as_str().unwrap().contains("on hold"));
     wait_until_ms(now_ms() + 5_000);
     assert_eq!((api.runs(), api.get("/workers").expect(200), inbox.letters().len()), (Vec::new(), json!([]), letters));
 

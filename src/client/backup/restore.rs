@@ -87,7 +87,7 @@ fn show_credentials(screen: &Screen, backup: &Verified, is_left_out: bool) -> Re
             token.grants.iter().map(|grant| format!("{} on {}", grant.role.name(), grant.folder.as_deref().unwrap_or("everything")));
         vec![token.name.to_string(), format!("{kind} {id}"), listed(roles), screen.when(token.expires_at)]
     });
-    let invitations = all.invitations.iter().map(|invitation| {
+    let invitations = all.invitations.iter().filter(|invitation| invitation.uses_left > 0).map(|invitation| {
         let uses = format!("uses left: {}", invitation.uses_left);
         vec![invitation.worker.to_string(), "invitation".to_owned(), uses, screen.when(invitation.expires_at)]
     });

@@ -21,6 +21,7 @@ use crate::views::summaries::{JobSummary, RunSummary};
 
 use super::find_job::Found;
 use super::runs::start::{self, Shows};
+use super::runs::waiting::selects_nobody;
 use super::schedules;
 
 pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
@@ -38,7 +39,7 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             }
             // The key makes the request idempotent (PROTOCOL A3).
             let ask = Ask::send("POST", "/jobs", Some(Value::Object(body))).header("idempotency-key", Uuid::new_v4().to_string());
-            written(screen, "created", &api.call(&ask.repeatable())?)
+            written(api, screen, "created", &api.call(&ask.repeatable())?)
         }
         JobCommand::Edit { job, name, fields, unset, file } => {
             let mut patch = file.as_deref().map(job_fields::read_file).transpose()?.unwrap_or_default();
@@ -51,7 +52,7 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             if file.is_none() && patch.is_empty() {
                 edit(api, screen, &found)
             } else {
-                written(screen, "changed", &api.call(&found.guard(Ask::send("PATCH", found.path(), Some(Value::Object(patch)))))?)
+                written(api, screen, "changed", &api.call(&found.guard(Ask::send("PATCH", found.path(), Some(Value::Object(patch)))))?)
             }
         }
         JobCommand::Delete { jobs, yes } => each(screen, &jobs, |job| delete(api, screen, job, yes)),
@@ -198,8 +199,11 @@ pub fn why(api: &Api, screen: &Screen, job: &str, time: Option<&str>) -> Outcome
 }
 
 /// Prints the result of a change.
-fn written(screen: &Screen, verb: &str, answer: &ApiResponse) -> Outcome {
+fn written(api: &Api, screen: &Screen, verb: &str, answer: &ApiResponse) -> Outcome {
     warn(&answer.read::<JobSummary>()?.warnings);
+    if verb != "paused" {
+        warn(selects_nobody(api, answer).as_slice());
+    }
     answer.show(screen, |job: JobSummary| {
         if screen.format == Format::Name {
             return screen.line(job.spec.name);
@@ -250,7 +254,7 @@ fn edit(api: &Api, screen: &Screen, found: &Found) -> Outcome {
             api.call(&found.guard(Ask::send("PUT", found.path(), Some(Value::Object(job)))))
         });
         match outcome {
-            Ok(answer) => return written(screen, "changed", &answer),
+            Ok(answer) => return written(api, screen, "changed", &answer),
             Err(failure) if screen.can_ask() && !failure.is("stale") => {
                 screen.complain(&failure);
                 if screen.ask("Edit it again?") {
@@ -309,7 +313,7 @@ fn set_enabled(api: &Api, screen: &Screen, jobs: &[String], is_enabled: bool) ->
             documents.push(answer.text.trim().to_owned());
             return Ok(());
         }
-        written(screen, if is_enabled { "resumed" } else { "paused" }, &answer).map(drop)
+        written(api, screen, if is_enabled { "resumed" } else { "paused" }, &answer).map(drop)
     })?;
     match documents.as_slice() {
         _ if !screen.is_json() => {}

@@ -10,6 +10,7 @@ use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, listed, note, pairs, warn};
 use crate::client::times;
 use crate::model::WorkerState;
+use crate::model::rights::invitation;
 use crate::model::worker::LabelChange;
 use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
 use crate::views::escape::encode;
@@ -42,6 +43,7 @@ pub fn run(api: &Api, screen: &Screen, command: WorkerCommand) -> Outcome {
                 expires_at,
             };
             let answer = api.call(&Ask::send("POST", format!("/workers/{}/invitation", encode(&name)), Some(json!(wish))))?;
+            warn(too_long_for_some(api, &answer.read()?).as_slice());
             return answer.show(screen, |invitation| invited(screen, &invitation, &wish.labels));
         }
         WorkerCommand::Label { name, labels, remove, reset } => {
@@ -80,6 +82,14 @@ fn doubts(api: &Api, worker: &str, change: &LabelChange) -> Result<Vec<String>, 
     let missing = change.remove.iter().filter(is_missing).map(|name| format!("worker {worker} has no label `{name}`"));
     let joined = change.set.iter().filter(|(_, value)| value.split_whitespace().skip(1).any(|word| word.contains('=')));
     Ok(missing.chain(joined.map(|(name, value)| format!("`{value}` is one value of `{name}`. Separate labels by commas"))).collect())
+}
+
+/// A fleet that still has workers of release 2 may get more of them. They name no version, and read only the short form.
+fn too_long_for_some(api: &Api, made: &InvitationView) -> Option<String> {
+    let chars = Some(invitation::short(&made.invitation).len()).filter(|chars| *chars < made.invitation.len())?;
+    let workers: Vec<WorkerSummary> = api.call(&Ask::get("/workers").impatient()).ok()?.read().ok()?;
+    let old = workers.iter().find(|worker| worker.state == WorkerState::Ready && worker.version.is_none() && !worker.address.is_empty())?;
+    Some(format!("worker {} has an older version. If the new worker has that too, give it only the first {chars} characters", old.id))
 }
 
 /// Prints only the invitation on standard output, so that scripts can use it. The instructions go to standard error.

@@ -13,6 +13,6 @@ mod list;
 mod selection;
 pub mod start;
 mod terminal;
-mod waiting;
+pub mod waiting;
 
 pub use command::run;

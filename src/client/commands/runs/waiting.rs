@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::client::api::{Api, Ask};
+use crate::client::api::{Api, ApiResponse, Ask};
 use crate::client::progress::Watch;
 use crate::client::screen::{or_empty, pairs};
 use crate::client::times;
@@ -54,14 +54,24 @@ fn queued(api: &Api, run: &RunSummary) -> String {
 
 fn no_worker(api: &Api, run: &RunSummary) -> Option<String> {
     let Needs { worker_selector } = read(api, &format!("/jobs/{}", run.job_id))?;
-    let fits = |worker: &WorkerSummary| selects(&worker_selector, &worker.id, &worker.labels);
-    let fitting: Vec<WorkerSummary> = read::<Vec<_>>(api, "/workers")?.into_iter().filter(fits).collect();
+    let fitting = selected(api, &worker_selector)?;
     match fitting.first() {
         None if worker_selector.is_empty() => Some("no worker is connected".to_owned()),
         None => Some(format!("no worker has the labels {}", pairs(&worker_selector))),
         Some(_) if fitting.iter().any(|worker| worker.state == WorkerState::Ready) => None,
         Some(worker) => Some(format!("no worker takes it, because {} is {}", worker.id, worker.state)),
     }
+}
+
+/// A warning about a job whose selector matches no worker.
+pub fn selects_nobody(api: &Api, job: &ApiResponse) -> Option<String> {
+    let selector = Some(job.read::<Needs>().ok()?.worker_selector).filter(|selector| !selector.is_empty())?;
+    selected(api, &selector)?.is_empty().then(|| format!("no worker has the labels {} now, so runs would wait", pairs(&selector)))
+}
+
+fn selected(api: &Api, selector: &BTreeMap<String, String>) -> Option<Vec<WorkerSummary>> {
+    let fits = |worker: &WorkerSummary| selects(selector, &worker.id, &worker.labels);
+    Some(read::<Vec<_>>(api, "/workers")?.into_iter().filter(fits).collect())
 }
 
 fn earlier_run(api: &Api, run: &RunSummary) -> Option<String> {

@@ -23,6 +23,7 @@ use crate::views::jobs::{Deleted, JobView, warnings};
 use super::sorting;
 
 const TOTAL_COUNT: HeaderName = HeaderName::from_static("x-total-count");
+const ON_HOLD: &str = "No job runs, because the cluster is on hold after a restore. An admin ends that with `chrono-flow cluster resume`.";
 /// How often a patch is retried if somebody else changes the job at the same time.
 const PATCH_ATTEMPTS_MAX: u32 = 5;
 
@@ -184,6 +185,7 @@ async fn answer_changed(context: &Context, changed: Changed) -> Answer {
     view.pending_revocations = changed.pending;
     view.warnings = warnings(job.spec.schedule.as_deref());
     view.warnings.extend(job.spec.http.iter().flat_map(|request| request.warnings()));
+    view.warnings.extend(context.engine.hold().map(|_| ON_HOLD.to_owned()));
     let mut response = reply::json(if changed.is_new { StatusCode::CREATED } else { StatusCode::OK }, &view)?;
     tag(&mut response, job.revision);
     if changed.is_new {
