@@ -79,7 +79,7 @@ impl<R: Read> Reader<R> {
         Ok(Reader { head: serde_json::from_value(head).map_err(|_| frames.damaged())?, frames })
     }
 
-    /// How many bytes were read.
+    /// The number of bytes read.
     pub fn position(&self) -> u64 {
         self.frames.position
     }

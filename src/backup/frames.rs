@@ -63,7 +63,7 @@ impl Chain {
 pub struct Frames<R> {
     source: R,
     chain: Chain,
-    /// How many bytes were read.
+    /// The number of bytes read.
     pub position: u64,
     /// Where the current frame begins.
     began: u64,

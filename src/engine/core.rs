@@ -29,7 +29,7 @@ const FAR_AHEAD_MS: i64 = 1_000;
 const STUCK_MS: i64 = 1_000;
 /// How long a moved run then stays with its new worker.
 const MOVE_AGAIN_MS: i64 = 10_000;
-/// How long a new leader waits for workers before it reports that there are none. A resumed cluster waits as long, so that
+/// A new leader waits this long for workers before it reports that there are none. A resumed cluster waits as long, so that
 /// `overlap` counts the commands that still run on them (PROTOCOL A6).
 pub(crate) const WORKERS_COME_MS: i64 = 5_000;
 /// How long a manual run waits for a worker.

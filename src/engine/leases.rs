@@ -178,7 +178,7 @@ impl Leases {
         ends
     }
 
-    /// How much longer a guardian may keep this run if its worker has ended (PROTOCOL D3). That can have happened at any time in the
+    /// The time left for a guardian to keep this run if its worker has ended (PROTOCOL D3). That can have happened at any time in the
     /// session, so the wait begins at its end.
     pub(crate) fn kept_ms(&self, ledger: &Ledger, run: &OpenRun, boot_ms: i64) -> Option<i64> {
         let assigned = run.assigned.as_ref()?;

@@ -23,7 +23,7 @@ use super::message::job_json::Reading;
 use super::settings::Settings;
 use super::site::Site;
 
-/// How many backups a server sends at once. Each keeps a snapshot of the database open.
+/// A server sends at most this many backups at once. Each keeps a snapshot of the database open.
 const BACKUPS_MAX: usize = 2;
 
 /// Everything that a handler needs, restricted to one caller.

@@ -62,7 +62,7 @@ fn a_one_time_key_and_the_input_of_other_forms_stay_through_refreshes_buttons_an
 
         let address = server.address().to_owned();
         server.stop();
-        // The notice moves the form. Between two clicks, that would bring a checkbox under the mouse.
+        // The notice moves the form, so it must be there before the click.
         user.wait(&has("#away"));
         user.press(button);
         user.wait(&format!("{} && {}", says("has not answered"), has("#away")));

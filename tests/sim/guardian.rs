@@ -60,7 +60,7 @@ pub struct Guardian {
     /// It was killed. Its processes continue, and nobody is notified.
     pub is_dead: bool,
     pub processes: BTreeMap<Token, Process>,
-    /// How long its runs outlive their worker.
+    /// Its runs outlive their worker by this time.
     pub keep_ms: u64,
     pub kept: BTreeMap<Token, KeptRun>,
 }

@@ -55,7 +55,7 @@ pub struct Kept {
     pub rows: BTreeMap<RunId, (Place, Run)>,
     outputs: BTreeSet<RunId>,
     pub settings: StoredSettings,
-    /// How often old history was deleted.
+    /// Counts the deletions of old history.
     pub prunes: u64,
 }
 

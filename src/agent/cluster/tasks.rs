@@ -18,7 +18,7 @@ const DRAIN_REPORTS_MS: u64 = 5_000;
 /// How long it then waits until the database has all output, and the pause between checks.
 const DRAIN_OUTPUT_MS: u64 = 10_000;
 const DRAIN_OUTPUT_POLL: Duration = Duration::from_millis(100);
-/// How long a handover waits for the leader.
+/// A handover waits this long for the leader.
 const HAND_BACK_WAIT: Duration = Duration::from_secs(1);
 /// The drain of a handover must stop no command.
 const NEVER_US: i64 = 365 * 86_400_000_000;

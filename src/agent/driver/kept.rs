@@ -17,7 +17,7 @@ use crate::model::RunId;
 use super::live::LiveRun;
 use super::{Driver, timer};
 
-/// How long a handover waits for the replies to its last starts.
+/// A handover waits this long for the replies to its last starts.
 const STARTS_WAIT: Duration = Duration::from_secs(2);
 
 impl Driver {

@@ -61,7 +61,7 @@ pub struct Parts {
     pub spool: Spool,
     pub guardian: Guardian,
     pub predecessors: Predecessors,
-    /// How long commands outlive this process.
+    /// Commands outlive this process by this time.
     pub keep_ms: u64,
     pub notices: mpsc::Receiver<Notice>,
     pub requests: mpsc::Receiver<AgentRequest>,

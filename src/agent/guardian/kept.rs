@@ -30,7 +30,7 @@ const LAST_READS_MAX: usize = 16;
 
 #[derive(Default)]
 pub(super) struct Kept {
-    /// How long the runs outlive their worker.
+    /// The runs outlive their worker by this time.
     pub keep_ms: u64,
     /// By token.
     pub runs: HashMap<u64, Entry>,
@@ -44,7 +44,7 @@ pub(super) struct Entry {
     timeout_s: Option<u32>,
     pub time_out_boot_ms: Option<u64>,
     events: Vec<KeptEvent>,
-    /// How many events the connected worker has.
+    /// The number of events that the connected worker has.
     events_sent: usize,
     pipes: [OwnedFd; 2],
     is_open: [bool; 2],

@@ -93,7 +93,7 @@ pub struct Runs {
     /// Runs that the journal does not mention have not started in this session or the last one (PROTOCOL E1).
     journal_is_whole: bool,
     drain: Drain,
-    /// How long commands outlive this worker.
+    /// Commands outlive this worker by this time.
     keep_ms: u64,
     /// Kept runs that the ledger may have closed. The next session settles that.
     unconfirmed: BTreeSet<RunId>,

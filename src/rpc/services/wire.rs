@@ -255,7 +255,7 @@ pub struct OpenSession {
 /// The part of a request for a session that concerns `--keep-runs-s`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Keeping {
-    /// How long commands outlive the worker (PROTOCOL D3).
+    /// Commands outlive the worker by this time (PROTOCOL D3).
     pub keep_ms: u64,
     /// Those runs in `adopted` that have outlived its last process (PROTOCOL E6).
     pub kept: Vec<RunRef>,

@@ -14,7 +14,7 @@ use crate::store::{Result, StoreError};
 
 use super::open;
 
-/// How much lower the priority of a backup is than that of the threads that start runs.
+/// The priority of a backup is this much lower than that of the threads that start runs.
 const DUMP_NICE: i32 = 10;
 /// The page cache of a restore, which fills the indexes in random order.
 const LOAD_CACHE_KIB: u32 = 32 * 1024;

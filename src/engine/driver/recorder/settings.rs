@@ -20,9 +20,9 @@ use crate::store::seal::Settings;
 
 use super::revisions;
 
-/// How often to check the ledger.
+/// The pause between checks of the ledger.
 const POLL: Duration = Duration::from_millis(50);
-/// How often to read the database if nothing changes. Each row makes the pause longer.
+/// The pause between reads of the database if nothing changes. Each row makes the pause longer.
 const COMPARE_EVERY: Duration = Duration::from_secs(3);
 const PAUSE_PER_ROW: Duration = Duration::from_millis(3);
 /// More rows than this are opened and sealed on a separate thread.

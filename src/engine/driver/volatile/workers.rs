@@ -119,7 +119,7 @@ impl Workers {
         self.lock().leases.plan(ledger, staging, now, skew_ms_max)
     }
 
-    /// How much longer a guardian may keep runs of this worker (PROTOCOL D3).
+    /// The remaining time in which a guardian may keep runs of this worker (PROTOCOL D3).
     pub(crate) fn kept_ms(&self, ledger: &Ledger, worker: &WorkerId, now_boot_ms: i64) -> Option<i64> {
         let is_its = |session| ledger.any_session(session).is_some_and(|session| session.worker == *worker);
         let runs = ledger.open_runs().filter(|run| run.assigned.as_ref().is_some_and(|assigned| is_its(assigned.session)));

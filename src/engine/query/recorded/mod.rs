@@ -19,9 +19,9 @@ use super::refusals::REFUSED;
 pub const RECORDED_LEVEL: u32 = 4;
 pub const IMPORTING: &str = "the leader is still reading the settings from the database";
 pub const ON_HOLD: &str = "the cluster is on hold after a restore. An admin ends the hold with `chrono-flow cluster resume`";
-/// How many settings a message names.
+/// A message names at most this many settings.
 const NAMED_MAX: usize = 20;
-/// How long a new ledger names the settings that it could not import, and the workers that have not returned.
+/// For this time, a new ledger names the settings that it could not import, and the workers that have not returned.
 const MISSING_SHOWN_MS: i64 = 86_400_000;
 
 /// Every kind is recorded, except what this ledger has only observed.

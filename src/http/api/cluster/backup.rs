@@ -19,9 +19,9 @@ use crate::http::message::request::Request;
 use crate::store::transfer::Dump;
 use crate::views::cluster::Resumed;
 
-/// How long a client that reads nothing may keep a snapshot of the database open.
+/// For this time, a client that reads nothing may keep a snapshot of the database open.
 const STALL_MAX: Duration = Duration::from_secs(60);
-/// How long a client has to read the reason of a failure. Breaking off the response drops the bytes that are not sent yet.
+/// A client has this long to read the reason of a failure. Breaking off the response drops the bytes that are not sent yet.
 const REASON_WAIT: Duration = Duration::from_secs(5);
 
 /// `POST /backup`

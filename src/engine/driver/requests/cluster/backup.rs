@@ -13,10 +13,10 @@ use crate::ledger::{Lane, Ledger};
 use crate::model::UnixMs;
 use crate::rpc::auth::secret::ClusterSecret;
 
-/// How long to wait for the recorder, and the pause between checks.
+/// The longest wait for the recorder, and the pause between checks.
 const RECORDER_WAIT: Duration = Duration::from_secs(20);
 const LOOK: Duration = Duration::from_millis(50);
-/// How long the list of open runs stays. By then, the backup has its snapshot of the database.
+/// The list of open runs stays this long. By then, the backup has its snapshot of the database.
 const LIST_KEPT: Duration = Duration::from_secs(120);
 
 pub async fn begin(engine: &EngineHandle, requester: &Requester) -> Result<BackupStart, EngineError> {
