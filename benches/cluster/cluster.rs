@@ -15,8 +15,9 @@ use crate::support::burst::SLOTS;
 use crate::support::directory;
 use crate::support::figures::{Cpu, guardian_of};
 use crate::support::versus::Side;
-use crate::takeover::ELECTION_TIMEOUT_MS;
 
+/// The default election timeout of controllers. The longest is twice that.
+pub const ELECTION_TIMEOUT_MS: u64 = 500;
 const CONTROLLERS: [u64; 3] = [1, 2, 3];
 /// Below the ports that the system assigns. The address is unique to this process.
 const PORT: u64 = 12_000;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use chrono_flow::model::JobSpec;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::Effort;
-use crate::takeover::{ELECTION_TIMEOUT_MS, bound_ms, kill_leader, ms, spread};
+use crate::takeover::{bound_ms, kill_leader, ms, spread};
 
 const SIZES: [usize; 2] = [10_000, 100_000];
 /// How many jobs are edited, once each.

@@ -11,10 +11,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use chrono_flow::model::UnixMs;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::starts::{Fifo, Lateness, Start, jobs};
 use crate::support::{Effort, directory, now, sleep_until};
-use crate::takeover::{ELECTION_TIMEOUT_MS, Takeover, bound_ms, kill_leader, spread};
+use crate::takeover::{Takeover, bound_ms, kill_leader, spread};
 
 const RATE: usize = 100;
 const SLOTS: u32 = 256;

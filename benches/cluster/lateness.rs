@@ -2,10 +2,9 @@
 
 use anyhow::Result;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::starts::{Fifo, Start, compare, head, jobs};
 use crate::support::{Effort, directory, now};
-use crate::takeover::ELECTION_TIMEOUT_MS;
 
 const RATES: [usize; 2] = [100, 1_000];
 const SLOTS: u32 = 256;

@@ -7,11 +7,11 @@ use anyhow::{Context, Result, anyhow};
 use chrono_flow::model::JobSpec;
 
 use crate::api::Api;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, ELECTION_TIMEOUT_MS};
 use crate::database::Database;
 use crate::support::figures::{Cpu, median, percentile};
 use crate::support::{Effort, now};
-use crate::takeover::{ELECTION_TIMEOUT_MS, ms};
+use crate::takeover::ms;
 
 const SLOTS: u32 = 16;
 const DAYS: i64 = 30;

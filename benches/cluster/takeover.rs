@@ -12,8 +12,6 @@ use crate::cluster::Cluster;
 use crate::support::figures::percentile;
 use crate::support::now;
 
-/// The default election timeout of controllers. The longest is twice that.
-pub const ELECTION_TIMEOUT_MS: u64 = 500;
 /// How often the other controllers are asked. This is the precision of the results.
 const LOOK_AGAIN: Duration = Duration::from_millis(1);
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -5,11 +5,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use crate::cluster::{Bill, Cluster};
+use crate::cluster::{Bill, Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::burst::{self, COMMAND, SLOTS};
 use crate::support::figures::median;
 use crate::support::{Effort, now, sleep_until};
-use crate::takeover::ELECTION_TIMEOUT_MS;
 
 /// From the creation of the jobs to their instant.
 const AHEAD_MS: i64 = 12_000;
