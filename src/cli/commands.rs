@@ -57,7 +57,7 @@ pub(crate) struct SupervisorCli {
 
 #[derive(clap::Subcommand, Debug)]
 pub enum SupervisorCommand {
-    /// Start a server, and start it again after a crash or SIGHUP. The systemd units use this.
+    /// Start a server, and start it again after a crash or SIGHUP. SIGTERM drains it. The systemd units use this.
     Supervise(Box<Flags>),
     /// Restart the server of a supervisor with the variables of this command. Under systemd, use `systemctl reload`.
     Reload {

@@ -66,7 +66,7 @@ impl Reload {
             bail!(why);
         }
         reload.write(&Ok::<_, String>(arguments))?;
-        let environment = reload.read().context("the caller has sent no settings")?;
+        let environment = reload.read().context("the caller has sent no settings, so they may be invalid. See its message")?;
         Ok(Some((reload, environment)))
     }
 

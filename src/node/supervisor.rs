@@ -5,6 +5,7 @@
 //! |---|---|
 //! | The server ends. | It starts again, unless its settings are wrong, or the first one could not start. |
 //! | SIGHUP | The server hands over. Then the installed executable starts: with the old settings, if new ones fail. |
+//! | SIGCONT from the server | It is ready, so the reload has succeeded. |
 //! | SIGTERM, SIGINT | The server gets SIGINT, and drains. Then this process ends. Between two servers, one more starts for that. |
 
 use std::ffi::OsString;
@@ -13,9 +14,9 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitCode, ExitStatus};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, wait};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, getppid, kill_process, wait};
 
-use crate::agent::guardian::SUPERVISOR_NAME;
+use crate::agent::guardian::{SUPERVISOR_NAME, has_name};
 use crate::os::privacy;
 
 use super::reload::{Environment, Reload};
@@ -24,8 +25,9 @@ use super::reload::{Environment, Reload};
 const WRONG_USAGE: u8 = 2;
 /// The pause before a restart doubles between these limits while the server keeps failing. The first restart has none.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
-/// A reload has succeeded if the new server still runs after this time.
-const RELOAD_PROBATION: Duration = Duration::from_secs(1);
+/// A reload waits this long for the new server. A worker may first have to wait for the end of its lease.
+const READY_WAIT: Duration = Duration::from_secs(30);
+const NOT_READY: &str = "the new server runs with the new settings, but is not ready yet. Its log says why. A worker must reach its leader";
 /// The pause between checks whether a new server can drain yet.
 const STOP_POLL: Duration = Duration::from_millis(20);
 
@@ -52,7 +54,7 @@ struct Supervisor {
 
 /// Runs a server with these arguments. Must be called while the process has one thread.
 pub fn run(arguments: Vec<OsString>) -> ExitCode {
-    let signals = block(&[libc::SIGCHLD, libc::SIGHUP, libc::SIGINT, libc::SIGTERM]);
+    let signals = block(&[libc::SIGCHLD, libc::SIGCONT, libc::SIGHUP, libc::SIGINT, libc::SIGTERM]);
     privacy::hide_memory();
     let _ = rustix::process::set_child_subreaper(Some(getpid()));
     let _ = rustix::thread::set_name(SUPERVISOR_NAME);
@@ -73,6 +75,9 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     loop {
         match next_signal(&signals, supervisor.must_stop.then(|| Instant::now() + STOP_POLL).or(supervisor.due_at())) {
             Some((libc::SIGHUP, sender)) => supervisor.reload(sender),
+            Some((libc::SIGCONT, Some(sender))) if supervisor.server == Some(sender) && !supervisor.is_replacing => {
+                supervisor.answer(Ok(()))
+            }
             Some((libc::SIGINT | libc::SIGTERM, _)) if supervisor.must_stop => supervisor.signal(Signal::INT),
             Some((libc::SIGINT | libc::SIGTERM, _)) => supervisor.must_stop = true,
             _ => {}
@@ -81,12 +86,21 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
             return code;
         }
         if supervisor.must_stop {
+            supervisor.answer(Err("the service was stopped during the reload".into()));
             if !supervisor.drain() {
                 return ExitCode::FAILURE;
             }
         } else if supervisor.due_at().is_some_and(|at| at <= Instant::now()) {
-            if supervisor.server.is_none() { supervisor.start() } else { supervisor.answer(Ok(())) }
+            if supervisor.server.is_none() { supervisor.start() } else { supervisor.answer(Err(NOT_READY.into())) }
         }
+    }
+}
+
+/// Tells the supervisor of this server, if it has one, that the server is ready. SIGCONT is the only signal that a server can still send
+/// after it has changed its user (kill(2)).
+pub fn say_ready() {
+    if let Some(parent) = getppid().filter(|parent| has_name(parent.as_raw_nonzero().get(), SUPERVISOR_NAME)) {
+        let _ = kill_process(parent, Signal::CONT); // Otherwise a reload times out.
     }
 }
 
@@ -95,7 +109,7 @@ impl Supervisor {
     fn due_at(&self) -> Option<Instant> {
         match self.server {
             None => Some(self.start_at),
-            Some(_) => (self.reload.is_some() && !self.is_replacing).then(|| self.start_at + RELOAD_PROBATION),
+            Some(_) => (self.reload.is_some() && !self.is_replacing).then(|| self.start_at + READY_WAIT),
         }
     }
 
@@ -159,7 +173,8 @@ impl Supervisor {
             if self.is_stopping || self.must_stop && !self.is_replacing {
                 return Some(if status.success() || status.signal() == Some(libc::SIGINT) { ExitCode::SUCCESS } else { ExitCode::FAILURE });
             }
-            let has_not_started = status.code().is_some_and(|code| code != 0) && self.start_at.elapsed() < PAUSE.1;
+            let is_starting = self.reload.is_some() || self.start_at.elapsed() < PAUSE.1;
+            let has_not_started = is_starting && status.code().is_some_and(|code| code != 0);
             if let Some(previous) = self.previous.take_if(|_| !self.is_replacing).filter(|_| has_not_started) {
                 self.environment = previous;
                 self.failed(format!("the server has ended with the new settings ({status}), and gets the previous ones"));

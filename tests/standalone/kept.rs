@@ -57,6 +57,23 @@ fn commands_survive_a_crash_and_sigterm_and_their_old_guardians_end_with_them() 
 }
 
 #[test]
+fn sigterm_during_a_start_loses_no_output() {
+    let place = Place::new();
+    let mut server = place.start_with(KEEP, &[]);
+    let run = LongRun::start(&server.api(), COUNTS, json!({}));
+    server.hand_over();
+    // The next server takes the run over, and then waits for its database.
+    let database = rusqlite::Connection::open(place.path("data/chrono-flow.sqlite")).unwrap();
+    database.execute_batch("BEGIN EXCLUSIVE").unwrap();
+    let mut starting = place.launch(KEEP, &[]);
+    eventually("there are two guardians", || (place.path("data/worker/kept").read_dir().unwrap().count() == 4).then_some(()));
+    starting.signal(Signal::TERM);
+    drop(database);
+    eventually("it ends", || starting.has_exited().then_some(()));
+    run.finish_counting(&place.start_with(KEEP, &[]).api(), 0);
+}
+
+#[test]
 fn commands_end_time_out_and_flood_their_output_while_no_server_is_there() {
     let place = Place::new();
     let mut server = place.start_with(KEEP, &[]);
@@ -198,18 +215,19 @@ fn a_supervisor_reloads_and_restarts_its_server_with_the_runs_and_drains_it_at_a
 
     std::fs::remove_file(place.path("installed")).unwrap();
     assert!(reload("exec RELOAD").unwrap_err().contains("can't start"));
-    std::fs::write(place.path("next"), format!("#!/bin/sh\necho $$ > server.pid\n[ -n \"$NEXT\" ] && exec {PROGRAM} \"$@\"\n")).unwrap();
+    std::fs::write(place.path("next"), format!("#!/bin/sh\nsleep 1.5\necho $$ > server.pid\n[ -n \"$NEXT\" ] && exec {PROGRAM} \"$@\"\n"))
+        .unwrap();
     std::fs::set_permissions(place.path("next"), PermissionsExt::from_mode(0o755)).unwrap();
     std::fs::rename(place.path("next"), place.path("installed")).unwrap();
     run.wait_progress();
     reload("NEXT=1 CHRONO_FLOW_SLOTS=7 exec RELOAD").unwrap();
+    assert!(place.path("server.pid").exists(), "the reload waits for a slow start");
     assert!(api_of_start(&supervisor, 2).get("/workers").text.contains("\"slots\":7"));
 
     let server = std::fs::read_to_string(place.path("server.pid")).unwrap();
     kill_process(Pid::from_raw(server.trim().parse().unwrap()).unwrap(), Signal::KILL).unwrap();
     api_of_start(&supervisor, 3);
-    // On a busy machine, the answer can come before the failure.
-    drop(reload("NEXT=1 CHRONO_FLOW_RUN_AS=x=no-such-user exec RELOAD"));
+    assert!(reload("NEXT=1 CHRONO_FLOW_RUN_AS=x=no-such-user exec RELOAD").unwrap_err().contains("the previous ones"));
     assert!(api_of_start(&supervisor, 4).get("/workers").text.contains("\"slots\":7"), "it has the previous settings");
 
     // The stop comes in the middle of a reload.

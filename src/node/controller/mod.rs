@@ -35,6 +35,7 @@ use crate::ledger::Reply;
 use crate::model::{ClusterId, NodeId};
 use crate::node::self_check::SelfCheck;
 use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, cluster_secret, credentials, give_back_memory, take_data_dir};
+use crate::node::supervisor;
 use crate::os::shutdown::Shutdown;
 use crate::peers::founding::{self, Founding};
 use crate::peers::{PeerCalls, PeerLinks};
@@ -147,6 +148,7 @@ async fn serve(config: ControllerConfig) -> Result<()> {
         None => Ok(()),
         Some(Err(error)) => Err(error),
         Some(Ok(mut running)) => {
+            supervisor::say_ready();
             let ended = running.until_stop(&mut signals).await;
             running.stop(&stop_http, ended.is_ok()).await;
             ended

@@ -34,7 +34,7 @@ use crate::model::{ClusterId, NodeId, WorkerId};
 use crate::node::controller::workers::WorkerGate;
 use crate::node::self_check::SelfCheck;
 use crate::node::setup::{STOP_WAIT, Signals, api_certificate, block_on, cluster_secret, credentials, give_back_memory, take_data_dir};
-use crate::node::{greeting, own_secret};
+use crate::node::{greeting, own_secret, supervisor};
 use crate::os::shutdown::Shutdown;
 use crate::rpc::auth::handshake::{Name, Service};
 use crate::rpc::offers::Offers;
@@ -86,6 +86,8 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     upgrade::set_journal_aside(&data_dir)?;
     upgrade::convert(&*earlier).await?;
 
+    // From here on, this process reads the output of kept runs, which a signal without a handler would lose.
+    let early_signals = (config.execution.keep_runs_s > 0).then(Signals::listen);
     let to_engine = Arc::new(ToEngine(watch::Sender::new(None)));
     let agent_config = config.execution.for_worker(WorkerId(OWN_WORKER.into()), IN_PROCESS, &data_dir);
     let agent = Agent::start_with(guardian, agent_config, vec![CONTROLLER.into()], to_engine.clone());
@@ -120,7 +122,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     let _watching = AbortOnDropHandle::new(tokio::spawn(premises.watch(engine.clone())));
 
     // Listens before the API says that it is ready, and to the end, so that a second signal right after the first is noticed.
-    let mut signals = Signals::listen()?;
+    let mut signals = early_signals.unwrap_or_else(Signals::listen)?;
     let stop_http = Shutdown::default();
     let api = {
         let (slot, store, stop_http) = (Arc::new(EngineSlot::filled(Arc::new(engine.clone()))), store.clone(), stop_http.clone());
@@ -131,6 +133,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
     give_back_memory();
     if !has_failed() {
         greet(&config, address, &url, rpc.as_deref(), &data_dir, started.elapsed());
+        supervisor::say_ready();
     }
 
     let ended = until_stop(&mut signals, &agent, &node, tasks).await;

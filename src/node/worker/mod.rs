@@ -24,6 +24,7 @@ use crate::agent::guardian::Waiting;
 use crate::agent::{self, Agent};
 use crate::config::{Execution, WorkerConfig};
 use crate::node::setup::{STOP_WAIT, Signals, block_on, take_data_dir};
+use crate::node::supervisor;
 use crate::upgrade;
 
 use network::Network;
@@ -56,6 +57,12 @@ async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
     );
     let mut tasks = network.serve(&agent);
     tasks.spawn(health::serve(health::address(&config), agent.watch_status()));
+    let mut status = agent.watch_status();
+    tasks.spawn(async move {
+        if status.wait_for(|status| status.session.is_some()).await.is_ok() {
+            supervisor::say_ready();
+        }
+    });
 
     let mut fails = agent.fatal();
     let ended = tokio::select! {
