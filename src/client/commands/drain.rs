@@ -7,7 +7,9 @@ use crate::client::api::{Api, Ask};
 use crate::client::failure::Failure;
 use crate::client::screen::{Waiting, listed};
 use crate::client::{progress, times};
+use crate::model::WorkerState;
 use crate::model::text::alike::meant;
+use crate::model::text::shell::operand;
 use crate::os::clock::wall_now;
 use crate::views::summaries::{RunSummary, WorkerSummary};
 
@@ -22,9 +24,15 @@ pub fn wait_until_idle(api: &Api, name: &str) -> Result<(), Failure> {
     loop {
         let workers: Vec<WorkerSummary> = api.get("/workers")?.read()?;
         let name = meant(name, workers.iter().map(|worker| worker.id.0.as_str()));
-        let (running, staged) = workers.iter().find(|worker| worker.id.0 == name).map_or((0, 0), |worker| (worker.running, worker.staged));
-        if running + staged == 0 {
-            return Ok(());
+        let busy = workers.iter().find(|worker| worker.id.0 == name && worker.running + worker.staged > 0);
+        let Some(WorkerSummary { running, staged, state, .. }) = busy else { return Ok(()) };
+        // Its machine may be gone, so the wait could last forever.
+        if *state == WorkerState::Unreachable || *state == WorkerState::Refused {
+            return Err(Failure::Failed(format!(
+                "worker {name} takes no new runs, but it is {state}, so its commands may still be running. If its machine is gone for \
+                 good: chrono-flow worker forget {}",
+                operand(name)
+            )));
         }
         // The durations change all the time, so they would flood a log.
         let jobs = if progress::is_shown() { jobs_on(api, name).unwrap_or_default() } else { String::new() };

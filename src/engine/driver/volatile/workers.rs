@@ -1,5 +1,6 @@
 //! The sessions of the workers as this controller hears them: their heartbeats, leases and permits. Also the workers that it refuses.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -196,7 +197,16 @@ impl Workers {
             }
         }
         let is_off = |session: &Session| self.clocks.is_worker_off(session.id);
-        newest.into_values().map(|session| state.worker(&ledger.labelled(session), ledger, is_led, is_off(session), now_boot_ms)).collect()
+        let assigned = LazyCell::new(|| assigned_runs(ledger));
+        let describe = |session: &Arc<Session>| {
+            let mut worker = state.worker(&ledger.labelled(session), ledger, is_led, is_off(session), now_boot_ms);
+            // Silence does not end a command, and `worker drain` relies on this number.
+            if state.sessions.get(&session.id).is_none_or(|seen| seen.heartbeat.is_none()) {
+                worker.running = assigned.get(&session.worker).copied().unwrap_or(0);
+            }
+            worker
+        };
+        newest.into_values().map(describe).collect()
     }
 
     /// Like `list`, with the refusals. A refused worker may never have had a session.
@@ -235,6 +245,15 @@ impl Workers {
     }
 }
 
+/// Counts the open runs of each worker.
+fn assigned_runs(ledger: &Ledger) -> BTreeMap<&WorkerId, u32> {
+    let mut counts = BTreeMap::new();
+    for session in ledger.open_runs().filter_map(|run| ledger.any_session(run.assigned.as_ref()?.session)) {
+        *counts.entry(&session.worker).or_default() += 1;
+    }
+    counts
+}
+
 /// The drained workers that have opened a session since their drain began.
 pub fn still_drained(ledger: &Ledger) -> BTreeSet<WorkerId> {
     // The setting is the index at which the drain began. Release 2 writes `true`.
@@ -259,6 +278,8 @@ impl State {
             Some(heartbeat) if heartbeat.trouble.is_some() => WorkerState::Blocked,
             _ => WorkerState::Ready,
         };
+        let is_quiet = is_heard && !(heartbeat.is_some() && self.leases.is_fresh(session.id, now_boot_ms));
+        let quiet = (is_quiet && state != WorkerState::Unreachable).then(|| "it sends no heartbeats, and may be restarting".to_owned());
         WorkerInfo {
             id: session.worker.clone(),
             address: session.address.clone(),
@@ -270,7 +291,7 @@ impl State {
             running: heartbeat.map_or(0, |heartbeat| heartbeat.running),
             staged: heartbeat.map_or(0, |heartbeat| heartbeat.waiting),
             state,
-            trouble: revoked.or_else(|| heartbeat.and_then(|heartbeat| heartbeat.trouble.clone())),
+            trouble: revoked.or_else(|| heartbeat.and_then(|heartbeat| heartbeat.trouble.clone())).or(quiet),
             lease_expires_at: seen.filter(|_| is_heard).map(|seen| seen.at + lease_ms()),
             version: heartbeat.and_then(|heartbeat| heartbeat.version).map(|version| version.to_string()),
             refusal: None,
