@@ -68,10 +68,11 @@ impl Destination {
             return Ok(false);
         }
         let found = ClusterSecret::read(&path)?;
+        let oddity = found.oddity().map(|oddity| format!(" It {oddity}, and every byte counts.")).unwrap_or_default();
         ensure!(
             needed.old().into_iter().chain([needed.bytes()]).all(|one| found.bytes() == one || found.old() == Some(one)),
-            "{} has another cluster secret than the backup, whose settings and workers need their own. Move the file away, and the \
-             restore writes the right one",
+            "{} has another cluster secret than the backup, whose settings and workers need their own.{oddity} Move the file away, \
+             and the restore writes the right one",
             path.display()
         );
         Ok(true)

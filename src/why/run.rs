@@ -64,7 +64,10 @@ fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &
                 ));
             }
         }
-        Some(Reason::Unknown) => explanation.advice = vec!["Check whether the original server has run it.".to_owned(), run_now],
+        Some(Reason::Unknown) => {
+            explanation.advice =
+                vec!["Check whether the original server has run it, and whether it still runs on a worker.".to_owned(), run_now]
+        }
         Some(Reason::NoWorker) => {
             explanation.advice = vec!["To see the workers and their labels: `chrono-flow worker list`.".to_owned(), run_now]
         }

@@ -147,6 +147,8 @@ fn mistakes_with_an_invitation_are_named() {
     {
         assert!(Worker::start(&machine, text, &[]).error().contains(why), "{why}");
     }
+    fs::write(machine.path("nothing"), "\n").unwrap();
+    assert!(Worker::start(&machine, "", &["--invitation-file", "nothing"]).error().contains("the invitation nothing is empty"));
     drop(Worker::ready(&machine, &invitation, &[]));
     assert!(Worker::start(&machine, &client(&server, "worker invite x").unwrap(), &[]).error().contains("belongs to worker w"));
 }
@@ -208,4 +210,32 @@ fn a_restore_does_not_say_that_a_used_invitation_works_again() {
     admin.ok("backup file");
     let listed = said(program(&place).args(["restore", "file", "--dry-run"]).output().unwrap()).unwrap();
     assert!(listed.contains("\nawaited ") && !listed.contains("\njoined ") && listed.contains("Invited workers: joined"), "{listed}");
+}
+
+#[test]
+fn a_restore_names_what_an_editor_has_added_to_the_secret() {
+    let place = Place::new();
+    let server = place.start();
+    let admin = Admin::new(&place, server.address());
+    admin.ok("backup file");
+    fs::create_dir(place.path("copy")).unwrap();
+    fs::write(place.path("copy/cluster-secret"), fs::read_to_string(place.path("data/cluster-secret")).unwrap() + "\n\n").unwrap();
+    admin.fails("restore file --data-dir copy", "an extra line end");
+}
+
+#[test]
+fn a_silent_worker_does_not_count_as_idle() {
+    let (place, machine) = (Place::new(), Place::new());
+    let mut server = place.start_with(LISTEN, &[]);
+    let worker = Worker::ready(&machine, &client(&server, "worker invite w").unwrap(), &[]);
+    let job = server.api().put(json!({"name": "job", "command": "sleep 300", "worker_selector": {"worker": "w"}}));
+    server.api().run_now(&job, None);
+    let listed = |server: &Server| server.api().get("/workers").expect(200)[1].clone();
+    eventually("it runs", || (listed(&server)["running"] == 1).then_some(()));
+    drop(worker);
+    eventually("the silence shows", || listed(&server)["trouble"].as_str().filter(|text| text.contains("no heartbeats")).map(drop));
+    server.stop();
+    let server = place.start_with(LISTEN, &[]);
+    assert_eq!(listed(&server)["running"], 1);
+    assert!(client(&server, "worker drain w").unwrap_err().contains("its commands may still be running"));
 }

@@ -117,7 +117,12 @@ impl Membership {
                 kept.worker
             ),
             (Err(error), _) => return Err(error),
-            (Ok(None), None) => return Ok(None),
+            (Ok(None), None) => {
+                if let SecretConfig::File(path) = &config.invitation {
+                    log::warn!("the invitation {} is empty. Put one from `chrono-flow worker invite` into it", path.display());
+                }
+                return Ok(None);
+            }
         };
         let credentials = kept.credentials()?;
         let Learnt { cluster, controllers: learnt, .. } = Learnt::read(dir)?;

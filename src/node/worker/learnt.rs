@@ -36,7 +36,12 @@ impl Learnt {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Learnt::default()),
             read => read.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)),
         };
-        read.with_context(|| format!("can't read {}. Remove this file, and start the worker once with --controllers", path.display()))
+        read.with_context(|| {
+            format!(
+                "can't read {}. Remove this file, and give the worker a new invitation, or --controllers and its labels",
+                path.display()
+            )
+        })
     }
 
     pub fn write(&self, dir: &Path) -> io::Result<()> {
