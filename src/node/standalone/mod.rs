@@ -129,7 +129,7 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
         tokio::spawn(async move { server.serve(slot, store, async move { stop_http.requested().await }).await })
     };
     let has_failed = || node.status().borrow().failed.is_some();
-    wait_until_ready(&engine, has_failed).await;
+    wait_until_ready(&engine, &agent, has_failed).await;
     give_back_memory();
     if !has_failed() {
         greet(&config, address, &url, rpc.as_deref(), &data_dir, started.elapsed());
@@ -165,9 +165,11 @@ async fn serve(config: StandaloneConfig, guardian: Waiting) -> Result<()> {
 }
 
 /// Waits for the leader and the worker, up to a limit. After that, `/readyz` shows what is missing.
-async fn wait_until_ready(engine: &EngineHandle, has_failed: impl Fn() -> bool) {
+async fn wait_until_ready(engine: &EngineHandle, agent: &Agent, has_failed: impl Fn() -> bool) {
     let patience = tokio::time::Instant::now() + STOP_WAIT;
-    while !engine.cluster().is_ready() && !has_failed() && tokio::time::Instant::now() < patience {
+    // The ledger may still have the session of the last process.
+    let is_ready = || engine.cluster().is_ready() && (agent.status().session.is_some() || engine.hold().is_some());
+    while !is_ready() && !has_failed() && tokio::time::Instant::now() < patience {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
