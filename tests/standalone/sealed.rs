@@ -167,7 +167,6 @@ fn a_restored_server_does_nothing_until_it_is_resumed_and_catches_nothing_up() {
     for path in [&format!("/jobs/{}/run", job["id"]), "/targets/ops/test"] {
         assert!(api.call("POST", path, &[], None).expect(409).to_string().contains("cluster resume"));
     }
-    assert!(api.create(json!({"name": "new", "command": "true"}))["warnings"][0].as_str().unwrap().contains("on hold"));
     wait_until_ms(now_ms() + 5_000);
     assert_eq!((api.runs(), api.get("/workers").expect(200), inbox.letters().len()), (Vec::new(), json!([]), letters));
 
@@ -198,6 +197,7 @@ fn runs_that_are_open_at_a_backup_are_unknown_in_its_copy() {
     let since = |copy: &Server| copy.api().get("/cluster").expect(200)["troubles"][0]["since"].clone();
     let mut copy = place.start_in("copy");
     assert_eq!(runs.map(|run| copy.api().wait_ended(run["id"].as_str().unwrap()).reason), ["unknown"; 2]);
+    assert!(copy.api().create(json!({"name": "new", "command": "true"}))["warnings"][0].as_str().unwrap().contains("on hold"));
     let first = since(&copy);
     copy.stop();
     assert_eq!(since(&place.start_in("copy")), first, "the hold keeps its beginning");
