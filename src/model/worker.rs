@@ -49,7 +49,7 @@ pub struct WorkerInfo {
     pub folders: Vec<Box<str>>,
     /// How many commands the worker runs at once.
     pub slots: u32,
-    /// How many commands are running on the worker. For a silent worker: how many may be.
+    /// The number of commands that are running on the worker. For a silent worker, those that may be running.
     pub running: u32,
     /// How many runs wait on the worker for their start.
     pub staged: u32,
