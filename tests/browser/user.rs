@@ -271,12 +271,15 @@ impl User {
         }
     }
 
-    /// The response was faster than the second click or Enter.
+    /// The response was faster than the second click or Enter. A search is not sent again: it changes nothing, and the driver does not
+    /// wait for its page, which could then replace the next one that a test opens.
     fn press_once_more(&self) {
-        let under_mouse = format!("Boolean(document.elementFromPoint({}, {})?.closest('button'))", self.mouse["x"], self.mouse["y"]);
+        let is_no_search = "button => button && !button.form?.matches(':not([method]), [method=get]')";
+        let is_button = |element: &str| self.browser.eval(&format!("({is_no_search})({element}?.closest('button'))")) == true;
+        let under_mouse = format!("document.elementFromPoint({}, {})", self.mouse["x"], self.mouse["y"]);
         match self.way {
-            Way::Keyboard if self.browser.eval("document.activeElement.matches('button')") == true => self.browser.keys(ENTER),
-            Way::Mouse if self.browser.eval(&under_mouse) == true => self.click(2),
+            Way::Keyboard if is_button("document.activeElement") => self.browser.keys(ENTER),
+            Way::Mouse if is_button(&under_mouse) => self.click(2),
             _ => {}
         }
     }
