@@ -18,7 +18,7 @@ use serde::Serialize;
 /// Larger than the largest job with its environment, which fits into the body of an API request. A longer frame is a protocol error.
 pub(super) const FRAME_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// How many descriptors one message carries. Linux allows 253 (SCM_MAX_FD).
-pub(super) const BATCH_FDS_MAX: usize = 128;
+pub(super) const BATCH_FDS_MAX: usize = 252;
 
 const LENGTH_BYTES: usize = 4;
 const CHUNK_BYTES: usize = 64 * 1024;

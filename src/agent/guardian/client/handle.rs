@@ -22,9 +22,9 @@ use crate::model::{JobSpec, RunId, Usage};
 use crate::os::clock::Moment;
 use crate::os::lock::Locked;
 
-/// Maximum number of spawn orders without a reply, not counting starts that hang. Each has two descriptors. This many fit into one message,
-/// and into the low limits for open files on some machines.
-const SPAWNS_IN_FLIGHT_MAX: usize = frames::BATCH_FDS_MAX / 2;
+/// Maximum number of spawn orders without a reply, not counting starts that hang. Each has two descriptors, or four if its run is kept.
+/// This many fit into one message. With half as many, both sides wake twice as often in a burst.
+const SPAWNS_IN_FLIGHT_MAX: usize = frames::BATCH_FDS_MAX / 4;
 /// If more orders than this are unsent, the guardian has stopped reading, and is given up.
 const UNSENT_BYTES_MAX: usize = 64 * 1024 * 1024;
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(10);
@@ -135,8 +135,7 @@ impl Guardian {
 
     pub(in crate::agent) async fn spawn_with(&self, spawn: Spawn, keep: Option<Keep>) -> Result<Spawned, SpawnError> {
         let shared = &self.owner.shared;
-        let pairs_of_fds = 1 + u32::from(keep.is_some());
-        let turn = shared.window.clone().acquire_many_owned(pairs_of_fds).await.map_err(|_| SpawnError::Lost)?;
+        let turn = shared.window.clone().acquire_owned().await.map_err(|_| SpawnError::Lost)?;
         let token = spawn.token;
         let answer = shared.send_spawn(spawn, keep, turn)?;
         let mut unclaimed = Unclaimed { shared, token, is_armed: true };
@@ -204,7 +203,14 @@ impl Guardian {
     }
 
     pub(in crate::agent) fn order_kept(&self, order: KeptOrder) {
-        self.owner.shared.order(&Order::Kept(order));
+        let shared = &self.owner.shared;
+        if matches!(order, KeptOrder::Release { .. }) {
+            // Nothing waits for a release. It goes with the next order, or when this thread is idle, so the guardian wakes less often.
+            shared.lock().append(&Order::Kept(order));
+            shared.wake.notify_one();
+        } else {
+            shared.order(&Order::Kept(order));
+        }
     }
 
     /// Leaves the runs to the guardian. Waits until it has read all orders, up to a limit.
