@@ -6,7 +6,7 @@ mod long_run;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
 use serde_json::json;
 
 use crate::api::{Api, instant_ms};
@@ -54,6 +54,37 @@ fn commands_survive_a_crash_and_sigterm_and_their_old_guardians_end_with_them() 
     wait_gone(second_guardian);
     LongRun::start(&api, "await go", json!({}));
     eventually("their files are removed", || (place.path("data/worker/kept").read_dir().unwrap().count() == 0).then_some(()));
+}
+
+fn limit_open_files(pid: Pid, limit: u64) {
+    prlimit(Some(pid), Resource::Nofile, Rlimit { current: Some(limit), maximum: Some(limit) }).unwrap();
+}
+
+#[test]
+fn at_the_limit_of_open_files_new_runs_fail_and_the_others_survive_a_restart() {
+    let place = Place::new();
+    let mut server = place.start_with(KEEP, &[]);
+    let api = server.api();
+    limit_open_files(guardian(&place), 64);
+    let run = LongRun::start(&api, COUNTS, json!({}));
+    let job = api.create(json!({"name": "many", "command": "sleep 60", "overlap": "allow"}));
+    (0..40).for_each(|_| drop(api.run_now(&job, None)));
+    server.wait_log("too many commands run for the limit of 64 open files");
+    server.hand_over();
+    run.finish_counting(&place.start().api(), 0);
+}
+
+#[test]
+fn a_guardian_that_can_open_no_file_still_kills_everything_before_it_ends() {
+    let place = Place::new();
+    let mut server = place.start_with(KEEP, &[]);
+    let run = LongRun::start(&server.api(), "setsid sleep 60 & echo $! > $D/daemon; await go", json!({}));
+    let daemon: i32 = eventually("the daemon runs", || std::fs::read_to_string(run.path("daemon")).ok()?.trim().parse().ok());
+    limit_open_files(guardian(&place), 8);
+    server.api().create(json!({"name": "next", "command": "true", "schedule": "* * * * * *"}));
+    server.wait_log("descriptors were lost");
+    assert!(!is_alive(daemon) && !run.is_alive());
+    assert!(!server.wait_exit().success());
 }
 
 #[test]
@@ -197,6 +228,13 @@ fn api_of_start(supervisor: &Server, number: usize) -> Api {
     Api::new(&eventually("the server starts again", address))
 }
 
+/// Replaces the program that a supervisor starts by a script.
+fn install(place: &Place, script: &str) {
+    std::fs::write(place.path("next"), format!("#!/bin/sh\n{script}\n")).unwrap();
+    std::fs::set_permissions(place.path("next"), PermissionsExt::from_mode(0o755)).unwrap();
+    std::fs::rename(place.path("next"), place.path("installed")).unwrap();
+}
+
 #[test]
 fn a_supervisor_reloads_and_restarts_its_server_with_the_runs_and_drains_it_at_a_stop() {
     let place = Place::new();
@@ -215,10 +253,7 @@ fn a_supervisor_reloads_and_restarts_its_server_with_the_runs_and_drains_it_at_a
 
     std::fs::remove_file(place.path("installed")).unwrap();
     assert!(reload("exec RELOAD").unwrap_err().contains("can't start"));
-    std::fs::write(place.path("next"), format!("#!/bin/sh\nsleep 1.5\necho $$ > server.pid\n[ -n \"$NEXT\" ] && exec {PROGRAM} \"$@\"\n"))
-        .unwrap();
-    std::fs::set_permissions(place.path("next"), PermissionsExt::from_mode(0o755)).unwrap();
-    std::fs::rename(place.path("next"), place.path("installed")).unwrap();
+    install(&place, &format!("sleep 1.5\necho $$ > server.pid\n[ -n \"$NEXT\" ] && exec {PROGRAM} \"$@\""));
     run.wait_progress();
     reload("NEXT=1 CHRONO_FLOW_SLOTS=7 exec RELOAD").unwrap();
     assert!(place.path("server.pid").exists(), "the reload waits for a slow start");
@@ -238,4 +273,20 @@ fn a_supervisor_reloads_and_restarts_its_server_with_the_runs_and_drains_it_at_a
     run.allow("go");
     assert!(supervisor.wait_exit().success());
     run.finish_counting(&place.start().api(), 1);
+}
+
+#[test]
+#[ignore = "takes half a minute"]
+fn a_reload_fails_if_the_server_does_not_get_ready_and_lets_it_go_on() {
+    let place = Place::new();
+    let mut supervisor = place.start_with(&["supervise", "--keep-runs-s", "120"], &[]);
+    let run = LongRun::start(&supervisor.api(), COUNTS, json!({}));
+    install(&place, &format!("until [ -e may-start ]; do sleep 0.1; done\nexec {PROGRAM} \"$@\""));
+    let output = Command::new(PROGRAM).args(["reload", &supervisor.pid().as_raw_nonzero().to_string()]).env_clear().output().unwrap();
+    assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("is not ready yet"), "{output:?}");
+
+    std::fs::write(place.path("may-start"), "").unwrap();
+    run.finish_counting(&api_of_start(&supervisor, 2), 0);
+    supervisor.signal(Signal::TERM);
+    assert!(supervisor.wait_exit().success());
 }

@@ -39,6 +39,8 @@ const START_POLL_MS: (i64, i64) = (1, 64);
 const NOTES_BYTES_MAX: u64 = 1024 * 1024;
 /// How many processes to start before checking the other descriptors.
 const SPAWNS_PER_TURN_MAX: usize = 8;
+/// Enough descriptors to find and kill a process. They are held until the end, which may come because no other one is left.
+const SPARE_FDS: usize = 3;
 
 /// The hidden subcommand: `chrono-flow guardian <umask of commands> <setuid> [<folder>=<user> …]`, with the connection as standard input.
 ///
@@ -104,6 +106,7 @@ fn run(run_as: &[RunAs], setuid: Setuid) -> io::Result<()> {
     // Leaves the session and the process group of the terminal. The agent handles ctrl-C and hang-ups.
     rustix::process::setsid()?;
     close_inherited();
+    let spare: Vec<File> = (0..SPARE_FDS).map(|_| File::open("/dev/null")).collect::<io::Result<_>>()?;
     privacy::hide_memory();
     if setuid == Setuid::Off {
         rustix::thread::set_no_new_privs(true)?; // All commands inherit this.
@@ -130,6 +133,7 @@ fn run(run_as: &[RunAs], setuid: Setuid) -> io::Result<()> {
     };
     let outcome = guardian.serve().and_then(|next| if next == Next::Leave { guardian.keep(&lock) } else { Ok(()) });
     guardian.supervisor.starts.give_up_all();
+    drop(spare);
     for survivor in end_everything() {
         if let Some(main) = guardian.supervisor.runs.main_of(&survivor) {
             let _ = lock.seek(io::SeekFrom::End(0)).and_then(|_| lock.write_all(Leftovers::note(main, &survivor).as_bytes()));

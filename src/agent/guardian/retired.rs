@@ -147,7 +147,7 @@ impl Retired<'_> {
         let unread = runs.iter().filter(|_| self.worker.is_none());
         let (pipes, mut fds): (Vec<_>, Vec<_>) =
             unread.flat_map(|(token, entry)| entry.open_pipes().map(|(pipe, fd)| ((*token, pipe), PollFd::new(fd, PollFlags::IN)))).unzip();
-        fds.extend([PollFd::new(self.child_ends, PollFlags::IN), PollFd::new(&self.supervisor.keepers, PollFlags::IN)]);
+        fds.extend([PollFd::new(self.child_ends, PollFlags::IN), PollFd::new(&*self.supervisor.keepers, PollFlags::IN)]);
         fds.push(match &self.worker {
             Some(worker) if worker.out.is_empty() => PollFd::new(&worker.link, PollFlags::IN),
             Some(worker) => PollFd::new(&worker.link, PollFlags::IN | PollFlags::OUT),

@@ -3,7 +3,10 @@
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::io;
-use std::os::fd::OwnedFd;
+use std::mem::ManuallyDrop;
+use std::os::fd::{AsRawFd, OwnedFd};
+
+use rustix::process::{Resource, getrlimit};
 
 use crate::agent::runs::Ending;
 use crate::agent::users::Users;
@@ -25,6 +28,8 @@ use super::spawning::spawn::{Done, Limits, Started, Starts};
 /// How many revoked and ended tokens to remember. They matter only for a revoke and a spawn that are in transit at the same time, and the
 /// client limits the spawns in transit.
 const TOKENS_REMEMBERED_MAX: usize = 32_768;
+/// Kept runs leave this many descriptors free, or half of a low limit: for the next message, for reading /proc, and for a handover.
+const FREE_FDS_MIN: u64 = frames::BATCH_FDS_MAX as u64 + 16;
 
 /// The next step of the loop after an order.
 #[derive(PartialEq, Eq, Debug)]
@@ -42,9 +47,10 @@ pub(super) struct Supervisor {
     cgroups: Option<Cgroups>,
     /// The control groups of runs with limits.
     groups: HashMap<u64, Group>,
-    pub starts: Starts,
+    /// These two are never freed, not even by a panic. They hold the stacks of processes that may outlive the guardian.
+    pub starts: ManuallyDrop<Starts>,
+    pub keepers: ManuallyDrop<Keepers>,
     pub runs: Runs,
-    pub keepers: Keepers,
     pub scripts: Scripts,
     leftovers: Leftovers,
     pub out: Outbox,
@@ -65,9 +71,9 @@ impl Supervisor {
             users,
             cgroups,
             groups: HashMap::new(),
-            starts: Starts::default(),
+            starts: ManuallyDrop::default(),
+            keepers: ManuallyDrop::new(keepers),
             runs: Runs::default(),
-            keepers,
             scripts,
             leftovers,
             out: Outbox::default(),
@@ -99,7 +105,12 @@ impl Supervisor {
             Order::Spawn(mut order) => {
                 let output = frames::take_pair(fds)?;
                 if let Some((run, secrets)) = order.keep.take() {
-                    self.kept.insert(&order, run, secrets, frames::take_pair(fds)?);
+                    let pipes = frames::take_pair(fds)?;
+                    if let Err(failure) = check_room(&pipes[1]) {
+                        let refusal = self.refusal(&order).unwrap_or_else(|| failure.into());
+                        return self.report(&Report::Refused { token: order.token, refusal }).map(|()| Next::Continue);
+                    }
+                    self.kept.insert(&order, run, secrets, pipes);
                 }
                 self.spawn(&order, output)?;
                 return Ok(Next::Spawned);
@@ -357,6 +368,16 @@ impl Supervisor {
         self.release(token);
         self.report(&Report::GroupGone { token, usage })
     }
+}
+
+/// Fails if too few descriptors are left. Linux gives a new one the lowest free number, so all below `newest` were in use.
+fn check_room(newest: &OwnedFd) -> Result<(), Failure> {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    if u64::from(newest.as_raw_fd().unsigned_abs()) < limit - FREE_FDS_MIN.min(limit / 2) {
+        return Ok(());
+    }
+    let text = format!("too many commands run for the limit of {limit} open files. Raise it (`ulimit -n`), or lower --slots");
+    Err(Failure::Error { errno: libc::EMFILE, text })
 }
 
 impl From<Failure> for Refusal {
