@@ -129,4 +129,10 @@ fn a_worker_of_the_release_joins_new_controllers_by_the_short_form_of_an_invitat
     let run = api.run_now(&api.put(json!({"name": "job", "command": "seq 20000", "worker_selector": {"worker": "worker-1"}})), None);
     let row = api.wait_ended(run["id"].as_str().unwrap());
     assert_eq!((&*row.state, api.output(&row.id).lines().count()), ("succeeded", 20_000));
+
+    let mut invite = std::process::Command::new(env!("CARGO_BIN_EXE_chrono-flow"));
+    let server = format!("http://{}", cluster.http_address(cluster.wait_leader()));
+    let said =
+        String::from_utf8(invite.env_clear().args(["--server", &server, "worker", "invite", "next"]).output().unwrap().stderr).unwrap();
+    assert!(said.contains("worker-1 has an older version") && said.contains("the first 82 characters"), "{said}");
 }
