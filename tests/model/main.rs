@@ -15,6 +15,7 @@
 //! | `sealing`, `restoring` | A6, F8: settings in the database, and a ledger that begins from a backup |
 //! | `recording` | F1, F2, F4: from the ledger into the database |
 //! | `members` | G1, H1: controllers with a wiped disk or a bad clock |
+//! | `flows` | I: steps, edits of their edges, fan-outs, locks and `needs` |
 //!
 //! Each check visits every state that can be reached within its limits. With all rules, every promise holds. Then each rule is removed
 //! separately (`without_*`), and a promise breaks. `cargo nextest run --test model --no-capture` prints the shortest way to the failure,
@@ -25,6 +26,7 @@
 mod check;
 mod deciding;
 mod dialing;
+mod flows;
 mod founding;
 mod joining;
 mod keeping;
