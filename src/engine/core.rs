@@ -10,7 +10,9 @@ use crate::ledger::{Assign, Command, Decide, Effect, Ledger, OpenRun, WaitingKin
 use crate::model::{Epoch, Job, JobId, RunId, SessionId, Trigger, UnixMs};
 use crate::testing::mutation::{self, Mutation};
 
-use super::placement::Fleet;
+use super::gate::{self, Gate};
+pub use super::placement::MANUAL_WAIT_MS;
+use super::placement::{self, Fleet};
 use super::policy::{self, Span};
 use super::staging::Staging;
 use super::timers::{self, Timers};
@@ -32,8 +34,6 @@ const MOVE_AGAIN_MS: i64 = 10_000;
 /// A new leader waits this long for workers before it reports that there are none. A resumed cluster waits as long, so that
 /// `overlap` counts the commands that still run on them (PROTOCOL A6).
 pub(crate) const WORKERS_COME_MS: i64 = 5_000;
-/// How long a manual run waits for a worker.
-pub const MANUAL_WAIT_MS: i64 = 10 * 60 * 1000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Settings {
@@ -71,6 +71,8 @@ pub struct Core {
     /// Open runs without a worker, by start time.
     unassigned: BTreeSet<(UnixMs, RunId)>,
     unassigned_starts: BTreeMap<RunId, UnixMs>,
+    /// Those that wait for more than a worker.
+    gate: Gate,
     /// The orders for each worker.
     pub staging: Staging,
     /// Workers that had due runs waiting at the last check. Other workers get new runs first.
@@ -97,6 +99,7 @@ impl Core {
             rulings_at: BTreeSet::new(),
             unassigned: BTreeSet::new(),
             unassigned_starts: BTreeMap::new(),
+            gate: Gate::default(),
             staging: Staging::default(),
             full_workers: BTreeSet::new(),
             moved: BTreeMap::new(),
@@ -127,9 +130,18 @@ impl Core {
     pub fn absorb(&mut self, ledger: &Ledger, effects: &[Effect]) {
         for effect in effects {
             match *effect {
-                Effect::Job(id) => self.timers.refresh(ledger, id),
+                Effect::Job(id) => {
+                    self.timers.refresh(ledger, id);
+                    // The new revision says whether they must pass the gate.
+                    ledger.open_runs_of(id).filter(|run| run.assigned.is_none()).for_each(|run| self.look_at_run(ledger, run.id));
+                }
                 Effect::Run(id) => self.look_at_run(ledger, id),
-                Effect::Waiting(id) => self.rulings.extend(ledger.waiting_of(id).next().map(|_| id)),
+                Effect::Waiting(id) => {
+                    self.rulings.extend(ledger.waiting_of(id).next().map(|_| id));
+                    if ledger.ties(id).is_some() || ledger.is_needed(id) {
+                        self.gate.look_again();
+                    }
+                }
                 Effect::Decided(..) | Effect::Session(_) | Effect::Unrecorded => {}
             }
         }
@@ -138,6 +150,7 @@ impl Core {
 
     /// A proposal was lost or refused: plans it again.
     pub fn forget_plans(&mut self, ledger: &Ledger) {
+        self.gate.look_again();
         self.rulings.extend(ledger.waiting().map(|fire| fire.job));
     }
 
@@ -146,7 +159,10 @@ impl Core {
             self.unassigned.remove(&(start_at, id));
         }
         let run = ledger.open_run(id);
-        if let Some(run) = run.filter(|run| run.assigned.is_none()) {
+        let unassigned = run.filter(|run| run.assigned.is_none() && !ledger.is_spread(id));
+        let is_at_gate = unassigned.is_some_and(|run| ledger.is_gated(run));
+        self.gate.look_at(id, is_at_gate);
+        if let Some(run) = unassigned.filter(|_| !is_at_gate) {
             self.unassigned.insert((run.start_at, id));
             self.unassigned_starts.insert(id, run.start_at);
         }
@@ -184,6 +200,8 @@ impl Core {
         self.plan_not_started(ledger, now, &mut others);
         self.plan_rulings(ledger, now, fleet, &mut others);
         self.plan_unassigned(ledger, now, fleet, &mut others);
+        let is_new = self.leads_since.is_none_or(|since| now.since(since) < WORKERS_COME_MS);
+        others.extend(self.gate.plan(ledger, now, self.settings.lookahead_ms, is_new, fleet, FATES_PER_ENTRY_MAX));
         TurnCommands { first, takes_changes, others }
     }
 
@@ -193,7 +211,12 @@ impl Core {
         let timer = self.timers.earliest().filter(|_| !self.is_full(ledger)).map(|due| due - ahead);
         let ruling = self.rulings_at.first().map(|(at, _)| *at);
         let start = self.unassigned.first().map(|(at, _)| *at - ahead);
-        [timer, ruling, start].into_iter().flatten().min()
+        [timer, ruling, start, self.gate.wake_at()].into_iter().flatten().min()
+    }
+
+    /// The same for the gate alone. No look-ahead hides a delay there.
+    pub(super) fn gate_wake_at(&self) -> Option<UnixMs> {
+        self.gate.wake_at()
     }
 
     fn plan_not_started(&mut self, ledger: &Ledger, now: UnixMs, commands: &mut Vec<Command>) {
@@ -234,6 +257,8 @@ impl Core {
         let (mut assign, mut given_up) = (Vec::new(), Vec::new());
         let mut holders: BTreeMap<Option<BTreeSet<SessionId>>, Option<String>> = BTreeMap::new();
         let may_come = fleet.sessions.is_empty() && self.leads_since.is_none_or(|since| now.since(since) < WORKERS_COME_MS);
+        let mut by_job = Vec::from_iter(by_job);
+        by_job.sort_by_key(|(job, _)| std::cmp::Reverse(ledger.ties(*job).map_or(0, |ties| ties.priority)));
         for (job, runs) in by_job {
             let Some(job) = ledger.job(job) else { continue };
             let missed: BTreeSet<RunId> = too_late(ledger, &job, &runs, now).into_iter().map(|run| run.id).collect();
@@ -244,9 +269,10 @@ impl Core {
                 } else if missed.contains(&run.id) {
                     let full = holders.entry(fleet.full_workers(&job.spec));
                     let holders = full.or_insert_with_key(|full| holders_of_slots(ledger, full.as_ref()?));
-                    let (reason, cause) = fleet.why_nobody(&job.spec, now.since(run.start_at), holders.as_deref());
+                    let level = placement::level_for(ledger, job.id);
+                    let (reason, cause) = fleet.why_nobody_from(level, &job.spec, now.since(run.start_at), holders.as_deref());
                     given_up.push((run.id, reason, cause));
-                } else if let Some(session) = if is_late { fleet.choose_with_room(&job.spec) } else { fleet.choose(&job.spec) } {
+                } else if let Some(session) = fleet.choose_for(ledger, &job, is_late) {
                     assign.push(Assign { run: run.id, session, is_late });
                 }
             }
@@ -276,8 +302,10 @@ impl Core {
             let Some(run) = ledger.open_run(id) else { continue };
             let Some(job) = run.job(ledger).map(|job| job.unpack()) else { continue };
             // A run that was assigned late is caught up on purpose, so it has no deadline.
-            let is_late = run.trigger == Trigger::Schedule && now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000;
-            let is_movable = !self.moved.contains_key(&id);
+            let has_deadline =
+                if ledger.is_gated(run) { gate::has_deadline(ledger, run, &job.spec) } else { run.trigger == Trigger::Schedule };
+            let is_late = has_deadline && now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000;
+            let is_movable = !self.moved.contains_key(&id) && ledger.bound_to(id).is_none();
             if is_late || is_movable && fleet.take_room_beside(session, &job.spec, &mut room) {
                 self.moved.insert(id, now);
                 self.staging.ask_back(id);
@@ -367,7 +395,7 @@ fn too_late<'a>(ledger: &Ledger, job: &Job, runs: &[&'a OpenRun], now: UnixMs) -
         let patience_ms = match run.trigger {
             Trigger::Schedule => i64::MAX,
             Trigger::Manual => MANUAL_WAIT_MS,
-            Trigger::CatchUp | Trigger::Retry => i64::from(job.spec.catch_up_window_s.max(job.spec.start_deadline_s)) * 1000,
+            _ => i64::from(job.spec.catch_up_window_s.max(job.spec.start_deadline_s)) * 1000,
         };
         now.since(run.start_at) > patience_ms
     }));

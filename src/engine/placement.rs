@@ -5,13 +5,16 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use crate::ledger::Session;
-use crate::level::level_max;
+use crate::ledger::{Ledger, Session};
+use crate::level::{FLOWS, level_max};
 use crate::model::jobs::folder::folders_of;
 use crate::model::jobs::spec_text::level_of;
 use crate::model::rights::invitation;
 use crate::model::worker::selects;
-use crate::model::{JobSpec, Reason, SessionId, WorkerLimits, has_labels};
+use crate::model::{Job, JobId, JobSpec, Reason, SessionId, WorkerLimits, has_labels};
+
+/// The longest wait of a manual run for a worker.
+pub const MANUAL_WAIT_MS: i64 = 10 * 60 * 1000;
 
 /// The state of the open sessions, in addition to the ledger.
 #[derive(Default, Clone, Debug)]
@@ -51,6 +54,11 @@ fn taker_of(job: &JobSpec) -> impl Fn(&Health) -> bool {
     }
 }
 
+/// The level that a worker needs for a job, apart from its fields. An older worker would lose the values of a root.
+pub(super) fn level_for(ledger: &Ledger, job: JobId) -> u32 {
+    if ledger.children_of(job).next().is_some() { FLOWS } else { 1 }
+}
+
 impl Health {
     fn matches(&self, job: &JobSpec) -> bool {
         selects(&job.worker_selector, &self.session.worker, &self.session.labels)
@@ -74,9 +82,21 @@ impl Fleet {
         self.choose_among(job, |health| !health.is_full)
     }
 
-    fn choose_among(&mut self, job: &JobSpec, is_candidate: impl Fn(&Health) -> bool) -> Option<SessionId> {
+    /// Like `choose` or `choose_with_room`, by the ties of the job. None if its runs must pass the gate.
+    pub(super) fn choose_for(&mut self, ledger: &Ledger, job: &Job, is_late: bool) -> Option<SessionId> {
+        let level = (!ledger.is_gated_job(job.id)).then(|| level_for(ledger, job.id))?;
+        self.choose_among(&job.spec, |health| health.level >= level && !(is_late && health.is_full))
+    }
+
+    /// The candidates that can take a run of this job now.
+    pub(super) fn takers(&self, job: &JobSpec, is_candidate: impl Fn(&Health) -> bool) -> impl Iterator<Item = &Health> {
         let may_take = taker_of(job);
-        let candidates = self.sessions.iter_mut().filter(|(_, health)| may_take(health) && is_candidate(health));
+        self.sessions.values().filter(move |health| is_candidate(health) && may_take(health))
+    }
+
+    pub(super) fn choose_among(&mut self, job: &JobSpec, is_candidate: impl Fn(&Health) -> bool) -> Option<SessionId> {
+        let may_take = taker_of(job);
+        let candidates = self.sessions.iter_mut().filter(|(_, health)| is_candidate(health) && may_take(health));
         let (id, health) = candidates.min_by(|(a_id, a), (b_id, b)| {
             let a_load = u64::from(a.outstanding) * u64::from(b.session.slots);
             let b_load = u64::from(b.outstanding) * u64::from(a.session.slots);
@@ -115,12 +135,17 @@ impl Fleet {
 
     /// Explains why no worker has taken a run. `holders` names the jobs that use all slots, if that is the reason.
     pub fn why_nobody(&self, job: &JobSpec, waited_ms: i64, holders: Option<&str>) -> (Reason, String) {
+        self.why_nobody_from(1, job, waited_ms, holders)
+    }
+
+    /// The same for a run that needs a worker of at least this level.
+    pub(super) fn why_nobody_from(&self, level: u32, job: &JobSpec, waited_ms: i64, holders: Option<&str>) -> (Reason, String) {
         let s = waited_ms / 1000;
         let mut fitting = self.sessions.values().filter(|health| health.matches(job)).peekable();
         let whom = if fitting.peek().is_some() {
             let allowed = fitting.filter(|health| invitation::allow(health.folders(), &job.name));
             if let Some(newest) = allowed.map(|health| health.level).max() {
-                if newest < level_of(job) {
+                if newest < level_of(job).max(level) {
                     return (Reason::NoWorker, format!("all workers for this job had a version that is too old for it, for {s} s"));
                 }
                 let cause = match holders {

@@ -83,7 +83,7 @@ impl Span<'_> {
                 let start_at = if trigger == Trigger::Schedule { start_at(ledger, job, scheduled_at) } else { scheduled_at };
                 fates.fires.push(fire(match start_at > scheduled_at {
                     true => Fate::Delay { start_at },
-                    false => Fate::Launch { session: fleet.choose(&job.spec) },
+                    false => Fate::Launch { session: fleet.choose_for(ledger, job, false) },
                 }));
                 continue;
             }
@@ -137,12 +137,11 @@ fn start_at(ledger: &Ledger, job: &Job, scheduled_at: UnixMs) -> UnixMs {
 pub fn resolve(ledger: &Ledger, id: JobId, fleet: &mut Fleet, now: UnixMs) -> Vec<(JobId, UnixMs, RunId, WaitingFate)> {
     let waiting: Vec<&Waiting> = ledger.waiting_of(id).collect();
     let Some(job) = ledger.job(id).filter(|_| !waiting.is_empty()) else { return Vec::new() };
-    let is_free = job.spec.overlap == Overlap::Allow || ledger.open_runs_of(id).next().is_none();
+    let is_free = job.spec.overlap == Overlap::Allow || !ledger.has_open(id);
     let ruled = if is_free {
         let_go_on(ledger, &job, &waiting, fleet, now)
     } else {
-        let is_unreachable = ledger.open_runs_of(id).any(|run| ledger.is_unreachable(run));
-        rule_while_open(&job, &waiting, is_unreachable, now)
+        rule_while_open(&job, &waiting, ledger.has_unreachable(id), now)
     };
     ruled.into_iter().map(|(fire, fate)| (id, fire.scheduled_at, fire.id, fate)).collect()
 }
@@ -202,8 +201,8 @@ fn let_go_on<'a>(ledger: &Ledger, job: &Job, waiting: &[&'a Waiting], fleet: &mu
         let is_ahead = fire.trigger == Trigger::Schedule && start_at > now.max(fire.scheduled_at);
         let fate = match is_late(fire) {
             _ if is_ahead => WaitingFate::Delay { start_at },
-            true => WaitingFate::CatchUp { session: fleet.choose(&job.spec) },
-            false => WaitingFate::Launch { session: fleet.choose(&job.spec) },
+            true => WaitingFate::CatchUp { session: fleet.choose_for(ledger, job, false) },
+            false => WaitingFate::Launch { session: fleet.choose_for(ledger, job, false) },
         };
         ruled.push((fire, fate));
         if job.spec.overlap != Overlap::Allow {

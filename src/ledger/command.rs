@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::model::{
-    ClusterId, ClusterTrouble, Epoch, Event, JobId, Origin, Outcome, Reason, Revision, Run, RunId, SessionId, Trigger, UnixMs, WorkerId,
+    ClusterId, ClusterTrouble, Epoch, Event, JobId, Origin, Outcome, Reason, Revision, Run, RunId, SessionId, Trigger, UnixMs, Values,
+    WorkerId,
 };
 
 use super::packed::Definition;
@@ -89,7 +90,7 @@ pub enum Command {
         run: RunId,
         session: Option<SessionId>,
     },
-    /// Cancels a run.
+    /// Cancels a run. From level 5 on, also a flow.
     Cancel {
         at: UnixMs,
         run: RunId,
@@ -168,6 +169,49 @@ pub enum Command {
         /// Jobs fire after this instant. If it is missing, the leader sets it by a good clock.
         after: Option<UnixMs>,
     },
+    /// Level 5.
+    Flow(FlowCommand),
+}
+
+/// The commands for flows, fan-outs and locks (PROTOCOL I).
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub enum FlowCommand {
+    /// Lets a manual run start its later steps. An earlier command in the same entry has requested it.
+    Start { run: RunId },
+    /// The values of runs that a later command in the same entry closes.
+    Values(Vec<(RunId, Epoch, Values)>),
+    /// Repeats the members of a flow that did not succeed. With `from`, also that step and all after it.
+    Resume { at: UnixMs, request: Request, flow: RunId, from: Option<JobId> },
+    /// The last success of a job in the history, for `needs`. `UnixMs::MIN` if there is none.
+    Succeeded { job: JobId, at: UnixMs },
+    /// Splits runs into parts. Each comes with the number of shards that keeps its workers busy.
+    Spread { at: UnixMs, runs: Vec<(RunId, u32)> },
+    /// Assigns runs that wait at the gate.
+    Admit { at: UnixMs, runs: Vec<(RunId, SessionId)> },
+}
+
+/// The reason why a request about flows or locks is refused. A number is a position in the list of its field.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Unfit {
+    NoSuchParent(u32),
+    NoSuchNeed(u32),
+    NoSuchLock(u32),
+    /// This parent comes after the job.
+    Cycle(JobId),
+    TwoRoots(JobId, JobId),
+    TooManySteps,
+    TooManyEdges,
+    TooManyShards,
+    /// This dependant of the job still has its new name for a deleted job.
+    NameOfDeleted(JobId),
+    HasChildren,
+    LockNamed,
+    /// The flow has succeeded, or is too old to be resumed.
+    NotKept,
+    StillOpen,
+    NoSuchStep,
+    /// The `overlap` of the root forbids resuming now.
+    Overlaps,
 }
 
 /// The id of a client's request, by which repetitions are recognized (PROTOCOL A3).
@@ -235,6 +279,11 @@ pub enum Change {
         job: JobId,
         expected: Option<Revision>,
     },
+    /// Level 5. Deletes a job even if others name it in `after` or `needs`.
+    ForceDelete {
+        job: JobId,
+        expected: Option<Revision>,
+    },
 }
 
 impl Change {
@@ -242,7 +291,7 @@ impl Change {
     pub fn may_fire(&self) -> bool {
         match self {
             Change::Create(definition) | Change::Replace { definition, .. } | Change::PutByName { definition, .. } => definition.is_enabled,
-            Change::Delete { .. } => false,
+            Change::Delete { .. } | Change::ForceDelete { .. } => false,
         }
     }
 }
@@ -430,6 +479,8 @@ pub enum Reply {
     NotYet,
     /// The ledger has reached a limit.
     Full,
+    /// Level 5.
+    Unfit(Unfit),
 }
 
 /// The result of a change of a job.

@@ -3,7 +3,7 @@
 //! New commands are new variants with a new level, and don't change the version. They are proposed only when all members can read them
 //! (`Command::Raise`). So members can be upgraded one by one, and each can go back until the level rises.
 
-use crate::level::level_max;
+use crate::level::{FLOWS, level_max};
 use crate::model::jobs::folder::is_path;
 
 use super::apply::invitations::{INVITATION, INVITED_WORKER};
@@ -11,6 +11,7 @@ use super::apply::notifications::{ANNOUNCEMENTS, TARGET};
 use super::command::{Change, Command, Fate, WaitingFate};
 use super::labels::WORKER_LABELS;
 use super::state::{ACCESS, FOLDER, TOKEN};
+use super::ties::LOCK;
 
 /// The first byte of every entry. A controller does not start if it can't read the version of an entry in its log.
 const ENTRY_VERSION: u8 = 5;
@@ -22,6 +23,8 @@ impl Command {
             Command::Raise { level } => *level,
             Command::Put { kind, .. } if [ACCESS, ANNOUNCEMENTS, FOLDER, INVITATION, INVITED_WORKER, TARGET, TOKEN].contains(&&**kind) => 3,
             Command::Put { kind, .. } if **kind == *WORKER_LABELS => 4,
+            Command::Put { kind, .. } if **kind == *LOCK => FLOWS,
+            Command::Flow(_) => FLOWS,
             Command::Put { .. } => 2,
             Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } | Command::Tell(_) => 3,
             Command::ForgetOutput { .. } => 3,
@@ -34,6 +37,7 @@ impl Command {
                     definition.text.level().max(if is_path(&definition.name) { 1 } else { 4 })
                 }
                 Change::Delete { .. } => 1,
+                Change::ForceDelete { .. } => FLOWS,
             },
             _ => 1,
         }

@@ -10,30 +10,35 @@
 //! - Every fire up to a job's watermark (`decided_up_to`) has one fate, and is never decided again (PROTOCOL B4). A change of a job applies
 //!   to later fires (B3).
 //! - Unless `overlap` is `allow`, a job has at most one open run (B7). Unreachable runs and waiting retries count, too.
+//!   Members of groups are open while they wait for that run, and each part of a fan-out counts by itself (I4).
 //! - An open run is assigned to one session under one epoch, or to none.
 //! - Closed runs and changes stay in `unrecorded` and `changes` until the database has them.
 //!
 //! `engine` decides what to do with this state. The workers know the state of running processes.
 //!
 //! - `state`: the ledger, with `packed` jobs and the `messages` to send. `command`: the ways to change it. `apply`: their rules.
+//! - `ties`: the edges and locks of jobs. `groups`: the flows and fan-outs that they lead to.
 //! - `entry` and `snapshot`: commands and state as bytes. `labels`: those of a worker, as admins have changed them.
 
 mod apply;
 mod command;
 mod entry;
+mod groups;
 mod labels;
 mod messages;
 mod packed;
 mod snapshot;
 mod state;
+mod ties;
 
 pub use apply::invitations::{INVITATION, INVITED_WORKER};
 pub use apply::notifications::{ANNOUNCEMENTS, TARGET};
 pub use command::{
-    Assign, Audit, Begin, Change, Closing, Command, Decide, Effect, Fate, Fire, ForeignRun, Forgive, Import, Imported, Lane,
-    NotificationUpdate, Reply, Request, Skip, WaitingFate, Write, Written,
+    Assign, Audit, Begin, Change, Closing, Command, Decide, Effect, Fate, Fire, FlowCommand, ForeignRun, Forgive, Import, Imported, Lane,
+    NotificationUpdate, Reply, Request, Skip, Unfit, WaitingFate, Write, Written,
 };
 pub use entry::{EntryError, decode_entry, encode_entry};
+pub use groups::{End, Group, Member};
 pub use labels::WORKER_LABELS;
 pub use messages::{About, Message};
 pub use packed::{Definition, Head, PackedJob};
@@ -42,6 +47,7 @@ pub use state::{
     ACCESS, Assignment, DRAINED, FOLDER, Floor, Forgiven, Jobs, Ledger, OpenRun, Output, PartialDecision, Session, TOKEN, Waiting,
     WaitingKind,
 };
+pub use ties::{LOCK, Link, Ties};
 
 pub(crate) use apply::audit::NEWEST as AUDIT_NEWEST;
 pub(crate) use apply::hold::{RESTORED, Restored};

@@ -1,6 +1,7 @@
 //! The compact form of a job in the ledger: the fields that `apply` reads, followed by the text of the specification. The ledger has every
 //! job, but reads few at a time.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -85,6 +86,17 @@ impl PackedJob {
     /// Whether the specification contains this text. Much faster than parsing it.
     pub(super) fn mentions(&self, text: &str) -> bool {
         self.parts().1.contains(text)
+    }
+
+    /// False if the job surely needs a lower level. Much faster than parsing it.
+    pub(super) fn may_need_level(&self, level: u32) -> bool {
+        let is_enough = |rest: &str| rest.split('"').next().and_then(|mark| mark.parse::<u32>().ok()) >= Some(level);
+        self.mentions("\"level ") && self.parts().1.split("\"level ").skip(1).any(is_enough)
+    }
+
+    /// The declared parameters, with their defaults. Few jobs have any, so most are not parsed.
+    pub(super) fn parameters(&self) -> BTreeMap<String, Option<String>> {
+        if self.mentions("\"parameters\"") { self.unpack().spec.parameters } else { BTreeMap::new() }
     }
 
     pub fn bytes(&self) -> usize {

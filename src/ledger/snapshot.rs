@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::level::level_max;
+use crate::level::{FLOWS, level_max};
 use crate::model::notifications::rules::Overlaps;
 use crate::model::{ClusterId, Epoch, JobId, JobRecord, Reason, Run, RunId, SessionId, Trigger, UnixMs};
 use crate::testing::mutation::{self, Mutation};
@@ -148,7 +148,16 @@ impl Ledger {
             return bytes;
         }
         let overlaps = self.notifications.overlaps.clone().into_iter().collect();
-        postcard::to_extend(&ImageOfLevel4 { forgiven: self.forgiven.clone(), overlaps }, bytes).expect("the image is plain data")
+        let bytes =
+            postcard::to_extend(&ImageOfLevel4 { forgiven: self.forgiven.clone(), overlaps }, bytes).expect("the image is plain data");
+        if self.level() < FLOWS {
+            return bytes;
+        }
+        let mut flows = self.flows.clone();
+        if mutation::is(Mutation::SnapshotWithoutGroups) {
+            flows.groups.clear();
+        }
+        postcard::to_extend(&flows, bytes).expect("the image is plain data")
     }
 
     fn open_image(&self, run: &OpenRun) -> OpenImage {
@@ -176,6 +185,12 @@ impl Ledger {
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Ledger, SnapshotError> {
+        let mut ledger = Ledger::decode_parts(bytes)?;
+        ledger.index_flows();
+        Ok(ledger)
+    }
+
+    fn decode_parts(bytes: &[u8]) -> Result<Ledger, SnapshotError> {
         let malformed = |error: postcard::Error| SnapshotError::Malformed(error.to_string());
         let (version, body) = bytes.split_first().ok_or(SnapshotError::Malformed("it is empty".into()))?;
         if !(VERSION_OF_LEVEL_1..=newest_version()).contains(version) {
@@ -202,8 +217,11 @@ impl Ledger {
         if ledger.level() < 4 {
             return Ok(ledger);
         }
-        let image = postcard::from_bytes::<ImageOfLevel4>(rest).map_err(malformed)?;
+        let (image, rest) = postcard::take_from_bytes::<ImageOfLevel4>(rest).map_err(malformed)?;
         (ledger.forgiven, ledger.notifications.overlaps) = (image.forgiven, image.overlaps.into_iter().collect());
+        if ledger.level() >= FLOWS {
+            ledger.flows = postcard::from_bytes(rest).map_err(malformed)?;
+        }
         Ok(ledger)
     }
 

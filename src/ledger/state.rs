@@ -16,7 +16,8 @@ use crate::model::{
 };
 use crate::testing::mutation::{self, Mutation};
 
-use super::command::{Lane, Written};
+use super::command::{Lane, Unfit, Written};
+use super::groups::FlowState;
 use super::messages::NotificationState;
 use super::packed::{Head, PackedJob};
 
@@ -87,6 +88,7 @@ pub struct Ledger {
     pub(super) outputs: OrdMap<RunId, Output>,
 
     pub(super) notifications: NotificationState,
+    pub(super) flows: FlowState,
 }
 
 /// A decision with missing parts: all jobs up to `up_to` are decided up to `to`.
@@ -126,6 +128,9 @@ pub enum RequestResult {
     NameTaken(JobId),
     NoSuchJob,
     Done,
+    /// Level 5, like the next one.
+    Unfit(Unfit),
+    Resumed,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -306,6 +311,10 @@ impl Ledger {
     /// The instant up to which the fires of a job are skipped because a folder is paused.
     pub fn paused_until(&self, name: &str) -> Option<UnixMs> {
         self.paused_by(name).map(|pause| pause.until.unwrap_or(UnixMs::MAX))
+    }
+    /// Whether a job or one of its folders is paused at this time.
+    pub(super) fn is_paused(&self, job: &PackedJob, at: UnixMs) -> bool {
+        !job.head().is_enabled || self.paused_until(job.head().name).is_some_and(|until| at < until)
     }
     pub fn setting(&self, kind: &str, key: &str) -> Option<&Arc<str>> {
         self.settings.get(&(kind.into(), key.into()))
@@ -492,17 +501,21 @@ impl OpenRun {
         let worker_id =
             self.assigned.as_ref().and_then(|assigned| ledger.any_session(assigned.session)).map(|session| session.worker.clone());
         let state = match self.assigned {
+            None if ledger.is_spread(self.id) => RunState::Running,
             None => RunState::Queued,
             Some(_) if ledger.is_unreachable(self) => RunState::Unreachable,
             Some(_) => RunState::Staged,
         };
         let head = self.job(ledger).map(PackedJob::head);
-        Run {
-            retry_of: self.retry_of,
-            worker_id,
-            attempt: self.attempt,
-            ..blank(self.id, self.job, head, self.trigger, self.scheduled_at, state)
+        let mut run = blank(self.id, self.job, head, self.trigger, self.scheduled_at, state);
+        if head.is_none()
+            && let Some(place) = ledger.membership(self.id)
+            && let Some(member) = ledger.group(place.id).and_then(|flow| flow.members.get(place.step as usize))
+        {
+            (run.job_name, run.job_revision) = (member.name.to_string(), member.revision);
         }
+        let started_at = (state == RunState::Running).then_some(self.start_at);
+        Run { retry_of: self.retry_of, worker_id, attempt: self.attempt, started_at, ..run }
     }
 }
 

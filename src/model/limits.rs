@@ -94,6 +94,28 @@ pub const WORKER_STOPS_MAX: u32 = 100;
 pub const MAX_OUTPUT_BYTES_DEFAULT: u32 = 1024 * 1024;
 pub const MAX_OUTPUT_BYTES_MAX: u32 = 64 * 1024 * 1024;
 
+/// Maximum number of steps of a flow after its root, of its edges, and of the shards of all its steps.
+pub const STEPS_MAX: usize = 1_000;
+pub const EDGES_MAX: usize = 10_000;
+pub const FLOW_SHARDS_MAX: usize = 100_000;
+/// Maximum number of shards of one job.
+pub const SHARDS_MAX: u32 = 10_000;
+/// Maximum size of the file with the values of a command, and of the different values of all parts of a fan-out.
+pub const VALUES_BYTES_MAX: usize = 4 * 1024;
+pub const FAN_OUT_VALUES_BYTES_MAX: usize = 64 * 1024;
+/// Flows without success can be resumed for this time, as long as all of them together have at most this size.
+pub const FLOW_KEPT_MS: i64 = 7 * 86_400_000;
+pub const KEPT_FLOWS_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Maximum number of entries in `needs` and in `locks`.
+pub const NEEDS_MAX: usize = 32;
+pub const JOB_LOCKS_MAX: usize = 16;
+pub const LOCK_MAX_MAX: u32 = 100_000;
+pub const WITHIN_S_MAX: u32 = 366 * 86_400;
+pub const WAIT_MAX_S_DEFAULT: u32 = 3_600;
+pub const WAIT_MAX_S_MAX: u32 = 31 * 86_400;
+pub const PRIORITY_MIN: i32 = -1_000;
+pub const PRIORITY_MAX: i32 = 1_000;
+
 /// The default and the maximum number of rows on a page.
 pub const PAGE_ROWS_DEFAULT: u32 = 1_000;
 pub const PAGE_ROWS_MAX: u32 = 10_000;

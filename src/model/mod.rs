@@ -1,11 +1,13 @@
 //! Types that all parts share: jobs, runs, workers, output, identifiers and instants. Pure: no clock, no IO, no randomness.
 //!
 //! - `jobs`, `runs`, `worker`: what runs, and where. `env_value`: a variable of a job. `fates`: counts of runs by their result.
+//! - `flows`: edges, fan-outs and locks.
 //! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
 //! - `ids`, `time`, `limits`, `text`: the basics. `form`: checks JSON against the schema of a type. `input`: reads text from people.
 
 pub mod env_value;
 pub mod fates;
+pub(crate) mod flows;
 pub mod form;
 pub mod ids;
 pub(crate) mod input;
@@ -23,6 +25,10 @@ released_paths!(model);
 
 pub use env_value::EnvValue;
 pub use fates::{Fates, Scope, Unexplained};
+pub use flows::fields::{Edge, FanOut, Need, On};
+pub use flows::lock::{Lock, LockInfo, LockUser, Per};
+pub use flows::member::{Membership, StepEdge, Values};
+pub use flows::view::{Flow, JobFlow, JobStep, Part, Step};
 pub use form::Misfit;
 pub use ids::{ClusterId, Epoch, JobId, NodeId, Revision, RunId, SessionId, WorkerId};
 pub use jobs::cores::Cores;

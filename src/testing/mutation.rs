@@ -122,6 +122,38 @@ pub enum Mutation {
     ForgivesOnlyTimers,
     /// Snapshots don't contain waiting fires.
     SnapshotWithoutWaiting,
+    /// PROTOCOL I1: a step is released when the first of its parents has ended.
+    ReleasesAtFirstParent,
+    /// PROTOCOL I1: a member counts as ended although a retry follows.
+    ReleasesBeforeRetry,
+    /// PROTOCOL I1: snapshots don't contain groups.
+    SnapshotWithoutGroups,
+    /// PROTOCOL I2: a paused step is released like any other.
+    RunsPausedStep,
+    /// PROTOCOL I2: `apply` accepts cycles and second roots.
+    GraphNotChecked,
+    /// PROTOCOL I3: all parts are released at once.
+    NoWindow,
+    /// PROTOCOL I3: `failures_max` is ignored.
+    NeverHalts,
+    /// PROTOCOL I3: the part of a worker can go to any worker.
+    PartMoves,
+    /// PROTOCOL I4: the `overlap` of a root ends with its own run.
+    OverlapOnlyOfRoot,
+    /// PROTOCOL I4: steps and parts ignore their `overlap`.
+    MembersOverlap,
+    /// PROTOCOL I5: a step gets values that it does not declare.
+    PassesAllValues,
+    /// PROTOCOL I6: an unreachable run holds no lock.
+    SilenceFreesLock,
+    /// PROTOCOL I6: only the first lock of a run is checked.
+    TakesFirstLockOnly,
+    /// PROTOCOL I7: the first in line reserves nothing.
+    NoReservation,
+    /// PROTOCOL I8: `within_s` is ignored.
+    NeedsAnyAge,
+    /// PROTOCOL I9: resuming also repeats what has succeeded.
+    ResumesEverything,
 }
 
 /// Whether this bug is turned on.

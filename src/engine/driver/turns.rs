@@ -11,7 +11,7 @@ use crate::engine::core::{Core, Settings, WORKERS_COME_MS};
 use crate::engine::placement::Fleet;
 use crate::engine::query::recorded::{IMPORTING, ON_HOLD};
 use crate::engine::timers;
-use crate::ledger::{Change, Command, Effect, Ledger, OpenRun, Reply, Session, Skip, encode_entry};
+use crate::ledger::{Change, Command, Effect, FlowCommand, Ledger, OpenRun, Reply, Session, Skip, encode_entry};
 use crate::model::text::shell::operand;
 use crate::model::{ClusterId, NodeId, Overlap, Reason, SessionId, UnixMs};
 use crate::rpc::services::wire::{RevokeAck, StageAck, StageResult};
@@ -117,12 +117,10 @@ impl Turns {
 
     /// How long to wait until the next turn if nothing happens.
     pub fn wake_in_ms(&self, now: Reading) -> i64 {
-        let until = self.core.wake_at(&self.ledger).filter(|_| self.licence.is_some() && self.in_flight.is_none());
-        let ms = match until {
-            // Work that was due at the last plan waits for an event, such as a free worker. It needs no timer.
-            Some(at) if at > self.planned_at => at.since(now.wall).clamp(1, HOUSEKEEPING_MS),
-            _ => HOUSEKEEPING_MS,
-        };
+        let times = [self.core.wake_at(&self.ledger), self.core.gate_wake_at()].into_iter().flatten();
+        // Work that was due at the last plan waits for an event, such as a free worker. It needs no timer.
+        let until = times.filter(|at| *at > self.planned_at && self.licence.is_some() && self.in_flight.is_none()).min();
+        let ms = until.map_or(HOUSEKEEPING_MS, |at| at.since(now.wall).clamp(1, HOUSEKEEPING_MS));
         ms.max(self.not_before_boot_ms - now.boot_ms)
     }
 
@@ -412,7 +410,7 @@ impl Turns {
                         *at = now.wall;
                     }
                     let job = self.ledger.job(*job);
-                    *session = job.and_then(|job| fleet.choose(&job.spec));
+                    *session = job.and_then(|job| fleet.choose_for(&self.ledger, &job, false));
                 }
                 Command::Write(write) => {
                     (write.at, write.beyond) = (now.wall, beyond);
@@ -421,6 +419,7 @@ impl Turns {
                 Command::Resume { after: after @ None } if self.volatile.clocks.is_good() => {
                     *after = Some(self.settings.staged_up_to(now.wall) + WORKERS_COME_MS)
                 }
+                Command::Flow(FlowCommand::Resume { at, .. }) if self.volatile.clocks.is_good() => *at = now.wall,
                 Command::ForgiveClock(forgive) => forgive.times = self.volatile.clocks.is_good().then_some((now.wall, beyond)),
                 _ => {}
             }
@@ -430,7 +429,7 @@ impl Turns {
     /// Due fires without a decision of a job that is being paused or deleted (PROTOCOL B5).
     fn missed(&self, change: &Change, now: Reading) -> Option<Skip> {
         let id = match change {
-            Change::Delete { job, .. } | Change::Replace { job, .. } => *job,
+            Change::Delete { job, .. } | Change::ForceDelete { job, .. } | Change::Replace { job, .. } => *job,
             Change::PutByName { definition, .. } => self.ledger.job_named(&definition.name)?.head().id,
             Change::Create(_) => return None,
         };

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::ledger::command::{Audit, Change, Command, Reply};
+use crate::ledger::command::{Audit, Change, Command, FlowCommand, Reply};
 use crate::ledger::packed::PackedJob;
 use crate::ledger::state::{Ledger, RequestResult, setting_bytes};
 use crate::model::AuditRecord;
@@ -41,12 +41,14 @@ impl Ledger {
             Command::Write(write) => {
                 let job = match &write.change {
                     Change::Create(_) => None,
-                    Change::Replace { job, .. } | Change::Delete { job, .. } => self.jobs.get(job),
+                    Change::Replace { job, .. } | Change::Delete { job, .. } | Change::ForceDelete { job, .. } => self.jobs.get(job),
                     Change::PutByName { definition, .. } => self.job_named(&definition.name),
                 };
                 Before { job: job.cloned(), is_repeated: self.has_made(&write.request) }
             }
-            Command::Put { request, .. } => Before { job: None, is_repeated: self.has_made(request) },
+            Command::Put { request, .. } | Command::Flow(FlowCommand::Resume { request, .. }) => {
+                Before { job: None, is_repeated: self.has_made(request) }
+            }
             _ => Before::default(),
         }
     }

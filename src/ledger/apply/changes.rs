@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::ledger::command::{Change, Effect, Reply, Request, Write, Written};
+use crate::ledger::command::{Change, Effect, Reply, Request, Unfit, Write, Written};
 use crate::ledger::packed::{Definition, Head, PackedJob};
 use crate::ledger::state::{FOLDER, Ledger, OpenRun, RequestResult, Waiting, change_bytes, name_hash, setting_bytes};
+use crate::ledger::ties::LOCK;
 use crate::model::jobs::folder::lies_in;
-use crate::model::{Folder, JobId, JobRecord, Outcome, Reason, RunId, RunState, Trigger, UnixMs, limits};
+use crate::model::{Folder, JobId, JobRecord, Outcome, Reason, RunId, RunState, SpecText, Trigger, UnixMs, limits};
 use crate::testing::mutation::{self, Mutation};
 
 use super::turn::Turn;
@@ -33,7 +34,7 @@ impl Ledger {
                 (None, Some(_)) => Reply::NoSuchJob,
                 (None, None) => self.create(turn, &write, definition),
             },
-            Change::Delete { job, expected } => self.delete(turn, &write, *job, *expected),
+            Change::Delete { job, expected } | Change::ForceDelete { job, expected } => self.delete(turn, &write, *job, *expected),
         };
         // Remembers refusals, too. After a refusal, the client may have done something else, so a repetition must not succeed.
         let result = match reply {
@@ -41,6 +42,7 @@ impl Ledger {
             Reply::Stale { current } => RequestResult::Stale(current),
             Reply::NameTaken { by } => RequestResult::NameTaken(by),
             Reply::NoSuchJob => RequestResult::NoSuchJob,
+            Reply::Unfit(unfit) => RequestResult::Unfit(unfit),
             _ => return reply,
         };
         self.remember(&write.request, result);
@@ -66,7 +68,8 @@ impl Ledger {
     }
 
     pub(super) fn remember(&mut self, request: &Request, result: RequestResult) {
-        let is_kept = request.is_named && matches!(result, RequestResult::Run(_) | RequestResult::Job(_) | RequestResult::Stale(_));
+        let is_kept = request.is_named
+            && matches!(result, RequestResult::Run(_) | RequestResult::Job(_) | RequestResult::Stale(_) | RequestResult::Resumed);
         let kept_ms = if is_kept { limits::IDEMPOTENCY_KEY_KEPT_MS } else { limits::REQUEST_KEPT_MS };
         if self.requests.len() >= REQUESTS_MAX
             && let Some((until, id)) = self.requests_by_age.get_min().copied()
@@ -86,9 +89,13 @@ impl Ledger {
         if let Some(refused) = self.refuses(write, id, definition) {
             return refused;
         }
+        let definition = &match self.bind(id, definition) {
+            Ok(bound) => bound,
+            Err(unfit) => return Reply::Unfit(unfit),
+        };
         self.next_job += 1;
         let head = Head { created_at: write.at, ..self.head(write, id, definition) };
-        self.enter(turn, &head, definition, &write.author);
+        self.enter(turn, &head, &definition.text, &write.author);
         Reply::Written(Written { job: id, revision: 1, effective_from: head.effective_from, is_new: true, is_changed: true })
     }
 
@@ -100,6 +107,10 @@ impl Ledger {
         }
         let written =
             Written { job: id, revision: old_head.revision, effective_from: old_head.effective_from, is_new: false, is_changed: false };
+        let definition = &match self.bind(id, definition) {
+            Ok(bound) => bound,
+            Err(unfit) => return Reply::Unfit(unfit),
+        };
         if old.text() == definition.text {
             return Reply::Written(written);
         }
@@ -116,8 +127,11 @@ impl Ledger {
             ..head
         };
         let incidents = self.incidents_of(id);
-        self.enter(turn, &head, definition, &write.author);
+        self.enter(turn, &head, &definition.text, &write.author);
         self.resolve_ended(write.at, incidents);
+        if old_head.name != head.name {
+            self.rename_links(turn, write, id, old_head.name, head.name);
+        }
         if !definition.is_enabled {
             self.take_back(turn, write.at, id, Reason::Paused);
         }
@@ -156,8 +170,8 @@ impl Ledger {
     }
 
     /// Stores a new revision, and creates its record.
-    fn enter(&mut self, turn: &mut Turn, head: &Head, definition: &Definition, author: &str) {
-        let job = PackedJob::new(head, &definition.text);
+    pub(super) fn enter(&mut self, turn: &mut Turn, head: &Head, text: &SpecText, author: &str) {
+        let job = PackedJob::new(head, text);
         self.leave_change(turn, job.record(author));
         self.hold(turn, job);
         self.last_change = turn.index;
@@ -168,6 +182,7 @@ impl Ledger {
         self.let_go(id);
         self.configured_bytes += job.bytes() as u64;
         self.names.insert((hash, id));
+        self.index_ties(id, Some(&job));
         self.jobs.insert(id, job);
         turn.touch(Effect::Job(id));
         turn.touch(Effect::Waiting(id)); // Waiting fires follow the new revision.
@@ -186,11 +201,15 @@ impl Ledger {
         if expected.is_some_and(|expected| expected != head.revision) {
             return Reply::Stale { current: head.revision };
         }
+        if matches!(write.change, Change::Delete { .. }) && self.dependants_of(id).next().is_some() {
+            return Reply::Unfit(Unfit::HasChildren);
+        }
         let missed_up_to = if head.is_enabled { self.miss(turn, write, id) } else { None };
         let effective_from = missed_up_to.map_or(self.decided_up_to(id), |up_to| self.decided_up_to(id).max(up_to));
         self.take_back(turn, write.at, id, Reason::Deleted);
         let incidents = self.incidents_of(id);
         self.let_go(id);
+        self.index_ties(id, None);
         self.forget_trouble(id);
         self.resolve_ended(write.at, incidents);
         turn.touch(Effect::Job(id));
@@ -217,13 +236,16 @@ impl Ledger {
         for fire in waiting.iter().filter(|_| !mutation::is(Mutation::LeavesWaiting)) {
             self.end_waiting(turn, fire, RunState::Skipped, reason, at);
         }
-        let runs: Vec<Arc<OpenRun>> = self.open_runs_of(id).filter(|run| is_deleted || !run.is_by_hand).cloned().collect();
-        for run in runs {
-            if run.assigned.is_none() || mutation::is(Mutation::SkipsWithoutProof) {
-                self.end(turn, &run, &Outcome::unstarted(RunState::Skipped, Some(reason), at));
-            } else {
-                self.change_run(turn, run.id, |run| run.recalled = Some(reason));
-            }
+        let runs: Vec<RunId> = self.open_runs_of(id).filter(|run| is_deleted || !run.is_by_hand).map(|run| run.id).collect();
+        runs.into_iter().for_each(|run| self.recall(turn, at, run, reason));
+    }
+
+    pub(super) fn recall(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, reason: Reason) {
+        let Some(run) = self.open.get(&id).cloned() else { return };
+        if run.assigned.is_none() || mutation::is(Mutation::SkipsWithoutProof) {
+            self.end(turn, &run, &Outcome::unstarted(RunState::Skipped, Some(reason), at));
+        } else if run.recalled != Some(reason) {
+            self.change_run(turn, id, |run| run.recalled = Some(reason));
         }
     }
 
@@ -249,6 +271,10 @@ impl Ledger {
         let added = value.as_deref().map_or(0, bytes);
         if self.configured_bytes + added > CONFIGURED_BYTES_MAX {
             return Reply::Full;
+        }
+        if *kind == *LOCK && value.is_none() && self.jobs_with_lock(&key).next().is_some() {
+            self.remember(request, RequestResult::Unfit(Unfit::LockNamed));
+            return Reply::Unfit(Unfit::LockNamed);
         }
         if *kind == *FOLDER {
             self.put_folder(turn, &key, value.as_deref());
@@ -292,7 +318,8 @@ impl RequestResult {
             RequestResult::Stale(current) => Reply::Stale { current },
             RequestResult::NameTaken(by) => Reply::NameTaken { by },
             RequestResult::NoSuchJob => Reply::NoSuchJob,
-            RequestResult::Done => Reply::Done,
+            RequestResult::Done | RequestResult::Resumed => Reply::Done,
+            RequestResult::Unfit(unfit) => Reply::Unfit(unfit),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::ledger::command::{Decide, Effect, Fate, Fire, Reply, Skip, WaitingFate};
 use crate::ledger::state::{Floor, Ledger, OpenRun, PartialDecision, Waiting, WaitingKind};
-use crate::model::{JobId, Reason, RunId, RunState, Trigger, UnixMs};
+use crate::model::{JobId, RunId, RunState, Trigger, UnixMs};
 use crate::testing::mutation::{self, Mutation};
 
 use super::turn::Turn;
@@ -26,6 +26,7 @@ impl Ledger {
             self.watermark = decide.to + if mutation::is(Mutation::WatermarkTooFar) && decide.to > self.watermark { 1_000 } else { 0 };
             let watermark = self.watermark;
             self.floors.retain(|floor| floor.until > watermark);
+            self.expire_flows();
         }
         Reply::Done
     }
@@ -36,11 +37,11 @@ impl Ledger {
         turn.touch(Effect::Decided(id, at));
         match fire.fate {
             Fate::Launch { session } if !self.is_blocked(fire.job, overlap) || mutation::is(Mutation::OverlapNotChecked) => {
-                self.open(turn, Ledger::first_attempt(id, fire.job, fire.trigger, fire.scheduled_at), session);
+                self.launch(turn, at, Ledger::first_attempt(id, fire.job, fire.trigger, fire.scheduled_at), session);
             }
             Fate::Delay { start_at } if !self.is_blocked(fire.job, overlap) => {
                 let run = Ledger::first_attempt(id, fire.job, fire.trigger, fire.scheduled_at);
-                self.open(turn, OpenRun { start_at, ..run }, None);
+                self.launch(turn, at, OpenRun { start_at, ..run }, None);
             }
             _ => self.wait(turn, Ledger::deferred(id, fire.job, fire.trigger, fire.scheduled_at)),
         }
@@ -99,8 +100,7 @@ impl Ledger {
         match fate {
             WaitingFate::Launch { .. } | WaitingFate::CatchUp { .. } | WaitingFate::Delay { .. } => {
                 let overlap = self.jobs.get(&waiting.job).map(|job| job.head().overlap);
-                let has_open = self.open_runs_of(waiting.job).next().is_some();
-                if has_open && overlap != Some(crate::model::Overlap::Allow) {
+                if self.has_open(waiting.job) && overlap != Some(crate::model::Overlap::Allow) {
                     return;
                 }
                 let is_late = matches!(fate, WaitingFate::CatchUp { .. }) && waiting.trigger == Trigger::Schedule;
@@ -108,8 +108,8 @@ impl Ledger {
                 self.stop_waiting(turn, waiting);
                 let run = Ledger::first_attempt(waiting.id, waiting.job, trigger, waiting.scheduled_at);
                 match fate {
-                    WaitingFate::Launch { session } | WaitingFate::CatchUp { session } => self.open(turn, run, session),
-                    WaitingFate::Delay { start_at } => self.open(turn, OpenRun { start_at, ..run }, None),
+                    WaitingFate::Launch { session } | WaitingFate::CatchUp { session } => self.launch(turn, at, run, session),
+                    WaitingFate::Delay { start_at } => self.launch(turn, at, OpenRun { start_at, ..run }, None),
                     _ => {}
                 }
             }
@@ -117,14 +117,11 @@ impl Ledger {
             WaitingFate::Queue => self.set_kind(turn, waiting, WaitingKind::Queued),
             WaitingFate::Replace => {
                 self.set_kind(turn, waiting, WaitingKind::Replacing);
-                let open: Vec<RunId> = self.open_runs_of(waiting.job).map(|run| run.id).collect();
-                for run in open {
-                    self.cancel(turn, at, run, Reason::Replaced);
-                }
+                self.replace_open(turn, at, waiting.job);
                 if mutation::is(Mutation::ReplacesAtOnce) {
                     self.stop_waiting(turn, waiting);
                     let run = Ledger::first_attempt(waiting.id, waiting.job, waiting.trigger, waiting.scheduled_at);
-                    self.open(turn, run, None);
+                    self.launch(turn, at, run, None);
                 }
             }
         }

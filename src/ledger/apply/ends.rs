@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::ledger::command::{Closing, Effect, Reply, Request};
+use crate::ledger::groups::GroupId;
 use crate::ledger::packed::PackedJob;
 use crate::ledger::state::{Ledger, OpenRun, RequestResult};
 use crate::model::{Epoch, JobId, JobSpec, Outcome, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
@@ -42,6 +43,14 @@ impl Ledger {
     }
 
     pub(super) fn cancel(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, reason: Reason) -> Reply {
+        if self.group(id).is_none() {
+            return self.cancel_run(turn, at, id, reason);
+        }
+        self.stop_group(turn, at, GroupId::of_flow(id), (RunState::Cancelled, reason));
+        Reply::Done
+    }
+
+    pub(super) fn cancel_run(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, reason: Reason) -> Reply {
         if let Some(run) = self.open.get(&id).cloned() {
             if run.assigned.is_none() {
                 self.end(turn, &run, &Outcome::unstarted(RunState::Cancelled, Some(reason), at));
@@ -88,19 +97,28 @@ impl Ledger {
         match (run.cancel, recalled) {
             (Some(reason), _) => self.end(turn, run, &Outcome::unstarted(RunState::Cancelled, Some(reason), at)),
             (None, Some(reason)) => self.end(turn, run, &Outcome::unstarted(RunState::Skipped, Some(reason), at)),
-            (None, None) => self.change_run(turn, run.id, |run| run.assigned = None),
+            (None, None) => {
+                self.free_locks(run);
+                self.change_run(turn, run.id, |run| run.assigned = None);
+            }
         }
     }
 
     pub(super) fn close(&mut self, turn: &mut Turn, at: UnixMs, runs: Vec<Closing>) -> Reply {
-        Reply::Closed(runs.into_iter().map(|closing| self.close_one(turn, at, closing)).collect())
+        let closed = runs.into_iter().map(|closing| self.close_one(turn, at, closing)).collect();
+        // A report can come long after the end. The turn of the next members comes only now.
+        turn.unsettled.values_mut().for_each(|time| *time = at);
+        Reply::Closed(closed)
     }
 
-    fn close_one(&mut self, turn: &mut Turn, at: UnixMs, closing: Closing) -> u64 {
+    fn close_one(&mut self, turn: &mut Turn, at: UnixMs, mut closing: Closing) -> u64 {
         let Some(run) = self.open.get(&closing.run).cloned() else { return self.close_again(turn, at, &closing) };
         if run.assigned.as_ref().is_none_or(|assigned| assigned.epoch != closing.epoch) {
             // This assignment had not started, and the run continues under another one.
             return 0;
+        }
+        if let Some(values) = turn.values.remove(&(run.id, closing.epoch)) {
+            self.take_values(run.id, values, &mut closing.outcome);
         }
         self.finish(turn, &run, closing.outcome);
         turn.index
@@ -119,6 +137,7 @@ impl Ledger {
                 self.parameters.insert(next.id, parameters);
             }
             turn.touch(Effect::Decided(next.id, outcome.finished_at));
+            self.note_retry(run.id, next.id);
             self.open(turn, *next, None);
         } else {
             self.tell_end(run.id);
@@ -143,7 +162,7 @@ impl Ledger {
             return Reply::Refused;
         }
         if row.state == RunState::Succeeded {
-            let is_next = |run: &&Arc<OpenRun>| run.retry_of == Some(row.id) && run.assigned.is_none();
+            let is_next = |run: &&Arc<OpenRun>| run.retry_of == Some(row.id) && run.trigger == Trigger::Retry && run.assigned.is_none();
             let retry = self.open_runs_of(row.job_id).find(is_next).cloned();
             if let Some(retry) = retry {
                 self.end(turn, &retry, &Outcome::unstarted(RunState::Skipped, Some(Reason::Superseded), at));
@@ -160,21 +179,19 @@ impl Ledger {
     /// manual runs.
     fn next_attempt(&self, run: &OpenRun, outcome: &Outcome) -> Next {
         let is_repeated = matches!(outcome.state, RunState::Failed | RunState::TimedOut | RunState::Lost);
-        let job = self.jobs.get(&run.job).filter(|_| is_repeated && run.cancel.is_none());
-        let is_paused =
-            |job: &PackedJob| !job.head().is_enabled || self.paused_until(job.head().name).is_some_and(|until| outcome.finished_at < until);
-        let is_on = |job: &&PackedJob| run.is_by_hand || !is_paused(job) || mutation::is(Mutation::RetriesPaused);
+        let job = self.jobs.get(&run.job).filter(|_| is_repeated && run.cancel.is_none() && !self.is_stray(run));
+        let is_on = |job: &&PackedJob| run.is_by_hand || !self.is_paused(job, outcome.finished_at) || mutation::is(Mutation::RetriesPaused);
         let Some(spec) = job.filter(is_on).map(|job| job.unpack().spec) else { return Next::Nothing };
-        let Some((losses, wait_ms)) = waits(run, outcome, &spec) else {
+        let Some((losses, wait_ms)) = waits(run, self.attempts_before(run.id), outcome, &spec) else {
             // A command that crashes its workers must not move to another one.
             let is_loss = outcome.state == RunState::Lost && run.dies_with_lease() && run.losses > 0;
             return if is_loss { Next::Quarantine } else { Next::Nothing };
         };
         // A snapshot can contain any number.
         let attempt = run.attempt.saturating_add(1);
-        let id = if run.is_by_hand || run.retry_of.is_some() { retry_id(run.scheduled_at, run.id, attempt) } else { self.second_id(run) };
-        // After a forgiven clock, the instant of a run can be far ahead (PROTOCOL H5).
-        let due = if self.forgiven.is_some() { run.scheduled_at.min(self.decided_up_to(run.job)) } else { run.scheduled_at };
+        let is_fire = !run.is_by_hand && run.retry_of.is_none() && !self.is_released(run.id);
+        let id = if is_fire { self.second_id(run) } else { retry_id(run.scheduled_at, run.id, attempt) };
+        let due = self.due_by(run.job, run.scheduled_at);
         Next::Attempt(Box::new(OpenRun {
             id,
             trigger: Trigger::Retry,
@@ -203,7 +220,7 @@ enum Next {
 /// - An attempt that ended because its worker was stopped does not count.
 /// - With `on_worker_lost: retry`, the first two attempts that are lost with a worker don't count.
 /// - With `on_worker_lost: wait`, a lost attempt counts as failed if it has surely ended. Otherwise it is not repeated.
-fn waits(run: &OpenRun, outcome: &Outcome, spec: &JobSpec) -> Option<(u32, i64)> {
+fn waits(run: &OpenRun, attempts_before: u32, outcome: &Outcome, spec: &JobSpec) -> Option<(u32, i64)> {
     if outcome.state == RunState::Lost {
         let free = if outcome.reason == Some(Reason::Drained) { limits::WORKER_STOPS_MAX } else { limits::WORKER_LOSSES_FREE };
         let has_surely_ended = matches!(outcome.reason, Some(Reason::Drained | Reason::WorkerRestarted));
@@ -215,7 +232,7 @@ fn waits(run: &OpenRun, outcome: &Outcome, spec: &JobSpec) -> Option<(u32, i64)>
             return None;
         }
     }
-    let failures = run.attempt.saturating_sub(run.losses);
+    let failures = run.attempt.saturating_sub(run.losses).saturating_sub(attempts_before);
     (failures < spec.retry.max_attempts).then(|| (run.losses, spec.retry.backoff_ms(failures.saturating_add(1))))
 }
 

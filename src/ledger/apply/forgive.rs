@@ -10,7 +10,7 @@ use imbl::OrdSet;
 use crate::ledger::command::{Effect, Forgive, Reply};
 use crate::ledger::packed::{Head, PackedJob};
 use crate::ledger::state::{Forgiven, Ledger, OpenRun, RequestResult, Waiting};
-use crate::model::{ClusterId, JobId, Outcome, Reason, RunId, RunState, UnixMs};
+use crate::model::{ClusterId, JobId, Outcome, Reason, RunId, RunState, Trigger, UnixMs};
 use crate::testing::mutation::{self, Mutation};
 
 use super::turn::Turn;
@@ -48,6 +48,8 @@ impl Ledger {
         if !mutation::is(Mutation::ForgivesOnlyTimers) {
             self.take_back_early_runs(turn, at, from);
         }
+        // A success by the wrong clock would meet `needs` until that time.
+        self.flows.successes = self.flows.successes.iter().map(|(job, end)| (*job, at.min(*end))).collect();
         self.bring_jobs_back(turn, &forgive.author, at, from);
         self.last_change = turn.index;
         self.remember(&forgive.request, RequestResult::Done);
@@ -67,6 +69,8 @@ impl Ledger {
                 }
             } else if is_early {
                 self.end(turn, &run, &Outcome::unstarted(RunState::Skipped, Some(Reason::Superseded), at));
+            } else if self.is_gated(&run) && run.trigger != Trigger::Retry {
+                self.change_run(turn, run.id, |run| run.start_at = from);
             } else if let Some(job) = self.job(run.job).filter(|_| run.retry_of.is_some()) {
                 // The pause before a retry may have been counted from the wrong time.
                 self.change_run(turn, run.id, |run| run.start_at = run.start_at.min(from + job.spec.retry.backoff_ms(run.attempt)));
@@ -87,6 +91,11 @@ impl Ledger {
                 self.hold(turn, job);
             }
         }
+    }
+
+    /// The earliest start of a run that follows another one. After a forgiven clock, their instant can be far ahead.
+    pub(super) fn due_by(&self, job: JobId, scheduled_at: UnixMs) -> UnixMs {
+        if self.forgiven.is_some() { scheduled_at.min(self.decided_up_to(job)) } else { scheduled_at }
     }
 
     /// Whether a worker may have started this run before its time.

@@ -2,6 +2,7 @@
 //!
 //! - Configuration: `changes` of jobs and settings, the `import` into a new ledger, `invitations`, and the `audit` of all these.
 //! - Runs: `decide` opens them, `sessions` assigns them, `parameters` keeps their values, and `ends` closes them.
+//! - `flows` opens runs after others, splits them into parts, and checks their locks.
 //! - `notifications` creates messages about them, and `monitors` those for PagerDuty and Healthchecks.
 //! - `forgive` lifts the wait after a wrong clock. `hold` keeps a restored cluster from running anything.
 
@@ -9,6 +10,7 @@ pub(super) mod audit;
 mod changes;
 mod decide;
 mod ends;
+mod flows;
 mod forgive;
 pub(super) mod hold;
 pub(super) mod import;
@@ -24,6 +26,7 @@ use std::sync::Arc;
 use crate::model::{ClusterId, JobId, Outcome, Overlap, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
 
 use super::command::{Command, Effect, Lane, Reply};
+use super::groups::GroupId;
 use super::packed::PackedJob;
 use super::state::{Assignment, Ledger, OpenRun, Output, Waiting, WaitingKind, blank, change_bytes};
 
@@ -44,6 +47,7 @@ impl Ledger {
         while let Some(command) = commands.next() {
             let before = matches!(commands.peek(), Some(Command::Audit(_))).then(|| self.before(&command));
             let reply = self.apply_one(&mut turn, command);
+            self.settle(&mut turn);
             replies.push(reply);
             if let Some(before) = before
                 && let Some(Command::Audit(asked)) = commands.next()
@@ -90,6 +94,7 @@ impl Ledger {
             Command::ForgiveClock(forgive) => self.forgive(turn, &forgive),
             Command::ImportSettings(settings) => self.import_settings(settings),
             Command::Resume { after } => self.resume(after),
+            Command::Flow(command) => self.apply_flow(turn, command),
             Command::Tell(tell) => self.apply_tell(tell),
             Command::ForgetOutput { run } => {
                 // A row that is about to be written again still needs its output.
@@ -110,12 +115,13 @@ impl Ledger {
 
     /// Whether a further run of this job must wait (PROTOCOL B7): a run is open, or another fire is waiting.
     pub fn is_blocked(&self, job: JobId, overlap: Overlap) -> bool {
-        overlap != Overlap::Allow && (self.open_runs_of(job).next().is_some() || self.waiting_of(job).next().is_some())
+        overlap != Overlap::Allow && (self.has_open(job) || self.waiting_of(job).next().is_some())
     }
 
     /// Opens a run, and assigns it to `session` if that is still open.
     fn open(&mut self, turn: &mut Turn, mut run: OpenRun, session: Option<SessionId>) {
         run.assigned = None;
+        let session = session.filter(|_| !self.is_gated(&run));
         self.assign_to(&mut run, session);
         turn.touch(Effect::Run(run.id));
         self.open_of_job.insert((run.job, run.id));
@@ -131,13 +137,22 @@ impl Ledger {
         run.assigned = Some(Assignment { session, epoch: run.epoch, job, dies_with_lease });
     }
 
-    /// Closes an open run, and creates its row for the database. Fires that wait for it can go on.
+    /// Ends an open run. A fan-out only stops its parts, and is closed when they have ended.
     fn end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
+        match self.membership(run.id).filter(|_| self.is_spread(run.id)).map(|place| GroupId::of_parts(place.id, place.step)) {
+            Some(parts) => self.stop_group(turn, outcome.finished_at, parts, (outcome.state, outcome.reason.unwrap_or(Reason::Requested))),
+            None => self.close_run(turn, run, outcome),
+        }
+    }
+
+    /// Closes an open run, and creates its row for the database. Fires that wait for it can go on.
+    fn close_run(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
         let mut row = run.to_run(self);
         if outcome.started_at.is_none() && matches!(outcome.state, RunState::Skipped | RunState::Cancelled) {
-            row.worker_id = None;
+            row.worker_id = self.bound_to(run.id).cloned();
         }
         row.close(outcome);
+        self.note_end(turn, run, outcome);
         self.keep_parameters(run.id);
         self.forget_early(run.id);
         self.open.remove(&run.id);
@@ -162,6 +177,7 @@ impl Ledger {
     /// Ends a waiting fire without a launch.
     fn end_waiting(&mut self, turn: &mut Turn, waiting: &Waiting, state: RunState, reason: Reason, at: UnixMs) {
         let mut row = waiting.to_run(self);
+        self.flows.wanted.remove(&waiting.id);
         self.keep_parameters(waiting.id);
         self.stop_waiting(turn, waiting);
         row.close(&Outcome::unstarted(state, Some(reason), at));
@@ -195,6 +211,7 @@ impl Ledger {
                     self.unrecorded.remove(&place);
                     self.unrecorded_runs.remove(&run.id);
                     self.parameters.remove(&run.id);
+                    self.flows.seats.remove(&run.id);
                     self.keep_output(&run, place.0, without_output.contains(&run.id));
                 }
                 self.recorded.runs = self.recorded.runs.max(up_to);
@@ -252,7 +269,7 @@ impl Ledger {
     pub fn is_of_schedule(&self, run: &Run) -> bool {
         match run.trigger {
             Trigger::Schedule | Trigger::CatchUp => true,
-            Trigger::Manual => false,
+            Trigger::Manual | Trigger::After | Trigger::FanOut | Trigger::Resume => false,
             Trigger::Retry => self.rounds().any(|round| {
                 let second = self.id_in_round(round, run.job_id, run.scheduled_at, 2);
                 (3..=run.attempt.min(ATTEMPTS_MAX)).fold(second, |id, attempt| retry_id(run.scheduled_at, id, attempt)) == run.id

@@ -128,7 +128,7 @@ impl Ledger {
     pub(super) fn tell_end(&mut self, id: RunId) {
         let Some(run) = self.unrecorded_runs.get(&id).and_then(|place| self.unrecorded.get(place)).cloned() else { return };
         // Below this level, other members would get a different ledger.
-        if self.level() < 3 {
+        if self.level() < 3 || self.is_part(id) {
             return;
         }
         let at = run.finished_at.unwrap_or(run.scheduled_at);

@@ -18,11 +18,11 @@ impl Ledger {
         self.parameters.get(&run)
     }
 
-    /// Adds the parameters to a run of this ledger. Its row has none, because the format of rows is frozen.
+    /// Adds the parameters and the place in a flow to a run of this ledger. Its row has neither, because the format of rows is frozen.
     pub fn with_parameters(&self, run: Run) -> Run {
         let parameters =
             if run.state.is_final() { self.parameters(run.id).map(|kept| Parameters::clone(kept)) } else { self.used_by(run.id) };
-        Run { parameters: parameters.unwrap_or_default(), ..run }
+        Run { parameters: parameters.unwrap_or_default(), flow: self.membership(run.id).cloned().map(Box::new), ..run }
     }
 
     pub(super) fn set_parameters(&mut self, run: RunId, parameters: Parameters) -> Reply {
@@ -46,10 +46,8 @@ impl Ledger {
             Some(open) => open.job(self)?,
             None => self.jobs.get(&self.waiting_run(run)?.job)?,
         };
-        // Every run that ends comes here, and few jobs have parameters.
-        let declared = if job.mentions("\"parameters\"") { job.unpack().spec.parameters } else { BTreeMap::new() };
         let given = self.parameters(run).into_iter().flat_map(|given| Parameters::clone(given));
         let given: Parameters = given.filter(|(name, _)| !name.starts_with(OF_EVENT)).collect();
-        Some(declared.into_iter().filter_map(|(name, default)| Some((name, default?))).chain(given).collect())
+        Some(job.parameters().into_iter().filter_map(|(name, default)| Some((name, default?))).chain(given).collect())
     }
 }

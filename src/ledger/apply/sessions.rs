@@ -101,6 +101,7 @@ impl Ledger {
         // The lost ledger may have started the next attempt, so this one does not.
         run.cancel = has_ended.then_some(Reason::Superseded);
         turn.touch(Effect::Run(id));
+        self.index_locks(&run);
         self.open_of_job.insert((run.job, id));
         self.open.insert(id, Arc::new(run));
     }
@@ -171,7 +172,11 @@ impl Ledger {
 
     pub(super) fn assign(&mut self, turn: &mut Turn, runs: &[Assign]) -> Reply {
         for Assign { run, session, is_late } in runs {
-            let Some(mut run) = self.open.get(run).filter(|run| run.assigned.is_none()).map(|run| OpenRun::clone(run)) else { continue };
+            let Some(mut run) =
+                self.open.get(run).filter(|run| run.assigned.is_none() && !self.is_spread(run.id)).map(|run| OpenRun::clone(run))
+            else {
+                continue;
+            };
             if *is_late && run.trigger == Trigger::Schedule {
                 run.trigger = Trigger::CatchUp;
             }

@@ -1,18 +1,30 @@
 //! The log entry that is being applied.
 
+use std::collections::BTreeMap;
+
 use crate::ledger::command::Effect;
+use crate::ledger::groups::GroupId;
+use crate::model::{Epoch, RunId, UnixMs, Values};
 
 /// The position of a command in the log, and the effects so far.
-pub(super) struct Turn<'a> {
+pub(in crate::ledger) struct Turn<'a> {
     pub index: u64,
     /// Counts the rows that this entry creates for the database.
     row: u32,
     pub effects: &'a mut Vec<Effect>,
+    /// Groups that can go on after this command, with its time.
+    pub unsettled: BTreeMap<GroupId, UnixMs>,
+    /// The values of runs that are about to be closed.
+    pub values: BTreeMap<(RunId, Epoch), Values>,
 }
 
 impl<'a> Turn<'a> {
     pub fn new(index: u64, effects: &'a mut Vec<Effect>) -> Turn<'a> {
-        Turn { index, row: 0, effects }
+        Turn { index, row: 0, effects, unsettled: BTreeMap::new(), values: BTreeMap::new() }
+    }
+
+    pub fn unsettle(&mut self, group: GroupId, at: UnixMs) {
+        self.unsettled.entry(group).and_modify(|known| *known = at.max(*known)).or_insert(at);
     }
 
     pub fn touch(&mut self, effect: Effect) {

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 use crate::model::{Action, JobSpec, Method, Misfit, Retry, UnixMs};
 
 /// In each of these groups, a job can have only one field. If a patch sets one of them, the others are removed.
-const ALTERNATIVES: &[&[&str]] = &[&["command", "exec", "http"], &["schedule", "at"]];
+const ALTERNATIVES: &[&[&str]] = &[&["command", "exec", "http"], &["schedule", "at", "after"]];
 /// How early a job with `at` must be created, so that it reaches its worker in time.
 const AT_AHEAD_MS: i64 = 5_000;
 
@@ -24,7 +24,11 @@ pub(crate) fn broken(
     now: UnixMs,
 ) -> impl Iterator<Item = Misfit> + use<> {
     let retry = settled(spec.retry, given.get("retry")).map(drop);
-    [check_action(spec), check_parameters(spec, old), check_span(spec), check_at(spec, old, now), retry].into_iter().filter_map(Result::err)
+    let ties = [check_step(spec), check_names(spec), check_fan_out(spec)];
+    [check_action(spec), check_parameters(spec, old), check_span(spec), check_at(spec, old, now), retry]
+        .into_iter()
+        .chain(ties)
+        .filter_map(Result::err)
 }
 
 fn check_action(spec: &JobSpec) -> Result<(), Misfit> {
@@ -84,6 +88,46 @@ fn check_at(spec: &JobSpec, old: Option<&JobSpec>, now: UnixMs) -> Result<(), Mi
     Ok(())
 }
 
+/// A step has no times of its own.
+fn check_step(spec: &JobSpec) -> Result<(), Misfit> {
+    let times = [
+        ("schedule", spec.schedule.is_some()),
+        ("at", spec.at.is_some()),
+        ("starts_at", spec.starts_at.is_some()),
+        ("ends_at", spec.ends_at.is_some()),
+        ("jitter_s", spec.jitter_s > 0),
+    ];
+    let Some((name, _)) = times.iter().find(|(_, is_given)| *is_given && !spec.after.is_empty()) else { return Ok(()) };
+    let allowed = format!("one of `after` and `{name}`. A job with its own schedule waits for others with `needs`");
+    Err(Misfit::value("after", format!("`{name}` too"), allowed))
+}
+
+fn check_names(spec: &JobSpec) -> Result<(), Misfit> {
+    let lists: [(&str, Vec<&str>); 3] = [
+        ("after", spec.after.iter().map(|edge| &*edge.job).collect()),
+        ("needs", spec.needs.iter().map(|need| &*need.job).collect()),
+        ("locks", spec.locks.iter().map(|lock| &**lock).collect()),
+    ];
+    for (field, mut names) in lists {
+        if field != "locks" && names.contains(&&*spec.name) {
+            return Err(Misfit::value(field, "the job itself", "other jobs"));
+        }
+        names.sort_unstable();
+        if let Some(pair) = names.windows(2).find(|pair| pair[0] == pair[1]) {
+            return Err(Misfit::value(field, format!("`{}` twice", pair[0]), "each name once"));
+        }
+    }
+    Ok(())
+}
+
+fn check_fan_out(spec: &JobSpec) -> Result<(), Misfit> {
+    match spec.fan_out.map(|fan_out| (fan_out.each_worker, fan_out.shards.is_some())) {
+        Some((true, true)) => Err(Misfit::value("fan_out.shards", "`each_worker` too", "one of `each_worker` and `shards`")),
+        Some((false, false)) => Err(Misfit::Missing { path: "fan_out.shards".into(), instead: " (or `each_worker: true`)" }),
+        _ => Ok(()),
+    }
+}
+
 /// Adjusts the two delays of a retry: if only one is given, the default of the other is adapted to it.
 fn settled(retry: Retry, given: Option<&Value>) -> Result<Retry, Misfit> {
     let is_given = |name: &str| given.is_some_and(|given| given.get(name).is_some());
@@ -101,7 +145,8 @@ fn settled(retry: Retry, given: Option<&Value>) -> Result<Retry, Misfit> {
 
 /// Removes fields of a stored job that contradict a merge patch. So a patch is refused only for its own content.
 pub fn make_way(stored: &JobSpec, object: &mut Map<String, Value>, patch: &Map<String, Value>) {
-    let is_given = |name: &&str| patch.get(*name).is_some_and(|value| !value.is_null());
+    let is_given =
+        |name: &&str| patch.get(*name).is_some_and(|value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty()));
     let mut in_the_way = Vec::new();
     for alternatives in ALTERNATIVES.iter().filter(|names| names.iter().any(&is_given)) {
         in_the_way.extend_from_slice(alternatives);
@@ -113,6 +158,11 @@ pub fn make_way(stored: &JobSpec, object: &mut Map<String, Value>, patch: &Map<S
         in_the_way.push("stdin");
     }
     object.retain(|name, _| !in_the_way.contains(&name.as_str()));
+    if let (Some(Value::Object(fan_out)), Some(patch)) = (object.get_mut("fan_out"), patch.get("fan_out"))
+        && (patch["each_worker"] == true || patch["shards"].is_number())
+    {
+        fan_out.retain(|name, _| name != "each_worker" && name != "shards");
+    }
     // Adapts the delay that is not in the patch to the one that is.
     let wait = |name: &str| u32::try_from(patch.get("retry")?.get(name)?.as_u64()?).ok();
     let Some(Value::Object(retry)) = object.get_mut("retry") else { return };

@@ -10,7 +10,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::model::{Cores, EnvValue, Notify, UnixMs, form, limits};
+use crate::model::{Cores, Edge, EnvValue, FanOut, Need, Notify, UnixMs, form, limits};
 
 use super::request::HIDDEN;
 pub use super::request::{HttpRequest, Method, RequestPart, url_without_secrets};
@@ -107,6 +107,9 @@ pub struct JobSpec {
     pub schedule: Option<Box<str>>,
     /// Run the job only once, at this time, instead of by a schedule.
     pub at: Option<UnixMs>,
+    /// Run the job after these jobs, instead of by a schedule. Each is a name, or `{"job": "etl/check", "on": "done"}`.
+    #[schemars(length(max = limits::STEPS_MAX))]
+    pub after: Vec<Edge>,
     /// The time zone of the schedule, such as `Europe/Berlin`. Default: `CRON_TZ=` in the schedule, otherwise `--default-time-zone` of the
     /// server.
     #[schemars(length(min = 1, max = limits::NAME_CHARS_MAX))]
@@ -125,7 +128,7 @@ pub struct JobSpec {
     /// The standard input of the command.
     #[schemars(extend("x-max-bytes" = limits::STDIN_BYTES_MAX, "x-secret" = true))]
     pub stdin: Option<Box<str>>,
-    /// Environment variables that a manual run may set, with their defaults. null: not set.
+    /// Environment variables that a manual run or an earlier step may set, with their defaults. null: not set.
     #[schemars(schema_with = "parameters")]
     pub parameters: BTreeMap<String, Option<String>>,
     /// Whether the schedule starts runs. false: the job is paused.
@@ -168,9 +171,23 @@ pub struct JobSpec {
     pub retry: Retry,
     /// What happens if a previous run of the job is still running.
     pub overlap: Overlap,
-    /// With `"overlap": "queue_all"`: how many runs may wait.
+    /// With `"overlap": "queue_all"`, `locks` or `needs`: how many runs may wait.
     #[schemars(range(min = 1, max = limits::QUEUE_MAX_MAX))]
     pub queue_max: u32,
+    /// A run waits until each of these jobs has succeeded recently, such as `{"job": "import", "within_s": 86400}`.
+    #[schemars(length(max = limits::NEEDS_MAX))]
+    pub needs: Vec<Need>,
+    /// A run waits until it gets all these locks.
+    #[schemars(length(max = limits::JOB_LOCKS_MAX), inner(length(min = 1, max = limits::NAME_CHARS_MAX)))]
+    pub locks: Vec<Box<str>>,
+    /// Runs with a higher priority get locks and slots first.
+    #[schemars(range(min = limits::PRIORITY_MIN, max = limits::PRIORITY_MAX))]
+    pub priority: i32,
+    /// The longest wait for `locks` and `needs`, in seconds. Then the run is skipped.
+    #[schemars(range(min = 0, max = limits::WAIT_MAX_S_MAX))]
+    pub wait_max_s: u32,
+    /// Split each run into parts: one on each worker, or a number of shards.
+    pub fan_out: Option<FanOut>,
     /// Which missed runs start late.
     pub catch_up: CatchUp,
     /// How old a missed run may be to start late, in seconds.
@@ -214,6 +231,7 @@ impl Default for JobSpec {
             name: "".into(),
             schedule: None,
             at: None,
+            after: Vec::new(),
             time_zone: "UTC".into(),
             command: None,
             shell: None,
@@ -236,6 +254,11 @@ impl Default for JobSpec {
             retry: Retry::default(),
             overlap: Overlap::default(),
             queue_max: limits::QUEUE_MAX_DEFAULT,
+            needs: Vec::new(),
+            locks: Vec::new(),
+            priority: 0,
+            wait_max_s: limits::WAIT_MAX_S_DEFAULT,
+            fan_out: None,
             catch_up: CatchUp::default(),
             catch_up_window_s: limits::CATCH_UP_WINDOW_S_DEFAULT,
             catch_up_max: limits::CATCH_UP_MAX_DEFAULT,
@@ -272,7 +295,8 @@ impl JobSpec {
     pub fn without_content(self) -> JobSpec {
         let JobSpec { shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, .. } = JobSpec::default();
         let command = Some(HIDDEN.into());
-        JobSpec { command, shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, ..self }
+        let untied = JobSpec { after: Vec::new(), needs: Vec::new(), locks: Vec::new(), ..self };
+        JobSpec { command, shell, exec, http, stdin, parameters, description, labels, env, user, working_dir, notify, ..untied }
     }
 }
 

@@ -14,7 +14,7 @@ use std::sync::{Arc, LazyLock};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::model::{EnvValue, JobSpec, Overlap};
+use crate::model::{EnvValue, JobId, JobSpec, Overlap};
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SpecText(Arc<str>);
@@ -23,6 +23,8 @@ pub struct SpecText(Arc<str>);
 const MARKED_FROM: u32 = 3;
 const MARK: &str = "kind";
 const MARK_OF_LEVEL: &str = "level ";
+/// The key with the ids of the jobs in `after` and `needs`, by name. Only the ledger writes it (PROTOCOL I2).
+const LINKS: &str = "links";
 
 /// All fields that this version knows, with their original defaults.
 static ORIGINAL: LazyLock<Map<String, Value>> = LazyLock::new(|| object(&JobSpec::default()).unwrap_or_default());
@@ -86,7 +88,7 @@ impl SpecText {
     /// The new text of an edited job. Keeps fields of the old text that this version does not know.
     pub fn replacing(&self, spec: &JobSpec) -> Result<SpecText, serde_json::Error> {
         let mut unknown: Map<String, Value> = serde_json::from_str(&self.0)?;
-        unknown.retain(|name, _| !ORIGINAL.contains_key(name) && name != MARK);
+        unknown.retain(|name, _| !ORIGINAL.contains_key(name) && name != MARK && name != LINKS);
         SpecText::with_fields(spec, unknown)
     }
 
@@ -107,6 +109,23 @@ impl SpecText {
     /// The level that a node needs to run this job.
     pub fn level(&self) -> u32 {
         marked(&self.0).unwrap_or(u32::MAX)
+    }
+
+    pub(crate) fn links(&self) -> BTreeMap<Box<str>, JobId> {
+        #[derive(Deserialize)]
+        struct Linked {
+            links: BTreeMap<Box<str>, JobId>,
+        }
+        serde_json::from_str::<Linked>(&self.0).map(|linked| linked.links).unwrap_or_default()
+    }
+
+    pub(crate) fn with_links(&self, links: &BTreeMap<Box<str>, JobId>) -> SpecText {
+        let Some(mut fields) = serde_json::from_str::<Map<String, Value>>(&self.0).ok().filter(|_| !links.is_empty()) else {
+            return self.clone();
+        };
+        fields.insert(LINKS.into(), links.iter().map(|(name, id)| (&**name, id.0)).collect());
+        fields.sort_keys();
+        SpecText(Value::Object(fields).to_string().into())
     }
 
     /// The job with these values for its parameters. If the text can't be read, it does not change, and the worker reports the error.
@@ -211,7 +230,7 @@ mod tests {
             let refused = serde_json::from_str::<OldSpec>(text.as_str()).unwrap_err().to_string();
             assert!(refused.contains("unknown variant `level 3`"), "{refused}");
             assert_eq!((text.level(), text.read().unwrap()), (3, newer));
-            let later = SpecText::from_text(&text.as_str().replace("level 3", "level 5"));
+            let later = SpecText::from_text(&text.as_str().replace("level 3", "level 99"));
             assert!(later.read().unwrap_err().to_string().contains("newer version"), "and so does this one");
             assert_eq!(text.replacing(&plain.read().unwrap()).unwrap(), plain, "the mark goes with the field");
         }

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{JobId, Revision, RunId, UnixMs, WorkerId};
+use crate::model::{JobId, Membership, Revision, RunId, UnixMs, WorkerId};
 
 /// The state of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RunState {
-    /// It waits for a previous run, for a retry, or for a worker.
+    /// It waits for a previous run, a retry, a lock, a job in `needs`, or a worker.
     Queued,
     /// A worker has it, and starts it when it is due.
     Staged,
@@ -55,6 +55,19 @@ impl RunState {
     /// Whether the run has ended. Only `lost` can still change, to the true outcome (PROTOCOL F3).
     pub fn is_final(self) -> bool {
         !matches!(self, RunState::Queued | RunState::Staged | RunState::Running | RunState::Unreachable)
+    }
+
+    /// The rest of a sentence that begins with a run or its job.
+    pub(crate) fn in_the_past(self) -> String {
+        match self {
+            RunState::Succeeded | RunState::Failed => self.name().into(),
+            RunState::TimedOut => "timed out".into(),
+            _ => format!("was {}", self.name()),
+        }
+    }
+
+    pub fn is_failure(self) -> bool {
+        matches!(self, RunState::Failed | RunState::TimedOut | RunState::Lost)
     }
 
     /// Whether a run can later have the state `next`.
@@ -103,10 +116,17 @@ pub enum Trigger {
     Retry,
     /// The run was missed, and starts late.
     CatchUp,
+    /// The jobs in `after` have ended.
+    After,
+    /// It is a part of a fan-out.
+    FanOut,
+    /// Somebody resumed its flow.
+    Resume,
 }
 
 impl Trigger {
-    pub const ALL: [Trigger; 4] = [Trigger::Schedule, Trigger::Manual, Trigger::Retry, Trigger::CatchUp];
+    pub const ALL: [Trigger; 7] =
+        [Trigger::Schedule, Trigger::Manual, Trigger::Retry, Trigger::CatchUp, Trigger::After, Trigger::FanOut, Trigger::Resume];
 
     pub fn name(self) -> &'static str {
         match self {
@@ -114,6 +134,9 @@ impl Trigger {
             Trigger::Manual => "manual",
             Trigger::Retry => "retry",
             Trigger::CatchUp => "catch_up",
+            Trigger::After => "after",
+            Trigger::FanOut => "fan_out",
+            Trigger::Resume => "resume",
         }
     }
 
@@ -140,7 +163,7 @@ pub enum Reason {
     Replaced,
     /// Somebody cancelled it.
     Requested,
-    /// Its worker was stopped.
+    /// Its worker was stopped or drained.
     Drained,
     /// Its worker ended while the command may have been running.
     WorkerRestarted,
@@ -156,10 +179,18 @@ pub enum Reason {
     Quarantined,
     /// It was due between a backup and the resume of the restored server. The original server may have run it.
     Unknown,
+    /// A parent did not end as its edge in `after` demands.
+    Upstream,
+    /// More than `failures_max` other parts had failed.
+    Halted,
+    /// It did not get its locks within `wait_max_s`.
+    Lock,
+    /// A job in `needs` did not succeed within `wait_max_s`.
+    Needs,
 }
 
 impl Reason {
-    pub const ALL: [Reason; 15] = [
+    pub const ALL: [Reason; 19] = [
         Reason::Overlap,
         Reason::Missed,
         Reason::Superseded,
@@ -175,6 +206,10 @@ impl Reason {
         Reason::NoWorker,
         Reason::Quarantined,
         Reason::Unknown,
+        Reason::Upstream,
+        Reason::Halted,
+        Reason::Lock,
+        Reason::Needs,
     ];
 
     pub fn name(self) -> &'static str {
@@ -194,6 +229,10 @@ impl Reason {
             Reason::NoWorker => "no_worker",
             Reason::Quarantined => "quarantined",
             Reason::Unknown => "unknown",
+            Reason::Upstream => "upstream",
+            Reason::Halted => "halted",
+            Reason::Lock => "lock",
+            Reason::Needs => "needs",
         }
     }
 
@@ -285,6 +324,10 @@ pub struct Run {
     #[serde(default, with = "outside_ledger")]
     #[schemars(with = "BTreeMap<String, String>")]
     pub parameters: BTreeMap<String, String>,
+    /// The place of the run in a flow or a fan-out. null: it belongs to none.
+    #[serde(default, with = "outside_ledger")]
+    #[schemars(with = "Option<Membership>")]
+    pub flow: Option<Box<Membership>>,
     /// The state of the run.
     pub state: RunState,
     /// The reason for the state, as a code for programs.
@@ -344,6 +387,7 @@ impl Run {
             scheduled_at,
             attempt: 1,
             parameters: BTreeMap::new(),
+            flow: None,
             state,
             reason: None,
             worker_id: None,
@@ -362,6 +406,16 @@ impl Run {
             skipped_from: None,
             skipped_count: None,
         }
+    }
+
+    /// Whether the run is a part of a fan-out. The result of its job is that of the whole fan-out.
+    pub fn is_part(&self) -> bool {
+        self.trigger == Trigger::FanOut || self.flow.as_ref().is_some_and(|flow| flow.part.is_some())
+    }
+
+    /// Whether the run stands for a whole fan-out. It has no worker, command or output of its own.
+    pub fn has_parts(&self) -> bool {
+        self.flow.as_ref().is_some_and(|flow| flow.part.is_none() && flow.parts.is_some())
     }
 
     /// Applies an outcome to the run.

@@ -59,8 +59,8 @@ fn stage(ledger: &Ledger, run: &OpenRun) -> Option<Stage> {
         start_at: run.start_at,
         in_ms: 0,
         max_skew_ms: 0,
-        spec: match ledger.parameters(run.id) {
-            Some(parameters) => assigned.job.text().with_parameters(parameters),
+        spec: match ledger.variables(run.id) {
+            Some(parameters) => assigned.job.text().with_parameters(&parameters),
             None => assigned.job.text(),
         },
     })

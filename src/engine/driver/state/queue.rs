@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::engine::api::EngineError;
-use crate::ledger::{Change, Command, Definition, Reply};
+use crate::ledger::{Change, Command, Definition, FlowCommand, Reply};
 
 /// How many callers may wait for a place in the channel. Others get `Busy`.
 pub const PROPOSALS_WAITING_MAX: usize = 4_096;
@@ -151,6 +151,9 @@ pub fn weight(command: &Command) -> usize {
         Command::ImportSettings(settings) => settings.iter().map(|(kind, key, value)| kind.len() + key.len() + value.len()).sum(),
         Command::Close { runs, .. } => 200 * runs.len(),
         Command::OpenSession { not_started, held, strangers, .. } => 300 + 24 * (not_started.len() + held.len()) + 400 * strangers.len(),
+        Command::Flow(FlowCommand::Values(runs)) => {
+            runs.iter().flat_map(|(.., values)| values).map(|(name, text)| name.len() + text.len()).sum()
+        }
         _ => 100,
     }
 }
@@ -160,7 +163,7 @@ fn change_bytes(change: &Change) -> usize {
         Change::Create(definition) | Change::Replace { definition, .. } | Change::PutByName { definition, .. } => {
             definition_bytes(definition)
         }
-        Change::Delete { .. } => 0,
+        Change::Delete { .. } | Change::ForceDelete { .. } => 0,
     }
 }
 

@@ -1,0 +1,236 @@
+//! Goes through the runs at the gate in their order, and gives each a worker, lets it wait, or gives it up.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
+
+use crate::engine::placement::{Fleet, Health, MANUAL_WAIT_MS};
+use crate::ledger::{Command, FlowCommand, Ledger, OpenRun};
+use crate::level::FLOWS;
+use crate::model::{CatchUp, JobId, JobSpec, Overlap, Reason, RunId, SessionId, Trigger, UnixMs};
+use crate::testing::mutation::{self, Mutation};
+
+use super::places::{Places, rank};
+use super::words::awaited;
+
+/// The pause between two looks at the line, unless a run in it changes. Workers and locks can change meanwhile.
+const LOOK_EVERY_MS: i64 = 250;
+/// A fan-out keeps this many shards open for each slot of its workers. More would only stand in the way of other jobs.
+const SHARDS_PER_SLOT: u32 = 2;
+const OPEN_SHARDS_MIN: u32 = 32;
+
+#[derive(Default)]
+pub struct Gate {
+    runs: BTreeMap<RunId, Wait>,
+    /// The time for which the last plan holds.
+    planned: Option<Range<UnixMs>>,
+}
+
+/// The observations of this leader about a run. A new leader begins them anew, which only makes it more patient with workers.
+#[derive(Default)]
+struct Wait {
+    /// The last time that it waited for an earlier run of its job.
+    overlapped_at: Option<UnixMs>,
+    was_blocked: bool,
+    /// Since this time, it needs only a worker.
+    free_since: Option<UnixMs>,
+}
+
+enum Verdict {
+    Admit(SessionId),
+    Spread(u32),
+    Skip(Reason, String),
+}
+
+impl Gate {
+    /// Updates the line after a run has changed.
+    pub fn look_at(&mut self, id: RunId, is_at_gate: bool) {
+        if is_at_gate {
+            self.runs.entry(id).or_default();
+        }
+        if is_at_gate || self.runs.remove(&id).is_some() {
+            self.look_again();
+        }
+    }
+
+    pub fn look_again(&mut self) {
+        self.planned = None;
+    }
+
+    pub fn wake_at(&self) -> Option<UnixMs> {
+        self.planned.as_ref().map(|planned| planned.end)
+    }
+
+    /// `is_new`: this node has just begun to lead, so workers may still come.
+    pub fn plan(
+        &mut self,
+        ledger: &Ledger,
+        now: UnixMs,
+        lookahead_ms: i64,
+        is_new: bool,
+        fleet: &mut Fleet,
+        runs_max: usize,
+    ) -> Vec<Command> {
+        if self.runs.is_empty() || ledger.level() < FLOWS || self.planned.as_ref().is_some_and(|planned| planned.contains(&now)) {
+            return Vec::new();
+        }
+        let mut line: Vec<_> = self.runs.iter_mut().filter_map(|(id, wait)| Some((ledger.open_run(*id)?, wait))).collect();
+        line.sort_by_cached_key(|(run, _)| rank(ledger, run));
+        let mut plan = Plan { ledger, now, is_new, fleet, places: Places::default(), specs: BTreeMap::new(), waiting: BTreeMap::new() };
+        let (mut skipped, mut spread, mut admitted, mut until) = (Vec::new(), Vec::new(), Vec::new(), now + LOOK_EVERY_MS);
+        for (run, wait) in line {
+            let turn_at = if run.start_at > now && may_go_ahead(ledger, run) { run.start_at - lookahead_ms } else { run.start_at };
+            if turn_at > now {
+                until = until.min(turn_at);
+                continue;
+            }
+            match plan.judge(run, wait) {
+                Some(Verdict::Skip(reason, cause)) => skipped.push((run.id, reason, cause)),
+                Some(Verdict::Spread(room)) => spread.push((run.id, room)),
+                Some(Verdict::Admit(session)) => admitted.push((run.id, session)),
+                None => {}
+            }
+            if skipped.len() + spread.len() + admitted.len() >= runs_max {
+                break;
+            }
+        }
+        let commands = [
+            (!skipped.is_empty()).then_some(Command::GiveUp { at: now, runs: skipped }),
+            (!spread.is_empty()).then_some(Command::Flow(FlowCommand::Spread { at: now, runs: spread })),
+            (!admitted.is_empty()).then_some(Command::Flow(FlowCommand::Admit { at: now, runs: admitted })),
+        ];
+        self.planned = Some(now..until);
+        commands.into_iter().flatten().collect()
+    }
+}
+
+/// Whether a run can be staged before its time, because no other run has a say.
+fn may_go_ahead(ledger: &Ledger, run: &OpenRun) -> bool {
+    let is_strict = || ledger.packed_job(run.job).is_some_and(|job| job.head().overlap != Overlap::Allow);
+    let may_overlap = ledger.fan_out_of(run).is_some() && is_strict() && ledger.fan_outs_of(run.job).next().is_some();
+    !may_overlap && ledger.ties(run.job).is_none_or(|ties| !ties.waits())
+}
+
+/// Whether a run is skipped if it does not start within `start_deadline_s` after its wait. Others start late, as `catch_up` allows. A
+/// shard always does, because it waits for the slots of its siblings.
+pub fn has_deadline(ledger: &Ledger, run: &OpenRun, spec: &JobSpec) -> bool {
+    let is_fire = |run: &OpenRun| matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp);
+    ledger.bound_to(run.id).is_some() || spec.catch_up == CatchUp::None && (is_fire(run) || run.trigger == Trigger::After)
+}
+
+/// One pass through the line.
+struct Plan<'a> {
+    ledger: &'a Ledger,
+    now: UnixMs,
+    is_new: bool,
+    fleet: &'a mut Fleet,
+    places: Places<'a>,
+    specs: BTreeMap<JobId, Option<Rc<JobSpec>>>,
+    /// The number of runs of each job that go on waiting.
+    waiting: BTreeMap<JobId, u32>,
+}
+
+impl Plan<'_> {
+    /// None: the run goes on waiting.
+    fn judge(&mut self, run: &OpenRun, wait: &mut Wait) -> Option<Verdict> {
+        let (ledger, now) = (self.ledger, self.now);
+        let (locks, bound) = (ledger.locks_for(run), ledger.bound_to(run.id));
+        if let Some(worker) = bound.filter(|worker| ledger.is_drained(worker)) {
+            return Some(Verdict::Skip(Reason::Drained, format!("the worker {worker} was drained")));
+        }
+        if !ledger.ahead_of(run).is_empty() {
+            *wait = Wait { overlapped_at: Some(now), was_blocked: true, free_since: None };
+            return None;
+        }
+        if ledger.unmet_need(run, now).is_some() {
+            return self.blocked(run, wait, Reason::Needs);
+        }
+        self.places.read(ledger, locks);
+        // Most runs of a long line end here, before their job is parsed.
+        if self.places.is_full(locks) && !self.places.may_reserve(locks) {
+            return self.blocked(run, wait, Reason::Lock);
+        }
+        let spec = self.specs.entry(run.job).or_insert_with(|| Some(Rc::new(ledger.job(run.job)?.spec))).clone()?;
+        let fits = |health: &Health| health.level >= FLOWS && bound.is_none_or(|worker| *worker == health.session.worker);
+        let takers: Vec<&Health> = self.fleet.takers(&spec, fits).collect();
+        let has_room = |health: &Health| self.places.have_room(locks, &health.session.worker);
+        if self.places.is_full(locks) || !takers.is_empty() && !takers.iter().any(|health| has_room(health)) {
+            if self.places.may_reserve(locks) && !mutation::is(Mutation::NoReservation) {
+                takers.iter().for_each(|health| self.places.reserve(locks, &health.session.worker));
+            }
+            return self.blocked(run, wait, Reason::Lock);
+        }
+        let slots = takers.iter().fold(0_u32, |slots, health| slots.saturating_add(health.session.slots));
+        let is_for_all = ledger.fan_out_of(run).is_some_and(|fan_out| fan_out.shards.is_none());
+        let can_start = if is_for_all { !ledger.workers_for(&spec).is_empty() } else { slots > 0 };
+        let free_since = *wait.free_since.get_or_insert(if wait.was_blocked { now } else { self.free_at_last(run, &spec) });
+        let waited_ms = now.since(free_since.max(run.start_at));
+        if (can_start || !self.is_new) && self.is_too_late(run, &spec, waited_ms, can_start, is_for_all) {
+            let s = waited_ms / 1000;
+            let (reason, cause) = match bound {
+                _ if can_start => (Reason::Missed, format!("it could not start for {s} s")),
+                Some(worker) => (Reason::NoWorker, format!("the worker {worker} was away, or could not take this job, for {s} s")),
+                None => self.fleet.why_nobody_from(FLOWS, &spec, waited_ms, None),
+            };
+            return Some(Verdict::Skip(reason, cause));
+        }
+        if ledger.fan_out_of(run).is_some() {
+            if ledger.fan_outs_of(run.job).count() > spec.queue_max as usize {
+                return Some(Verdict::Skip(
+                    Reason::QueueFull,
+                    "too many earlier runs of the job still had open parts (`queue_max`)".into(),
+                ));
+            }
+            return can_start.then_some(Verdict::Spread(slots.saturating_mul(SHARDS_PER_SLOT).max(OPEN_SHARDS_MIN)));
+        }
+        let session = self.fleet.choose_among(&spec, |health| fits(health) && self.places.have_room(locks, &health.session.worker))?;
+        self.places.take(locks, &ledger.session(session)?.worker);
+        Some(Verdict::Admit(session))
+    }
+
+    /// The latest time at which the wait of a run can have ended, if this leader has not seen it wait.
+    fn free_at_last(&self, run: &OpenRun, spec: &JobSpec) -> UnixMs {
+        let waits = self.ledger.ties(run.job).is_some_and(|ties| ties.waits());
+        match () {
+            () if run.epoch > 0 => run.start_at, // A worker has given it back.
+            () if self.ledger.is_released(run.id) => self.now,
+            () if waits => self.now.min(run.start_at.plus_secs(spec.wait_max_s.into())),
+            () => run.start_at,
+        }
+    }
+
+    /// Whether a run has waited too long for a worker.
+    fn is_too_late(&mut self, run: &OpenRun, spec: &JobSpec, waited_ms: i64, can_start: bool, is_for_all: bool) -> bool {
+        if run.trigger == Trigger::Manual {
+            return waited_ms > MANUAL_WAIT_MS || !can_start && self.is_one_too_many(run, spec.queue_max);
+        }
+        let (ledger, now) = (self.ledger, self.now);
+        let is_newer =
+            |other: &OpenRun| other.trigger == Trigger::Schedule && other.scheduled_at > run.scheduled_at && other.start_at <= now;
+        let is_fire = matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp);
+        let is_overtaken = || is_fire && spec.catch_up == CatchUp::Last && ledger.open_runs_of(run.job).any(|other| is_newer(other));
+        waited_ms > i64::from(spec.start_deadline_s) * 1000
+            && (has_deadline(ledger, run, spec)
+                || waited_ms > i64::from(spec.catch_up_window_s) * 1000
+                || is_overtaken()
+                || !can_start && (is_for_all || self.is_one_too_many(run, spec.queue_max)))
+    }
+
+    /// Lets a run wait for a lock or another job, within its limits.
+    fn blocked(&mut self, run: &OpenRun, wait: &mut Wait, reason: Reason) -> Option<Verdict> {
+        (wait.was_blocked, wait.free_since) = (true, None);
+        let (ledger, now) = (self.ledger, self.now);
+        let ties = ledger.ties(run.job)?;
+        let since = ledger.waits_since(run).max(wait.overlapped_at.unwrap_or(UnixMs::MIN));
+        if now.since(since) >= i64::from(ties.wait_max_s) * 1000 {
+            return Some(Verdict::Skip(reason, format!("it waited {} s for {}", ties.wait_max_s, awaited(ledger, run, now))));
+        }
+        let cause = || format!("`queue_max` runs of the job were already waiting for {}", awaited(ledger, run, now));
+        self.is_one_too_many(run, ties.queue_max).then(|| Verdict::Skip(Reason::QueueFull, cause()))
+    }
+
+    /// Counts a waiting run. Parts don't count, because their group limits them.
+    fn is_one_too_many(&mut self, run: &OpenRun, queue_max: u32) -> bool {
+        !self.ledger.is_part(run.id) && *self.waiting.entry(run.job).and_modify(|count| *count += 1).or_insert(1) > queue_max
+    }
+}

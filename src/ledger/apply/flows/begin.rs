@@ -1,0 +1,116 @@
+//! Opens groups: a flow when its root is launched (PROTOCOL I2), and a fan-out when the leader spreads a run (I3).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::ledger::apply::turn::Turn;
+use crate::ledger::command::Effect;
+use crate::ledger::groups::{Group, GroupId, Member, Seat, derived_id};
+use crate::ledger::state::{Ledger, OpenRun};
+use crate::level::FLOWS;
+use crate::model::rights::invitation;
+use crate::model::worker::selects;
+use crate::model::{JobId, JobSpec, Membership, RunId, SessionId, StepEdge, UnixMs, WorkerId, limits};
+use crate::testing::mutation::{self, Mutation};
+
+use super::graph::reached;
+
+impl Ledger {
+    /// Opens the first attempt of a fire, or of a manual run that has waited, with its flow.
+    pub(in crate::ledger) fn launch(&mut self, turn: &mut Turn, at: UnixMs, mut run: OpenRun, session: Option<SessionId>) {
+        if self.is_gated_job(run.job) {
+            run.start_at = run.start_at.max(at); // The wait begins now.
+        }
+        if !run.is_by_hand || self.flows.wanted.remove(&run.id).is_some() {
+            self.open_later_steps(&run);
+        }
+        self.open(turn, run, session);
+    }
+
+    pub(super) fn start_flow(&mut self, id: RunId) {
+        if self.waiting_runs.contains_key(&id) {
+            self.flows.wanted.insert(id);
+        } else if let Some(run) = self.open.get(&id).filter(|_| self.membership(id).is_none()).cloned() {
+            self.open_later_steps(&run);
+        }
+    }
+
+    fn open_later_steps(&mut self, root: &OpenRun) {
+        if self.children_of(root.job).next().is_some() && self.level() >= FLOWS {
+            self.open_flow(root, &reached([root.job], |job| self.children_of(job)));
+        }
+    }
+
+    fn open_flow(&mut self, root: &OpenRun, jobs: &BTreeSet<JobId>) {
+        // A manual flow can begin in the middle. It then ignores the edges from other branches.
+        let is_whole = self.ties(root.job).is_none_or(|ties| ties.after.is_empty());
+        let member = |(job, after): (JobId, Vec<StepEdge>)| {
+            let is_root = job == root.job;
+            let mut parents = self.ties(job).filter(|_| !is_root).into_iter().flat_map(|ties| &ties.after).map(|(link, _)| link);
+            let missing_parent = parents.find(|link| !jobs.contains(&link.id) && (is_whole || !self.has_job(link.id)));
+            let missing_parent = missing_parent.map(|link| link.name.clone());
+            Arc::new(Member { after, missing_parent, run: is_root.then_some(root.id), ..self.pending(job) })
+        };
+        let members: Vec<Arc<Member>> = self.in_order(jobs).into_iter().map(member).collect();
+        let id = derived_id(root.scheduled_at, root.id, "flow");
+        let (steps, released_at) = (members.len() as u32, root.start_at);
+        let membership =
+            Membership { id, step: 0, steps, after: Vec::new(), part: None, parts: None, worker: None, resumes: 0, released_at };
+        self.flows.seats.insert(root.id, Arc::new(Seat { membership, ticket: 0, attempts_before: 0 }));
+        self.flows.begin(GroupId::of_flow(id), Group::new(root.scheduled_at, members));
+    }
+
+    fn pending(&self, job: JobId) -> Member {
+        let (name, revision) = self.jobs.get(&job).map_or(("", 0), |job| (job.head().name, job.head().revision));
+        Member { job, name: name.into(), revision, ..Member::default() }
+    }
+
+    /// The workers that get a part with `each_worker`, by name. Silent and drained ones count, so that they are on record.
+    pub fn workers_for(&self, job: &JobSpec) -> Vec<WorkerId> {
+        let newest: BTreeMap<_, _> = self.sessions.values().map(|session| (&session.worker, session)).collect();
+        let is_allowed =
+            |worker| self.invited_worker(worker).is_none_or(|it| it.key.is_some() && invitation::allow(&it.limits.folders, &job.name));
+        let able = newest.into_values().filter(|session| session.slots > 0 && is_allowed(&session.worker));
+        let matching = able.filter(|session| selects(&job.worker_selector, &session.worker, &self.labelled(session).labels));
+        matching.map(|session| session.worker.clone()).collect()
+    }
+
+    /// Turns a run into a group of parts. `room` is the number of shards that keeps the workers busy.
+    pub(super) fn spread(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, room: u32) {
+        let Some(run) = self.at_gate(id, at) else { return };
+        let (Some(fan_out), Some(job)) = (self.fan_out_of(&run), self.job(run.job)) else { return };
+        let earlier = self.membership(id).and_then(|place| self.parts_of(place.id, place.step));
+        let part = self.pending(run.job);
+        let again = |old: &Arc<Member>| match old.has_succeeded() && !mutation::is(Mutation::ResumesEverything) {
+            true => old.clone(),
+            false => Arc::new(Member { run: None, end: None, ..Member::clone(old) }),
+        };
+        let members: Vec<Arc<Member>> = match (earlier, fan_out.shards) {
+            (Some(earlier), _) => earlier.members.iter().map(again).collect(),
+            (None, Some(shards)) => vec![Arc::new(part); shards.min(limits::SHARDS_MAX) as usize],
+            (None, None) => {
+                self.workers_for(&job.spec).into_iter().map(|it| Arc::new(Member { worker: Some(it), ..part.clone() })).collect()
+            }
+        };
+        if members.is_empty() || !self.hand_values(turn, at, &run) {
+            return;
+        }
+        if self.membership(id).is_none() {
+            self.open_flow(&run, &BTreeSet::from([run.job]));
+        }
+        let Some(Seat { membership, .. }) = self.flows.seats.get_mut(&id).map(Arc::make_mut) else { return };
+        membership.parts = Some(members.len() as u32);
+        let group_id = GroupId::of_parts(membership.id, membership.step);
+        let group = Group {
+            window: fan_out.parallel_max.into_iter().chain(fan_out.shards.map(|_| room)).min(),
+            failures_max: fan_out.failures_max,
+            parameters: self.parameters.get(&id).cloned(),
+            resumes: membership.resumes,
+            ..Group::new(run.scheduled_at, members)
+        };
+        self.flows.begin(group_id, group);
+        self.change_run(turn, id, |run| run.start_at = run.start_at.max(at));
+        turn.touch(Effect::Waiting(run.job));
+        turn.unsettle(group_id, at);
+    }
+}

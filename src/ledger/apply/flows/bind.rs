@@ -1,0 +1,98 @@
+//! Binds the names in `after` and `needs` to ids when a job is written, and checks the flow that results (PROTOCOL I2).
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use crate::ledger::apply::turn::Turn;
+use crate::ledger::command::{Unfit, Write};
+use crate::ledger::packed::{Definition, Head};
+use crate::ledger::state::Ledger;
+use crate::level::FLOWS;
+use crate::model::{FanOut, JobId, limits};
+use crate::testing::mutation::{self, Mutation};
+
+use super::graph::reached;
+
+impl Ledger {
+    /// The definition with its links. Names that the job has already are never refused, so that a pause always works (PROTOCOL B5).
+    pub(in crate::ledger) fn bind<'a>(&self, id: JobId, definition: &'a Definition) -> Result<Cow<'a, Definition>, Unfit> {
+        // A dependant would have this name twice: for this job, and for a deleted one.
+        let has_name = |child: &JobId| self.deleted_links(*child).iter().any(|name| **name == *definition.name);
+        if let Some(child) = self.dependants_of(id).find(has_name) {
+            return Err(Unfit::NameOfDeleted(child));
+        }
+        let spec = (definition.text.level() >= FLOWS).then(|| definition.text.read().ok()).flatten();
+        let old = self.ties(id);
+        let Some(spec) = spec else {
+            if old.is_some_and(|old| !old.after.is_empty()) {
+                self.check_flow(id, &[], None)?;
+            }
+            return Ok(Cow::Borrowed(definition));
+        };
+        let is_switched = self.jobs.get(&id).is_some_and(|job| job.head().is_enabled != definition.is_enabled);
+        let known: BTreeMap<&str, JobId> = old.iter().flat_map(|old| old.links()).map(|link| (&*link.name, link.id)).collect();
+        let after = spec.after.iter().zip(0..).map(|(edge, place)| (&edge.job, Unfit::NoSuchParent(place)));
+        let needs = spec.needs.iter().zip(0..).map(|(need, place)| (&need.job, Unfit::NoSuchNeed(place)));
+        let mut links = BTreeMap::new();
+        for (name, unknown) in after.chain(needs) {
+            let (known, named) = (known.get(&**name).copied(), self.job_named(name).map(|job| job.head().id));
+            let other = if is_switched { known.or(named) } else { named.or(known) }.ok_or(unknown)?;
+            if other == id {
+                return Err(Unfit::Cycle(id));
+            }
+            links.insert(name.clone(), other);
+        }
+        if let Some(place) =
+            spec.locks.iter().position(|lock| self.lock(lock).is_none() && !old.is_some_and(|old| old.locks.contains(lock)))
+        {
+            return Err(Unfit::NoSuchLock(place as u32));
+        }
+        let parents: Vec<JobId> = spec.after.iter().map(|edge| links[&edge.job]).collect();
+        if old.is_none_or(|old| old.fan_out != spec.fan_out || !old.parents().eq(parents.iter().copied())) {
+            self.check_flow(id, &parents, spec.fan_out)?;
+        }
+        Ok(Cow::Owned(Definition { text: definition.text.with_links(&links), ..definition.clone() }))
+    }
+
+    /// Checks the flow that a job would belong to with these parents.
+    fn check_flow(&self, id: JobId, parents: &[JobId], fan_out: Option<FanOut>) -> Result<(), Unfit> {
+        if mutation::is(Mutation::GraphNotChecked) {
+            return Ok(());
+        }
+        let later = reached([id], |job| self.children_of(job));
+        if let Some(parent) = parents.iter().find(|parent| later.contains(parent)) {
+            return Err(Unfit::Cycle(*parent));
+        }
+        let neighbours = parents.iter().copied().filter(|parent| self.has_job(*parent)).chain(self.children_of(id));
+        let others = reached(neighbours, |job| self.children_of(job).chain(self.parents_of(job)).filter(|other| *other != id));
+        let shape = |job: &JobId| self.ties(*job).map_or((*job, 0, None), |ties| (*job, ties.after.len(), ties.fan_out));
+        let all: Vec<(JobId, usize, Option<FanOut>)> = others.iter().map(shape).chain([(id, parents.len(), fan_out)]).collect();
+        let mut roots = all.iter().filter(|(_, edges, _)| *edges == 0).map(|(job, ..)| *job);
+        let edges: usize = all.iter().map(|(_, edges, _)| edges).sum();
+        let shards: usize = all.iter().filter_map(|(.., fan_out)| Some((*fan_out)?.shards? as usize)).sum();
+        match (roots.next(), roots.next()) {
+            (Some(one), Some(other)) => Err(Unfit::TwoRoots(one, other)),
+            _ if others.len() > limits::STEPS_MAX => Err(Unfit::TooManySteps),
+            _ if edges > limits::EDGES_MAX => Err(Unfit::TooManyEdges),
+            _ if shards > limits::FLOW_SHARDS_MAX => Err(Unfit::TooManyShards),
+            _ => Ok(()),
+        }
+    }
+
+    /// Gives each dependant of a renamed job a revision with the new name.
+    pub(in crate::ledger) fn rename_links(&mut self, turn: &mut Turn, write: &Write, id: JobId, old: &str, new: &str) {
+        for child in self.dependants_of(id) {
+            let Some(job) = self.jobs.get(&child).cloned() else { continue };
+            let (mut spec, mut links) = (job.unpack().spec, job.text().links());
+            let names = spec.after.iter_mut().map(|edge| &mut edge.job).chain(spec.needs.iter_mut().map(|need| &mut need.job));
+            names.filter(|name| ***name == *old).for_each(|name| *name = new.into());
+            links.remove(old);
+            links.insert(new.into(), id);
+            let Ok(text) = job.text().replacing(&spec) else { continue };
+            let head = job.head();
+            let effective_from = self.decided_up_to(child).max(head.effective_from);
+            let head = Head { revision: head.revision + 1, updated_at: write.at.max(head.updated_at), effective_from, ..head };
+            self.enter(turn, &head, &text.with_links(&links), &write.author);
+        }
+    }
+}

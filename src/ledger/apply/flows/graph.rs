@@ -1,0 +1,136 @@
+//! Reads the edges between jobs, and keeps their index.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use imbl::OrdSet;
+
+use crate::ledger::packed::PackedJob;
+use crate::ledger::state::Ledger;
+use crate::ledger::ties::Ties;
+use crate::model::jobs::folder::{lies_in, split};
+use crate::model::{JobFlow, JobId, JobStep, StepEdge, UnixMs};
+
+impl Ledger {
+    pub fn ties(&self, job: JobId) -> Option<&Arc<Ties>> {
+        self.flows.ties.get(&job)
+    }
+
+    pub fn tied_jobs(&self) -> impl Iterator<Item = (JobId, &Arc<Ties>)> {
+        self.flows.ties.iter().map(|(job, ties)| (*job, ties))
+    }
+
+    /// The jobs that name this one in `after`.
+    pub fn children_of(&self, job: JobId) -> impl Iterator<Item = JobId> {
+        below(&self.flows.children, job)
+    }
+
+    /// The jobs that name this one in `after` or `needs`.
+    pub fn dependants_of(&self, job: JobId) -> impl Iterator<Item = JobId> + use<> {
+        self.children_of(job).chain(below(&self.flows.needers, job)).collect::<BTreeSet<_>>().into_iter()
+    }
+
+    /// Whether a job exists, and another one names it in `needs`.
+    pub fn is_needed(&self, job: JobId) -> bool {
+        below(&self.flows.needers, job).next().is_some() && self.has_job(job)
+    }
+
+    pub fn needed_jobs(&self) -> impl Iterator<Item = JobId> + use<> {
+        self.flows.needers.iter().map(|(job, _)| *job).filter(|job| self.has_job(*job)).collect::<BTreeSet<_>>().into_iter()
+    }
+
+    /// The names in `after` and `needs` whose jobs were deleted.
+    pub fn deleted_links(&self, job: JobId) -> Vec<String> {
+        let links = self.ties(job).into_iter().flat_map(|ties| ties.links());
+        links.filter(|link| !self.has_job(link.id)).map(|link| link.name.to_string()).collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// The descendants of a job.
+    pub fn later_steps(&self, job: JobId) -> Vec<JobId> {
+        reached([job], |job| self.children_of(job)).into_iter().filter(|step| *step != job).collect()
+    }
+
+    /// All jobs that edges in `after` connect with this one, including itself.
+    pub fn job_flow(&self, job: JobId, now: UnixMs) -> JobFlow {
+        let jobs = reached([job], |job| self.children_of(job).chain(self.parents_of(job)));
+        let step = |(id, after): (JobId, Vec<StepEdge>)| {
+            let parents = self.ties(id).into_iter().flat_map(|ties| &ties.after);
+            Some(JobStep {
+                job_id: Some(id),
+                job_name: Some(self.jobs.get(&id)?.head().name.to_owned()),
+                after,
+                deleted_parents: parents.filter(|(link, _)| !self.has_job(link.id)).map(|(link, _)| link.name.to_string()).collect(),
+                is_paused: self.is_paused(self.jobs.get(&id)?, now),
+                fan_out: self.ties(id).and_then(|ties| ties.fan_out),
+            })
+        };
+        JobFlow { steps: self.in_order(&jobs).into_iter().filter_map(step).collect() }
+    }
+
+    /// Names a job in a text that the readers of another job see. They may have no rights outside its folder.
+    pub fn name_for(&self, reader: JobId, name: &str) -> String {
+        let folder = self.jobs.get(&reader).map(|job| split(job.head().name).0);
+        let is_linked = self.ties(reader).is_some_and(|ties| ties.links().any(|link| *link.name == *name));
+        let is_seen = is_linked || folder.is_some_and(|folder| folder.is_empty() || lies_in(name, folder));
+        if is_seen { format!("`{name}`") } else { "a job of another folder".into() }
+    }
+
+    /// The parents that still exist.
+    pub fn parents_of(&self, job: JobId) -> impl Iterator<Item = JobId> {
+        self.ties(job).into_iter().flat_map(|ties| ties.parents()).filter(|parent| self.has_job(*parent))
+    }
+
+    /// Puts each job after its parents, and numbers the edges among them.
+    pub(super) fn in_order(&self, jobs: &BTreeSet<JobId>) -> Vec<(JobId, Vec<StepEdge>)> {
+        let parents = |job: JobId| self.parents_of(job).filter(|parent| jobs.contains(parent)).count();
+        let mut missing: BTreeMap<JobId, usize> = jobs.iter().map(|job| (*job, parents(*job))).collect();
+        let mut ready: BTreeSet<JobId> = missing.iter().filter(|(_, count)| **count == 0).map(|(job, _)| *job).collect();
+        let (mut numbers, mut steps) = (BTreeMap::new(), Vec::new());
+        while let Some(job) = ready.pop_first() {
+            let edges = self.ties(job).into_iter().flat_map(|ties| &ties.after);
+            let edges = edges.filter_map(|(link, on)| Some(StepEdge { step: *numbers.get(&link.id)?, on: *on })).collect();
+            numbers.insert(job, steps.len() as u32);
+            steps.push((job, edges));
+            for child in self.children_of(job) {
+                let Some(count) = missing.get_mut(&child).filter(|count| **count > 0) else { continue };
+                *count -= 1;
+                ready.extend((*count == 0).then_some(child));
+            }
+        }
+        steps
+    }
+
+    /// Updates the index after a job was written or deleted.
+    pub(in crate::ledger) fn index_ties(&mut self, id: JobId, job: Option<&PackedJob>) {
+        let old = self.flows.ties.remove(&id);
+        for link in old.iter().flat_map(|old| old.links()) {
+            self.flows.children.remove(&(link.id, id));
+            self.flows.needers.remove(&(link.id, id));
+        }
+        if let Some(ties) = job.and_then(Ties::of) {
+            self.flows.children.extend(ties.parents().map(|parent| (parent, id)));
+            self.flows.needers.extend(ties.needs.iter().map(|(link, _)| (link.id, id)));
+            self.flows.ties.insert(id, Arc::new(ties));
+        }
+        for other in old.iter().flat_map(|old| old.links()).map(|link| link.id).chain(job.is_none().then_some(id)) {
+            if !self.is_needed(other) {
+                self.flows.successes.remove(&other);
+            }
+        }
+    }
+}
+
+fn below(edges: &OrdSet<(JobId, JobId)>, job: JobId) -> impl Iterator<Item = JobId> {
+    edges.range((job, JobId(i64::MIN))..=(job, JobId(i64::MAX))).map(|(_, child)| *child)
+}
+
+/// These jobs, and all that `next` leads to.
+pub(super) fn reached<I: Iterator<Item = JobId>>(first: impl IntoIterator<Item = JobId>, next: impl Fn(JobId) -> I) -> BTreeSet<JobId> {
+    let (mut seen, mut rest) = (BTreeSet::new(), Vec::from_iter(first));
+    while let Some(job) = rest.pop() {
+        if seen.insert(job) {
+            rest.extend(next(job));
+        }
+    }
+    seen
+}

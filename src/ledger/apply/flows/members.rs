@@ -1,0 +1,115 @@
+//! Finds the group of a run, and tells the group about its attempts.
+
+use std::sync::Arc;
+
+use crate::ledger::apply::turn::Turn;
+use crate::ledger::groups::{End, Group, GroupId};
+use crate::ledger::state::{Ledger, OpenRun};
+use crate::model::{Membership, Outcome, Reason, RunId, RunState, Trigger, UnixMs};
+use crate::testing::mutation::{self, Mutation};
+
+impl Ledger {
+    /// The place of a run that is open or not recorded yet.
+    pub fn membership(&self, run: RunId) -> Option<&Membership> {
+        self.flows.seats.get(&run).map(|seat| &seat.membership)
+    }
+
+    pub fn is_part(&self, run: RunId) -> bool {
+        self.membership(run).is_some_and(|place| place.part.is_some())
+    }
+
+    /// Whether a run stands for a fan-out. It gets no worker, and ends with its parts.
+    pub fn is_spread(&self, run: RunId) -> bool {
+        self.membership(run).is_some_and(|place| place.part.is_none() && place.parts.is_some())
+    }
+
+    /// Whether a group has released this run, or the first of its attempts.
+    pub fn is_released(&self, run: RunId) -> bool {
+        self.ticket(run) > 0
+    }
+
+    pub(super) fn ticket(&self, run: RunId) -> u64 {
+        self.flows.seats.get(&run).map_or(0, |seat| seat.ticket)
+    }
+
+    /// The flow with this id, or with this run. Of recorded runs, it finds only the newest attempts, and reads all groups for that.
+    pub fn flow_of(&self, run: RunId) -> Option<RunId> {
+        let has_it = |group: &Group| group.members.iter().any(|member| member.last.is_some_and(|last| last.run == run));
+        let search = || self.flows.groups.iter().find(|(_, group)| has_it(group)).map(|(id, _)| id.flow);
+        self.membership(run).map(|place| place.id).or_else(|| self.group(run).map(|_| run)).or_else(search)
+    }
+
+    /// The steps of a flow that is open, or can be resumed.
+    pub fn group(&self, flow: RunId) -> Option<&Arc<Group>> {
+        self.flows.groups.get(&GroupId::of_flow(flow))
+    }
+
+    pub fn parts_of(&self, flow: RunId, step: u32) -> Option<&Arc<Group>> {
+        self.flows.groups.get(&GroupId::of_parts(flow, step))
+    }
+
+    pub fn open_flows(&self) -> impl Iterator<Item = (RunId, &Arc<Group>)> {
+        self.flows.open.iter().filter(|(_, id)| id.step.is_none()).filter_map(|(_, id)| Some((id.flow, self.group(id.flow)?)))
+    }
+
+    /// Notes the end of an attempt. It is the end of the member, unless `note_retry` follows.
+    pub(in crate::ledger) fn note_end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
+        let Outcome { state, reason, started_at, finished_at, .. } = *outcome;
+        self.free_locks(run);
+        self.flows.waited_since.remove(&run.id);
+        if state == RunState::Succeeded && self.is_needed(run.job) && !self.is_part(run.id) && !self.is_stray_part(run) {
+            self.note_success(turn, run.job, finished_at);
+        }
+        let Some(seat) = self.flows.seats.get(&run.id).cloned() else { return };
+        let (id, _) = seat.place();
+        if seat.ticket == 0 {
+            let given = self.parameters.get(&run.id).cloned();
+            self.flows.group_mut(id).into_iter().for_each(|group| group.parameters.clone_from(&given));
+            if state == RunState::Skipped && run.retry_of.is_none() {
+                if !self.is_spread(run.id) {
+                    self.flows.seats.remove(&run.id);
+                    return self.forget_flow(id.flow);
+                }
+                // Some of its parts may have run, so the flow stays on record.
+                self.stop_group(turn, finished_at, id, (RunState::Skipped, Reason::Upstream));
+            }
+        }
+        let Some(member) = self.flows.member_mut(seat.place()).filter(|member| member.open_run() == Some(run.id)) else { return };
+        let end = End { run: run.id, attempt: run.attempt, state, reason, started_at, finished_at };
+        // A retry that is skipped leaves the failure before it, unless that has turned out to be a success (PROTOCOL F3).
+        let stays_failed = run.trigger == Trigger::Retry && state == RunState::Skipped && reason != Some(Reason::Superseded);
+        member.end = member.last.replace(end).filter(|_| stays_failed).or(Some(end));
+        turn.unsettle(id, finished_at);
+    }
+
+    pub(in crate::ledger) fn note_retry(&mut self, previous: RunId, next: RunId) {
+        let Some(seat) = self.flows.seats.get(&previous).cloned() else { return };
+        if let Some(member) = self.flows.member_mut(seat.place()).filter(|_| !mutation::is(Mutation::ReleasesBeforeRetry)) {
+            (member.run, member.end) = (Some(next), None);
+        }
+        self.flows.seats.insert(next, seat);
+    }
+
+    pub(in crate::ledger) fn attempts_before(&self, run: RunId) -> u32 {
+        self.flows.seats.get(&run).map_or(0, |seat| seat.attempts_before)
+    }
+
+    /// Whether a run is a member of a group of a lost ledger (PROTOCOL C7). A retry would lack its values and its shard.
+    pub(in crate::ledger) fn is_stray(&self, run: &OpenRun) -> bool {
+        let is_step =
+            matches!(run.trigger, Trigger::After | Trigger::Resume) || !run.is_by_hand && run.ties().is_some_and(|it| !it.after.is_empty());
+        is_step && self.membership(run.id).is_none() || self.is_stray_part(run)
+    }
+
+    fn is_stray_part(&self, run: &OpenRun) -> bool {
+        self.membership(run.id).is_none() && (run.trigger == Trigger::FanOut || run.ties().is_some_and(|ties| ties.fan_out.is_some()))
+    }
+
+    /// Lets an open group start nothing more. A cancellation also stops the members that are running.
+    pub(in crate::ledger) fn stop_group(&mut self, turn: &mut Turn, at: UnixMs, id: GroupId, stop: (RunState, Reason)) {
+        if let Some(group) = self.flows.group_mut(id).filter(|group| group.ended_at.is_none()) {
+            group.stop = group.stop.filter(|old| old.0 == RunState::Cancelled || stop.0 != RunState::Cancelled).or(Some(stop));
+            turn.unsettle(id, at);
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Applies `overlap` to flows, steps and parts (PROTOCOL I4).
+
+use std::sync::Arc;
+
+use crate::ledger::apply::turn::Turn;
+use crate::ledger::groups::{Group, GroupId};
+use crate::ledger::state::{Ledger, OpenRun};
+use crate::model::{JobId, Overlap, Reason, RunId, RunState, UnixMs};
+use crate::testing::mutation::{self, Mutation};
+
+impl Ledger {
+    /// Whether a further launch of this job would overlap: a run or a flow of it is open.
+    pub fn has_open(&self, job: JobId) -> bool {
+        self.whole_runs_of(job).next().is_some() || self.flows_of(job).next().is_some()
+    }
+
+    /// Whether one of those has a run that nobody can end (PROTOCOL B8).
+    pub fn has_unreachable(&self, job: JobId) -> bool {
+        let members = self.flows_of(job).flat_map(|(flow, _)| self.flows.groups_of(flow)).flat_map(|(_, group)| &group.members);
+        members.filter_map(|member| self.open.get(&member.open_run()?)).chain(self.whole_runs_of(job)).any(|run| self.is_unreachable(run))
+    }
+
+    /// Asks those to end.
+    pub(in crate::ledger) fn replace_open(&mut self, turn: &mut Turn, at: UnixMs, job: JobId) {
+        for flow in self.flows_of(job).map(|(flow, _)| flow).collect::<Vec<_>>() {
+            self.stop_group(turn, at, GroupId::of_flow(flow), (RunState::Cancelled, Reason::Replaced));
+        }
+        for run in self.whole_runs_of(job).map(|run| run.id).collect::<Vec<_>>() {
+            self.cancel_run(turn, at, run, Reason::Replaced);
+        }
+    }
+
+    /// The open flows of a root that have further steps.
+    pub fn flows_of(&self, job: JobId) -> impl Iterator<Item = (RunId, &Arc<Group>)> {
+        let flows = self.flows.open_of(job).filter(|(id, group)| id.step.is_none() && group.members.len() > 1);
+        flows.filter(|_| !mutation::is(Mutation::OverlapOnlyOfRoot)).map(|(id, group)| (id.flow, group))
+    }
+
+    pub fn fan_outs_of(&self, job: JobId) -> impl Iterator<Item = &Arc<Group>> {
+        self.flows.open_of(job).filter(|(id, _)| id.step.is_some()).map(|(_, group)| group)
+    }
+
+    /// The open runs that a new run of the job must respect. If that fans out, its parts meet the other parts one by one.
+    fn whole_runs_of(&self, job: JobId) -> impl Iterator<Item = &Arc<OpenRun>> {
+        let fans_out = self.ties(job).is_some_and(|ties| ties.fan_out.is_some());
+        self.open_runs_of(job).filter(move |run| !fans_out || self.membership(run.id).is_none_or(|place| place.parts.is_none()))
+    }
+
+    /// The runs that must end before a released member starts.
+    pub fn ahead_of(&self, run: &OpenRun) -> Vec<&Arc<OpenRun>> {
+        let is_strict = || self.jobs.get(&run.job).is_some_and(|job| job.head().overlap != Overlap::Allow);
+        let seat = self.flows.seats.get(&run.id).filter(|seat| seat.ticket > 0 && is_strict() && !mutation::is(Mutation::MembersOverlap));
+        let Some(seat) = seat else { return Vec::new() };
+        let is_ahead = |other: &&Arc<OpenRun>| other.id != run.id && (other.assigned.is_some() || self.ticket(other.id) < seat.ticket);
+        let Some(shard) = seat.membership.part else { return self.whole_runs_of(run.job).filter(is_ahead).collect() };
+        let twin = |group: &Arc<Group>| {
+            let worker = &seat.membership.worker;
+            let number =
+                if worker.is_some() { group.members.binary_search_by(|part| part.worker.cmp(worker)).ok()? } else { shard as usize };
+            self.open.get(&group.members.get(number)?.open_run()?)
+        };
+        self.fan_outs_of(run.job).filter_map(twin).filter(is_ahead).collect()
+    }
+
+    /// Decides about a member that was just released. Returns the reason if it is skipped. Otherwise it waits at the gate.
+    pub(super) fn meet_overlap(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) -> Option<Reason> {
+        let ahead: Vec<Arc<OpenRun>> = self.ahead_of(run).into_iter().cloned().collect();
+        let spec = ahead.first().and_then(|_| self.job(run.job))?.spec;
+        match spec.overlap {
+            Overlap::Allow => None,
+            Overlap::Skip => Some(Reason::Overlap),
+            Overlap::QueueOne => (ahead.len() > 1).then_some(Reason::QueueFull),
+            Overlap::QueueAll => (ahead.len() > spec.queue_max as usize).then_some(Reason::QueueFull),
+            Overlap::Replace if ahead.iter().any(|other| self.is_unreachable(other)) => Some(Reason::Overlap),
+            Overlap::Replace if ahead.iter().any(|other| other.scheduled_at > run.scheduled_at) => Some(Reason::Superseded),
+            Overlap::Replace => {
+                ahead.iter().for_each(|other| drop(self.cancel_run(turn, at, other.id, Reason::Replaced)));
+                None
+            }
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Keeps flows that did not succeed, and resumes them (PROTOCOL I9).
+
+use std::sync::Arc;
+
+use crate::ledger::apply::turn::Turn;
+use crate::ledger::command::{Reply, Request, Unfit};
+use crate::ledger::groups::{Group, GroupId};
+use crate::ledger::state::{Ledger, RequestResult};
+use crate::model::{JobId, Reason, RunId, UnixMs, limits};
+use crate::testing::mutation::{self, Mutation};
+
+impl Ledger {
+    pub(super) fn resume_flow(&mut self, turn: &mut Turn, at: UnixMs, request: &Request, flow: RunId, from: Option<JobId>) -> Reply {
+        if let Some(result) = self.result_of(request) {
+            return result.reply();
+        }
+        let result = self.reopen(turn, at, flow, from).map_or_else(RequestResult::Unfit, |()| RequestResult::Resumed);
+        self.remember(request, result);
+        result.reply()
+    }
+
+    fn reopen(&mut self, turn: &mut Turn, at: UnixMs, flow: RunId, from: Option<JobId>) -> Result<(), Unfit> {
+        let mut group = Group::clone(self.group(flow).ok_or(Unfit::NotKept)?);
+        let ended_at = group.ended_at.ok_or(Unfit::StillOpen)?;
+        if at.since(ended_at) > limits::FLOW_KEPT_MS {
+            return Err(Unfit::NotKept);
+        }
+        if from.is_some_and(|from| group.members.iter().all(|member| member.job != from)) {
+            return Err(Unfit::NoSuchStep);
+        }
+        if self.jobs.get(&group.job()).is_some_and(|root| self.is_blocked(group.job(), root.head().overlap)) {
+            return Err(Unfit::Overlaps);
+        }
+        self.stop_keeping(ended_at, flow);
+        let (mut anew, mut again): (Vec<bool>, Vec<bool>) = (Vec::new(), Vec::new());
+        for (member, step) in group.members.iter_mut().zip(0..) {
+            let follows = |marks: &[bool]| member.after.iter().any(|edge| marks.get(edge.step as usize) == Some(&true));
+            let is_anew = Some(member.job) == from || follows(&anew) || mutation::is(Mutation::ResumesEverything);
+            let is_upstream = member.end.is_some_and(|end| end.reason == Some(Reason::Upstream));
+            let is_again = is_anew || if is_upstream { follows(&again) } else { !member.has_succeeded() };
+            anew.push(is_anew);
+            again.push(is_again);
+            let member = Arc::make_mut(member);
+            if is_again {
+                (member.run, member.end) = (None, None);
+            }
+            if is_anew {
+                member.values.clear();
+                self.flows.groups.remove(&GroupId::of_parts(flow, step));
+            }
+        }
+        self.flows.begin(GroupId::of_flow(flow), Group { stop: None, ended_at: None, resumes: group.resumes.saturating_add(1), ..group });
+        turn.unsettle(GroupId::of_flow(flow), at);
+        Ok(())
+    }
+
+    pub(super) fn keep_flow(&mut self, ended_at: UnixMs, flow: RunId) {
+        self.flows.kept.insert((ended_at, flow));
+        self.flows.kept_bytes += self.bytes_of(flow);
+    }
+
+    fn stop_keeping(&mut self, ended_at: UnixMs, flow: RunId) {
+        self.flows.kept.remove(&(ended_at, flow));
+        self.flows.kept_bytes = self.flows.kept_bytes.saturating_sub(self.bytes_of(flow));
+    }
+
+    fn bytes_of(&self, flow: RunId) -> u64 {
+        self.flows.groups_of(flow).map(|(_, group)| group.bytes()).sum()
+    }
+
+    /// Forgets the oldest flows beyond the limits. The watermark tells their age, because only good clocks move it.
+    pub(in crate::ledger) fn expire_flows(&mut self) {
+        while let Some((ended_at, flow)) = self.flows.kept.get_min().copied()
+            && (self.watermark.since(ended_at) > limits::FLOW_KEPT_MS || self.flows.kept_bytes > limits::KEPT_FLOWS_BYTES_MAX)
+        {
+            self.stop_keeping(ended_at, flow);
+            self.forget_flow(flow);
+        }
+    }
+
+    pub(super) fn forget_flow(&mut self, flow: RunId) {
+        for (job, id) in self.flows.groups_of(flow).map(|(id, group)| (group.job(), *id)).collect::<Vec<_>>() {
+            self.flows.groups.remove(&id);
+            self.flows.open.remove(&(job, id));
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Hands the values of commands to later steps (PROTOCOL I5).
+
+use std::sync::Arc;
+
+use crate::ledger::apply::turn::Turn;
+use crate::ledger::groups::{Group, GroupId, Member};
+use crate::ledger::state::{Ledger, OpenRun};
+use crate::model::flows::member::{FLOW_ID_VARIABLE, SHARD_VARIABLE, SHARDS_VARIABLE};
+use crate::model::{Outcome, RunId, RunState, UnixMs, Values, limits};
+use crate::testing::mutation::{self, Mutation};
+
+impl Ledger {
+    /// The parameters of a run as its worker gets them: with the variables of a member.
+    pub fn variables(&self, run: RunId) -> Option<Values> {
+        let given = self.parameters(run).map(|given| Values::clone(given));
+        let Some(place) = self.membership(run) else { return given };
+        let mut variables = given.unwrap_or_default();
+        variables.insert(FLOW_ID_VARIABLE.into(), place.id.to_string());
+        if let (Some(part), Some(parts)) = (place.part, place.parts) {
+            variables.extend([(SHARD_VARIABLE.into(), part.to_string()), (SHARDS_VARIABLE.into(), parts.to_string())]);
+        }
+        Some(variables)
+    }
+
+    /// Keeps the values of a successful attempt with its step. Those of parts are merged.
+    pub(in crate::ledger) fn take_values(&mut self, run: RunId, values: Values, outcome: &mut Outcome) -> Option<()> {
+        let place = self.membership(run).filter(|place| place.steps > 1 && outcome.state == RunState::Succeeded)?;
+        let step = self.flows.member_mut((GroupId::of_flow(place.id), place.step as usize))?;
+        let added = values.iter().filter(|(name, _)| !step.values.contains_key(*name)).map(|(name, value)| name.len() + value.len());
+        if step.values_bytes() + added.sum::<usize>() > limits::FAN_OUT_VALUES_BYTES_MAX {
+            outcome.state = RunState::Failed;
+            outcome.error = Some(format!("the values of all parts have more than {} KiB", limits::FAN_OUT_VALUES_BYTES_MAX / 1024));
+            return None;
+        }
+        for (name, value) in values {
+            step.values.entry(name).and_modify(|known| drop(known.take_if(|known| *known != value))).or_insert(Some(value));
+        }
+        Some(())
+    }
+
+    /// Fills the parameters that the current revision of a step declares. If ancestors disagree, fails the run and returns false.
+    pub(super) fn hand_values(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) -> bool {
+        match self.values_for(run) {
+            None => {}
+            Some(Ok(values)) if values.is_empty() => drop(self.parameters.remove(&run.id)),
+            Some(Ok(values)) => drop(self.parameters.insert(run.id, Arc::new(values))),
+            Some(Err(cause)) => {
+                self.end(turn, run, &Outcome { error: Some(cause), ..Outcome::unstarted(RunState::Failed, None, at) });
+                self.tell_end(run.id);
+                return false;
+            }
+        }
+        true
+    }
+
+    /// None for a run without ancestors.
+    fn values_for(&self, run: &OpenRun) -> Option<Result<Values, String>> {
+        let place = self.membership(run.id).filter(|place| place.step > 0)?;
+        let (flow, mut declared) = (self.group(place.id)?, self.jobs.get(&run.job)?.parameters());
+        if mutation::is(Mutation::PassesAllValues) {
+            declared.extend(flow.members.iter().flat_map(|member| member.values.keys()).map(|name| (name.clone(), None)));
+        }
+        if place.part.is_some() {
+            let of_whole = self.parameters(run.id).into_iter().flat_map(|given| Values::clone(given));
+            return Some(Ok(of_whole.filter(|(name, _)| declared.contains_key(name)).collect()));
+        }
+        let value = |name: String| {
+            let writers = nearest_writers(flow, place.step as usize, &name);
+            let (first, named) = (writers.first()?, |member: &Member| self.name_for(run.job, &member.name));
+            let split = writers.iter().find(|writer| writer.values[&name].is_none());
+            Some(match (split, writers.iter().find(|other| other.values[&name] != first.values[&name])) {
+                (Some(split), _) => Err(format!("the parts of {} wrote different values for `{name}`", named(split))),
+                (_, Some(other)) => Err(format!("{} and {} wrote different values for `{name}`", named(other), named(first))),
+                _ => Ok((name.clone(), first.values[&name].clone()?)),
+            })
+        };
+        Some(declared.into_keys().filter_map(value).collect())
+    }
+}
+
+/// The ancestors of a step that wrote this name, except those that are ancestors of another such one.
+fn nearest_writers<'a>(flow: &'a Group, step: usize, name: &str) -> Vec<&'a Member> {
+    #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+    enum Kin {
+        Unrelated,
+        Ancestor,
+        Overruled,
+    }
+    let mut kin = vec![Kin::Unrelated; flow.members.len()];
+    let mut writers = Vec::new();
+    for (number, member) in flow.members.iter().enumerate().rev() {
+        let is_writer = kin[number] == Kin::Ancestor && member.has_succeeded() && member.values.contains_key(name);
+        writers.extend(is_writer.then_some(&**member));
+        let of_parents = match () {
+            () if number == step => Kin::Ancestor,
+            () if is_writer => Kin::Overruled,
+            () => kin[number],
+        };
+        for edge in &member.after {
+            kin.get_mut(edge.step as usize).into_iter().for_each(|parent| *parent = of_parents.max(*parent));
+        }
+    }
+    writers
+}

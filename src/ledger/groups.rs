@@ -1,0 +1,201 @@
+//! Groups: lists of members that are released by a rule, and have one result (PROTOCOL I). A flow releases its steps by their edges, and a
+//! fan-out its parts by a window. Nothing is counted: the next release follows from the states of the members.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use crate::model::{JobId, Membership, Reason, Revision, RunId, RunState, StepEdge, UnixMs, Values, WorkerId};
+
+use super::ties::Ties;
+
+/// The approximate size of a member in memory, without its texts and edges.
+const MEMBER_BYTES: usize = 250;
+
+/// The part of the ledger for flows and locks. A format of level 5, except for the indexes, which are built anew from a snapshot.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(super) struct FlowState {
+    /// The groups of flows that are open, or can be resumed.
+    pub groups: OrdMap<GroupId, Arc<Group>>,
+    /// The places of runs, until they are recorded.
+    pub seats: OrdMap<RunId, Arc<Seat>>,
+    pub last_ticket: u64,
+    /// Manual runs that open a flow when `overlap` lets them go.
+    pub wanted: OrdSet<RunId>,
+    /// The start of the wait of admitted runs. So a run that its worker gives back keeps its place in line.
+    pub waited_since: OrdMap<RunId, UnixMs>,
+    /// The last success of each job that another one needs.
+    pub successes: OrdMap<JobId, UnixMs>,
+
+    #[serde(skip)]
+    pub ties: OrdMap<JobId, Arc<Ties>>,
+    /// Parent and child, by `after`.
+    #[serde(skip)]
+    pub children: OrdSet<(JobId, JobId)>,
+    /// The same by `needs`.
+    #[serde(skip)]
+    pub needers: OrdSet<(JobId, JobId)>,
+    /// Assigned runs, by the locks of their revisions.
+    #[serde(skip)]
+    pub holders: OrdSet<(Box<str>, RunId)>,
+    /// Open groups, by the job of their first member.
+    #[serde(skip)]
+    pub open: OrdSet<(JobId, GroupId)>,
+    /// Flows that can be resumed, by their end.
+    #[serde(skip)]
+    pub kept: OrdSet<(UnixMs, RunId)>,
+    #[serde(skip)]
+    pub kept_bytes: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub(super) struct GroupId {
+    pub flow: RunId,
+    /// The step that has fanned out. None for the flow itself.
+    pub step: Option<u32>,
+}
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Group {
+    pub scheduled_at: UnixMs,
+    /// Steps come after their parents. Parts are in the order of shards, or of the names of workers.
+    pub members: Vec<Arc<Member>>,
+    /// The maximum number of open members.
+    pub window: Option<u32>,
+    pub failures_max: Option<u32>,
+    /// The parameters of the root, or of all parts.
+    pub parameters: Option<Arc<Values>>,
+    /// Set when nothing more may start: the end of the members that have not started.
+    pub stop: Option<(RunState, Reason)>,
+    pub resumes: u32,
+    pub ended_at: Option<UnixMs>,
+}
+
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub struct Member {
+    pub job: JobId,
+    /// Name and revision when the group began, for the row of a job that is deleted meanwhile.
+    pub name: Arc<str>,
+    pub revision: Revision,
+    pub worker: Option<WorkerId>,
+    pub after: Vec<StepEdge>,
+    /// A parent that can't run, because it or one of its ancestors was deleted.
+    pub missing_parent: Option<Box<str>>,
+    /// The newest attempt. None while the member is pending.
+    pub run: Option<RunId>,
+    /// Set when the member has ended for good.
+    pub end: Option<End>,
+    /// The newest attempt that has ended, also from before a resume.
+    pub last: Option<End>,
+    /// None for a name on which the parts disagree.
+    pub values: BTreeMap<String, Option<String>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
+pub struct End {
+    pub run: RunId,
+    pub attempt: u32,
+    pub state: RunState,
+    pub reason: Option<Reason>,
+    pub started_at: Option<UnixMs>,
+    pub finished_at: UnixMs,
+}
+
+/// The place of a run in its group. Its retries share it.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub(super) struct Seat {
+    pub membership: Membership,
+    /// The order of release, for `overlap`. 0 for a root that was launched.
+    pub ticket: u64,
+    /// Attempts before the last resume don't count for `max_attempts`.
+    pub attempts_before: u32,
+}
+
+impl Seat {
+    /// The group, and the number of the member in it.
+    pub fn place(&self) -> (GroupId, usize) {
+        let Membership { id, step, part, .. } = self.membership;
+        (GroupId { flow: id, step: part.map(|_| step) }, part.unwrap_or(step) as usize)
+    }
+}
+
+impl GroupId {
+    pub const MIN: GroupId = GroupId::of_flow(RunId(Uuid::nil()));
+
+    pub const fn of_flow(flow: RunId) -> GroupId {
+        GroupId { flow, step: None }
+    }
+
+    pub fn of_parts(flow: RunId, step: u32) -> GroupId {
+        GroupId { flow, step: Some(step) }
+    }
+}
+
+impl Group {
+    pub(super) fn new(scheduled_at: UnixMs, members: Vec<Arc<Member>>) -> Group {
+        Group { scheduled_at, members, window: None, failures_max: None, parameters: None, stop: None, resumes: 0, ended_at: None }
+    }
+
+    /// The root of a flow, or the job of all parts.
+    pub fn job(&self) -> JobId {
+        self.members.first().map(|member| member.job).unwrap_or_default()
+    }
+
+    pub fn ends(&self) -> impl Iterator<Item = End> {
+        self.members.iter().filter_map(|member| member.end)
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        let of_member = |member: &Arc<Member>| MEMBER_BYTES + member.name.len() + size_of_val(&member.after[..]) + member.values_bytes();
+        let parameters = self.parameters.iter().flat_map(|given| given.iter()).map(|(name, value)| name.len() + value.len());
+        self.members.iter().map(of_member).chain(parameters).sum::<usize>() as u64
+    }
+}
+
+impl Member {
+    pub fn open_run(&self) -> Option<RunId> {
+        self.run.filter(|_| self.end.is_none())
+    }
+
+    pub fn has_succeeded(&self) -> bool {
+        self.end.is_some_and(|end| end.state == RunState::Succeeded)
+    }
+
+    pub(super) fn values_bytes(&self) -> usize {
+        self.values.iter().map(|(name, value)| name.len() + value.as_ref().map_or(0, String::len)).sum()
+    }
+}
+
+impl FlowState {
+    pub fn group_mut(&mut self, id: GroupId) -> Option<&mut Group> {
+        self.groups.get_mut(&id).map(Arc::make_mut)
+    }
+
+    pub fn member_mut(&mut self, (id, number): (GroupId, usize)) -> Option<&mut Member> {
+        self.group_mut(id)?.members.get_mut(number).map(Arc::make_mut)
+    }
+
+    /// The flow itself, and its fan-outs.
+    pub fn groups_of(&self, flow: RunId) -> impl Iterator<Item = (&GroupId, &Arc<Group>)> {
+        self.groups.range(GroupId::of_flow(flow)..=GroupId::of_parts(flow, u32::MAX))
+    }
+
+    /// The open flows of a root, and the open fan-outs of a job.
+    pub fn open_of(&self, job: JobId) -> impl Iterator<Item = (GroupId, &Arc<Group>)> {
+        let open = self.open.range((job, GroupId::MIN)..).take_while(move |(of, _)| *of == job);
+        open.filter_map(|(_, id)| Some((*id, self.groups.get(id)?)))
+    }
+
+    pub fn begin(&mut self, id: GroupId, group: Group) {
+        self.open.insert((group.job(), id));
+        self.groups.insert(id, Arc::new(group));
+    }
+}
+
+/// An id that every controller derives from another one.
+pub(super) fn derived_id(scheduled_at: UnixMs, from: RunId, name: &str) -> RunId {
+    RunId::at(scheduled_at, Uuid::new_v5(&from.0, name.as_bytes()).as_u128())
+}

@@ -1,0 +1,121 @@
+//! The types of the fields `after`, `needs` and `fan_out` of a job.
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+
+use crate::model::{RunState, form, limits};
+
+/// The end of a parent after which a step runs.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum On {
+    /// It has succeeded.
+    #[default]
+    Success,
+    /// It has failed, timed out, or was lost.
+    Failure,
+    /// It has ended in any way, or was skipped.
+    Done,
+}
+
+impl On {
+    pub const ALL: [On; 3] = [On::Success, On::Failure, On::Done];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            On::Success => "success",
+            On::Failure => "failure",
+            On::Done => "done",
+        }
+    }
+
+    /// Whether the edge holds for a parent that has ended like this.
+    pub fn holds(self, end: RunState) -> bool {
+        match self {
+            On::Success => end == RunState::Succeeded,
+            On::Failure => end.is_failure(),
+            On::Done => true,
+        }
+    }
+}
+
+/// A parent of a step. In JSON, an edge on success is only the name.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(from = "WrittenEdge", into = "WrittenEdge")]
+pub struct Edge {
+    pub job: Box<str>,
+    pub on: On,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum WrittenEdge {
+    Name(Box<str>),
+    Whole {
+        job: Box<str>,
+        #[serde(default)]
+        on: On,
+    },
+}
+
+impl From<WrittenEdge> for Edge {
+    fn from(written: WrittenEdge) -> Edge {
+        match written {
+            WrittenEdge::Name(job) => Edge { job, on: On::Success },
+            WrittenEdge::Whole { job, on } => Edge { job, on },
+        }
+    }
+}
+
+impl From<Edge> for WrittenEdge {
+    fn from(Edge { job, on }: Edge) -> WrittenEdge {
+        if on == On::Success { WrittenEdge::Name(job) } else { WrittenEdge::Whole { job, on } }
+    }
+}
+
+impl JsonSchema for Edge {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Edge".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        json_schema!({
+            "type": ["string", "object"],
+            "format": "name",
+            "maxLength": limits::NAME_CHARS_MAX,
+            "properties": {
+                "job": {"description": "The name of the parent.", "type": "string", "format": "name", "maxLength": limits::NAME_CHARS_MAX},
+                "on": form::schema_of::<On>(),
+            },
+            "required": ["job"],
+        })
+    }
+}
+
+/// A job that must have succeeded recently.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Need {
+    /// The name of the job.
+    #[schemars(length(max = limits::NAME_CHARS_MAX), extend("format" = "name"))]
+    pub job: Box<str>,
+    /// The maximum age of its last success, in seconds.
+    #[schemars(range(min = 1, max = limits::WITHIN_S_MAX))]
+    pub within_s: u32,
+}
+
+/// Splits each run into parts.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct FanOut {
+    /// Run one part on each worker that matches `worker_selector`.
+    pub each_worker: bool,
+    /// Run this many parts, on any workers.
+    #[schemars(range(min = 1, max = limits::SHARDS_MAX))]
+    pub shards: Option<u32>,
+    /// The maximum number of parts that run at once. null: no limit.
+    #[schemars(range(min = 1, max = limits::SHARDS_MAX))]
+    pub parallel_max: Option<u32>,
+    /// If more parts than this fail, the rest is skipped. null: no limit.
+    #[schemars(range(min = 0, max = limits::SHARDS_MAX))]
+    pub failures_max: Option<u32>,
+}

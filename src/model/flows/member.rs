@@ -1,0 +1,64 @@
+//! The place of a run in its flow, and the result of a flow.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::model::{Reason, RunId, RunState, UnixMs, WorkerId};
+
+use super::fields::On;
+
+/// Names and texts that a command hands to later steps.
+pub type Values = BTreeMap<String, String>;
+
+/// The variables of a member. The leader sends them to the worker as parameters.
+pub const FLOW_ID_VARIABLE: &str = "CHRONO_FLOW_FLOW_ID";
+pub const SHARD_VARIABLE: &str = "CHRONO_FLOW_SHARD";
+pub const SHARDS_VARIABLE: &str = "CHRONO_FLOW_SHARDS";
+
+/// The place of a run in a flow. A fan-out without edges is a flow of one step.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Membership {
+    /// The id of the flow.
+    pub id: RunId,
+    /// The number of the step. The root has 0, and each step has a higher number than its parents.
+    pub step: u32,
+    /// The number of steps in the flow, including the root.
+    pub steps: u32,
+    /// The parents of the step. Empty for a part.
+    pub after: Vec<StepEdge>,
+    /// The number of the part, from 0. null: the run is the step itself.
+    pub part: Option<u32>,
+    /// The number of parts of the step. null: it has not fanned out.
+    pub parts: Option<u32>,
+    /// With `each_worker`: the worker of this part.
+    pub worker: Option<WorkerId>,
+    /// The number of times that the flow was resumed before this run.
+    pub resumes: u32,
+    /// When the run's turn came.
+    pub released_at: UnixMs,
+}
+
+/// A parent of a step in a flow.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct StepEdge {
+    /// The number of the parent.
+    pub step: u32,
+    /// The end of the parent after which the step runs.
+    pub on: On,
+}
+
+/// The result of a flow whose steps have ended like this: `succeeded`, `failed` or `cancelled`.
+pub fn flow_result(ends: impl IntoIterator<Item = (RunState, Option<Reason>)>) -> RunState {
+    ends.into_iter().fold(RunState::Succeeded, |result, end| match end {
+        (RunState::Succeeded, _) | (RunState::Skipped, Some(Reason::Upstream)) => result,
+        (RunState::Cancelled, _) if result != RunState::Failed => RunState::Cancelled,
+        _ => RunState::Failed,
+    })
+}
+
+/// Whether this end of a part counts for `failures_max`, and fails its fan-out.
+pub fn is_failed_part(state: RunState, reason: Option<Reason>) -> bool {
+    state.is_failure() || state == RunState::Skipped && matches!(reason, Some(Reason::NoWorker | Reason::Missed | Reason::Lock))
+}

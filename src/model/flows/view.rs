@@ -1,0 +1,88 @@
+//! A whole flow, as users see it: the jobs that belong together, or one run of them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::model::{JobId, Reason, Run, RunId, RunState, UnixMs, WorkerId};
+
+use super::fields::FanOut;
+use super::member::StepEdge;
+
+/// The jobs that edges connect with a job.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct JobFlow {
+    /// The jobs, each after its parents. The position in this list is the number of the step.
+    pub steps: Vec<JobStep>,
+}
+
+/// A job in a flow.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct JobStep {
+    /// The job. null, like the name: the caller may not see it.
+    pub job_id: Option<JobId>,
+    /// The name of the job.
+    pub job_name: Option<String>,
+    /// The parents of the step.
+    pub after: Vec<StepEdge>,
+    /// The names of parents that were deleted.
+    pub deleted_parents: Vec<String>,
+    /// Whether the job or its folder is paused.
+    pub is_paused: bool,
+    /// The fan-out of the job.
+    pub fan_out: Option<FanOut>,
+}
+
+/// One run of a flow.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Flow {
+    /// The id of the flow.
+    pub id: RunId,
+    /// `running`, `succeeded`, `failed` or `cancelled`. `lost`: the history lacks some of its steps.
+    pub state: RunState,
+    /// When the root was due.
+    pub scheduled_at: UnixMs,
+    /// When the last step ended.
+    pub finished_at: Option<UnixMs>,
+    /// The number of times that the flow was resumed.
+    pub resumes: u32,
+    /// Whether the flow can be resumed.
+    pub is_resumable: bool,
+    /// The steps, each after its parents. The position in this list is the number of the step.
+    pub steps: Vec<Step>,
+    /// The numbers of the steps that have determined the duration, from the root on.
+    pub slowest_path: Vec<u32>,
+}
+
+/// A step in a run of a flow.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Step {
+    /// The job. null, like name and run: the caller may not see it, or the history lacks it.
+    pub job_id: Option<JobId>,
+    /// The name of the job.
+    pub job_name: Option<String>,
+    /// The parents of the step.
+    pub after: Vec<StepEdge>,
+    /// The state of the step. null: its turn has not come.
+    pub state: Option<RunState>,
+    /// The newest attempt.
+    pub run: Option<Run>,
+    /// The parts of a fan-out, by their numbers.
+    pub parts: Vec<Part>,
+}
+
+/// The newest attempt of a part of a fan-out.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Part {
+    /// The run. null, like the state: its turn has not come.
+    pub run_id: Option<RunId>,
+    /// The state of the run.
+    pub state: Option<RunState>,
+    /// The reason for the state.
+    pub reason: Option<Reason>,
+    /// The worker that has the part, or that it is meant for.
+    pub worker_id: Option<WorkerId>,
+    /// When the command started.
+    pub started_at: Option<UnixMs>,
+    /// When the run ended.
+    pub finished_at: Option<UnixMs>,
+}
