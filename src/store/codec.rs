@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use serde_json::{Map, Value};
 
 use super::{OutputRecord, Result, StoreError, StoredOutput};
-use crate::model::{AuditRecord, JobId, JobRecord, OutputPart, RunId, SpecText};
+use crate::model::{AuditRecord, JobId, JobRecord, Membership, OutputPart, RunId, SpecText};
 use crate::os::lock::Locked;
 
 /// The maximum size of an encoded page of output. Pages have about 1 MiB.
@@ -51,6 +51,14 @@ pub(super) fn encode_parameters(parameters: &BTreeMap<String, String>) -> Option
 /// None if the text can't be read.
 pub(super) fn decode_parameters(text: Option<String>) -> Option<BTreeMap<String, String>> {
     text.map_or(Some(BTreeMap::new()), |text| serde_json::from_str(&text).ok())
+}
+
+pub(super) fn encode_flow(flow: &Membership) -> String {
+    serde_json::to_string(flow).expect("it has only numbers and texts")
+}
+
+pub(super) fn decode_flow(text: Option<String>) -> serde_json::Result<Option<Box<Membership>>> {
+    text.map(|text| serde_json::from_str(&text)).transpose()
 }
 
 /// A figure of the usage of a run. One that does not fit its column can't be true, and must not keep the run out of the history.

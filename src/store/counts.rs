@@ -3,7 +3,21 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::RunRecord;
-use crate::model::{Fates, RunState, Scope};
+use super::codec::decode_flow;
+use crate::model::{Fates, Membership, RunState, Scope};
+
+/// A row that a newer one has replaced.
+pub(super) struct Replaced {
+    state: RunState,
+    /// A correction may come without it.
+    flow: Option<Box<Membership>>,
+}
+
+impl Replaced {
+    pub(super) fn new(state: RunState, flow: Option<String>) -> Replaced {
+        Replaced { state, flow: decode_flow(flow).unwrap_or_default() }
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Counts {
@@ -18,14 +32,15 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    /// Counts a written row. `before` is its previous state. None if the row is new.
-    pub(super) fn add(&mut self, record: &RunRecord, before: Option<RunState>) {
+    /// Counts a written row. Parts count nowhere, and only the root of a flow has a fate (PROTOCOL I1, I3).
+    pub(super) fn add(&mut self, record: &RunRecord, replaced: Option<&Replaced>) {
         let run = &record.run;
-        if before == Some(run.state) {
+        let (before, flow) = (replaced.map(|row| row.state), run.flow.as_ref().or_else(|| replaced?.flow.as_ref()));
+        if before == Some(run.state) || run.is_part() || flow.is_some_and(|flow| flow.part.is_some()) {
             return;
         }
         let is_retry = run.retry_of.is_some();
-        for (step, count) in &record.fires {
+        for (step, count) in record.fires.iter().filter(|_| flow.is_none_or(|flow| flow.step == 0)) {
             let count = i64::try_from(*count).unwrap_or(i64::MAX);
             for scope in Scope::of_job(run.job_id, &run.job_name) {
                 let fates = self.fates.entry((scope.key(), *step)).or_default();

@@ -11,6 +11,8 @@ use super::filter::{JobFilter, RunCursor, RunFilter};
 pub const AUDIT_OF_RUN_MAX: u32 = 10;
 /// How many audit records of a folder are read on each side of an instant.
 pub const AUDIT_OF_FOLDER_MAX: u32 = 100;
+/// How many runs of one flow are read.
+pub(super) const FLOW_RUNS_MAX: u32 = 250_000;
 
 #[async_trait]
 pub trait HistoryReader: Send + Sync + 'static {
@@ -28,7 +30,30 @@ pub trait HistoryReader: Send + Sync + 'static {
     async fn run(&self, id: RunId) -> Result<Option<Run>>;
     /// Matching runs after the cursor `after`, newest first, at most `limit`.
     async fn runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>>;
-    /// The latest run of each job that was launched (not `skipped`).
+    /// The runs of a flow whose root was due at `due`, in any order. With `step`, only those of this job, and no parts.
+    async fn runs_of_flow(&self, flow: RunId, due: UnixMs, step: Option<JobId>) -> Result<Vec<Run>> {
+        let filter = RunFilter { job: step, states: Vec::new(), since: Some(due), until: Some(due + 1) };
+        let mut runs = self.runs(&filter, None, FLOW_RUNS_MAX).await?;
+        runs.retain(|run| run.flow.as_ref().is_some_and(|own| own.id == flow) && !(step.is_some() && run.is_part()));
+        Ok(runs)
+    }
+    /// The latest run of a job in one of these states that is not a part. A part leads to its fan-out, so the others are not read.
+    async fn last_whole_run(&self, job: JobId, states: Vec<RunState>, until: Option<UnixMs>) -> Result<Option<Run>> {
+        let mut filter = RunFilter { job: Some(job), states, since: None, until };
+        loop {
+            let part = match self.runs(&filter, None, 1).await?.pop() {
+                Some(run) if run.is_part() => run,
+                found => return Ok(found),
+            };
+            filter.until = Some(part.scheduled_at);
+            let Some(flow) = part.flow else { continue };
+            let attempts = self.runs_of_flow(flow.id, part.scheduled_at, Some(job)).await?.into_iter();
+            if let Some(run) = attempts.filter(|run| filter.states.contains(&run.state)).max_by_key(RunCursor::of) {
+                return Ok(Some(run));
+            }
+        }
+    }
+    /// The latest run of each job that was launched (not `skipped`), and is not a part.
     async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>>;
     /// Like `last_runs`, for runs that were due before `until`.
     async fn last_runs_before(&self, jobs: &[JobId], until: UnixMs) -> Result<Vec<Run>>;
@@ -54,6 +79,15 @@ pub trait HistoryReader: Send + Sync + 'static {
     async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>>;
     /// The audit records about starting or cancelling this run, oldest first, at most `AUDIT_OF_RUN_MAX`.
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>>;
+}
+
+/// Replaces each part among the last runs of jobs.
+pub(super) async fn without_parts(store: &impl HistoryReader, last: Vec<Run>) -> Result<Vec<Run>> {
+    let (parts, mut whole): (Vec<Run>, Vec<Run>) = last.into_iter().partition(Run::is_part);
+    for part in parts {
+        whole.extend(store.last_whole_run(part.job_id, RunState::launched(), Some(part.scheduled_at + 1)).await?);
+    }
+    Ok(whole)
 }
 
 /// Jobs in the order of their ids.

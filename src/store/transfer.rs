@@ -39,7 +39,7 @@ pub const RUNS: Table = Table {
     name: "runs",
     columns: "id job_id job_name job_revision trigger retry_of scheduled_at attempt state reason worker_id started_at finished_at \
               exit_code signal error output_bytes output_truncated output_missing skipped_from skipped_count ledger ledger_index \
-              decided_at staged_at parameters cpu_ms memory_peak_bytes",
+              decided_at staged_at parameters cpu_ms memory_peak_bytes flow flow_id part",
 };
 pub const OUTPUT: Table = Table { name: "run_output", columns: "run_id offset parts" };
 

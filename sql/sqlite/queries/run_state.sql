@@ -1,1 +1,1 @@
-SELECT state FROM runs WHERE id = ?1;
+SELECT state, flow FROM runs WHERE id = ?1;

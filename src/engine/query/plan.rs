@@ -131,10 +131,11 @@ impl Load {
             (count, last) = (count + 1, minute);
         }
         let most = if job.spec.overlap == Overlap::Allow { most } else { most.min(1) };
+        let width = job.spec.fan_out.and_then(|fan_out| Some(fan_out.shards?.min(fan_out.parallel_max.unwrap_or(u32::MAX)))).unwrap_or(1);
         let mut now = 0;
         for (minute, change) in covered.iter().take(MINUTES).enumerate() {
             now += change;
-            self.at_once[minute] += now.clamp(0, most) as u32;
+            self.at_once[minute] = self.at_once[minute].saturating_add(now.clamp(0, most) as u32 * width);
         }
         if count == fires_max {
             // Estimates the rest of the day from its beginning.
@@ -142,7 +143,7 @@ impl Load {
             self.starts[last] += each.saturating_sub(in_last);
             for minute in last + 1..MINUTES {
                 self.starts[minute] += each;
-                self.at_once[minute] += most as u32;
+                self.at_once[minute] = self.at_once[minute].saturating_add(most as u32 * width);
             }
         }
     }

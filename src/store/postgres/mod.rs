@@ -252,12 +252,17 @@ impl HistoryReader for PostgresStore {
         with_session!(self, CALL_MS_MAX, |session| runs::list(&session, filter, after, limit))
     }
 
+    async fn runs_of_flow(&self, flow: RunId, due: UnixMs, step: Option<JobId>) -> Result<Vec<Run>> {
+        with_session!(self, CALL_MS_MAX, |session| runs::of_flow(&session, flow, due, step))
+    }
+
     async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>> {
         self.last_runs_before(jobs, UnixMs(i64::MAX)).await
     }
 
     async fn last_runs_before(&self, jobs: &[JobId], until: UnixMs) -> Result<Vec<Run>> {
-        with_session!(self, CALL_MS_MAX, |session| runs::last_of_each(&session, jobs, until))
+        let last = with_session!(self, CALL_MS_MAX, |session| runs::last_of_each(&session, jobs, until))?;
+super::reader::without_parts(self, last).await
     }
 
     async fn output(&self, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput> {

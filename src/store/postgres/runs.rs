@@ -8,8 +8,9 @@ use uuid::Uuid;
 
 use crate::model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 use crate::store::aside::Aside;
-use crate::store::codec::{decode_parameters, encode_figure, encode_page, encode_parameters};
-use crate::store::counts::Counts;
+use crate::store::codec::{decode_flow, encode_flow, decode_parameters, encode_figure, encode_page, encode_parameters};
+use crate::store::counts::{Counts, Replaced};
+use crate::store::reader::FLOW_RUNS_MAX;
 use crate::store::position::{signed, unsigned};
 use crate::store::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, RunRecord, Step, StoreError};
 
@@ -131,7 +132,7 @@ async fn attempt(session: &mut Session, step: Step, work: Work<'_>) -> Outcome<R
         if before.is_none() {
             *added.entry(row.day).or_default() += 1;
         }
-        counted.add(row.record, *before);
+        counted.add(row.record, before.as_ref());
     }
     if !added.is_empty() {
         let (days, counts): (Vec<i32>, Vec<i64>) = added.into_iter().unzip();
@@ -152,7 +153,7 @@ async fn attempt(session: &mut Session, step: Step, work: Work<'_>) -> Outcome<R
 }
 
 /// Writes rows with different ids. Returns the written ones, with the previous state of each row.
-async fn write_runs<'r, 'a>(client: &Client, ledger: i64, rows: &'r [RunRow<'a>]) -> Outcome<Vec<(&'r RunRow<'a>, Option<RunState>)>> {
+async fn write_runs<'r, 'a>(client: &Client, ledger: i64, rows: &'r [RunRow<'a>]) -> Outcome<Vec<(&'r RunRow<'a>, Option<Replaced>)>> {
     let columns = Columns::of(rows);
     let by_id: HashMap<Uuid, &RunRow<'a>> = rows.iter().map(|row| (row.run.id.0, row)).collect();
     let mut written = Vec::with_capacity(rows.len());
@@ -162,7 +163,8 @@ async fn write_runs<'r, 'a>(client: &Client, ledger: i64, rows: &'r [RunRow<'a>]
     }
     if written.len() < rows.len() {
         for row in query(client, sql!("run_update"), &columns.values(&ledger)).await? {
-            let before = RunState::from_name(row.try_get(1)?);
+            let flow = row.try_get(2)?;
+            let before = RunState::from_name(row.try_get(1)?).map(|state| Replaced::new(state, flow));
             written.extend(by_id.get(&row.try_get::<_, Uuid>(0)?).map(|row| (*row, before)));
         }
     }
@@ -201,6 +203,9 @@ struct Columns<'a> {
     parameters: Vec<Option<String>>,
     cpu_ms: Vec<Option<i64>>,
     memory_peak_bytes: Vec<Option<i64>>,
+    flow: Vec<Option<String>>,
+    flow_id: Vec<Option<Uuid>>,
+    part: Vec<Option<i64>>,
 }
 
 impl<'a> Columns<'a> {
@@ -244,9 +249,12 @@ impl<'a> Columns<'a> {
         self.parameters.push(encode_parameters(&run.parameters));
         self.cpu_ms.push(encode_figure(run.cpu_ms));
         self.memory_peak_bytes.push(encode_figure(run.memory_peak_bytes));
+        self.flow.push(run.flow.as_deref().map(encode_flow));
+        self.flow_id.push(run.flow.as_ref().map(|flow| flow.id.0));
+        self.part.push(run.flow.as_ref().and_then(|flow| flow.part).map(i64::from));
     }
 
-    fn values<'v>(&'v self, ledger: &'v i64) -> [&'v (dyn Value + Sync); 30] {
+    fn values<'v>(&'v self, ledger: &'v i64) -> [&'v (dyn Value + Sync); 33] {
         [
             &self.day,
             &self.id,
@@ -278,6 +286,7 @@ impl<'a> Columns<'a> {
             &self.cpu_ms,
             &self.memory_peak_bytes,
             ledger,
+&self.flow, &self.flow_id, &self.part,
         ]
     }
 }
@@ -292,6 +301,11 @@ pub(super) async fn run(session: &Session, id: RunId) -> Outcome<Option<Run>> {
         }
     }
     session.alone(sql!("run_by_id"), &[&id.0]).await?.first().map(read).transpose()
+}
+
+pub(super) async fn of_flow(session: &Session, flow: RunId, due: UnixMs, step: Option<JobId>) -> Outcome<Vec<Run>> {
+    let (text, value) = step.map_or((sql!("run_list_of_flow"), FLOW_RUNS_MAX.into()), |job| (sql!("run_list_of_step"), job.0));
+    session.alone(text, &[&flow.0, &value, &days::bound(due)]).await?.iter().map(read).collect()
 }
 
 pub(super) async fn list(session: &Session, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Outcome<Vec<Run>> {
@@ -373,6 +387,7 @@ fn read(row: &Row) -> Outcome<Run> {
         decided_at: row.try_get::<_, Option<i64>>(21)?.map(UnixMs),
         staged_at: row.try_get::<_, Option<i64>>(22)?.map(UnixMs),
         parameters: decode_parameters(row.try_get(23)?).ok_or_else(|| bad("parameters"))?,
+        flow: decode_flow(row.try_get(26)?).map_err(|_| bad("flow"))?,
         cpu_ms: row.try_get::<_, Option<i64>>(24)?.map(unsigned).transpose()?,
         memory_peak_bytes: row.try_get::<_, Option<i64>>(25)?.map(unsigned).transpose()?,
     })

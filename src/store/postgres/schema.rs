@@ -26,6 +26,7 @@ const MIGRATIONS: [(&str, &str); 8] = [
     ("V6__job_searches", include_str!("../../../sql/postgres/migrations/V6__job_searches.sql")),
     ("V7__attempts_and_parameters", include_str!("../../../sql/postgres/migrations/V7__attempts_and_parameters.sql")),
     ("V8__settings", include_str!("../../../sql/postgres/migrations/V8__settings.sql")),
+    ("V9__flows", include_str!("../../../sql/postgres/migrations/V9__flows.sql")),
 ];
 /// The table with the applied migrations.
 const MIGRATIONS_TABLE: &str = "chrono_flow_schema";

@@ -131,14 +131,18 @@ impl HistoryReader for SqliteStore {
         self.read(move |connection| runs::list(connection, &filter, after, limit)).await
     }
 
+    async fn runs_of_flow(&self, flow: RunId, _: UnixMs, step: Option<JobId>) -> Result<Vec<Run>> {
+        self.read(move |connection| runs::of_flow(connection, flow, step)).await
+    }
+
     async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>> {
         let jobs = jobs.to_vec();
-        self.read(move |connection| runs::last_of_each(connection, &jobs, None)).await
+        super::reader::without_parts(self, self.read(move |connection| runs::last_of_each(connection, &jobs, None)).await?).await
     }
 
     async fn last_runs_before(&self, jobs: &[JobId], until: UnixMs) -> Result<Vec<Run>> {
         let jobs = jobs.to_vec();
-        self.read(move |connection| runs::last_of_each(connection, &jobs, Some(until))).await
+        super::reader::without_parts(self, self.read(move |connection| runs::last_of_each(connection, &jobs, Some(until))).await?).await
     }
 
     async fn output(&self, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput> {

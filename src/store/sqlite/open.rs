@@ -28,6 +28,7 @@ pub(super) const MIGRATIONS: [(&str, &str); 8] = [
     ("V6__job_searches", include_str!("../../../sql/sqlite/migrations/V6__job_searches.sql")),
     ("V7__attempts_and_parameters", include_str!("../../../sql/sqlite/migrations/V7__attempts_and_parameters.sql")),
     ("V8__settings", include_str!("../../../sql/sqlite/migrations/V8__settings.sql")),
+    ("V9__flows", include_str!("../../../sql/sqlite/migrations/V9__flows.sql")),
 ];
 /// The name of refinery's table with the applied migrations.
 const MIGRATIONS_TABLE: &str = "refinery_schema_history";

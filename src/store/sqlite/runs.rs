@@ -9,8 +9,9 @@ use uuid::Uuid;
 
 use crate::model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 use crate::store::aside::Aside;
-use crate::store::codec::{decode_parameters, encode_figure, encode_parameters};
-use crate::store::counts::Counts;
+use crate::store::codec::{decode_flow, encode_flow, decode_parameters, encode_figure, encode_parameters};
+use crate::store::counts::{Counts, Replaced};
+use crate::store::reader::FLOW_RUNS_MAX;
 use crate::store::position::{signed, unsigned};
 use crate::store::{RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, RunRecord, Step, StoreError};
 
@@ -37,8 +38,8 @@ pub(super) fn record(connection: &Connection, step: Step, batch: &RecordBatch) -
         match write_run(&mut insert, &mut update, &mut state, step.ledger, record) {
             Ok(Written::Not) => {}
             Ok(written) => {
-                runs_added += i64::from(written == Written::New);
-                counted.add(record, if let Written::Over(before) = written { Some(before) } else { None });
+                runs_added += i64::from(matches!(written, Written::New));
+                counted.add(record, if let Written::Over(before) = &written { Some(before) } else { None });
             }
             Err(RowError::Row(error)) => aside.push(set_aside(connection, Aside::of_run(&record.run, error))?.report()),
             Err(RowError::Store(error)) => return Err(error),
@@ -57,11 +58,9 @@ pub(super) fn record(connection: &Connection, step: Step, batch: &RecordBatch) -
 }
 
 /// The result of writing a row.
-#[derive(Clone, Copy, PartialEq)]
 enum Written {
     New,
-    /// It replaced a row with this state.
-    Over(RunState),
+    Over(Replaced),
     /// The existing row is newer.
     Not,
 }
@@ -105,19 +104,27 @@ fn write_run(
         encode_parameters(&run.parameters),
         encode_figure(run.cpu_ms),
         encode_figure(run.memory_peak_bytes),
+        run.flow.as_deref().map(encode_flow),
+        run.flow.as_ref().map(|flow| flow.id.0.as_bytes()),
+        run.flow.as_ref().and_then(|flow| flow.part),
     ];
     if insert.execute(values)? == 1 {
         return Ok(Written::New);
     }
-    let before: String = state.query_row([run.id.0.as_bytes()], |row| row.get(0))?;
+    let (before, flow): (String, _) = state.query_row([run.id.0.as_bytes()], |row| Ok((row.get(0)?, row.get(1)?)))?;
     match update.execute(values)? {
         0 => Ok(Written::Not),
-        _ => Ok(Written::Over(RunState::from_name(&before).unwrap_or(run.state))),
+        _ => Ok(Written::Over(Replaced::new(RunState::from_name(&before).unwrap_or(run.state), flow))),
     }
 }
 
 pub(super) fn run(connection: &Connection, id: RunId) -> Result<Option<Run>> {
     connection.prepare_cached(sql!("run_by_id"))?.query([id.0.as_bytes()])?.next()?.map(read).transpose()
+}
+
+pub(super) fn of_flow(connection: &Connection, flow: RunId, step: Option<JobId>) -> Result<Vec<Run>> {
+    let (text, value) = step.map_or((sql!("run_list_of_flow"), FLOW_RUNS_MAX.into()), |job| (sql!("run_list_of_step"), job.0));
+    connection.prepare_cached(text)?.query_and_then(params![flow.0.as_bytes(), value], read)?.collect()
 }
 
 pub(super) fn list(connection: &Connection, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
@@ -225,6 +232,7 @@ fn read(row: &Row<'_>) -> Result<Run> {
         decided_at: row.get::<_, Option<i64>>(21)?.map(UnixMs),
         staged_at: row.get::<_, Option<i64>>(22)?.map(UnixMs),
         parameters: decode_parameters(row.get(23)?).ok_or_else(|| bad("parameters"))?,
+        flow: decode_flow(row.get(26)?).map_err(|_| bad("flow"))?,
         cpu_ms: row.get::<_, Option<i64>>(24)?.map(unsigned).transpose()?,
         memory_peak_bytes: row.get::<_, Option<i64>>(25)?.map(unsigned).transpose()?,
     })

@@ -116,8 +116,8 @@ impl Reader {
         Ok(Page { parts, is_complete })
     }
 
-    fn is_queued(&self) -> bool {
-        self.context.engine.live_run(self.run).is_some_and(|run| run.state == RunState::Queued)
+    fn has_no_worker(&self) -> bool {
+        self.context.engine.live_run(self.run).is_some_and(|run| run.state == RunState::Queued || run.has_parts())
     }
 }
 
@@ -219,7 +219,7 @@ impl Follower {
                 }
                 comment_at = Instant::now() + comment_every;
             }
-            let wait = if self.reader.is_queued() { Duration::from_millis(QUEUED_WAIT_MS) } else { comment_at - Instant::now() };
+            let wait = if self.reader.has_no_worker() { Duration::from_millis(QUEUED_WAIT_MS) } else { comment_at - Instant::now() };
             match self.reader.next(wait).await {
                 Ok(page) => {
                     errors = 0;

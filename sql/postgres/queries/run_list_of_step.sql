@@ -1,0 +1,7 @@
+-- The runs of one job in a flow, without parts.
+SELECT
+    id, job_id, job_name, job_revision, trigger, retry_of, scheduled_at, attempt, state, reason, worker_id, started_at, finished_at,
+    exit_code, signal, error, output_bytes, output_truncated, output_missing, skipped_from, skipped_count, decided_at, staged_at,
+    parameters, cpu_ms, memory_peak_bytes, flow
+FROM runs
+WHERE flow_id = $1 AND day = $3 AND job_id = $2 AND part IS NULL
