@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::engine::api::{
-    AuditEnd, Changed, ClockApi, ClockWait, ClusterApi, ClusterInfo, Coming, EngineApi, EngineError, JobChange, JobList, JobsApi,
+    AuditEnd, Changed, ClockApi, ClockWait, ClusterApi, ClusterInfo, Coming, EngineApi, EngineError, FlowsApi, JobChange, JobList, JobsApi,
     LiveOutput, Measures, Notifications, NotificationsApi, NotificationsChange, Plan, Requester, RightsApi, RunsApi, Triggered, WorkersApi,
 };
 use crate::model::{
@@ -56,6 +56,7 @@ released_trait! {
         async fn live_last_runs(&self, jobs: &[JobId]) -> Vec<Run>;
         async fn live_output(&self, run: RunId, from: u64, bytes_max: u32, wait: Duration) -> Outcome<Option<LiveOutput>>;
     }
+    FlowsApi {}
     WorkersApi {
         fn workers(&self) -> Vec<WorkerInfo>;
         async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Outcome<()>;

@@ -43,6 +43,10 @@ pub struct JobView<Spec> {
     pub is_done: bool,
     /// The newest run that was not skipped.
     pub last_run: Option<LastRun>,
+    /// The names in `after` and `needs` whose jobs were deleted. Saving this job binds them to new jobs with these names.
+    #[serde(default)] // Earlier releases don't send it.
+    #[schemars(!default)]
+    pub deleted_links: Vec<String>,
     /// How many runs of a paused job may still start, because their workers have not confirmed that they won't.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub pending_revocations: u32,
@@ -104,6 +108,7 @@ impl<'a> JobView<&'a JobSpec> {
             paused_by,
             is_done: !is_paused && is_bounded && next_fire_at.is_none(),
             last_run: last_run.map(LastRun::from),
+            deleted_links: Vec::new(),
             pending_revocations: 0,
             warnings: Vec::new(),
         }

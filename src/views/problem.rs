@@ -49,7 +49,7 @@ pub struct Members {
     /// The current revision of the job.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<Revision>,
-    /// The jobs, folders and rules that name the target.
+    /// The jobs, folders and rules that name the target, the job or the lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub named_by: Option<Vec<String>>,
     /// The maximum size of a body.

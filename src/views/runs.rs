@@ -11,14 +11,43 @@ use crate::model::{JobId, Run, RunId, UnixMs};
 /// Marks a page of runs that stopped early, and has the instant at which it stopped.
 pub const SEARCHED_TO_HEADER: &str = "x-chrono-flow-searched-to";
 
-/// Options of a manual run.
+/// The parameters of a manual run.
 #[derive(Serialize, Deserialize, JsonSchema)]
-#[schemars(example = json!({"parameters": {"DAY": "2026-01-31"}}))]
 pub struct RunNow {
     /// Values for the parameters of the job. The command finds them in its environment.
     #[serde(default)]
     #[schemars(schema_with = "crate::model::jobs::spec::env")]
     pub parameters: BTreeMap<String, String>,
+}
+
+/// Options of a manual run.
+#[derive(Deserialize, JsonSchema)]
+#[schemars(example = json!({"parameters": {"DAY": "2026-01-31"}}))]
+pub struct StartRun {
+    #[serde(flatten)]
+    pub run: RunNow,
+    /// Also run the later steps: the jobs that follow this one by `after`.
+    #[serde(default)]
+    pub flow: bool,
+}
+
+/// Options for cancelling a run.
+#[derive(Deserialize, JsonSchema)]
+#[schemars(example = json!({"flow": false}))]
+pub struct CancelRun {
+    /// Cancel the whole flow of the run. No further step starts.
+    #[serde(default)]
+    pub flow: bool,
+}
+
+/// Options for resuming a flow.
+#[derive(Deserialize, JsonSchema)]
+#[schemars(example = json!({"from": null}))]
+pub struct ResumeFlow {
+    /// The name of a step. It runs again with all steps after it, even if they have succeeded.
+    #[serde(default)]
+    #[schemars(length(min = 1, max = crate::model::limits::NAME_CHARS_MAX))]
+    pub from: Option<String>,
 }
 
 /// The result of a search in the output of runs.

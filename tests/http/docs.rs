@@ -62,7 +62,10 @@ fn allowed(schema: &Value) -> String {
         words.replace("a whole number from ", "").replace("text, ", "")
     };
     if form::takes(schema, "array") {
-        return format!(" Each: {}.", says(&schema["items"]));
+        let field = |(name, schema): (&str, &Value)| format!(" `{name}`: {}.", says(schema));
+        let fields: String = form::properties(&schema["items"]).map(field).collect();
+        let count = schema["maxItems"].as_u64().map_or(String::new(), |max| format!(" Up to {max}."));
+        return format!("{count} Each: {}.{fields}", says(&schema["items"]));
     }
     if let Some(max) = schema["maxProperties"].as_u64() {
         return format!(" Up to {max}, with {}.", says(&schema["propertyNames"]));

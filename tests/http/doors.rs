@@ -159,6 +159,7 @@ fn is_list(method: &str, pattern: &str) -> bool {
         "/schedules/preview",
         "/fates",
         "/metrics",
+        "/locks",
         "/targets",
         "/targets/{target}",
         "/notifications",
@@ -200,7 +201,9 @@ fn every_route_and_page_enforces_permissions() {
             let case = format!("{method} {pattern} by {} ({:?} on a): {status}", somebody.who, somebody.on_a);
             // Workers and tokens in these requests may not exist (404), or can't be deleted (409).
             let has_worked = status < 400 || needed == Some(Role::Admin) && [404, 409].contains(&status);
-            if has_worked != is_allowed || somebody.somewhere.is_none() && status != 401 {
+            // This engine has no flows and no locks. tests/standalone/flow_api.rs checks their rights.
+            let is_absent = ["/runs/{run}/flow", "/runs/{run}/resume", "/locks/{name}"].contains(&pattern) && [404, 409].contains(&status);
+            if (has_worked || is_allowed && is_absent) != is_allowed || somebody.somewhere.is_none() && status != 401 {
                 wrong.push(case.clone());
             }
             let text = String::from_utf8_lossy(&{ answer }.bytes()).into_owned();

@@ -38,6 +38,7 @@ mod exporter;
 mod far_side;
 mod first_steps;
 mod fleet;
+mod flow_api;
 mod isolation;
 mod kept;
 mod like_curl;

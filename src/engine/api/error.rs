@@ -1,5 +1,8 @@
 //! The errors of the engine.
 
+use std::fmt;
+
+use crate::engine::query::recorded::listed;
 use crate::model::jobs::namer::Namers;
 use crate::model::{JobId, Revision};
 use crate::store::StoreError;
@@ -35,6 +38,63 @@ pub enum EngineError {
     /// The request conflicts with the current state. A retry does not help.
     #[error("{0}")]
     Conflict(String),
+    #[error("{0}")]
+    Flow(Box<FlowError>),
+}
+
+/// A request that does not fit the edges, the flows or the locks.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct FlowError {
+    /// The code for programs. It never changes.
+    pub code: &'static str,
+    /// The path of the wrong field. None if the current state is in the way.
+    pub field: Option<String>,
+    pub cause: String,
+    /// The jobs that the cause is about. The guard removes those that the caller may not see, and sets `has_hidden`.
+    pub jobs: Vec<String>,
+    pub has_hidden: bool,
+    pub suggestion: Option<String>,
+    pub advice: &'static str,
+}
+
+impl FlowError {
+    pub(crate) fn new(code: &'static str, cause: impl Into<String>, advice: &'static str) -> FlowError {
+        FlowError { code, cause: cause.into(), advice, ..FlowError::default() }
+    }
+
+    pub(crate) fn at(self, field: impl Into<String>) -> FlowError {
+        FlowError { field: Some(field.into()), ..self }
+    }
+
+    pub(crate) fn about(self, jobs: Vec<String>) -> FlowError {
+        FlowError { jobs, ..self }
+    }
+
+    pub(crate) fn no_flow() -> FlowError {
+        FlowError::new("no_flow", "this run belongs to no flow and no fan-out", "A manual run starts later steps only with `flow`")
+    }
+
+    pub(crate) fn no_such_step() -> FlowError {
+        FlowError::new("no_such_step", "the job in `from` is not a step of this flow", "Give the current name of a step").at("from")
+    }
+}
+
+impl fmt::Display for FlowError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let hidden = self.has_hidden.then(|| "at least one job that you may not see".to_owned());
+        let names: Vec<String> = self.jobs.iter().map(|name| format!("`{name}`")).chain(hidden).collect();
+        write!(f, "{}{}. ", self.cause, listed(&names).map_or(String::new(), |names| format!(": {names}")))?;
+        match &self.suggestion {
+            Some(name) => write!(f, "Did you mean `{name}`?"),
+            None => f.write_str(self.advice),
+        }
+    }
+}
+
+impl From<FlowError> for EngineError {
+    fn from(error: FlowError) -> EngineError {
+        EngineError::Flow(Box::new(error))
+    }
 }
 
 impl From<StoreError> for EngineError {

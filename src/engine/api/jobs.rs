@@ -94,6 +94,11 @@ pub enum JobChange {
         id: JobId,
         expected: Option<Revision>,
     },
+    /// Deletes a job even if others name it in `after` or `needs`.
+    ForceDelete {
+        id: JobId,
+        expected: Option<Revision>,
+    },
 }
 
 /// The result of a change.

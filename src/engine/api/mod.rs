@@ -1,8 +1,8 @@
 //! The interface between the engine and the HTTP server. Every controller implements all of it: a follower forwards requests that only the
 //! leader can fulfil.
 //!
-//! - `jobs`, `runs`, `workers`, `rights`, `notifications`, `clock` and `cluster` have one trait each, with its types. The files of the same
-//!   names in `driver::requests` implement them, and those in `http::auth::guard` check the caller's rights.
+//! - `jobs`, `runs`, `flows`, `workers`, `rights`, `notifications`, `clock` and `cluster` have one trait each, with its types. The files of
+//!   the same names in `driver::requests` implement them, and those in `http::auth::guard` check the caller's rights.
 //! - `error` and `requester` are for all topics.
 //! - `slot` holds the engine, and answers for it while the controller starts.
 //!
@@ -11,6 +11,7 @@
 mod clock;
 mod cluster;
 mod error;
+mod flows;
 mod jobs;
 mod notifications;
 mod requester;
@@ -23,7 +24,7 @@ pub use crate::engine::query::plan::{Peak, Plan};
 pub use crate::engine::query::search::{Coming, JobList};
 pub use clock::ClockWait;
 pub use cluster::{BackupStart, ClusterInfo, DatabaseInfo, JobMeasures, Measures, MemberInfo};
-pub use error::EngineError;
+pub use error::{EngineError, FlowError};
 pub use jobs::{Changed, JobChange};
 pub use notifications::{Notifications, NotificationsChange};
 pub use requester::Requester;
@@ -34,6 +35,7 @@ pub(crate) use crate::engine::query::sorted::{SortedJobs, Sorting};
 pub(crate) use crate::engine::query::spellings::Spellings;
 pub(crate) use clock::ClockApi;
 pub(crate) use cluster::ClusterApi;
+pub(crate) use flows::{FlowsApi, Relation};
 pub(crate) use jobs::JobsApi;
 pub(crate) use notifications::NotificationsApi;
 pub(crate) use rights::RightsApi;

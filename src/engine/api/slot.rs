@@ -13,6 +13,7 @@ use crate::os::lock::Locked;
 use super::clock::ClockApi;
 use super::cluster::{ClusterApi, ClusterInfo, MemberInfo};
 use super::error::EngineError;
+use super::flows::FlowsApi;
 use super::jobs::JobsApi;
 use super::notifications::NotificationsApi;
 use super::rights::RightsApi;
@@ -20,9 +21,9 @@ use super::runs::RunsApi;
 use super::workers::WorkersApi;
 
 /// All topics.
-pub trait EngineApi: ClockApi + JobsApi + RunsApi + WorkersApi + RightsApi + NotificationsApi + ClusterApi {}
+pub trait EngineApi: ClockApi + JobsApi + RunsApi + FlowsApi + WorkersApi + RightsApi + NotificationsApi + ClusterApi {}
 
-impl<T: ClockApi + JobsApi + RunsApi + WorkersApi + RightsApi + NotificationsApi + ClusterApi> EngineApi for T {}
+impl<T: ClockApi + JobsApi + RunsApi + FlowsApi + WorkersApi + RightsApi + NotificationsApi + ClusterApi> EngineApi for T {}
 
 #[derive(Default)]
 pub struct EngineSlot {

@@ -20,7 +20,7 @@ use crate::store::Store;
 use super::monitor::{late_runs, notifications, pulse, trouble_alerts, troubles};
 use super::orders::delivery::LinkEvent;
 use super::orders::link::{LinkConfig, WorkerLink};
-use super::recorder::{balance, begin, history, settings, tasks};
+use super::recorder::{balance, begin, history, settings, successes, tasks};
 use super::state::job_health::JobHealth;
 use super::state::machine::SharedLedger;
 use super::state::members::Members;
@@ -90,6 +90,7 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         Box::pin(tasks::run(inner.clone(), Lane::Runs, shutdown.clone())),
         Box::pin(history::bring_late_outputs(inner.clone(), shutdown.clone())),
         Box::pin(settings::run(inner.clone(), shutdown.clone())),
+        Box::pin(successes::run(inner.clone(), shutdown.clone())),
         Box::pin(tasks::cut_history(inner, config, shutdown)),
     ];
     Parts { handle, turns, inbox, background }

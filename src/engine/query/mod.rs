@@ -5,9 +5,10 @@
 //! - `troubles`: what is wrong with the cluster. `spellings`: names in another Unicode form.
 //! - `sorted`: jobs by name or by time. `time_zones`: the jobs that newer time zone data would move.
 //! - `target_health`: the state of notification targets, and their troubles. `refusals`: the workers that controllers have refused.
-//! - `recorded`: the settings that go into the database.
+//! - `recorded`: the settings that go into the database. `flow`: a run of a flow, and the ancestors of a step.
 
 pub mod due;
+pub(crate) mod flow;
 pub mod live_runs;
 pub mod namers;
 pub mod plan;

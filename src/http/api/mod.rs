@@ -1,8 +1,10 @@
 //! The handlers of the JSON API. The pages call their functions too.
 //!
-//! - `jobs`, `runs`, `cluster`, `rights` and `targets` (of notifications) have the handlers. `lookup` has the reads that they share.
+//! - `jobs`, `runs`, `flows` (with locks), `cluster`, `rights` and `targets` (of notifications) have the handlers.
+//! - `lookup` has the reads that they share.
 
 pub mod cluster;
+pub mod flows;
 pub mod jobs;
 pub mod lookup;
 pub mod rights;

@@ -176,6 +176,17 @@ impl From<EngineError> for Problem {
                 let detail = format!("{error}. Remove the name there, or force the deletion");
                 return Problem::new(StatusCode::CONFLICT, "target_named", detail).with(|members| members.named_by = Some(by.in_words()));
             }
+            EngineError::Flow(error) => {
+                let status = match (error.code, &error.field) {
+                    ("no_flow", _) => StatusCode::NOT_FOUND,
+                    (_, Some(_)) => StatusCode::UNPROCESSABLE_ENTITY,
+                    (_, None) => StatusCode::CONFLICT,
+                };
+                return Problem::new(status, error.code, error.to_string()).with(|members| {
+                    members.named_by = matches!(error.code, "has_children" | "lock_named").then_some(error.jobs);
+                    (members.field, members.suggestion) = (error.field, error.suggestion);
+                });
+            }
             EngineError::Conflict(_) => return Problem::new(StatusCode::CONFLICT, "conflict", error.to_string()),
             EngineError::NoLeader(_) => "no_leader",
             EngineError::Busy(_) => "busy",

@@ -12,17 +12,19 @@ use crate::http::api::jobs::{self, batch, folders, plan, schedules, why};
 use crate::http::api::rights::{access, audit, tokens};
 use crate::http::api::runs::fates::{self, FatesView};
 use crate::http::api::runs::{self, output, search};
-use crate::http::api::targets;
+use crate::http::api::{flows, targets};
 use crate::http::context::Context;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::worker::LabelChange;
-use crate::model::{AccessRule, Announcements, AuditRecord, Folder, FolderInfo, JobSpec, Run, Target, WorkerInfo, form};
+use crate::model::{
+    AccessRule, Announcements, AuditRecord, Flow, Folder, FolderInfo, JobFlow, JobSpec, Lock, LockInfo, Run, Target, WorkerInfo, form,
+};
 use crate::views::batch::{BatchResults, NewJobs};
 use crate::views::cluster::{ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Resumed, Transfer};
 use crate::views::jobs::{JobView, Next, Preview};
 use crate::views::rights::{NewToken, TokenView, WhoAmI};
-use crate::views::runs::{Explanation, OutputSearch, RunNow};
+use crate::views::runs::{CancelRun, Explanation, OutputSearch, ResumeFlow, StartRun};
 use crate::views::targets::{CompareSecrets, SameSecrets, TargetView};
 
 use super::openapi;
@@ -93,12 +95,13 @@ pub const ROUTES: &[Route] = &[
         .answers(&[(200, Json(job))])
         .fails(&[404, 409, 412]),
     route("DELETE", "/jobs/{id}", EDITOR, "Deletes a job. Its history stays.", by!(jobs::delete))
+        .takes(&["force"])
         .heeds(GUARDED)
         .answers(&[(204, Content::None), (202, Json(pending))])
         .fails(&[404, 409, 412]),
     route("POST", "/jobs/{id}/run", OPERATOR, "Starts a run now. Works for a paused job too.", by!(runs::run_now))
         .heeds(KEY)
-        .reads(form::schema_of::<RunNow>)
+        .reads(form::schema_of::<StartRun>)
         .answers(&[(202, Json(form::schema_of::<Run>))])
         .fails(&[404, 409]),
     route("GET", "/jobs/{id}/runs", VIEWER, "Lists the runs of a job, newest first. Works for a deleted job too.", by!(runs::list_of_job))
@@ -122,6 +125,9 @@ pub const ROUTES: &[Route] = &[
     route("GET", "/jobs/{id}/explain", VIEWER, "Explains why a job ran, or did not run, at a given time.", by!(why::explain))
         .takes(&["at"])
         .answers(&[(200, Json(form::schema_of::<Explanation>))])
+        .fails(&[404]),
+    route("GET", "/jobs/{id}/flow", VIEWER, "Returns the jobs that `after` connects with a job.", by!(flows::of_job))
+        .answers(&[(200, Json(form::schema_of::<JobFlow>))])
         .fails(&[404]),
     route("GET", "/next", VIEWER, "Lists the jobs that run next. Each job is listed once.", by!(schedules::next))
         .takes(&["folder", "count"])
@@ -171,6 +177,7 @@ pub const ROUTES: &[Route] = &[
         "Cancels a run. If its command is running, it is stopped. A run that has ended doesn't change.",
         by!(runs::cancel),
     )
+    .reads(form::schema_of::<CancelRun>)
     .answers(&[(202, Json(form::schema_of::<Run>))])
     .fails(&[404]),
     route(
@@ -184,6 +191,26 @@ pub const ROUTES: &[Route] = &[
     .heeds(&["Last-Event-ID", "X-Chrono-Flow-Bytes"])
     .answers(&[(200, Content::Text)])
     .fails(&[404]),
+    route("GET", "/runs/{run}/flow", VIEWER, "Returns the whole flow or fan-out that a run belongs to.", by!(flows::of_run))
+        .answers(&[(200, Json(form::schema_of::<Flow>))])
+        .fails(&[404]),
+    route("POST", "/runs/{run}/resume", OPERATOR, "Repeats the steps and parts of a flow that did not succeed.", by!(flows::resume))
+        .heeds(KEY)
+        .reads(form::schema_of::<ResumeFlow>)
+        .answers(&[(202, Json(form::schema_of::<Flow>))])
+        .fails(&[404, 409]),
+    route("GET", "/locks", VIEWER, "Lists locks with their holders and queues.", by!(flows::locks))
+        .answers(&[(200, Page(form::schema_of::<LockInfo>))]),
+    route("GET", "/locks/{name}", VIEWER, "Returns a lock.", by!(flows::read_lock))
+        .answers(&[(200, Json(form::schema_of::<LockInfo>))])
+        .fails(&[404]),
+    route("PUT", "/locks/{name}", EDITOR, "Creates or replaces a lock.", by!(flows::replace_lock))
+        .reads(form::schema_of::<Lock>)
+        .answers(&[(200, Json(form::schema_of::<LockInfo>)), (201, Json(form::schema_of::<LockInfo>))])
+        .fails(&[404, 409]),
+    route("DELETE", "/locks/{name}", EDITOR, "Deletes a lock that no job names.", by!(flows::delete_lock))
+        .answers(&[(204, Content::None)])
+        .fails(&[404, 409]),
     route("POST", "/schedules/preview", VIEWER, "Lists the next times of a schedule.", by!(schedules::preview))
         .reads(form::schema_of::<Preview>)
         .answers(&[(200, Json(form::schema_of::<Next>))]),

@@ -127,6 +127,7 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
     let (description, schema, example) = match name {
         "id" => ("The id of the job.", json!({"type": "integer", "minimum": 1}), json!(1)),
         "run" => ("The id of the run.", json!({"type": "string", "format": "uuid"}), json!("01a0c450-6c00-7284-8c8e-07f8315b646c")),
+        "name" if pattern == "/locks/{name}" => ("The name of the lock.", json!({"type": "string", "minLength": 1}), json!("warehouse")),
         "name" if place == "path" => ("The name of the job.", json!({"type": "string", "minLength": 1}), json!("billing/invoices")),
         "path" => ("The path of the folder. Write its slashes as %2F.", json!({"type": "string", "minLength": 1}), json!("billing")),
         "worker" if place == "query" => ("Only runs on this worker.", json!({"type": "string", "minLength": 1}), json!("worker-1")),
@@ -197,6 +198,9 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         "from" => ("Skips this number of bytes.", json!({"type": "integer", "minimum": 0}), json!(0)),
         "follow" => ("Sends the output as server-sent events until the run ends.", json!({"type": "boolean"}), json!(false)),
         "output" => ("`false` leaves out the output of runs.", json!({"type": "boolean"}), json!(true)),
+        "force" if pattern == "/jobs/{id}" => {
+            ("Deletes the job even if others name it in `after` or `needs`.", json!({"type": "boolean"}), json!(false))
+        }
         "force" => ("Deletes the target even if a job, a folder or a rule names it.", json!({"type": "boolean"}), json!(false)),
         "made_by" => {
             let about = "Only tokens that were created, directly or not, by the token with this id, or by the identity with this name.";

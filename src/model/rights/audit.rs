@@ -74,8 +74,8 @@ pub fn changed(old: Option<&SpecText>, new: Option<&SpecText>) -> Vec<Box<str>> 
     let mut names = Vec::new();
     for name in differing(&old, &new) {
         match (name.as_str(), old.get(&name), new.get(&name)) {
-            // This is the mark for older workers, not a field.
-            ("kind", ..) => {}
+            // The mark for older workers and the ids of linked jobs are not fields.
+            ("kind" | "links", ..) => {}
             ("env", old, new) => {
                 let pairs = |env: Option<&Value>| env.and_then(Value::as_object).cloned().unwrap_or_default();
                 names.extend(differing(&pairs(old), &pairs(new)).into_iter().map(|inner| format!("env.{inner}").into()));

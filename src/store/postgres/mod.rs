@@ -262,7 +262,7 @@ impl HistoryReader for PostgresStore {
 
     async fn last_runs_before(&self, jobs: &[JobId], until: UnixMs) -> Result<Vec<Run>> {
         let last = with_session!(self, CALL_MS_MAX, |session| runs::last_of_each(&session, jobs, until))?;
-super::reader::without_parts(self, last).await
+        super::reader::without_parts(self, last).await
     }
 
     async fn output(&self, run: RunId, offset: u64, bytes_max: u32) -> Result<StoredOutput> {

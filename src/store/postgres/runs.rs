@@ -8,10 +8,10 @@ use uuid::Uuid;
 
 use crate::model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 use crate::store::aside::Aside;
-use crate::store::codec::{decode_flow, encode_flow, decode_parameters, encode_figure, encode_page, encode_parameters};
+use crate::store::codec::{decode_flow, decode_parameters, encode_figure, encode_flow, encode_page, encode_parameters};
 use crate::store::counts::{Counts, Replaced};
-use crate::store::reader::FLOW_RUNS_MAX;
 use crate::store::position::{signed, unsigned};
+use crate::store::reader::FLOW_RUNS_MAX;
 use crate::store::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, RunRecord, Step, StoreError};
 
 use super::claim::Lane;
@@ -286,7 +286,9 @@ impl<'a> Columns<'a> {
             &self.cpu_ms,
             &self.memory_peak_bytes,
             ledger,
-&self.flow, &self.flow_id, &self.part,
+            &self.flow,
+            &self.flow_id,
+            &self.part,
         ]
     }
 }

@@ -9,10 +9,10 @@ use uuid::Uuid;
 
 use crate::model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 use crate::store::aside::Aside;
-use crate::store::codec::{decode_flow, encode_flow, decode_parameters, encode_figure, encode_parameters};
+use crate::store::codec::{decode_flow, decode_parameters, encode_figure, encode_flow, encode_parameters};
 use crate::store::counts::{Counts, Replaced};
-use crate::store::reader::FLOW_RUNS_MAX;
 use crate::store::position::{signed, unsigned};
+use crate::store::reader::FLOW_RUNS_MAX;
 use crate::store::{RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, RunRecord, Step, StoreError};
 
 use super::aside::set_aside;

@@ -1,6 +1,6 @@
 //! Promises about history (PROTOCOL F).
 
-use chrono_flow::model::{JobId, Reason, Run, RunId, RunState, Stream, Trigger, UnixMs};
+use chrono_flow::model::{JobId, Membership, Reason, Run, RunId, RunState, Stream, Trigger, UnixMs};
 use chrono_flow::store::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, RunRecord, Step, Store};
 use uuid::Uuid;
 
@@ -194,4 +194,23 @@ pub async fn a_bad_row_is_set_aside_and_stops_nothing_else<H: Harness>() {
     for (number, parts) in [(1, 1), (2, 0), (3, 1)] {
         assert_eq!(store.output(run_id(number), 0, 10).await.unwrap().parts.len(), parts);
     }
+}
+
+pub async fn parts_keep_their_place_and_never_count_for_their_job<H: Harness>() {
+    let (_harness, store) = open_fresh::<H>().await;
+    let member = |number, flow: u64, part, attempt, state| {
+        let (id, released_at) = (super::run_id(flow), NOON + flow as i64);
+        let place = Membership { id, step: 0, steps: 1, after: Vec::new(), part, parts: Some(2), worker: None, resumes: 0, released_at };
+        Run { flow: Some(place.into()), attempt, ..run(number, JobId(1), released_at, state) }
+    };
+    let (whole, lost) = (member(1, 100, None, 1, RunState::Failed), member(2, 100, Some(0), 2, RunState::Lost));
+    // The second fan-out is still open.
+    record(&*store, 1, &[whole.clone(), lost.clone(), member(3, 200, Some(0), 1, RunState::Succeeded)]).await;
+    let corrected = Run { state: RunState::Succeeded, ..lost };
+    record(&*store, 2, &[Run { flow: None, ..corrected.clone() }]).await;
+    assert_eq!(store.run(corrected.id).await, Ok(Some(corrected)));
+    assert_eq!(store.last_runs(&[JobId(1)]).await, Ok(vec![whole]));
+    assert_eq!(store.failing_jobs(&[RunState::Failed], JobId(0), 9).await, Ok(vec![JobId(1)]));
+    assert_eq!(store.failing_jobs(&[RunState::Lost], JobId(0), 9).await, Ok(Vec::new()));
+    assert_eq!(store.usual_ms(&[JobId(1)], JobId(0), 9).await, Ok(Vec::new()));
 }

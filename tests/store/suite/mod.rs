@@ -72,7 +72,7 @@ macro_rules! promises {
             history: [
                 a_run_reads_back_as_it_was_recorded, only_a_later_log_position_overwrites_a_row, recording_again_changes_nothing,
                 pages_of_history_neither_overlap_nor_leave_gaps, lists_of_runs_agree_with_a_naive_search, last_runs_are_the_newest_launched,
-                a_bad_row_is_set_aside_and_stops_nothing_else,
+                a_bad_row_is_set_aside_and_stops_nothing_else, parts_keep_their_place_and_never_count_for_their_job,
             ]
             jobs: [
                 a_job_reads_back_byte_for_byte, a_deleted_job_leaves_its_revisions, names_can_be_swapped_in_any_order,

@@ -3,7 +3,7 @@
 //! - `begin`: claims the database, and imports its settings and jobs into a new ledger.
 //! - `tasks`: the loops that write. `revisions` is the lane of changes, and `history` the lane of runs.
 //! - `settings`: keeps the sealed settings up to date. `audit`: writes the audit records.
-//! - `balance`: compares the runs that were due with the recorded ones.
+//! - `balance`: compares the runs that were due with the recorded ones. `successes`: looks up past successes for `needs`.
 
 mod audit;
 pub(super) mod balance;
@@ -11,4 +11,5 @@ pub(super) mod begin;
 pub(super) mod history;
 pub(super) mod revisions;
 pub(super) mod settings;
+pub(super) mod successes;
 pub(super) mod tasks;

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::engine::api::EngineError;
 use crate::engine::driver::state::queue::Applied;
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
-use crate::ledger::{Command, Reply, decode_entry, encode_entry};
+use crate::ledger::{Command, FlowCommand, Reply, decode_entry, encode_entry};
 use crate::level::level_max;
 use crate::model::NodeId;
 use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
@@ -161,6 +161,7 @@ impl EngineHandle {
                     | Put { .. }
                     | Join { .. }
                     | Resume { .. }
+                    | Command::Flow(FlowCommand::Start { .. } | FlowCommand::Resume { .. })
             )
         };
         if commands.len() > FORWARDED_MAX || !commands.iter().all(is_asked_for) {

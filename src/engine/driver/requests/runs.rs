@@ -9,9 +9,10 @@ use tokio::time::Instant;
 use crate::engine::api::{ClockApi, EngineError, JobsApi, LiveOutput, Requester, RunsApi, Triggered};
 use crate::engine::core::MANUAL_WAIT_MS;
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
+use crate::engine::gate;
 use crate::engine::query::live_runs;
-use crate::ledger::{Command, Ledger, Reply, WaitingKind};
-use crate::model::{JobId, Reason, Run, RunId, RunState, WorkerInfo, WorkerState};
+use crate::ledger::{Command, FlowCommand, Ledger, Reply, WaitingKind};
+use crate::model::{JobId, Reason, Run, RunId, RunState, UnixMs, WorkerInfo, WorkerState};
 use crate::store::{RunCursor, RunFilter};
 
 /// How long a request waits until the leader has applied `overlap`, and the pause between checks. It takes one more entry.
@@ -21,29 +22,7 @@ const RULING_LOOK: Duration = Duration::from_millis(5);
 #[async_trait]
 impl RunsApi for EngineHandle {
     async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, requester: Requester) -> Result<Triggered, EngineError> {
-        let at = match self.checked_now().await {
-            Ok(at) => at,
-            // The leader sets its own time.
-            Err(_) if !self.inner.shared.status().is_leader() => self.inner.clock.wall(),
-            Err(error) => return Err(error),
-        };
-        let request = self.inner.request(&requester);
-        let run = RunId::at(at, request.id.as_u128());
-        let name = self.job(job).map_or(String::new(), |job| job.spec.name.into());
-        let mut commands = vec![Command::Trigger { at, request, job, run, session: None }];
-        commands.extend(self.inner.audited(&requester, "run_job", format!("job {job} {name}, run {run}")));
-        if !parameters.is_empty() {
-            commands.push(Command::SetParameters { run, parameters });
-        }
-        match self.inner.propose_all(commands).await? {
-            Reply::Triggered { run, is_new } => {
-                let wait = self.inner.wait_of_manual_run(run).await;
-                let run = self.find_run(run).await?;
-                let error = wait.filter(|_| run.state == RunState::Queued).or_else(|| run.error.clone());
-                Ok(Triggered { run: Run { error, ..run }, is_new })
-            }
-            _ => Err(EngineError::NoSuchJob),
-        }
+        self.start_run(job, parameters, false, requester).await
     }
 
     async fn cancel(&self, run: RunId, requester: Requester) -> Result<Run, EngineError> {
@@ -90,12 +69,50 @@ impl EngineHandle {
         ledger.unrecorded_len() + ledger.changes().count() as u64
     }
 
-    fn overlay(&self, ledger: &Ledger, run: Run) -> Run {
+    pub(super) async fn request_time(&self) -> Result<UnixMs, EngineError> {
+        match self.checked_now().await {
+            // The leader sets its own time.
+            Err(_) if !self.inner.shared.status().is_leader() => Ok(self.inner.clock.wall()),
+            checked => checked,
+        }
+    }
+
+    pub(super) async fn start_run(
+        &self,
+        job: JobId,
+        parameters: BTreeMap<String, String>,
+        is_flow: bool,
+        requester: Requester,
+    ) -> Result<Triggered, EngineError> {
+        let at = self.request_time().await?;
+        let request = self.inner.request(&requester);
+        let run = RunId::at(at, request.id.as_u128());
+        let name = self.job(job).map_or(String::new(), |job| job.spec.name.into());
+        let mut commands = vec![Command::Trigger { at, request, job, run, session: None }];
+        let later = if is_flow { ", with its later steps" } else { "" };
+        commands.extend(self.inner.audited(&requester, "run_job", format!("job {job} {name}{later}, run {run}")));
+        commands.extend(is_flow.then_some(Command::Flow(FlowCommand::Start { run })));
+        if !parameters.is_empty() {
+            commands.push(Command::SetParameters { run, parameters });
+        }
+        match self.inner.propose_all(commands).await? {
+            Reply::Triggered { run, is_new } => {
+                let wait = self.inner.wait_of_manual_run(run).await;
+                let run = self.find_run(run).await?;
+                let error = wait.filter(|_| run.state == RunState::Queued).or_else(|| run.error.clone());
+                Ok(Triggered { run: Run { error, ..run }, is_new })
+            }
+            _ => Err(EngineError::NoSuchJob),
+        }
+    }
+
+    pub(super) fn overlay(&self, ledger: &Ledger, run: Run) -> Run {
         let run = self.inner.volatile.timeline.complete(ledger.with_parameters(run));
         if run.state.is_final() {
             return run;
         }
         let EngineState { volatile, clock, .. } = &*self.inner;
+        let run = Run { error: gate::wait_of(ledger, run.id, clock.wall()).or(run.error), ..run };
         let assigned = ledger.open_run(run.id).and_then(|open| open.assigned.as_ref());
         volatile.runs.overlay(run, assigned.is_some_and(|assigned| volatile.workers.is_silent(assigned.session, clock.boot_ms())))
     }
@@ -128,7 +145,7 @@ impl EngineState {
 
 /// Says that no worker can take a run. None if one has it, or will get it.
 fn wait_for_worker(ledger: &Ledger, run: RunId, workers: impl FnOnce() -> Vec<WorkerInfo>) -> Option<String> {
-    let spec = ledger.job(ledger.open_run(run).filter(|run| run.assigned.is_none())?.job)?.spec;
+    let spec = ledger.job(ledger.open_run(run).filter(|run| run.assigned.is_none() && !ledger.is_gated(run))?.job)?.spec;
     if workers().iter().any(|worker| worker.state == WorkerState::Ready && worker.matches(&spec)) {
         return None;
     }

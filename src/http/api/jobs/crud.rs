@@ -149,7 +149,11 @@ pub async fn delete(context: Arc<Context>, mut request: Request) -> Answer {
         check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
         revision = expected(tags.as_ref(), &Map::new(), &current);
     }
-    let changed = context.engine.change(JobChange::Delete { id, expected: revision }, requester).await?;
+    let change = match request.query.boolean("force")? {
+        Some(true) => JobChange::ForceDelete { id, expected: revision },
+        _ => JobChange::Delete { id, expected: revision },
+    };
+    let changed = context.engine.change(change, requester).await?;
     match changed.pending {
         0 => Ok(reply::empty(StatusCode::NO_CONTENT)),
         pending_revocations => reply::json(StatusCode::ACCEPTED, &Deleted { pending_revocations }),
@@ -195,7 +199,9 @@ async fn answer_changed(context: &Context, changed: Changed) -> Answer {
 }
 
 fn view<'a>(context: &Context, job: &'a Job, last_run: Option<&Run>, now: UnixMs) -> JobView<&'a JobSpec> {
-    JobView::new(job, last_run, now, context.engine.paused_by(&job.spec.name))
+    let has_links = !job.spec.after.is_empty() || !job.spec.needs.is_empty();
+    let deleted_links = if has_links { context.engine.deleted_links(job.id) } else { Vec::new() };
+    JobView { deleted_links, ..JobView::new(job, last_run, now, context.engine.paused_by(&job.spec.name)) }
 }
 
 fn tag(response: &mut Response, revision: Revision) {

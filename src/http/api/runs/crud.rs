@@ -14,7 +14,7 @@ use crate::http::message::query::Query;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::{Job, JobId, form};
-use crate::views::runs::{RunNow, SEARCHED_TO_HEADER};
+use crate::views::runs::{CancelRun, RunNow, SEARCHED_TO_HEADER, StartRun};
 
 use super::selection;
 
@@ -33,12 +33,15 @@ fn check_declared(given: &BTreeMap<String, String>, job: &Job) -> Result<(), Pro
 /// `POST /jobs/{id}/run`
 pub async fn run_now(context: Arc<Context>, mut request: Request) -> Answer {
     let (id, requester) = (request.job_id()?, context.caller.requester(request.key()?));
-    let RunNow { parameters } = json::read(request.object_or_none().await?, &context.present())?;
+    let StartRun { run: RunNow { parameters }, flow } = json::read(request.object_or_none().await?, &context.present())?;
     if !parameters.is_empty() {
         let (job, _) = lookup::load(&context, id).await?;
         check_declared(&parameters, &job)?;
     }
-    let triggered = context.engine.trigger(id, parameters, requester).await?;
+    let triggered = match flow {
+        true => context.engine.trigger_flow(id, parameters, requester).await?,
+        false => context.engine.trigger(id, parameters, requester).await?,
+    };
     let mut response = reply::json(StatusCode::ACCEPTED, &triggered.run)?;
     reply::set(&mut response, LOCATION, &format!("/runs/{}", triggered.run.id));
     if !triggered.is_new {
@@ -67,8 +70,10 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 /// `POST /runs/{id}/cancel`: does not change a run that has ended.
 pub async fn cancel(context: Arc<Context>, mut request: Request) -> Answer {
     let id = request.run_id()?;
-    request.no_body().await?;
-    reply::json(StatusCode::ACCEPTED, &context.engine.cancel(id, context.caller.requester(request.key()?)).await?)
+    let CancelRun { flow } = json::read(request.object_or_none().await?, &context.present())?;
+    let requester = context.caller.requester(request.key()?);
+    let run = if flow { context.engine.cancel_flow(id, requester).await? } else { context.engine.cancel(id, requester).await? };
+    reply::json(StatusCode::ACCEPTED, &run)
 }
 
 async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path: &str) -> Answer {

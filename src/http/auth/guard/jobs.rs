@@ -18,15 +18,20 @@ const CHECKS_AT_ONCE: usize = 64;
 
 impl EngineGuard {
     pub async fn change(&self, change: JobChange, requester: Requester) -> Outcome<Changed> {
-        let change = self.allowed_change(self.respelled(change).await?).await?;
-        let changed = self.engine.get()?.change(change, requester).await?;
+        let mut change = self.allowed_change(self.respelled(change).await?).await?;
+        let changed = match self.need_ties(&mut change).await? {
+            Some(unchanged) => unchanged,
+            None => self.engine.get()?.change(change, requester).await.map_err(|error| self.show_error(error))?,
+        };
         Ok(Changed { job: changed.job.and_then(|job| self.show(job)), ..changed })
     }
 
     /// Creates the jobs that the caller may create, with ids in this order. Returns one result for each.
     pub async fn create_all(&self, jobs: Vec<(JobSpec, Requester)>) -> Outcome<Vec<Outcome<JobId>>> {
         let check = |(spec, requester)| async move {
-            match self.allowed_change(self.respelled(JobChange::Create(spec)).await?).await? {
+            let mut change = self.allowed_change(self.respelled(JobChange::Create(spec)).await?).await?;
+            self.need_ties(&mut change).await?;
+            match change {
                 JobChange::Create(spec) => Ok((spec, requester)),
                 _ => unreachable!("the checks keep the kind of a change"),
             }
@@ -38,7 +43,7 @@ impl EngineGuard {
         let mut created = self.engine.get()?.create_all(allowed).await.into_iter();
         // A job may have been deleted in the meantime.
         let mut next_id = || created.next().transpose()?.and_then(|changed| changed.job).map(|job| job.id).ok_or(EngineError::NoSuchJob);
-        Ok(checked.into_iter().map(|checked| checked.and_then(|()| next_id())).collect())
+        Ok(checked.into_iter().map(|checked| checked.and_then(|()| next_id()).map_err(|error| self.show_error(error))).collect())
     }
 
     pub fn is_repeated(&self, requester: &Requester) -> bool {
@@ -191,6 +196,9 @@ impl EngineGuard {
             JobChange::Replace { id, expected, spec } => {
                 let job = self.need_on_job(id, Role::Operator)?;
                 JobChange::Replace { id, expected: pinned(&job, expected)?, spec: self.allowed_spec(job, spec).await? }
+            }
+            JobChange::ForceDelete { id, expected } => {
+                JobChange::ForceDelete { id, expected: pinned(&self.need_on_job(id, Role::Editor)?, expected)? }
             }
             JobChange::Delete { id, expected } => {
                 let job = self.need_on_job(id, Role::Editor)?;

@@ -3,6 +3,7 @@
 //!
 //! - `checks` has `EngineGuard`. `jobs`, `runs`, `workers`, `rights`, `notifications`, `clock` and `cluster` have its methods, one file for
 //!   each trait of `engine::api`. `plan` keeps the plan that callers share. `spellings` finds names in another Unicode form.
+//! - `flows` has those for flows and locks, and checks the edges and locks of a job.
 //! - `history` has `StoreGuard`, which only reads.
 //!
 //! Invariants:
@@ -16,6 +17,7 @@
 mod checks;
 mod clock;
 mod cluster;
+mod flows;
 mod history;
 mod jobs;
 mod notifications;

@@ -92,7 +92,7 @@ impl EngineGuard {
     }
 
     /// Returns a run from the ledger or the database, if the caller may see it.
-    async fn run_seen(&self, id: RunId) -> Outcome<Run> {
+    pub(super) async fn run_seen(&self, id: RunId) -> Outcome<Run> {
         let run = match self.engine.read(|engine| engine.live_run(id)) {
             Some(run) => Some(run),
             None => self.store.run(id).await?,

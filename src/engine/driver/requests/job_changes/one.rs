@@ -5,9 +5,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::engine::api::{Changed, EngineError, JobChange, JobsApi, Requester};
+use crate::engine::driver::requests::flows::refusals::{Subject, refusal};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::query::search;
 use crate::ledger::{Change, Command, Definition, Ledger, PackedJob, Reply, Write, Written};
+use crate::level::FLOWS;
 use crate::model::jobs::namer::Namer;
 use crate::model::{JobId, UnixMs};
 
@@ -18,6 +20,7 @@ const PROOF_LOOK: Duration = Duration::from_millis(5);
 /// A change that has passed the checks of this controller.
 pub struct Prepared {
     name: String,
+    subject: Subject,
     takes_back: bool,
     /// The change, and its record for the audit.
     pub commands: Vec<Command>,
@@ -31,9 +34,12 @@ impl EngineHandle {
     }
 
     pub(super) async fn prepare(&self, change: JobChange, requester: Requester) -> Result<Prepared, EngineError> {
-        let name = match &change {
-            JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } => spec.name.to_string(),
-            JobChange::Delete { .. } => String::new(),
+        let (name, subject) = match &change {
+            JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } => {
+                let (after, needs, locks) = (spec.after.clone(), spec.needs.clone(), spec.locks.clone());
+                (spec.name.to_string(), Subject { after, needs, locks, ..Subject::default() })
+            }
+            JobChange::Delete { id, .. } | JobChange::ForceDelete { id, .. } => (String::new(), Subject { job: *id, ..Subject::default() }),
         };
         if let JobChange::Create(spec) | JobChange::PutByName { spec, .. } | JobChange::Replace { spec, .. } = &change {
             let old = |ledger: &Ledger| match &change {
@@ -47,7 +53,7 @@ impl EngineHandle {
             JobChange::Create(_) => "create_job",
             JobChange::Replace { .. } => "change_job",
             JobChange::PutByName { .. } => "put_job",
-            JobChange::Delete { .. } => "delete_job",
+            JobChange::Delete { .. } | JobChange::ForceDelete { .. } => "delete_job",
         };
         let audit = requester.clone();
         let change = self.inner.defined(change).map_err(|error| EngineError::Conflict(format!("can't save the job: {error}")))?;
@@ -55,15 +61,16 @@ impl EngineHandle {
         let write =
             Write { request, author: requester.author.into(), at: self.inner.clock.wall(), beyond: UnixMs::MIN, change, missed: None };
         let commands = [Command::Write(write)].into_iter().chain(self.inner.audited(&audit, action, String::new()));
-        Ok(Prepared { name, takes_back, commands: commands.collect() })
+        Ok(Prepared { name, subject, takes_back, commands: commands.collect() })
     }
 
-    pub(super) async fn finish(&self, Prepared { name, takes_back, .. }: Prepared, reply: Reply) -> Result<Changed, EngineError> {
+    pub(super) async fn finish(&self, Prepared { name, subject, takes_back, .. }: Prepared, reply: Reply) -> Result<Changed, EngineError> {
         let written = match reply {
             Reply::Written(written) => written,
             Reply::NoSuchJob => return Err(EngineError::NoSuchJob),
             Reply::Stale { current } => return Err(EngineError::Stale { current }),
             Reply::NameTaken { by } => return Err(EngineError::NameTaken { name, by }),
+            Reply::Unfit(unfit) => return Err(refusal(&self.inner.shared.ledger(), unfit, &subject).into()),
             Reply::Full => {
                 return Err(EngineError::Busy("all jobs together have reached their size limit. Delete some, or make them smaller".into()));
             }
@@ -101,7 +108,8 @@ impl EngineState {
                 let definition = Definition::of(&spec, replaced(ledger.job_named(&spec.name)).as_ref())?;
                 Change::PutByName { expected, definition }
             }
-            JobChange::Delete { id, expected } => Change::Delete { job: id, expected },
+            JobChange::ForceDelete { id, expected } if ledger.level() >= FLOWS => Change::ForceDelete { job: id, expected },
+            JobChange::Delete { id, expected } | JobChange::ForceDelete { id, expected } => Change::Delete { job: id, expected },
         })
     }
 }

@@ -1,0 +1,155 @@
+//! Puts a run of a flow together, and finds the ancestors of a step. Pure.
+//!
+//! While the ledger has the group, that decides, and rows only add details. So the database may be down. Later the rows are enough.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use crate::ledger::{End, Group, Ledger, Member};
+use crate::model::flows::member::flow_result;
+use crate::model::{Flow, JobId, Membership, Part, Reason, Run, RunId, RunState, Step, StepEdge, Trigger, UnixMs};
+
+/// The runs of a flow that are open or not recorded yet.
+pub fn live_rows(ledger: &Ledger, flow: RunId) -> Vec<Run> {
+    let is_member = |run: RunId| ledger.membership(run).is_some_and(|place| place.id == flow);
+    let open = ledger.open_runs().filter(|run| is_member(run.id)).map(|run| run.to_run(ledger));
+    open.chain(ledger.unrecorded().filter(|(_, run)| is_member(run.id)).map(|(_, run)| Run::clone(run))).collect()
+}
+
+/// Of two rows with the same id, the later one counts. None if neither the ledger nor a row knows the flow.
+pub fn view<'a>(ledger: &Ledger, id: RunId, rows: impl Iterator<Item = &'a Run>) -> Option<Flow> {
+    let rows: HashMap<RunId, &Run> = rows.map(|run| (run.id, run)).collect();
+    let group = ledger.group(id);
+    let (steps, scheduled_at, resumes) = match group {
+        Some(group) => (steps_of_group(ledger, id, group, &rows), group.scheduled_at, group.resumes),
+        None => {
+            let (run, place) = rows.values().filter_map(|run| Some((run, run.flow.as_ref()?))).max_by_key(|(_, place)| place.resumes)?;
+            (steps_of_rows(place.steps, &rows), run.scheduled_at, place.resumes)
+        }
+    };
+    let (state, finished_at) = match group {
+        Some(group) if group.ended_at.is_none() => (RunState::Running, None),
+        Some(group) => (flow_result(group.ends().map(|end| (end.state, end.reason))), group.ended_at),
+        None => (result_of_rows(&steps), steps.iter().filter_map(|step| step.run.as_ref()?.finished_at).max()),
+    };
+    let is_resumable = group.is_some() && state.is_final();
+    Some(Flow { id, state, scheduled_at, finished_at, resumes, is_resumable, slowest_path: slowest_path(&steps), steps })
+}
+
+fn steps_of_group(ledger: &Ledger, id: RunId, group: &Group, rows: &HashMap<RunId, &Run>) -> Vec<Step> {
+    let row = |member: &Member| rows.get(&member.end.map(|end| end.run).or(member.run)?).copied();
+    let part = |member: &Member| match (row(member), member.end) {
+        (Some(run), _) => part_of(run),
+        (None, Some(end)) => part_of(&run_of(group, member, end)),
+        (None, None) => Part { worker_id: member.worker.clone(), ..Part::default() },
+    };
+    let step = |(member, step): (&Member, u32)| {
+        let parts: Vec<Part> = ledger.parts_of(id, step).iter().flat_map(|parts| &parts.members).map(|member| part(member)).collect();
+        let place = |end: End| Membership {
+            id,
+            step,
+            steps: group.members.len() as u32,
+            after: member.after.clone(),
+            part: None,
+            parts: (!parts.is_empty()).then_some(parts.len() as u32),
+            worker: None,
+            resumes: group.resumes,
+            released_at: end.started_at.unwrap_or(end.finished_at),
+        };
+        let run =
+            row(member).cloned().or_else(|| member.end.map(|end| Run { flow: Some(place(end).into()), ..run_of(group, member, end) }));
+        let name = ledger.packed_job(member.job).map_or(&*member.name, |job| job.head().name);
+        let state = member.end.map(|end| end.state).or(run.as_ref().map(|run| run.state));
+        Step { job_id: Some(member.job), job_name: Some(name.to_owned()), after: member.after.clone(), state, run, parts }
+    };
+    group.members.iter().map(|member| &**member).zip(0..).map(step).collect()
+}
+
+/// Stands in for a row that can't be read. The ledger does not keep the trigger, so this has the usual one.
+fn run_of(group: &Group, member: &Member, end: End) -> Run {
+    let trigger = if member.after.is_empty() { Trigger::Schedule } else { Trigger::After };
+    Run {
+        job_name: member.name.to_string(),
+        job_revision: member.revision,
+        attempt: end.attempt,
+        reason: end.reason,
+        worker_id: member.worker.clone(),
+        started_at: end.started_at,
+        finished_at: Some(end.finished_at),
+        output_missing: Some("the history of this run is not available, so only its state and its times are known".into()),
+        ..Run::blank(end.run, member.job, trigger, group.scheduled_at, end.state)
+    }
+}
+
+fn part_of(run: &Run) -> Part {
+    let Run { id, state, reason, started_at, finished_at, .. } = *run;
+    let worker_id = run.worker_id.clone().or_else(|| run.flow.as_ref()?.worker.clone());
+    Part { run_id: Some(id), state: Some(state), reason, worker_id, started_at, finished_at }
+}
+
+fn steps_of_rows(count: u32, rows: &HashMap<RunId, &Run>) -> Vec<Step> {
+    // As in the ledger, a retry that was skipped leaves the failure before it.
+    let counts = |run: &Run| run.trigger != Trigger::Retry || run.state != RunState::Skipped || run.reason == Some(Reason::Superseded);
+    let mut placed: Vec<(&Run, &Membership)> = rows.values().filter_map(|run| Some((*run, run.flow.as_deref()?))).collect();
+    placed.sort_unstable_by_key(|(run, place)| (place.resumes, counts(run), run.attempt));
+    let newest: HashMap<_, _> = placed.into_iter().map(|(run, place)| ((place.step, place.part), (run, place))).collect();
+    let step = |step: u32| {
+        let (run, place) = newest.get(&(step, None)).copied().unzip();
+        let part = |part: u32| newest.get(&(step, Some(part))).map_or_else(Part::default, |(run, _)| part_of(run));
+        Step {
+            job_id: run.map(|run| run.job_id),
+            job_name: run.map(|run| run.job_name.clone()),
+            after: place.map_or(Vec::new(), |place| place.after.clone()),
+            state: run.map(|run| run.state),
+            run: run.cloned(),
+            parts: (0..place.and_then(|place| place.parts).unwrap_or(0)).map(part).collect(),
+        }
+    };
+    (0..count).map(step).collect()
+}
+
+fn result_of_rows(steps: &[Step]) -> RunState {
+    let holds = |edge: &StepEdge| steps.get(edge.step as usize).and_then(|parent| parent.state).is_some_and(|end| edge.on.holds(end));
+    // A late outcome corrects the row of a parent, but its children have still not run (PROTOCOL F3).
+    let end = |step: &Step| Some((step.state?, step.run.as_ref()?.reason.filter(|_| !step.after.iter().all(holds))));
+    steps.iter().map(end).collect::<Option<Vec<_>>>().map_or(RunState::Lost, flow_result)
+}
+
+/// Goes back from the step that ended last, always to the parent that it had to wait for.
+fn slowest_path(steps: &[Step]) -> Vec<u32> {
+    let end = |number: u32| Some((steps.get(number as usize)?.run.as_ref()?.finished_at.unwrap_or(UnixMs::MAX), number));
+    let has_run = |step: &Step| step.run.as_ref().is_some_and(|run| run.started_at.is_some() || !run.state.is_final());
+    let last = steps.iter().zip(0..).filter(|(step, _)| has_run(step)).filter_map(|(_, number)| end(number)).max();
+    let parent =
+        |&(_, own): &(UnixMs, u32)| steps[own as usize].after.iter().filter(|it| it.step < own).filter_map(|it| end(it.step)).max();
+    let mut path: Vec<u32> = std::iter::successors(last, parent).map(|(_, number)| number).collect();
+    path.reverse();
+    path
+}
+
+/// The jobs with these names, and their ancestors.
+pub fn up_to(ledger: &Ledger, names: &[&str]) -> BTreeSet<JobId> {
+    let mut rest: Vec<JobId> = names.iter().filter_map(|name| Some(ledger.job_named(name)?.head().id)).collect();
+    let mut seen = BTreeSet::new();
+    while let Some(job) = rest.pop() {
+        if seen.insert(job) {
+            rest.extend(ledger.parents_of(job));
+        }
+    }
+    seen
+}
+
+/// The names of the ancestors of a job in open flows. Deleted ones count, because their values stay.
+pub fn earlier_in_open_flows(ledger: &Ledger, job: JobId) -> Vec<String> {
+    let mut names = BTreeMap::new();
+    for (_, group) in ledger.open_flows() {
+        let mut earlier = BTreeSet::new();
+        for (number, member) in group.members.iter().enumerate().rev() {
+            if member.job == job || earlier.contains(&number) {
+                earlier.extend(member.after.iter().map(|edge| edge.step as usize));
+                names.insert(member.job, ledger.packed_job(member.job).map_or(&*member.name, |job| job.head().name));
+            }
+        }
+    }
+    names.remove(&job);
+    names.into_values().map(str::to_owned).collect()
+}

@@ -1,0 +1,83 @@
+//! The flows of jobs and runs, and `/locks`.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+
+use crate::engine::api::{EngineError, FlowError};
+use crate::http::context::Context;
+use crate::http::message::json;
+use crate::http::message::problem::Problem;
+use crate::http::message::reply::{self, Answer};
+use crate::http::message::request::Request;
+use crate::model::LockInfo;
+use crate::views::runs::ResumeFlow;
+
+use super::lookup;
+
+/// `GET /jobs/{id}/flow`
+pub async fn of_job(context: Arc<Context>, request: Request) -> Answer {
+    let (job, is_current) = lookup::load(&context, request.job_id()?).await?;
+    let mut response = reply::json(StatusCode::OK, &context.engine.job_flow(job.id))?;
+    reply::mark(&mut response, is_current, false);
+    Ok(response)
+}
+
+/// `GET /runs/{run}/flow`
+pub async fn of_run(context: Arc<Context>, request: Request) -> Answer {
+    let flow = context.engine.flow(request.run_id()?).await?;
+    reply::json(StatusCode::OK, &flow.ok_or_else(|| EngineError::from(FlowError::no_flow()))?)
+}
+
+/// `POST /runs/{run}/resume`
+pub async fn resume(context: Arc<Context>, mut request: Request) -> Answer {
+    let (run, requester) = (request.run_id()?, context.caller.requester(request.key()?));
+    let ResumeFlow { from } = json::read(request.object_or_none().await?, &context.present())?;
+    let mut step = None;
+    if let Some(name) = from {
+        context.engine.catch_up().await;
+        let job = context.engine.job_named(&context.engine.job_meant(&name).await);
+        step = Some(job.ok_or_else(|| EngineError::from(FlowError::no_such_step()))?.id);
+    }
+    reply::json(StatusCode::ACCEPTED, &context.engine.resume_flow(run, step, requester).await?)
+}
+
+/// `GET /locks`
+pub async fn locks(context: Arc<Context>, _: Request) -> Answer {
+    let is_current = context.engine.catch_up().await;
+    let mut response = reply::json(StatusCode::OK, &context.engine.locks())?;
+    reply::mark(&mut response, is_current, false);
+    Ok(response)
+}
+
+/// `GET /locks/{name}`
+pub async fn read_lock(context: Arc<Context>, request: Request) -> Answer {
+    let is_current = context.engine.catch_up().await;
+    let mut response = reply::json(StatusCode::OK, &find(&context, &request)?)?;
+    reply::mark(&mut response, is_current, false);
+    Ok(response)
+}
+
+/// `PUT /locks/{name}`
+pub async fn replace_lock(context: Arc<Context>, mut request: Request) -> Answer {
+    let lock = json::read(request.object_or_none().await?, &context.present())?;
+    context.engine.catch_up().await;
+    let status = if find(&context, &request).is_ok() { StatusCode::OK } else { StatusCode::CREATED };
+    context.engine.set_lock(request.path_value().to_owned(), Some(lock), context.caller.requester(None)).await?;
+    reply::json(status, &find(&context, &request)?)
+}
+
+/// `DELETE /locks/{name}`
+pub async fn delete_lock(context: Arc<Context>, mut request: Request) -> Answer {
+    request.no_body().await?;
+    context.engine.catch_up().await;
+    let name = find(&context, &request)?.name;
+    context.engine.set_lock(name, None, context.caller.requester(None)).await?;
+    Ok(reply::empty(StatusCode::NO_CONTENT))
+}
+
+fn find(context: &Context, request: &Request) -> Result<LockInfo, Problem> {
+    let name = context.engine.lock_meant(request.path_value());
+    let lock = context.engine.locks().into_iter().find(|lock| lock.name == name);
+    lock.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_lock", "there is no such lock"))
+}

@@ -1,0 +1,137 @@
+//! Hides the steps of a flow and the users of a lock that lie in other folders. `ties` checks the edges and locks of a job.
+
+mod ties;
+
+use crate::engine::api::{EngineError, FlowError, Relation, Requester, Triggered};
+use crate::model::text::alike::meant;
+use crate::model::{Flow, JobFlow, JobId, Lock, LockInfo, LockUser, Role, Run, RunId, Step, Values};
+
+use super::checks::{EngineGuard, Outcome};
+
+impl EngineGuard {
+    /// None if the run belongs to no flow.
+    pub async fn flow(&self, run: RunId) -> Outcome<Option<Flow>> {
+        let mut flow = self.whole_flow(run).await?;
+        for step in flow.iter_mut().flat_map(|flow| &mut flow.steps).filter(|step| self.hides(step.job_id)) {
+            (step.job_id, step.job_name, step.run, step.parts) = Default::default();
+        }
+        Ok(flow)
+    }
+
+    pub async fn trigger_flow(&self, job: JobId, parameters: Values, requester: Requester) -> Outcome<Triggered> {
+        if self.caller.rights.everywhere() < Some(Role::Operator) {
+            self.need_current().await?;
+            self.need_on_job(job, Role::Operator)?;
+            self.need_on_all(&self.related(Relation::Later(job)), Role::Operator, "all later steps")?;
+        }
+        self.engine.get()?.trigger_flow(job, parameters, requester).await
+    }
+
+    pub async fn resume_flow(&self, run: RunId, from: Option<JobId>, requester: Requester) -> Outcome<Flow> {
+        let flow = self.flow_to_run(run).await?.ok_or_else(FlowError::no_flow)?;
+        self.engine.get()?.resume_flow(&flow, from, requester).await?;
+        self.flow(flow.id).await?.ok_or(EngineError::NoSuchRun)
+    }
+
+    /// Returns the run, or the root for the id of a flow. A run without a flow is cancelled by itself.
+    pub async fn cancel_flow(&self, run: RunId, requester: Requester) -> Outcome<Run> {
+        let Some(flow) = self.flow_to_run(run).await? else { return self.cancel(run, requester).await };
+        self.engine.get()?.cancel_flow(&flow, requester).await?;
+        let known =
+            flow.steps.into_iter().filter_map(|step| step.run).find(|own| (own.id == run || flow.id == run) && self.sees(own.job_id));
+        match known {
+            // The database may be down.
+            Some(known) if known.state.is_final() => Ok(known),
+            known => self.run_seen(known.map_or(run, |known| known.id)).await,
+        }
+    }
+
+    pub fn job_flow(&self, job: JobId) -> JobFlow {
+        let mut flow = if self.sees(job) { self.engine.read(|engine| engine.job_flow(job)) } else { JobFlow::default() };
+        for step in flow.steps.iter_mut().filter(|step| self.hides(step.job_id)) {
+            (step.job_id, step.job_name, step.deleted_parents, step.is_paused, step.fan_out) = Default::default();
+        }
+        flow
+    }
+
+    /// The jobs that name this one in `after` or `needs`.
+    pub fn dependants(&self, job: JobId) -> Vec<String> {
+        self.related(Relation::Dependants(job)).into_iter().filter(|name| self.sees_name(name) && self.sees(job)).collect()
+    }
+
+    /// The names in `after` and `needs` whose jobs were deleted.
+    pub fn deleted_links(&self, job: JobId) -> Vec<String> {
+        self.related(Relation::Deleted(job)).into_iter().filter(|_| self.sees(job)).collect()
+    }
+
+    pub fn locks(&self) -> Vec<LockInfo> {
+        let mut locks = self.engine.read(|engine| engine.locks());
+        locks.retain(|lock| self.sees_name(&lock.name));
+        for lock in &mut locks {
+            lock.jobs.retain(|name| self.sees_name(name));
+            for user in lock.holders.iter_mut().chain(&mut lock.queue).filter(|user| self.hides(user.job_id)) {
+                *user = LockUser { run_id: None, job_id: None, job_name: None, worker_id: None, ..*user };
+            }
+        }
+        locks
+    }
+
+    /// The stored spelling of the name of a lock.
+    pub fn lock_meant(&self, typed: &str) -> String {
+        let locks = if typed.is_ascii() { Vec::new() } else { self.locks() };
+        meant(typed, locks.iter().map(|lock| lock.name.as_str())).to_owned()
+    }
+
+    /// None deletes the lock.
+    pub async fn set_lock(&self, name: String, lock: Option<Lock>, requester: Requester) -> Outcome<()> {
+        let name = self.lock_meant(&name);
+        self.need(self.caller.rights.on_job(&name), Role::Editor, &format!("the lock `{name}`"))?;
+        self.engine.get()?.set_lock(name, lock, requester).await.map_err(|error| self.show_error(error))
+    }
+
+    /// Leaves out the names of jobs that the caller may not see.
+    pub(super) fn show_error(&self, mut error: EngineError) -> EngineError {
+        if let EngineError::Flow(error) = &mut error {
+            error.has_hidden = !error.jobs.iter().all(|name| self.sees_name(name));
+            error.jobs.retain(|name| self.sees_name(name));
+        }
+        error
+    }
+
+    /// The flow with all its steps, if the caller may see one of them.
+    async fn whole_flow(&self, run: RunId) -> Outcome<Option<Flow>> {
+        let is_seen = |step: &Step| !self.hides(step.job_id);
+        match self.engine.get()?.flow(run).await? {
+            Some(flow) if flow.steps.iter().any(is_seen) => Ok(Some(flow)),
+            _ => self.run_seen(run).await.map(|_| None),
+        }
+    }
+
+    async fn flow_to_run(&self, run: RunId) -> Outcome<Option<Flow>> {
+        let flow = self.whole_flow(run).await?;
+        let names: Vec<String> = flow.iter().flat_map(|flow| &flow.steps).filter_map(|step| step.job_name.clone()).collect();
+        self.need_on_all(&names, Role::Operator, "all steps of this flow").map(|()| flow)
+    }
+
+    fn related(&self, relation: Relation<'_>) -> Vec<String> {
+        self.engine.read(|engine| engine.related(relation))
+    }
+
+    /// The refusal has none of the names, because the caller may not see them.
+    fn need_on_all(&self, names: &[String], needed: Role, on: &str) -> Outcome<()> {
+        names.iter().try_for_each(|name| self.need(self.caller.rights.on_job(name), needed, on))
+    }
+
+    /// Another controller may have just changed an edge.
+    async fn need_current(&self) -> Outcome<()> {
+        self.catch_up().await.then_some(()).ok_or_else(|| EngineError::NoLeader("can't check the rights on other steps now".into()))
+    }
+
+    fn hides(&self, job: Option<JobId>) -> bool {
+        !job.map_or(self.sees_all(), |job| self.sees(job))
+    }
+
+    fn sees_name(&self, name: &str) -> bool {
+        self.caller.rights.on_job(name).is_some()
+    }
+}
