@@ -90,7 +90,7 @@ pub fn stood_for(run: &Run, fires: Option<&JobFires>) -> Vec<(i32, u64)> {
 
 /// The instants that no row covers.
 pub fn without_row(instants: &[UnixMs], rows: &[Run]) -> Vec<UnixMs> {
-    let stands = |run: &&Run| run.trigger != Trigger::Manual && run.retry_of.is_none();
+    let stands = |run: &&Run| matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp) && run.retry_of.is_none();
     let spans: Vec<(UnixMs, UnixMs)> =
         rows.iter().filter(stands).map(|run| (run.skipped_from.unwrap_or(run.scheduled_at), run.scheduled_at)).collect();
     instants.iter().copied().filter(|at| !spans.iter().any(|(from, to)| from <= at && at <= to)).collect()
