@@ -20,7 +20,7 @@ impl Api {
         Api { agent: config.into(), address: address.to_owned() }
     }
 
-    fn url(&self, path: &str) -> String {
+    pub fn url(&self, path: &str) -> String {
         format!("http://{}{path}", self.address)
     }
 

@@ -188,6 +188,10 @@ impl Side for Cluster {
         Cluster::start_program(program, SLOTS, ELECTION_TIMEOUT_MS, "info")
     }
 
+    fn url(&self, path: &str) -> Result<String> {
+        Ok(self.api(self.wait_ready()?).url(path))
+    }
+
     fn add(&mut self, jobs: Vec<JobSpec>) -> Result<()> {
         self.populate(jobs.into_iter())
     }

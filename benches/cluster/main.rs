@@ -33,6 +33,7 @@ fn main() -> anyhow::Result<()> {
         ("history", history::run),
         ("lateness", lateness::run),
         ("throughput", throughput::run),
+        ("flows", |effort| support::flows::run::<cluster::Cluster>(effort, 25)),
         ("kills", kills::run),
         ("jobs", jobs::run),
         ("pages", pages::run),

@@ -20,6 +20,7 @@ fn main() -> anyhow::Result<()> {
         ("guardian", guardian::run),
         ("throughput", throughput::run),
         ("lateness", lateness::run),
+        ("flows", |effort| support::flows::run::<(server::Server, tempfile::TempDir)>(effort, 10)),
         ("jobs", jobs::run),
         ("input", input::run),
         ("versus", support::versus::run::<(server::Server, tempfile::TempDir)>),

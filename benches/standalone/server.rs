@@ -115,6 +115,10 @@ impl Side for (Server, tempfile::TempDir) {
         Ok((Server::start_program(program, dir.path(), SLOTS)?, dir))
     }
 
+    fn url(&self, path: &str) -> Result<String> {
+        Ok(self.0.url(path))
+    }
+
     fn add(&mut self, jobs: Vec<JobSpec>) -> Result<()> {
         let url = self.0.url("/jobs");
         let create = |job: &JobSpec| -> Result<()> {

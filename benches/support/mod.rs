@@ -3,6 +3,7 @@
 pub mod bare;
 pub mod burst;
 pub mod figures;
+pub mod flows;
 pub mod starts;
 pub mod versus;
 

@@ -16,7 +16,7 @@ use super::figures::{median, percentile};
 use super::{bare, directory, now};
 
 /// The variable with the instant, for the commands.
-const VARIABLE: &str = "CHRONO_FLOW_SCHEDULED_AT";
+pub const VARIABLE: &str = "CHRONO_FLOW_SCHEDULED_AT";
 /// How long after the last instant the last line may arrive.
 const PATIENCE: Duration = Duration::from_secs(30);
 

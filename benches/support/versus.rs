@@ -30,6 +30,7 @@ const STEADY: Load = Load { runs: 100, apart_ms: 10 };
 /// A running server or cluster.
 pub trait Side: Sized {
     fn launch(program: &str) -> Result<Self>;
+    fn url(&self, path: &str) -> Result<String>;
     fn add(&mut self, jobs: Vec<JobSpec>) -> Result<()>;
 }
 
