@@ -147,7 +147,11 @@ impl Ends {
                         let _ = waits.send(end);
                     }
                 }
-                Notice::Hangs { .. } | Notice::Exceeded { .. } | Notice::Stopped { .. } | Notice::Unkillable { .. } => {}
+                Notice::Hangs { .. }
+                | Notice::Exceeded { .. }
+                | Notice::Stopped { .. }
+                | Notice::Unkillable { .. }
+                | Notice::Wrote { .. } => {}
                 Notice::GuardianLost => return,
             }
         }

@@ -12,13 +12,14 @@ pub mod rpc_frames;
 pub mod rpc_handshake;
 pub mod schedule;
 pub mod script;
+pub mod values;
 pub mod worker_files;
 pub mod worker_orders;
 
 pub type Target = fn(&[u8]);
 
 /// By name. This is also the name of the folder with the corpus.
-pub const TARGETS: [(&str, Target); 11] = [
+pub const TARGETS: [(&str, Target); 12] = [
     ("consensus_frame", consensus_frame::run),
     ("documents", documents::run),
     ("importers", importers::run),
@@ -28,6 +29,7 @@ pub const TARGETS: [(&str, Target); 11] = [
     ("rpc_frames", rpc_frames::run),
     ("rpc_handshake", rpc_handshake::run),
     ("schedule", schedule::run),
+    ("values", values::run),
     ("worker_files", worker_files::run),
     ("worker_orders", worker_orders::run),
 ];

@@ -1,4 +1,4 @@
-//! Entry points for the fuzz targets: readers of files that a crash or a bad disk can damage.
+//! Entry points for the fuzz targets: readers of files that a command writes, or that a crash or a bad disk can damage.
 
 use std::path::Path;
 
@@ -9,6 +9,8 @@ use super::output::buffer;
 use super::output::spool::SpoolFile;
 use super::recover::Past;
 use super::runs::Record;
+
+pub use crate::model::flows::values::{are_valid as are_valid_values, parse as read_values};
 
 /// Reads the frames after the header of a journal file, and combines their records. Returns the number of records.
 pub fn read_journal(bytes: &[u8]) -> usize {

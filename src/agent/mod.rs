@@ -340,6 +340,7 @@ impl Life {
                 let enforced = launched.enforced();
                 let (guardian, notices) = launched.attach().context("can't talk to the guardian")?;
                 Driver::new(Parts {
+                    worker: config.worker,
                     secrets_dir: config.secrets_dir,
                     enforced,
                     runs,
@@ -396,5 +397,7 @@ fn ended_in_tests(run: u128, bytes: usize) -> Arc<runs::Ended> {
         output: Some(vec![OutputPart { offset: 0, stream: Stream::Stdout, bytes: vec![0; bytes] }]),
         spooled_bytes: 0,
         usage: None,
+        values: BTreeMap::new(),
+        is_awaited: false,
     })
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
-use crate::model::{ClusterId, Epoch, Origin, Outcome, Reason, RunId, RunState, SessionId, UnixMs};
+use crate::model::{ClusterId, Epoch, Origin, Outcome, Reason, RunId, RunState, SessionId, UnixMs, Values};
 use crate::testing::mutation::{self, Mutation};
 
 use super::guardian::Leftover;
@@ -25,6 +25,8 @@ pub struct Past {
     lacks_records: bool,
     runs: BTreeMap<RunId, PastRun>,
     recorded_up_to: u64,
+    /// The values for the next `Ended`.
+    values: Option<(RunId, Values)>,
     /// Runs that are in the table already.
     kept: BTreeSet<RunId>,
 }
@@ -108,7 +110,11 @@ impl Past {
                 PastRun::MaybeStarted { epoch, origin, .. } => PastRun::Accepted { epoch, origin },
                 other => other,
             }),
-            Record::Ended(ended) => {
+            Record::Values { run, values } => self.values = Some((run, values)),
+            Record::Ended(mut ended) => {
+                if let Some((_, values)) = self.values.take().filter(|(run, _)| *run == ended.run) {
+                    Arc::make_mut(&mut ended).values = values;
+                }
                 if !matches!(self.runs.get(&ended.run), Some(PastRun::Ended { .. })) {
                     self.runs.insert(ended.run, PastRun::Ended { ended, closed_at: None });
                 }
@@ -256,7 +262,17 @@ fn lose(
         output_bytes: captured.bytes,
         output_truncated: captured.is_truncated,
     };
-    Arc::new(Ended { run, epoch, origin, outcome, output: captured.inline, spooled_bytes: captured.spooled_bytes, usage: None })
+    Arc::new(Ended {
+        run,
+        epoch,
+        origin,
+        outcome,
+        output: captured.inline,
+        spooled_bytes: captured.spooled_bytes,
+        usage: None,
+        values: Values::new(),
+        is_awaited: false,
+    })
 }
 
 #[cfg(test)]
@@ -290,8 +306,7 @@ mod tests {
 
     fn ended(n: u128) -> Record {
         let outcome = Outcome::unstarted(RunState::Cancelled, None, UnixMs(1));
-        let ended =
-            Ended { run: run(n), epoch: 1, origin: Arc::new(origin_in_tests("job")), outcome, output: None, spooled_bytes: 0, usage: None };
+        let ended = Ended { outcome, output: None, ..Ended::clone(&crate::agent::ended_in_tests(n, 0)) };
         Record::Ended(Arc::new(ended))
     }
 

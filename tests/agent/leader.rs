@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use chrono_flow::model::{ClusterId, Outcome, OutputPart, RunId, SessionId, UnixMs};
+use chrono_flow::model::{ClusterId, Outcome, OutputPart, RunId, SessionId, UnixMs, Values};
 use chrono_flow::rpc::codec;
 use chrono_flow::rpc::link::{Connection, Dial, Io};
 use chrono_flow::rpc::wire::{
@@ -60,6 +60,7 @@ pub struct State {
 pub struct Ended {
     pub outcome: Outcome,
     pub output: Option<Vec<OutputPart>>,
+    pub values: Values,
     pub reports: u32,
     pub closed_at: u64,
     pub session: SessionId,
@@ -198,13 +199,15 @@ impl Controller for Leader {
                 return Some(Err(Refusal::Busy { what: "this test".into() }));
             }
             let mut closed_at = Vec::new();
+            let mut values: HashMap<RunId, Values> = report.values.into_iter().collect();
             for run in report.runs {
                 match run.event {
                     RunEvent::Started { .. } => state.started.push(run.run),
                     RunEvent::Hangs { why } => drop(state.hanging.insert(run.run, why)),
                     RunEvent::Ended { outcome, output } => {
                         state.index += 1;
-                        let ended = Ended { outcome, output, reports: 0, closed_at: state.index, session: report.session };
+                        let values = values.remove(&run.run).unwrap_or_default();
+                        let ended = Ended { outcome, output, values, reports: 0, closed_at: state.index, session: report.session };
                         let ended = state.ended.entry(run.run).or_insert(ended);
                         ended.reports += 1;
                         closed_at.push(Some(ended.closed_at));

@@ -2,6 +2,7 @@
 
 #[path = "../support/dead_disk.rs"]
 mod dead_disk;
+mod flows;
 mod guardian;
 mod leader;
 mod load;

@@ -14,7 +14,7 @@ use chrono_flow::rpc::wire::{HeldPhase, Refusal, RunRef, Stage, StageResult, Wor
 use tokio::net::{UnixListener, UnixStream};
 
 use crate::leader::{Leader, PATIENCE};
-use crate::support::{GuardianEnd, config, context, is_alive, lines, order, stage, stage_in, text, until, with_spec};
+use crate::support::{GuardianEnd, config, context, is_alive, lines, member, order, stage, stage_in, text, until, with_spec};
 
 const DIR: &str = "CHRONO_FLOW_TEST_AGENT_DIR";
 
@@ -261,4 +261,21 @@ async fn a_damaged_journal_is_refused_by_name_and_a_torn_one_is_not() {
     machine.restart().await;
     let opened = machine.leader.session_after(1).await;
     assert_eq!(opened.not_started.len(), 1, "the record that was torn was never acknowledged by its writer");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unacknowledged_success_has_its_values_after_two_restarts() {
+    let mut machine = Machine::new().await;
+    machine.leader.with(|state| state.reports_refused = u32::MAX);
+    let runs = machine.stage(vec![member("echo ROWS=12 > $V")]).await;
+    machine.leader.until("the start", |state| (state.reports_refused < u32::MAX).then_some(())).await;
+    while machine.worker.list(context(), order(&machine.leader, ())).await.unwrap().unwrap()[0].phase != HeldPhase::Ended {
+        machine.leader.heartbeats(1).await;
+    }
+    for _ in 0..2 {
+        machine.kill();
+        machine.restart().await;
+    }
+    machine.leader.with(|state| state.reports_refused = 0);
+    assert_eq!(machine.leader.ended(runs[0]).await.values["ROWS"], "12");
 }

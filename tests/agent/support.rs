@@ -15,6 +15,8 @@ use tarpc::context::Context;
 
 use crate::leader::{Ended, Leader, PATIENCE};
 
+pub const FLOW: uuid::Uuid = uuid::Uuid::from_u128(0xf10);
+
 pub struct World {
     pub dir: tempfile::TempDir,
     pub leader: Leader,
@@ -201,6 +203,12 @@ pub fn with_spec(stage: Stage, change: impl FnOnce(&mut JobSpec)) -> Stage {
     let mut spec = stage.spec.read().unwrap();
     change(&mut spec);
     Stage { spec: SpecText::of(&spec).unwrap(), ..stage }
+}
+
+/// A new member of `FLOW` that is due now. In its command, `$V` is the file for its values.
+pub fn member(command: &str) -> Stage {
+    let stage = stage(&format!("V=$CHRONO_FLOW_VALUES; {command}"));
+    with_spec(stage, |spec| spec.parameters = [("CHRONO_FLOW_FLOW_ID".into(), Some(FLOW.to_string()))].into())
 }
 
 /// A new run that is due later.

@@ -136,6 +136,11 @@ fn schedules_of_any_text_are_refused_or_fire_in_order() {
 }
 
 #[test]
+fn values_of_any_bytes_are_refused_or_read_back() {
+    fuzz("values", 60_000);
+}
+
+#[test]
 fn journals_and_spools_of_any_bytes_are_read_up_to_the_first_damage() {
     fuzz("worker_files", 20_000);
 }

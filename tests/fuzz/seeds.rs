@@ -44,6 +44,7 @@ pub fn of(target: &str) -> Seeds {
         "rpc_frames" => rpc_frames(),
         "rpc_handshake" => handshakes(),
         "schedule" => schedules(),
+        "values" => crate::texts::values(),
         "worker_files" => files(),
         "worker_orders" => orders().into_iter().map(|(name, order)| (name, binary(&order))).collect(),
         _ => Vec::new(),
@@ -482,7 +483,7 @@ fn report() -> Report {
     let outcome = Outcome { exit_code: Some(1), ..Outcome::unstarted(RunState::Failed, None, AT) };
     let ended = RunEvent::Ended { outcome, output: Some(output) };
     let runs = [RunEvent::Started { at: AT }, ended].map(|event| RunReport { run: RUN, epoch: 1, event }).into();
-    Report { cluster: CLUSTER, ledger: LEDGER, worker: WorkerId("w".into()), session: SESSION, runs, usage: Vec::new() }
+    Report { cluster: CLUSTER, ledger: LEDGER, worker: WorkerId("w".into()), session: SESSION, runs, usage: Vec::new(), values: Vec::new() }
 }
 
 fn order<T>(body: T) -> Order<T> {

@@ -82,3 +82,9 @@ pub fn importers() -> Vec<(&'static str, Vec<u8>)> {
     ];
     (0..).zip(texts).map(|(choice, (name, text))| (name, [&[choice], text.as_bytes()].concat())).collect()
 }
+
+pub fn values() -> Vec<(&'static str, Vec<u8>)> {
+    let files =
+        [("plain", "ROWS=12\n\nURL=a?b=c d\nROWS=\n"), ("windows", "\u{feff}A=ü\r\nB=2"), ("refused", "A=hunter2\nexport B=1\nC<<EOF\n")];
+    files.map(|(name, text)| (name, text.into())).into()
+}

@@ -62,6 +62,7 @@ mod stop;
 mod store_away;
 mod tls;
 mod traces;
+mod values;
 mod volumes;
 mod workload;
 mod zone_data;

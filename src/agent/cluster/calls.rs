@@ -78,7 +78,15 @@ impl Caller {
     }
 
     pub fn report(&self, status: &AgentStatus, session: SessionId, runs: Vec<RunReport>) -> Option<Report> {
-        Some(Report { cluster: status.cluster?, ledger: status.ledger, worker: self.worker.clone(), session, runs, usage: Vec::new() })
+        Some(Report {
+            cluster: status.cluster?,
+            ledger: status.ledger,
+            worker: self.worker.clone(),
+            session,
+            runs,
+            usage: Vec::new(),
+            values: Vec::new(),
+        })
     }
 
     pub fn close_session(&self, status: &AgentStatus, session: SessionId) -> Option<CloseSession> {

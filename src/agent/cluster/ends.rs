@@ -6,10 +6,13 @@ use std::sync::Arc;
 
 use crate::agent::runs::Ended;
 use crate::model::RunId;
+use crate::model::flows::values;
 use crate::rpc::services::wire::{RunEvent, RunReport};
 
 /// Maximum size of output in one report: half a frame.
 const REPORT_BATCH_BYTES_MAX: u64 = 4 * 1024 * 1024;
+/// Maximum size of values in one report. They go into one entry of the log.
+const REPORT_VALUES_BYTES_MAX: usize = 256 * 1024;
 
 /// The queue of ends.
 #[derive(Default)]
@@ -20,13 +23,19 @@ impl Ends {
         self.0.push_back(ended);
     }
 
-    /// Takes the ends for the next report: at most `runs_max`, and fewer if they have much output.
+    pub fn has_awaited(&self) -> bool {
+        self.0.iter().any(|ended| ended.is_awaited)
+    }
+
+    /// Takes the ends for the next report: at most `runs_max`, and fewer if they have much output or many values.
     pub fn take(&mut self, runs_max: usize) -> Vec<Arc<Ended>> {
         let mut batch = Vec::new();
-        let mut bytes = 0;
+        let (mut bytes, mut values_bytes) = (0, 0);
         while let Some(ended) = self.0.front() {
             bytes += ended.inline_bytes();
-            if batch.len() == runs_max || (bytes > REPORT_BATCH_BYTES_MAX && !batch.is_empty()) {
+            values_bytes += values::size(&ended.values);
+            let is_full = bytes > REPORT_BATCH_BYTES_MAX || values_bytes > REPORT_VALUES_BYTES_MAX;
+            if batch.len() == runs_max || (is_full && !batch.is_empty()) {
                 break;
             }
             batch.extend(self.0.pop_front());

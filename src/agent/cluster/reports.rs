@@ -23,6 +23,7 @@ use super::session::AgentContext;
 /// How long the report of a start waits, in case the run ends.
 const STARTED_WAIT: Duration = Duration::from_millis(25);
 /// The shortest time between two reports of ends. Each report costs an fsync on every controller, so a busy worker collects its ends.
+/// An end that another run waits for is reported sooner.
 const ENDS_EVERY: Duration = Duration::from_millis(20);
 
 /// The events to report. The driver adds them, and the reporter removes them. It has at most as many entries as the run table.
@@ -30,6 +31,8 @@ const ENDS_EVERY: Duration = Duration::from_millis(20);
 pub struct ReportQueue {
     state: Mutex<State>,
     wake: Notify,
+    /// Like `wake`, but only for ends that another run waits for.
+    hurry: Notify,
     /// The number of the newest start.
     starts: watch::Sender<u64>,
 }
@@ -93,9 +96,18 @@ impl ReportQueue {
     pub fn ended(&self, ended: Arc<Ended>) {
         let mut state = self.lock();
         state.forget(ended.run);
+        let is_awaited = ended.is_awaited;
         state.ends.push(ended);
         drop(state);
         self.wake.notify_one();
+        if is_awaited {
+            self.hurry.notify_one();
+        }
+    }
+
+    /// Collects ends until this time, or until another run waits for one of them.
+    async fn collect_until(&self, until: Instant) {
+        while !self.lock().ends.has_awaited() && tokio::time::timeout_at(until, self.hurry.notified()).await.is_ok() {}
     }
 
     /// Waits until there are ends to report.
@@ -196,7 +208,7 @@ pub async fn run(shared: Arc<AgentContext>, report_queue: Arc<ReportQueue>) {
                 if is_whole {
                     backoff.reset();
                     if reported < REPORT_BATCH_RUNS_MAX {
-                        tokio::time::sleep_until(next_at).await;
+                        report_queue.collect_until(next_at).await;
                     }
                     continue;
                 }
@@ -217,7 +229,8 @@ pub async fn run(shared: Arc<AgentContext>, report_queue: Arc<ReportQueue>) {
 
 async fn send(links: &Links, shared: &AgentContext, session: SessionId, ended: &[Arc<Ended>]) -> Result<ReportAck, Missed> {
     let Some(report) = shared.report(session, reports(ended)) else { return Err(Missed::NotConnected) };
-    links.leader().report(Report { usage: ended.iter().map(|ended| ended.usage).collect(), ..report }).await
+    let values = ended.iter().filter(|ended| !ended.values.is_empty()).map(|ended| (ended.run, ended.values.clone())).collect();
+    links.leader().report(Report { usage: ended.iter().map(|ended| ended.usage).collect(), values, ..report }).await
 }
 
 #[cfg(test)]

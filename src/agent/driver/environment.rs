@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::agent::http_request;
 use crate::agent::runs::Launch;
 use crate::agent::users::User;
-use crate::model::{EnvValue, JobSpec, RunId};
+use crate::model::{EnvValue, JobSpec, WorkerId};
 
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -17,7 +17,7 @@ pub struct Base {
 
 impl Base {
     /// The base for commands that run as the user of this process.
-    pub fn of_this_user() -> Base {
+    pub fn of_this_user(worker: &WorkerId) -> Base {
         let user = User::with_id(rustix::process::getuid().as_raw());
         let (name, home) = user.map_or_else(|| ("nobody".to_owned(), "/".to_owned()), |user| (user.name, user.home));
         let settings = [
@@ -27,11 +27,12 @@ impl Base {
             ("LOGNAME", name),
             ("SHELL", "/bin/sh".to_string()),
             ("LANG", "C.UTF-8".to_string()),
+            ("CHRONO_FLOW_WORKER", worker.to_string()),
         ];
         Base { settings: settings.map(|(name, value)| (name.to_string(), value)).to_vec() }
     }
 
-    /// The complete environment for a run.
+    /// The environment for a run. The guardian adds the path for its values.
     pub fn of_run(&self, launch: &Launch) -> Vec<(String, EnvValue)> {
         let run = [
             ("CHRONO_FLOW_JOB_ID", launch.origin.job.to_string()),
@@ -39,7 +40,7 @@ impl Base {
             ("CHRONO_FLOW_RUN_ID", launch.run.to_string()),
             ("CHRONO_FLOW_SCHEDULED_AT", launch.origin.scheduled_at.to_string()),
             ("CHRONO_FLOW_ATTEMPT", launch.origin.attempt.to_string()),
-            ("TRACEPARENT", trace_parent(launch.run)),
+            ("TRACEPARENT", trace_parent(launch)),
         ];
         let JobSpec { env, parameters, .. } = &*launch.spec;
         // Parameters of the run override variables of the job, which override the base. Nobody who starts a run can replace a secret.
@@ -55,9 +56,10 @@ impl Base {
     }
 }
 
-/// The parent of the command's own spans (W3C Trace Context). The trace id is the run id.
-fn trace_parent(run: RunId) -> String {
-    format!("00-{}-{:016x}-01", run.0.simple(), run.command_span())
+/// The parent of the command's own spans (W3C Trace Context). The trace id is the id of the flow, or else that of the run.
+fn trace_parent(launch: &Launch) -> String {
+    let trace = launch.flow().and_then(|flow| flow.parse().ok()).unwrap_or(launch.run.0);
+    format!("00-{}-{:016x}-01", trace.simple(), launch.run.command_span())
 }
 
 #[cfg(test)]
@@ -66,6 +68,7 @@ mod tests {
 
     use super::*;
     use crate::agent::origin_in_tests;
+    use crate::model::RunId;
 
     #[test]
     fn a_parameter_never_replaces_a_secret() {
@@ -74,7 +77,7 @@ mod tests {
         spec.parameters = [("PW".into(), Some("chosen".into()))].into();
         let origin = Arc::new(origin_in_tests("a"));
         let launch = Launch { run: RunId(uuid::Uuid::from_u128(1)), origin, spec: Arc::new(spec), ends_with_lease: false };
-        let all = Base::of_this_user().of_run(&launch);
+        let all = Base::of_this_user(&WorkerId("w".into())).of_run(&launch);
         assert_eq!(all.iter().filter(|(name, _)| name == "PW").map(|(_, value)| value.is_secret()).collect::<Vec<_>>(), [true]);
     }
 
@@ -85,7 +88,7 @@ mod tests {
         spec.parameters = [("DAY".into(), Some("2026-01-31".into())), ("UNSET".into(), None)].into();
         let origin = Arc::new(origin_in_tests("Date Printer"));
         let launch = Launch { run: RunId(uuid::Uuid::from_u128(1)), origin, spec: Arc::new(spec), ends_with_lease: false };
-        let all = Base::of_this_user().of_run(&launch);
+        let all = Base::of_this_user(&WorkerId("w".into())).of_run(&launch);
         let text = |value: &EnvValue| if let EnvValue::Text(text) = value { text.clone() } else { panic!("a secret") };
         let get = |name: &str| all.iter().filter(|(each, _)| each == name).map(|(_, value)| text(value)).collect::<Vec<_>>();
         assert_eq!(get("LANG"), ["de_DE.UTF-8"]);
@@ -96,6 +99,6 @@ mod tests {
         assert_eq!((get("CHRONO_FLOW_ATTEMPT"), get("CHRONO_FLOW_JOB_ID")), (vec!["2".to_owned()], vec!["7".to_owned()]));
         assert_eq!(get("DAY"), ["2026-01-31"]);
         assert_eq!(get("TRACEPARENT"), ["00-00000000000000000000000000000001-0000000000000001-01"]);
-        assert_eq!(all.len(), 6 + 6 + 2);
+        assert_eq!(all.len(), 7 + 6 + 2);
     }
 }

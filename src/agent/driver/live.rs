@@ -119,17 +119,12 @@ pub fn end_line(ended: &Ended) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::origin_in_tests;
-    use crate::model::{Outcome, Reason, RunId, UnixMs};
+    use crate::agent::ended_in_tests;
+    use crate::model::{Outcome, Reason, UnixMs};
 
     #[test]
     fn the_end_of_a_run_is_logged_as_one_line_with_its_result() {
-        let of = |outcome: Outcome| {
-            let run = RunId(uuid::Uuid::nil());
-            let ended =
-                Ended { run, epoch: 1, origin: Arc::new(origin_in_tests("Tidy")), outcome, output: None, spooled_bytes: 0, usage: None };
-            end_line(&ended)
-        };
+        let of = |outcome: Outcome| end_line(&Ended { outcome, ..Ended::clone(&ended_in_tests(0, 0)) });
         let unstarted = Outcome::unstarted(RunState::Cancelled, Some(Reason::Requested), UnixMs(5_000));
         assert_eq!(of(unstarted.clone()), "cancelled, requested");
         let ran = Outcome {

@@ -34,7 +34,7 @@ use crate::agent::output::capture::{Capture, Event};
 use crate::agent::output::joblog::JobLog;
 use crate::agent::output::spool::Spool;
 use crate::agent::runs::{Action, KeptEvent, Launch, OutputPlace, Record, Runs, Token};
-use crate::model::{OutputPart, RunId, RunState};
+use crate::model::{OutputPart, RunId, RunState, WorkerId};
 use crate::os::clock;
 use crate::rpc::services::wire::{ReadOutput, Refusal};
 
@@ -54,6 +54,7 @@ const LIVE_PAGE_BYTES_MAX: u32 = 128 * 1024;
 
 /// The parts of a driver.
 pub struct Parts {
+    pub worker: WorkerId,
     pub runs: Runs,
     pub journal: Journal,
     /// Old journal files. They are removed when their relevant records are written again.
@@ -95,10 +96,10 @@ impl Driver {
     pub fn new(parts: Parts) -> Result<Driver> {
         Ok(Driver {
             flush_us: if parts.keep_ms > 0 { FLUSH_KEPT_US } else { FLUSH_US },
+            base: environment::Base::of_this_user(&parts.worker),
             parts,
             capture: Capture::new().context("can't watch pipes")?,
             alarm: Alarm::new().context("can't set timers")?,
-            base: environment::Base::of_this_user(),
             live: HashMap::new(),
             spawns: FuturesUnordered::new(),
             answers: Vec::new(),

@@ -55,7 +55,7 @@ impl Driver {
                     let secrets = secrets.get_or_init(|| mask::in_order(&filled.secrets));
                     let keep = pipes.map(|pipes| guardian::Keep { run, secrets: secrets.clone(), pipes });
                     order.env = filled.env;
-                    (token, guardian.spawn_with(order, keep).await)
+                    (token, guardian.spawn_with(order, keep, !is_request).await)
                 }
                 Err(text) => (token, Err(guardian::SpawnError::Io { errno: libc::ENOENT, text })),
             }
@@ -148,6 +148,7 @@ impl Driver {
             }
             Some(Notice::Stopped { token, processes }) => self.parts.runs.stopped_processes(token, processes),
             Some(Notice::Unkillable { token, processes }) => self.parts.runs.unkillable(timer::now(), token, processes),
+            Some(Notice::Wrote { token, written }) => self.parts.runs.wrote(token, written),
             Some(Notice::GroupGone { token, usage }) => {
                 self.update_output(token, |live| live.waits_for_processes = false);
                 self.parts.runs.used(token, usage);

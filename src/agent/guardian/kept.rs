@@ -16,6 +16,7 @@ use crate::agent::output::buffer::Suspended;
 use crate::agent::output::mask::{Mask, MaskState};
 use crate::agent::output::spool::BATCH_BYTES;
 use crate::agent::runs::{Ending, KeptEvent, KeptJob};
+use crate::model::flows::member::FLOW_ID_VARIABLE;
 use crate::model::{OutputPart, RunId, Stream};
 use crate::os::clock::Moment;
 
@@ -63,7 +64,7 @@ impl Kept {
             ends_with_lease: order.kill_on_lease_end,
             timeout_s: order.spec.timeout_s,
             time_out_boot_ms: None,
-            events: Vec::new(),
+            events: order.spec.parameters.contains_key(FLOW_ID_VARIABLE).then_some(KeptEvent::InFlow).into_iter().collect(),
             events_sent: 0,
             pipes,
             is_open: [true; 2],
@@ -105,6 +106,7 @@ impl Kept {
             Report::Exited { token, end, at, is_last } => (token, KeptEvent::Exited { exit: end.into(), at: at.wall, is_last }),
             Report::Stopped { token, ref processes } => (token, KeptEvent::Stopped { processes: processes.clone() }),
             Report::Unkillable { token, ref processes } => (token, KeptEvent::Unkillable { processes: processes.clone() }),
+            Report::Wrote { token, ref written } => (token, KeptEvent::Wrote(written.clone())),
             Report::GroupGone { token, usage } => (token, KeptEvent::Gone { at: Moment::now().wall, usage }),
             Report::Ready { .. } | Report::Hangs { .. } | Report::LeaseSet | Report::Leftover(_) | Report::Revoked { .. } => return,
         };

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::agent::runs::Exit;
 pub use crate::agent::runs::Limit;
-use crate::model::{JobSpec, RunId, Usage};
+use crate::model::{JobSpec, RunId, Usage, Values};
 use crate::os::clock::Moment;
 
 use super::descendants::leftover::Leftover;
@@ -65,6 +65,8 @@ pub(super) struct SpawnOrder<'a> {
     pub kill_grace_ms: u64,
     /// For a run that outlives the agent: its id, and the texts to mask. The reading ends of its pipes follow the other two descriptors.
     pub keep: Option<(RunId, Vec<Vec<u8>>)>,
+    /// Add `CHRONO_FLOW_VALUES` to the environment, and read that file at the end.
+    pub has_values: bool,
 }
 
 /// From the guardian to the agent.
@@ -107,6 +109,11 @@ pub(super) enum Report {
     Unkillable {
         token: u64,
         processes: String,
+    },
+    /// `GroupGone` follows.
+    Wrote {
+        token: u64,
+        written: Result<Values, String>,
     },
     GroupGone {
         token: u64,

@@ -25,6 +25,7 @@ use super::signals::ChildEnds;
 use super::spawning::cgroup::Cgroups;
 use super::spawning::keeper::Keepers;
 use super::spawning::scripts::{self, Scripts};
+use super::spawning::values::ValueFiles;
 use super::supervisor::{Next, Supervisor};
 use super::{KEEPER_NAME, PROCESS_NAME, SAME_UMASK, SWEEP, Setuid, retired};
 
@@ -121,13 +122,14 @@ fn run(run_as: &[RunAs], setuid: Setuid) -> io::Result<()> {
     let leftovers = sign(&mut lock);
     let scripts = Scripts::new(&lock, !run_as.is_empty())?;
     let keepers = Keepers::new(lock.as_fd(), scripts.prefix())?;
+    let values = ValueFiles::new(&scripts)?;
     let mut guardian = Process {
         link,
         child_ends,
         timer: timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK)?,
         timer_armed_boot_ms: None,
         inbox,
-        supervisor: Supervisor::new(users, Cgroups::of_this_process(), keepers, scripts, leftovers),
+        supervisor: Supervisor::new(users, Cgroups::of_this_process(), keepers, scripts, values, leftovers),
         newest_start: None,
         start_poll_ms: None,
     };

@@ -10,7 +10,7 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::agent::runs::Ending;
 use crate::agent::users::Users;
-use crate::model::Usage;
+use crate::model::{Usage, Values};
 use crate::os::clock::{Moment, boottime_ms};
 
 use super::descendants::leftover::{Leftover, Leftovers};
@@ -24,6 +24,7 @@ use super::spawning::command::{Failure, PreparedCommand, failure};
 use super::spawning::keeper::Keepers;
 use super::spawning::scripts::Scripts;
 use super::spawning::spawn::{Done, Limits, Started, Starts};
+use super::spawning::values::ValueFiles;
 
 /// How many revoked and ended tokens to remember. They matter only for a revoke and a spawn that are in transit at the same time, and the
 /// client limits the spawns in transit.
@@ -52,6 +53,7 @@ pub(super) struct Supervisor {
     pub keepers: ManuallyDrop<Keepers>,
     pub runs: Runs,
     pub scripts: Scripts,
+    values: ValueFiles,
     leftovers: Leftovers,
     pub out: Outbox,
     pub kept: Kept,
@@ -66,7 +68,14 @@ pub(super) struct Supervisor {
 
 impl Supervisor {
     /// Nothing starts before the first lease.
-    pub fn new(users: Users, cgroups: Option<Cgroups>, keepers: Keepers, scripts: Scripts, leftovers: Leftovers) -> Supervisor {
+    pub fn new(
+        users: Users,
+        cgroups: Option<Cgroups>,
+        keepers: Keepers,
+        scripts: Scripts,
+        values: ValueFiles,
+        leftovers: Leftovers,
+    ) -> Supervisor {
         Supervisor {
             users,
             cgroups,
@@ -75,6 +84,7 @@ impl Supervisor {
             keepers: ManuallyDrop::new(keepers),
             runs: Runs::default(),
             scripts,
+            values,
             leftovers,
             out: Outbox::default(),
             kept: Kept::default(),
@@ -207,7 +217,11 @@ impl Supervisor {
     fn start(&mut self, order: &SpawnOrder<'_>, output: [OwnedFd; 2]) -> Result<(), Failure> {
         let (token, job) = (order.token, &order.spec);
         let deadline_boot_ms = order.not_after_boot_ms.min(self.permit_end_boot_ms).min(self.lease_end_boot_ms);
-        let command = PreparedCommand::new(order, &self.users, |program, text| self.scripts.plan(token, program, text))?;
+        let mut command = PreparedCommand::new(order, &self.users, |program, text| self.scripts.plan(token, program, text))?;
+        if order.has_values {
+            let plan = self.values.plan(order, self.users.of_job(job).ok().flatten().as_deref(), &self.scripts);
+            command.values = Some(plan.map_err(|error| failure(error, "the file for its values"))?);
+        }
         let group = self.cgroups.as_mut().map_or(Ok(None), |cgroups| cgroups.group(token, job));
         let group = group.map_err(|error| failure(error, "the limits of the run"))?;
         // Without a control group, limits at least the memory of each process.
@@ -223,6 +237,7 @@ impl Supervisor {
 
     fn failed(&mut self, token: u64, failure: Failure) -> io::Result<()> {
         self.scripts.remove(token);
+        self.values.discard(token, &self.scripts);
         self.release(token);
         self.report(&Report::Refused { token, refusal: failure.into() })
     }
@@ -248,6 +263,7 @@ impl Supervisor {
                     if !is_given_up {
                         self.given_up(token)?;
                     }
+                    self.values.discard(token, &self.scripts);
                     self.gone(token, None)?;
                 }
                 Err(failure) => self.failed(token, failure)?,
@@ -257,6 +273,12 @@ impl Supervisor {
             for (token, hang) in self.starts.take_hanging(boottime_ms()) {
                 self.report(&Report::Hangs { token, hang })?;
             }
+        }
+        while let Some((token, usage, written)) = self.values.next_read(&self.scripts) {
+            if !written.as_ref().is_ok_and(Values::is_empty) {
+                self.report(&Report::Wrote { token, written })?;
+            }
+            self.report(&Report::GroupGone { token, usage })?;
         }
         events.into_iter().try_for_each(|(token, event)| self.report_event(token, event))
     }
@@ -360,12 +382,15 @@ impl Supervisor {
     pub fn next_due_boot_ms(&self) -> Option<u64> {
         // The lease includes its last millisecond.
         let lease = (!self.is_lease_end_handled).then(|| self.lease_end_boot_ms.saturating_add(1));
-        lease.into_iter().chain(self.runs.next_due_boot_ms()).min()
+        lease.into_iter().chain(self.runs.next_due_boot_ms()).chain(self.values.next_due_boot_ms()).min()
     }
 
     fn gone(&mut self, token: u64, usage: Option<Usage>) -> io::Result<()> {
         self.ended.insert(token);
         self.release(token);
+        if self.values.begin_read(token, usage, &self.scripts) {
+            return Ok(());
+        }
         self.report(&Report::GroupGone { token, usage })
     }
 }

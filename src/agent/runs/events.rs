@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{ClusterId, Epoch, JobSpec, Origin, Outcome, OutputPart, Reason, RunId, RunState, SessionId, UnixMs, Usage};
+use crate::model::{ClusterId, Epoch, JobSpec, Origin, Outcome, OutputPart, Reason, RunId, RunState, SessionId, UnixMs, Usage, Values};
 
 /// The current time on both clocks of this machine, in microseconds: BOOTTIME for measuring, wall clock for people.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -185,6 +185,12 @@ pub struct Ended {
     /// The format of the journal is frozen, so a restart of the worker loses this.
     #[serde(skip)]
     pub usage: Option<Usage>,
+    /// The journal has them as `Record::Values`.
+    #[serde(skip)]
+    pub values: Values,
+    /// Another run waits for this end, so its report does not wait for further ends.
+    #[serde(skip)]
+    pub is_awaited: bool,
 }
 
 impl Ended {
@@ -223,6 +229,8 @@ pub enum Record {
     /// The machine was rebooted, and earlier records may be missing (PROTOCOL E1). Valid until the next session, even if the process
     /// restarts before that.
     NotWhole,
+    /// The values of the run whose `Ended` follows (PROTOCOL I5).
+    Values { run: RunId, values: Values },
 }
 
 /// The actions for the driver, in this order. It first writes all journal records, and then carries out the others.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Epoch, JobSpec, Origin, RunId, UnixMs, Usage};
+use crate::model::{Epoch, JobSpec, Origin, RunId, UnixMs, Usage, Values};
 use crate::testing::mutation::{self, Mutation};
 
 use super::{Ending, Exit, Held, Launch, Limit, Live, Now, Phase, Record, Runs, Token, Waiting, accepted};
@@ -32,6 +32,8 @@ pub enum KeptEvent {
     Stopped { processes: String },
     Unkillable { processes: String },
     Gone { at: UnixMs, usage: Option<Usage> },
+    InFlow,
+    Wrote(Result<Values, String>),
 }
 
 impl KeptJob {
@@ -69,10 +71,19 @@ impl Runs {
         match event {
             KeptEvent::Started { pid, start_time_ticks, at } => self.spawned(now, token, pid, start_time_ticks, at),
             KeptEvent::Stopping(why) => {
-                if let Some((_, _, live)) = self.live(token).filter(|(_, _, live)| live.exit.is_none()) {
+                let Some((_, _, live)) = self.live(token) else { return };
+                if live.exit.is_none() {
                     live.ending.get_or_insert(why);
+                } else if why == Ending::GuardianLost {
+                    live.lose_values(why.cause());
                 }
             }
+            KeptEvent::InFlow => {
+                if let Some((_, _, live)) = self.live(token) {
+                    live.is_in_flow = true;
+                }
+            }
+            KeptEvent::Wrote(written) => self.wrote(token, written),
             KeptEvent::Exceeded(limit) => self.exceeded(token, limit.error()),
             KeptEvent::Exited { exit, at, is_last } => {
                 if !is_last {

@@ -2,7 +2,7 @@
 //! and returns actions.
 //!
 //! Invariants:
-//! - A run starts at most once under one epoch, in the order of instants, and only if there is a free slot, an open session, a permit and
+//! - A run starts at most once under one epoch, by priority and then by instant, and only with a free slot, an open session, a permit and
 //!   no drain (PROTOCOL C2, C5). The journal has `Starting` before the spawn.
 //! - A revoked run never starts in this session. The journal has its tombstone before the acknowledgement (D1, E1).
 //! - A slot is free again when the run's processes are gone. A run has ended when they and its output have ended. The reporter repeats its
@@ -16,10 +16,11 @@
 //!
 //! - `events`: the types of events, actions and journal records.
 //! - The table handles `orders` of the leader, its `sessions`, and the `progress` of runs.
-//! - `kept`: runs that have outlived the last process of the worker.
+//! - `kept`: runs that have outlived the last process of the worker. `flows`: values, and ends that others wait for.
 //! - `queue`: runs that wait. `remains`: processes that keep a run open. `tombstones`: runs that have left the table.
 
 mod events;
+mod flows;
 mod kept;
 mod orders;
 mod progress;
@@ -33,7 +34,7 @@ mod tombstones;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::model::{ClusterId, Epoch, OutputPart, RunId, SessionId, UnixMs, Usage};
+use crate::model::{ClusterId, Epoch, OutputPart, RunId, SessionId, UnixMs, Usage, Values};
 use crate::rpc::services::wire::{HeldPhase, HeldRun};
 
 pub use events::{Action, Captured, Ended, Ending, Exit, Granted, Hang, Launch, Limit, Now, Record, SpawnFailure, Token};
@@ -177,6 +178,8 @@ struct Live {
     remains: Remains,
     group_gone: bool,
     usage: Option<Usage>,
+    is_in_flow: bool,
+    written: Option<Result<Values, String>>,
     captured: Option<Captured>,
 }
 
@@ -232,7 +235,7 @@ impl Runs {
     pub fn next_deadline_us(&self, now: Now) -> Option<i64> {
         // Without a free slot or a permit, a start waits for an event, not for a time.
         let may_start = |at: &i64| self.may_start() && now.boot_us.max(*at) < self.permit_end_us;
-        let start = self.queue.first().map(|(at, _, _)| at).filter(may_start);
+        let start = self.queue.next_start_us().filter(may_start);
         let timer = self.timers.first().map(|(at, _, _)| *at);
         let lease = self.session.map(|_| self.lease_end_us);
         let drain = match self.drain {
@@ -336,7 +339,7 @@ impl Runs {
                 records
             }
             Phase::Ended { ended, closed_at } => {
-                let mut records = vec![Record::Ended(ended.clone())];
+                let mut records: Vec<Record> = ended.records().collect();
                 records.extend(closed_at.map(|closed_at| Record::Acknowledged { run, closed_at }));
                 records
             }
@@ -376,13 +379,28 @@ impl Waiting {
     }
 
     fn place(&self) -> queue::Place {
-        (self.start_at_us, self.arrival, self.launch.run)
+        queue::Place {
+            rank: -i64::from(self.launch.spec.priority),
+            start_at_us: self.start_at_us,
+            arrival: self.arrival,
+            run: self.launch.run,
+        }
     }
 }
 
 impl Ended {
     /// The end of a run that never started.
-    fn unstarted(epoch: Epoch, launch: &Launch, outcome: crate::model::Outcome) -> Ended {
-        Ended { run: launch.run, epoch, origin: launch.origin.clone(), outcome, output: Some(Vec::new()), spooled_bytes: 0, usage: None }
+    fn unstarted(epoch: Epoch, launch: &Launch, outcome: crate::model::Outcome, is_awaited: bool) -> Ended {
+        Ended {
+            run: launch.run,
+            epoch,
+            origin: launch.origin.clone(),
+            outcome,
+            output: Some(Vec::new()),
+            spooled_bytes: 0,
+            usage: None,
+            values: Values::new(),
+            is_awaited,
+        }
     }
 }

@@ -186,13 +186,13 @@ impl Runs {
     pub(super) fn end_waiting(&mut self, now: Now, run: RunId, state: RunState, reason: Reason) {
         if let Some((epoch, waiting)) = self.drop_waiting(run) {
             let outcome = Outcome::unstarted(state, Some(reason), now.wall());
-            self.enter_ended(Arc::new(Ended::unstarted(epoch, &waiting.launch, outcome)));
+            self.enter_ended(Arc::new(Ended::unstarted(epoch, &waiting.launch, outcome, self.is_awaited(&waiting.launch))));
         }
     }
 
     /// Writes the end of a run to the journal and reports it. The run stays in the table until the database has it.
     pub(super) fn enter_ended(&mut self, ended: Arc<Ended>) {
-        self.journal(Record::Ended(ended.clone()));
+        self.actions.extend(ended.records().map(Action::Journal));
         self.hold_ended(ended.clone(), None);
         self.actions.push(Action::ReportEnded(ended));
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::model::{Outcome, RunId, RunState, UnixMs, Usage};
+use crate::model::{Outcome, RunId, RunState, UnixMs, Usage, Values};
 use crate::testing::mutation::{self, Mutation};
 
 use super::{
@@ -37,8 +37,8 @@ impl Runs {
 
     fn start_due(&mut self, now: Now) {
         while self.may_start() && now.boot_us < self.permit_end_us {
-            let Some(place) = self.queue.first().filter(|(at, _, _)| *at <= now.boot_us) else { return };
-            let run = place.2;
+            let Some(place) = self.queue.first_due(now.boot_us) else { return };
+            let run = place.run;
             let Some(Held { phase: Phase::Waiting(waiting), .. }) = self.held.get(&run) else { return };
             if self.queue.stands_aside(place, waiting.working_dir()) {
                 continue;
@@ -155,7 +155,7 @@ impl Runs {
                 Outcome { error, ..Outcome::unstarted(state, reason, now.wall()) }
             }
         };
-        self.enter_ended(Arc::new(Ended::unstarted(epoch, &launch, outcome)));
+        self.enter_ended(Arc::new(Ended::unstarted(epoch, &launch, outcome, self.is_awaited(&launch))));
     }
 
     /// The run has reached a limit of its job. If it fails, this is the reason.
@@ -255,8 +255,12 @@ impl Runs {
             None => (RunState::Failed, None),
         };
         let exceeded = exceeded.filter(|_| ending.is_none() && state == RunState::Failed);
-        let errors: Vec<String> =
-            ending.and_then(Ending::error).or(exceeded).or(captured.error).into_iter().chain(live.remains.text(ending.is_some())).collect();
+        let (state, values, refusal) = match (state == RunState::Succeeded).then(|| live.take_values()).transpose() {
+            Ok(values) => (state, values.unwrap_or_default(), None),
+            Err(refusal) => (RunState::Failed, Values::new(), Some(refusal)),
+        };
+        let cause = ending.and_then(Ending::error).or(exceeded).or(refusal).or(captured.error);
+        let errors: Vec<String> = cause.into_iter().chain(live.remains.text(ending.is_some())).collect();
         let error = (!errors.is_empty()).then(|| errors.join("; "));
         self.tokens.remove(&token);
         self.enter_ended(Arc::new(Ended {
@@ -277,6 +281,8 @@ impl Runs {
             output: captured.inline,
             spooled_bytes: captured.spooled_bytes,
             usage,
+            values,
+            is_awaited: self.is_awaited(&launch),
         }));
     }
 
@@ -380,6 +386,7 @@ impl Runs {
     fn abandon(&mut self, now: Now, token: Token) {
         if let Some((_, _, live)) = self.live(token).filter(|(_, _, live)| !live.group_gone && live.remains.unkillable.is_some()) {
             live.remains.is_abandoned = true;
+            live.lose_values("a process of the run may still write it");
             self.group_gone(now, token);
         }
     }
@@ -389,6 +396,8 @@ impl Live {
     pub(super) fn new(token: Token, waited: super::Waiting) -> Live {
         Live {
             token,
+            is_in_flow: waited.launch.flow().is_some(),
+            written: None,
             waited,
             is_kept: false,
             process: None,

@@ -6,8 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Token;
 use crate::model::RunId;
 
-/// The start time (BOOTTIME), and the order of arrival.
-pub(super) type Place = (i64, u64, RunId);
+/// Runs that are due start in the order of these fields.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Place {
+    /// The negative priority.
+    pub rank: i64,
+    /// BOOTTIME.
+    pub start_at_us: i64,
+    pub arrival: u64,
+    pub run: RunId,
+}
 
 #[derive(Default)]
 pub(super) struct Queue {
@@ -36,9 +44,22 @@ impl Queue {
     }
 
     /// The next run to start.
-    pub fn first(&self) -> Option<Place> {
-        let next = self.silent.values().filter(|silent| silent.trial.is_none()).filter_map(|silent| silent.aside.first());
-        next.chain(self.places.first()).min().copied()
+    pub fn first_due(&self, now_us: i64) -> Option<Place> {
+        self.heads().filter(|place| place.start_at_us <= now_us).min().copied()
+    }
+
+    pub fn next_start_us(&self) -> Option<i64> {
+        self.heads().map(|place| place.start_at_us).min()
+    }
+
+    /// The earliest run of each priority, in the queue and in each directory that nobody is trying.
+    fn heads(&self) -> impl Iterator<Item = &Place> {
+        let untried = self.silent.values().filter(|silent| silent.trial.is_none()).map(|silent| &silent.aside);
+        untried.chain([&self.places]).flat_map(|places| {
+            std::iter::successors(places.first(), |head| {
+                places.range(Place { rank: head.rank + 1, start_at_us: i64::MIN, ..**head }..).next()
+            })
+        })
     }
 
     pub fn len(&self) -> usize {
@@ -46,7 +67,7 @@ impl Queue {
     }
 
     pub fn runs(&self) -> impl Iterator<Item = RunId> {
-        self.places.iter().chain(self.silent.values().flat_map(|silent| &silent.aside)).map(|(_, _, run)| *run)
+        self.places.iter().chain(self.silent.values().flat_map(|silent| &silent.aside)).map(|place| place.run)
     }
 
     /// Moves a run aside if another start hangs in its directory. Returns whether it did.

@@ -165,7 +165,7 @@ impl Runs {
 
     /// Restores a run that ended before the restart. See `Record::Acknowledged` for `closed_at`.
     pub fn restore_ended(&mut self, ended: Arc<Ended>, closed_at: Option<u64>) {
-        self.journal(Record::Ended(ended.clone()));
+        self.actions.extend(ended.records().map(Action::Journal));
         self.hold_ended(ended.clone(), closed_at);
         match closed_at {
             Some(closed_at) => self.journal(Record::Acknowledged { run: ended.run, closed_at }),

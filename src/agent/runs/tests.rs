@@ -76,6 +76,7 @@ fn transcript(runs: &mut Runs) -> String {
             Record::Revoked { run, epoch } => format!("journal revoked {}/{epoch}", n(run)),
             Record::Acknowledged { run, closed_at } => format!("journal acknowledged {} at {closed_at}", n(run)),
             Record::RecordedUpTo { index } => format!("journal recorded {index}"),
+            Record::Values { run, .. } => format!("journal values {}", n(run)),
             Record::NotWhole => "journal not whole".into(),
         },
         Action::Spawn { token, launch, .. } => format!("spawn {} as #{token}", n(&launch.run)),

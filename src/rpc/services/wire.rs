@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::model::worker::NodeVersion;
-use crate::model::{ClusterId, Epoch, NodeId, Origin, Outcome, OutputPart, RunId, SessionId, SpecText, UnixMs, Usage, WorkerId};
+use crate::model::{ClusterId, Epoch, NodeId, Origin, Outcome, OutputPart, RunId, SessionId, SpecText, UnixMs, Usage, Values, WorkerId};
 
 /// The version of these messages. The handshake refuses nodes with another version.
 pub const PROTOCOL_VERSION: u32 = 2;
@@ -343,6 +343,9 @@ pub struct Report {
     /// report before it.
     #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "if_present")]
     pub usage: Vec<Option<Usage>>,
+    /// The values of those `runs` that have some (PROTOCOL I5). Set only together with `usage`.
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "if_present")]
+    pub values: Vec<(RunId, Values)>,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

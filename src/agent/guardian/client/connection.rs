@@ -142,6 +142,7 @@ impl Connection {
                 Report::Exited { token, end, at, is_last } => self.notify(Notice::Exited { token, end, at, is_last }),
                 Report::Stopped { token, processes } => self.notify(Notice::Stopped { token, processes }),
                 Report::Unkillable { token, processes } => self.notify(Notice::Unkillable { token, processes }),
+                Report::Wrote { token, written } => self.notify(Notice::Wrote { token, written }),
                 Report::GroupGone { token, usage } => self.notify(Notice::GroupGone { token, usage }),
             }
         }

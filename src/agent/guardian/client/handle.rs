@@ -18,7 +18,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use crate::agent::guardian::frames::{self, FRAME_BYTES_MAX, Outbox};
 use crate::agent::guardian::handover::KeptOrder;
 use crate::agent::guardian::messages::{End, Hang, Limit, Order, Refusal, SpawnOrder};
-use crate::model::{JobSpec, RunId, Usage};
+use crate::model::{JobSpec, RunId, Usage, Values};
 use crate::os::clock::Moment;
 use crate::os::lock::Locked;
 
@@ -94,7 +94,7 @@ pub enum SpawnError {
     Lost,
 }
 
-/// Events of a run, in this order: possibly `Hangs`, possibly `Exceeded`, `Exited`, possibly `Stopped`, `GroupGone`.
+/// Events of a run, in this order: possibly `Hangs`, possibly `Exceeded`, `Exited`, possibly `Stopped`, possibly `Wrote`, `GroupGone`.
 /// `Unkillable` can come before or after `Exited`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
@@ -108,6 +108,8 @@ pub enum Notice {
     Stopped { token: u64, processes: String },
     /// SIGKILL does not end these processes. `GroupGone` follows if they ever end.
     Unkillable { token: u64, processes: String },
+    /// The command has written these values, or a file that can't be used for this reason.
+    Wrote { token: u64, written: Result<Values, String> },
     /// All processes of the run have ended, except the daemons of a successful run. If the start was given up, this is the only notice.
     /// The usage is not known if daemons remain, or if somebody has killed the keeper.
     GroupGone { token: u64, usage: Option<Usage> },
@@ -130,14 +132,15 @@ impl Guardian {
     /// Starts a process, unless the permit, `not_after` or a revoke forbids it at the moment of the start (PROTOCOL E3). If the future is
     /// dropped, the run is killed.
     pub async fn spawn(&self, spawn: Spawn) -> Result<Spawned, SpawnError> {
-        self.spawn_with(spawn, None).await
+        self.spawn_with(spawn, None, false).await
     }
 
-    pub(in crate::agent) async fn spawn_with(&self, spawn: Spawn, keep: Option<Keep>) -> Result<Spawned, SpawnError> {
+    /// With `has_values`, the command also gets `CHRONO_FLOW_VALUES`.
+    pub(in crate::agent) async fn spawn_with(&self, spawn: Spawn, keep: Option<Keep>, has_values: bool) -> Result<Spawned, SpawnError> {
         let shared = &self.owner.shared;
         let turn = shared.window.clone().acquire_owned().await.map_err(|_| SpawnError::Lost)?;
         let token = spawn.token;
-        let answer = shared.send_spawn(spawn, keep, turn)?;
+        let answer = shared.send_spawn(spawn, keep, has_values, turn)?;
         let mut unclaimed = Unclaimed { shared, token, is_armed: true };
         let answer = answer.await;
         unclaimed.is_armed = false;
@@ -351,6 +354,7 @@ impl GuardianLink {
         &self,
         spawn: Spawn,
         keep: Option<Keep>,
+        has_values: bool,
         turn: OwnedSemaphorePermit,
     ) -> Result<oneshot::Receiver<Result<Spawned, SpawnError>>, SpawnError> {
         let (answer, answered) = oneshot::channel();
@@ -363,6 +367,7 @@ impl GuardianLink {
             kill_on_lease_end: spawn.kill_on_lease_end,
             kill_grace_ms: spawn.kill_grace_ms,
             keep,
+            has_values,
         }));
         let mut state = self.lock();
         if state.is_closed {

@@ -13,6 +13,7 @@ use crate::agent::users::{User, Users};
 use crate::model::{Action, JobSpec};
 
 use super::scripts::Script;
+use super::values::ValuesPlan;
 
 const SHELL: &CStr = c"/bin/sh";
 /// This executable, even if its file was replaced in the meantime.
@@ -53,6 +54,7 @@ pub(crate) struct PreparedCommand {
     pub stdin: Option<OwnedFd>,
     /// The file that the job's `shell` reads.
     pub script: Option<Script>,
+    pub values: Option<ValuesPlan>,
 }
 
 impl PreparedCommand {
@@ -102,7 +104,17 @@ impl PreparedCommand {
 
     fn of(programs: Vec<CString>, arguments: Vec<CString>) -> PreparedCommand {
         let environment = Vec::new();
-        PreparedCommand { programs, arguments, environment, cwd: None, is_cwd_home: false, user: None, stdin: None, script: None }
+        PreparedCommand {
+            programs,
+            arguments,
+            environment,
+            cwd: None,
+            is_cwd_home: false,
+            user: None,
+            stdin: None,
+            script: None,
+            values: None,
+        }
     }
 
     /// A program with its arguments. If its name has no slash, it is searched in `path`, as in a shell.
@@ -144,7 +156,7 @@ impl PreparedCommand {
 
     /// The environment for execve. It points into this command.
     pub fn envp(&self) -> Vec<*const c_char> {
-        pointers(&self.environment)
+        pointers(self.environment.iter().chain(self.values.as_ref().map(|values| &values.variable)))
     }
 }
 
@@ -217,8 +229,8 @@ fn c_string(text: &str, what: &str) -> Result<CString, Failure> {
     CString::new(text).map_err(|_| invalid(format!("{what} contains a NUL byte")))
 }
 
-fn pointers(strings: &[CString]) -> Vec<*const c_char> {
-    strings.iter().map(|string| string.as_ptr()).chain([std::ptr::null()]).collect()
+fn pointers<'a>(strings: impl IntoIterator<Item = &'a CString>) -> Vec<*const c_char> {
+    strings.into_iter().map(|string| string.as_ptr()).chain([std::ptr::null()]).collect()
 }
 
 #[cfg(test)]

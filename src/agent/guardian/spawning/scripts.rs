@@ -80,10 +80,20 @@ impl Scripts {
         &self.prefix
     }
 
-    /// Chooses the path for the script of a run. Nobody can guess it, and create it first.
-    pub fn plan(&mut self, token: u64, program: &str, text: &str) -> io::Result<Script> {
+    /// Chooses the path for a directory. Nobody can guess it, and create it first.
+    pub fn new_dir(&self) -> PathBuf {
         let mut dir = self.prefix.clone().into_os_string();
         dir.push(uuid::Uuid::new_v4().simple().to_string());
+        dir.into()
+    }
+
+    pub fn remove_dir(&self, dir: PathBuf) {
+        let _ = self.removals.try_send(dir);
+    }
+
+    /// Chooses the path for the script of a run.
+    pub fn plan(&mut self, token: u64, program: &str, text: &str) -> io::Result<Script> {
+        let dir = self.new_dir().into_os_string();
         let program = program.rsplit('/').next().unwrap_or(program);
         let extension = EXTENSIONS.iter().find(|(name, _)| *name == program).map_or("", |(_, extension)| extension);
         let path = Path::new(&dir).join(format!("script{extension}")).into_os_string();
@@ -107,7 +117,7 @@ impl Scripts {
     /// Removes the script of a run, if it has one.
     pub fn remove(&mut self, token: u64) {
         if let Some(dir) = self.dirs.remove(&token) {
-            let _ = self.removals.try_send(dir);
+            self.remove_dir(dir);
         }
     }
 
@@ -155,9 +165,15 @@ fn find(prefix: &Path) -> Vec<PathBuf> {
 /// more rights than the owner should borrow.
 fn remove(dir: &Path) {
     let Ok(is) = dir.symlink_metadata() else { return };
+    let _ = as_user(is.uid(), is.gid(), || std::fs::remove_dir_all(dir)); // If it fails, the next guardian tries again.
+}
+
+/// Accesses files with the rights of this user. Not for the main thread.
+pub(super) fn as_user<T>(uid: u32, gid: u32, access: impl FnOnce() -> T) -> T {
     // SAFETY: these calls take numbers, and change only this thread. Without the right to change the user, they do nothing.
     let become_user = |uid, gid| unsafe { (libc::setfsuid(uid).cast_unsigned(), libc::setfsgid(gid).cast_unsigned()) };
-    let (uid, gid) = become_user(is.uid(), is.gid());
-    let _ = std::fs::remove_dir_all(dir); // If it fails, the next guardian tries again.
+    let (uid, gid) = become_user(uid, gid);
+    let result = access();
     become_user(uid, gid);
+    result
 }

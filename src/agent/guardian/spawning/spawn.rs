@@ -7,7 +7,7 @@
 //!
 //! A child gets its own process group, an empty signal mask and default handlers. It gets its standard input or `/dev/null`, and the two
 //! descriptors for its output. All other descriptors are closed first, because a child that hangs would keep them open. Then it changes its
-//! user if necessary (`credentials`), and writes its script if it has one.
+//! user if necessary (`credentials`), writes its script if it has one, and creates the directory for its values.
 //!
 //! A start that hangs is reported and can be given up. Then it never becomes the command, even if the kernel does not release the process.
 //!
@@ -34,6 +34,7 @@ use crate::os::clock::{Moment, boottime_ms, boottime_ns};
 use super::command::{Failure, PreparedCommand, failure};
 use super::credentials;
 use super::scripts::Script;
+use super::values::ValuesPlan;
 
 /// Maximum number of concurrent starts, not counting those that hang. At least the client's window.
 const STARTS_MAX: usize = 64;
@@ -117,6 +118,7 @@ pub(crate) struct SpawnArea {
     stdin: c_int,
     /// Null if there is none.
     script: *const Script,
+    values: *const ValuesPlan,
     deadline_boot_ms: u64,
     /// The id of the child, which the kernel writes. 0 until the child exists.
     pid: AtomicI32,
@@ -175,6 +177,7 @@ impl Starts {
             data_max_bytes: limits.data_max_bytes.unwrap_or(libc::RLIM_INFINITY),
             stdin: command.stdin.as_ref().map_or(-1, AsRawFd::as_raw_fd),
             script: command.script.as_ref().map_or(std::ptr::null(), std::ptr::from_ref),
+            values: command.values.as_ref().map_or(std::ptr::null(), std::ptr::from_ref),
             deadline_boot_ms,
             pid: AtomicI32::new(0),
             before_ns: AtomicU64::new(0),
@@ -395,6 +398,9 @@ extern "C" fn child(plan: *mut c_void) -> c_int {
         if let Some(Err(errno)) = plan.script.as_ref().map(Script::write) {
             fail_with(plan, errno.raw_os_error());
         }
+        if let Some(values) = plan.values.as_ref() {
+            values.create_dir();
+        }
         // Done as the new user: if that user can't enter the directory, the command can't either.
         enter(STEP_CWD);
         if !plan.cwd.is_null() && libc::chdir(plan.cwd) != 0 {
@@ -462,8 +468,16 @@ mod tests {
     fn run(command: &str, cwd: Option<&str>, deadline_boot_ms: u64) -> (Result<Started, Failure>, Option<i32>) {
         let spec = JobSpec { working_dir: cwd.map(Into::into), ..JobSpec::new("n", "@daily", command) };
         let spec = Cow::Owned(spec);
-        let order =
-            SpawnOrder { token: 1, spec, env: Vec::new(), not_after_boot_ms: 0, kill_on_lease_end: false, kill_grace_ms: 0, keep: None };
+        let order = SpawnOrder {
+            token: 1,
+            spec,
+            env: Vec::new(),
+            not_after_boot_ms: 0,
+            kill_on_lease_end: false,
+            kill_grace_ms: 0,
+            keep: None,
+            has_values: false,
+        };
         let null = || OwnedFd::from(std::fs::File::options().write(true).open("/dev/null").unwrap());
         let mut starts = Starts::default();
         let command = PreparedCommand::new(&order, &Users::of(&[]).unwrap(), |_, _| unreachable!("it has no script")).unwrap();

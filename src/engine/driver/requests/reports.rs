@@ -3,12 +3,15 @@
 //! A worker repeats the end of a run until the leader acknowledges it, and may then delete the result once it is recorded (PROTOCOL E4).
 //! So the leader acknowledges an end only when its `Close` is applied (E5), or when there is nothing to record.
 
+use std::collections::BTreeMap;
+
 use futures::FutureExt;
 
 use crate::engine::api::ClockApi;
 use crate::engine::driver::state::shared::EngineHandle;
-use crate::ledger::{Closing, Command, Ledger, Reply};
-use crate::model::{Epoch, RunId, RunState, Usage, WorkerId};
+use crate::ledger::{Closing, Command, FlowCommand, Ledger, Reply};
+use crate::model::flows::values;
+use crate::model::{Epoch, RunId, RunState, Usage, Values, WorkerId};
 use crate::rpc::services::wire::{Refusal, Report, ReportAck, RunEvent, RunReport};
 use crate::testing::mutation::{self, Mutation};
 
@@ -44,12 +47,13 @@ impl EngineHandle {
     /// Notes the starts in a report, and closes the runs that have ended. Any controller accepts starts, but only the leader accepts ends.
     pub async fn report(&self, report: Report) -> Result<ReportAck, Refusal> {
         self.check_report(&report)?;
-        let Report { worker, runs, usage, .. } = report;
+        let Report { worker, runs, usage, values, .. } = report;
         let ledger = self.inner.shared.ledger();
         let mut usage = usage.into_iter();
         let note = |run| self.note_event(&ledger, &worker, run, usage.next().flatten());
         let mut ends: Vec<End> = runs.into_iter().filter_map(note).collect();
-        let term = self.close_pending(&mut ends).await?;
+        let values = values_of_members(&ledger, &mut ends, values.into_iter().collect());
+        let term = self.close_pending(&mut ends, values).await?;
         // The ledger has forgotten the runs whose ends are still pending. Only the database knows them.
         for end in &mut ends {
             self.correct(&worker, end).await?;
@@ -106,20 +110,21 @@ impl EngineHandle {
     }
 
     /// Proposes one `Close` for all pending ends, and waits until it is applied (PROTOCOL E5). Returns the term for the answer.
-    async fn close_pending(&self, ends: &mut [End]) -> Result<u64, Refusal> {
+    async fn close_pending(&self, ends: &mut [End], values: Option<Command>) -> Result<u64, Refusal> {
         let runs: Vec<Closing> = ends.iter().filter_map(End::pending).cloned().collect();
         if runs.is_empty() {
             return Ok(self.inner.shared.status().term);
         }
         let close = Command::Close { at: self.inner.clock.wall(), runs };
+        let commands = values.into_iter().chain([close]).collect();
         failpoint!("before-close");
         if mutation::is(Mutation::AcknowledgesProposals) {
-            return Ok(self.close_without_waiting(close, ends));
+            return Ok(self.close_without_waiting(commands, ends));
         }
         // If this node is deposed meanwhile, the worker hears "not leader", and reports all ends to the next one.
-        let applied = self.inner.proposer.propose(vec![close]).await.map_err(|error| self.refusal(error))?;
+        let applied = self.inner.proposer.propose(commands).await.map_err(|error| self.refusal(error))?;
         failpoint!("after-close");
-        let Some(Reply::Closed(indices)) = applied.replies.into_iter().next() else {
+        let Some(Reply::Closed(indices)) = applied.replies.into_iter().next_back() else {
             return Err(Refusal::Failed("the ends were not applied".into()));
         };
         for (end, index) in ends.iter_mut().filter(|end| end.pending().is_some()).zip(indices) {
@@ -156,6 +161,23 @@ impl EngineHandle {
     }
 }
 
+/// The command that goes in front of the `Close` (PROTOCOL I5). Fails runs whose values no correct worker sends.
+fn values_of_members(ledger: &Ledger, ends: &mut [End], mut reported: BTreeMap<RunId, Values>) -> Option<Command> {
+    let mut runs = Vec::new();
+    for end in ends {
+        let End::Pending(Closing { run, epoch, outcome }) = end else { continue };
+        match reported.remove(run).filter(|_| outcome.state == RunState::Succeeded && ledger.membership(*run).is_some()) {
+            Some(values) if values::are_valid(&values) => runs.push((*run, *epoch, values)),
+            Some(_) => {
+                outcome.state = RunState::Failed;
+                outcome.error = Some(values::refusal("the worker has reported values that are too large or malformed"));
+            }
+            None => {}
+        }
+    }
+    (!runs.is_empty()).then_some(Command::Flow(FlowCommand::Values(runs)))
+}
+
 /// Whether the run belongs to another worker or another epoch by now.
 fn has_moved(ledger: &Ledger, worker: &WorkerId, run: RunId, epoch: Epoch) -> bool {
     if let Some(assigned) = ledger.open_run(run).and_then(|run| run.assigned.as_ref()) {
@@ -168,8 +190,8 @@ fn has_moved(ledger: &Ledger, worker: &WorkerId, run: RunId, epoch: Epoch) -> bo
 
 impl EngineHandle {
     /// Breaks PROTOCOL E5.
-    fn close_without_waiting(&self, close: Command, ends: &mut [End]) -> u64 {
-        drop(self.inner.proposer.propose(vec![close]).now_or_never());
+    fn close_without_waiting(&self, commands: Vec<Command>, ends: &mut [End]) -> u64 {
+        drop(self.inner.proposer.propose(commands).now_or_never());
         ends.fill_with(|| End::Obsolete);
         self.inner.shared.status().term
     }
