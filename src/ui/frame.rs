@@ -33,7 +33,7 @@ pub struct Frame<'a> {
 }
 
 const PAGES: &[(&str, &str)] =
-    &[("", "Overview"), ("jobs", "Jobs"), ("runs", "Runs"), ("plan", "Plan"), ("why", "Why?"), ("cluster", "Cluster")];
+    &[("", "Overview"), ("jobs", "Jobs"), ("runs", "Runs"), ("locks", "Locks"), ("plan", "Plan"), ("why", "Why?"), ("cluster", "Cluster")];
 
 const SETTINGS: &[(&str, &str)] = &[("targets", "Notifications"), ("access", "Access"), ("tokens", "Tokens"), ("audit", "Audit")];
 const THEMES: &[(&str, &str)] = &[("", "Match the system"), ("light", "Light"), ("dark", "Dark")];

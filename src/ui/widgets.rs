@@ -10,6 +10,9 @@ use crate::schedule::foreign_warning;
 
 use super::time::Clock;
 
+/// A sentence lists this many names.
+pub const NAMES_LISTED: usize = 6;
+
 pub fn icon(name: &str) -> Markup {
     html! { svg.icon aria-hidden="true" { use href={ "#" (name) } {} } }
 }
@@ -107,8 +110,22 @@ pub fn mark(class: &str, word: &str) -> Markup {
 
 /// The name of a job. Its folder is less prominent.
 pub fn name(id: impl std::fmt::Display, name: &str) -> Markup {
+    name_at(&format!("/ui/jobs/{id}"), name)
+}
+
+pub fn name_at(link: &str, name: &str) -> Markup {
     let (folder, own) = crate::model::jobs::folder::split(name);
-    html! { a.name href={ "/ui/jobs/" (id) } { @if !folder.is_empty() { span { bdi { (folder) } "/" } } b { bdi { (own) } } } }
+    html! { a.name href=(link) { @if !folder.is_empty() { span { bdi { (folder) } "/" } } b { bdi { (own) } } } }
+}
+
+pub fn lock_link(name: &str) -> String {
+    format!("/ui/locks?lock={}", query_value(name))
+}
+
+/// Such as `a, b, c, d, e, f and 3 more`.
+pub fn listed(names: impl ExactSizeIterator<Item = String>) -> String {
+    let more = names.len().saturating_sub(NAMES_LISTED);
+    names.take(NAMES_LISTED).collect::<Vec<_>>().join(", ") + &if more > 0 { format!(" and {more} more") } else { String::new() }
 }
 
 /// A button for an action on jobs or runs. Afterwards, the browser returns to this page.
@@ -154,7 +171,8 @@ pub fn query_value(text: &str) -> String {
 pub fn note(run: &Run) -> String {
     let count = run.skipped_count.filter(|count| *count > 1).map(|count| format!("{count} runs: ")).unwrap_or_default();
     // The error of these reasons says the same, with more detail.
-    let reason = run.reason.filter(|reason| run.error.is_none() || !matches!(reason, Reason::NoWorker | Reason::WorkerLost));
+    let detailed = [Reason::NoWorker, Reason::WorkerLost, Reason::Deleted, Reason::Upstream, Reason::Lock, Reason::Needs];
+    let reason = run.reason.filter(|reason| run.error.is_none() || run.has_parts() || !detailed.contains(reason));
     let ending = match (run.state, run.exit_code, run.signal) {
         (RunState::TimedOut, ..) => Some("it reached its time limit".to_owned()),
         (RunState::Failed, Some(code), _) => (!is_of_request(run.error.as_deref())).then(|| format!("exit code {code}")),
@@ -166,7 +184,7 @@ pub fn note(run: &Run) -> String {
     count + &parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-fn in_words(reason: Reason) -> &'static str {
+pub fn in_words(reason: Reason) -> &'static str {
     match reason {
         Reason::Overlap => "the previous run was still running",
         Reason::Missed => "it could not start in time",
@@ -174,7 +192,7 @@ fn in_words(reason: Reason) -> &'static str {
         Reason::Superseded => "a newer run took its place",
         Reason::Replaced => "a newer run stopped it",
         Reason::Requested => "somebody stopped it",
-        Reason::Drained => "its worker was stopped",
+        Reason::Drained => "its worker was stopped or drained",
         Reason::WorkerRestarted => "its worker was restarted",
         Reason::WorkerLost => "its worker did not come back",
         Reason::Paused => "the job or its folder was paused",
@@ -183,6 +201,10 @@ fn in_words(reason: Reason) -> &'static str {
         Reason::NoWorker => "no worker could take it",
         Reason::Unknown => "the server was restored from an earlier backup, so it may have run",
         Reason::Quarantined => "its workers died several times",
+        Reason::Upstream => "an earlier step did not end as this one needs",
+        Reason::Halted => "too many other parts had failed",
+        Reason::Lock => "it did not get its locks in time",
+        Reason::Needs => "a job that it needs did not succeed in time",
     }
 }
 

@@ -1,6 +1,6 @@
 //! The handlers of the pages at `/ui/`: they fetch the data, and act on forms. `crate::ui` creates the HTML.
 //!
-//! - `overview`, `jobs`, `runs`, `run`, `plan`, `why`, `cluster`, `targets` and `rights` have the pages with these names.
+//! - `overview`, `jobs`, `runs`, `run`, `locks`, `plan`, `why`, `cluster`, `targets` and `rights` have the pages with these names.
 //! - `files`: importing and exporting.
 //! - `visit` is what they share. `preferences`: theme and time zone. `assets`: styles and scripts. `pairs`: reads `a=1, b=2`.
 
@@ -8,6 +8,7 @@ pub mod assets;
 pub mod cluster;
 pub mod files;
 pub mod jobs;
+pub mod locks;
 pub mod overview;
 mod pairs;
 pub mod plan;

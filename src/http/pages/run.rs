@@ -42,24 +42,26 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     if let Some(spec) = &spec {
         visit.offer_zone(&spec.time_zone);
     }
-    let output = match visit.refresh_key(&request) {
+    let output = match visit.refresh_key(&request).is_some() || run.has_parts() {
         // A periodic refresh does not use the output, so it must not repeat a search in it.
-        Some(_) => Ok(Search::new(from, Goal::Here).finish(false)),
-        None => sheet(&context, id, from, &goal).await.map_err(|problem| problem.detail),
+        true => Ok(Search::new(from, Goal::Here).finish(false)),
+        false => sheet(&context, id, from, &goal).await.map_err(|problem| problem.detail),
     };
     let find = request.query.one("find")?.unwrap_or_default();
     // Without the database, the page does not show who started the run.
     let audit = context.store.audit_of_run(id).await.unwrap_or_default();
     let (earlier, output) = (waits_for(&context, &run).await, output.as_ref().map_err(String::as_str));
     let (spec, job, of_instant) = (spec.as_ref(), job.as_ref(), &of_instant(&context, &run).await);
-    let page = RunPage { run: &run, spec, job, of_instant, audit: &audit, waits_for: earlier.as_ref(), output, find };
+    let flow = if run.flow.is_some() { context.engine.flow(id).await.map_err(|error| error.to_string()) } else { Ok(None) };
+    let flow = flow.as_ref().map(Option::as_ref).map_err(String::as_str);
+    let page = RunPage { run: &run, spec, job, of_instant, audit: &audit, waits_for: earlier.as_ref(), output, find, flow };
     let main = ui::run(&page, &visit.clock);
     visit.show("runs", &format!("{}, {}", run.job_name, visit.clock.when(run.scheduled_at)), &main)
 }
 
 /// The runs among which the other attempts are. The page works without them.
 async fn of_instant(context: &Context, run: &Run) -> Vec<Run> {
-    if run.retry_of.is_none() && (run.state == RunState::Succeeded || !run.state.is_final()) {
+    if run.retry_of.is_none() && (run.state == RunState::Succeeded && run.flow.is_none() || !run.state.is_final()) {
         return Vec::new();
     }
     let filter = RunFilter { job: Some(run.job_id), states: Vec::new(), since: Some(run.scheduled_at), until: Some(run.scheduled_at + 1) };
@@ -68,7 +70,10 @@ async fn of_instant(context: &Context, run: &Run) -> Vec<Run> {
 
 /// The open run before this one, if `overlap` lets this one wait for it.
 async fn waits_for(context: &Context, run: &Run) -> Option<Run> {
-    if run.state != RunState::Queued || run.attempt > 1 || context.engine.job(run.job_id)?.spec.overlap == Overlap::Allow {
+    let spec = context.engine.job(run.job_id)?.spec;
+    // A run at the gate has the cause of its wait in `error`.
+    let is_gated = run.flow.is_some() || !spec.locks.is_empty() || !spec.needs.is_empty();
+    if run.state != RunState::Queued || run.attempt > 1 || spec.overlap == Overlap::Allow || is_gated {
         return None;
     }
     let states = RunState::ALL.into_iter().filter(|state| !state.is_final()).collect();

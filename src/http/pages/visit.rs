@@ -1,5 +1,6 @@
 //! What all handlers of pages share: the reader, the document around a page, and the reads for its charts and lists.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use hyper::StatusCode;
@@ -13,7 +14,7 @@ use crate::http::message::problem::Problem;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::{Job, JobId, JobSpec, Role, Run, Scope, UnixMs};
-use crate::store::{RunFilter, StoreError};
+use crate::store::{RunCursor, RunFilter, StoreError};
 use crate::ui::{self, Clock, Day, Frame, SignIn, last_day};
 
 use super::assets::{VERSION, hash};
@@ -22,6 +23,11 @@ use super::preferences::{self, ZONE_OF_JOB};
 /// Pages load nothing from other sites, and contain no inline scripts.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; form-action 'self'; \
                       base-uri 'none'; frame-ancestors 'none'";
+
+/// To get past the parts of fan-outs, a list reads this many more pages of this size, and this many runs of the ledger.
+const PAGES_MAX: usize = 40;
+const PAGE_ROWS: u32 = 100;
+const LIVE_RUNS_MAX: usize = 30_000;
 
 /// The data of a request that all pages need.
 pub struct Visit<'a> {
@@ -52,8 +58,13 @@ impl<'a> Visit<'a> {
 
     /// Sets the role and the time zone for a page about this job.
     pub fn about(mut self, job: &JobSpec) -> Visit<'a> {
-        self.role = self.context.caller.rights.on_job(&job.name);
         self.offer_zone(&job.time_zone);
+        self.on(&job.name)
+    }
+
+    /// Sets the role for a page about the job or the lock with this name.
+    pub fn on(mut self, name: &str) -> Visit<'a> {
+        self.role = self.context.caller.rights.on_job(name);
         self
     }
 
@@ -113,10 +124,41 @@ impl<'a> Visit<'a> {
         self.clock.now()
     }
 
-    /// The newest runs. Leaves out those that a wrong clock dated ahead, because they would hide the present.
+    /// The newest runs. Leaves out parts of fan-outs, and runs that a wrong clock dated ahead, because they would hide the others.
     pub async fn runs(&self, filter: &RunFilter, limit: u32) -> Result<Vec<Run>, Problem> {
-        let filter = RunFilter { until: filter.until.or(history::horizon(&self.context.engine, self.now())), ..filter.clone() };
-        Ok(history::page(&self.context.store, &self.context.engine, &filter, None, limit).await?.runs)
+        Ok(self.whole_runs(filter, limit).await?.0)
+    }
+
+    /// Like `runs`, and says whether there may be older ones.
+    pub async fn whole_runs(&self, filter: &RunFilter, limit: u32) -> Result<(Vec<Run>, bool), Problem> {
+        let Context { store, engine, .. } = &**self.context;
+        let mut filter = RunFilter { until: filter.until.or(history::horizon(engine, self.now())), ..filter.clone() };
+        let mut page = history::page(store, engine, &filter, None, limit).await?;
+        if !page.runs.iter().any(Run::is_part) {
+            return Ok((page.runs, page.next.is_some()));
+        }
+        let mut runs = engine.live_runs(&filter, None, LIVE_RUNS_MAX).await;
+        runs.retain(|run| !run.is_part());
+        let live = runs.len();
+        for left in (0..=PAGES_MAX).rev() {
+            runs.extend(page.runs.iter().filter(|run| !run.is_part()).cloned());
+            let Some(next) = page.next.filter(|_| left > 0 && runs.len() - live < limit as usize && !page.is_from_ledger) else { break };
+            let mut after = Some(next);
+            // One large fan-out fills the page. An index finds its own run, so the other parts are not read.
+            let is_filled = page.runs.iter().filter(|run| run.scheduled_at == next.scheduled_at).count() >= PAGE_ROWS as usize;
+            if let Some(job) = filter.job.filter(|_| is_filled) {
+                let whole = store.last_runs_before(&[job], next.scheduled_at + 1).await?.into_iter();
+                let has_state = |run: &Run| filter.states.is_empty() || filter.states.contains(&run.state);
+                runs.extend(whole.filter(|run| run.scheduled_at == next.scheduled_at && has_state(run)));
+                (filter.until, after) = (Some(next.scheduled_at), None);
+            }
+            page = history::page(store, engine, &filter, after, PAGE_ROWS).await?;
+        }
+        runs.sort_by_key(|run| Reverse(RunCursor::of(run)));
+        runs.dedup_by_key(|run| run.id);
+        let has_more = page.next.is_some() || runs.len() > limit as usize;
+        runs.truncate(limit as usize);
+        Ok((runs, has_more))
     }
 
     /// The last 24 hours of each scope. Empty while the database is down.

@@ -4,7 +4,7 @@ use crate::http::message::query;
 use crate::http::pages::files::{export, import};
 use crate::http::pages::jobs::{buttons, confirm, edit, folder, job, list, start};
 use crate::http::pages::rights::{access, audit, sign_in, tokens};
-use crate::http::pages::{assets, cluster, overview, plan, preferences, run, runs, targets, why};
+use crate::http::pages::{assets, cluster, locks, overview, plan, preferences, run, runs, targets, why};
 use crate::model::Role;
 
 use super::route::{ADMIN, ANYONE, EDITOR, Handler, OPERATOR, Route, VIEWER, by, route};
@@ -39,6 +39,8 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/export", VIEWER, &["folder", "job", "download"], by!(export::read)),
     page("GET", "/ui/runs", VIEWER, runs::PARAMETERS, by!(runs::read)),
     page("GET", "/ui/runs/{run}", VIEWER, run::PARAMETERS, by!(run::read)),
+    page("GET", "/ui/locks", VIEWER, &["lock"], by!(locks::read)),
+    page("POST", "/ui/locks", EDITOR, &[], by!(locks::change)),
     page("GET", "/ui/why", VIEWER, &["job", "at"], by!(why::read)),
     page("GET", "/ui/cluster", VIEWER, &[], by!(cluster::read)),
     page("GET", "/ui/cluster/forget", ADMIN, &["worker"], by!(cluster::confirm_forgetting)),

@@ -11,13 +11,15 @@ use crate::ui::charts::{Day, Hours, strip};
 use crate::ui::time::Clock;
 use crate::ui::widgets::{button, icon, mark, name, number, plural, query_value, state};
 
-use super::job::schedule;
+use super::job::{in_short, schedule};
 
 pub struct JobRow<'a> {
     pub job: &'a Job,
     pub in_words: Option<String>,
     pub next: Option<UnixMs>,
     pub is_paused: bool,
+    /// A job in its `after` or `needs` was deleted.
+    pub has_deleted_link: bool,
     /// The latest run that has started.
     pub last: Option<Run>,
     /// Its scheduled runs in the last 24 hours.
@@ -244,7 +246,12 @@ fn table(page: &JobsPage, clock: &Clock) -> Markup {
                                 None => {}
                             }
                         }
-                        td.short.schedule title=[job.spec.schedule.as_deref()] { (schedule(&job.spec, row.in_words.as_deref(), clock).as_deref().unwrap_or("No schedule")) }
+                        td.short.schedule title=[job.spec.schedule.as_deref()] {
+                            (schedule(&job.spec, row.in_words.as_deref(), clock).as_deref().unwrap_or("No schedule"))
+                            @let ties = in_short(&job.spec).join(" · ");
+                            @if !ties.is_empty() { br; span.muted title=(ties) { (ties) } }
+                            @if row.has_deleted_link { br; (mark("skipped", "Waits for a deleted job")) }
+                        }
                         td.grow { (strip(&row.day, row.last.as_ref().map(|run| run.state), &hours)) }
                         td.num { @if let Some(next) = row.next { (clock.when(next)) } }
                         @if has_changes { td.num { (clock.distance(job.updated_at)) } }

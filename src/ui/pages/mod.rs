@@ -1,7 +1,7 @@
 //! The content of each page.
 //!
-//! - `overview`, `jobs`, `job`, `runs`, `run`, `plan`, `why`, `cluster`, `targets` and `audit`: the pages with these names.
-//! - `files`: importing and exporting.
+//! - `overview`, `jobs`, `job`, `runs`, `run`, `locks`, `plan`, `why`, `cluster`, `targets` and `audit`: the pages with these names.
+//! - `files`: importing and exporting. `flow`: the pictures of flows and fan-outs.
 //! - `edit`: the form of a job. `access`: signing in, tokens and access rules. `confirm`: asks before an action.
 
 pub mod access;
@@ -10,8 +10,10 @@ pub mod cluster;
 pub mod confirm;
 pub mod edit;
 pub mod files;
+pub mod flow;
 pub mod job;
 pub mod jobs;
+pub mod locks;
 pub mod overview;
 pub mod plan;
 pub mod run;

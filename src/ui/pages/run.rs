@@ -5,12 +5,13 @@ use maud::{Markup, html};
 use crate::model::jobs::spec::{HttpRequest, RequestPart, url_without_secrets};
 use crate::model::runs::ending::size;
 use crate::model::text::shell::quoted;
-use crate::model::{AuditRecord, Job, JobSpec, Run, RunState, Trigger, UnixMs};
+use crate::model::{AuditRecord, Flow, Job, JobSpec, Run, RunState, Step, Trigger, UnixMs};
 use crate::ui::output::{Sheet, lines};
 use crate::ui::time::{Clock, span};
-use crate::ui::widgets::{button, icon, note, prose, state, word};
+use crate::ui::widgets::{button, icon, lock_link, note, prose, state, word};
 
-use super::runs::attempts;
+use super::flow;
+use super::runs::{attempts, place, turn};
 
 /// With more attempts, only the story links to them.
 const ATTEMPT_TABS_MAX: usize = 4;
@@ -33,6 +34,22 @@ pub struct RunPage<'a> {
     pub output: Result<&'a Sheet, &'a str>,
     /// The text of the search field.
     pub find: &'a str,
+    /// The flow or fan-out that it belongs to, or the reason why that can't be read.
+    pub flow: Result<Option<&'a Flow>, &'a str>,
+}
+
+impl<'a> RunPage<'a> {
+    /// The flow, with the number and the step of the run.
+    fn step(&self) -> Option<(&'a Flow, usize, &'a Step)> {
+        let (flow, number) = (self.flow.ok()??, self.run.flow.as_ref()?.step as usize);
+        Some((flow, number, flow.steps.get(number)?))
+    }
+
+    /// Whether the run has parts in place of an output, or is about to get them.
+    fn is_fan_out(&self) -> bool {
+        let may_spread = !self.run.is_part() && self.run.worker_id.is_none() && self.spec.is_some_and(|spec| spec.fan_out.is_some());
+        self.run.has_parts() || may_spread
+    }
 }
 
 pub fn run(page: &RunPage, clock: &Clock) -> Markup {
@@ -45,12 +62,22 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
                 h1 { @if (clock.day(0)..clock.day(-1)).contains(&run.scheduled_at) { "Today, " } (clock.when(run.scheduled_at)) }
                 (state(run.state))
                 @if run.attempt > 1 || later(page).next().is_some() { span.muted { "attempt " (run.attempt) } }
+                @if run.is_part() {
+                    span.muted {
+                        (place(run))
+                        @if let Some(whole) = page.step().and_then(|(.., step)| step.run.as_ref()) { " of " a href={ "/ui/runs/" (whole.id) } { "a fan-out" } }
+                    }
+                }
                 (actions(page))
             }
             @if !run.parameters.is_empty() {
                 p.given { span.muted { "Parameters" } @for (name, value) in &run.parameters { " " code { (name) "=" bdi { (value) } } } }
             }
             div data-live="held" { (held(page, clock)) }
+            div data-live="flow" {
+                @if let Err(why) = page.flow { div.notice.skipped { (icon("skipped")) p { "Can’t read the flow of this run now: " (why) } } }
+                @if let Some((whole, own, _)) = page.step() { (flow::of_run(whole, run, own, clock.now())) }
+            }
             div.told {
                 section aria-labelledby="story" data-live="story" {
                     h2 #story { "What happened" " " span { (clock.zone_words()) } }
@@ -65,13 +92,23 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
                             dt { "Processor time" } dd { (span(i64::try_from(cpu_ms).unwrap_or(i64::MAX))) }
                             dt { "Peak memory" } dd { (run.memory_peak_bytes.map_or("Too small to measure".to_owned(), size)) }
                         }
+                        @for lock in page.spec.iter().flat_map(|spec| &spec.locks) { dt { "Lock" } dd { a href=(lock_link(lock)) { bdi { (lock) } } } }
                         dt { "Version" } dd { (version(page)) }
                         dt { "Run" } dd { code { (run.id) } }
                     }
                 }
-                (output(page))
+                @if page.is_fan_out() { div.parts data-live="parts" { (parts(page)) } } @else { (output(page)) }
             }
         }
+    }
+}
+
+fn parts(page: &RunPage) -> Markup {
+    let parts = page.step().map_or(&[][..], |(.., step)| &step.parts);
+    let is_each_worker = page.spec.and_then(|spec| spec.fan_out).is_some_and(|fan_out| fan_out.each_worker);
+    html! {
+        @if !parts.is_empty() { (flow::grid(parts, page.run, is_each_worker)) }
+        @else if page.flow.is_ok() { p.flow.muted { "This fan-out has no parts" @if !page.run.state.is_final() { " yet" } "." } }
     }
 }
 
@@ -84,7 +121,10 @@ fn actions(page: &RunPage) -> Markup {
     let run = page.run;
     html! {
         div.actions {
-            @if !run.state.is_final() { (button("cancel", "run", run.id, "", &html! { "Cancel the run" })) }
+            @if !run.state.is_final() { (button("cancel", "run", run.id, "", &html! { @if run.has_parts() { "Cancel all parts" } @else { "Cancel the run" } })) }
+            @if page.step().is_some_and(|(flow, ..)| flow.is_resumable && flow.steps.len() == 1) {
+                (button("resume_flow", "run", run.id, "primary", &html! { "Resume the fan-out" }))
+            }
             @if let Some(job) = page.job {
                 (button("again", "run", run.id, "", &html! { (icon("run")) "Run the job again" }))
                 @if !job.spec.parameters.is_empty() {
@@ -132,12 +172,15 @@ fn request(http: &HttpRequest) -> String {
 /// Says that a run does not start now, which a user expects after “Run now”, or that a later attempt has the result.
 fn held(page: &RunPage, clock: &Clock) -> Markup {
     let run = page.run;
+    let is_gated = run.flow.is_some() || page.spec.is_some_and(|spec| !spec.locks.is_empty() || !spec.needs.is_empty());
     html! {
         @if let Some(earlier) = page.waits_for {
             div.notice.queued role="status" {
                 (icon("queued"))
                 p { b { "This run waits" } " until " a href={ "/ui/runs/" (earlier.id) } { "the run of " (clock.when(earlier.scheduled_at)) } " has ended, as the job’s " code { "overlap" } " says." }
             }
+        } @else if let (RunState::Queued, Some(wait), true) = (run.state, &run.error, is_gated) {
+            div.notice.queued role="status" { (icon("queued")) p { b { "This run has not started" } ": " (prose(wait)) "." } }
         } @else if run.state == RunState::Skipped && run.trigger == Trigger::Manual {
             div.notice.skipped role="status" { (icon("skipped")) p { b { "This run was skipped" } ": " (prose(&note(run))) ". It will not start later." } }
         } @else if let Some(last) = later(page).last() {
@@ -207,6 +250,9 @@ fn started_by<'a>(page: &RunPage<'a>) -> &'a str {
         Trigger::Manual => who(page, "run_job").unwrap_or("somebody"),
         Trigger::Retry => "a retry after a failed attempt",
         Trigger::CatchUp => "the schedule, late (catch-up of a missed run)",
+        Trigger::After => "the end of the steps before it",
+        Trigger::FanOut => "its fan-out",
+        Trigger::Resume => "a resume of its flow",
     }
 }
 
@@ -216,6 +262,7 @@ fn preparation(run: &Run) -> Vec<(UnixMs, Markup)> {
     steps.extend(run.decided_at.map(|at| (at, html! { "Decided" })));
     steps.extend(run.staged_at.zip(run.worker_id.as_ref()).map(|(at, worker)| (at, html! { "Sent to " bdi { (worker) } })));
     steps.extend(run.retry_of.is_none().then(|| (run.scheduled_at, html! { "Due" })));
+    steps.extend((turn(run) > run.scheduled_at && run.retry_of.is_none()).then(|| (turn(run), html! { "Its turn came" })));
     steps.sort_by_key(|(at, _)| *at);
     steps
 }
@@ -234,7 +281,7 @@ fn story(page: &RunPage, clock: &Clock) -> Markup {
                 li.running {
                     (icon("running"))
                     time { (clock.exactly(started)) }
-                    b { @if run.retry_of.is_some() { "Attempt " (run.attempt) " started" } @else { "Started, " (span(started.since(run.scheduled_at))) " late" } }
+                    b { @if run.retry_of.is_some() { "Attempt " (run.attempt) " started" } @else { "Started, " (span(started.since(turn(run)))) " late" } }
                 }
             }
             (end(page, clock))

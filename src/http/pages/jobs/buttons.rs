@@ -9,6 +9,7 @@ use crate::engine::api::JobChange;
 use crate::http::api::jobs::folders;
 use crate::http::api::lookup::{self, history};
 use crate::http::context::Context;
+use crate::http::message::form::Form;
 use crate::http::message::problem::Problem;
 use crate::http::message::query::folder_path;
 use crate::http::message::reply::{self, Answer};
@@ -34,22 +35,23 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
         ("resume", Some(path)) => pause_folder(&context, path, None).await?,
         ("cancel", None) => drop(context.engine.cancel(run()?, context.caller.requester(None)).await?),
         ("again", None) => return Ok(reply::redirect(&format!("/ui/runs/{}", run_again(&context, run()?).await?))),
-        ("start", None) => return start::submit(&context, form).await,
+        ("cancel_flow", None) => drop(context.engine.cancel_flow(run()?, context.caller.requester(None)).await?),
+        (action @ ("resume_flow" | "resume_from"), None) => return resume(&context, run()?, action == "resume_from").await,
+        ("start" | "start_flow", None) => return start::submit(&context, form).await,
         (action, _) => {
             let jobs: Vec<JobId> = form.all("job").filter_map(|id| id.trim().parse().ok().map(JobId)).collect();
             if jobs.is_empty() {
                 return Err(Problem::malformed("no job is selected. Select at least one"));
             }
-            if let ("run", [id]) = (action, jobs.as_slice())
+            if let ("run" | "run_flow", [id]) = (action, jobs.as_slice())
                 && visit.job(*id).is_some_and(|job| !job.spec.parameters.is_empty())
             {
                 return Ok(reply::redirect(&format!("/ui/jobs/{id}/run")));
             }
             if (jobs.len() > 1 || action == "delete") && one("sure").is_none() {
-                return confirm::ask(&visit, action, &jobs, back);
+                return confirm::ask(&visit, action, &jobs, back, false);
             }
-            let version = one("version").and_then(|version| version.parse().ok()).unwrap_or_default();
-            return act_on_all(&context, &visit, &jobs, action, version, back).await;
+            return act_on_all(&context, &visit, &jobs, form).await;
         }
     }
     Ok(reply::redirect(back))
@@ -81,19 +83,36 @@ async fn run_again(context: &Context, id: RunId) -> Result<RunId, Problem> {
     Ok(context.engine.trigger(job.id, run.parameters, context.caller.requester(None)).await?.run.id)
 }
 
-async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], action: &str, version: Revision, back: &str) -> Answer {
+/// Resumes the flow of a run, and leads to the first step that runs again.
+async fn resume(context: &Context, id: RunId, is_from_step: bool) -> Answer {
+    let mut from = None;
+    if is_from_step {
+        from = Some(history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?.job_id);
+    }
+    let flow = context.engine.resume_flow(id, from, context.caller.requester(None)).await?;
+    let is_new = |run: &&Run| run.flow.as_ref().is_some_and(|place| place.resumes == flow.resumes);
+    let first = flow.steps.iter().filter_map(|step| step.run.as_ref()).find(is_new);
+    Ok(reply::redirect(&format!("/ui/runs/{}", first.map_or(id, |run| run.id))))
+}
+
+async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], form: &Form) -> Answer {
+    let (action, back) = (form.text("do"), form.back.as_str());
     let mut started = Vec::new();
     let mut failed: Vec<(JobId, Problem)> = Vec::new();
     for id in jobs {
         let result = match failed.last() {
             // Without a leader, each further job would wait for seconds and then fail, too.
             Some((_, problem)) if problem.code == "no_leader" => Err(problem.clone()),
-            _ => act_on(context, *id, action, version).await,
+            _ => act_on(context, *id, form).await,
         };
         match result {
             Ok(run) => started.extend(run),
             Err(problem) => failed.push((*id, problem)),
         }
+    }
+    // The question did not know of these children: they are new, or in another folder.
+    if !failed.is_empty() && failed.iter().all(|(_, problem)| problem.code == "has_children") {
+        return confirm::ask(visit, action, &failed.iter().map(|(id, _)| *id).collect::<Vec<_>>(), back, true);
     }
     // The page of a single run says if it is skipped or waits.
     if let ([_], [run]) = (jobs, started.as_slice()) {
@@ -107,19 +126,24 @@ async fn act_on_all(context: &Context, visit: &Visit<'_>, jobs: &[JobId], action
 }
 
 /// Returns the started run, if there is one.
-async fn act_on(context: &Context, id: JobId, action: &str, version: Revision) -> Result<Option<Run>, Problem> {
-    let (engine, requester) = (&context.engine, context.caller.requester(None));
+async fn act_on(context: &Context, id: JobId, form: &Form) -> Result<Option<Run>, Problem> {
+    let (engine, requester, action) = (&context.engine, context.caller.requester(None), form.text("do"));
     let change = match action {
         "run" => {
             engine.job(id).iter().try_for_each(start::check_defaults)?;
             return Ok(Some(engine.trigger(id, BTreeMap::new(), requester).await?.run));
         }
+        "run_flow" => {
+            engine.job(id).iter().try_for_each(start::check_defaults)?;
+            return Ok(Some(engine.trigger_flow(id, BTreeMap::new(), requester).await?.run));
+        }
+        "delete" if form.all("force").any(|forced| forced.parse() == Ok(id.0)) => JobChange::ForceDelete { id, expected: None },
         "delete" => JobChange::Delete { id, expected: None },
         "pause" | "resume" => {
             let (job, _) = lookup::load(context, id).await?;
             JobChange::Replace { id, expected: Some(job.revision), spec: JobSpec { is_enabled: action == "resume", ..job.spec } }
         }
-        "restore" => restoration(context, id, version).await?,
+        "restore" => restoration(context, id, form.text("version").parse().unwrap_or_default()).await?,
         _ => return Err(Problem::malformed("the action of this form is unknown. Reload the page")),
     };
     engine.change(change, requester).await?;

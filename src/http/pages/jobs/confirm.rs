@@ -1,5 +1,6 @@
 //! The pages before and after an action on jobs: the question, and the report of what has failed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::http::api::lookup;
@@ -16,15 +17,16 @@ use crate::ui::{self, Question};
 const NAMES_SHOWN: usize = 20;
 /// How many failures a report lists. This is more than the jobs of one page.
 const FAILURES_SHOWN: usize = 100;
+const ORPHANED: &str = "They stay, but no longer run by themselves until you change them.";
 
 /// `GET /ui/jobs/{id}/delete`
 pub async fn deletion(context: Arc<Context>, request: Request) -> Answer {
     let id = lookup::load(&context, request.job_id()?).await?.0.id;
-    ask(&Visit::of(&context, &request.headers), "delete", &[id], &format!("/ui/jobs/{id}"))
+    ask(&Visit::of(&context, &request.headers), "delete", &[id], &format!("/ui/jobs/{id}"), false)
 }
 
-/// Asks for confirmation, with the number of affected jobs.
-pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str) -> Answer {
+/// Asks for confirmation, with the number of affected jobs. `are_parents`: their deletion was just refused because of their children.
+pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, are_parents: bool) -> Answer {
     let has_parameters = |id: &JobId| visit.job(*id).is_some_and(|job| !job.spec.parameters.is_empty());
     let (verb, text) = match (action, ids.len()) {
         ("run", _) if ids.iter().any(has_parameters) => {
@@ -43,13 +45,25 @@ pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str) -> Answer {
     }
     let what = if ids.len() == 1 { "this job".to_owned() } else { format!("these {} jobs", ids.len()) };
     let given = [("do", action.to_owned()), ("sure", "yes".to_owned()), (ui::BACK, back.to_owned())];
+    let (mut forced, mut children) = (Vec::new(), BTreeSet::new());
+    for id in ids.iter().filter(|_| action == "delete") {
+        let own = visit.context.engine.dependants(*id);
+        forced.extend((are_parents || !own.is_empty()).then(|| ("force", id.to_string())));
+        children.extend(own);
+    }
+    ids.iter().filter_map(|id| visit.job(*id)).for_each(|job| _ = children.remove(&*job.spec.name));
+    let (warning, anyway) = match ui::listed(children.into_iter()).as_str() {
+        "" if !are_parents => (String::new(), ""),
+        "" => (format!("Jobs in other folders depend on {what}. {ORPHANED}"), " anyway"),
+        names => (format!("Other jobs depend on {what}: {names}. {ORPHANED}"), " anyway"),
+    };
     let question = Question {
         title: &format!("{verb} {what}?"),
-        text,
+        text: &format!("{text} {warning}"),
         names: &names,
         action: "/ui/do",
-        fields: &ids.iter().map(|id| ("job", id.to_string())).chain(given).collect::<Vec<_>>(),
-        yes: &format!("{verb} {what}"),
+        fields: &ids.iter().map(|id| ("job", id.to_string())).chain(given).chain(forced).collect::<Vec<_>>(),
+        yes: &format!("{verb} {what}{anyway}"),
         no: "Cancel",
         back,
     };

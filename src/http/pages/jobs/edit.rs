@@ -25,7 +25,7 @@ use crate::ui::{self, Ahead, Clock, Draft, Wrong};
 use crate::views::jobs::Preview;
 
 use super::job::written;
-use super::offers::{mistake, offers, refused_targets};
+use super::offers::{links, mistake, offers, refused_targets};
 
 /// The version at which an edit began is sought among this many.
 const VERSIONS_MAX: u32 = 100;
@@ -161,7 +161,9 @@ impl<'a> Editing<'a> {
             parsed => {
                 // The form knows which action is chosen, so it has the better error for a missing one.
                 let is_told = |problem: &&Problem| {
-                    problem.code == "missing_field" && problem.field_named() != Some("name") && self.typed.get("what").is_some()
+                    problem.code == "missing_field"
+                        && matches!(problem.field_named(), Some("command" | "http.url"))
+                        && self.typed.get("what").is_some()
                 };
                 mistakes.extend(parsed.err().unwrap_or_default().iter().filter(|problem| !is_told(problem)).map(mistake));
                 mistakes.extend(self.conflicts(&fields));
@@ -241,7 +243,8 @@ impl<'a> Editing<'a> {
         // A name that ends with its folder is not finished yet.
         let name = input.fields.get("name").and_then(Value::as_str).unwrap_or_default();
         let namer = Namer::Job(if name.ends_with('/') { format!("{name}job").into() } else { name.into() });
-        let offers = Offers { is_paused: self.current.as_ref().is_some_and(|job| !job.spec.is_enabled), ..offers(context, &namer).await };
+        let ((jobs, locks), is_paused) = (links(context, name).await, self.current.as_ref().is_some_and(|job| !job.spec.is_enabled));
+        let offers = Offers { jobs, locks, is_paused, ..offers(context, &namer).await };
         let clock = context.clock(in_zone_of(&input.fields, &context.present()).time_zone().iana_name());
         self.visit.offer_zone(clock.zone_id());
         let job = self.current.as_ref().map(|job| (job.id.0, &*job.spec.name));

@@ -5,7 +5,7 @@ use futures::future::try_join_all;
 use crate::http::message::problem::Problem;
 use crate::http::pages::visit::Visit;
 use crate::model::fates::{STEP_MS, start_of, step_of};
-use crate::model::{JobId, RunState, Scope, UnixMs};
+use crate::model::{Job, JobId, RunState, Scope, UnixMs};
 use crate::store::{RunFilter, StoreError};
 use crate::ui::pages::job::{History, Period, Sample};
 
@@ -23,7 +23,9 @@ const AT_ONCE: usize = 4;
 /// This many unexplained runs of all jobs are searched for those of this one.
 const UNEXPLAINED_MAX: u32 = 1_000;
 
-pub async fn read(visit: &Visit<'_>, job: JobId, period: Period) -> Result<History, Problem> {
+pub async fn read(visit: &Visit<'_>, job: &Job, period: Period) -> Result<History, Problem> {
+    // A step has no counts to go with a sample, and that of a fan-out would read too many parts.
+    let (job, takes_sample) = (job.id, job.spec.after.is_empty() && job.spec.fan_out.is_none());
     let (store, scopes, (from, to)) = (&visit.context.store, [Scope::Job(job)], period.bounds(&visit.clock));
     let mut history = History { period, ..History::default() };
     match futures::try_join!(store.fates(&scopes, step_of(from), step_of(to)), store.unexplained(from, to, UNEXPLAINED_MAX)) {
@@ -38,10 +40,10 @@ pub async fn read(visit: &Visit<'_>, job: JobId, period: Period) -> Result<Histo
     let counted = || history.counted.iter().flatten();
     let first = counted().next().map(|(step, _)| start_of(*step));
     let filter = RunFilter { job: Some(job), since: Some(from), ..RunFilter::default() };
-    if counted().map(|(_, fates)| fates.recorded() - fates.skipped).sum::<i64>() < i64::from(RUNS_MAX) {
-        history.runs = visit.runs(&filter, RUNS_MAX).await?;
-        if history.runs.len() < RUNS_MAX as usize {
-            return Ok(history);
+    if !takes_sample || counted().map(|(_, fates)| fates.recorded() - fates.skipped).sum::<i64>() < i64::from(RUNS_MAX) {
+        let (runs, is_cut) = visit.whole_runs(&filter, RUNS_MAX).await?;
+        if !takes_sample || runs.len() < RUNS_MAX as usize {
+            return Ok(History { runs, is_cut, ..history });
         }
     }
     let states = RunState::ALL.into_iter().filter(|state| !matches!(state, RunState::Succeeded | RunState::Queued | RunState::Staged));

@@ -15,7 +15,7 @@ use crate::http::message::request::Request;
 use crate::http::pages::visit::Visit;
 use crate::model::{Job, JobSpec, WorkerState};
 use crate::store::RunFilter;
-use crate::ui::pages::job::{History, Period, as_yaml};
+use crate::ui::pages::job::{History, Period, Ties, as_yaml};
 use crate::ui::{self, JobPage, Tab};
 
 use super::history;
@@ -50,7 +50,7 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
     let of_job = RunFilter { job: Some(job.id), ..RunFilter::default() };
     let runs = async {
         match tab {
-            Tab::Runs => futures::try_join!(visit.runs(&of_job, RUNS_SHOWN), history::read(visit, job.id, period)),
+            Tab::Runs => futures::try_join!(visit.runs(&of_job, RUNS_SHOWN), history::read(visit, job, period)),
             Tab::Definition | Tab::Changes => Ok((Vec::new(), History::default())),
         }
     };
@@ -68,12 +68,20 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
         workers: workers.iter().filter(|worker| worker.state == WorkerState::Ready && worker.matches(&job.spec)).count(),
         rule: context.engine.notification_rule(job.id),
         history,
+        ties: ties(context, job),
     };
     Ok(match tab {
         Tab::Runs => ui::job(&page, &visit.clock),
         Tab::Definition => ui::definition(&page, &as_yaml(&job.spec), &visit.clock),
         Tab::Changes => ui::changes(&page, &lookup::revisions(context, job.id, CHANGES_SHOWN as u32).await?, &visit.clock),
     })
+}
+
+fn ties(context: &Context, job: &Job) -> Ties {
+    let (engine, spec) = (&context.engine, &job.spec);
+    let names = spec.after.iter().map(|edge| &edge.job).chain(spec.needs.iter().map(|need| &need.job));
+    let linked = names.filter_map(|name| Some((name.clone(), engine.job_named(name)?.id))).collect();
+    Ties { flow: engine.job_flow(job.id), linked, deleted: engine.deleted_links(job.id) }
 }
 
 /// The fields that differ from their defaults.

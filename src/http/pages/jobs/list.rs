@@ -64,7 +64,16 @@ async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
         let paused_by = context.engine.paused_by(&job.spec.name);
         let next = next_fires(job, after_pause(visit.now(), paused_by.as_ref()), 1).first().copied();
         let is_paused = !job.spec.is_enabled || paused_by.is_some();
-        rows.push(JobRow { job, in_words: in_words(&job.spec), next, is_paused, last: last_runs.newest.remove(&job.id), day });
+        let has_deleted_link = !context.engine.deleted_links(job.id).is_empty();
+        rows.push(JobRow {
+            job,
+            in_words: in_words(&job.spec),
+            next,
+            is_paused,
+            has_deleted_link,
+            last: last_runs.newest.remove(&job.id),
+            day,
+        });
     }
     let next = next.map(|after| query.with_cursor(&sorting::cursor(&asked, &after)));
     let failing = context.engine.job_names(&failing);

@@ -1,11 +1,17 @@
 //! The lists in the forms of jobs and folders, as far as the caller may use them, and the errors that both forms can have.
 
+use std::collections::BTreeSet;
+
 use crate::http::context::Context;
 use crate::http::message::problem::Problem;
 use crate::model::jobs::folder::{folders_of, lies_in};
 use crate::model::jobs::namer::Namer;
 use crate::model::{Role, Target, TargetKind};
+use crate::store::JobFilter;
 use crate::ui::pages::edit::{Mistake, Offers};
+
+/// Other names of jobs and locks must be typed.
+const NAMES_OFFERED: u32 = 200;
 
 /// A job without a name gets all lists, because it can still move into any folder.
 pub async fn offers(context: &Context, namer: &Namer) -> Offers {
@@ -28,8 +34,21 @@ pub async fn offers(context: &Context, namer: &Namer) -> Offers {
         is_partly_hidden: folders_of(name).any(|path| rights.on_folder(path).is_none()),
         workers: workers.into_iter().map(|worker| (worker.id, worker.labels)).collect(),
         time_zone: context.settings.time_zone.clone(),
-        is_paused: false,
+        ..Offers::default()
     }
+}
+
+/// The jobs that the job with this name may follow or need, those of its own folder first, and the locks that it may take.
+pub async fn links(context: &Context, name: &str) -> (Vec<String>, Vec<String>) {
+    let is_usable = |other: &String| context.caller.rights.on_job(other) >= Some(Role::Editor);
+    let mut jobs = Vec::new();
+    for folder in folders_of(name).take(1).map(|folder| Some(folder.to_owned())).chain([None]) {
+        let found = context.engine.jobs(&JobFilter { folder, ..JobFilter::default() }, None, NAMES_OFFERED).await.unwrap_or_default();
+        let names = found.jobs.into_iter().map(|job| String::from(job.spec.name));
+        let new: BTreeSet<String> = names.filter(|other| other != name && is_usable(other) && !jobs.contains(other)).collect();
+        jobs.extend(new);
+    }
+    (jobs, context.engine.locks().into_iter().map(|lock| lock.name).filter(is_usable).take(NAMES_OFFERED as usize).collect())
 }
 
 /// An error for each of the `ticked` targets that can't be added to the `old` ones.

@@ -13,7 +13,7 @@ use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::http::pages::visit::Visit;
 use crate::model::{Job, JobId, Role, RunId};
-use crate::ui::pages::job::{StartPage, UNSET, VALUE, start};
+use crate::ui::pages::job::{StartPage, UNSET, VALUE, has_later_steps, start};
 use crate::views::runs::RunNow;
 
 /// `GET /ui/jobs/{id}/run`
@@ -30,7 +30,8 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
         return Err(Problem::invalid_parameter("from", "`from` is a run of another job"));
     }
     let visit = Visit::of(&context, &request.headers).about(&job.spec);
-    visit.show("jobs", &format!("Run {}", job.spec.name), &start(&StartPage { job: &job, from: from.as_ref() }, &visit.clock))
+    let page = StartPage { job: &job, from: from.as_ref(), has_later_steps: has_later_steps(&context.engine.job_flow(job.id), job.id) };
+    visit.show("jobs", &format!("Run {}", job.spec.name), &start(&page, &visit.clock))
 }
 
 /// Starts the run that the form describes, and leads to its page.
@@ -61,7 +62,10 @@ pub async fn submit(context: &Context, form: &Form) -> Answer {
         return Err(Problem::unprocessable("invalid_value", wrong.join(" ")));
     }
     let RunNow { parameters } = json::read(Map::from_iter([("parameters".to_owned(), given.into())]), &context.present())?;
-    let run = context.engine.trigger(job.id, parameters, context.caller.requester(None)).await?.run;
+    let run = match form.text("do") {
+        "start_flow" => context.engine.trigger_flow(job.id, parameters, context.caller.requester(None)).await?.run,
+        _ => context.engine.trigger(job.id, parameters, context.caller.requester(None)).await?.run,
+    };
     Ok(reply::redirect(&format!("/ui/runs/{}", run.id)))
 }
 

@@ -126,7 +126,7 @@ impl<'a> Controls<'a> {
             Widget::Rows if !self.typed.text(path).trim().is_empty() => Widget::Text,
             widget => widget,
         };
-        let is_group = matches!(widget, Widget::Rows | Widget::Ticks);
+        let is_group = matches!(widget, Widget::Rows | Widget::Ticks | Widget::Links(_));
         let is_full = is_group || matches!(widget, Widget::Text | Widget::Lines | Widget::Yaml);
         let hint = match widget {
             Widget::Yaml if field.widget != Widget::Yaml => {
@@ -242,28 +242,54 @@ impl<'a> Controls<'a> {
         if rows.is_empty() {
             rows.insert(0);
         }
+        let filled = self.typed.filled_rows(path);
         let list = |cell: &str| (path == "worker_selector").then(|| format!("label-{cell}s"));
+        let (is_link, empty, names) = match field.widget {
+            Widget::Links(detail) => (true, field.placeholder(), Some(detail.map_or("lock-names", |_| "job-names").to_owned())),
+            _ => (false, "Name".to_owned(), list("name")),
+        };
         html! {
             @for row in rows {
                 @let [name, kind, value] = ["name", "kind", "value"].map(|cell| field.cell(row, cell));
-                @let places = [format!("{path}[{row}]"), format!("{path}.{}", self.typed.text(&name).trim())];
+                @let places = match field.widget {
+                    Widget::Links(_) => Vec::from_iter(filled.binary_search(&row).map(|item| format!("{path}[{item}]"))),
+                    _ => vec![format!("{path}[{row}]"), format!("{path}.{}", self.typed.text(&name).trim())],
+                };
                 @let invalid = mistakes.iter().take(LISTED_MAX).any(|mistake| places.iter().any(|place| lies_in(&mistake.path, place))).then_some("true");
                 @let text = self.typed.text(&value);
-                div.row {
-                    input.mono name=(name) value=(self.typed.text(&name)) placeholder="Name" aria-label={ (label) ": name" } list=[list("name")]
+                div.row.link[is_link] {
+                    input.mono name=(name) value=(self.typed.text(&name)) placeholder=(empty) aria-label={ (label) ": name" } list=[&names]
                         aria-invalid=[invalid] autofocus[self.focus == Some(name.as_str())] spellcheck="false" autocomplete="off" autocapitalize="off";
                     (self.kind(&kind, &label, field.of_row()))
-                    @if field.has_long_rows() {
+                    @if let Widget::Links(detail) = field.widget {
+                        (link_detail(detail, &value, text, invalid))
+                    } @else if field.has_long_rows() {
                         textarea.mono name=(value) rows=(text.split('\n').count().min(TEXT_ROWS_MAX)) placeholder="Value" aria-label={ (label) ": value" }
                             aria-invalid=[invalid] spellcheck="false" autocapitalize="off" { "\n" (text) }
                     } @else {
                         input.mono name=(value) value=(text) placeholder="Value" aria-label={ (label) ": value" } list=[list("value")]
                             aria-invalid=[invalid] spellcheck="false" autocomplete="off" autocapitalize="off";
                     }
-                    button name="remove_row" value=(places[0]) aria-label="Remove this row" title="Remove this row" { (icon("close")) }
+                    button name="remove_row" value={ (path) "[" (row) "]" } aria-label="Remove this row" title="Remove this row" { (icon("close")) }
                 }
             }
             button.quiet name="add_row" value=(path) autofocus[self.focus == Some(path.as_str())] { (icon("plus")) "Add a row" }
+        }
+    }
+}
+
+/// The control beside the name of a job in `after` or `needs`.
+fn link_detail(detail: Option<&str>, name: &str, text: &str, invalid: Option<&str>) -> Markup {
+    let ends = [("", "has succeeded"), ("failure", "has failed"), ("done", "has any end")];
+    // The YAML view can bring any text.
+    let other = (text != "success" && ends.iter().all(|(value, _)| *value != text)).then_some((text, text));
+    html! {
+        @if detail == Some("on") {
+            select name=(name) aria-label="Run if this job" {
+                @for (value, words) in ends.into_iter().chain(other) { option value=(value) selected[value == text] { (words) } }
+            }
+        } @else if detail.is_some() {
+            input name=(name) value=(text) placeholder="Such as 24 h" aria-label="Maximum age of the success" aria-invalid=[invalid] autocomplete="off";
         }
     }
 }

@@ -29,6 +29,8 @@ const FOLDS: &[(&str, &[&str])] = &[
         "Overlaps and missed runs",
         &["overlap", "queue_max", "jitter_s", "catch_up", "catch_up_window_s", "catch_up_max", "start_deadline_s"],
     ),
+    ("Locks and needed jobs", &["locks", "needs", "priority", "wait_max_s"]),
+    ("Fan-out", &["fan_out"]),
     ("Environment and parameters", &["env", "parameters", "user", "working_dir", "stdin"]),
     ("Resources", &["memory_max_bytes", "cpu_max", "processes_max", "max_output_bytes"]),
     ("Lost workers", &["on_worker_lost", "lost_after_s"]),
@@ -140,7 +142,7 @@ fn has_hidden_characters(text: &str) -> bool {
 fn form_view(controls: &Controls, ahead: Option<&Ahead>) -> Markup {
     let at = |path: &str| controls.fields(&controls.at(&[path]));
     let is_first = |field: &Field| {
-        FIRST.contains(&field.path.as_str()) || [WHEN, WHAT].iter().flat_map(|choice| &choice.options).any(|option| option.has(&field.path))
+        FIRST.contains(&field.path.as_str()) || [WHEN, WHAT].iter().flat_map(|choice| choice.options).any(|option| option.has(&field.path))
     };
     let is_folded = |field: &Field| FOLDS.iter().flat_map(|(_, paths)| *paths).any(|path| lies_in(&field.path, path));
     let others: Vec<&Field> = controls.all.iter().filter(|field| !is_first(field) && !is_folded(field)).collect();
@@ -164,6 +166,8 @@ fn form_view(controls: &Controls, ahead: Option<&Ahead>) -> Markup {
         }
         @if !others.is_empty() { (controls.fold("More", &others)) }
         datalist #zones { @for zone in ZONES.iter() { option { (zone) } } }
+        datalist #job-names data-preview="job-names" { @for name in &controls.offers.jobs { option value=(name) {} } }
+        datalist #lock-names { @for name in &controls.offers.locks { option value=(name) {} } }
         datalist #label-names data-preview="label-names" { @for name in names { option value=(name) {} } }
         datalist #label-values data-preview="label-values" { @for value in values { option value=(value) {} } }
     }
@@ -172,7 +176,7 @@ fn form_view(controls: &Controls, ahead: Option<&Ahead>) -> Markup {
 fn radios(controls: &Controls, choice: &Choice) -> Markup {
     html! {
         div.options role="radiogroup" aria-labelledby={ "h-" (choice.name) } {
-            @for option in &choice.options {
+            @for option in choice.options {
                 label data-key=(option.value) {
                     input type="radio" name=(choice.name) value=(option.value) checked[controls.typed.text(choice.name) == option.value];
                     (option.label)
@@ -186,7 +190,7 @@ fn radios(controls: &Controls, choice: &Choice) -> Markup {
 fn alternatives(controls: &Controls, choice: &Choice) -> Markup {
     html! {
         div {
-            @for option in &choice.options {
+            @for option in choice.options {
                 @let path = format!("{}.{}", choice.name, option.value);
                 @let mistakes = controls.mistakes_in(&path);
                 div.option data-key=(option.value) {
@@ -242,7 +246,7 @@ mod tests {
         for (name, field) in [
             ("warm_up_s", json!({"type": ["integer", "null"], "description": "The time to warm up. null: none."})),
             ("ports", json!({"type": "array", "items": number})),
-            ("after", json!({"type": "array", "items": {"type": "object", "properties": {"job": {"type": "string"}, "delay_s": number}}})),
+            ("hooks", json!({"type": "array", "items": {"type": "object", "properties": {"job": {"type": "string"}, "delay_s": number}}})),
             ("lock", json!({"type": "object", "properties": {"wait": {"type": "object", "properties": {"max_s": number}}}})),
             ("image", json!({"type": ["object", "null"], "properties": {"is_pulled": {"type": "boolean"}}})),
             ("place", json!({"type": "string", "enum": ["any_worker", "each_worker"], "default": "any_worker"})),
@@ -250,7 +254,7 @@ mod tests {
             schema["properties"][name] = field;
         }
         let job = json!({
-            "name": "a", "command": "true", "warm_up_s": 600, "ports": [80, 443], "after": [{"job": "b\nc", "delay_s": 5}],
+            "name": "a", "command": "true", "warm_up_s": 600, "ports": [80, 443], "hooks": [{"job": "b\nc", "delay_s": 5}],
             "lock": {"wait": {"max_s": 90}}, "image": {}, "place": "each_worker",
         });
         let (document, clock) = (job.as_object().unwrap(), Clock::new(UnixMs(0), "UTC"));
@@ -276,7 +280,7 @@ mod tests {
             "name=\"warm_up_s\" value=\"10 min\"",
             "If empty: none.",
             "name=\"ports\" value=\"80, 443\"",
-            "name=\"after:yaml\"",
+            "name=\"hooks:yaml\"",
             "name=\"lock.wait.max_s\" value=\"1 min 30 s\"",
             "name=\"image:yaml\"",
             "<option value=\"each_worker\" selected>Each worker",

@@ -6,12 +6,9 @@ use serde_json::{Map, Value};
 
 use crate::model::worker::{NAME_LABEL, selects};
 use crate::model::{Notify, WorkerId};
-use crate::ui::widgets::plural;
+use crate::ui::widgets::{listed, plural};
 
 use super::content::field::{Field, TARGETS};
-
-/// A hint names this many workers or labels.
-const NAMED_MAX: usize = 6;
 
 #[derive(Default)]
 pub(crate) struct Offers {
@@ -23,6 +20,9 @@ pub(crate) struct Offers {
     pub is_partly_hidden: bool,
     /// The workers that serve the folder, with their labels.
     pub workers: Vec<(WorkerId, BTreeMap<String, String>)>,
+    /// Some of the jobs and locks that the reader may name.
+    pub jobs: Vec<String>,
+    pub locks: Vec<String>,
     /// The zone of a job that names none.
     pub time_zone: String,
     /// Whether the edited job is paused.
@@ -94,6 +94,5 @@ pub fn told(targets: &Value) -> String {
 }
 
 fn named(names: Vec<String>) -> String {
-    let first: Vec<String> = names.iter().take(NAMED_MAX).map(|name| format!("`{name}`")).collect();
-    first.join(", ") + &if names.len() > NAMED_MAX { format!(" and {} more", names.len() - NAMED_MAX) } else { String::new() }
+    listed(names.iter().map(|name| format!("`{name}`")))
 }

@@ -53,6 +53,9 @@ pub fn panel(controls: &Controls, ahead: Option<&Ahead>) -> Markup {
                 _ if document.is_empty() && typed.get(YAML).is_some() => p.lead { "The preview needs a job in valid YAML." },
                 _ if document.contains_key("schedule") => p.lead { "This schedule is not valid." },
                 _ if typed.text("when") == "at" || document.contains_key("at") => p.lead { "Choose the date and the time of the run." },
+                _ if typed.text("when") == "after" || document.get("after").is_some_and(|jobs| jobs.get(0).is_some()) => {
+                    p.lead { b { "After other jobs." } " It runs once for each run of the first job of its flow, and has the same due time." }
+                }
                 _ if typed.text("when") == "schedule" => {
                     p.lead { "Type a schedule to see its next runs." }
                     dl.examples {

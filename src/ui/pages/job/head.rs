@@ -5,10 +5,12 @@ use maud::{Markup, html};
 use crate::model::jobs::folder::{folders_of, split};
 use crate::model::text::shell::quoted;
 use crate::model::{Action, Event, Job, JobSpec, PausedBy, Rule, Run, RunState, UnixMs, form};
+use crate::ui::pages::flow::after;
 use crate::ui::time::{Clock, span};
 use crate::ui::widgets::{button, icon, linked, mark, plural, prose, query_value, schedule_warning, state};
 
 use super::history::History;
+use super::ties::{Ties, has_later_steps};
 
 /// The head cuts a longer command. The definition has all of it.
 const LINES_SHOWN: usize = 6;
@@ -30,6 +32,7 @@ pub struct JobPage<'a> {
     /// The notifications, with inherited ones. It has no targets if the reader may not know them.
     pub rule: Option<Rule>,
     pub history: History,
+    pub ties: Ties,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -42,7 +45,8 @@ pub enum Tab {
 /// When a job runs, in words. None if it only runs when somebody starts it.
 pub fn schedule(spec: &JobSpec, in_words: Option<&str>, clock: &Clock) -> Option<String> {
     let once = || spec.at.map(|at| format!("Once, at {}, {}", clock.when(at), clock.zone_words()));
-    in_words.or(spec.schedule.as_deref()).map(str::to_owned).or_else(once)
+    let step = || (!spec.after.is_empty()).then(|| after(spec.after.iter().map(|edge| (&*edge.job, edge.on))));
+    in_words.or(spec.schedule.as_deref()).map(str::to_owned).or_else(once).or_else(step)
 }
 
 pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
@@ -61,7 +65,7 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
                     None => {}
                 }
             }
-            (actions(job))
+            (actions(job, has_later_steps(&page.ties.flow, job.id)))
         }
         @if let Some(text) = &spec.description { p.description { (linked(text.trim())) } }
         (command(job))
@@ -76,6 +80,7 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
             }
         }
         (schedule_warning(spec.schedule.as_deref()))
+        (page.ties.warning())
         (facts(page, clock))
         nav.tabs aria-label="This job" {
             @for (place, name, path) in [(Tab::Runs, "Runs", ""), (Tab::Definition, "Definition", "/definition"), (Tab::Changes, "Changes", "/changes")] {
@@ -93,11 +98,12 @@ pub fn crumbs(name: &str) -> Markup {
     }
 }
 
-fn actions(job: &Job) -> Markup {
+fn actions(job: &Job, has_later_steps: bool) -> Markup {
     html! {
         div.actions {
             @if job.spec.parameters.is_empty() { (button("run", "job", job.id, "primary", &html! { (icon("run")) "Run now" })) }
             @else { a.button.primary data-needs="operator" href={ "/ui/jobs/" (job.id) "/run" } { (icon("run")) "Run now…" } }
+            @if has_later_steps && job.spec.parameters.is_empty() { (button("run_flow", "job", job.id, "", &html! { "Run with later steps" })) }
             @if job.spec.is_enabled { (button("pause", "job", job.id, "", &html! { (icon("paused")) "Pause" })) }
             @else { (button("resume", "job", job.id, "", &html! { "Resume" })) }
             a.button data-needs="editor" href={ "/ui/jobs/" (job.id) "/edit" } { "Edit" }
@@ -139,7 +145,8 @@ fn facts(page: &JobPage, clock: &Clock) -> Markup {
         dl.facts.of-job data-live="facts" {
             div {
                 dt { "Schedule" }
-                dd { (schedule(spec, page.in_words.as_deref(), clock).as_deref().unwrap_or("Only when somebody starts it")) }
+                @if spec.after.is_empty() { dd { (schedule(spec, page.in_words.as_deref(), clock).as_deref().unwrap_or("Only when somebody starts it")) } }
+                @else { dd { (page.ties.parents(spec)) } }
                 @if let Some(text) = &spec.schedule { dd.muted { code { (text) } } }
                 @if let Some(at) = spec.starts_at.filter(|at| *at > clock.now()) { dd.muted { "From " (clock.when(at)) ", " (clock.zone_words()) } }
                 @if let Some(at) = spec.ends_at { dd.muted { "Until " (clock.when(at)) ", " (clock.zone_words()) } }
@@ -152,6 +159,7 @@ fn facts(page: &JobPage, clock: &Clock) -> Markup {
                 }
             }
             div { dt { "Runs on" } (place(spec, page.workers)) }
+            (page.ties.facts(spec))
             div { dt { "Notifies" } (notified(page.rule.as_ref())) }
             div {
                 dt { "Limits" }

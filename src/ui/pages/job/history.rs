@@ -51,6 +51,8 @@ pub struct History {
     pub has_more_unexplained: bool,
     /// All runs, newest first. If there is a sample, only the newest ones without success.
     pub runs: Vec<Run>,
+    /// The older runs of the period are missing, and there is no sample.
+    pub is_cut: bool,
     /// Stands for the runs if they are too many to read.
     pub sample: Option<Sample>,
 }

@@ -1,6 +1,6 @@
 //! The page of a job, with tabs for its runs, its definition and its changes.
 //!
-//! - `head`: the part above the tabs. `start`: the form that runs the job with parameters.
+//! - `head`: the part above the tabs. `ties`: its facts about other jobs and locks. `start`: the form that runs the job with parameters.
 //! - `history`: the runs of a period. `days`: their chart. `plots`: their durations and their lateness.
 //! - `versions`: the definition and its changes. `lines`: compares two texts.
 
@@ -10,6 +10,7 @@ mod history;
 mod lines;
 mod plots;
 mod start;
+mod ties;
 mod versions;
 
 use maud::{Markup, html};
@@ -19,11 +20,12 @@ use crate::model::fates::start_of;
 use crate::ui::time::Clock;
 use crate::ui::widgets::{self, icon, number, plural, query_value};
 
-use super::runs;
+use super::{flow, runs};
 
 pub use head::{JobPage, Tab, schedule};
 pub use history::{History, Period, Sample};
 pub use start::{StartPage, UNSET, VALUE, start};
+pub use ties::{Ties, has_later_steps, in_short};
 pub use versions::{as_yaml, changes, definition};
 
 pub fn job(page: &JobPage, clock: &Clock) -> Markup {
@@ -32,6 +34,7 @@ pub fn job(page: &JobPage, clock: &Clock) -> Markup {
     html! {
         main #main {
             (head::head(page, clock, Tab::Runs))
+            div data-live="flow" { (flow::of_job(&page.ties.flow, id)) }
             div data-live="runs" {
                 @if history.counted.is_none() {
                     div.notice.skipped { (icon("skipped")) p { "The database is unreachable, so the counts and older runs are missing." } }
@@ -69,6 +72,7 @@ fn no_runs(page: &JobPage, clock: &Clock) -> Markup {
             p {
                 @match page.next.first() {
                     Some(next) => { "The next run is due " (clock.distance(*next)) ". Its result will appear here." }
+                    None if !page.job.spec.after.is_empty() => { "It runs when its turn in the flow comes." }
                     None => { "No run is due. “Run now” starts one." }
                 }
             }
@@ -96,6 +100,7 @@ fn remarks(history: &History, clock: &Clock) -> Markup {
         @if recovered > 0 { (number(recovered)) " succeeded only after a retry. " }
         @if history.sample.is_some() { "The chart has only scheduled runs, too. " }
         @else if by_hand > 0 { "The chart has " (number(by_hand)) (plural(by_hand, " run that was", " runs that were")) " started by hand or by an event. " }
+        @if let Some(oldest) = history.runs.last().filter(|_| history.is_cut) { "Single runs are shown since " (clock.when(oldest.scheduled_at)) ". " }
         "Times are in " (clock.zone_words()) "."
     }
 }

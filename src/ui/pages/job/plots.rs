@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 
 use crate::model::{Run, RunState, UnixMs};
+use crate::ui::pages::runs::turn;
 use crate::ui::time::{Clock, rough, span};
 use crate::ui::widgets::number;
 
@@ -68,7 +69,7 @@ pub fn plots(history: &History, clock: &Clock) -> Markup {
     };
     // The end of a lost run is not known, and a retry is always late.
     let took = dots(|run| Some(run.finished_at.filter(|_| run.state != RunState::Lost)?.since(run.started_at?)), &FAILURES);
-    let late = dots(|run| Some(run.started_at.filter(|_| run.attempt == 1)?.since(run.scheduled_at)), &[]);
+    let late = dots(|run| Some(run.started_at.filter(|_| run.attempt == 1)?.since(turn(run))), &[]);
     let Some(from) = took.iter().chain(&late).map(|dot| dot.at).min() else { return html! {} };
     let times = (from, history.period.bounds(clock).1.max(from + 1));
     html! {

@@ -18,6 +18,7 @@ pub struct StartPage<'a> {
     pub job: &'a Job,
     /// The earlier run whose values fill the form.
     pub from: Option<&'a Run>,
+    pub has_later_steps: bool,
 }
 
 pub fn start(page: &StartPage, clock: &Clock) -> Markup {
@@ -44,7 +45,11 @@ pub fn start(page: &StartPage, clock: &Clock) -> Markup {
                 @for (index, (name, default)) in declared.iter().enumerate() {
                     (parameter(index, name, default.as_deref(), page.from.and_then(|run| run.parameters.get(name))))
                 }
-                p.actions { button.primary name="do" value="start" { (icon("run")) "Run now" } a.button href={ "/ui/jobs/" (job.id) } { "Cancel" } }
+                p.actions {
+                    button.primary name="do" value="start" { (icon("run")) "Run now" }
+                    @if page.has_later_steps { button name="do" value="start_flow" { "Run with later steps" } }
+                    a.button href={ "/ui/jobs/" (job.id) } { "Cancel" }
+                }
             }
         }
     }

@@ -40,7 +40,10 @@ impl Concern {
 /// Runs that were skipped on purpose did not go wrong.
 pub fn went_wrong(run: &Run) -> bool {
     BAD.contains(&run.state)
-        && !matches!(run.reason, Some(Reason::Paused | Reason::Deleted | Reason::Revoked | Reason::Superseded | Reason::Unknown))
+        && !matches!(
+            run.reason,
+            Some(Reason::Paused | Reason::Deleted | Reason::Revoked | Reason::Superseded | Reason::Unknown | Reason::Upstream)
+        )
 }
 
 pub fn row(run: &Run, concern: &Concern, clock: &Clock) -> Markup {

@@ -145,7 +145,7 @@ fn running(page: &Overview, clock: &Clock) -> Markup {
                         @let usual_ms = page.usual_ms.iter().find(|(job, _)| *job == run.job_id).map(|(_, ms)| *ms as i64);
                         tr {
                             td.job { (name(run.job_id, &run.job_name)) }
-                            td.wide.muted { @if let Some(worker) = &run.worker_id { (worker) } }
+                            td.wide.muted { @if let Some(worker) = &run.worker_id { (worker) } @else { (super::runs::place(run)) } }
                             td.num { a href={ "/ui/runs/" (run.id) } { (span(took_ms)) } }
                             td.grow { @if let Some(usual_ms) = usual_ms { (pace(took_ms, usual_ms)) } }
                             td.wide.muted { @if let Some(usual_ms) = usual_ms { "usually about " @if usual_ms < 1_000 { (span(usual_ms)) } @else { (rough(usual_ms)) } } }

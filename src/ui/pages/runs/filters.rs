@@ -116,5 +116,8 @@ fn word(trigger: Trigger) -> &'static str {
         Trigger::Manual => "Hand or API",
         Trigger::Retry => "Retry",
         Trigger::CatchUp => "Catch-up",
+        Trigger::After => "Earlier step",
+        Trigger::FanOut => "Fan-out",
+        Trigger::Resume => "Resume",
     }
 }

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use crate::model::{Run, RunState, UnixMs};
 use crate::ui::time::{Clock, span};
-use crate::ui::widgets::{name, note, prose, state};
+use crate::ui::widgets::{name, note, plural, prose, state};
 
 use super::attempts;
 
@@ -39,7 +39,7 @@ pub fn with_retries(runs: &[Run], retries: &[Run], clock: &Clock, has_jobs: bool
 
 /// `last` is the last attempt after this one.
 fn row(run: &Run, last: Option<&Run>, clock: &Clock, has_jobs: bool) -> Markup {
-    let said = [parameters(run), prose(&note(run)), last.map(attempts::result).unwrap_or_default()];
+    let said = [place(run), parameters(run), prose(&note(run)), last.map(attempts::result).unwrap_or_default()];
     let said: Vec<Markup> = said.into_iter().filter(|part| !part.0.is_empty()).collect();
     html! {
         tr.recovered[last.is_some_and(|last| last.state == RunState::Succeeded)] {
@@ -47,7 +47,7 @@ fn row(run: &Run, last: Option<&Run>, clock: &Clock, has_jobs: bool) -> Markup {
             td { (state(run.state)) @if run.attempt > 1 { " " span.muted { "· attempt " (run.attempt) } } }
             @if has_jobs { td.full { (name(run.job_id, &run.job_name)) } }
             // A retry waits on purpose.
-            td.num.wide { @if let (Some(started), None) = (run.started_at, run.retry_of) { (span(started.since(run.scheduled_at))) } }
+            td.num.wide { @if let (Some(started), None) = (run.started_at, run.retry_of) { (span(started.since(turn(run)))) } }
             td.num {
                 @match (run.started_at, run.finished_at) {
                     (Some(started), Some(finished)) => { (span(finished.since(started))) }
@@ -57,6 +57,26 @@ fn row(run: &Run, last: Option<&Run>, clock: &Clock, has_jobs: bool) -> Markup {
             }
             td.wide { @if let Some(worker) = &run.worker_id { bdi { (worker) } } }
             td.say { @for (index, part) in said.iter().enumerate() { @if index > 0 { " · " } (part) } }
+        }
+    }
+}
+
+/// The instant from which a run is late. A step or a part first waits for its turn.
+pub fn turn(run: &Run) -> UnixMs {
+    run.flow
+        .as_ref()
+        .filter(|place| place.step > 0 || place.part.is_some())
+        .map_or(run.scheduled_at, |place| place.released_at.max(run.scheduled_at))
+}
+
+/// Tells a fan-out from its parts. Empty for other runs.
+pub fn place(run: &Run) -> Markup {
+    html! {
+        @match run.flow.as_ref().map(|place| (place.part, &place.worker, place.parts)) {
+            Some((Some(_), Some(worker), _)) => { "part for " bdi { (worker) } }
+            Some((Some(shard), ..)) => { "shard " (shard) }
+            Some((.., Some(parts))) if run.error.is_none() => { (parts) (plural(parts, " part", " parts")) }
+            _ => {}
         }
     }
 }

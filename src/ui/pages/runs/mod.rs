@@ -18,7 +18,7 @@ use crate::ui::widgets::{icon, prose};
 use list::moment;
 
 pub use filters::{Choices, Filters};
-pub use list::table;
+pub use list::{place, table, turn};
 
 #[derive(Default)]
 pub struct RunsPage<'a> {

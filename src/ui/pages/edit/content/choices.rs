@@ -14,7 +14,7 @@ use super::typed::Typed;
 /// A group of radio buttons.
 pub struct Choice {
     pub name: &'static str,
-    pub options: [Alternative; 3],
+    pub options: &'static [Alternative],
 }
 
 pub struct Alternative {
@@ -30,7 +30,7 @@ pub struct Alternative {
 
 pub const WHEN: Choice = Choice {
     name: "when",
-    options: [
+    options: &[
         Alternative {
             value: "schedule",
             label: "On a schedule",
@@ -45,13 +45,20 @@ pub const WHEN: Choice = Choice {
             paths: &["at"],
             needs: Some(("at", "choose a date and a time")),
         },
+        Alternative {
+            value: "after",
+            label: "After other jobs",
+            noun: "the jobs before it",
+            paths: &["after"],
+            needs: Some(("after", "name at least one job")),
+        },
         Alternative { value: "manual", label: "Only by hand", noun: "", paths: &[], needs: None },
     ],
 };
 
 pub const WHAT: Choice = Choice {
     name: "what",
-    options: [
+    options: &[
         Alternative {
             value: "command",
             label: "Command",

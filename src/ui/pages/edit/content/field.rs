@@ -24,6 +24,8 @@ pub enum Widget {
     Ticks,
     /// Names with their values.
     Rows,
+    /// A list of jobs or locks, one in each row. A job has a detail, which this names.
+    Links(Option<&'static str>),
     /// Takes every value.
     Yaml,
 }
@@ -48,7 +50,12 @@ pub fn fields_of(schema: &Value) -> Vec<Field<'_>> {
 fn within<'a>(schema: &'a Value, prefix: &str) -> Vec<Field<'a>> {
     let of = |(name, schema): (&str, &'a Value)| {
         let path = format!("{prefix}{name}");
-        if is_group(schema) { within(schema, &format!("{path}.")) } else { vec![Field { widget: widget(&path, schema), path, schema }] }
+        // A fan-out with only defaults is not valid, so its empty fields mean null.
+        if is_group(schema) || path == "fan_out" {
+            within(schema, &format!("{path}."))
+        } else {
+            vec![Field { widget: widget(&path, schema), path, schema }]
+        }
     };
     form::properties(schema).flat_map(of).collect()
 }
@@ -63,6 +70,9 @@ fn widget(path: &str, schema: &Value) -> Widget {
     let is_long = schema["x-max-bytes"].as_u64() >= Some(limits::DESCRIPTION_BYTES_MAX as u64);
     let items = &schema["items"];
     match () {
+        () if path == "after" => Widget::Links(Some("on")),
+        () if path == "needs" => Widget::Links(Some("within_s")),
+        () if path == "locks" => Widget::Links(None),
         () if !form::choices(schema).is_empty() || form::takes(schema, "boolean") => Widget::Choice,
         () if is_number(schema) => Widget::Number(Unit::of_field(path)),
         () if schema["format"] == "date-time" => Widget::Time,

@@ -4,6 +4,7 @@ use jiff::{Timestamp, Zoned};
 use serde_json::{Map, Value};
 
 use crate::model::form;
+use crate::model::input::numbers::Unit;
 
 use super::field::{Field, Widget};
 use super::read::read;
@@ -51,7 +52,15 @@ fn fill(field: &Field, value: &Value, now: &Zoned) -> Option<Typed> {
                 typed.set(&field.cell(row, "value"), held(text, field.has_long_rows())?);
             }
         }
-        (Widget::Ticks | Widget::Rows, _) => return None,
+        (Widget::Links(detail), Value::Array(items)) if items.len() <= ROWS_MAX => {
+            for (row, item) in items.iter().enumerate() {
+                typed.set(&field.cell(row, "name"), held(item.get("job").unwrap_or(item).as_str()?, false)?);
+                if let Some(value) = detail.and_then(|detail| item.get(detail)) {
+                    typed.set(&field.cell(row, "value"), held(&text_of(Widget::Number(Unit::Seconds), value)?, false)?);
+                }
+            }
+        }
+        (Widget::Ticks | Widget::Rows | Widget::Links(_), _) => return None,
         (widget, _) if form::takes_secret(field.schema) => {
             let (kind, text) = kind_and_text(field.schema, value)?;
             typed.set(&field.part("kind"), kind);

@@ -51,6 +51,7 @@ pub fn read(field: &Field, typed: &Typed, known: Option<&Value>, mistakes: &mut 
     }
     Some(match widget {
         Widget::Ticks => return read_ticks(field, typed, mistakes),
+        Widget::Links(detail) if trim(text).is_empty() => return read_links(field, *detail, typed, mistakes),
         Widget::Rows if trim(text).is_empty() => return read_rows(field, typed, mistakes),
         _ if text.is_empty() || *widget != Widget::Text && trim(text).is_empty() => return None,
         // Earlier releases had one text for all pairs. If it stays a text, the check of the job explains why.
@@ -71,7 +72,7 @@ pub fn read(field: &Field, typed: &Typed, known: Option<&Value>, mistakes: &mut 
         _ if kind.is_none() && form::takes_secret(schema) => form::value_of_text(schema, text),
         _ if schema["format"] == "name" => text.split('/').map(trim).collect::<Vec<_>>().join("/").into(),
         _ if schema["format"] == "absolute-path" => trim(text).into(),
-        Widget::Line | Widget::Text | Widget::Time | Widget::Yaml => text.into(),
+        Widget::Line | Widget::Text | Widget::Time | Widget::Links(_) | Widget::Yaml => text.into(),
     })
 }
 
@@ -107,6 +108,21 @@ fn read_ticks(field: &Field, typed: &Typed, mistakes: &mut Vec<Mistake>) -> Opti
         ));
     }
     (is_none || !ticked.is_empty()).then(|| ticked.into())
+}
+
+fn read_links(field: &Field, detail: Option<&str>, typed: &Typed, mistakes: &mut Vec<Mistake>) -> Option<Value> {
+    let mut links = Vec::new();
+    for (index, row) in typed.filled_rows(&field.path).into_iter().enumerate() {
+        let [name, text] = ["name", "value"].map(|cell| trim(typed.text(&field.cell(row, cell))));
+        let mut wrong = |why: &str| mistakes.push(Mistake::at(format!("{}[{index}]", field.path), why));
+        match (name, detail, text) {
+            ("", ..) => wrong("a row lacks the name of its job"),
+            (_, Some("within_s"), "") => wrong(&format!("say how old the last success of `{name}` may be, such as `24 h`")),
+            (_, None, _) | (.., "") => links.push(json!(name)),
+            (_, Some(detail), _) => links.push(json!({"job": name, detail: number(text)})),
+        }
+    }
+    (!links.is_empty()).then_some(links.into())
 }
 
 fn read_rows(field: &Field, typed: &Typed, mistakes: &mut Vec<Mistake>) -> Option<Value> {

@@ -61,6 +61,12 @@ impl Typed {
         rests.filter_map(|rest| rest.split_once(']')?.0.parse().ok()).collect()
     }
 
+    /// The rows with input. They are the items of a list.
+    pub fn filled_rows(&self, path: &str) -> Vec<usize> {
+        let is_filled = |row: &usize| ["name", "value"].iter().any(|cell| !self.text(&format!("{path}[{row}].{cell}")).trim().is_empty());
+        self.rows(path).into_iter().filter(is_filled).collect()
+    }
+
     /// Carries out the button that adds or removes a row, if it was pressed. Returns the name of the control that gets the focus.
     pub fn press_row_button(&mut self) -> Option<String> {
         if let Some(row) = self.get("remove_row").map(str::to_owned) {

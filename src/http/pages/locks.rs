@@ -1,0 +1,54 @@
+//! `/ui/locks`: shows, saves and deletes locks.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+
+use crate::engine::api::EngineError;
+use crate::http::context::Context;
+use crate::http::message::json;
+use crate::http::message::problem::Problem;
+use crate::http::message::reply::{self, Answer};
+use crate::http::message::request::Request;
+use crate::model::LockInfo;
+use crate::ui::lock_link;
+use crate::ui::pages::locks::{ROWS_SHOWN, lock, locks};
+
+use super::visit::Visit;
+
+/// `GET /ui/locks`: all locks, or one `lock`.
+pub async fn read(context: Arc<Context>, request: Request) -> Answer {
+    context.engine.catch_up().await;
+    let visit = Visit::of(&context, &request.headers);
+    let Some(name) = request.query.one("lock")? else { return visit.show("locks", "Locks", &locks(&context.engine.locks())) };
+    let found = find(&context, name)?;
+    let jobs: Vec<_> = found.jobs.iter().take(ROWS_SHOWN).filter_map(|name| context.engine.job_named(name)).collect();
+    let visit = visit.on(&found.name);
+    visit.show("locks", &found.name, &lock(&found, &jobs, &visit.clock))
+}
+
+/// `POST /ui/locks`: changes or deletes a `lock`, or creates one with a `name`.
+pub async fn change(context: Arc<Context>, request: Request) -> Answer {
+    let form = request.form()?;
+    context.engine.catch_up().await;
+    let name = match (form.get("lock"), form.text("name")) {
+        (Some(name), _) => find(&context, name)?.name,
+        (None, name) if find(&context, name).is_ok() => {
+            return Err(EngineError::Conflict(format!("there is already a lock `{name}`. Choose another name, or edit that lock")).into());
+        }
+        (None, name) => name.to_owned(),
+    };
+    let fields = ["max", "per"].into_iter().map(|field| (field.to_owned(), form.text(field).into())).collect();
+    let (lock, next) = match form.get("delete") {
+        Some(_) => (None, "/ui/locks".to_owned()),
+        None => (Some(json::read(fields, &context.present())?), lock_link(&name)),
+    };
+    context.engine.set_lock(name, lock, context.caller.requester(None)).await?;
+    Ok(reply::redirect(&next))
+}
+
+fn find(context: &Context, typed: &str) -> Result<LockInfo, Problem> {
+    let name = context.engine.lock_meant(typed);
+    let found = context.engine.locks().into_iter().find(|lock| lock.name == name);
+    found.ok_or_else(|| Problem::new(StatusCode::NOT_FOUND, "no_such_lock", format!("there is no lock `{name}`")))
+}

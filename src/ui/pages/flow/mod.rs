@@ -1,0 +1,109 @@
+//! A flow on the page of a job, and on those of its runs.
+//!
+//! - `picture`: boxes and arrows. `layout` places them.
+//! - `time_line`: the waits and durations of the steps. `grid`: the parts of a fan-out.
+
+mod grid;
+mod layout;
+mod picture;
+mod time_line;
+
+use maud::{Markup, html};
+
+use crate::model::{FanOut, Flow, JobFlow, JobId, JobStep, Run, RunState, Step, UnixMs};
+use crate::ui::time::span;
+use crate::ui::widgets::{button, icon, mark, name_at, number, plural, state, word};
+
+use picture::{HIDDEN, Node, STEPS_DRAWN, parents, picture};
+use time_line::{PENDING, time_line, times};
+
+pub use grid::grid;
+pub use picture::{after, condition};
+
+/// A flow that is too large for its picture names this many failed steps above it.
+const FAILURES_NAMED: usize = 10;
+
+/// Empty for a job without edges.
+pub fn of_job(flow: &JobFlow, job: JobId) -> Markup {
+    let Some(own) = flow.steps.iter().position(|step| step.job_id == Some(job)).filter(|_| flow.steps.len() > 1) else { return html! {} };
+    let nodes: Vec<Node> = flow.steps.iter().map(node_of_job).collect();
+    html! {
+        section.flow aria-labelledby="flow" {
+            header { h2 #flow { "Flow " span { (number(nodes.len() as i64)) " steps" } } }
+            (picture(&nodes, own, &[]))
+            @if nodes.len() > STEPS_DRAWN {
+                details.fold {
+                    summary { "All steps" }
+                    ol { @for node in &nodes { li { (link(node)) @if !node.after.is_empty() { " " span.muted { (parents(&nodes, node)) } } } } }
+                }
+            }
+        }
+    }
+}
+
+fn link(node: &Node) -> Markup {
+    node.link.as_ref().zip(node.name).map_or_else(|| html! { (HIDDEN) }, |(link, name)| name_at(link, name))
+}
+
+fn node_of_job(step: &JobStep) -> Node<'_> {
+    let (mark, words) = match step.fan_out {
+        _ if step.job_id.is_none() => ("more", "In another folder".to_owned()),
+        _ if !step.deleted_parents.is_empty() => ("skipped", "A parent is deleted".to_owned()),
+        _ if step.is_paused => ("paused", "Paused".to_owned()),
+        Some(fan_out) => ("fan_out", spread(fan_out)),
+        None if step.after.is_empty() => ("run", "Starts the flow".to_owned()),
+        None => ("arrow", format!("After {} {}", step.after.len(), plural(step.after.len(), "step", "steps"))),
+    };
+    Node { name: step.job_name.as_deref(), link: step.job_id.map(|id| format!("/ui/jobs/{id}")), after: &step.after, mark, words }
+}
+
+/// Such as `8 shards`.
+pub fn spread(fan_out: FanOut) -> String {
+    fan_out.shards.map_or("On each worker".to_owned(), |count| format!("{} {}", number(count.into()), plural(count, "shard", "shards")))
+}
+
+/// The flow of `run`, which belongs to the step `own`. Empty for a fan-out without edges.
+pub fn of_run(flow: &Flow, run: &Run, own: usize, now: UnixMs) -> Markup {
+    if flow.steps.len() < 2 {
+        return html! {};
+    }
+    let nodes: Vec<Node> = flow.steps.iter().map(|step| node_of_run(step, flow, now)).collect();
+    let failed = flow.steps.iter().zip(&nodes).filter(|(step, _)| step.state.is_some_and(RunState::is_failure));
+    html! {
+        section.flow aria-labelledby="flow" {
+            header {
+                h2 #flow { "Flow" }
+                @if flow.state == RunState::Lost { (mark("lost", "The history lacks some steps")) } @else { (state(flow.state)) }
+                @if flow.resumes > 0 { span.muted { "resumed " (flow.resumes) (plural(flow.resumes, " time", " times")) } }
+                div.actions {
+                    @if !flow.state.is_final() { (button("cancel_flow", "run", run.id, "", &html! { "Cancel the flow" })) }
+                    @if flow.is_resumable {
+                        (button("resume_flow", "run", run.id, "primary", &html! { (icon("run")) "Resume the flow" }))
+                        (button("resume_from", "run", run.id, "", &html! { "Resume from this step" }))
+                    }
+                }
+            }
+            @if nodes.len() > STEPS_DRAWN {
+                p.counts { (grid::counts(flow.steps.iter().map(|step| step.state))) }
+                p.counts { @for (_, node) in failed.take(FAILURES_NAMED) { span { (mark(node.mark, &node.words)) " " (link(node)) } } }
+            }
+            (picture(&nodes, own, &flow.slowest_path))
+            (time_line(flow, &nodes, own, now))
+        }
+    }
+}
+
+fn node_of_run<'a>(step: &'a Step, flow: &Flow, now: UnixMs) -> Node<'a> {
+    let good = step.parts.iter().filter(|part| part.state == Some(RunState::Succeeded)).count();
+    let ran = times(step, now).filter(|_| step.run.as_ref().is_some_and(|run| run.started_at.is_some()));
+    let words = match (step.state.map(word), ran) {
+        (None, _) if flow.state.is_final() => "Not in the history".to_owned(),
+        (None, _) => PENDING.to_owned(),
+        (Some(word), _) if good > 0 && good == step.parts.len() => format!("{word} · all {good}"),
+        (Some(word), _) if !step.parts.is_empty() => format!("{word} · {good}/{} OK", step.parts.len()),
+        (Some(word), Some([_, start, end])) => format!("{word} · {}", span(end - start)),
+        (Some(word), None) => word.to_owned(),
+    };
+    let link = step.run.as_ref().map(|run| format!("/ui/runs/{}", run.id)).or(step.job_id.map(|id| format!("/ui/jobs/{id}")));
+    Node { name: step.job_name.as_deref(), link, after: &step.after, mark: grid::mark_of(step.state), words }
+}
