@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::api::Api;
 use crate::browser::Browser;
+use crate::flows;
 use crate::server::{Place, eventually};
 
 /// `scripts/install-test-tools` installs it there.
@@ -36,6 +37,15 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
     eventually("one is skipped", || api.runs().into_iter().find(|run| run.state == "skipped"));
     let running = eventually("one runs", || api.runs().into_iter().find(|run| run.state == "running"));
     api.patch(&failing, json!({"command": "echo 'Nothing to do'; exit 2", "schedule": "*/5 * * * *"}));
+    api.call("PUT", "/locks/warehouse", &[], Some("{}")).expect(201);
+    let root = api.create_manual("etl/extract", "true");
+    api.create(json!({"name": "etl/split", "after": ["etl/extract"], "command": "exit $CHRONO_FLOW_SHARD", "fan_out": {"shards": 2}}));
+    let after = json!(["etl/extract", {"job": "etl/split", "on": "done"}]);
+    let load =
+        api.create(json!({"name": "etl/load", "after": after, "command": "sleep 600", "locks": ["warehouse"], "fan_out": {"shards": 3}}));
+    api.create(json!({"name": format!("etl/{}", "report".repeat(20)), "after": ["etl/load"], "command": "true"}));
+    let flow = flows::start(api, &root);
+    let fan_out = eventually("it fans out", || api.runs_of(&load).into_iter().find(|run| run.trigger == "after"));
     vec![
         ("overview", "/ui/".into()),
         ("jobs", "/ui/jobs".into()),
@@ -57,6 +67,12 @@ fn pages(api: &Api) -> Vec<(&'static str, String)> {
         ("running", format!("/ui/runs/{}", running.id)),
         ("found", format!("/ui/runs/{}?find=o", run.id)),
         ("why", format!("/ui/why?job=1&at={}", jiff::Timestamp::from_millisecond(run.at_ms).unwrap())),
+        ("step", format!("/ui/jobs/{}", load["id"])),
+        ("edit-step", format!("/ui/jobs/{}/edit", load["id"])),
+        ("flow", format!("/ui/runs/{flow}")),
+        ("fan-out", format!("/ui/runs/{}", fan_out.id)),
+        ("locks", "/ui/locks".into()),
+        ("lock", "/ui/locks?lock=warehouse".into()),
         ("plan", "/ui/plan".into()),
         ("cluster", "/ui/cluster".into()),
         ("labels", "/ui/cluster/labels?worker=standalone".into()),
@@ -156,6 +172,7 @@ fn a_malicious_name_is_shown_as_text_everywhere() {
         let labels = json!({"team": name});
         api.create(json!({"name": format!("{folder}{name}"), "schedule": "* * * * * *", "command": command, "description": name, "labels": labels}));
     }
+    api.create(json!({"name": "<img src=x>", "after": [evil[2]], "command": "true"}));
     let runs: Vec<String> = (1..=3)
         .map(|job| eventually("it fails", || api.runs_of(&json!({"id": job})).into_iter().find(|run| run.state == "failed")).id)
         .collect();

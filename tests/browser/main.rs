@@ -14,6 +14,7 @@ mod everybody;
 #[allow(dead_code)]
 #[path = "../support/examples.rs"]
 mod examples;
+mod flows;
 mod forms;
 #[allow(dead_code)]
 #[path = "../support/inbox.rs"]

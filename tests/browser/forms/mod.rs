@@ -6,6 +6,7 @@
 
 mod admin;
 mod files;
+mod flows;
 mod job_form;
 mod jobs;
 mod routes;
@@ -37,6 +38,7 @@ const FORMS: &[(&str, usize)] = &[
     ("pages/job/start.rs", 1),
     ("pages/job/versions.rs", 1),
     ("pages/jobs.rs", 3),
+    ("pages/locks.rs", 1),
     ("pages/run.rs", 1),
     ("pages/runs/filters.rs", 1),
     ("pages/targets.rs", 3),
@@ -105,6 +107,8 @@ fn use_every_form(way: Way) {
     jobs::several_jobs(&mut user);
     jobs::start_with_parameters(&mut user, &api);
     files::import(&mut user);
+    flows::locks(&mut user, &api);
+    flows::flows(&mut user, &api);
     admin::targets(&mut user, &inbox);
     admin::access_and_tokens(&mut user, &api);
     admin::nodes(&mut user, &mut cluster);

@@ -98,6 +98,34 @@ fn rows_are_added_and_removed_without_scripts_and_take_any_value() {
 }
 
 #[test]
+fn edges_needs_locks_and_a_fan_out_have_controls_of_their_own() {
+    let server = TestServer::start();
+    let typed = [
+        ("when", "after"),
+        ("schedule", ""),
+        ("after[0].name", "a/first, really"),
+        ("after[1].name", "a/check"),
+        ("after[1].value", "failure"),
+        ("needs[0].name", "import"),
+        ("locks[0].name", "db"),
+        ("priority", "-5"),
+        ("wait_max_s", "10 min"),
+        ("fan_out.parallel_max", "2"),
+        ("fan_out.failures_max", "0"),
+    ];
+    let refused = new(&server).press("add_row", "after").with(&typed).save();
+    let errors = refused.errors();
+    assert!(errors.len() == 2 && errors[0].contains("last success of import") && errors[1].starts_with("Shards"), "{errors:#?}");
+    let rest = [("needs[0].value", "2 h"), ("fan_out.shards", "8")];
+    refused.with(&rest).saves();
+    let job = server.get("/jobs/1").json();
+    assert_eq!(job["after"], json!(["a/first, really", {"job": "a/check", "on": "failure"}]));
+    assert_eq!((&job["needs"], &job["locks"]), (&json!([{"job": "import", "within_s": 7_200}]), &json!(["db"])));
+    let page = Page::open(&server, "/ui/jobs/1/edit");
+    typed.iter().chain(&rest).for_each(|(name, text)| assert_eq!(page.value(name), *text));
+}
+
+#[test]
 fn a_pause_during_the_edit_stays() {
     let server = TestServer::start();
     new(&server).saves();

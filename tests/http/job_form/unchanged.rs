@@ -40,6 +40,9 @@ fn attempt(random: &mut Random, name: &str, schema: &Value) -> Value {
         ("to", _) => (0..random.below(4)).map(|_| random.pick(&["ops", "pager"])).collect(),
         (_, Some("date-time")) => random.pick(TIMES).into(),
         _ if !choices.is_empty() => random.pick(&choices).0.into(),
+        _ if schema["properties"]["job"].is_object() && takes("string") => {
+            json!({"job": text(random), "on": random.pick(&["success", "failure", "done"])})
+        }
         _ if takes("string") && takes("object") && random.chance(30) => json!({"secret": "db"}),
         (_, Some("http-url")) => "https://u:p@a.example/?b=c&d".into(),
         (_, Some("absolute-path")) => format!("/{}", text(random)).into(),

@@ -1,6 +1,7 @@
 //! The page of a job, with tabs for its runs, its definition and its changes.
 //!
-//! - `head`: the part above the tabs. `ties`: its facts about other jobs and locks. `start`: the form that runs the job with parameters.
+//! - `head`: the part above the tabs. `ties`: its facts about other jobs and locks.
+//! - `start`: the form that runs the job with parameters.
 //! - `history`: the runs of a period. `days`: their chart. `plots`: their durations and their lateness.
 //! - `versions`: the definition and its changes. `lines`: compares two texts.
 
