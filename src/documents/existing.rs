@@ -12,7 +12,7 @@ use crate::model::notifications::target::HIDDEN;
 use crate::views::targets::{CompareSecrets, SameSecrets};
 
 use super::kinds::Kind;
-pub use super::names::There;
+pub use super::names::{There, lies_in_any_form};
 
 /// The names in the documents of one kind.
 pub fn names<'a>(documents: &'a [Document], kind: &Kind) -> Vec<Cow<'a, str>> {

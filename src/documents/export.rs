@@ -6,7 +6,7 @@ use crate::model::input::tree::{frame, write};
 use crate::model::{JobSpec, UnixMs};
 use crate::views::fields::field;
 
-use super::kinds::{KINDS, Kind};
+use super::kinds::{DELETED_LINKS, KINDS, Kind};
 
 const SEPARATOR: &str = "---\n";
 
@@ -52,6 +52,9 @@ impl Export {
         let (Some(document), name) = (kind.document(thing), kind.name_of(thing)) else { return };
         if !self.sees_secrets && kind.is_job() && hides(&document, kind.schema()) {
             self.refused = Some(name.to_owned());
+        }
+        if let Some(deleted) = thing[DELETED_LINKS][0].as_str() {
+            self.notes.push(format!("`{name}` names the deleted job `{deleted}`. Another server refuses it without a job of that name"));
         }
         self.hidden.extend(kind.hidden_fields(&document).next().map(|_| format!("{} `{name}`", kind.noun)));
         let text = if self.is_json { Value::Object(document).to_string() } else { write::yaml(&document) };

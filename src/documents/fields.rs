@@ -2,11 +2,13 @@
 
 use serde_json::{Map, Value};
 
-use crate::model::JobSpec;
+use crate::model::{JobSpec, On};
 use crate::views::fields::field;
 
 /// The longest message. A message can repeat a line of the input.
 pub const MESSAGE_CHARS_MAX: usize = 1_000;
+/// The most names in a list for people.
+const NAMES_MAX: usize = 5;
 /// The size of a value without its text.
 pub const VALUE_BYTES: usize = 16;
 
@@ -28,6 +30,26 @@ pub fn size(fields: &Map<String, Value>) -> usize {
         VALUE_BYTES + inner
     }
     fields.iter().map(|(name, value)| name.len() + of(value)).sum()
+}
+
+/// For example `a, b, c, d, e and 7 more`.
+pub fn some_of(names: impl IntoIterator<Item = String>) -> String {
+    let mut names = names.into_iter().fuse();
+    let first = names.by_ref().take(NAMES_MAX).collect::<Vec<_>>().join(", ");
+    match names.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}
+
+/// An edge as `--after` takes it: `a` or `b:done`.
+pub fn edge_in_words((job, on): (&str, &str)) -> String {
+    if on == On::Success.name() { job.to_owned() } else { format!("{job}:{on}") }
+}
+
+/// For example `after a, b:done`.
+pub fn after_in_words<'a>(edges: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    format!("after {}", some_of(edges.map(edge_in_words)))
 }
 
 /// The beginning of a text, with `…` if it has more.

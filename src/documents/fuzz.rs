@@ -35,9 +35,10 @@ pub fn import(choice: u8, bytes: &[u8], now: UnixMs) {
     let importer = [Crontab(Some(false)), Crontab(Some(true)), Systemd, Kubernetes, Dkron, Cronicle][usize::from(choice % 6)];
     let (mut import, source) = (Import::default(), Source { path: "f".to_owned(), full_path: Default::default(), text });
     importer.read(vec![source], &mut (), "Europe/Berlin", &mut import);
-    let Output { text, count, failed, .. } = convert(import, None, if choice / 6 % 2 == 1 { Syntax::Json } else { Syntax::Yaml }, now);
+    let Output { text, count, locks, failed, .. } =
+        convert(import, None, if choice / 6 % 2 == 1 { Syntax::Json } else { Syntax::Yaml }, now);
     let documents = read_back(&text);
-    assert_eq!((documents.read.len(), documents.broken.is_empty()), (count, failed.is_empty() && count > 0), "{text}");
+    assert_eq!((documents.read.len(), documents.broken.is_empty()), (count + locks, failed.is_empty() && count > 0), "{text}");
 }
 
 fn read_back(text: &str) -> Documents {

@@ -12,7 +12,8 @@ use crate::model::form::shorten;
 use crate::model::jobs::{rules, spec};
 use crate::model::notifications::target::HIDDEN;
 use crate::model::{
-    AccessRule, Announcements, DeliveryState, Folder, FolderInfo, Job, JobId, JobSpec, Misfit, Target, TargetKind, UnixMs, form,
+    AccessRule, Announcements, DeliveryState, Folder, FolderInfo, Job, JobId, JobSpec, Lock, LockInfo, Misfit, Target, TargetKind, UnixMs,
+    form,
 };
 use crate::schedule::{self, JobFires, Schedule};
 use crate::views::escape::encode;
@@ -20,12 +21,20 @@ use crate::views::fields::{field, fields};
 use crate::views::summaries::JobSummary;
 use crate::views::targets::TargetView;
 
+use super::fields::after_in_words;
 use super::settings;
 
 /// The name of an object that exists only once: `notifications: all`.
 const ALL: &str = "all";
 /// The number of runs in a plan.
 const RUNS_SHOWN: usize = 5;
+/// The key of locks.
+pub const LOCK: &str = "lock";
+/// The fields of a job that name other objects.
+pub const AFTER: &str = field!(JobSpec, after);
+pub const NEEDS: &str = field!(JobSpec, needs);
+pub const LOCKS: &str = field!(JobSpec, locks);
+pub const DELETED_LINKS: &str = field!(JobSummary, deleted_links);
 
 type Settle = fn(&str, Map<String, Value>, &Value, &World) -> Result<Value, Wrong>;
 
@@ -147,6 +156,26 @@ pub static KINDS: &[Kind] = &[
         runs: |_, _, _| String::new(),
     },
     Kind {
+        noun: "lock",
+        turn: 0,
+        is_in_folders: true,
+        is_setting: false,
+        key: LOCK,
+        listed_as: field!(LockInfo, name),
+        list: "/locks",
+        item: "/locks/",
+        given: &fields!(LockInfo, jobs, holders, queue),
+        schema: || {
+            static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Lock>);
+            &SCHEMA
+        },
+        settle: |name, fields, _, _| {
+            settings::check_lock_name(name, LOCK)?;
+            write(&read::<Lock>(fields, Kind::of_key(LOCK).schema())?)
+        },
+        runs: |_, _, _| String::new(),
+    },
+    Kind {
         noun: "job",
         turn: 2,
         is_in_folders: true,
@@ -204,6 +233,7 @@ impl Kind {
             Some(_) if key == "folder" && fields.contains_key("name") => {
                 Err("a job has no field `folder`. Put the folder into its name: `name: FOLDER/NAME`".to_owned())
             }
+            Some(_) if key == LOCK && fields.contains_key("name") => Err("a job has no field `lock`. Write `locks: [NAME]`".to_owned()),
             // A list of the API has a number there.
             Some(_) if key == "folder" && fields.get(field!(FolderInfo, jobs)).is_some_and(|jobs| !jobs.is_number()) => {
                 Err("a folder has no field `jobs`. Write each job as its own document, with `name: FOLDER/NAME`".to_owned())
@@ -224,12 +254,12 @@ impl Kind {
         thing.iter().filter(|(name, _)| is_own(name)).map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 
-    /// The document for an object: its name, and the fields that differ from the defaults. None if there are none.
+    /// The document for an object: its name, and the fields that differ from the defaults. None for a setting without such fields.
     pub fn document(&self, there: &Value) -> Option<Map<String, Value>> {
         let mut fields = self.fields(there.as_object()?);
         shorten(&mut fields, self.schema());
         let name = (self.key.to_owned(), Value::from(self.name_of(there)));
-        (!fields.is_empty()).then(|| std::iter::once(name).chain(fields).collect())
+        (!fields.is_empty() || !self.is_setting).then(|| std::iter::once(name).chain(fields).collect())
     }
 
     /// Completes the fields of a document with all defaults. `there` is the existing object, or null.
@@ -306,6 +336,9 @@ fn runs_of_job(whole: &Value, there: &Value, now: UnixMs) -> String {
     let Ok(spec) = serde_json::from_value::<JobSpec>(whole.clone()) else { return String::new() };
     if !spec.is_enabled {
         return "none, because it is paused".to_owned();
+    }
+    if !spec.after.is_empty() {
+        return after_in_words(spec.after.iter().map(|edge| (&*edge.job, edge.on.name())));
     }
     let job = Job { id: JobId(0), revision: 0, created_at: created_at(there, now), updated_at: now, effective_from: now, spec };
     let fires = JobFires::of(&job).map_or(Vec::new(), |fires| fires.between(now, UnixMs::MAX).take(RUNS_SHOWN).collect());

@@ -1,8 +1,9 @@
-//! Documents describe the wanted state: jobs, folders, targets and rules. The client and the pages share this code, and add the IO. Pure.
+//! Documents describe the wanted state: jobs and settings. The client and the pages share this code, and add the IO. Pure.
 //!
 //! - `kinds` has the kinds of objects, and `settings` the rules for those that are not jobs. `fields` shortens fields and texts.
 //! - `existing` says what to read from the server, and `names` matches it to the documents.
 //! - `plan` makes the steps, with the `changes` of their fields. `turns` orders them. `rehearsal` finds those that the server would refuse.
+//! - `ties` checks and ranks the steps of jobs that name other jobs or locks.
 //! - `export` writes documents for existing objects. `import` converts the schedules of other programs to documents.
 //! - `pasted` reads the text in the form of a page, and `preview` has everything that the page shows about its plan.
 //! - `fuzz`: entry points for the fuzz targets.
@@ -10,7 +11,7 @@
 //! Invariants:
 //! - If a document is invalid or refused, the others are still applied. But if a folder could not be paused, its jobs are not applied,
 //!   because they would run.
-//! - New jobs are created in the order of their documents, so their ids have that order.
+//! - New jobs are created in the order of their documents, so their ids have that order. But a job comes after those that it names.
 //! - Changes of jobs by others since the plan was made are not overwritten.
 
 pub mod changes;
@@ -26,4 +27,5 @@ pub mod plan;
 pub mod preview;
 pub mod rehearsal;
 pub mod settings;
+pub mod ties;
 pub mod turns;

@@ -10,13 +10,14 @@ use crate::model::form::shorten;
 use crate::model::input::fields::{self, Relative};
 use crate::model::input::times::{self, Lasts};
 use crate::model::input::tree::{BODY_VALUES_MAX, Document, Place};
+use crate::model::text::alike::composed;
 use crate::model::{Folder, JobSpec, UnixMs, limits};
 use crate::schedule;
 use crate::views::fields::field;
 
 use super::changes::{Change, action_lines, differences};
 use super::fields::{carriage_return, cut, size};
-use super::kinds::{Kind, World, Wrong};
+use super::kinds::{AFTER, DELETED_LINKS, Kind, LOCK, LOCKS, NEEDS, World, Wrong};
 use super::names::{Names, There, lies_in_any_form};
 
 /// The longest name in a message. Valid names are shorter.
@@ -33,6 +34,7 @@ pub enum Action {
 }
 
 /// An object that is created, changed or deleted.
+#[derive(Clone)]
 pub struct Step {
     pub action: Action,
     pub kind: &'static Kind,
@@ -47,6 +49,10 @@ pub struct Step {
     pub changes: Vec<Change>,
     pub runs_before: String,
     pub runs_after: String,
+    /// Orders the steps with the same `turn`: the depth of a job in its flow, and a number if it must be sent alone.
+    pub rank: (usize, usize),
+    /// The reason for a step that no document asks for.
+    pub note: Option<&'static str>,
 }
 
 #[derive(Default)]
@@ -62,6 +68,10 @@ pub struct Changes {
     pub over: Vec<String>,
     /// Folders that should be paused, but have an invalid document.
     pub unpaused: Vec<String>,
+    /// The steps of unchanged jobs that `ties::arrange` may have to save again.
+    pub spare: Vec<Step>,
+    /// The errors about objects that can't be pruned.
+    pub undeletable: Vec<String>,
 }
 
 impl Changes {
@@ -80,10 +90,12 @@ impl Changes {
             }
         }
         let is_pruned = |name: &str| prune.iter().any(|folder| folder.is_empty() || lies_in_any_form(name, folder));
-        let mut left: Vec<_> = names.left(Kind::job()).filter(|(name, _)| is_pruned(name)).collect();
-        // Sorted by name, so that the plan is always the same.
-        left.sort_by_key(|(name, _)| *name);
-        plan.steps.extend(left.into_iter().map(|(name, there)| Step::delete(name, there)));
+        for kind in [Kind::job(), Kind::of_key(LOCK)] {
+            let mut left: Vec<_> = names.left(kind).filter(|(name, _)| is_pruned(name)).collect();
+            // Sorted by name, so that the plan is always the same.
+            left.sort_by_key(|(name, _)| *name);
+            plan.steps.extend(left.into_iter().map(|(name, there)| Step::delete(kind, name, there)));
+        }
         plan
     }
 
@@ -134,12 +146,17 @@ impl Changes {
             // A dry run with a read-only token must not report every hidden value as a change.
             changes.retain(|change| !change.is_hidden());
         }
-        if changes.is_empty() && !is_new {
-            self.unchanged += 1;
+        // The server stores a name as the named object spells it.
+        let normal = |names: &Value| composed(&names.to_string());
+        changes.retain(|change| ![AFTER, NEEDS, LOCKS].contains(&&*change.path) || normal(&change.before) != normal(&change.after));
+        let is_unchanged = changes.is_empty() && !is_new;
+        self.unchanged += usize::from(is_unchanged);
+        if is_unchanged && there[AFTER][1].is_null() && there[DELETED_LINKS][0].is_null() {
             return;
         }
         let runs = |whole: &Value| kind.runs(whole, there, world.now);
-        self.steps.push(Step {
+        let steps = if is_unchanged { &mut self.spare } else { &mut self.steps };
+        steps.push(Step {
             action: if is_new { Action::Create } else { Action::Change },
             kind,
             name: name.to_owned(),
@@ -149,6 +166,8 @@ impl Changes {
             changes,
             runs_before: before.map(|before| runs(&before.unwrap_or_else(Value::Object))).unwrap_or_default(),
             runs_after: runs(&whole),
+            rank: (0, 0),
+            note: None,
         });
     }
 }
@@ -178,10 +197,13 @@ pub fn begins_pause(fields: &Map<String, Value>, there: &Value) -> bool {
 }
 
 impl Step {
-    fn delete(name: &str, there: &Arc<Value>) -> Step {
+    /// The rank of a change that only prepares a deletion.
+    pub const BEFORE_DELETIONS: (usize, usize) = (usize::MAX, 0);
+
+    fn delete(kind: &'static Kind, name: &str, there: &Arc<Value>) -> Step {
         Step {
             action: Action::Delete,
-            kind: Kind::job(),
+            kind,
             name: name.to_owned(),
             place: None,
             fields: Map::new(),
@@ -189,17 +211,25 @@ impl Step {
             changes: Vec::new(),
             runs_before: String::new(),
             runs_after: String::new(),
+            rank: (0, 0),
+            note: None,
         }
     }
 
     /// Steps with a lower number come first. Pauses begin before the jobs in their folders change, and end after that. Jobs are deleted
-    /// after their replacements are created.
+    /// after their replacements are created, and locks after their jobs.
     pub fn turn(&self) -> u8 {
         match self.action {
-            Action::Delete => 4,
+            _ if self.rank == Step::BEFORE_DELETIONS => 4,
+            Action::Delete if self.kind.is_job() => 5,
+            Action::Delete => 6,
             _ if self.changes.iter().any(|change| change.path.starts_with(PAUSE) && change.after.is_null()) => 3,
             _ => self.kind.turn,
         }
+    }
+
+    pub fn is_pruning(&self) -> bool {
+        self.action == Action::Delete || self.rank == Step::BEFORE_DELETIONS
     }
 
     pub fn creates_job(&self) -> bool {
@@ -227,6 +257,7 @@ impl Step {
             Action::Delete => '-',
         };
         let mut lines = vec![format!("{sign} {} {}", self.kind.noun, self.name)];
+        lines.extend(self.note.map(|note| format!("    ({note})")));
         if self.action == Action::Create {
             lines.extend(Some(&self.runs_after).filter(|runs| !runs.is_empty()).map(|runs| format!("    next runs: {runs}")));
             lines.extend(self.job().iter().flat_map(action_lines));

@@ -16,7 +16,8 @@ use super::names::There;
 use super::pasted::{Pasted, Read, TEXT, YAML, hash};
 use super::plan::{Action, Changes, Step};
 use super::rehearsal::Rehearsal;
-use super::turns::{self, Unpaused};
+use super::ties;
+use super::turns::{self, Obstacles};
 
 /// The most errors that are shown, and the most warnings.
 const MESSAGES_MAX: usize = 1_000;
@@ -80,6 +81,7 @@ impl Preview {
     pub fn new(read: Read, there: &There, world: &World, mut rehearsal: Rehearsal) -> Preview {
         let Read { pasted, documents, import, replaced } = read;
         let mut plan = Changes::new(&documents.read, there, &[], world);
+        ties::arrange(&mut plan, there, true);
         let mut errors: Vec<_> = documents.broken.into_iter().chain(plan.wrong).map(|(place, why)| (place.to_string(), why)).collect();
         let warnings = documents.warnings.into_iter().chain(plan.warnings);
         let mut warnings: Vec<_> = warnings.map(|(place, why)| (place.to_string(), why)).collect();
@@ -94,18 +96,23 @@ impl Preview {
             warnings.extend(import.lost);
             import.notes.into_iter().for_each(|[name, _, note]| notes.entry(name).or_default().push(cut(&note, MESSAGE_CHARS_MAX)));
         }
-        let (mut unpaused, mut are_accepted) = (Unpaused(plan.unpaused), Vec::new());
+        let (mut obstacles, mut are_accepted) = (Obstacles::new(plan.unpaused), Vec::new());
         for step in turns::of(&mut plan.steps).flatten() {
-            let checked = unpaused.check(step).and_then(|()| rehearsal.take(step));
+            let checked = obstacles.check(step).and_then(|()| rehearsal.take(step));
             are_accepted.push(checked.is_ok());
             if let Err(why) = checked {
-                unpaused.note_failure(step);
+                obstacles.note_failure(step);
                 let place = step.place.as_ref().map(ToString::to_string).unwrap_or_default();
                 errors.push((place, format!("{} `{}`: {why}", step.kind.noun, step.name)));
             }
         }
         let steps: Vec<Step> = plan.steps.into_iter().zip(are_accepted).filter_map(|(step, is_in)| is_in.then_some(step)).collect();
-        let rows = steps.iter().map(|step| Row { notes: notes.remove(&step.name).unwrap_or_default(), ..row(step, world) }).collect();
+        let mut notes_of = |step: &Step| match step.note {
+            Some(note) => vec![format!("The job is {note}.")],
+            None if step.kind.is_job() => notes.remove(&step.name).unwrap_or_default(),
+            None => Vec::new(),
+        };
+        let rows = steps.iter().map(|step| Row { notes: notes_of(step), ..row(step, world) }).collect();
         let fingerprint = hash([pasted.text.clone(), pasted.yaml.clone()].into_iter().chain(steps.iter().map(identity)));
         let (errors, warnings) = (Messages::of(errors, &pasted), Messages::of(warnings, &pasted));
         Preview { pasted, replaced, steps, rows, unchanged: plan.unchanged, errors, warnings, fingerprint }

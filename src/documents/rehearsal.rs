@@ -10,6 +10,7 @@ use crate::model::jobs::namer::{self, Namer};
 use crate::model::notifications::target::LIMITS_LEVEL;
 use crate::model::{DeliveryState, Notify, Rights, Role, SpecText, Target, TargetKind, limits};
 
+use super::kinds::LOCK;
 use super::names::There;
 use super::plan::{Action, Step};
 use super::settings::RULES_MAX;
@@ -17,6 +18,7 @@ use super::settings::RULES_MAX;
 /// The level that all objects except jobs need, and the level for names such as `a//b` (`ledger::Command::level`).
 const SETTINGS_LEVEL: u32 = 3;
 const ODD_NAMES_LEVEL: u32 = 4;
+const LOCKS_LEVEL: u32 = 5;
 
 pub type Targets = Vec<(String, Target, DeliveryState)>;
 
@@ -53,9 +55,10 @@ impl Rehearsal {
     fn check_rights(&self, step: &Step) -> Result<(), String> {
         let name = step.name.as_str();
         match step.kind.key {
-            "name" => {
-                let folder =
-                    folders_of(name).next().map_or("jobs outside of all folders".to_owned(), |path| format!("the folder `{path}`"));
+            "name" | LOCK => {
+                let folder = folders_of(name)
+                    .next()
+                    .map_or(format!("{} outside of all folders", step.kind.plural()), |path| format!("the folder `{path}`"));
                 self.need(|rights| rights.on_job(name), Role::Editor, &folder)
             }
             "folder" => {
@@ -89,8 +92,8 @@ impl Rehearsal {
     fn check_level(&self, step: &Step) -> Result<(), String> {
         let Some(has) = self.level.filter(|has| *has < crate::level::level_max()) else { return Ok(()) };
         let needs = match step.job() {
-            Some(job) if is_path(&job.name) => SpecText::of(&job).map_or(1, |text| text.level()),
-            Some(_) => ODD_NAMES_LEVEL,
+            Some(job) => SpecText::of(&job).map_or(1, |text| text.level()).max(if is_path(&job.name) { 1 } else { ODD_NAMES_LEVEL }),
+            None if step.kind.key == LOCK => LOCKS_LEVEL,
             None if step.fields.contains_key("folders") => LIMITS_LEVEL,
             None => SETTINGS_LEVEL,
         };

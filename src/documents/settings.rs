@@ -17,6 +17,16 @@ pub fn check_target_name(name: &str, field: &str) -> Result<(), Misfit> {
     Ok(())
 }
 
+/// `field` is the field with the name.
+pub fn check_lock_name(name: &str, field: &str) -> Result<(), Misfit> {
+    match is_path(name) && !name.contains(char::is_control) && name.chars().count() <= limits::NAME_CHARS_MAX {
+        true => Ok(()),
+        false => {
+            Err(Misfit::value(field, form::shown(&name.into()), "a name like that of a job, such as `warehouse` or `billing/database`"))
+        }
+    }
+}
+
 pub fn target(name: &str, mut target: Target) -> Result<Target, Misfit> {
     check_target_name(name, "target")?;
     Target { url: stand_in(&target.url), key: stand_in(&target.key), ..target.clone() }.check()?;

@@ -1,29 +1,42 @@
 //! The order of the steps of a plan, and the effect of a failed step on later ones.
 
+use std::collections::HashSet;
+
 use super::names::lies_in_any_form;
 use super::plan::{Step, begins_pause};
 
 /// Splits the steps into turns. Each turn begins when the previous one has ended. New jobs have their own turn, and must be created in its
 /// order. The steps of other turns may run in parallel.
 pub fn of(steps: &mut [Step]) -> impl Iterator<Item = &[Step]> {
-    let key = |step: &Step| (step.turn(), !step.creates_job());
+    let key = |step: &Step| (step.turn(), step.rank, !step.creates_job());
     steps.sort_by_key(key);
     steps.chunk_by(move |one, other| key(one) == key(other))
 }
 
-/// The folders that should be paused, but are not.
-pub struct Unpaused(pub Vec<String>);
+/// The failures so far that keep later steps from being taken.
+pub struct Obstacles {
+    /// The folders that should be paused, but are not.
+    unpaused: Vec<String>,
+    /// The jobs whose first of two steps has failed. The second expects the next revision, which may be somebody else's.
+    halfway: HashSet<String>,
+}
 
-impl Unpaused {
-    /// Refuses a job that would run although its folder should be paused.
+impl Obstacles {
+    pub fn new(unpaused: Vec<String>) -> Obstacles {
+        Obstacles { unpaused, halfway: HashSet::new() }
+    }
+
     pub fn check(&self, step: &Step) -> Result<(), String> {
-        match self.0.iter().find(|folder| step.kind.is_job() && lies_in_any_form(&step.name, folder)) {
+        match self.unpaused.iter().find(|folder| lies_in_any_form(&step.name, folder)) {
+            _ if !step.kind.is_job() => Ok(()),
             Some(folder) => Err(format!("not applied, because the folder `{folder}` could not be paused")),
+            None if self.halfway.contains(&step.name) => Err("not applied, because its first change has failed".to_owned()),
             None => Ok(()),
         }
     }
 
     pub fn note_failure(&mut self, step: &Step) {
-        self.0.extend(begins_pause(&step.fields, &step.there).then(|| step.name.clone()));
+        self.unpaused.extend(begins_pause(&step.fields, &step.there).then(|| step.name.clone()));
+        self.halfway.extend(step.note.map(|_| step.name.clone()));
     }
 }

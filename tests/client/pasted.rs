@@ -201,3 +201,27 @@ fn a_text_that_is_wrong_or_too_large_gets_its_reason_and_stays_in_the_form() {
     paste("dkron", &dkron.to_string()).press("plan").says(&["old/d", "The old scheduler still runs"]);
     assert_eq!(jobs(&admin, "name"), json!([]));
 }
+
+#[test]
+fn the_pages_import_restructure_and_export_flows_and_locks() {
+    let teams = Teams::start();
+    let team = teams.caller(&[("editor", "f")]);
+    let steps = |root: &str| {
+        format!(
+            "- {{name: f/d, command: x, after: [f/b, f/c], locks: [f/l]}}\n- {{name: f/b, command: x, after: [{root}]}}\n\
+             - {{name: f/c, command: x, after: [{root}]}}\n- {{name: {root}, command: x, needs: [{{job: f/d, within_s: 2d}}]}}\n- lock: f/l\n"
+        )
+    };
+    let plan = |text: &str| Page::paste(&team, "documents", text).press("plan");
+    for root in ["f/a", "f/r"] {
+        plan(&steps(root)).says(&["for a moment"]).press("apply").says(&["The plan is applied"]);
+        plan(&steps(root)).says(&["No changes", "5 up to date"]);
+    }
+    plan("{name: f/r, command: x, after: [f/d]}").says(&["this makes a cycle"]);
+    plan("{name: f/b, command: x}").says(&["would have two roots"]);
+    plan("lock: other/l").says(&["this needs the role"]);
+    assert_eq!(team.get("/ui/export?folder=f&download=true").text, team.shell.ok(&["export", "f"]));
+    team.shell.ok(&["job", "delete", "f/r", "--force"]);
+    plan(&steps("f/r")).press("apply").says(&["The plan is applied"]);
+    assert_eq!(team.shell.json(&["job", "show", "f/b"])["deleted_links"], json!([]));
+}

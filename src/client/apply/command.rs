@@ -12,7 +12,8 @@ use crate::client::screen::{Screen, note};
 use crate::documents::existing::hide_known_secrets;
 use crate::documents::kinds::World;
 use crate::documents::plan::{Action, Changes, Step};
-use crate::documents::turns::{self, Unpaused};
+use crate::documents::ties;
+use crate::documents::turns::{self, Obstacles};
 use crate::model::input::tree::Documents;
 
 use super::existing::{compare, default_time_zone, look_up, rehearsal, sees_secrets};
@@ -38,6 +39,7 @@ pub fn apply(api: &Api, screen: &Screen, command: &Apply) -> Outcome {
     let world = World { now: screen.now, time_zone: default_time_zone(api, &documents.read)?, sees_secrets: sees_secrets(&who) };
     progress.say("Comparing the documents with the server");
     let mut plan = Changes::new(&documents.read, &there, &command.prune, &world);
+    ties::arrange(&mut plan, &there, documents.broken.is_empty());
     drop(progress);
     let mut told = Summary { is_dry_run: command.dry_run, unchanged: plan.unchanged + plan.over.len(), ..Summary::default() };
     refuse(screen, documents, &mut plan, &mut told);
@@ -81,10 +83,11 @@ fn refuse(screen: &Screen, documents: Documents, plan: &mut Changes, told: &mut 
         note(format_args!("warning: {place}: {why}"));
     }
     warnings.finish();
-    told.failed = documents.broken.len() + plan.wrong.len();
-    for (place, why) in documents.broken.iter().chain(&plan.wrong).filter(|_| told.errors.admits()) {
-        screen.complain_about(&place.to_string(), &Failure::Failed(why.clone()));
-        told.failures.push(json!({"place": place.to_string(), "error": why}));
+    told.failed = documents.broken.len() + plan.wrong.len() + plan.undeletable.len();
+    let wrong = documents.broken.iter().chain(&plan.wrong).map(|(place, why)| (place.to_string(), why));
+    for (place, why) in wrong.chain(plan.undeletable.iter().map(|why| ("--prune".to_owned(), why))).filter(|_| told.errors.admits()) {
+        screen.complain_about(&place, &Failure::Failed(why.clone()));
+        told.failures.push(json!({"place": place, "error": why}));
     }
     if told.failed > 0 {
         keep(&mut plan.steps);
@@ -94,7 +97,7 @@ fn refuse(screen: &Screen, documents: Documents, plan: &mut Changes, told: &mut 
 /// Removes the deletions.
 fn keep(steps: &mut Vec<Step>) {
     let before = steps.len();
-    steps.retain(|step| step.action != Action::Delete);
+    steps.retain(|step| !step.is_pruning());
     if steps.len() < before {
         note("note: nothing is deleted, because not all documents could be applied");
     }
@@ -102,13 +105,18 @@ fn keep(steps: &mut Vec<Step>) {
 
 /// Passes the steps to `take`, turn by turn. A dry run goes the same way, so that it has the same result.
 fn carry_out(screen: &Screen, plan: Changes, told: &mut Summary, mut take: impl FnMut(&[&Step], Hear)) {
-    let (mut steps, mut unpaused) = (plan.steps, Unpaused(plan.unpaused));
+    let (mut steps, mut obstacles) = (plan.steps, Obstacles::new(plan.unpaused));
+    let mut has_deleted = false;
     for turn in turns::of(&mut steps) {
-        if turn[0].action == Action::Delete && told.failed > 0 {
-            note("note: nothing is deleted, because not all documents could be applied");
+        if turn[0].is_pruning() && !std::mem::replace(&mut has_deleted, true) && told.failed > 0 {
+            return note("note: nothing is deleted, because not all documents could be applied");
+        }
+        // A flow can have a thousand turns, and each would wait for the server again.
+        if told.has_lost_server && turn[0].rank != (0, 0) {
+            told.untried += turn.len();
             continue;
         }
-        let mut outcomes: Vec<_> = turn.iter().map(|step| unpaused.check(step).err().map(|why| Err(Failure::Failed(why)))).collect();
+        let mut outcomes: Vec<_> = turn.iter().map(|step| obstacles.check(step).err().map(|why| Err(Failure::Failed(why)))).collect();
         let (places, free): (Vec<usize>, Vec<&Step>) = turn.iter().enumerate().filter(|(place, _)| outcomes[*place].is_none()).unzip();
         let progress = (!told.is_dry_run).then(|| Progress::counting(free.len(), doing(&turn[0])));
         take(&free, &mut |index, outcome| {
@@ -122,7 +130,7 @@ fn carry_out(screen: &Screen, plan: Changes, told: &mut Summary, mut take: impl 
                 continue;
             };
             if outcome.is_err() {
-                unpaused.note_failure(step);
+                obstacles.note_failure(step);
             }
             if let (true, Err(failure)) = (told.add(step, &outcome), outcome) {
                 let place = step.place.as_ref().map(|place| format!("{place}: ")).unwrap_or_default();

@@ -10,9 +10,10 @@ use crate::client::failure::Failure;
 use crate::client::many;
 use crate::client::screen::note;
 use crate::documents::existing::{self, There};
-use crate::documents::kinds::{KINDS, Kind};
+use crate::documents::kinds::{KINDS, Kind, LOCK};
 use crate::documents::plan::Step;
 use crate::documents::rehearsal::{Rehearsal, Targets};
+use crate::documents::ties::{linked_jobs, named_locks};
 use crate::model::input::tree::Document;
 use crate::model::{DeliveryState, Folder, Grant, JobSpec, Rights, Role, Target};
 use crate::views::escape::encode;
@@ -26,34 +27,48 @@ use crate::views::targets::{CompareSecrets, SameSecrets};
 /// Up to this number, jobs are looked up by name. If there are more, all jobs are listed.
 const LOOK_UPS_MAX: usize = 200;
 
-/// Reads the existing objects for the documents. With pruning, reads all jobs.
+/// Reads the existing objects for the documents. With pruning, reads all jobs and locks. With `after` or `needs`, reads all jobs.
 pub fn look_up(api: &Api, documents: &[Document], is_pruning: bool) -> Result<There, Failure> {
     let mut there = There::new();
+    let has_links = documents.iter().any(|document| !linked_jobs(&document.fields).is_empty());
+    let needs_locks = is_pruning || documents.iter().any(|document| !named_locks(&document.fields).is_empty());
     for kind in KINDS {
         let names = existing::names(documents, kind);
-        if names.is_empty() && !(is_pruning && kind.is_job()) {
+        if names.is_empty() && !(is_pruning && kind.is_job() || needs_locks && kind.key == LOCK) {
             continue;
         }
-        let mut add = |thing: Value| existing::add(&mut there, kind, thing);
         // Only the list shows whether a name exists in another Unicode form.
-        if kind.is_job() && !is_pruning && names.len() <= LOOK_UPS_MAX && names.iter().all(|name| name.is_ascii()) {
+        if kind.is_job() && !is_pruning && !has_links && names.len() <= LOOK_UPS_MAX && names.iter().all(|name| name.is_ascii()) {
             let mut failure = None;
             let read = |api: &Api, name: &Cow<str>| api.get(kind.path(name))?.read();
             many::each(api, &names, read, |_, outcome| match outcome {
-                Ok(job) => add(job),
+                Ok(job) => existing::add(&mut there, kind, job),
                 Err(absent) if absent.is("no_such_job") => {}
                 Err(other) => failure = Some(other),
             });
             failure.map_or(Ok(()), Err)?;
-        } else {
-            list(api, kind, None, &mut add)?;
+            if there.values().filter_map(|job| job.as_object()).all(|job| linked_jobs(job).is_empty()) {
+                continue;
+            }
         }
+        list(api, kind, None, |thing| existing::add(&mut there, kind, thing))?;
     }
     Ok(there)
 }
 
 /// Reads all objects of a kind, or those in a folder.
 pub fn list(api: &Api, kind: &Kind, folder: Option<&str>, mut take: impl FnMut(Value)) -> Result<(), Failure> {
+    if kind.key == LOCK {
+        let locks: Vec<Value> = match api.get(kind.list) {
+            // An older server has no locks.
+            Err(Failure::Refused(problem)) if problem.status == 404 => Vec::new(),
+            answer => answer?.read()?,
+        };
+        let is_wanted =
+            |lock: &Value| folder.is_none_or(|folder| existing::lies_in_any_form(kind.name_of(lock), folder.trim_end_matches('/')));
+        locks.into_iter().filter(is_wanted).for_each(take);
+        return Ok(());
+    }
     let query: Vec<(&str, String)> = folder.map(|folder| ("folder", folder.to_owned())).into_iter().collect();
     if !kind.is_job() {
         let path = query.first().map_or(kind.list.to_owned(), |(name, value)| format!("{}?{name}={}", kind.list, encode(value)));

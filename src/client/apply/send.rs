@@ -100,6 +100,7 @@ fn one(api: &Api, step: &Step) -> Result<u64, Failure> {
     let body = || Some(Value::Object(step.fields.clone()));
     let path = step.kind.path(&step.name);
     let ask = match step.action {
+        Action::Delete if !step.kind.is_job() => return api.delete(path, "no_such_lock").map(|_| 0),
         Action::Delete => Ask::send("DELETE", format!("/jobs/{}", step.there[field!(JobSummary, id)]), None).header("if-match", revision),
         Action::Create if step.kind.is_job() => Ask::send("PUT", path, body()).header("if-none-match", "*"),
         Action::Change if step.kind.is_job() => Ask::send("PUT", path, body()).header("if-match", revision),

@@ -6,13 +6,13 @@ use serde_json::{Map, Value};
 
 use crate::documents::fields::size;
 use crate::model::input::encoding::Text;
-use crate::model::limits;
+use crate::model::{On, limits};
 
 /// How many notes a new one is compared with. Without a limit, a job with very many notes would take quadratic time.
 const NOTES_COMPARED_MAX: usize = 100;
 
 /// A job from another program.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Carried {
     /// Its position in the source.
     pub source: String,
@@ -20,11 +20,35 @@ pub struct Carried {
     pub fields: Map<String, Value>,
     /// The differences to the other program.
     pub notes: Vec<String>,
+    pub chain: Chain,
+    /// A limit for its runs at once that `overlap` can't express.
+    pub runs_max: Option<u64>,
+    pub group: Option<Group>,
+}
+
+/// The place of a job in a chain, by the ids of the other program.
+#[derive(Clone, Default)]
+pub struct Chain {
+    pub id: Option<String>,
+    /// The job whose success starts this one.
+    pub parent: Option<String>,
+    /// The jobs that this one starts.
+    pub next: Vec<(String, On)>,
+    /// The job is paused, but a chain would start it anyway.
+    pub ignores_pause: bool,
+}
+
+/// Jobs that share a limit for their runs at once.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct Group {
+    pub id: String,
+    pub name: String,
+    pub runs_max: u64,
 }
 
 impl Carried {
     pub fn new(source: impl Into<String>, name: impl Into<String>) -> Carried {
-        Carried { source: source.into(), name: name.into(), fields: Map::new(), notes: Vec::new() }
+        Carried { source: source.into(), name: name.into(), ..Carried::default() }
     }
 
     pub fn set(&mut self, field: &str, value: impl Into<Value>) {

@@ -12,19 +12,12 @@ use crate::model::{JobSpec, UnixMs, form};
 use crate::schedule::{self, Schedule};
 
 use super::carried::{Carried, Import};
-use super::names;
+use super::{chains, names};
 
 /// Clock changes within this number of days are mentioned.
 const CLOCK_CHANGE_DAYS: i64 = 366;
 /// The most warnings on standard error. The others are comments in the YAML.
 pub const WARNINGS_MAX: usize = 100;
-
-/// A valid document for `apply`, with its comments.
-struct Converted {
-    source: String,
-    notes: Vec<String>,
-    fields: Map<String, Value>,
-}
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Syntax {
@@ -39,6 +32,7 @@ pub struct Output {
     pub text: String,
     /// The number of its jobs.
     pub count: usize,
+    pub locks: usize,
     pub failed: Vec<(String, String)>,
     pub lost: Vec<(String, String)>,
     /// The comments, unless the syntax is `Yaml`: each with the name of its job, and its position in the source.
@@ -57,7 +51,7 @@ impl Output {
 
 /// Checks the jobs, and formats the valid ones. If anything has failed, the text says so to `apply`.
 pub fn convert(import: Import, folder: Option<&str>, syntax: Syntax, now: UnixMs) -> Output {
-    let Import { jobs, mut lost, mut failed, .. } = import;
+    let Import { mut jobs, mut lost, mut failed, .. } = import;
     if jobs.is_empty() && lost.is_empty() && failed.is_empty() {
         failed.push(("the input".to_owned(), "it contains no jobs".to_owned()));
     }
@@ -65,15 +59,17 @@ pub fn convert(import: Import, folder: Option<&str>, syntax: Syntax, now: UnixMs
     let folder = folder.map(|folder| format!("{}/", folder.trim_matches('/'))).unwrap_or_default();
     let comment = |text: &str| format!("# {}\n", visible(text));
     let pretty = |value: Value| format!("  {}", visible_json(&format!("{value:#}")).replace('\n', "\n  "));
-    for mut job in jobs {
+    jobs.retain_mut(|job| {
         job.name = names.unused(&format!("{folder}{}", job.name));
-        let Converted { source, notes, fields } = match document(&job, now) {
-            Ok(document) => document,
-            Err(why) => {
-                failed.push((job.source, why));
-                continue;
-            }
-        };
+        check(job, now).map_err(|why| failed.push((job.source.clone(), why))).is_ok()
+    });
+    chains::link(&mut jobs, &mut lost);
+    for lock in chains::locks(&mut jobs, &folder) {
+        texts.push(if syntax == Syntax::Json { pretty(lock.into()) } else { write::yaml(&lock) });
+    }
+    let (count, locks) = (jobs.len(), texts.len());
+    for job in jobs {
+        let (fields, source, notes) = (document(&job), job.source, job.notes);
         users.extend(fields.get("user").and_then(Value::as_str).map(str::to_owned));
         lost.extend(carriage_return(&fields).map(|(_, why)| (source.clone(), why)));
         all_notes.extend(notes.iter().filter(|_| syntax != Syntax::Yaml).map(|text| [job.name.clone(), source.clone(), text.clone()]));
@@ -83,7 +79,6 @@ pub fn convert(import: Import, folder: Option<&str>, syntax: Syntax, now: UnixMs
             texts.push(std::iter::once(&source).chain(&notes).map(|text| comment(text)).chain([write::yaml(&fields)]).collect());
         }
     }
-    let count = texts.len();
     let text = if syntax == Syntax::BareYaml {
         texts.join("---\n")
     } else if syntax == Syntax::Json {
@@ -93,20 +88,24 @@ pub fn convert(import: Import, folder: Option<&str>, syntax: Syntax, now: UnixMs
         let more: String = lost.iter().skip(WARNINGS_MAX).map(|(place, what)| comment(&format!("{place}: {what}"))).collect();
         frame::around(&(texts.join("---\n") + &more), !failed.is_empty())
     };
-    Output { text, count, failed, lost, notes: all_notes, users }
+    Output { text, count, locks, failed, lost, notes: all_notes, users }
 }
 
-/// The document of a job with its comments. The error says why the job is not possible.
-fn document(job: &Carried, now: UnixMs) -> Result<Converted, String> {
+/// Checks a job, and adds a note about clock changes. The error says why the job is not possible.
+fn check(job: &mut Carried, now: UnixMs) -> Result<(), String> {
     let world = World { now, time_zone: "UTC".to_owned(), sees_secrets: true };
     let whole = Kind::job().settle(&job.name, &job.fields, &Value::Null, &world).map_err(|wrong| wrong.why)?;
-    let notes = job.notes.iter().cloned().chain(clock_change(&whole, now)).collect();
+    job.notes.extend(clock_change(&whole, now));
+    Ok(())
+}
+
+fn document(job: &Carried) -> Map<String, Value> {
     let mut document = Map::from_iter([("name".to_owned(), Value::from(job.name.as_str()))]);
     // The usual order of the fields.
     for (name, _) in form::properties(JobSpec::schema()) {
         document.extend(job.fields.get(name).map(|value| (name.to_owned(), value.clone())));
     }
-    Ok(Converted { source: job.source.clone(), notes, fields: document })
+    document
 }
 
 /// Describes the effect of the next clock change on the job, because other programs handle it differently.

@@ -1,10 +1,11 @@
 //! Converts the schedules of other programs to documents.
 //!
 //! - `importer` chooses among `crontab`, `systemd` and `records`: the other programs. They turn texts into the types in `carried`.
-//! - `convert` checks the jobs, and writes their documents.
+//! - `convert` checks the jobs, and writes their documents. `chains` ties them to each other.
 //! - `fields`, `units`, `shell_words`: notations that several programs use. `names`: the names of the jobs.
 
 mod carried;
+mod chains;
 mod convert;
 mod crontab;
 mod fields;

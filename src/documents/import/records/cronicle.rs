@@ -11,9 +11,9 @@ use super::cronicle_export::{self as export, Lists};
 use super::cronicle_plugin::{Plugin, Properties};
 use super::reader::{Node, Reader, Reading};
 use super::{cronicle_timing, job};
-use crate::documents::import::carried::{Carried, Import};
+use crate::documents::import::carried::{Carried, Chain, Group, Import};
 use crate::model::input::encoding::Text;
-use crate::model::limits;
+use crate::model::{On, limits};
 
 /// Who changed a record, and when.
 const BOOKKEEPING: &[&str] = &["created", "modified", "username", "api_key", "salt"];
@@ -25,13 +25,7 @@ const OF_BOTH: &[(&str, &str)] = &[
     ("memory_sustain", "A run is killed as soon as it exceeds `memory_max_bytes`"),
     ("cpu_sustain", "`cpu_max` applies at all times"),
 ];
-const CHAIN: &str = "Jobs can't depend on each other. To start another job, call `chrono-flow job run` in the command";
-const OF_EVENT: &[(&str, &str)] = &[
-    ("chain", CHAIN),
-    ("chain_error", CHAIN),
-    ("multiplex", "The job runs on one worker, not on all servers of the group"),
-    ("detached", "A run ends when its worker stops"),
-];
+const OF_EVENT: &[(&str, &str)] = &[("detached", "A run ends when its worker stops")];
 
 #[derive(Default)]
 struct Category {
@@ -143,9 +137,6 @@ impl Category {
         record.lose_keys(OF_BOTH);
         record.get("log_max_size").lose("To limit the output that is kept, set `max_output_bytes`");
         let runs_max = record.get("max_children").positive();
-        if let Some(count) = runs_max {
-            record.get("max_children").warn(format!("the limit of {count} does not apply across jobs. `overlap` limits only one job"));
-        }
         Category {
             title: job::name(&record.get("title")),
             is_disabled: record.get("enabled").flag() != Some(true),
@@ -183,15 +174,16 @@ impl Context<'_> {
         let name = job::name(&event.get("title")).or_else(|| job::name(&event.get("id"))).unwrap_or_else(|| "event".to_owned());
         let mut job = Carried::new(format!("{place}: event {name}"), name);
         event.dismiss_keys(BOOKKEEPING);
-        // `algo` picks a server of the target. `stagger` belongs to `multiplex`.
-        event.dismiss_keys(&["algo", "stagger"]);
+        // `algo` picks a server of the target.
+        event.dismiss_keys(&["algo"]);
         event.lose_keys(OF_BOTH);
         event.lose_keys(OF_EVENT);
         job::describe(&mut job, &event.get("notes"));
         let [category_id, target, zone] = ["category", "target", "timezone"].map(|name| event.get(name).text());
         let plugin_id = event.get("plugin").required().text();
         cronicle_timing::set(&mut job, &event.get("timing"), zone.as_deref().unwrap_or(self.zone));
-        match event.get("enabled").flag() {
+        let is_enabled = event.get("enabled").flag();
+        match is_enabled {
             Some(false) => job.set("is_enabled", false),
             None if job.fields.contains_key("schedule") => job::pause(&mut job, "Cronicle does not schedule an event without `enabled`"),
             _ => {}
@@ -210,13 +202,16 @@ impl Context<'_> {
         if let Some(title) = category.title.as_ref() {
             job.set("labels", json!({"category": title}));
         }
-        set_rules(&mut job, event, category);
+        job.chain =
+            chain(event, event.get("id").cosmetic().text(), is_enabled == Some(false) && !category.is_disabled && !plugin.is_disabled);
+        set_rules(&mut job, event);
+        set_concurrency(&mut job, event, category, category_id.as_deref());
         set_limits(&mut job, event, category);
         if let Some(target) = target.as_deref().filter(|target| *target != "allgrp") {
             job::select_workers(&mut job, Map::from_iter([("target".to_owned(), target.into())]));
         }
         let known = [
-            ("event", event.get("id").cosmetic().text()),
+            ("event", job.chain.id.clone()),
             ("event_title", event.get("title").cosmetic().text()),
             ("category", category_id),
             ("category_title", category.title.clone()),
@@ -233,19 +228,66 @@ impl Context<'_> {
     }
 }
 
-fn set_rules(job: &mut Carried, event: &Node, category: &Category) {
+/// Converts `max_children` of the event and of its category, and `multiplex`. Call it after `catch_up` is set.
+fn set_concurrency(job: &mut Carried, event: &Node, category: &Category, category_id: Option<&str>) {
     let own = event.get("max_children").positive();
     let (has_queue, queue_max) = (event.get("queue").flag() == Some(true), event.get("queue_max").positive());
-    match (own.into_iter().chain(category.runs_max).min(), own) {
-        (Some(1), _) if has_queue => {
-            job.set("overlap", "queue_all");
-            // In Cronicle, 0 means no limit.
-            job.set_at_most("queue_max", queue_max.unwrap_or(limits::QUEUE_MAX_MAX.into()), limits::QUEUE_MAX_MAX);
-        }
-        (Some(1), _) => job.set("overlap", "skip"),
-        (_, Some(count)) => event.get("max_children").warn(format!("the limit of {count} is not converted. `overlap` allows one or all")),
-        _ => {}
+    let is_single = own == Some(1) || category.runs_max == Some(1);
+    if is_single {
+        job.set("overlap", if has_queue { "queue_all" } else { "skip" });
     }
+    job.runs_max = own.filter(|_| !is_single).map(|max| job.at_most("max_children", max, limits::LOCK_MAX_MAX));
+    job.group = category_id.zip(category.runs_max).map(|(id, max)| Group {
+        id: id.to_owned(),
+        name: category.title.clone().unwrap_or_else(|| "category".to_owned()),
+        runs_max: job.at_most("max_children", max, limits::LOCK_MAX_MAX),
+    });
+    let has_lock = job.runs_max.is_some() || job.group.is_some();
+    if has_queue && (is_single || has_lock) {
+        // In Cronicle, 0 means no limit.
+        job.set_at_most("queue_max", queue_max.unwrap_or(limits::QUEUE_MAX_MAX.into()), limits::QUEUE_MAX_MAX);
+    }
+    let is_multiplexed = set_fan_out(job, event, has_lock);
+    if has_lock {
+        // At a limit, Cronicle drops the run, unless it has a queue or catches up.
+        let waits = has_queue || is_multiplexed || job.fields.contains_key("catch_up_max");
+        job.set("wait_max_s", if waits { limits::WAIT_MAX_S_MAX } else { 0 });
+        if job.fields.contains_key("retry") {
+            job.note("In Cronicle, a retry keeps its place within `max_children`. Here, it must get the locks again.");
+        }
+    }
+}
+
+/// Returns whether the event is multiplexed.
+fn set_fan_out(job: &mut Carried, event: &Node, has_lock: bool) -> bool {
+    let (multiplex, stagger) = (event.get("multiplex"), event.get("stagger"));
+    if multiplex.flag() != Some(true) {
+        stagger.dismiss();
+        return false;
+    }
+    let mut fan_out = json!({"each_worker": true});
+    if let Some(seconds) = stagger.positive() {
+        stagger.warn(format!("the workers don't start {seconds} seconds apart. With `parallel_max: 1`, each waits for the previous one"));
+        fan_out["parallel_max"] = 1.into();
+    }
+    if has_lock {
+        multiplex.warn("Cronicle checks `max_children` once, and then starts on all servers. Here, each worker waits for the locks");
+    }
+    job::fan_out(job, fan_out);
+    true
+}
+
+fn chain(event: &Node, id: Option<String>, ignores_pause: bool) -> Chain {
+    let next = |(key, on): (&str, On)| Some((event.get(key).text().filter(|id| id != "0" && id != "false")?, on));
+    Chain {
+        id,
+        parent: None,
+        next: [("chain", On::Success), ("chain_error", On::Failure)].into_iter().filter_map(next).collect(),
+        ignores_pause,
+    }
+}
+
+fn set_rules(job: &mut Carried, event: &Node) {
     if event.get("catch_up").flag() == Some(true) {
         // Cronicle has no limits for this.
         job.set("catch_up", "all");
@@ -315,7 +357,7 @@ mod tests {
         lists["categories"][0]["max_children"] = 1.into();
         lists["categories"][0]["notify_fail"] = "ops@example.com".into();
         let import = samples::import(read, &export(&lists));
-        assert_eq!((&only(&import)["overlap"], import.lost.len()), (&json!("skip"), 2));
+        assert_eq!((&only(&import)["overlap"], import.lost.len()), (&json!("skip"), 1));
         assert!(import.lost[0].0.ends_with("category general"), "{:?}", import.lost);
     }
 

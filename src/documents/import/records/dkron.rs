@@ -5,21 +5,19 @@ use serde_json::{Map, Value, json};
 
 use super::reader::{Node, Reader};
 use super::{go, job};
-use crate::documents::import::carried::{Carried, Import};
+use crate::documents::import::carried::{Carried, Chain, Import};
 use crate::documents::import::shell_words::words;
 use crate::documents::import::{names, units};
 use crate::model::input::encoding::Text;
+use crate::model::{On, limits};
 use crate::schedule::names_zone;
 
 const HTTP_TIMEOUT_S_DEFAULT: u64 = 30;
 /// The state of a job. `id` is its name.
 const STATE: &[&str] = &["id", "success_count", "error_count", "last_success", "last_error", "status", "next"];
 /// Settings that we don't have, with the alternatives.
-const OF_JOB: &[(&str, &str)] = &[
-    ("dependent_jobs", "Jobs can't depend on each other. To start another job, call `chrono-flow job run` in the command"),
-    ("processors", "The output is in the history of each run"),
-    ("ephemeral", "The job stays after its last run"),
-];
+const OF_JOB: &[(&str, &str)] =
+    &[("processors", "The output is in the history of each run"), ("ephemeral", "The job stays after its last run")];
 const OF_HTTP: &[(&str, &str)] = &[
     ("tlsNoVerifyPeer", "The certificate is always checked. To skip that, call `curl --insecure` in a command"),
     ("tlsRootCAsFile", "Call `curl --cacert` in a command"),
@@ -39,10 +37,13 @@ pub fn read(path: &str, text: &Text, zone: &str, import: &mut Import) {
 fn convert(place: &str, record: &Node, zone: &str) -> Carried {
     let config = record.get("executor_config");
     let name = job::name(&record.get("name"));
+    let id = name.as_ref().and_then(|_| record.get("name").cosmetic().text());
     let name = name.unwrap_or_else(|| names::of_command(&config.get("command").cosmetic().text().unwrap_or_default()));
     let mut job = Carried::new(format!("{place}: job {name}"), name);
     record.dismiss_keys(STATE);
     record.lose_keys(OF_JOB);
+    let next = record.get("dependent_jobs").items().iter().filter_map(|child| Some((child.cosmetic().text()?, On::Success))).collect();
+    job.chain = Chain { id, parent: record.get("parent_job").text(), next, ignores_pause: false };
     set_schedule(&mut job, record, zone);
     let executor = record.get("executor");
     match executor.word(&["shell", "http"]) {
@@ -66,11 +67,12 @@ fn convert(place: &str, record: &Node, zone: &str) -> Carried {
 }
 
 fn set_schedule(job: &mut Carried, record: &Node, zone: &str) {
-    let (schedule, parent) = (record.get("schedule"), record.get("parent_job"));
+    let schedule = record.get("schedule");
     let (text, named) = (schedule.text().unwrap_or_default(), record.get("timezone").text().filter(|named| named != "Local"));
     let text = text.trim();
-    if let Some(name) = job::name(&parent).or_else(|| (!parent.is_empty()).then(|| "its parent".to_owned())) {
-        return parent.warn(format!("the job has no schedule, because Dkron starts it only after {name}. Jobs can't depend on each other"));
+    // Dkron ignores the schedule of a job with a parent.
+    if job.chain.parent.is_some() {
+        return;
     }
     let (word, rest) = text.split_once(' ').unwrap_or((text, ""));
     let text = match (word.to_ascii_lowercase().as_str(), rest) {
@@ -137,8 +139,17 @@ fn set_tags(job: &mut Carried, tags: &Node) {
     match counts.into_iter().min() {
         Some(0) => job::pause(job, "the count in a tag is 0 or not a number, so Dkron runs it on no node"),
         Some(1) => {}
-        Some(count) => job.note(format!("Dkron runs this job on {count} of these nodes at once. Chrono-Flow runs it on one worker.")),
-        None => job.note("Dkron runs this job on ALL matching nodes at once. Chrono-Flow runs it on one worker."),
+        Some(count) => {
+            tags.warn(format!(
+                "Dkron picks up to {count} different nodes. Here, the job has that many shards, and a worker can get several"
+            ));
+            let shards = job.at_most("shards", count, limits::SHARDS_MAX);
+            job::fan_out(job, json!({"shards": shards}));
+        }
+        None => {
+            job.note("Without a count in a tag, Dkron runs a job on all matching nodes. For one worker, delete `fan_out`.");
+            job::fan_out(job, json!({"each_worker": true}));
+        }
     }
     job::select_workers(job, selector);
 }
@@ -291,7 +302,8 @@ mod tests {
         });
         let http = json!({"url": "https://a.example", "method": "POST", "headers": {"A": "1"}, "body": "x", "expect_status": [200, 204],
             "follow_redirects": true});
-        let request = json!({"at": "2037-01-01T00:00:00Z", "http": http, "timeout_s": 30, "catch_up": "none"});
+        let request = json!({"at": "2037-01-01T00:00:00Z", "http": http, "timeout_s": 30, "catch_up": "none",
+            "fan_out": {"each_worker": true}});
         let jobs: Vec<Value> = import.jobs.iter().map(|job| job.fields.clone().into()).collect();
         assert_eq!((jobs, messages(&import)), (vec![command, request], String::new()));
     }
@@ -299,7 +311,7 @@ mod tests {
     #[test]
     fn a_job_that_dkron_does_not_schedule_does_not_run() {
         let child = with(DKRON_SHELL, "/parent_job", "first");
-        assert!(only(&child)["schedule"].is_null() && messages(&child).contains("only after first"));
+        assert!(only(&child)["schedule"].is_null() && child.jobs[0].chain.parent.as_deref() == Some("first"));
         for (pointer, value) in [("/tags/role", "web:0"), ("/tags/role", "web:one"), ("/Disabled", "True")] {
             assert_eq!(only(&with(DKRON_HTTP, pointer, value))["is_enabled"], false, "{value}");
         }

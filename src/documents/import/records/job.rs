@@ -131,6 +131,14 @@ pub fn label_name<'a>(name: &'a str, others: &Map<String, Value>, node: &Node) -
     }
 }
 
+/// Sets `fan_out`. Call it after `overlap` is set.
+pub fn fan_out(job: &mut Carried, fan_out: Value) {
+    if job.fields.contains_key("overlap") {
+        job.note("`overlap` counts for each part, so a slow machine does not hold back the others.");
+    }
+    job.set("fan_out", fan_out);
+}
+
 pub fn select_workers(job: &mut Carried, selector: Map<String, Value>) {
     if selector.is_empty() {
         return;

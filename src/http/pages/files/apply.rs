@@ -6,9 +6,10 @@ use std::time::Duration;
 use futures::StreamExt;
 use tokio::time::Instant;
 
+use crate::documents::kinds::LOCK;
 use crate::documents::plan::Step;
 use crate::documents::preview::Outcome;
-use crate::documents::turns::{self, Unpaused};
+use crate::documents::turns::{self, Obstacles};
 use crate::engine::api::{EngineError, JobChange};
 use crate::http::api::jobs::{batch, folders};
 use crate::http::api::rights::access;
@@ -24,16 +25,16 @@ const STEPS_AT_ONCE: usize = 64;
 
 /// Returns one outcome for each step. The steps are in the order of their turns.
 pub async fn all(context: &Arc<Context>, steps: &mut [Step]) -> Vec<Outcome> {
-    let (until, mut unpaused, mut outcomes) = (Instant::now() + APPLYING_MAX, Unpaused(Vec::new()), Vec::new());
+    let (until, mut obstacles, mut outcomes) = (Instant::now() + APPLYING_MAX, Obstacles::new(Vec::new()), Vec::new());
     let turns: Vec<&[Step]> = turns::of(steps).collect();
     for turn in turns {
-        let checks: Vec<_> = turn.iter().map(|step| unpaused.check(step)).collect();
+        let checks: Vec<_> = turn.iter().map(|step| obstacles.check(step)).collect();
         let free: Vec<&Step> = turn.iter().zip(&checks).filter(|(_, check)| check.is_ok()).map(|(step, _)| step).collect();
         let mut taken = take(context, &free, until).await.into_iter();
         for (step, check) in turn.iter().zip(checks) {
             let outcome = check.map_or_else(Outcome::Failed, |()| taken.next().unwrap_or(Outcome::Untried));
             if !matches!(outcome, Outcome::Done { .. }) {
-                unpaused.note_failure(step);
+                obstacles.note_failure(step);
             }
             outcomes.push(outcome);
         }
@@ -66,6 +67,7 @@ async fn one(context: &Context, step: &Step) -> Result<Outcome, Problem> {
         "target" => signing_key = targets::set(context, name, json::read(fields, &now)?).await?.1,
         "notifications" => drop(targets::set_announcements(context, json::read(fields, &now)?).await?),
         "access" => drop(access::keep(context, AccessRule { name: name.into(), ..json::read(fields, &now)? }).await?),
+        LOCK => context.engine.set_lock(name.to_owned(), Some(json::read(fields, &now)?), context.caller.requester(None)).await?,
         "folder" => {
             let (path, folder) = (context.engine.folder_meant(name).await, folders::checked(context, fields)?);
             context.engine.set_folder(path, folder, context.caller.requester(None)).await?;
@@ -76,7 +78,9 @@ async fn one(context: &Context, step: &Step) -> Result<Outcome, Problem> {
 }
 
 async fn change_job(context: &Context, step: &Step) -> Result<JobId, Problem> {
-    let (id, revision) = step.known_job().ok_or_else(Problem::no_such_job)?;
+    // The plan has no id for a job that an earlier step has created.
+    let created = || Some((context.engine.job_named(&step.name)?.id, 1));
+    let (id, revision) = step.known_job().or_else(created).ok_or_else(Problem::no_such_job)?;
     let current = context.engine.job(id).ok_or_else(Problem::no_such_job)?;
     let spec = job_json::parse(&step.named_fields(), Some(&current), context.reading())?;
     match context.engine.change(JobChange::Replace { id, expected: Some(revision), spec }, context.caller.requester(None)).await {

@@ -6,14 +6,15 @@ use serde_json::{Value, json};
 
 use crate::documents::existing::{self, There};
 use crate::documents::fields::size;
-use crate::documents::kinds::{KINDS, Kind};
+use crate::documents::kinds::{AFTER, DELETED_LINKS, KINDS, Kind, LOCK};
+use crate::documents::ties::{linked_jobs, named_locks};
 use crate::http::api::targets;
 use crate::http::context::Context;
 use crate::http::message::problem::Problem;
 use crate::model::input::tree::Document;
 use crate::model::limits::PAGE_BYTES_MAX;
-use crate::model::{Job, Role};
-use crate::views::fields::fields;
+use crate::model::{Job, JobSpec, Role};
+use crate::views::fields::{field, fields};
 use crate::views::summaries::JobSummary;
 
 /// Whether the caller is an editor on all folders that it can see.
@@ -22,18 +23,22 @@ pub fn sees_secrets(context: &Context) -> bool {
 }
 
 /// A job with the fields of the server that a plan needs.
-pub fn job(job: &Job) -> Value {
+pub fn job(context: &Context, job: &Job) -> Value {
     let mut thing = json!(job.spec);
     let [id, revision, created_at] = fields!(JobSummary, id, revision, created_at);
     (thing[id], thing[revision], thing[created_at]) = (json!(job.id), json!(job.revision), json!(job.created_at));
+    if !job.spec.after.is_empty() || !job.spec.needs.is_empty() {
+        thing[DELETED_LINKS] = json!(context.engine.deleted_links(job.id));
+    }
     thing
 }
 
-/// The objects of a kind other than jobs, and of the folders those that `is_wanted`. None if the caller may not read this kind.
+/// The objects of a kind other than jobs, and of folders and locks those that `is_wanted`. None if the caller may not read the kind.
 pub async fn settings(context: &Context, kind: &Kind, is_wanted: impl Fn(&str) -> bool) -> Result<Option<Vec<Value>>, Problem> {
     let (engine, has) = (&context.engine, |role| context.caller.check(role).is_ok());
     Ok(Some(match kind.key {
         "folder" => engine.folders().await?.iter().filter(|folder| is_wanted(&folder.path)).map(|folder| json!(folder)).collect(),
+        LOCK => engine.locks().iter().filter(|lock| is_wanted(&lock.name)).map(|lock| json!(lock)).collect(),
         "target" if has(Role::Editor) => targets::views(context).iter().map(|target| json!(target)).collect(),
         "notifications" if has(Role::Editor) => vec![json!(engine.notifications().announcements.without_secrets())],
         "access" if has(Role::Admin) => engine.access_rules().await?.iter().map(|rule| json!(rule)).collect(),
@@ -50,7 +55,7 @@ pub async fn look_up(context: &Context, documents: &[Document]) -> Result<There,
             if !kind.is_job() {
                 names.insert(context.engine.folder_meant(&name).await);
             } else if let Some(found) = context.engine.job_named(&context.engine.job_meant(&name).await) {
-                let thing = job(&found);
+                let thing = job(context, &found);
                 bytes += thing.as_object().map_or(0, size);
                 if bytes > PAGE_BYTES_MAX {
                     let why = format!(
@@ -62,10 +67,28 @@ pub async fn look_up(context: &Context, documents: &[Document]) -> Result<There,
                 tokio::task::coop::consume_budget().await;
             }
         }
-        if !names.is_empty() {
-            things = settings(context, kind, |path| names.contains(path)).await?.unwrap_or_default();
+        if !names.is_empty() || kind.key == LOCK && documents.iter().any(|document| !named_locks(&document.fields).is_empty()) {
+            things = settings(context, kind, |path| kind.key == LOCK || names.contains(path)).await?.unwrap_or_default();
         }
         things.into_iter().for_each(|thing| existing::add(&mut there, kind, thing));
     }
+    add_flows(context, documents, &mut there).await;
     Ok(there)
+}
+
+/// Adds the jobs that the documents refer to, and all jobs of the flows that they touch. A plan needs only their edges and shards.
+async fn add_flows(context: &Context, documents: &[Document], there: &mut There) {
+    let (engine, kind, mut seen) = (&context.engine, Kind::job(), HashSet::new());
+    let own = there.keys().filter(|(key, _)| *key == kind.key).map(|(_, name)| name.clone());
+    let names: HashSet<String> = own.chain(documents.iter().flat_map(|document| linked_jobs(&document.fields))).collect();
+    for name in names {
+        tokio::task::coop::consume_budget().await;
+        let Some(named) = engine.job_named(&engine.job_meant(&name).await).filter(|job| !seen.contains(&job.id)) else { continue };
+        let flow = engine.job_flow(named.id).steps.into_iter().filter_map(|step| step.job_id).chain([named.id]);
+        for Job { id, spec, .. } in flow.filter(|id| seen.insert(*id)).filter_map(|id| engine.job(id)) {
+            let ties =
+                || json!({AFTER: spec.after, field!(JobSpec, fan_out): spec.fan_out, DELETED_LINKS: engine.deleted_links(id)}).into();
+            there.entry((kind.key, spec.name.to_string())).or_insert_with(ties);
+        }
+    }
 }

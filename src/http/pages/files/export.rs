@@ -50,17 +50,17 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 }
 
 /// None if the documents have more than `bytes_max` bytes.
-async fn collect(context: &Context, folder: Option<&str>, job: Option<&Job>, bytes_max: usize) -> Result<Option<Export>, Problem> {
+async fn collect(context: &Arc<Context>, folder: Option<&str>, job: Option<&Job>, bytes_max: usize) -> Result<Option<Export>, Problem> {
     let (mut export, now) = (Export::new(false, existing::sees_secrets(context)), context.now_to_show());
     if let Some(job) = job {
-        export.add(Kind::job(), &existing::job(job), now);
+        export.add(Kind::job(), &existing::job(context, job), now);
         return Ok(Some(export));
     }
     for kind in Export::kinds(folder) {
         if kind.is_job() {
             continue;
         }
-        let is_wanted = |path: &str| folder.is_none_or(|folder| path == folder || lies_in(path, folder));
+        let is_wanted = |path: &str| folder.is_none_or(|folder| kind.is_setting && path == folder || lies_in(path, folder));
         match existing::settings(context, kind, is_wanted).await? {
             Some(things) => {
                 export = aside(move || with(export, |export| things.iter().for_each(|thing| export.add(kind, thing, now)))).await?
@@ -72,7 +72,8 @@ async fn collect(context: &Context, folder: Option<&str>, job: Option<&Job>, byt
     loop {
         let page = context.engine.jobs(&filter, after, PAGE_ROWS_DEFAULT).await?;
         after = page.jobs.last().filter(|_| page.has_more).map(|job| job.id);
-        let add = move |export: &mut Export| page.jobs.iter().for_each(|job| export.add(Kind::job(), &existing::job(job), now));
+        let own = context.clone();
+        let add = move |export: &mut Export| page.jobs.iter().for_each(|job| export.add(Kind::job(), &existing::job(&own, job), now));
         export = aside(move || with(export, add)).await?;
         if after.is_none() || export.bytes() > bytes_max {
             return Ok(Some(export).filter(|export| export.bytes() <= bytes_max));

@@ -1,0 +1,13 @@
+//! Checks and orders the steps of a plan by `after`, `needs` and `locks`. The server takes one job at a time, and each state in between
+//! must be valid.
+//!
+//! - `jobs`: the ties before and after the plan. `graph`: algorithms for them.
+//! - `check` finds documents that would leave an invalid flow. `order` finds a way to the wanted state.
+
+mod check;
+pub mod graph;
+mod jobs;
+mod order;
+
+pub use jobs::{linked_jobs, named_locks};
+pub use order::arrange;
