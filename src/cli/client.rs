@@ -9,6 +9,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 pub use super::backup::{Backup, Restore};
 pub use super::cluster::ClusterCommand;
+pub use super::flows::{FlowCommand, LockCommand};
 pub use super::job_flags::JobFields;
 pub use super::rights::{AccessCommand, AuditCommand, TokenCommand};
 pub use super::runs::{RunGrep, RunList};
@@ -95,6 +96,12 @@ pub enum ClientCommand {
     /// List, inspect and cancel runs, and read their output.
     #[command(subcommand, after_help = EXIT_CODES)]
     Run(RunCommand),
+    /// Show flows: jobs that run after each other.
+    #[command(subcommand, after_help = EXIT_CODES)]
+    Flow(FlowCommand),
+    /// Manage locks: limits that several jobs share.
+    #[command(subcommand, after_help = EXIT_CODES)]
+    Lock(LockCommand),
     /// List, invite, drain and remove workers.
     #[command(subcommand, after_help = EXIT_CODES)]
     Worker(WorkerCommand),
@@ -146,7 +153,7 @@ pub struct Apply {
     /// A YAML or JSON file with documents, a folder with such files, or `-` for standard input. Repeatable.
     #[arg(short = 'f', long = "file", value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
-    /// Delete the jobs in this folder that are not in the documents. `/` is for all jobs. Repeatable.
+    /// Delete the jobs and locks in this folder that are not in the documents. `/` is for all of them. Repeatable.
     #[arg(long, value_name = "FOLDER", value_parser = pruned_folder)]
     pub prune: Vec<String>,
     /// Show the changes, but don't make them.
@@ -257,6 +264,9 @@ pub enum JobCommand {
         /// Don't ask for confirmation. Without a terminal, the command never asks.
         #[arg(short, long)]
         yes: bool,
+        /// Delete them even if other jobs name them in `after` or `needs`. Those jobs stay.
+        #[arg(long)]
+        force: bool,
     },
     /// Run a job now. Exit code 1 if `overlap` skips the run.
     Run {
@@ -268,6 +278,9 @@ pub enum JobCommand {
         /// Set a parameter that the job declares. Repeatable.
         #[arg(short, long = "parameter", value_name = "NAME=VALUE")]
         parameters: Vec<String>,
+        /// Also run the steps after this job. --wait then covers the whole flow.
+        #[arg(long)]
+        flow: bool,
         /// Wait until the run ends, and show its output. Exit code: 0 if the run succeeded, otherwise 1.
         #[arg(short, long)]
         wait: bool,
@@ -378,10 +391,24 @@ pub enum RunCommand {
         #[arg(short, long, conflicts_with = "wait")]
         quiet: bool,
     },
+    /// Resume the flow or fan-out of a run: repeat the steps and parts that did not succeed.
+    Resume {
+        #[arg(value_name = "RUN", help = RUN_HELP)]
+        run: String,
+        /// Also repeat this step and all steps after it.
+        #[arg(long, value_name = "JOB")]
+        from: Option<String>,
+        /// Wait until the flow ends, and show its output. Exit code: 0 if it succeeded, otherwise 1.
+        #[arg(short, long)]
+        wait: bool,
+    },
     /// Cancel a run. If its command is running, it is stopped.
     Cancel {
         #[arg(value_name = "RUN", help = RUN_HELP)]
         run: String,
+        /// Cancel the whole flow of the run.
+        #[arg(long)]
+        flow: bool,
     },
 }
 

@@ -8,9 +8,10 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
 use jiff::Zoned;
 use serde_json::{Map, Value, json};
 
+use crate::model::input::numbers::Unit;
 use crate::model::input::{fields, words};
 use crate::model::text::visible;
-use crate::model::{JobSpec, Misfit, form};
+use crate::model::{Edge, JobSpec, Misfit, On, form};
 
 /// The fields of a job from the flags, as JSON.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -46,6 +47,14 @@ const BODY: &str = "http-body";
 const BODY_SECRET: &str = "http-body-secret";
 const KIND: &str = "kind";
 const PROGRAM: &str = "program";
+const AFTER: &str = "after";
+const NEEDS: &str = "needs";
+/// The flags that name other objects, with their values and their help. An empty value stands for an empty list.
+const TIES: &[(&str, &str, &str)] = &[
+    (AFTER, "JOB[:ON]", "Run after this job, instead of by a schedule. ON is success (default), failure or done. Repeatable. '': none."),
+    (NEEDS, "JOB=DURATION", "A run waits until this job has succeeded within this time, as in import=24h. Repeatable. '': none."),
+    ("lock", "LOCK", "A run waits until it gets this lock. `chrono-flow lock set` creates one. Repeatable. '': none."),
+];
 
 fn collect(schema: &'static Value, parents: &[&'static str], flags: &mut Vec<Flag>) {
     // The name is a positional argument.
@@ -63,7 +72,7 @@ fn collect(schema: &'static Value, parents: &[&'static str], flags: &mut Vec<Fla
 fn flag_name(path: &[&str], schema: &Value) -> String {
     let name = path.join("-").replace('_', "-");
     let name = name.strip_prefix("is-").unwrap_or(&name);
-    let is_plural = matches!(shape(schema), Shape::Pairs | Shape::List) && !name.ends_with("us");
+    let is_plural = matches!(shape(schema), Shape::Pairs | Shape::List) && !name.ends_with("us") && name != NEEDS;
     if is_plural { name.strip_suffix('s').unwrap_or(name).to_owned() } else { name.to_owned() }
 }
 
@@ -110,6 +119,10 @@ fn argument(flag: &'static Flag) -> Arg {
         Shape::Text => "TEXT",
     };
     let argument = Arg::new(&*flag.name).long(&*flag.name).value_name(value).help(&*flag.help).allow_hyphen_values(shape != Shape::Boolean);
+    let argument = match TIES.iter().find(|(name, ..)| *name == flag.name) {
+        Some((_, value, help)) => argument.value_name(*value).help(*help),
+        None => argument.visible_aliases(flag.name.strip_prefix("fan-out-")),
+    };
     match shape {
         Shape::Pairs | Shape::List => argument.action(ArgAction::Append),
         Shape::Boolean => argument.num_args(0..=1).require_equals(true).default_missing_value("true"),
@@ -148,6 +161,9 @@ impl FromArgMatches for JobFields {
                     let pairs: Result<Vec<_>, _> = texts.iter().map(|text| fields::pairs_of(flag.schema, text)).collect();
                     last_of_each(&flag.name, pairs.map_err(|found| refused(&flag.name, &found, "NAME=VALUE"))?.into_iter().flatten())
                 }
+                (Shape::List, texts) if TIES.iter().any(|(name, ..)| *name == flag.name) => {
+                    texts.iter().flat_map(|text| words::list(text)).map(|text| tie(&flag.name, text)).collect::<Result<_, _>>()?
+                }
                 (Shape::List, texts) if flag.name == "exec" || texts.iter().any(|text| text.is_empty()) => {
                     texts.iter().map(|text| text.as_str()).collect()
                 }
@@ -178,6 +194,22 @@ impl FromArgMatches for JobFields {
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
         *self = JobFields::from_arg_matches(matches)?;
         Ok(())
+    }
+}
+
+/// An entry of `after`, `needs` or `locks`. Names can contain `:` and `=`, so only the last one counts.
+fn tie(flag: &str, text: &str) -> Result<Value, Error> {
+    match flag {
+        AFTER => {
+            let edge =
+                text.rsplit_once(':').and_then(|(job, on)| Some(Edge { job: job.into(), on: words::choose(on, On::ALL, On::name)? }));
+            Ok(edge.map_or(json!(text), |edge| json!(edge)))
+        }
+        NEEDS => {
+            let need = text.rsplit_once('=').and_then(|(job, within)| Some(json!({"job": job, "within_s": Unit::Seconds.read(within)?})));
+            need.ok_or_else(|| refused(flag, &form::shown(&json!(text)), "JOB=DURATION, such as import=24h"))
+        }
+        _ => Ok(json!(text)),
     }
 }
 

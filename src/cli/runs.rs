@@ -29,7 +29,7 @@ pub struct RunList {
     /// Only runs on this worker.
     #[arg(long, value_name = "WORKER")]
     pub worker: Option<String>,
-    /// Only runs with this trigger: schedule, manual, retry or catch_up.
+    /// Only runs with this trigger: schedule, manual, retry, catch_up, after, fan_out or resume.
     #[arg(long, value_name = "TRIGGER", value_parser = trigger)]
     pub trigger: Option<Trigger>,
     /// Only runs of jobs with this label, as name=value or just name (repeatable).
@@ -57,5 +57,5 @@ pub struct RunGrep {
 }
 
 fn trigger(text: &str) -> Result<Trigger, String> {
-    words::choose(text, Trigger::ALL, Trigger::name).ok_or("allowed: schedule, manual, retry, catch_up".into())
+    words::choose(text, Trigger::ALL, Trigger::name).ok_or_else(|| format!("allowed: {}", Trigger::ALL.map(Trigger::name).join(", ")))
 }

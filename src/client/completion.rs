@@ -10,6 +10,7 @@ use clap_complete::env::{Bash, EnvCompleter, Fish, Zsh};
 
 use crate::cli::Cli;
 use crate::cli::client::{SERVER_DEFAULT, Shell};
+use crate::model::LockInfo;
 use crate::model::text::alike::composed;
 use crate::model::text::is_deceptive;
 use crate::model::text::shell::is_plain;
@@ -61,6 +62,7 @@ const LISTS: &[(&str, &str, Names)] = &[
     ("JOB", "/jobs?limit=200", JOB_NAMES),
     ("RUN", "/jobs?limit=200", JOB_NAMES),
     ("FOLDER", "/folders", |list| Ok(list.read::<Vec<FolderSummary>>()?.into_iter().map(|folder| folder.path).collect())),
+    ("LOCK", "/locks", |list| Ok(list.read::<Vec<LockInfo>>()?.into_iter().map(|lock| lock.name).collect())),
     ("WORKER", "/workers", |list| Ok(list.read::<Vec<WorkerSummary>>()?.into_iter().map(|worker| worker.id.0).collect())),
 ];
 
@@ -73,8 +75,8 @@ pub fn answer() -> Result<bool, String> {
 /// Lets the server complete all values that are names.
 fn with_names(command: Command) -> Command {
     let command = command.mut_args(|arg| {
-        let called = arg.get_value_names().and_then(|names| names.first()).map(|name| name.to_string());
-        match LISTS.iter().find(|(name, ..)| called.as_deref() == Some(*name)) {
+        let called = arg.get_value_names().and_then(|names| names.first()).and_then(|name| name.split(['[', '=', '|']).next());
+        match LISTS.iter().find(|(name, ..)| called == Some(*name)) {
             Some(&(_, list, read)) => arg.add(ArgValueCompleter::new(move |typed: &OsStr| names(list, read, typed))),
             None => arg,
         }

@@ -60,6 +60,8 @@ fn dispatch(options: &ClientOptions, screen: &Screen, command: ClientCommand) ->
         ClientCommand::Why { job, time } => commands::jobs::why(&api()?, screen, &job, time.as_deref()),
         ClientCommand::Folder(command) => commands::folders::run(&api()?, screen, command),
         ClientCommand::Run(command) => commands::runs::run(&api()?, screen, command),
+        ClientCommand::Flow(command) => commands::runs::flows::command::run(&api()?, screen, command),
+        ClientCommand::Lock(command) => commands::locks::run(&api()?, screen, command),
         ClientCommand::Worker(command) => commands::workers::run(&api()?, screen, command),
         ClientCommand::Cluster(command) => commands::cluster::run(&api()?, screen, command),
         ClientCommand::Backup(command) => backup::save::run(&api()?, screen, &command),

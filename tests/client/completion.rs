@@ -25,6 +25,10 @@ fn a_shell_is_offered_commands_and_the_names_of_jobs() {
     assert!(offered(&shell, &["job", "ru"]).contains(&"run".to_owned()));
     assert_eq!(offered(&shell, &["job", "run", "bill"]), ["billing/invoices", "billing/old\\ one"]);
     assert_eq!(offered(&shell, &["run", "logs", "oth"]), ["other"]);
+    shell.ok(&["lock", "set", "warehouse"]);
+    assert_eq!(offered(&shell, &["job", "edit", "other", "--lock", "w"]), ["warehouse"]);
+    assert_eq!(offered(&shell, &["job", "create", "a", "--after", "oth"]), ["other"]);
+    assert_eq!(offered(&shell, &["flow", "show", "oth"]), ["other"]);
     assert_eq!(offered(&Shell::at("http://127.0.0.1:1"), &["job", "run", "oth"]), Vec::<String>::new(), "no server, no names, no error");
     for name in ["bash", "zsh", "fish"] {
         assert!(shell.ok(&["completion", name]).contains("CHRONO_FLOW_COMPLETE"), "{name}");

@@ -1,5 +1,6 @@
 //! `chrono-flow job …`
 
+use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value, json};
 use uuid::Uuid;
@@ -10,9 +11,11 @@ use crate::client::editor::Draft;
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note, or_empty, pairs, text, warn};
 use crate::client::{job_fields, times};
+use crate::documents::fields::{after_in_words, edge_in_words};
+use crate::documents::kinds::{AFTER, DELETED_LINKS, LOCKS, NEEDS};
 use crate::model::jobs::order::{JobOrder, Place, name_key};
 use crate::model::jobs::{folder, spec};
-use crate::model::{JobSpec, form};
+use crate::model::{Edge, JobSpec, Need, On, form};
 use crate::views::escape::encode;
 use crate::views::fields::{field, fields};
 use crate::views::jobs::{Deleted, LastRun, Next};
@@ -23,6 +26,23 @@ use super::find_job::Found;
 use super::runs::start::{self, Shows};
 use super::runs::waiting::selects_nobody;
 use super::schedules;
+
+/// A job with its parents. They stay JSON, because a newer server may have other edges.
+#[derive(Deserialize)]
+struct Listed {
+    #[serde(flatten)]
+    job: JobSummary,
+    #[serde(default)]
+    after: Vec<Value>,
+}
+
+/// The job and the condition of an entry in `after`.
+fn edge(edge: &Value) -> (&str, &str) {
+    (
+        edge.get(field!(Edge, job)).unwrap_or(edge).as_str().unwrap_or_default(),
+        edge[field!(Edge, on)].as_str().unwrap_or(On::Success.name()),
+    )
+}
 
 pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
     match command {
@@ -55,10 +75,10 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
                 written(api, screen, "changed", &api.call(&found.guard(Ask::send("PATCH", found.path(), Some(Value::Object(patch)))))?)
             }
         }
-        JobCommand::Delete { jobs, yes } => each(screen, &jobs, |job| delete(api, screen, job, yes)),
-        JobCommand::Run { job, idempotency_key, parameters, wait, quiet } => {
+        JobCommand::Delete { jobs, yes, force } => each(screen, &jobs, |job| delete(api, screen, job, yes, force)),
+        JobCommand::Run { job, idempotency_key, parameters, flow, wait, quiet } => {
             let parameters = start::read_parameters(&parameters)?;
-            start::start(api, screen, &job, idempotency_key, parameters, Shows::of(wait, quiet))
+            start::start(api, screen, &job, idempotency_key, parameters, flow, Shows::of(wait, quiet))
         }
         JobCommand::Pause { jobs } => set_enabled(api, screen, &jobs, false),
         JobCommand::Resume { jobs } => set_enabled(api, screen, &jobs, true),
@@ -94,11 +114,11 @@ fn list(api: &Api, screen: &Screen, filter: &JobList) -> Outcome {
     query.extend(filter.enabled.map(|enabled| ("enabled", enabled.to_string())));
     query.extend(filter.name.clone().map(|name| ("name", name)));
     query.extend(filter.folder.clone().map(|folder| ("folder", folder)));
-    let row = |job: JobSummary| {
+    let row = |Listed { job, after }| {
         vec![
             job.id.to_string(),
             job.spec.name,
-            or_empty(job.spec.schedule),
+            if after.is_empty() { or_empty(job.spec.schedule) } else { after_in_words(after.iter().map(edge)) },
             job.spec.time_zone,
             if job.spec.is_enabled { "yes" } else { "no" }.to_owned(),
             screen.when(job.next_fire_at),
@@ -154,11 +174,16 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
     let instants =
         [&fields!(JobSummary, next_fire_at, effective_from, created_at, updated_at)[..], &fields!(JobSpec, starts_at, ends_at)].concat();
     let last_run = |run: &LastRun| format!("{} {} {}", run.id, run.state, screen.when(run.scheduled_at));
+    let lines = |list: &Value, line: fn(&Value) -> String| list.as_array().into_iter().flatten().map(line).collect::<Vec<_>>().join("\n");
+    let need = |need: &Value| format!("{} within {} s", text(&need[field!(Need, job)]), need[field!(Need, within_s)]);
     let shown = |name: &str, value: &Value| match () {
         () if instants.contains(&name) => screen.when_or_text(value),
         () if name == field!(JobSummary, last_run) => or_empty(found.job.last_run.as_ref().map(last_run)),
         () if fields!(JobSpec, labels, env, worker_selector).contains(&name) => text(value).replace(", ", "\n"),
-        () if fields!(JobSpec, notify, http).contains(&name) => text(&only_set(value)),
+        () if name == AFTER => lines(value, |value| edge_in_words(edge(value))),
+        () if name == NEEDS => lines(value, need),
+        () if name == LOCKS || name == DELETED_LINKS => lines(value, text),
+        () if fields!(JobSpec, notify, http, fan_out).contains(&name) => text(&only_set(value)),
         () => text(value),
     };
     found.answer.show(screen, |job: Map<String, Value>| {
@@ -204,7 +229,7 @@ fn written(api: &Api, screen: &Screen, verb: &str, answer: &ApiResponse) -> Outc
     if verb != "paused" {
         warn(selects_nobody(api, answer).as_slice());
     }
-    answer.show(screen, |job: JobSummary| {
+    answer.show(screen, |Listed { job, after }| {
         if screen.format == Format::Name {
             return screen.line(job.spec.name);
         }
@@ -216,8 +241,10 @@ fn written(api: &Api, screen: &Screen, verb: &str, answer: &ApiResponse) -> Outc
         }
         let next = match (job.next_fire_at, job.paused_by) {
             (Some(at), _) => format!("next run {}", screen.when(at)),
+            _ if !job.spec.is_enabled && !after.is_empty() => "its flow skips it".to_owned(),
             _ if !job.spec.is_enabled => "its schedule starts no runs".to_owned(),
             (_, Some(pause)) => format!("its folder `{}` is paused", pause.folder),
+            _ if !after.is_empty() => format!("it runs {}", after_in_words(after.iter().map(edge))),
             _ if job.is_done => "it has no more runs".to_owned(),
             _ => "it has no schedule".to_owned(),
         };
@@ -288,13 +315,13 @@ fn each(screen: &Screen, jobs: &[String], mut act: impl FnMut(&str) -> Result<()
     Ok(first.unwrap_or(0))
 }
 
-fn delete(api: &Api, screen: &Screen, job: &str, is_sure: bool) -> Result<(), Failure> {
+fn delete(api: &Api, screen: &Screen, job: &str, is_sure: bool, is_forced: bool) -> Result<(), Failure> {
     let found = Found::look_up(api, job)?;
     if !is_sure && screen.can_ask() && !screen.ask(&format!("Delete {}?", found.shown())) {
         note("kept");
         return Ok(());
     }
-    let answer = api.delete(found.path(), "no_such_job")?;
+    let answer = api.delete(found.path() + if is_forced { "?force=true" } else { "" }, "no_such_job")?;
     if !screen.is_json() {
         screen.line(format_args!("{} deleted", found.shown()))?;
         warn_of_pending(parse(&answer).map_or(0, |deleted: Deleted| deleted.pending_revocations));

@@ -1,6 +1,6 @@
 //! The commands, in one file for each noun.
 //!
-//! - `jobs`, `folders`, `runs`, `schedules`. `find_job` finds the job that the user means.
+//! - `jobs`, `folders`, `locks`, `runs`, `schedules`. `find_job` finds the job that the user means.
 //! - `cluster`, `workers` with `drain`, `targets`. `service` installs the program on this machine.
 //! - `tokens`, `access`, `audit`.
 
@@ -11,6 +11,7 @@ mod drain;
 mod find_job;
 pub mod folders;
 pub mod jobs;
+pub mod locks;
 pub mod runs;
 pub mod schedules;
 pub mod service;

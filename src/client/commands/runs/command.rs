@@ -1,13 +1,12 @@
 //! Chooses the subcommand of `chrono-flow run`, and has `show`, `logs` and `cancel`.
 
-use std::io::Read;
 use std::time::{Duration, Instant};
 
 use serde_json::{Map, Value};
 
-use crate::cli::client::{RunCommand, StreamName};
+use crate::cli::client::RunCommand;
 use crate::client::api::{Api, ApiResponse, Ask};
-use crate::client::failure::{Failure, Outcome};
+use crate::client::failure::Outcome;
 use crate::client::screen::{Screen, or_empty, text};
 use crate::client::times;
 use crate::model::Run;
@@ -16,16 +15,13 @@ use crate::views::summaries::RunSummary;
 
 use super::describe::{cpu, ending, is_final, memory, pending, took};
 use super::find::{Which, look_up};
-use super::follow::{self, query};
+use super::member::Member;
 use super::start::{self, Shows};
-use super::terminal::Printer;
-use super::{grep, list};
+use super::{flows, follow, grep, list};
 
 /// How long a cancellation waits for the worker, and the pause between two checks.
 const CANCEL_WAIT: Duration = Duration::from_secs(1);
 const CANCEL_LOOK: Duration = Duration::from_millis(50);
-/// How many bytes are copied at once.
-const CHUNK_BYTES: usize = 64 * 1024;
 
 pub fn run(api: &Api, screen: &Screen, command: RunCommand) -> Outcome {
     let newest = |typed: &str| look_up(api, screen, typed, Which::Newest);
@@ -40,10 +36,17 @@ pub fn run(api: &Api, screen: &Screen, command: RunCommand) -> Outcome {
                 (false, false) => Which::Printed,
             };
             let id = look_up(api, screen, &run, which)?;
-            if follow { follow::logs(api, screen, &id, stream) } else { logs(api, screen, &id, stream) }
+            match flows::output::fan_out_job(api, &id) {
+                Some(job) => flows::output::logs(api, screen, &id, job, stream, follow),
+                // The exit code does not depend on the result of the run.
+                None if follow => follow::output(api, screen, &id, stream).map(|_| 0),
+                None => follow::so_far(api, screen, &id, stream),
+            }
         }
         RunCommand::Again { run, wait, quiet } => start::again(api, screen, &newest(&run)?, Shows::of(wait, quiet)),
-        RunCommand::Cancel { run } => cancel(api, screen, &newest(&run)?),
+        RunCommand::Resume { run, from, wait } => flows::command::resume(api, screen, &run, from.as_deref(), wait),
+        RunCommand::Cancel { run, flow: true } => flows::command::cancel(api, screen, &run),
+        RunCommand::Cancel { run, flow: false } => cancel(api, screen, &newest(&run)?),
     }
 }
 
@@ -69,26 +72,13 @@ fn show(screen: &Screen, answer: &ApiResponse) -> Outcome {
         let shown =
             |name: &str| or_empty(run.get(name).map(|value| if is_instant(name) { screen.when_or_text(value) } else { text(value) }));
         let mut pairs: Vec<(&str, String)> = names.map(|name| (name, shown(name))).collect();
-        let run = answer.read()?;
-        pairs.retain(|(name, _)| !fields!(Run, cpu_ms, memory_peak_bytes).contains(name));
+        let member: Member = answer.read()?;
+        pairs.retain(|(name, _)| !fields!(Run, cpu_ms, memory_peak_bytes, flow).contains(name));
+        let (part, run) = (member.part(), member.run);
+        let flow = member.flow.map(|flow| format!("{} (steps: {})\nto see it: chrono-flow flow show {}", flow.id, flow.steps, run.id));
+        pairs.extend([("part", part), ("flow", or_empty(flow))]);
         let figures = [("took", took(&run).map(times::span)), ("cpu", cpu(&run)), ("memory_peak", memory(&run))];
         pairs.extend(figures.map(|(name, figure)| (name, or_empty(figure))));
         screen.details(&pairs)
     })
-}
-
-/// The current output of a run.
-fn logs(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Outcome {
-    let mut reader = api.open(&Ask::get(format!("/runs/{id}/output{}", stream.map_or("", |stream| query(stream, '?')))))?;
-    let mut chunk = vec![0; CHUNK_BYTES];
-    let mut printer = Printer::new(screen);
-    loop {
-        let bytes = reader
-            .read(&mut chunk)
-            .map_err(|error| Failure::Unreachable(format!("the connection was lost while reading the output: {error}")))?;
-        if bytes == 0 {
-            return Ok(0);
-        }
-        printer.out(&chunk[..bytes])?;
-    }
 }

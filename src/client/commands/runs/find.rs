@@ -1,15 +1,20 @@
 //! Finds a run by its id, by the beginning of its id, or by its job.
 
+use std::cmp::Reverse;
+
 use uuid::Uuid;
 
 use crate::client::api::Api;
 use crate::client::commands::find_job::Found;
 use crate::client::failure::Failure;
-use crate::client::screen::{Screen, note, or_empty};
-use crate::model::{RunState, Trigger, UnixMs};
+use crate::client::screen::{Screen, note};
+use crate::documents::fields::some_of;
+use crate::model::{JobId, RunState, Trigger, UnixMs};
+use crate::os::clock::wall_now;
 use crate::views::summaries::RunSummary;
 
 use super::describe::{ending, is_final};
+use super::member::{JobFlow, Member};
 
 /// How many of the latest runs are searched for the beginning of an id.
 const RECENT_RUNS_MAX: u64 = 10_000;
@@ -26,28 +31,48 @@ pub enum Which {
     Printed,
     /// The run before the latest one.
     Previous,
+    /// Any run of the latest flow that the job belongs to.
+    InFlow,
+}
+
+/// The meaning of the user's input.
+pub enum Meant {
+    Run(String),
+    Job(Box<Found>),
 }
 
 /// Returns the id of a run. If it was found by its job, prints the id on standard error.
 pub fn look_up(api: &Api, screen: &Screen, typed: &str, which: Which) -> Result<String, Failure> {
+    match meant(api, typed, which)? {
+        Meant::Run(id) => Ok(id),
+        Meant::Job(found) if which == Which::InFlow => {
+            newest_in_flow(api, &found)?.ok_or_else(|| Failure::Failed(format!("{} has no recent run in a flow", found.shown())))
+        }
+        Meant::Job(found) => of_job(api, screen, &found, which),
+    }
+}
+
+pub fn meant(api: &Api, typed: &str, which: Which) -> Result<Meant, Failure> {
     if let Ok(id) = Uuid::parse_str(typed) {
         return match which {
-            Which::Newest | Which::Printed => Ok(id.to_string()),
+            Which::Newest | Which::Printed | Which::InFlow => Ok(Meant::Run(id.to_string())),
             Which::Previous => Err(Failure::Usage("--previous needs a job, not the id of a run".to_owned())),
         };
     }
     let may_begin_an_id = typed.len() <= 36 && typed.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-') && !typed.is_empty();
     let is_run_first = may_begin_an_id && typed.len() >= BEGINNING_CHARS_MIN && which != Which::Previous;
-    let unknown = match is_run_first.then(|| beginning_with(api, typed)) {
-        Some(Ok(Some(id))) => return Ok(id),
+    let unknown = match is_run_first.then(|| beginning_with(api, typed, which)) {
+        Some(Ok(Some(id))) => return Ok(Meant::Run(id)),
         Some(Err(failure)) if !matches!(failure, Failure::Incomplete(_)) => return Err(failure),
         Some(Err(incomplete)) => incomplete,
         _ => Failure::Failed(format!("`{typed}` is neither a job nor the id of a recent run. `chrono-flow job list` shows all jobs")),
     };
     match Found::look_up(api, typed) {
-        Ok(found) => of_job(api, screen, &found, which),
+        Ok(found) => Ok(Meant::Job(Box::new(found))),
         Err(failure) if !failure.is("no_such_job") && !may_begin_an_id => Err(failure),
-        Err(_) if may_begin_an_id && !is_run_first && which != Which::Previous => beginning_with(api, typed)?.ok_or(unknown),
+        Err(_) if may_begin_an_id && !is_run_first && which != Which::Previous => {
+            beginning_with(api, typed, which)?.map(Meant::Run).ok_or(unknown)
+        }
         Err(Failure::Refused(problem)) if problem.nearest.is_some() && !may_begin_an_id => Err(Failure::Refused(problem)),
         Err(_) => Err(unknown),
     }
@@ -55,15 +80,12 @@ pub fn look_up(api: &Api, screen: &Screen, typed: &str, which: Which) -> Result<
 
 /// The latest run of a job that is due and was not skipped, or the one before.
 fn of_job(api: &Api, screen: &Screen, found: &Found, which: Which) -> Result<String, Failure> {
-    let states = RunState::launched().into_iter().map(RunState::name).collect::<Vec<_>>();
-    // The server knows which run is the last. Above it, the list may have runs that a wrong clock dated ahead.
-    let until = or_empty(found.job.last_run.as_ref().map(|last| format!("&until={}", last.scheduled_at + 1)));
-    let runs: Vec<RunSummary> = api.get(format!("{}/runs?limit={NEWEST_RUNS}&state={}{until}", found.path(), states.join(",")))?.read()?;
+    let runs = newest_runs(api, found)?;
     let (index, missing) = match which {
-        Which::Newest | Which::Printed => (0, "has not run yet"),
+        Which::Newest | Which::Printed | Which::InFlow => (0, "has not run yet"),
         Which::Previous => (1, "has no earlier run"),
     };
-    let now = UnixMs(jiff::Timestamp::now().as_millisecond());
+    let now = wall_now();
     let run = runs.iter().filter(|run| !is_coming(run, now)).nth(index);
     let mut run = run.ok_or_else(|| Failure::Failed(format!("{} {missing}", found.shown())))?;
     let waits = which == Which::Printed && run.started_at.is_none() && !is_final(run);
@@ -75,27 +97,81 @@ fn of_job(api: &Api, screen: &Screen, found: &Found, which: Which) -> Result<Str
     Ok(run.id.to_string())
 }
 
+/// A run of the newest flow. That flow may not have reached the job yet, so the runs of its root count too.
+pub fn newest_in_flow(api: &Api, found: &Found) -> Result<Option<String>, Failure> {
+    let JobFlow { steps } = api.get(format!("{}/flow", found.path()))?.read()?;
+    let root: Option<JobId> = steps.first().and_then(|root| root.job_id).filter(|root| *root != found.job.id);
+    let mut runs: Vec<Member> = Vec::new();
+    for job in root.into_iter().chain([found.job.id]) {
+        // A manual run of a root that fans out is a flow without the later steps.
+        let counts = |member: &Member| member.flow.as_ref().is_some_and(|flow| flow.steps > 1 || job == found.job.id);
+        runs.extend(
+            api.get(format!("/jobs/{job}/runs?limit={NEWEST_RUNS}&state={}", launched()))?.read::<Vec<_>>()?.into_iter().filter(counts),
+        );
+    }
+    runs.retain(|member| !is_coming(&member.run, wall_now()));
+    Ok(runs.iter().min_by_key(|member| Reverse(member.run.scheduled_at)).map(|member| member.run.id.to_string()))
+}
+
+fn launched() -> String {
+    RunState::launched().into_iter().map(RunState::name).collect::<Vec<_>>().join(",")
+}
+
+/// The latest runs of a job that were not skipped, newest first, without the parts of fan-outs.
+fn newest_runs(api: &Api, found: &Found) -> Result<Vec<RunSummary>, Failure> {
+    // The server knows which run is the last. Above it, the list may have runs that a wrong clock dated ahead.
+    let until = found.job.last_run.as_ref().map(|last| ("until", (last.scheduled_at + 1).to_string()));
+    let (path, query) = (format!("{}/runs", found.path()), [("state", launched())].into_iter().chain(until).collect::<Vec<_>>());
+    let mut runs: Vec<Member> = Vec::new();
+    // All parts have the due time of their fan-out, and can fill many pages.
+    for count in [NEWEST_RUNS.into(), 0] {
+        runs.clear();
+        let mut has_parts = false;
+        api.pages_while(&path, &query, count, |page| {
+            let page: Vec<Member> = page.read()?;
+            let oldest = page.last().map(|member| member.run.scheduled_at);
+            has_parts |= page.iter().any(Member::is_part);
+            runs.extend(page.into_iter().filter(|member| !member.is_part()));
+            Ok(runs.get(1).is_none_or(|second| Some(second.run.scheduled_at) == oldest))
+        })?;
+        if !has_parts {
+            break;
+        }
+    }
+    // The ids of the runs of a step are in no order.
+    runs.sort_by_key(|member| Reverse((member.run.scheduled_at, member.flow.as_ref().map(|flow| (flow.resumes, member.attempt)))));
+    Ok(runs.into_iter().map(|member| member.run).collect())
+}
+
 /// Whether a run only waits for its time. The list has such runs, because the leader decides ahead.
 fn is_coming(run: &RunSummary, now: UnixMs) -> bool {
     run.trigger == Trigger::Schedule && run.started_at.is_none() && run.scheduled_at > now
 }
 
 /// The only recent run whose id begins with this text.
-fn beginning_with(api: &Api, typed: &str) -> Result<Option<String>, Failure> {
+fn beginning_with(api: &Api, typed: &str, which: Which) -> Result<Option<String>, Failure> {
     let beginning = typed.to_lowercase();
-    let mut found: Vec<String> = Vec::new();
+    let mut found: Vec<Member> = Vec::new();
     let is_from_ledger = api.pages("/runs", &[], RECENT_RUNS_MAX, |page| {
-        found.extend(page.read::<Vec<RunSummary>>()?.iter().map(|run| run.id.to_string()).filter(|id| id.starts_with(&beginning)));
+        found.extend(page.read::<Vec<Member>>()?.into_iter().filter(|member| member.run.id.to_string().starts_with(&beginning)));
         Ok(())
     })?;
+    if which == Which::InFlow {
+        // The ids in a flow have the same beginning, and any of them will do.
+        found.dedup_by_key(|member| member.flow.as_ref().map_or(member.run.id, |flow| flow.id));
+    }
     match found.as_slice() {
-        [id] => Ok(Some(id.clone())),
+        [only] => Ok(Some(only.run.id.to_string())),
         [] if is_from_ledger => Err(Failure::Incomplete(format!(
             "the database is unreachable, and no recent run has an id that starts with `{typed}`. Try again later"
         ))),
         [] => Ok(None),
         several => {
-            Err(Failure::Failed(format!("{} recent runs have an id that starts with `{typed}`. Type more characters", several.len())))
+            let runs = some_of(several.iter().map(|Member { run, .. }| format!("{} ({})", run.id, run.job_name)));
+            Err(Failure::Failed(format!(
+                "{} recent runs have an id that starts with `{typed}`. Type more characters: {runs}",
+                several.len()
+            )))
         }
     }
 }

@@ -25,12 +25,29 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(250);
 /// Maximum length of a line in the stream. Those of a server are much shorter.
 const LINE_BYTES_MAX: u64 = 16 << 20;
+/// How many bytes are copied at once.
+const CHUNK_BYTES: usize = 64 * 1024;
 
-/// `run logs -f`: follows the output until the run has ended. The exit code does not depend on its result.
-pub fn logs(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Outcome {
+/// The current output of a run.
+pub fn so_far(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Outcome {
+    let mut reader = api.open(&Ask::get(format!("/runs/{id}/output{}", stream.map_or("", |stream| query(stream, '?')))))?;
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let mut printer = Printer::new(screen);
+    loop {
+        let bytes = reader
+            .read(&mut chunk)
+            .map_err(|error| Failure::Unreachable(format!("the connection was lost while reading the output: {error}")))?;
+        if bytes == 0 {
+            return Ok(0);
+        }
+        printer.out(&chunk[..bytes])?;
+    }
+}
+
+/// Follows the output until the run has ended. Returns the run in the last event.
+pub fn output(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) -> Result<Option<String>, Failure> {
     let _watch = waiting::watch(api, id);
-    Follower::new(api, screen, id, stream).follow()?;
-    Ok(0)
+    Follower::new(api, screen, id, stream).follow()
 }
 
 /// `job run --wait`: shows the output of the command. The exit code depends on its result.
@@ -48,9 +65,14 @@ pub fn to_the_end(api: &Api, screen: &Screen, id: &str) -> Outcome {
         None => poll(api, id)?,
     };
     drop(watch);
-    let run: RunSummary = parse(&end)?;
+    conclude(api, screen, &end)
+}
+
+/// Prints the result of a run that has ended, and returns its exit code.
+pub fn conclude(api: &Api, screen: &Screen, end: &str) -> Outcome {
+    let run: RunSummary = parse(end)?;
     if screen.is_json() {
-        screen.json(&end)?;
+        screen.json(end)?;
     } else {
         let span = took(&run).map(|ms| format!(" after {}", times::span(ms))).unwrap_or_default();
         note(format_args!("run {}: {}{span}", run.id, ending(&run)));
@@ -72,7 +94,7 @@ fn retry_of(api: &Api, run: &RunSummary) -> Option<RunId> {
 }
 
 /// The query parameter for one stream.
-pub fn query(stream: StreamName, separator: char) -> &'static str {
+fn query(stream: StreamName, separator: char) -> &'static str {
     match (stream, separator) {
         (StreamName::Stdout, '?') => "?stream=stdout",
         (StreamName::Stderr, '?') => "?stream=stderr",

@@ -16,12 +16,15 @@ use crate::views::runs::SEARCHED_TO_HEADER;
 use crate::views::summaries::RunSummary;
 
 use super::describe::{cpu, memory, reasons, took};
+use super::member::Member;
 use super::selection::{Selection, job_id};
 
 /// How many runs are searched if the client must filter them.
 const LOOKED_AT_MAX: u64 = 1_000_000;
 /// How many bytes at the end of an output are searched for its last line.
 const TAIL_BYTES: u64 = 2_048;
+/// The position of the column that only lists with a fan-out have.
+const PART_COLUMN: usize = 2;
 /// States of runs that need an explanation.
 const BAD: &[RunState] = &[RunState::Failed, RunState::TimedOut, RunState::Lost, RunState::Cancelled];
 
@@ -89,10 +92,11 @@ fn read<T: DeserializeOwned>(api: &Api, path: &str, selection: &Selection, count
     Ok((runs, is_from_ledger))
 }
 
-fn show(api: &Api, screen: &Screen, runs: &[RunSummary]) -> Result<(), Failure> {
+fn show(api: &Api, screen: &Screen, runs: &[Member]) -> Result<(), Failure> {
     let lines = if screen.format == Format::Wide { last_lines(api, runs) } else { HashMap::new() };
-    let row = |run: &RunSummary| {
-        vec![
+    let has_parts = runs.iter().any(|member| member.is_part() || member.has_parts());
+    let row = |member @ Member { run, .. }: &Member| {
+        let mut row = vec![
             run.id.to_string(),
             run.job_name.clone(),
             run.state.to_string(),
@@ -105,18 +109,26 @@ fn show(api: &Api, screen: &Screen, runs: &[RunSummary]) -> Result<(), Failure> 
             pairs(&run.parameters),
             reasons(run),
             or_empty(lines.get(&run.id)),
-        ]
+        ];
+        if has_parts {
+            row.insert(PART_COLUMN, member.part());
+        }
+        row
     };
     // Without their parameters, manual runs of a job look the same.
-    let parameters = if runs.iter().any(|run| !run.parameters.is_empty()) { "PARAMETERS" } else { "+PARAMETERS" };
-    let heading =
-        ["ID", "JOB", "STATE", "SCHEDULED", "#TOOK", "+#CPU", "+#MEMORY", "TRIGGER", "WORKER", parameters, "ENDING", "+LAST LINE"];
+    let parameters = if runs.iter().any(|member| !member.run.parameters.is_empty()) { "PARAMETERS" } else { "+PARAMETERS" };
+    let mut heading =
+        vec!["ID", "JOB", "STATE", "SCHEDULED", "#TOOK", "+#CPU", "+#MEMORY", "TRIGGER", "WORKER", parameters, "ENDING", "+LAST LINE"];
+    if has_parts {
+        heading.insert(PART_COLUMN, "PART");
+    }
     screen.table(&heading, runs.iter().map(row).collect())
 }
 
 /// The last line of output of each failed run, by id. Skips those that can't be read.
-fn last_lines(api: &Api, runs: &[RunSummary]) -> HashMap<RunId, String> {
-    let failed: Vec<&RunSummary> = runs.iter().filter(|run| BAD.iter().any(|bad| run.state == *bad) && run.output_bytes > 0).collect();
+fn last_lines(api: &Api, runs: &[Member]) -> HashMap<RunId, String> {
+    let failed: Vec<&RunSummary> =
+        runs.iter().map(|member| &member.run).filter(|run| BAD.iter().any(|bad| run.state == *bad) && run.output_bytes > 0).collect();
     let mut lines = HashMap::new();
     let read = |api: &Api, run: &&RunSummary| -> Result<String, Failure> {
         let from = run.output_bytes.saturating_sub(TAIL_BYTES);

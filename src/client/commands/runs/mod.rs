@@ -3,13 +3,16 @@
 //! - `command`: the subcommands. `list`, `grep`, `start` and `follow` are the larger ones.
 //! - `find`: the run that the user means. `describe`: its state in words. `terminal`: prints its output.
 //! - `selection`: the filters of `list` and `grep`. `waiting`: the progress of a run.
+//! - `flows`: the commands for whole flows. `member`: the place of a run in one.
 
 mod command;
 mod describe;
 mod find;
+pub mod flows;
 mod follow;
 mod grep;
 mod list;
+mod member;
 mod selection;
 pub mod start;
 mod terminal;

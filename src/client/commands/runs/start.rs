@@ -12,12 +12,14 @@ use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note, or_empty};
 use crate::model::input::pairs;
 use crate::model::{Reason, RunState};
+use crate::views::fields::field;
 use crate::views::open::Open;
-use crate::views::runs::RunNow;
+use crate::views::runs::{RunNow, StartRun};
 use crate::views::summaries::{JobSummary, RunSummary};
 
 use super::describe::ending;
-use super::follow;
+use super::flows::output;
+use super::member::JobFlow;
 
 /// Parses the values of `--parameter`.
 pub fn read_parameters(parameters: &[String]) -> Result<BTreeMap<String, String>, Failure> {
@@ -52,24 +54,39 @@ pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
     if let Some(name) = run.parameters.keys().find(|name| !job.spec.parameters.contains_key(*name)) {
         return Err(Failure::Failed(format!("this run had the parameter `{name}`, which the job no longer declares. Use `job run -p`")));
     }
-    start(api, screen, &run.job_id.to_string(), None, run.parameters, shows)
+    start(api, screen, &run.job_id.to_string(), None, run.parameters, false, shows)
 }
 
 /// Starts a manual run. Fails if it is skipped.
-pub fn start(api: &Api, screen: &Screen, job: &str, key: Option<String>, parameters: BTreeMap<String, String>, shows: Shows) -> Outcome {
+pub fn start(
+    api: &Api,
+    screen: &Screen,
+    job: &str,
+    key: Option<String>,
+    parameters: BTreeMap<String, String>,
+    is_flow: bool,
+    shows: Shows,
+) -> Outcome {
     let found = Found::look_up(api, job)?;
     let key = key.unwrap_or_else(|| Uuid::new_v4().to_string());
-    let body = (!parameters.is_empty()).then(|| json!(RunNow { parameters }));
+    // Older servers refuse fields that they don't know.
+    let mut body = (!parameters.is_empty()).then(|| json!(RunNow { parameters }));
+    if is_flow {
+        body.get_or_insert_default()[field!(StartRun, flow)] = true.into();
+    }
     // The key makes the request idempotent (PROTOCOL B12).
     let ask = Ask::send("POST", format!("{}/run", found.path()), body).header("idempotency-key", key).repeatable();
     let answer = api.call(&ask)?;
     let run: RunSummary = answer.read()?;
     let id = run.id.to_string();
     let waits_for = run.error.as_ref().filter(|_| run.state == RunState::Queued);
+    if !is_flow && JobFlow::continues_after(api, found.job.id) {
+        note("note: the steps after this job don't start. `job run --flow` starts them too");
+    }
     if shows == Shows::Output {
         let wait = or_empty(waits_for.map(|why| format!(": {why}")));
         note(format_args!("run {id} of {}{wait}", found.shown()));
-        return follow::to_the_end(api, screen, &id);
+        return if is_flow { output::wait_for_flow(api, screen, &id, None) } else { output::wait_for_run(api, screen, &id) };
     }
     let summary = format!("run {id} of {}: {}", found.shown(), ending(&run));
     let is_only_id = shows == (Shows::Run { is_quiet: true }) || screen.format == Format::Name;

@@ -27,7 +27,7 @@ pub fn watch(api: &Api, id: &str) -> Option<Watch> {
 }
 
 /// An error only makes the line less exact.
-fn read<T: DeserializeOwned>(api: &Api, path: &str) -> Option<T> {
+pub fn read<T: DeserializeOwned>(api: &Api, path: &str) -> Option<T> {
     api.call(&Ask::get(path).impatient()).ok()?.read().ok()
 }
 
@@ -35,6 +35,7 @@ fn describe(api: &Api, run: &RunSummary) -> Option<String> {
     let (worker, now) = (or_empty(run.worker_id.as_ref()), wall_now());
     let detail = match (&run.state, &run.error) {
         (Open::Known(RunState::Queued), _) => queued(api, run),
+        (Open::Known(RunState::Running), _) if run.worker_id.is_none() => "waiting for its parts".to_owned(),
         (Open::Known(RunState::Staged | RunState::Running), Some(trouble)) => format!("on {worker}, {trouble}"),
         (Open::Known(RunState::Staged), _) if run.scheduled_at > now => {
             format!("{worker} starts it {}", times::distance(run.scheduled_at, now))
@@ -49,7 +50,11 @@ fn describe(api: &Api, run: &RunSummary) -> Option<String> {
 
 fn queued(api: &Api, run: &RunSummary) -> String {
     let retry = || run.retry_of.map(|_| "waiting for the delay before this retry".to_owned());
-    no_worker(api, run).or_else(retry).or_else(|| earlier_run(api, run)).unwrap_or_else(|| "waiting for a worker".to_owned())
+    no_worker(api, run)
+        .or_else(|| run.error.clone())
+        .or_else(retry)
+        .or_else(|| earlier_run(api, run))
+        .unwrap_or_else(|| "waiting for a worker".to_owned())
 }
 
 fn no_worker(api: &Api, run: &RunSummary) -> Option<String> {
