@@ -136,6 +136,7 @@ fn row(n: usize, at: UnixMs, id: RunId) -> Run {
         output_missing: None,
         skipped_from: None,
         skipped_count: None,
+        flow: None,
         parameters: Default::default(),
     }
 }

@@ -62,6 +62,9 @@ impl Letter {
     /// Adds what depends on the target. A check of Healthchecks stands for all jobs that name it, and an incident of PagerDuty for one job.
     pub(crate) fn for_target(mut self, ledger: &Ledger, target: &str, kind: TargetKind) -> Letter {
         self.cluster = ledger.cluster();
+        if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
+            self.text.extend(advice_on_flow(ledger, run));
+        }
         match kind {
             TargetKind::Healthchecks => self.is_over = self.is_good && !ledger.has_trouble_for(target),
             TargetKind::Pagerduty if self.is_good && !self.runs.is_empty() => {
@@ -80,6 +83,14 @@ impl Letter {
             None => (self.title.clone(), self.text.clone()),
         }
     }
+}
+
+fn advice_on_flow(ledger: &Ledger, run: &Run) -> Option<String> {
+    if Overlaps::concerns(run) {
+        return ledger.children_of(run.job_id).next().map(|_| " A run counts as running until its whole flow has ended.".to_owned());
+    }
+    let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
+    flow.map(|_| format!(" To repeat what did not succeed, once all steps have ended: chrono-flow run resume {}", run.id))
 }
 
 pub fn letter(message: &Message, background: &Background) -> Letter {

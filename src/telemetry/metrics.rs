@@ -22,13 +22,39 @@ static RUNS: LazyLock<IntCounterVec> = LazyLock::new(|| {
     for state in RunState::ALL.into_iter().filter(|state| state.is_final()) {
         runs.with_label_values(&[state.name(), ""]);
     }
-    for reason in [Reason::Overlap, Reason::Missed, Reason::NoWorker, Reason::QueueFull] {
+    for reason in [Reason::Overlap, Reason::Missed, Reason::NoWorker, Reason::QueueFull, Reason::Upstream, Reason::Lock, Reason::Needs] {
         runs.with_label_values(&[RunState::Skipped.name(), reason.name()]);
     }
     for reason in [Reason::Drained, Reason::WorkerRestarted, Reason::WorkerLost, Reason::Quarantined] {
         runs.with_label_values(&[RunState::Lost.name(), reason.name()]);
     }
     runs
+});
+
+static PARTS: LazyLock<IntCounterVec> = LazyLock::new(|| {
+    let help = "Attempts of parts of fan-outs that have ended or were skipped, by how and why. Counted by the leader.";
+    let parts = register_int_counter_vec!("chrono_flow_parts_total", help, &["state", "reason"]).expect(UNIQUE);
+    for state in [RunState::Succeeded, RunState::Failed, RunState::TimedOut] {
+        parts.with_label_values(&[state.name(), ""]);
+    }
+    for reason in [Reason::Halted, Reason::NoWorker, Reason::Drained, Reason::Lock, Reason::Overlap] {
+        parts.with_label_values(&[RunState::Skipped.name(), reason.name()]);
+    }
+    parts
+});
+
+static FLOWS: LazyLock<IntCounterVec> = LazyLock::new(|| {
+    let help = "Flows and fan-outs that have ended, by result. Counted by the leader.";
+    let flows = register_int_counter_vec!("chrono_flow_flows_total", help, &["state"]).expect(UNIQUE);
+    for state in [RunState::Succeeded, RunState::Failed, RunState::Cancelled] {
+        flows.with_label_values(&[state.name()]);
+    }
+    flows
+});
+
+static FLOW_DURATION: LazyLock<Histogram> = LazyLock::new(|| {
+    let help = "The time from the due time of a flow to its first end. Counted by the leader.";
+    register_histogram!("chrono_flow_flow_duration_seconds", help, DURATION_S.to_vec()).expect(UNIQUE)
 });
 
 static START_DELAY: LazyLock<Histogram> = LazyLock::new(|| {
@@ -67,14 +93,26 @@ const UNIQUE: &str = "each name is valid, and registered once";
 /// Registers all metrics, so that they begin with 0.
 pub fn start() {
     LazyLock::force(&RUNS);
+    LazyLock::force(&PARTS);
+    LazyLock::force(&FLOWS);
     LazyLock::force(&REQUESTS);
     LazyLock::force(&DATABASE_WRITE);
-    [&START_DELAY, &DURATION, &LOG_WRITE, &REQUEST_TIME].into_iter().for_each(|timer| drop(LazyLock::force(timer).clone()));
+    [&START_DELAY, &DURATION, &FLOW_DURATION, &LOG_WRITE, &REQUEST_TIME].into_iter().for_each(|timer| drop(LazyLock::force(timer).clone()));
 }
 
 /// Counts skipped fires, or one run that has ended.
 pub fn run_ended(state: RunState, reason: Option<Reason>, count: u64) {
     RUNS.with_label_values(&[state.name(), reason.map_or("", Reason::name)]).inc_by(count);
+}
+
+pub(crate) fn part_ended(state: RunState, reason: Option<Reason>) {
+    PARTS.with_label_values(&[state.name(), reason.map_or("", Reason::name)]).inc();
+}
+
+/// A resumed flow has no duration.
+pub(crate) fn flow_ended(state: RunState, duration_ms: Option<i64>) {
+    FLOWS.with_label_values(&[state.name()]).inc();
+    duration_ms.into_iter().for_each(|duration_ms| FLOW_DURATION.observe(seconds(duration_ms)));
 }
 
 /// Records a finished command: its delay and its duration in milliseconds.

@@ -6,6 +6,7 @@ use crate::schedule::{self, JobFires};
 use crate::views::runs::Explanation;
 
 use super::facts::{Facts, MINUTE_MS, Present, job_of};
+use super::flow::{explain_absent_step, explain_deleted_links, parents};
 use super::pause::{explain_folder_pause, who_paused};
 use super::run::explain_run;
 
@@ -20,6 +21,7 @@ pub fn explain(facts: &Facts) -> Explanation {
         let fates = fates.join(", ");
         explanation.evidence.push(format!("A clock was ahead, and an admin has lifted the wait. So this time counts again: {fates}."));
     }
+    explain_deleted_links(&mut explanation, &facts.deleted_links);
     if let Some(Present { job, now, workers }) = &facts.present {
         explain_wait(&mut explanation, job.effective_from, *now);
         explain_missing_labels(&mut explanation, &job.spec, workers);
@@ -37,10 +39,10 @@ fn explain_history(facts: &Facts) -> Explanation {
         run: facts.run().cloned(),
         blocked_by: None,
     };
-    // A manual run uses the newest revision, even before that is in force for the schedule.
-    let manual = facts.run().filter(|run| run.trigger == Trigger::Manual);
+    // Manual runs and members of flows use the newest revision, even before that is in force for the schedule.
+    let manual = facts.run().filter(|run| run.trigger == Trigger::Manual || run.flow.is_some());
     let used = manual.and_then(|run| facts.records.iter().find(|record| record.revision == run.job_revision));
-    let Some(record) = used.or_else(|| facts.in_force(facts.at)) else {
+    let Some(record) = used.or_else(|| facts.as_step()).or_else(|| facts.in_force(facts.at)) else {
         let first = facts.records.last().map_or(facts.at, |record| record.effective_from);
         explanation.answer = match facts.records.last().filter(|record| record.revision > 1) {
             Some(_) => format!("The history of this job begins later, at {first}."),
@@ -66,7 +68,12 @@ fn explain_history(facts: &Facts) -> Explanation {
         return explanation;
     }
     explanation.evidence.push(format!("{}: {author}.", timing(&job.spec)));
-    explain_absence(facts, &mut explanation, &job);
+    if job.spec.after.is_empty() {
+        explain_absence(facts, &mut explanation, &job);
+    } else {
+        let root = facts.root.as_ref().map(|(name, root)| (name.as_str(), explain(root)));
+        explain_absent_step(facts, &mut explanation, job.id, &job.spec, root);
+    }
     explanation
 }
 
@@ -131,6 +138,7 @@ fn timing(spec: &JobSpec) -> String {
     match (&spec.schedule, spec.at) {
         (Some(text), _) => schedule::in_words(text, &spec.time_zone, schedule::seed(&spec.name)).unwrap_or_else(|_| text.to_string()),
         (None, Some(at)) => format!("Once, at {at}"),
+        (None, None) if !spec.after.is_empty() => format!("After {}", parents(spec)),
         (None, None) => "Without a schedule".to_owned(),
     }
 }

@@ -1,5 +1,6 @@
 //! The facts about a job around an instant, and which of them concern this instant.
 
+use crate::model::flows::view::Flow;
 use crate::model::jobs::folder::folders_of;
 use crate::model::{AuditRecord, Job, JobRecord, PausedBy, Reason, Run, Trigger, UnixMs, WorkerInfo};
 use crate::schedule::JobFires;
@@ -29,6 +30,16 @@ pub struct Facts {
     pub folder_changes: Vec<AuditRecord>,
     /// None if the job is deleted, or if the engine does not know the time.
     pub present: Option<Present>,
+    /// The flow of the instant, as the caller may see it.
+    pub flow: Option<Flow>,
+    /// The last flow of a root before the instant.
+    pub earlier_flow: Option<Flow>,
+    /// For a step: the name of its root and the facts about it, if the caller may see it.
+    pub root: Option<(String, Box<Facts>)>,
+    /// Whether other jobs run after this one.
+    pub has_later_steps: bool,
+    /// The deleted jobs that it names in `after` and `needs`.
+    pub deleted_links: Vec<String>,
 }
 
 /// The job and the workers as they are now.
@@ -51,6 +62,17 @@ impl Facts {
         self.records.iter().find(|record| record.effective_from < at)
     }
 
+    /// The newest revision at the instant, if it has `after`. A step does not wait for `effective_from`.
+    pub fn as_step(&self) -> Option<&JobRecord> {
+        let newest = self.records.iter().find(|record| record.updated_at <= self.at);
+        newest.filter(|record| record.read_spec().is_some_and(|spec| !spec.after.is_empty()))
+    }
+
+    /// Whether somebody has started the first attempt.
+    pub fn is_by_hand(&self) -> bool {
+        self.runs.iter().any(|run| run.trigger == Trigger::Manual && self.is_about(run))
+    }
+
     /// The run that was due at this instant. If the instant is a whole minute, any run within it.
     fn due(&self) -> Option<UnixMs> {
         let end = if self.at.0 % MINUTE_MS == 0 { self.at + (MINUTE_MS - 1) } else { self.at };
@@ -68,6 +90,7 @@ impl Facts {
         let is_within = run.skipped_from.is_some_and(|from| (from..run.scheduled_at).contains(&self.at));
         let is_due = || self.due() == Some(self.at);
         match run.trigger {
+            _ if run.is_part() => false,
             // If a scheduled run has the same instant, the question is about that one.
             Trigger::Manual => run.scheduled_at == self.at && !is_due(),
             _ => run.scheduled_at == self.at || (is_within && is_due()),

@@ -2,9 +2,11 @@
 //!
 //! - `facts`: the input. `explain`: the answer, and the cases without a run.
 //! - `run`: the cases with a run. `pause`: who paused the job or its folder, with `folder_audit` for the history of folders.
+//! - `flow`: steps and parts.
 
 mod explain;
 mod facts;
+mod flow;
 mod folder_audit;
 mod pause;
 mod run;

@@ -1,23 +1,33 @@
 //! Explains an instant for which the history has a run.
 
 use crate::model::runs::ending;
+use crate::model::text::shell::operand;
 use crate::model::{CatchUp, JobRecord, JobSpec, Reason, Run, RunState};
 use crate::views::runs::Explanation;
 
 use super::facts::Facts;
+use super::flow::{explain_member, explain_open_flow};
 use super::pause::{explain_folder_pause, is_paused, who_paused};
 
 pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
     let output = format!("To see its output: `chrono-flow run logs {}`.", run.id);
     explanation.answer = match run.state {
         RunState::Skipped => explain_skip(facts, explanation, run, spec),
+        RunState::Queued => {
+            advise_on_wait(explanation, run, spec);
+            explain_open_flow(facts, explanation).map_or_else(|| ending::sentence(run), |flow| format!("It waits for the end of {flow}."))
+        }
         _ => ending::sentence(run),
     };
-    if run.started_at.is_some() {
+    if run.started_at.is_some() && !run.has_parts() {
         explanation.advice.push(output);
     }
     if let Some(started) = run.started_at {
-        explanation.evidence.push(format!("It started at {started}, {} after it was due.", ending::span(started.since(run.scheduled_at))));
+        let (since, event) = ending::released_at(run).map_or((run.scheduled_at, "it was due"), |at| (at.min(started), "its turn came"));
+        explanation.evidence.push(format!("It started at {started}, {} after {event}.", ending::span(started.since(since))));
+    }
+    if let Some(flow) = &facts.flow {
+        explain_member(explanation, run, flow);
     }
     let mut earlier: Vec<&Run> = facts.runs.iter().filter(|other| facts.is_about(other) && other.attempt < run.attempt).collect();
     earlier.sort_by_key(|run| run.attempt);
@@ -32,12 +42,37 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
     }
 }
 
+/// Advises on the `locks` and `needs` that the cause of a wait names.
+fn advise_on_wait(explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
+    let is_named = |name: &str| run.error.as_ref().is_some_and(|cause| cause.contains(&format!("`{name}`")));
+    for lock in spec.locks.iter().filter(|lock| is_named(lock)) {
+        explanation.advice.push(format!("To see the holders and the queue: `chrono-flow lock show {}`.", operand(lock)));
+    }
+    for need in spec.needs.iter().filter(|need| is_named(&need.job)) {
+        explanation.advice.push(format!("To check the job that it needs: `chrono-flow why {}`.", operand(&need.job)));
+    }
+}
+
 fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &JobSpec) -> String {
-    let run_now = format!("To run it now: `chrono-flow job run {}`.", run.job_id);
+    let flag = if facts.has_later_steps { " --flow" } else { "" };
+    let run_now = format!("To run it now: `chrono-flow job run {}{flag}`.", run.job_id);
     match run.reason {
+        Some(reason @ (Reason::Lock | Reason::Needs | Reason::QueueFull)) if run.error.is_some() => {
+            advise_on_wait(explanation, run, spec);
+            let limit = match reason {
+                Reason::Lock => "Raise `wait_max_s` or `priority` of the job, or `max` of the lock.",
+                Reason::Needs => "Raise `wait_max_s`, or `within_s` in `needs`.",
+                _ => "Run the job less often, or raise `queue_max`.",
+            };
+            explanation.advice.extend([limit.to_owned(), run_now]);
+        }
         Some(Reason::Overlap | Reason::QueueFull) => {
+            let turn = ending::released_at(run).unwrap_or(facts.at);
             let goes_on = |other: &&Run| {
-                other.id != run.id && other.started_at.is_some_and(|at| at <= facts.at) && other.finished_at.is_none_or(|at| at >= facts.at)
+                other.id != run.id
+                    && !other.is_part()
+                    && other.started_at.is_some_and(|at| at <= turn)
+                    && other.finished_at.is_none_or(|at| at >= turn)
             };
             explanation.blocked_by = facts.runs.iter().find(goes_on).cloned();
             explanation.advice = vec![run_now, "To let it wait for the previous run: `--overlap queue_one`.".to_owned()];
@@ -45,6 +80,12 @@ fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &
                 let until = other.finished_at.map_or("is still running".to_owned(), |at| format!("ended at {at}"));
                 explanation.evidence.push(format!("The run of {} {until}: {}.", other.scheduled_at, other.id));
                 return format!("It was skipped, because the run of {} was still running.", other.scheduled_at);
+            }
+            if let Some(flow) = explain_open_flow(facts, explanation) {
+                return format!("It was skipped, because {flow} was still open.");
+            }
+            if facts.has_later_steps || !spec.locks.is_empty() || !spec.needs.is_empty() {
+                return "It was skipped, because a previous run was still waiting, or its flow was still open.".to_owned();
             }
         }
         Some(Reason::Missed) => {
@@ -77,7 +118,8 @@ fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &
             let took_it_back = |record: &&JobRecord| {
                 record.effective_from >= facts.at && run.finished_at.is_some_and(|at| record.updated_at <= at) && is_paused(record)
             };
-            match facts.records.iter().rfind(took_it_back) {
+            let was_paused = |record: &&JobRecord| run.flow.is_some() && record.revision == run.job_revision && is_paused(record);
+            match facts.records.iter().find(was_paused).or_else(|| facts.records.iter().rfind(took_it_back)) {
                 Some(record) => explanation.evidence.push(who_paused(facts, record)),
                 None => explain_folder_pause(facts, explanation),
             }

@@ -144,6 +144,7 @@ fn metrics_of_the_leader_are_valid_and_include_all_names_in_alerts_dashboard_and
     let job = api.create_manual("a \"quoted\" \\name", "sleep 0.2");
     let run = api.run_now(&job, None);
     api.wait_ended(run["id"].as_str().unwrap());
+    api.call("PUT", "/locks/db", &[], Some("{}")).expect(201);
     api.create(json!({"name": "yearly", "schedule": "@yearly", "starts_at": "2098-06-01T00:00:00Z", "command": "true"}));
     let text = eventually("the run is counted", || {
         let text = api.get("/metrics").text;

@@ -296,6 +296,7 @@ fn run() -> Run {
         output_missing: None,
         skipped_from: None,
         skipped_count: None,
+        flow: None,
         parameters: Default::default(),
     }
 }

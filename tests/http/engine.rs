@@ -165,6 +165,7 @@ pub fn run(number: u128, job: i64, state: RunState) -> Run {
         output_missing: None,
         skipped_from: None,
         skipped_count: None,
+        flow: None,
         parameters: Default::default(),
     }
 }
@@ -194,6 +195,7 @@ impl Engine for TestEngine {
             JobChange::Replace { id, expected, spec } => Change::Replace { job: id, expected, definition: define(spec) },
             JobChange::PutByName { expected, spec } => Change::PutByName { expected, definition: define(spec) },
             JobChange::Delete { id, expected } => Change::Delete { job: id, expected },
+            JobChange::ForceDelete { id, expected } => Change::ForceDelete { job: id, expected },
         };
         let request = named(&asker);
         match state.apply(Command::Write(Write { request, author: asker.author.into(), at: NOW, beyond: NOW, change, missed: None })) {

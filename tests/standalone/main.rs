@@ -39,6 +39,7 @@ mod far_side;
 mod first_steps;
 mod fleet;
 mod flow_api;
+mod flow_told;
 mod isolation;
 mod kept;
 mod like_curl;

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::engine::query::troubles::Queue;
-use crate::model::{ClusterId, JobId, NodeId, Trouble, UnixMs};
+use crate::model::{ClusterId, JobId, LockInfo, NodeId, Trouble, UnixMs};
 
 use super::error::EngineError;
 use super::requester::Requester;
@@ -132,6 +132,9 @@ pub struct Measures {
     pub unrecorded_change_bytes: Queue,
     /// Filled only on the leader. Jobs with problems come first.
     pub of_jobs: Vec<JobMeasures>,
+    pub open_flows: u64,
+    /// Filled only on the leader. Those with the longest queues come first.
+    pub locks: Vec<LockInfo>,
 }
 
 #[derive(Clone, PartialEq, Debug)]

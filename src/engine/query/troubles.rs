@@ -431,7 +431,7 @@ fn unreached(target: &str, why: &str) -> Trouble {
 // ---- texts
 
 /// Creates a trouble. Makes a sentence of its summary.
-fn trouble(code: &'static str, summary: &str) -> Trouble {
+pub(crate) fn trouble(code: &'static str, summary: &str) -> Trouble {
     let mut letters = summary.trim_end_matches('.').chars();
     let first = letters.next().map(|first| first.to_uppercase().to_string()).unwrap_or_default();
     let summary = format!("{first}{}.", letters.as_str());
@@ -449,10 +449,10 @@ impl Trouble {
     fn blocks(self, part: &'static str) -> Trouble {
         Trouble { blocks: Some(part), ..self }
     }
-    fn means(self, impact: &str) -> Trouble {
+    pub(crate) fn means(self, impact: &str) -> Trouble {
         Trouble { impact: impact.to_owned(), ..self }
     }
-    fn advise(self, action: &str) -> Trouble {
+    pub(crate) fn advise(self, action: &str) -> Trouble {
         Trouble { action: action.to_owned(), ..self }
     }
 }

@@ -65,7 +65,7 @@ async fn content(visit: &mut Visit<'_>, query: &Query) -> Result<Markup, Problem
     });
     let skips = RunFilter { states: vec![RunState::Skipped], since: Some(visit.now() - SKIPS_MS), ..past };
     let mut skipped = visit.runs(&skips, SKIPS_MAX).await?;
-    skipped.retain(|run| told.as_ref().and_then(|told| told.run).is_none_or(|explained| explained.id != run.id));
+    skipped.retain(|run| !run.is_part() && told.as_ref().and_then(|told| told.run).is_none_or(|explained| explained.id != run.id));
     // The field shows local time, unless asking again would then mean another instant.
     let local = visit.clock.field_value(instant).replace('T', " ");
     let is_exact = query::instant(&local, &visit.clock.present()) == Ok(instant);

@@ -53,7 +53,7 @@ impl Ledger {
     pub(super) fn ping_checks(&mut self, at: UnixMs, run: &Arc<Run>) {
         let Some(rule) = self.has_monitor(TargetKind::Healthchecks).then(|| self.rule_for(run.job_id)).flatten() else { return };
         for target in &rule.to {
-            if self.is_monitor(target, TargetKind::Healthchecks) {
+            if self.is_monitor(target, TargetKind::Healthchecks) && self.may_ping(run.id, target) {
                 self.collect(target, at, Event::Recovery, ALL, (run.clone(), 0));
             }
         }

@@ -128,24 +128,34 @@ impl Ledger {
     pub(super) fn tell_end(&mut self, id: RunId) {
         let Some(run) = self.unrecorded_runs.get(&id).and_then(|place| self.unrecorded.get(place)).cloned() else { return };
         // Below this level, other members would get a different ledger.
-        if self.level() < 3 || self.is_part(id) {
+        if self.level() < 3 || run.is_part() || self.is_part(id) {
             return;
         }
         let at = run.finished_at.unwrap_or(run.scheduled_at);
-        let is_skipped_by_hung_run = Overlaps::concerns(&run) && self.count_overlap(&run, at);
-        let overlaps = (run.state != RunState::Skipped).then(|| self.notifications.overlaps.remove(&run.job_id)).flatten();
-        if is_skipped_by_hung_run || JobTrouble::may_concern(&run, self.notifications.troubles.contains_key(&run.job_id)) {
-            self.tell_trouble(at, &run, overlaps.is_some_and(|overlaps| overlaps.due == run.scheduled_at && overlaps.is_hung(at)));
-        }
-        if run.state == RunState::Succeeded {
+        // A root has succeeded only when its flow has.
+        let is_early = || self.open_flow_of(id).is_some_and(|(_, step, _)| step == 0) || self.has_failed_flow(run.job_id);
+        if run.state != RunState::Succeeded {
+            self.tell_result(at, &run);
+        } else if !is_early() {
+            self.tell_result(at, &run);
             self.ping_checks(at, &run);
+        }
+        self.tell_root(at, &run);
+    }
+
+    pub(super) fn tell_result(&mut self, at: UnixMs, run: &Arc<Run>) {
+        let is_skipped_by_hung_run = Overlaps::concerns(run) && self.count_overlap(run, at);
+        let overlaps = (run.state != RunState::Skipped).then(|| self.notifications.overlaps.remove(&run.job_id)).flatten();
+        if is_skipped_by_hung_run || JobTrouble::may_concern(run, self.notifications.troubles.contains_key(&run.job_id)) {
+            self.tell_trouble(at, run, overlaps.is_some_and(|overlaps| overlaps.due == run.scheduled_at && overlaps.is_hung(at)));
         }
     }
 
     /// Counts a run that was skipped because of an open one. Returns whether that one hangs.
     fn count_overlap(&mut self, skipped: &Run, at: UnixMs) -> bool {
         let job = skipped.job_id;
-        let Some(due) = self.open_runs_of(job).next().map(|open| open.scheduled_at) else { return false };
+        let flows = self.flows_of(job).map(|(_, flow)| flow.scheduled_at);
+        let Some(due) = flows.chain(self.open_runs_of(job).map(|open| open.scheduled_at)).next() else { return false };
         // A rule with `long_running` says itself how long a run may take.
         let asks = |rule: Rule| rule.on.contains(&Event::Missed) && !rule.on.contains(&Event::LongRunning);
         if self.level() < MONITORS_LEVEL || !self.rule_for(job).is_some_and(asks) {
@@ -164,7 +174,8 @@ impl Ledger {
             return;
         };
         let failures_before = trouble.failures;
-        let events = trouble.ended_after(run, &rule, has_hung);
+        // Only this copy has the place in the flow, because a snapshot would drop it from a message.
+        let events = trouble.ended_after(&self.with_parameters(Run::clone(run)), &rule, has_hung);
         let failures = failures_before.max(trouble.failures);
         self.keep_trouble(run.job_id, trouble);
         events.into_iter().for_each(|event| self.tell_jobs(at, event, &rule, run, failures));
@@ -183,7 +194,7 @@ impl Ledger {
         self.notifications.overlaps.remove(&job);
     }
 
-    fn keep_trouble(&mut self, job: JobId, trouble: JobTrouble) {
+    pub(super) fn keep_trouble(&mut self, job: JobId, trouble: JobTrouble) {
         match trouble.is_over() {
             true => drop(self.notifications.troubles.remove(&job)),
             false => drop(self.notifications.troubles.insert(job, trouble)),
@@ -222,7 +233,7 @@ impl Ledger {
     }
 
     fn tell_open(&mut self, at: UnixMs, id: RunId, event: Event, started_at: Option<UnixMs>) {
-        let Some(mut run) = self.run(id).filter(|run| !run.state.is_final()) else { return };
+        let Some(mut run) = self.watched_run(id) else { return };
         if started_at.is_some() {
             (run.started_at, run.state) = (started_at, RunState::Running);
         }
@@ -254,7 +265,7 @@ impl Ledger {
         }
     }
 
-    fn tell_jobs(&mut self, at: UnixMs, event: Event, rule: &Rule, run: &Arc<Run>, failures: u32) {
+    pub(super) fn tell_jobs(&mut self, at: UnixMs, event: Event, rule: &Rule, run: &Arc<Run>, failures: u32) {
         for target in &rule.to {
             let alone = || About::Jobs { event, folder: None, runs: vec![(run.clone(), failures)], count: 1 };
             if self.is_monitor(target, TargetKind::Pagerduty) {

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::model::runs::ending;
 use crate::model::{Reason, Run, RunId, RunState, Trigger, UnixMs, limits};
 
 /// A run hangs if this many fires in a row were skipped because of it, and it was due this long ago. Less is an ordinary overlap.
@@ -112,10 +113,12 @@ impl Rule {
     /// The time problems of a run, open or ended: it is late, or it takes too long.
     pub fn out_of_time(&self, run: &Run, now: UnixMs) -> impl Iterator<Item = Event> + use<> {
         let end = run.finished_at.unwrap_or(now);
-        // A retry is always late. The failure before it is reported instead.
-        let is_late = run.trigger != Trigger::Retry && run.started_at.unwrap_or(end).since(run.scheduled_at) > self.late_after_ms;
+        // A retry is always late, and a resumed run also overdue. The failure before it is reported instead.
+        let is_resumed = run.trigger == Trigger::Resume || run.flow.as_ref().is_some_and(|place| place.resumes > 0);
+        let turn = ending::released_at(run).unwrap_or(run.scheduled_at);
+        let is_late = run.trigger != Trigger::Retry && !is_resumed && run.started_at.unwrap_or(end).since(turn) > self.late_after_ms;
         let is_long = run.started_at.is_some_and(|started| end.since(started) > self.long_running_after_ms);
-        let is_overdue = end.since(run.scheduled_at) > self.overdue_after_ms;
+        let is_overdue = !is_resumed && end.since(run.scheduled_at) > self.overdue_after_ms;
         let found = [(Event::Late, is_late), (Event::LongRunning, is_long), (Event::Overdue, is_overdue)];
         let on = self.on.clone();
         found.into_iter().filter(move |(event, is_so)| *is_so && on.contains(event)).map(|(event, _)| event)
@@ -129,7 +132,7 @@ pub struct JobTrouble {
     pub failures: u32,
     /// The reported events that are not over. `Recovery` stands for events that may be reported again.
     pub told: Vec<Event>,
-    /// The last failed run.
+    /// The last failed run, or the flow in which a later step has failed.
     pub run: Option<RunId>,
     /// See [`Rule`].
     pub folder: Option<Box<str>>,
@@ -142,7 +145,7 @@ impl JobTrouble {
         match run.state {
             RunState::Succeeded => is_in_trouble || run.trigger == Trigger::CatchUp,
             RunState::Failed | RunState::TimedOut | RunState::Lost => true,
-            RunState::Skipped => matches!(run.reason, Some(Reason::Missed | Reason::NoWorker)),
+            RunState::Skipped => ending::is_missed(run),
             _ => false,
         }
     }

@@ -1,6 +1,6 @@
 //! Describes in a sentence how a run ended, for explanations and notifications. Pure.
 
-use crate::model::{Reason, Run, RunState};
+use crate::model::{Reason, Run, RunState, Trigger, UnixMs};
 
 pub fn sentence(run: &Run) -> String {
     let took = match (run.started_at, run.finished_at) {
@@ -9,7 +9,14 @@ pub fn sentence(run: &Run) -> String {
     };
     let worker = run.worker_id.as_ref().map_or("a worker".to_owned(), |worker| worker.to_string());
     let cause = run.error.as_deref().map(|error| format!(": {error}")).unwrap_or_default();
+    // The run of a fan-out or a flow has no command. Rows in messages lack `flow`, so only the missing worker shows that.
+    let is_group = run.worker_id.is_none() && run.exit_code.is_none() && run.signal.is_none();
     match run.state {
+        RunState::Succeeded if is_group => format!("It succeeded{took}{cause}."),
+        RunState::Failed if is_group && run.error.is_some() && (run.started_at.is_some() || run.trigger == Trigger::Resume) => {
+            format!("It failed{took}{cause}.")
+        }
+        RunState::Running if is_group => format!("It is running: {}.", run.error.as_deref().unwrap_or("not all its parts have ended")),
         RunState::Succeeded => format!("It ran on {worker}, and succeeded{took}."),
         RunState::Failed => match (run.exit_code, run.signal) {
             (Some(code), _) if !is_of_request(run.error.as_deref()) => {
@@ -24,11 +31,24 @@ pub fn sentence(run: &Run) -> String {
         RunState::Cancelled => "Somebody cancelled it.".to_owned(),
         RunState::Running => format!("It is running on {worker}."),
         RunState::Staged => format!("{worker} will start it when it is due{cause}."),
-        RunState::Queued => "It waits for a previous run, for a retry, or for a worker.".to_owned(),
+        RunState::Queued => {
+            let awaited = run.error.as_deref().and_then(|cause| cause.strip_prefix("it waits for "));
+            format!("It waits for {}.", awaited.unwrap_or("a previous run, for a retry, or for a worker"))
+        }
         RunState::Unreachable => format!("{worker} does not respond. The command may still be running."),
         RunState::Lost => format!("It was lost with {worker}{cause}."),
         RunState::Skipped => skipped(run),
     }
+}
+
+/// When the turn of a member came. None for a run that only its own due time has started.
+pub(crate) fn released_at(run: &Run) -> Option<UnixMs> {
+    run.flow.as_ref().filter(|place| place.step > 0 || place.part.is_some() || place.resumes > 0).map(|place| place.released_at)
+}
+
+/// Whether a run was skipped although nobody wanted that.
+pub(crate) fn is_missed(run: &Run) -> bool {
+    run.state == RunState::Skipped && matches!(run.reason, Some(Reason::Missed | Reason::NoWorker | Reason::Lock | Reason::Needs))
 }
 
 /// Whether the error of a run is that of an HTTP request. Then its exit code is only for programs, and people see the error instead.
@@ -42,8 +62,17 @@ pub fn is_of_outage(run: &Run) -> bool {
 }
 
 fn skipped(run: &Run) -> String {
+    // The error of a fan-out only counts its parts.
+    let cause = run.error.as_deref().filter(|_| !run.has_parts());
+    let because = |usual: &str| format!("It was skipped, because {}.", cause.unwrap_or(usual));
     match run.reason {
-        Some(Reason::Overlap | Reason::QueueFull) => "It was skipped, because a previous run was still running.".to_owned(),
+        Some(Reason::Upstream) => because("a parent did not end as `after` demands"),
+        Some(Reason::Halted) => because("more than `failures_max` other parts had failed"),
+        Some(Reason::Lock) => because("it did not get its locks within `wait_max_s`"),
+        Some(Reason::Needs) => because("a job in `needs` did not succeed within `wait_max_s`"),
+        Some(Reason::Drained) => because("its worker was drained"),
+        Some(Reason::QueueFull) => because("a previous run was still running"),
+        Some(Reason::Overlap) => "It was skipped, because a previous run was still running.".to_owned(),
         Some(Reason::Missed) => match &run.error {
             Some(cause) => format!("It was missed: {cause}."),
             None => "It was missed, because the scheduler was down or had no leader when it was due.".to_owned(),
@@ -54,7 +83,7 @@ fn skipped(run: &Run) -> String {
         }
         Some(Reason::Paused) => "It was skipped, because the job or its folder was paused.".to_owned(),
         Some(Reason::Unknown) => "It is unknown whether it ran, because the server was restored from an earlier backup.".to_owned(),
-        Some(Reason::Deleted) => "It was skipped, because the job was deleted.".to_owned(),
+        Some(Reason::Deleted) => because("the job was deleted"),
         Some(Reason::Superseded) => "It was skipped, because a newer run took its place.".to_owned(),
         reason => format!("It was skipped: {}.", reason.map_or("unknown reason", Reason::name)),
     }

@@ -183,6 +183,7 @@ pub fn run(number: u64, job: JobId, scheduled_at: UnixMs, state: RunState) -> Ru
         output_missing: None,
         skipped_from: None,
         skipped_count: None,
+        flow: None,
         parameters: Default::default(),
     }
 }

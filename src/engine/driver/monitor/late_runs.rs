@@ -74,9 +74,11 @@ fn out_of_time(ledger: &Ledger, now: UnixMs, seen: impl Fn(Run) -> Run) -> Vec<(
     let mut found = Vec::new();
     let open = ledger.open_runs().map(|run| (run.id, run.job, run.scheduled_at));
     let waiting = ledger.waiting().map(|fire| (fire.id, fire.job, fire.scheduled_at));
-    for (id, job, _) in open.chain(waiting).filter(|(.., at)| now.since(*at) > YOUNG_MS) {
+    let flows = ledger.open_flows().map(|(id, flow)| (id, flow.job(), flow.scheduled_at));
+    for (id, job, _) in open.chain(waiting).chain(flows).filter(|(.., at)| now.since(*at) > YOUNG_MS) {
         let rule = rules.entry(job).or_insert_with(|| ledger.packed_job(job).and_then(|job| ledger.rule_of(job)));
-        let (Some(rule), Some(run)) = (rule, ledger.run(id).map(&seen)) else { continue };
+        let (Some(rule), Some(run)) = (rule, ledger.watched_run(id)) else { continue };
+        let run = Run { flow: ledger.membership(id).cloned().map(Box::new), ..if run.id == id { seen(run) } else { run } };
         let new = rule.out_of_time(&run, now).filter(|event| !ledger.was_told(job, *event));
         found.extend(new.map(|event| (id, event, run.started_at)));
         if found.len() >= TOLD_MAX {

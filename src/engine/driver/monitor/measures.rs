@@ -8,15 +8,18 @@ use crate::engine::api::{JobMeasures, Measures};
 use crate::engine::driver::state::job_health::{Tally, seconds};
 use crate::engine::driver::state::shared::EngineState;
 use crate::engine::driver::turns::CHANGES_BYTES_MAX;
+use crate::engine::gate::lock_infos;
 use crate::engine::query::search;
 use crate::engine::query::troubles::Queue;
 use crate::ledger::{Ledger, OpenRun};
-use crate::model::{JobId, UnixMs};
+use crate::model::{JobId, LockInfo, UnixMs};
 
 /// How late a scheduled run may be before its job is overdue.
 const BEHIND_MS: i64 = 30_000;
 /// How long the query for the last runs of jobs may take.
 const RECALL_WAIT: Duration = Duration::from_secs(2);
+/// Maximum number of locks with metrics.
+const LOCKS_MAX: usize = 1_000;
 
 impl EngineState {
     /// The values for `/metrics`, for at most `jobs_max` jobs. Only the leader reports jobs.
@@ -29,8 +32,12 @@ impl EngineState {
             unrecorded_runs: Queue { is: ledger.unrecorded_len(), max: self.settings.unrecorded_max },
             unrecorded_change_bytes: Queue { is: ledger.changes_bytes(), max: CHANGES_BYTES_MAX },
             of_jobs: Vec::new(),
+            open_flows: ledger.open_flows().count() as u64,
+            locks: Vec::new(),
         };
         if self.is_licensed() {
+            let now = self.clock.wall();
+            measures.locks = self.look_aside(ledger.clone(), move |ledger| busiest_locks(ledger, now)).await;
             let inner = self.clone();
             let jobs = self.look_aside(ledger.clone(), move |ledger| inner.choose(ledger, jobs_max)).await;
             self.recall(&jobs).await;
@@ -52,7 +59,10 @@ impl EngineState {
     fn late(&self, ledger: &Ledger, now: UnixMs) -> BTreeSet<JobId> {
         let is_late = |run: &&Arc<OpenRun>| {
             let late_ms = now.since(run.start_at);
+            // The gate has its own deadlines, and parts wait for the slots of their siblings.
+            let may_wait = || ledger.is_part(run.id) || ledger.is_spread(run.id) || run.assigned.is_none() && ledger.is_gated(run);
             late_ms > BEHIND_MS
+                && !may_wait()
                 && !run.is_by_hand
                 && !self.volatile.runs.has_started(run.id)
                 && ledger.job(run.job).is_some_and(|job| late_ms > i64::from(job.spec.start_deadline_s) * 1_000)
@@ -93,4 +103,11 @@ impl EngineState {
         };
         jobs.iter().zip(self.job_health.tallies(jobs)).filter_map(measure).collect()
     }
+}
+
+fn busiest_locks(ledger: &Ledger, now: UnixMs) -> Vec<LockInfo> {
+    let mut locks = lock_infos(ledger, now);
+    locks.sort_by_key(|lock| std::cmp::Reverse((lock.queue.len(), lock.holders.len())));
+    locks.truncate(LOCKS_MAX);
+    locks
 }

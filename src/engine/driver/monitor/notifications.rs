@@ -98,11 +98,23 @@ impl EngineState {
             is_in_trouble = ledger.is_in_trouble(run.job_id, folder.as_deref());
             // Messages about recovery don't need the output.
             if *count == 1 && *event != Event::Recovery {
-                output = self.last_lines(run, target.output_lines as usize).await;
+                let part = self.failed_part(ledger, run).await;
+                output = self.last_lines(part.as_ref().unwrap_or(run), target.output_lines as usize).await;
             }
         }
         let public_url = self.mailer.settings.public_url.as_deref();
         notify::letter(message, &Background { public_url, output, is_in_trouble }).for_target(ledger, &message.target, target.kind)
+    }
+
+    /// The first failed part of a fan-out, which has no output of its own.
+    async fn failed_part(&self, ledger: &Ledger, run: &Run) -> Option<Run> {
+        let flow = run.worker_id.is_none().then(|| ledger.flow_of(run.id))??;
+        let step = ledger.group(flow)?.members.iter().position(|step| step.run == Some(run.id))?;
+        let part = ledger.parts_of(flow, step as u32)?.ends().find(|end| end.state.is_failure())?.run;
+        match ledger.run(part) {
+            None => self.store.run(part).await.ok()?,
+            known => known,
+        }
     }
 
     /// The last lines of a run's output, if they can be read now.

@@ -138,6 +138,7 @@ impl EngineState {
             settings_missing: recorded::listed(&recorded::missing(ledger, now)),
         });
         found.extend(target_health::troubles(ledger, now));
+        found.extend(self.job_health.broken_ties.locked().iter().map(|trouble| Trouble { since: now, ..trouble.clone() }));
         if ledger.restored().is_some() {
             let takes_workers = !is_standalone(members) || self.authority().is_ok();
             found.extend(recorded::not_returned(ledger, &self.workers(ledger), takes_workers, now));
@@ -180,6 +181,7 @@ pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
     tokio::select! {
         () = looking => {}
         () = asking => {}
+        () = super::broken_ties::watch(&inner) => {}
         () = super::refusals::write(&inner) => {}
         () = shutdown.requested() => {}
     }

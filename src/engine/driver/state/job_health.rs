@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::engine::driver::volatile::timeline::Timeline;
 use crate::ledger::{Effect, Ledger};
-use crate::model::{JobId, Reason, Run, RunState, Trigger, UnixMs};
+use crate::model::flows::member::flow_result;
+use crate::model::runs::ending;
+use crate::model::{JobId, Membership, Reason, Run, RunState, Trigger, Trouble, UnixMs};
 use crate::os::lock::Locked;
 use crate::telemetry::metrics;
 
@@ -17,6 +19,8 @@ use super::traces::Traces;
 pub struct JobHealth {
     state: Mutex<State>,
     pub traces: Arc<Traces>,
+    /// The troubles of jobs that name deleted jobs or missing locks.
+    pub broken_ties: Mutex<Vec<Trouble>>,
 }
 
 #[derive(Default)]
@@ -47,7 +51,7 @@ pub fn seconds(at: UnixMs) -> u32 {
 impl Tally {
     fn note(&mut self, run: &Run) {
         match run.state {
-            RunState::Skipped if matches!(run.reason, Some(Reason::Missed | Reason::NoWorker)) => self.missed_s = seconds(run.scheduled_at),
+            RunState::Skipped if ending::is_missed(run) => self.missed_s = seconds(run.scheduled_at),
             RunState::Skipped | RunState::Cancelled => {}
             RunState::Succeeded => {
                 self.failures = 0;
@@ -75,7 +79,7 @@ impl State {
 
 impl JobHealth {
     pub fn new(traces: Traces) -> JobHealth {
-        JobHealth { state: Mutex::default(), traces: Arc::new(traces) }
+        JobHealth { traces: Arc::new(traces), ..JobHealth::default() }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -107,14 +111,24 @@ impl JobHealth {
         let is_new = |run: &&Arc<Run>| run.state == RunState::Skipped || touched.contains(&run.id);
         // A run that is retried has not failed yet.
         let is_repeated = |run: &Run| ledger.open_runs_of(run.job_id).any(|open| open.retry_of == Some(run.id));
+        let mut last_steps = HashMap::new();
         for run in ledger.unrecorded_after(seen).filter(is_new) {
-            if ledger.has_job(run.job_id) && (run.state == RunState::Succeeded || !is_repeated(run)) {
+            let place = ledger.membership(run.id);
+            let member = place.map(|place| Run { flow: Some(Box::new(place.clone())), ..Run::clone(run) });
+            let run = member.as_ref().unwrap_or(run);
+            if !run.is_part() && ledger.has_job(run.job_id) && (run.state == RunState::Succeeded || !is_repeated(run)) {
                 state.note(run);
             }
             if is_leader {
                 count(before, run);
                 self.traces.add(run, timeline);
+                last_steps.extend(place.filter(|_| !run.is_part()).zip(run.finished_at).map(|(place, at)| (place.id, (place, at))));
             }
+        }
+        for (place, at) in last_steps.into_values() {
+            let Some(flow) = ended_flow(before, ledger, place, at) else { continue };
+            metrics::flow_ended(flow.state, (place.resumes == 0).then(|| at.since(flow.scheduled_at)));
+            self.traces.add(&flow, timeline);
         }
     }
 
@@ -138,7 +152,7 @@ impl JobHealth {
     /// Notes the last runs of these jobs, unless they have run in the meantime.
     pub fn recall(&self, jobs: Vec<JobId>, runs: &[Run]) {
         let mut state = self.lock();
-        for run in runs.iter().filter(|run| !state.jobs.contains_key(&run.job_id)).collect::<Vec<_>>() {
+        for run in runs.iter().filter(|run| !run.is_part() && !state.jobs.contains_key(&run.job_id)).collect::<Vec<_>>() {
             state.note(run);
         }
         for job in jobs {
@@ -147,11 +161,31 @@ impl JobHealth {
     }
 }
 
+/// A row for the flow of a step that ended at `at`, if the flow has ended between these two states.
+fn ended_flow(before: &Ledger, ledger: &Ledger, place: &Membership, at: UnixMs) -> Option<Run> {
+    let (old, kept) = (before.group(place.id), ledger.group(place.id));
+    let had_ended = old.is_some_and(|old| old.ended_at.is_some() && old.resumes >= place.resumes);
+    let flow = kept.or(old).filter(|_| !had_ended && kept.is_none_or(|kept| kept.ended_at.is_some()))?;
+    // The ledger forgets a flow when it succeeds.
+    let state = flow_result(kept.iter().flat_map(|kept| kept.ends()).map(|end| (end.state, end.reason)));
+    Some(Run {
+        job_name: flow.members.first()?.name.to_string(),
+        flow: Some(Box::new(place.clone())),
+        finished_at: Some(at),
+        ..Run::blank(place.id, flow.job(), Trigger::Schedule, flow.scheduled_at, state)
+    })
+}
+
 fn count(before: &Ledger, run: &Run) {
-    metrics::run_ended(run.state, run.reason, run.skipped_count.unwrap_or(1));
+    match run.is_part() {
+        true => metrics::part_ended(run.state, run.reason),
+        false => metrics::run_ended(run.state, run.reason, run.skipped_count.unwrap_or(1)),
+    }
     warn(run);
-    if let (Some(started_at), Some(finished_at)) = (run.started_at, run.finished_at) {
-        // Jitter and the delays of retries are intended. A run that is caught up is late by definition.
+    if let (Some(started_at), Some(finished_at)) = (run.started_at, run.finished_at)
+        && !run.has_parts()
+    {
+        // Jitter, waits at the gate and the delays of retries are intended. A run that is caught up is late by definition.
         let start_at = before.open_run(run.id).map_or(run.scheduled_at, |open| open.start_at);
         let delay_ms = (run.trigger == Trigger::Schedule).then(|| started_at.since(start_at));
         metrics::command_ended(delay_ms, finished_at.since(started_at));
@@ -160,7 +194,7 @@ fn count(before: &Ledger, run: &Run) {
 
 /// Logs runs that did not start or were lost. Workers log those that fail.
 fn warn(run: &Run) {
-    let is_missed = run.state == RunState::Skipped && matches!(run.reason, Some(Reason::Missed | Reason::NoWorker | Reason::QueueFull));
+    let is_missed = !run.is_part() && (ending::is_missed(run) || run.reason == Some(Reason::QueueFull));
     let is_lost = run.state == RunState::Lost && !matches!(run.reason, Some(Reason::WorkerRestarted | Reason::Drained));
     if is_missed || is_lost {
         let reason = run.reason.map_or("", Reason::name);

@@ -10,7 +10,7 @@ use crate::http::context::Context;
 use crate::http::message::problem::Problem;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
-use crate::model::{UnixMs, WorkerInfo, WorkerState};
+use crate::model::{LockInfo, UnixMs, WorkerInfo, WorkerState};
 use crate::telemetry::metrics;
 
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -28,6 +28,7 @@ pub async fn read(context: Arc<Context>, _: Request) -> Answer {
         .and_then(|()| gauges.cluster(&context.engine.cluster(), &measures))
         .and_then(|()| gauges.workers(&context.engine.workers()))
         .and_then(|()| if sees_all { gauges.queues(&measures) } else { Ok(()) })
+        .and_then(|()| gauges.locks(&measures.locks))
         .and_then(|()| gauges.jobs(&measures));
     told.map_err(Problem::internal)?;
     let mut text = Vec::new();
@@ -112,6 +113,7 @@ impl Gauges {
     fn queues(&self, measures: &Measures) -> Registered {
         let (runs, changes) = (measures.unrecorded_runs, measures.unrecorded_change_bytes);
         self.one("chrono_flow_open_runs", "Runs that have not ended, including runs that wait.", measures.open_runs as f64)?;
+        self.one("chrono_flow_open_flows", "Flows and fan-outs that have not ended.", measures.open_flows as f64)?;
         self.one("chrono_flow_unrecorded_runs", "Ended runs that wait for the database.", runs.is as f64)?;
         self.one(
             "chrono_flow_unrecorded_runs_limit",
@@ -121,6 +123,15 @@ impl Gauges {
         self.one("chrono_flow_unrecorded_changes_bytes", "The size of changes that wait for the database.", changes.is as f64)?;
         let help = "When changes of this size wait for the database, jobs can only be paused or deleted.";
         self.one("chrono_flow_unrecorded_changes_limit_bytes", help, changes.max as f64)
+    }
+
+    fn locks(&self, locks: &[LockInfo]) -> Registered {
+        let by_lock = |name: &str, help: &str, value: fn(&LockInfo) -> usize| {
+            self.by(name, help, "lock", locks.iter().map(|lock| (lock.name.as_str(), value(lock) as f64)))
+        };
+        by_lock("chrono_flow_lock_limit", "The max of the lock, for the cluster or for each worker.", |lock| lock.max as usize)?;
+        by_lock("chrono_flow_lock_holders", "Runs that hold the lock.", |lock| lock.holders.len())?;
+        by_lock("chrono_flow_lock_waiting", "Runs that wait for the lock.", |lock| lock.queue.len())
     }
 
     fn jobs(&self, measures: &Measures) -> Registered {

@@ -11,7 +11,7 @@ use crate::http::message::query::not_allowed;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::runs::ending;
-use crate::model::{AuditRecord, JobId, JobRecord, Run, RunState, UnixMs};
+use crate::model::{AuditRecord, JobId, JobRecord, Reason, Run, RunState, UnixMs};
 use crate::store::{RunFilter, StoreError};
 use crate::views::runs::Explanation;
 use crate::why::{self, Facts, MINUTE_MS, Present};
@@ -34,8 +34,64 @@ pub async fn explain(context: Arc<Context>, request: Request) -> Answer {
     Ok(response)
 }
 
-/// Reads only the facts that matter for this instant. None if the job has never existed.
+/// None if the job has never existed.
 pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Explanation>, Problem> {
+    let Some(mut facts) = read(context, id, at).await? else { return Ok(None) };
+    let is_step = facts.as_step().is_some() || facts.present.as_ref().is_some_and(|present| !present.job.spec.after.is_empty());
+    if is_step && facts.run().is_none() {
+        // A step has the instant of its root, which may lie anywhere in the minute.
+        let root = read_root(context, id, at).await?;
+        let due = first_in_minute(context, id, at).await?.or(root.as_ref().map(|(_, root)| root.at));
+        facts = read(context, id, due.unwrap_or(at)).await?.unwrap_or(facts);
+        if facts.run().is_none() {
+            facts.flow = root.as_ref().and_then(|(_, root)| root.flow.clone());
+            facts.root = root;
+        }
+    }
+    Ok(Some(why::explain(&facts)))
+}
+
+/// The name of the root of a step, and the facts about it. None if it is deleted, or the caller may not see it.
+async fn read_root(context: &Context, step: JobId, at: UnixMs) -> Result<Option<(String, Box<Facts>)>, Problem> {
+    let root = context.engine.job_flow(step).steps.into_iter().find(|step| step.after.is_empty() && step.deleted_parents.is_empty());
+    let Some((id, name)) = root.and_then(|root| root.job_id.zip(root.job_name)).filter(|(id, _)| *id != step) else { return Ok(None) };
+    let at = first_in_minute(context, id, at).await?.unwrap_or(at);
+    Ok(read(context, id, at).await?.map(|facts| (name, Box::new(facts))))
+}
+
+/// If `at` is a whole minute: the first instant in it for which the job has a run.
+async fn first_in_minute(context: &Context, job: JobId, at: UnixMs) -> Result<Option<UnixMs>, Problem> {
+    if at.0 % MINUTE_MS != 0 {
+        return Ok(None);
+    }
+    let minute = RunFilter { job: Some(job), since: Some(at), until: Some(at + MINUTE_MS), states: Vec::new() };
+    Ok(history::page(&context.store, &context.engine, &minute, None, RUNS_MAX).await?.runs.last().map(|run| run.scheduled_at))
+}
+
+/// Adds the facts about flows. While the database is down, a flow may be missing.
+async fn read_flows(context: &Context, id: JobId, facts: &mut Facts) {
+    let steps = context.engine.job_flow(id).steps;
+    let is_own = |number: u32| steps.get(number as usize).is_some_and(|step| step.job_id == Some(id));
+    facts.has_later_steps = steps.iter().flat_map(|step| &step.after).any(|edge| is_own(edge.step));
+    facts.deleted_links = context.engine.deleted_links(id);
+    let member = facts.run().or_else(|| facts.runs.iter().find(|run| run.scheduled_at == facts.at && run.is_part()));
+    if let Some(member) = member.filter(|run| run.flow.is_some()).map(|run| run.id) {
+        facts.flow = context.engine.flow(member).await.ok().flatten();
+        // Its parts can push the run of a fan-out off the page.
+        let runs = facts.flow.iter().flat_map(|flow| &flow.steps).filter_map(|step| step.run.as_ref());
+        let missing = runs.filter(|run| run.job_id == id).find(|run| facts.runs.iter().all(|known| known.id != run.id)).cloned();
+        facts.runs.extend(missing);
+        return;
+    }
+    let is_blocked = |run: &Run| run.state == RunState::Queued || matches!(run.reason, Some(Reason::Overlap | Reason::QueueFull));
+    let earlier = facts.runs.iter().find(|run| run.flow.as_ref().is_some_and(|place| place.step == 0 && place.steps > 1));
+    if let Some(earlier) = earlier.filter(|_| facts.run().is_some_and(|run| is_blocked(run) && run.error.is_none())).map(|run| run.id) {
+        facts.earlier_flow = context.engine.flow(earlier).await.ok().flatten();
+    }
+}
+
+/// Reads only the facts that matter for this instant.
+async fn read(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Facts>, Problem> {
     let records = lookup::revisions(context, id, REVISIONS_MAX).await?;
     let Some(newest) = records.first() else { return Ok(None) };
     let paused_by = newest.read_spec().and_then(|spec| context.engine.paused_by(&spec.name));
@@ -55,6 +111,7 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     if let Some(horizon) = history::horizon(&context.engine, facts.now).filter(|_| fires_again && is_forgiven) {
         facts.drop_forgiven(horizon);
     }
+    read_flows(context, id, &mut facts).await;
     if facts.run().is_some_and(ending::is_of_outage) {
         let states = vec![RunState::Succeeded, RunState::Failed, RunState::TimedOut];
         let before = RunFilter { job: None, since: Some(at - LONG_RUN_MS), until: Some(facts.at), states };
@@ -68,7 +125,7 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
     if let (Some(job), Ok(now)) = (context.engine.job(id), context.engine.now()) {
         facts.present = Some(Present { job, now, workers: context.engine.workers() });
     }
-    Ok(Some(why::explain(&facts)))
+    Ok(Some(facts))
 }
 
 /// Returns no records while the database is down, because the newest ones alone could name the wrong author.

@@ -8,8 +8,16 @@ use crate::store::{JobFilter, StoreError};
 use super::checks::{EngineGuard, Outcome};
 
 /// The troubles that name or count the jobs or settings of any folder.
-const TROUBLES_OF_JOBS: [&str; 6] =
-    ["settings_unreadable", "settings_missing", "target_unreached", "jobs_unreadable", "runs_unexplained", "time_zones_outdated"];
+const TROUBLES_OF_JOBS: [&str; 8] = [
+    "parent_deleted",
+    "lock_missing",
+    "settings_unreadable",
+    "settings_missing",
+    "target_unreached",
+    "jobs_unreadable",
+    "runs_unexplained",
+    "time_zones_outdated",
+];
 
 /// Whether this controller can do its work. Everybody may ask, because probes have no token.
 pub struct Readiness {

@@ -7,6 +7,7 @@
 //! - Groups: `begin` opens them, `members` follows their runs, `release` opens the next ones, and `result` ends them. `resume` keeps and
 //!   reopens flows. `values` hands text from step to step.
 //! - `overlap` and `admit` check whether a run may get a worker.
+//! - `roots` notifies the targets of a root about its flow.
 
 mod admit;
 mod begin;
@@ -17,6 +18,7 @@ mod overlap;
 mod release;
 mod result;
 mod resume;
+mod roots;
 mod values;
 
 use crate::ledger::command::{FlowCommand, Reply};

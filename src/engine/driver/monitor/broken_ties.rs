@@ -1,0 +1,60 @@
+//! Finds the jobs that name a deleted job, or a lock that does not exist.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::engine::driver::state::shared::EngineState;
+use crate::engine::query::troubles::trouble;
+use crate::ledger::{LOCK, Ledger};
+use crate::model::Trouble;
+use crate::os::lock::Locked;
+
+/// The pause between two looks. If a look takes long, the pause is this many times longer, up to a limit.
+const LOOK: Duration = Duration::from_secs(1);
+const REST: u32 = 200;
+const REST_MAX: Duration = Duration::from_secs(30);
+/// A trouble names this many jobs.
+const NAMED_MAX: usize = 10;
+
+pub async fn watch(inner: &Arc<EngineState>) {
+    loop {
+        let (began, ledger) = (Instant::now(), inner.shared.ledger());
+        // During an import, a parent may still come.
+        let has_ties = ledger.has_begun() && ledger.tied_jobs().next().is_some();
+        let found = if has_ties {
+            inner.look_aside(ledger, troubles).await
+        } else {
+            drop(ledger);
+            Vec::new()
+        };
+        *inner.job_health.broken_ties.locked() = found;
+        tokio::time::sleep((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
+    }
+}
+
+fn troubles(ledger: &Ledger) -> Vec<Trouble> {
+    let (mut links, mut locks) = (Vec::new(), Vec::new());
+    for (job, ties) in ledger.tied_jobs() {
+        let naming = |name: &str| Some(format!("`{}` names `{name}`", ledger.packed_job(job)?.head().name));
+        links.extend(ledger.deleted_links(job).iter().filter_map(|name| naming(name)));
+        locks.extend(ties.locks.iter().filter(|name| ledger.setting(LOCK, name).is_none()).filter_map(|name| naming(name)));
+    }
+    let links = listed(&links).map(|jobs| {
+        trouble("parent_deleted", &format!("some jobs depend on deleted jobs: {jobs}"))
+            .means("Their flows or schedules no longer start them.")
+            .advise("Remove the name from `after` or `needs`. Or create the deleted job again, and then save the other job again.")
+    });
+    let locks = listed(&locks).map(|jobs| {
+        trouble("lock_missing", &format!("some jobs name locks that don't exist: {jobs}"))
+            .means("Such a lock admits one run at a time in the whole cluster.")
+            .advise("Remove the name from `locks`, or declare the lock: chrono-flow lock set NAME")
+    });
+    links.into_iter().chain(locks).collect()
+}
+
+fn listed(names: &[String]) -> Option<String> {
+    let more = if names.len() > NAMED_MAX { format!(" and {} more", names.len() - NAMED_MAX) } else { String::new() };
+    Some(names.chunks(NAMED_MAX).next()?.join(", ") + &more)
+}
