@@ -3,6 +3,7 @@
 use chrono_flow::agent::runs::{Ended, Launch};
 use chrono_flow::model::JobId;
 
+use crate::flows::Counts;
 use crate::history::plain;
 use crate::sim::Sim;
 use crate::users::DELETED;
@@ -36,6 +37,7 @@ pub struct Outcome {
     /// The longest pause of that job, which fires every second.
     pub silence_ms: u64,
     pub aftermath: Aftermath,
+    pub counts: Counts,
 }
 
 impl Sim {

@@ -27,9 +27,10 @@ struct Term {
     to: Option<UnixMs>,
 }
 
-/// A row without its output, which may follow later.
+/// A row without its output, which may follow later, and without the fields that the ledger keeps apart.
 pub fn plain(run: &Run) -> Run {
-    Run { output_truncated: false, output_missing: None, decided_at: None, staged_at: None, ..run.clone() }
+    let run = Run { flow: None, parameters: BTreeMap::new(), ..run.clone() };
+    Run { output_truncated: false, output_missing: None, decided_at: None, staged_at: None, ..run }
 }
 
 fn job(id: JobId, revision: u64, created_at: UnixMs, from: UnixMs, definition: &Definition) -> Job {
@@ -102,7 +103,7 @@ impl History {
     /// The fires of all jobs with their revisions, calculated from the revisions alone.
     fn expected(&self) -> BTreeSet<(JobId, UnixMs)> {
         let mut expected = BTreeSet::new();
-        for term in self.revisions.values().flatten().filter(|term| term.job.spec.is_enabled) {
+        for term in self.revisions.values().flatten().filter(|term| term.job.spec.is_enabled && term.job.spec.after.is_empty()) {
             let fires = JobFires::of(&term.job).expect("a schedule that parses");
             let to = term.to.expect("every job was deleted in the end");
             expected.extend(fires.between(term.from, to).map(|at| (term.job.id, at)));
@@ -131,7 +132,7 @@ impl History {
     pub fn check_fates(&self, earlier: &BTreeSet<RunId>) -> usize {
         let expected = self.expected();
         let mut fates: BTreeMap<(JobId, UnixMs), u32> = BTreeMap::new();
-        let is_its = |run: &&Run| run.attempt == 1 && run.trigger != Trigger::Manual && !earlier.contains(&run.id);
+        let is_its = |run: &&Run| matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp) && !earlier.contains(&run.id);
         let scheduled = self.rows.values().map(|(_, run)| run).filter(is_its);
         for run in scheduled {
             if let Some(until) = self.forgiven.get(&run.id) {

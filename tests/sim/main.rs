@@ -17,6 +17,7 @@ mod checks;
 mod clocks;
 mod controller;
 mod faults;
+mod flows;
 mod guardian;
 mod history;
 mod links;

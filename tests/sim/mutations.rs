@@ -129,5 +129,21 @@ caught! {
     h4_no_floor NoFloor by OneFate | FireStartsOnce within 4 with SetsAllClocks;
     h5_forgives_with_old_ids ForgivesWithOldIds by RunStartsOnce | EndIsFinal within (3 to 10) with ForgivesClocks;
     h5_forgives_only_timers ForgivesOnlyTimers by ForgivingTakesBack within 12 with ForgivesClocks;
+    i1_releases_at_first_parent ReleasesAtFirstParent by StepAfterParents within 12 in flows;
+    i1_releases_before_retry ReleasesBeforeRetry by StepAfterParents | FlowGoesOn | WindowHolds | FanOutHasOneResult within 12 in flows;
+    i1_snapshot_without_groups SnapshotWithoutGroups by SameLedger within 12 in flows;
+    i2_runs_paused_step RunsPausedStep by PausedStepSkipped within 12 in flows;
+    i2_graph_not_checked GraphNotChecked by GraphIsValid within 12 in flows;
+    i3_no_window NoWindow by WindowHolds within 12 in flows;
+    i3_never_halts NeverHalts by FanOutHalts within 12 in flows;
+    i3_part_moves PartMoves by PartOnItsWorker within 12 in flows;
+    i4_overlap_only_of_root OverlapOnlyOfRoot by OneOpenFlow within 12 in flows;
+    i4_members_overlap MembersOverlap by MembersApart within 12 in flows;
+    i5_passes_all_values PassesAllValues by RightValues within 12 in flows;
+    i6_silence_frees_lock SilenceFreesLock by LockHasRoom within 12 in flows;
+    i6_takes_first_lock_only TakesFirstLockOnly by LockHasRoom | NobodyPassedOver within 12 in flows;
+    i7_no_reservation NoReservation by NobodyPassedOver within 12 in flows;
+    i8_needs_any_age NeedsAnyAge by NeedsAreMet within 12 in flows;
+    i9_resumes_everything ResumesEverything by ResumeKeepsSuccesses within 12 in flows;
     snapshot_without_waiting SnapshotWithoutWaiting by SameLedger within 6;
 }

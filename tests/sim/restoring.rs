@@ -21,7 +21,7 @@ pub fn live(seed: u64) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
     runtime.block_on(async {
         let kinds = [BadWeather, CrashesController, IsolatesController, PausesController, RestoresStore, StopsStore].into();
-        let mut sim = Sim::new(seed, &Storm { ms: 0, kinds, focus: None });
+        let mut sim = Sim::new(seed, &Storm { ms: 0, kinds, ..Storm::with(None) });
         sim.store.lock().unwrap().secret = Some(Arc::new(ClusterSecret::from_text("the secret of the cluster", "a test").unwrap()));
         let mut rows = sim.change_tokens().await;
         sim.calm_for(15_000).await;

@@ -13,6 +13,8 @@ use crate::violation::Check;
 
 /// How long faults occur.
 const STORM_MS: u64 = 90_000;
+/// It has no factor in common with the other choices by seed.
+const FLOWS_EVERY: u64 = 7;
 /// Shorter times to try.
 const SHORTER_MS: [u64; 6] = [10_000, 20_000, 30_000, 40_000, 55_000, 70_000];
 /// How long to simplify. Nextest stops a test after 180 s.
@@ -27,14 +29,16 @@ pub struct Storm {
     pub kinds: BTreeSet<Trouble>,
     /// A kind that occurs more often than the others.
     pub focus: Option<Trouble>,
+    /// The seeds that are multiples of this have flows and locks. 0: none.
+    pub flows_every: u64,
 }
 
 impl Storm {
     pub fn with(focus: Option<Trouble>) -> Storm {
-        Storm { ms: STORM_MS, kinds: kinds(), focus }
+        Storm { ms: STORM_MS, kinds: kinds(), focus, flows_every: 0 }
     }
 
-    /// Reads CHRONO_FLOW_TROUBLES, CHRONO_FLOW_STORM_MS and CHRONO_FLOW_FOCUS.
+    /// Reads CHRONO_FLOW_TROUBLES, CHRONO_FLOW_STORM_MS, CHRONO_FLOW_FOCUS and CHRONO_FLOW_SIM_FLOWS.
     pub fn of_environment() -> Storm {
         let var = |name: &str| std::env::var(name).ok();
         let mut storm = Storm::with(var("CHRONO_FLOW_FOCUS").map(|name| named(&name)));
@@ -44,6 +48,8 @@ impl Storm {
         if let Some(ms) = var("CHRONO_FLOW_STORM_MS") {
             storm.ms = ms.parse().expect("CHRONO_FLOW_STORM_MS must be a number");
         }
+        storm.flows_every =
+            var("CHRONO_FLOW_SIM_FLOWS").map_or(FLOWS_EVERY, |it| it.parse().expect("CHRONO_FLOW_SIM_FLOWS must be a number"));
         storm
     }
 
@@ -53,8 +59,9 @@ impl Storm {
         let focus = self.focus.map_or(String::new(), |focus| format!("CHRONO_FLOW_FOCUS={focus:?} "));
         let jobs = std::env::var("CHRONO_FLOW_SIM_JOBS").map_or(String::new(), |jobs| format!("CHRONO_FLOW_SIM_JOBS={jobs} "));
         format!(
-            "{jobs}CHRONO_FLOW_SEED={seed} CHRONO_FLOW_STORM_MS={} CHRONO_FLOW_TROUBLES={} {focus}\
+            "{jobs}CHRONO_FLOW_SIM_FLOWS={} CHRONO_FLOW_SEED={seed} CHRONO_FLOW_STORM_MS={} CHRONO_FLOW_TROUBLES={} {focus}\
              cargo nextest run --test sim suite::whatever --no-capture",
+            self.flows_every,
             self.ms,
             kinds.join(",")
         )
@@ -123,7 +130,7 @@ fn unnecessary_faults_are_removed_from_a_failing_history() {
     let needed = [Trouble::Delays, Trouble::DrainsWorker];
     let fails = |storm: &Storm| storm.ms >= 25_000 && needed.iter().all(|kind| storm.kinds.contains(kind));
     let found = smallest(Storm::with(None), fails);
-    assert_eq!(found, Storm { ms: 30_000, kinds: needed.into(), focus: None });
+    assert_eq!(found, Storm { ms: 30_000, kinds: needed.into(), ..Storm::with(None) });
     assert!(found.command(7).contains("CHRONO_FLOW_SEED=7 CHRONO_FLOW_STORM_MS=30000 CHRONO_FLOW_TROUBLES=Delays,DrainsWorker cargo"));
     assert_eq!(named("DrainsWorker"), Trouble::DrainsWorker);
 }

@@ -108,7 +108,7 @@ impl Sim {
             controllers,
             workers,
             store,
-            witness: Witness::new((focus == Some(Trouble::StopsStore)).then_some(FEW_UNRECORDED)),
+            witness: Witness::new((focus == Some(Trouble::StopsStore)).then_some(FEW_UNRECORDED), seed.is_multiple_of(storm.flows_every)),
             users,
             troubles_at_ms: 3_000,
             mends: BTreeMap::new(),
@@ -342,6 +342,7 @@ impl Sim {
                 let alive = self.alive();
                 self.witness.started(self.now_ms, &started, &alive);
                 self.check_is_on(&started.launch);
+                self.check_locks(index, &started.launch);
             }
             Event::NotStarted(run, epoch) => {
                 self.trace("not started", run.0.as_u64_pair().1, epoch);
@@ -352,17 +353,8 @@ impl Sim {
         }
     }
 
-    /// Running runs, and whether they may overlap with their next attempt, because their whole machine was paused once, or because their
-    /// guardian is gone.
     fn alive(&self) -> Vec<(RunId, JobId, bool)> {
-        let processes = |worker: &Worker| {
-            let is_excused = worker.was_machine_paused || worker.guardian.is_dead;
-            let kept = worker.retired.iter().flat_map(|retired| retired.guardian.processes.values());
-            let held = worker.guardian.processes.values().chain(kept).map(|process| (process, is_excused));
-            let left = worker.leftovers.values().map(|process| (process, true));
-            held.chain(left).map(|(process, is_excused)| (process.launch.run, process.launch.origin.job, is_excused)).collect::<Vec<_>>()
-        };
-        self.workers.iter().flat_map(processes).collect()
+        self.workers.iter().flat_map(Worker::commands).map(|(launch, is_excused)| (launch.run, launch.origin.job, is_excused)).collect()
     }
 }
 

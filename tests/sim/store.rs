@@ -165,7 +165,9 @@ impl Kept {
     fn record_runs(&mut self, step: Step, batch: RecordBatch) -> Result<Recorded> {
         self.check(step.ledger)?;
         let lost_after = (self.runs_at < step.from).then_some(self.runs_at);
-        for record in batch.runs {
+        for mut record in batch.runs {
+            // A correction may come without its place in the flow.
+            record.run.flow = record.run.flow.or_else(|| self.rows.get(&record.run.id)?.1.flow.clone());
             let place = (step.ledger, record.ledger_index);
             let known = self.rows.get(&record.run.id).map(|(place, _)| *place);
             if known.is_none_or(|known| known < place) || mutation::is(Mutation::UnguardedRow) {
@@ -260,8 +262,14 @@ impl Store for Client {
     async fn run(&self, id: RunId) -> Result<Option<Run>> {
         self.call(|kept| Ok(kept.rows.get(&id).map(|(_, run)| run.clone()))).await
     }
-    async fn runs(&self, _: &RunFilter, _: Option<RunCursor>, _: u32) -> Result<Vec<Run>> {
-        not_here()
+    async fn runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
+        let (Some(job), None) = (filter.job, after) else { return not_here() };
+        let span = filter.since.unwrap_or(UnixMs::MIN)..filter.until.unwrap_or(UnixMs::MAX);
+        let fits = |run: &&Run| {
+            run.job_id == job && span.contains(&run.scheduled_at) && (filter.states.is_empty() || filter.states.contains(&run.state))
+        };
+        // Ids begin with the due time.
+        self.call(|kept| Ok(kept.rows.values().rev().map(|(_, run)| run).filter(fits).take(limit as usize).cloned().collect())).await
     }
     async fn last_runs(&self, _: &[JobId]) -> Result<Vec<Run>> {
         not_here()

@@ -9,6 +9,7 @@ use crate::checks::{Aftermath, Outcome};
 use crate::clocks::DAY;
 use crate::controller::{Controller, FEW_UNRECORDED};
 use crate::faults::Trouble;
+use crate::flows;
 use crate::mending::Mend;
 use crate::network::Weather;
 use crate::random::{OnPanic, seeds};
@@ -21,12 +22,7 @@ use crate::worker::Worker;
 /// this check.
 const SILENCE_MS_MAX: u64 = 2_100;
 
-/// Runs a complete history.
-pub fn live(seed: u64) -> Outcome {
-    live_with(seed, None)
-}
-
-/// Like `live`, with more faults of one kind.
+/// Runs a complete history without flows. With `focus`, it has more faults of that kind.
 pub fn live_with(seed: u64, focus: Option<Trouble>) -> Outcome {
     live_in(seed, &Storm::with(focus))
 }
@@ -53,6 +49,7 @@ impl Sim {
             check!(LeaderElected, self.now_ms < healed_ms + 10_000, "no leader within 10 s");
         }
         let leader_ms = self.now_ms - healed_ms;
+        self.leader().into_iter().for_each(|leader| self.drain(leader, false));
         self.remove_wiped().await;
         // Deciding stops while too much is unrecorded (PROTOCOL B10), and the limit is low here.
         while self.witness.ledger.unrecorded_len() > FEW_UNRECORDED / 2 {
@@ -67,6 +64,7 @@ impl Sim {
         }
         if self.users.jobs_max > JOBS_MAX {
             // These jobs use all slots.
+            self.let_flows_end().await;
             self.delete_all();
             self.rest().await;
         }
@@ -74,6 +72,7 @@ impl Sim {
         self.run_until(self.now_ms + 3_000).await;
         check_eq!(RecorderCatchesUp, self.witness.ledger.changes().count(), 0, "changes are never recorded");
         self.check_jobs();
+        self.let_flows_end().await;
         self.delete_all();
         self.run_until(self.now_ms + 10_000).await;
         self.rest().await;
@@ -91,6 +90,7 @@ impl Sim {
             self.witness.compare(controller.id, &replica);
         }
         self.check_history();
+        self.check_members();
         let fires = self.witness.history.check_fates(&self.witness.earlier) as u64;
         Outcome {
             digest: self.digest(),
@@ -103,6 +103,7 @@ impl Sim {
             taken_ms,
             silence_ms,
             aftermath,
+            counts: self.witness.oracle.as_ref().map(|oracle| oracle.counts).unwrap_or_default(),
         }
     }
 
@@ -214,10 +215,14 @@ fn whatever_happens_every_fire_has_one_fate_and_nothing_starts_twice() {
     let taken_ms = all.iter().map(|outcome| outcome.taken_ms).max().unwrap_or(0);
     let (fires, starts) = (sum(|outcome| outcome.fires), sum(|outcome| outcome.starts));
     println!("{} seeds, {fires} fires, {starts} starts, {simulated_s} s simulated, {rate:.0} times real time", all.len());
+    let (flows, resumes) = (sum(|it| it.counts.flows), sum(|it| it.counts.resumes));
+    let (steps, parts) = (sum(|it| it.counts.steps), sum(|it| it.counts.parts));
+    let (values, locks, needs) = (sum(|it| it.counts.with_values), sum(|it| it.counts.with_locks), sum(|it| it.counts.with_needs));
+    println!("{flows} flows, {resumes} resumes; started {steps} steps, {parts} parts, {values} with values, {locks} locks, {needs} needs");
     // For scripts/soak.
     let elapsed_ms = started.elapsed().as_millis();
     println!(
-        "total {} {fires} {starts} {simulated_s} {elapsed_ms} {plain_ms} {clocks} {clocks_ms} {sessions} {sessions_ms} {taken_ms}",
+        "total {} {fires} {starts} {simulated_s} {elapsed_ms} {plain_ms} {clocks} {clocks_ms} {sessions} {sessions_ms} {taken_ms} {flows}",
         all.len()
     );
     for (seed, outcome) in seeds(30).zip(&all) {
@@ -225,6 +230,8 @@ fn whatever_happens_every_fire_has_one_fate_and_nothing_starts_twice() {
         assert!(is_quick, "seed {seed}: a job was silent for {} ms after the heal", outcome.silence_ms);
     }
     assert!(all.len() < 10 || fires > 50 * all.len() as u64, "the histories are too quiet to show anything");
+    let has_all = ![resumes, steps, parts, values, locks, needs].contains(&0);
+    assert!(all.len() < 30 || storm.flows_every == 0 || has_all, "the flows are too quiet to show anything");
 }
 
 /// The lease of the new session is over when the worker reads the answer.
@@ -273,7 +280,7 @@ fn two_of_five_controllers_with_wrong_clocks_let_a_third_one_lead() {
 fn without_faults(test: impl AsyncFnOnce(&mut Sim)) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
     runtime.block_on(async {
-        let mut sim = Sim::new(1_000, &Storm { ms: 0, kinds: Default::default(), focus: None });
+        let mut sim = Sim::new(1_000, &Storm { ms: 0, kinds: Default::default(), ..Storm::with(None) });
         sim.is_calm = true;
         test(&mut sim).await;
     });
@@ -281,9 +288,9 @@ fn without_faults(test: impl AsyncFnOnce(&mut Sim)) {
 
 #[test]
 fn one_seed_gives_one_history() {
-    let first = live(1_001);
-    assert_eq!(first.digest, live(1_001).digest);
-    assert_ne!(first.digest, live(1_002).digest);
+    let first = flows::live(1_001);
+    assert_eq!(first.digest, flows::live(1_001).digest);
+    assert_ne!(first.digest, flows::live(1_002).digest);
 }
 
 /// The round trip between members takes 200 ms. Repeated requests must not prevent progress.

@@ -11,6 +11,7 @@ use chrono_flow::model::{
 use chrono_flow::rpc::peer::MembersWish;
 
 use crate::clocks::DAY;
+use crate::flows::is_tied;
 use crate::random::Random;
 use crate::sim::{SPARE, Sim};
 
@@ -29,7 +30,7 @@ const SCHEDULES: [&str; 10] = [
 const HABITS: [&str; 8] = ["30 0 0", "200 0 10", "900 30 0", "900 0 20000", "2500 50 100", "2500 0 20000", "15000 0 0", "40000 10 20000"];
 
 /// The folder of every third job.
-const FOLDER: &str = "f/";
+pub const FOLDER: &str = "f/";
 /// The default limit.
 pub const JOBS_MAX: usize = 30;
 /// The prefix for jobs of `plots`. Users don't change them.
@@ -41,7 +42,7 @@ pub struct Users {
     pub random: Random,
     pub next_ms: u64,
     pub jobs_max: usize,
-    jobs_made: u64,
+    pub jobs_made: u64,
     keys: u64,
     /// The responses to the users.
     pub answers: Arc<Mutex<Answers>>,
@@ -74,7 +75,7 @@ impl Users {
         Users { random, next_ms: 0, jobs_max, jobs_made: 0, keys: 0, answers: Arc::default() }
     }
 
-    fn spec(&mut self, name: &str, overlap: Overlap) -> JobSpec {
+    pub fn spec(&mut self, name: &str, overlap: Overlap) -> JobSpec {
         let random = &mut self.random;
         let mut spec = JobSpec::new(name, random.pick(&SCHEDULES), random.pick(&HABITS));
         spec.overlap = overlap;
@@ -123,6 +124,7 @@ impl Sim {
         while self.users.jobs_made < self.users.jobs_max as u64 / 2 {
             self.create(id);
         }
+        self.use_flows(id);
         self.read(id);
         match self.users.random.below(100) {
             0..=29 => self.create(id),
@@ -143,7 +145,7 @@ impl Sim {
     }
 
     pub fn change(&mut self, id: NodeId, change: JobChange) {
-        let deleted = if let JobChange::Delete { id, .. } = &change { Some(*id) } else { None };
+        let deleted = if let JobChange::Delete { id, .. } | JobChange::ForceDelete { id, .. } = &change { Some(*id) } else { None };
         self.ask(id, async move |engine, answers| {
             let Ok(changed) = engine.change(change, Asker { author: "somebody".into(), ..Asker::default() }).await else { return };
             answers.lock().unwrap().written.extend(changed.job.iter().map(|job| (job.id, job.revision)));
@@ -190,6 +192,9 @@ impl Sim {
 
     pub fn edit(&mut self, id: NodeId) {
         let Some(job) = self.some_job().and_then(|job| self.witness.ledger.job(job)) else { return };
+        if is_tied(&job.spec.name) {
+            return self.edit_tied(id, job.id);
+        }
         let spec = if self.users.random.chance(30) {
             JobSpec { is_enabled: !job.spec.is_enabled, ..job.spec }
         } else {
@@ -305,7 +310,12 @@ impl Sim {
     pub fn delete_all(&mut self) {
         let Some(id) = self.leader() else { return };
         let jobs: Vec<JobId> = self.witness.ledger.jobs_after(JobId(0)).map(|job| job.head().id).collect();
-        jobs.into_iter().for_each(|job| self.change(id, JobChange::Delete { id: job, expected: None }));
+        for job in jobs {
+            match self.witness.oracle {
+                Some(_) => self.change(id, JobChange::ForceDelete { id: job, expected: None }),
+                None => self.change(id, JobChange::Delete { id: job, expected: None }),
+            }
+        }
     }
 
     /// Forgets the responses of a ledger that is lost.

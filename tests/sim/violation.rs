@@ -61,6 +61,48 @@ pub enum Check {
     /// After a clock is forgiven, nothing waits for its time (H5).
     ForgivingTakesBack,
 
+    // ---- groups and locks
+    /// A step or a part is released once for each resume (I1).
+    MemberRunsOnce,
+    /// A step is released only when all steps before it have ended for good (I1).
+    StepAfterParents,
+    /// A step runs only if its edges hold, and is skipped only for a true reason (I1).
+    EdgesHold,
+    /// A step is released as soon as it can be. Every flow ends, and is kept unless it has succeeded (I1, I9).
+    FlowGoesOn,
+    /// A flow has the due time of its root, and the steps that came after it at its launch (I2).
+    FlowKeepsEdges,
+    /// A paused or deleted step is skipped (I2).
+    PausedStepSkipped,
+    /// Edges have no cycle, one root, and the current names (I2).
+    GraphIsValid,
+    /// A fan-out has all its parts, ends with the last one, and succeeds only if none has failed (I3).
+    FanOutHasOneResult,
+    /// As many parts are open as `parallel_max` allows, in their order (I3).
+    WindowHolds,
+    /// A fan-out halts after more than `failures_max` failures, and only then (I3).
+    FanOutHalts,
+    /// Each worker has one part, and no other worker gets it (I3).
+    PartOnItsWorker,
+    /// A root that forbids overlap is not launched or resumed while it has an open flow (I4).
+    OneOpenFlow,
+    /// A job that forbids overlap has at most one assigned run, or one for each shard or worker (I4).
+    MembersApart,
+    /// A command gets the declared values of its nearest successful ancestors, and no others (I5).
+    RightValues,
+    /// A run is assigned only if all its locks have room (I6).
+    LockHasRoom,
+    /// No more commands run than a lock allows (I6).
+    LockExcludes,
+    /// Only assigned runs hold locks (I6).
+    LockIsFreed,
+    /// No run takes the last place of a lock from one that is ahead of it (I7).
+    NobodyPassedOver,
+    /// A run is admitted only with a recent success of each job that it needs (I8).
+    NeedsAreMet,
+    /// Resuming repeats no success, unless it was asked to (I9).
+    ResumeKeepsSuccesses,
+
     // ---- workers
     /// No run starts twice (D1).
     RunStartsOnce,

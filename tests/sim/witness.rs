@@ -9,11 +9,14 @@ use uuid::Uuid;
 
 use crate::clocks::DAY;
 use crate::controller::Seen;
+use crate::flows::Oracle;
 use crate::guardian::Started;
 use crate::history::History;
 
 /// How many earlier states are kept for comparisons.
 const PAST_KEPT: usize = 2_000;
+/// With flows, the ledger is compared with its snapshot after this many entries.
+const SNAPSHOT_EVERY: u64 = 200;
 /// How early before its instant a run may start, by the true time: three clocks can each differ by the clock limit.
 const EARLY_MS_MAX: i64 = 1_600;
 /// A watermark that is further ahead comes from a wrong clock. Look-ahead and all margins together are less.
@@ -48,11 +51,13 @@ pub struct Witness {
     pub last_starts: BTreeMap<JobId, u64>,
     /// Runs of earlier ledgers.
     pub earlier: BTreeSet<RunId>,
+    /// Only in histories with flows.
+    pub oracle: Option<Oracle>,
 }
 
 impl Witness {
-    pub fn new(unrecorded_max: Option<u64>) -> Witness {
-        Witness { unrecorded_max, ..Witness::default() }
+    pub fn new(unrecorded_max: Option<u64>, has_flows: bool) -> Witness {
+        Witness { unrecorded_max, oracle: has_flows.then(Oracle::default), ..Witness::default() }
     }
 
     /// The ledger is lost, and a new one begins. Earlier starts still count.
@@ -66,6 +71,7 @@ impl Witness {
             unrecorded_max: old.unrecorded_max,
             were_clocks_wrong: old.were_clocks_wrong,
             starts: old.starts,
+            oracle: old.oracle.map(Oracle::found_anew),
             last_starts: old.last_starts,
             earlier: old.earlier.into_iter().chain(rows).chain(old.ledger.open_runs().map(|run| run.id)).collect(),
             ..Witness::default()
@@ -124,6 +130,12 @@ impl Witness {
                 self.history.row(index, row);
             }
         }
+        if let Some(oracle) = &mut self.oracle {
+            oracle.entry(&before, &self.ledger, &commands, &replies, &effects);
+            if index.is_multiple_of(SNAPSHOT_EVERY) {
+                oracle.check_ledger(&self.ledger, &self.earlier);
+            }
+        }
         self.check_moved(&before, &effects);
         self.check_ledger(&effects);
         self.past.insert(index, self.ledger.clone());
@@ -136,7 +148,8 @@ impl Witness {
     fn forgiven(&mut self, from: UnixMs) {
         let ledger = &self.ledger;
         check!(ForgivingTakesBack, ledger.waiting().all(|fire| fire.scheduled_at <= from), "a fire still waits for the wrong clock");
-        let is_left = |run: &&Arc<OpenRun>| run.scheduled_at > from && run.recalled.is_none();
+        let is_left =
+            |run: &&Arc<OpenRun>| run.scheduled_at.min(run.start_at) > from && run.recalled.is_none() && !ledger.is_spread(run.id);
         check_eq!(ForgivingTakesBack, ledger.open_runs().find(is_left), None, "a run still waits for the wrong clock");
         let open = ledger.open_runs().map(|run| run.to_run(ledger));
         self.history.forgiven(from, open.chain(ledger.unrecorded().map(|(_, run)| Run::clone(run))));
@@ -182,7 +195,11 @@ impl Witness {
         let mut waiting = self.ledger.waiting_of(job).filter(|fire| is_deleted || fire.trigger != Trigger::Manual);
         check!(PauseTakesBack, waiting.next().is_none(), "a fire of job {job} waits, and the job is paused or deleted");
         let mut left = self.ledger.open_runs_of(job).filter(|run| (is_deleted || !run.is_by_hand) && run.recalled.is_none());
-        check!(PauseTakesBack, left.next().is_none(), "a run of job {job} is left alone, and the job is paused or deleted");
+        check!(
+            PauseTakesBack,
+            left.all(|run| self.ledger.is_spread(run.id)),
+            "a run of job {job} is left alone, and the job is paused or deleted"
+        );
     }
 
     fn check_ledger(&self, effects: &[Effect]) {
@@ -191,8 +208,9 @@ impl Witness {
         for run in runs.iter().filter_map(|run| self.ledger.open_run(*run)) {
             let is_known = run.assigned.as_ref().is_none_or(|assigned| self.ledger.any_session(assigned.session).is_some());
             check!(SessionKept, is_known, "a session was forgotten while run {} refers to it", run.id);
-            // Runs of an earlier ledger are taken over unchanged.
-            let open: Vec<_> = self.ledger.open_runs_of(run.job).filter(|run| !self.earlier.contains(&run.id)).collect();
+            // Runs of an earlier ledger are taken over unchanged. The oracle checks members of groups.
+            let is_apart = |run| self.earlier.contains(&run) || self.ledger.is_released(run) || self.ledger.is_spread(run);
+            let open: Vec<_> = self.ledger.open_runs_of(run.job).filter(|run| !is_apart(run.id)).collect();
             let overlap = run.job(&self.ledger).map_or(Overlap::Allow, |job| job.head().overlap);
             check!(OneOpenRun, open.len() <= 1 || overlap == Overlap::Allow, "open at once: {open:#?}");
         }
@@ -228,7 +246,7 @@ impl Witness {
 
     /// A paused job gets no further attempts, except of manual runs.
     fn check_retry(&mut self, before: &Ledger, id: RunId) {
-        let Some(run) = self.ledger.open_run(id).filter(|run| run.retry_of.is_some() && before.run(id).is_none()) else { return };
+        let Some(run) = self.ledger.open_run(id).filter(|run| run.trigger == Trigger::Retry && before.run(id).is_none()) else { return };
         if run.retry_of.is_some_and(|first| self.earlier.contains(&first)) {
             self.earlier.insert(id);
         }
@@ -269,6 +287,7 @@ impl Witness {
         let (run, origin, epoch) = (start.launch.run, &start.launch.origin, start.epoch);
         let job = origin.job;
         self.starts += 1;
+        self.oracle.iter_mut().for_each(|oracle| oracle.started(start));
         self.last_starts.insert(job, now_ms);
         let before = self.started.insert(run, epoch);
         check!(RunStartsOnce, before.is_none(), "run {run} of job {job} starts under epochs {before:?} and {epoch}");
@@ -277,7 +296,7 @@ impl Witness {
             !self.refused.contains(&(run, epoch)),
             "run {run} of job {job} starts after it was proved that it does not (epoch {epoch})"
         );
-        if !origin.is_by_hand && origin.attempt == 1 && !self.history.is_forgiven(run) {
+        if matches!(origin.trigger, Trigger::Schedule | Trigger::CatchUp) && !self.history.is_forgiven(run) {
             let before = self.fires.insert((job, origin.scheduled_at), run);
             check!(
                 FireStartsOnce,
@@ -295,13 +314,14 @@ impl Witness {
         for (other, of, is_excused) in alive.iter().filter(|(other, _, _)| *other != run) {
             check!(
                 OneAttemptAlive,
-                open.retry_of != Some(*other) || *is_excused,
+                open.retry_of != Some(*other) || open.trigger != Trigger::Retry || *is_excused,
                 "run {run} starts while {other}, which it repeats, is alive"
             );
             // A run that was given up as lost may still be alive. It does not block the next run of its job.
             let is_beside = *of == job && overlap != Overlap::Allow && self.ledger.open_run(*other).is_some();
             let is_earlier = self.earlier.contains(other) || self.earlier.contains(&run);
-            check!(OneRunAlive, !is_beside || is_earlier, "runs {run} and {other} of job {job} at once");
+            let are_parts = || self.ledger.is_part(run) && self.ledger.is_part(*other);
+            check!(OneRunAlive, !is_beside || is_earlier || are_parts(), "runs {run} and {other} of job {job} at once");
         }
     }
 }

@@ -10,15 +10,16 @@ use anyhow::Result;
 use chrono_flow::agent::calls::Caller;
 use chrono_flow::agent::guardian::Leftover;
 use chrono_flow::agent::recover::{Past, Remains, recover};
-use chrono_flow::agent::runs::{Action, Captured, Ended, Limits, Now, OutputPlace, Record, Runs, SpawnFailure, Token};
+use chrono_flow::agent::runs::{Action, Captured, Ended, Launch, Limits, Now, OutputPlace, Record, Runs, SpawnFailure, Token};
 use chrono_flow::agent::{AgentRequest, PendingReply, SessionRequest};
 use chrono_flow::engine::driver::{Call, CallResult};
-use chrono_flow::model::{Epoch, NodeId, OutputPart, RunId, Stream, WorkerId};
+use chrono_flow::model::{Epoch, NodeId, OutputPart, RunId, Stream, Values, WorkerId};
 use chrono_flow::rpc::wire;
 use uuid::Uuid;
 
 use crate::clocks::NodeClock;
 use crate::controller::CLUSTER;
+use crate::flows::written;
 use crate::guardian::{Guardian, Notice, Order, Process, Started, habit};
 use crate::network::{Ask, Message, Packet, PeerAsk, PeerTold, Place};
 use crate::random::Random;
@@ -90,6 +91,7 @@ pub struct Agent {
     answers: Vec<(Place, Message)>,
     replies: Vec<PendingReply>,
     outputs: BTreeMap<Token, u64>,
+    values: BTreeMap<Token, Values>,
     /// The length of the journal when it was last rewritten.
     rewritten_len: usize,
 }
@@ -140,6 +142,15 @@ impl Worker {
         Now { boot_us: self.boot_us(now_ms), wall_us: self.clock.wall(now_ms).0 * 1_000 }
     }
 
+    /// The running commands, and whether they may overlap with their next attempt, because the whole machine was paused once, or because
+    /// their guardian is gone.
+    pub fn commands(&self) -> impl Iterator<Item = (&Launch, bool)> {
+        let is_excused = self.was_machine_paused || self.guardian.is_dead;
+        let kept = self.retired.iter().flat_map(|retired| retired.guardian.processes.values());
+        let held = self.guardian.processes.values().chain(kept).map(move |process| (&*process.launch, is_excused));
+        held.chain(self.leftovers.values().map(|process| (&*process.launch, true)))
+    }
+
     // ---- lives
 
     pub fn start(&mut self, now_ms: u64, number: u64) {
@@ -171,8 +182,8 @@ impl Worker {
             slots: self.slots,
         };
         let tasks = WorkerTasks::start(number, caller, &self.controllers, now);
-        let outputs = BTreeMap::new();
-        self.agent = Some(Agent { number, runs, tasks, answers: Vec::new(), replies: Vec::new(), outputs, rewritten_len: 0 });
+        let (outputs, values) = Default::default();
+        self.agent = Some(Agent { number, runs, tasks, answers: Vec::new(), replies: Vec::new(), outputs, values, rewritten_len: 0 });
         self.act(now_ms);
         if self.agent.is_some() {
             // The relevant records are written again.
@@ -342,7 +353,10 @@ impl Worker {
                 agent.runs.exited(now, token, exit, now.wall());
                 agent.runs.captured(token, captured(agent.outputs.remove(&token).unwrap_or(0)));
             }
-            Notice::GroupGone { token } => agent.runs.group_gone(now, token),
+            Notice::GroupGone { token } => {
+                agent.runs.wrote(token, Ok(agent.values.remove(&token).unwrap_or_default()));
+                agent.runs.group_gone(now, token);
+            }
         }
     }
 
@@ -456,6 +470,7 @@ impl Worker {
                     _ => None,
                 });
                 agent.outputs.insert(token, habit(launch.spec.command.as_deref().unwrap_or_default())[2]);
+                agent.values.insert(token, written(&launch));
                 let epoch = epoch.expect("what starts was accepted");
                 let order = Order::Spawn { token, launch, epoch, not_after_ms: not_after_us / 1_000 };
                 self.guardian.order(boot_ms, &mut self.random, order);

@@ -7,6 +7,7 @@ use chrono_flow::agent::runs::{Ending, KeptEvent, KeptJob, Now, Runs, Token};
 use chrono_flow::engine::api::JobChange;
 use chrono_flow::model::{JobSpec, RunId};
 
+use crate::flows::written;
 use crate::guardian::{Guardian, Notice, habit};
 use crate::mending::Mend;
 use crate::random::Random;
@@ -76,6 +77,7 @@ impl Retired {
                     Notice::Exited { exit, .. } => KeptEvent::Exited { exit, at: now.wall(), is_last: true },
                     Notice::GroupGone { .. } => {
                         runs.captured(*theirs, captured(habit(run.launch.spec.command.as_deref().unwrap_or_default())[2]));
+                        runs.kept_event(now, *theirs, KeptEvent::Wrote(Ok(written(&run.launch))));
                         KeptEvent::Gone { at: now.wall(), usage: None }
                     }
                     Notice::TooLate { .. } => unreachable!("it has started"),
