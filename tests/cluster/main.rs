@@ -49,6 +49,7 @@ mod database;
 mod dialing;
 mod edits;
 mod first_steps;
+mod flows;
 mod invited;
 mod kept;
 mod leader;

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use chrono_flow::ledger::{
-    ANNOUNCEMENTS, Audit, Begin, Change, Command, Decide, Definition, EntryError, FOLDER, Fate, Fire, Forgive, Import, Imported, Lane,
-    Ledger, Request, Skip, Stranger, TARGET, Tell, WaitingFate, Write, decode_entry, encode_entry,
+    ANNOUNCEMENTS, Audit, Begin, Change, Command, Decide, Definition, EntryError, FOLDER, Fate, Fire, FlowCommand, Forgive, Import,
+    Imported, Lane, Ledger, Request, Skip, Stranger, TARGET, Tell, WaitingFate, Write, decode_entry, encode_entry,
 };
 use chrono_flow::model::{
-    ClusterTrouble, Event, JobId, JobSpec, OnWorkerLost, Origin, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId,
+    ClusterTrouble, Event, FanOut, JobId, JobSpec, OnWorkerLost, Origin, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId,
 };
 use uuid::Uuid;
 
@@ -179,6 +179,24 @@ fn the_format_of_a_restore_does_not_change() {
 }
 
 #[test]
+fn the_format_of_flow_commands_does_not_change() {
+    let (at, run, request) = (UnixMs(4), RunId(Uuid::from_u128(15)), Request { id: Uuid::from_u128(3), is_named: false });
+    let commands = [
+        FlowCommand::Start { run },
+        FlowCommand::Values(vec![(run, 1, [("A".into(), "b".into())].into())]),
+        FlowCommand::Resume { at, request, flow: run, from: Some(JobId(2)) },
+        FlowCommand::Succeeded { job: JobId(2), at },
+        FlowCommand::Spread { at, runs: vec![(run, 5)] },
+        FlowCommand::Admit { at, runs: vec![(run, SessionId(6))] },
+    ]
+    .map(Command::Flow);
+    assert_eq!(commands.iter().map(Command::level).min(), Some(5));
+    let bytes = encode_entry(&commands);
+    assert_frozen(&bytes, "entry-5");
+    assert_eq!(decode_entry(&bytes).unwrap(), commands);
+}
+
+#[test]
 fn an_entry_that_cant_be_read_says_why() {
     assert_eq!(decode_entry(&[]), Err(EntryError::Empty));
     assert_eq!(decode_entry(&[9, 0]), Err(EntryError::Version(9)));
@@ -203,7 +221,18 @@ fn a_snapshot_has_the_whole_state_and_its_format_does_not_change() {
     world.workers.clear();
     assert_eq!(world.ledger.ended_sessions().count(), 1);
     world.edit(id, |spec| spec.command = Some("d".into()));
-    for level in [1, 2, 3, 4] {
+    for level in [1, 2, 3, 4, 5] {
+        if level == 5 {
+            world.apply(vec![Command::Raise { level }]);
+            let fan_out = Some(FanOut { shards: Some(2), parallel_max: Some(1), ..FanOut::default() });
+            let job = world.create(JobSpec { fan_out, ..JobSpec::new("b", "@yearly", "c") }, Habit { lasts_ms: 1, succeeds: true });
+            let (at, run) = (world.now, RunId(Uuid::from_u128(0xf10)));
+            let trigger = Command::Trigger { at, request: Request { id: run.0, is_named: false }, job, run, session: None };
+            world.apply(vec![trigger, Command::Flow(FlowCommand::Spread { at, runs: vec![(run, 9)] })]);
+            let part = world.ledger.open_runs_of(job).find(|part| part.id != run).unwrap().id;
+            world.apply(vec![Command::Cancel { at, run: part, reason: Reason::Requested }]);
+            assert_eq!(world.ledger.open_flows().count(), 1);
+        }
         if level == 4 {
             let (now, until) = (world.now, world.ledger.watermark());
             let request = Request { id: Uuid::from_u128(7), is_named: false };

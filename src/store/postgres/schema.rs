@@ -17,7 +17,7 @@ use super::connection::statement::{execute, one, query};
 use super::rights;
 
 /// In the order of their versions. Never change a migration that was released.
-const MIGRATIONS: [(&str, &str); 8] = [
+const MIGRATIONS: [(&str, &str); 9] = [
     ("V1__jobs_and_history", include_str!("../../../sql/postgres/migrations/V1__jobs_and_history.sql")),
     ("V2__counted_runs", include_str!("../../../sql/postgres/migrations/V2__counted_runs.sql")),
     ("V3__audit", include_str!("../../../sql/postgres/migrations/V3__audit.sql")),

@@ -19,7 +19,7 @@ use crate::store::{Result, StoreError};
 /// "CrFl": the application id of databases of Chrono-Flow.
 const APPLICATION_ID: i32 = 0x4372_466C;
 /// In the order of their versions. Never change a migration that was released.
-pub(super) const MIGRATIONS: [(&str, &str); 8] = [
+pub(super) const MIGRATIONS: [(&str, &str); 9] = [
     ("V1__jobs_and_history", include_str!("../../../sql/sqlite/migrations/V1__jobs_and_history.sql")),
     ("V2__counted_runs", include_str!("../../../sql/sqlite/migrations/V2__counted_runs.sql")),
     ("V3__audit", include_str!("../../../sql/sqlite/migrations/V3__audit.sql")),
