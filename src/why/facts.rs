@@ -1,7 +1,7 @@
 //! The facts about a job around an instant, and which of them concern this instant.
 
-use crate::model::flows::view::Flow;
 use crate::model::jobs::folder::folders_of;
+use crate::model::runs::flow::Flow;
 use crate::model::{AuditRecord, Job, JobRecord, PausedBy, Reason, Run, Trigger, UnixMs, WorkerInfo};
 use crate::schedule::JobFires;
 

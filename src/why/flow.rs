@@ -1,6 +1,6 @@
 //! Explains the flow around a run, the parts of a fan-out, and a step that has no run.
 
-use crate::model::flows::view::{Flow, Part, Step};
+use crate::model::runs::flow::{Flow, Part, Step};
 use crate::model::{JobId, JobSpec, On, Reason, Run, RunState};
 use crate::views::runs::Explanation;
 

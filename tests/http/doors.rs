@@ -127,6 +127,7 @@ fn request(method: &str, pattern: &str, name: &str, job: i64, run: RunId) -> (St
         ("POST", "/ui/import") => return (target, FORM, "format=documents&text=name:+a/new&do=plan".into()),
         ("POST", "/ui/folder") => return (format!("{target}?folder=a"), FORM, "notify.after_failures=2".into()),
         ("POST", "/ui/do") => return (target, FORM, format!("do=run&job={job}")),
+        ("POST", "/ui/locks") => return (target, FORM, "name=a/lock&max=1&per=cluster".into()),
         ("POST", "/ui/targets") => return (target, FORM, "test=ops".into()),
         ("POST", "/ui/access") => return (target, FORM, "kind=group&who=ops&role=viewer".into()),
         ("POST", "/ui/tokens") => return (target, FORM, "name=n&role=viewer".into()),
@@ -160,6 +161,7 @@ fn is_list(method: &str, pattern: &str) -> bool {
         "/fates",
         "/metrics",
         "/locks",
+        "/ui/locks",
         "/targets",
         "/targets/{target}",
         "/notifications",
@@ -202,7 +204,8 @@ fn every_route_and_page_enforces_permissions() {
             // Workers and tokens in these requests may not exist (404), or can't be deleted (409).
             let has_worked = status < 400 || needed == Some(Role::Admin) && [404, 409].contains(&status);
             // This engine has no flows and no locks. tests/standalone/flow_api.rs checks their rights.
-            let is_absent = ["/runs/{run}/flow", "/runs/{run}/resume", "/locks/{name}"].contains(&pattern) && [404, 409].contains(&status);
+            let is_absent =
+                ["/runs/{run}/flow", "/runs/{run}/resume", "/locks/{name}", "/ui/locks"].contains(&pattern) && [404, 409].contains(&status);
             if (has_worked || is_allowed && is_absent) != is_allowed || somebody.somewhere.is_none() && status != 401 {
                 wrong.push(case.clone());
             }

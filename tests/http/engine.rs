@@ -47,6 +47,11 @@ pub struct State {
 }
 
 impl State {
+    pub fn declare_lock(&mut self, name: &str) {
+        let request = named(&Asker::default());
+        self.apply(Command::Put { request, kind: chrono_flow::ledger::LOCK.into(), key: name.into(), value: Some("{}".into()) });
+    }
+
     pub fn token(&self, id: &str) -> Option<Token> {
         self.ledger.token(id)
     }

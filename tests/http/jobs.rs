@@ -22,6 +22,7 @@ fn the_readmes_first_example_answers_201_with_the_whole_job() {
     let expected = json!({
         "id": 1, "name": "Date Printer", "schedule": "*/10 * * * * *", "at": null, "time_zone": "UTC", "kind": "shell", "shell": null,
         "exec": null, "http": null, "stdin": null, "parameters": {}, "success_exit_codes": [0], "queue_max": 100, "jitter_s": 0,
+        "after": [], "needs": [], "locks": [], "priority": 0, "wait_max_s": 3600, "fan_out": null, "deleted_links": [],
         "paused_by": null, "is_done": false,
         "command": "echo \"The current date is $(date)\"", "is_enabled": true, "description": null, "labels": {}, "env": {},
         "user": null, "memory_max_bytes": null, "cpu_max": null, "processes_max": null,

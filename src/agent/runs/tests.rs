@@ -455,6 +455,7 @@ fn the_journal_can_rebuild_each_phase() {
             Record::Ended(_) => "ended",
             Record::Acknowledged { .. } => "acknowledged",
             Record::Revoked { .. } => "revoked",
+            Record::Values { .. } => "values",
             Record::Session { .. } | Record::NotStarted { .. } | Record::RecordedUpTo { .. } | Record::NotWhole => "other",
         };
         runs.records_of(run(n)).into_iter().map(name).collect()

@@ -76,7 +76,7 @@ impl Gate {
         }
         let mut line: Vec<_> = self.runs.iter_mut().filter_map(|(id, wait)| Some((ledger.open_run(*id)?, wait))).collect();
         line.sort_by_cached_key(|(run, _)| rank(ledger, run));
-        let mut plan = Plan { ledger, now, is_new, fleet, places: Places::default(), specs: BTreeMap::new(), waiting: BTreeMap::new() };
+        let mut plan = Pass { ledger, now, is_new, fleet, places: Places::default(), specs: BTreeMap::new(), waiting: BTreeMap::new() };
         let (mut skipped, mut spread, mut admitted, mut until) = (Vec::new(), Vec::new(), Vec::new(), now + LOOK_EVERY_MS);
         for (run, wait) in line {
             let turn_at = if run.start_at > now && may_go_ahead(ledger, run) { run.start_at - lookahead_ms } else { run.start_at };
@@ -119,7 +119,7 @@ pub fn has_deadline(ledger: &Ledger, run: &OpenRun, spec: &JobSpec) -> bool {
 }
 
 /// One pass through the line.
-struct Plan<'a> {
+struct Pass<'a> {
     ledger: &'a Ledger,
     now: UnixMs,
     is_new: bool,
@@ -130,7 +130,7 @@ struct Plan<'a> {
     waiting: BTreeMap<JobId, u32>,
 }
 
-impl Plan<'_> {
+impl Pass<'_> {
     /// None: the run goes on waiting.
     fn judge(&mut self, run: &OpenRun, wait: &mut Wait) -> Option<Verdict> {
         let (ledger, now) = (self.ledger, self.now);

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::ledger::{End, Group, Ledger, Member};
-use crate::model::flows::member::flow_result;
+use crate::model::runs::flow::flow_result;
 use crate::model::{Flow, JobId, Membership, Part, Reason, Run, RunId, RunState, Step, StepEdge, Trigger, UnixMs};
 
 /// The runs of a flow that are open or not recorded yet.

@@ -3,7 +3,7 @@
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-use crate::model::{RunState, form, limits};
+use crate::model::{form, limits};
 
 /// The end of a parent after which a step runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -26,15 +26,6 @@ impl On {
             On::Success => "success",
             On::Failure => "failure",
             On::Done => "done",
-        }
-    }
-
-    /// Whether the edge holds for a parent that has ended like this.
-    pub fn holds(self, end: RunState) -> bool {
-        match self {
-            On::Success => end == RunState::Succeeded,
-            On::Failure => end.is_failure(),
-            On::Done => true,
         }
     }
 }

@@ -1,11 +1,11 @@
-//! The place of a run in its flow, and the result of a flow.
+//! The place of a run in its flow.
 
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Reason, RunId, RunState, UnixMs, WorkerId};
+use crate::model::{RunId, UnixMs, WorkerId};
 
 use super::fields::On;
 
@@ -47,18 +47,4 @@ pub struct StepEdge {
     pub step: u32,
     /// The end of the parent after which the step runs.
     pub on: On,
-}
-
-/// The result of a flow whose steps have ended like this: `succeeded`, `failed` or `cancelled`.
-pub fn flow_result(ends: impl IntoIterator<Item = (RunState, Option<Reason>)>) -> RunState {
-    ends.into_iter().fold(RunState::Succeeded, |result, end| match end {
-        (RunState::Succeeded, _) | (RunState::Skipped, Some(Reason::Upstream)) => result,
-        (RunState::Cancelled, _) if result != RunState::Failed => RunState::Cancelled,
-        _ => RunState::Failed,
-    })
-}
-
-/// Whether this end of a part counts for `failures_max`, and fails its fan-out.
-pub fn is_failed_part(state: RunState, reason: Option<Reason>) -> bool {
-    state.is_failure() || state == RunState::Skipped && matches!(reason, Some(Reason::NoWorker | Reason::Missed | Reason::Lock))
 }

@@ -1,10 +1,9 @@
 //! Flows, fan-outs and locks (PROTOCOL I).
 //!
 //! - `fields`: the parts of a job that tie it to others. `lock`: a lock, and its users.
-//! - `member`: the place of a run in its flow. `view`: a whole flow, as users see it. `values`: the file that a command writes.
+//! - `member`: the place of a run in its flow. `values`: the file that a command writes.
 
 pub mod fields;
 pub mod lock;
 pub mod member;
 pub mod values;
-pub mod view;

@@ -362,6 +362,7 @@ pub const GIVEN: &[&str] = &[
     "effective_from",
     "next_fire_at",
     "paused_by",
+    "deleted_links",
     "is_done",
     "last_run",
     "pending_revocations",

@@ -100,6 +100,10 @@ fn rows_are_added_and_removed_without_scripts_and_take_any_value() {
 #[test]
 fn edges_needs_locks_and_a_fan_out_have_controls_of_their_own() {
     let server = TestServer::start();
+    server.engine.state().declare_lock("db");
+    for (name, after) in [("import", json!([])), ("a/first, really", json!(["import"])), ("a/check", json!(["import"]))] {
+        assert_eq!(server.send_json("POST", "/jobs", &json!({"name": name, "command": "true", "after": after})).status, 201);
+    }
     let typed = [
         ("when", "after"),
         ("schedule", ""),
@@ -118,10 +122,10 @@ fn edges_needs_locks_and_a_fan_out_have_controls_of_their_own() {
     assert!(errors.len() == 2 && errors[0].contains("last success of import") && errors[1].starts_with("Shards"), "{errors:#?}");
     let rest = [("needs[0].value", "2 h"), ("fan_out.shards", "8")];
     refused.with(&rest).saves();
-    let job = server.get("/jobs/1").json();
+    let job = server.get("/jobs/4").json();
     assert_eq!(job["after"], json!(["a/first, really", {"job": "a/check", "on": "failure"}]));
     assert_eq!((&job["needs"], &job["locks"]), (&json!([{"job": "import", "within_s": 7_200}]), &json!(["db"])));
-    let page = Page::open(&server, "/ui/jobs/1/edit");
+    let page = Page::open(&server, "/ui/jobs/4/edit");
     typed.iter().chain(&rest).for_each(|(name, text)| assert_eq!(page.value(name), *text));
 }
 

@@ -69,6 +69,7 @@ fn create(server: &TestServer, random: &mut Random, seed: u64) -> Value {
         job["name"] = format!("{}{seed}", job["name"].as_str().unwrap()).into();
         let kept = random.pick(&["command", "exec", "http"]);
         job.as_object_mut().unwrap().retain(|name, _| name == kept || !["command", "exec", "http"].contains(&name.as_str()));
+        declare_ties(server, &job);
         loop {
             let answer = server.send_json("POST", "/jobs", &job);
             if answer.status == 201 {
@@ -81,6 +82,16 @@ fn create(server: &TestServer, random: &mut Random, seed: u64) -> Value {
             }
         }
     }
+}
+
+/// Creates the jobs and locks that a job names.
+fn declare_ties(server: &TestServer, job: &Value) {
+    let list = |field: &str| job[field].as_array().into_iter().flatten();
+    server.send_json("POST", "/jobs", &json!({"name": "root", "command": "true"}));
+    for other in list("after").chain(list("needs")) {
+        server.send_json("POST", "/jobs", &json!({"name": other["job"], "command": "true", "after": ["root"]}));
+    }
+    list("locks").for_each(|lock| server.engine.state().declare_lock(lock.as_str().unwrap()));
 }
 
 fn written(job: &Value) -> Map<String, Value> {

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::engine::driver::volatile::timeline::Timeline;
 use crate::ledger::{Effect, Ledger};
-use crate::model::flows::member::flow_result;
 use crate::model::runs::ending;
+use crate::model::runs::flow::flow_result;
 use crate::model::{JobId, Membership, Reason, Run, RunState, Trigger, Trouble, UnixMs};
 use crate::os::lock::Locked;
 use crate::telemetry::metrics;

@@ -61,7 +61,7 @@ impl Ledger {
 
     /// Whether only `Admit` can assign this run.
     pub fn is_gated(&self, run: &OpenRun) -> bool {
-        self.is_gated_job(run.job) || self.is_released(run.id)
+        self.is_gated_job(run.job) || self.is_released(run.id) || self.fan_outs_of(run.job).next().is_some()
     }
 
     /// The start of a run's wait at the gate.

@@ -46,11 +46,16 @@ impl Ledger {
         self.open_runs_of(job).filter(move |run| !fans_out || self.membership(run.id).is_none_or(|place| place.parts.is_none()))
     }
 
-    /// The runs that must end before a released member starts.
+    /// The runs that must end before this one passes the gate.
     pub fn ahead_of(&self, run: &OpenRun) -> Vec<&Arc<OpenRun>> {
         let is_strict = || self.jobs.get(&run.job).is_some_and(|job| job.head().overlap != Overlap::Allow);
         let seat = self.flows.seats.get(&run.id).filter(|seat| seat.ticket > 0 && is_strict() && !mutation::is(Mutation::MembersOverlap));
-        let Some(seat) = seat else { return Vec::new() };
+        let Some(seat) = seat else {
+            // It was launched beside the parts of an earlier run, and the job may no longer fan out.
+            let is_beside =
+                self.fan_outs_of(run.job).next().is_some() && self.ties(run.job).is_none_or(|ties| ties.fan_out.is_none()) && is_strict();
+            return if is_beside { self.open_runs_of(run.job).filter(|other| self.is_spread(other.id)).collect() } else { Vec::new() };
+        };
         let is_ahead = |other: &&Arc<OpenRun>| other.id != run.id && (other.assigned.is_some() || self.ticket(other.id) < seat.ticket);
         let Some(shard) = seat.membership.part else { return self.whole_runs_of(run.job).filter(is_ahead).collect() };
         let twin = |group: &Arc<Group>| {

@@ -6,7 +6,7 @@ use crate::ledger::apply::turn::Turn;
 use crate::ledger::command::Effect;
 use crate::ledger::groups::{Group, GroupId, Member, Seat, derived_id};
 use crate::ledger::state::{Ledger, OpenRun};
-use crate::model::flows::member::is_failed_part;
+use crate::model::runs::flow::is_failed_part;
 use crate::model::{Membership, Outcome, Reason, RunState, StepEdge, Trigger, UnixMs};
 use crate::testing::mutation::{self, Mutation};
 

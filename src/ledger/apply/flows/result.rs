@@ -4,7 +4,7 @@ use crate::ledger::apply::turn::Turn;
 use crate::ledger::command::Effect;
 use crate::ledger::groups::{End, Group, GroupId};
 use crate::ledger::state::Ledger;
-use crate::model::flows::member::{flow_result, is_failed_part};
+use crate::model::runs::flow::{flow_result, is_failed_part};
 use crate::model::{Outcome, Reason, RunState, UnixMs};
 
 /// The result of a fan-out names this many of its failed parts.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::ledger::groups::Group;
 use crate::ledger::state::Ledger;
-use crate::model::flows::member::flow_result;
 use crate::model::runs::ending;
+use crate::model::runs::flow::flow_result;
 use crate::model::{Event, JobId, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
 impl Ledger {

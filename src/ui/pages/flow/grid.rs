@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use crate::model::flows::member::is_failed_part;
+use crate::model::runs::flow::is_failed_part;
 use crate::model::{Part, Reason, Run, RunState};
 use crate::ui::time::span;
 use crate::ui::widgets::{icon, in_words, mark, number, plural, word};

@@ -9,7 +9,7 @@ use crate::client::failure::Failure;
 use crate::client::screen::{Screen, listed, note, or_empty};
 use crate::client::times;
 use crate::documents::fields::{after_in_words, some_of};
-use crate::model::flows::member::is_failed_part;
+use crate::model::runs::flow::is_failed_part;
 use crate::model::{On, Reason, RunState};
 use crate::views::open::Open;
 

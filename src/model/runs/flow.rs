@@ -1,12 +1,9 @@
-//! A whole flow, as users see it: the jobs that belong together, or one run of them.
+//! A whole flow, as users see it: the jobs that belong together, or one run of them, with its result.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{JobId, Reason, Run, RunId, RunState, UnixMs, WorkerId};
-
-use super::fields::FanOut;
-use super::member::StepEdge;
+use crate::model::{FanOut, JobId, On, Reason, Run, RunId, RunState, StepEdge, UnixMs, WorkerId};
 
 /// The jobs that edges connect with a job.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -85,4 +82,29 @@ pub struct Part {
     pub started_at: Option<UnixMs>,
     /// When the run ended.
     pub finished_at: Option<UnixMs>,
+}
+
+/// The result of a flow whose steps have ended like this: `succeeded`, `failed` or `cancelled`.
+pub fn flow_result(ends: impl IntoIterator<Item = (RunState, Option<Reason>)>) -> RunState {
+    ends.into_iter().fold(RunState::Succeeded, |result, end| match end {
+        (RunState::Succeeded, _) | (RunState::Skipped, Some(Reason::Upstream)) => result,
+        (RunState::Cancelled, _) if result != RunState::Failed => RunState::Cancelled,
+        _ => RunState::Failed,
+    })
+}
+
+/// Whether this end of a part counts for `failures_max`, and fails its fan-out.
+pub fn is_failed_part(state: RunState, reason: Option<Reason>) -> bool {
+    state.is_failure() || state == RunState::Skipped && matches!(reason, Some(Reason::NoWorker | Reason::Missed | Reason::Lock))
+}
+
+impl On {
+    /// Whether the edge holds for a parent that has ended like this.
+    pub fn holds(self, end: RunState) -> bool {
+        match self {
+            On::Success => end == RunState::Succeeded,
+            On::Failure => end.is_failure(),
+            On::Done => true,
+        }
+    }
 }
