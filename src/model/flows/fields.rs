@@ -1,7 +1,7 @@
 //! The types of the fields `after`, `needs` and `fan_out` of a job.
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::model::{form, limits};
 
@@ -31,8 +31,7 @@ impl On {
 }
 
 /// A parent of a step. In JSON, an edge on success is only the name.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(from = "WrittenEdge", into = "WrittenEdge")]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Edge {
     pub job: Box<str>,
     pub on: On,
@@ -49,18 +48,26 @@ enum WrittenEdge {
     },
 }
 
-impl From<WrittenEdge> for Edge {
-    fn from(written: WrittenEdge) -> Edge {
-        match written {
-            WrittenEdge::Name(job) => Edge { job, on: On::Success },
-            WrittenEdge::Whole { job, on } => Edge { job, on },
+impl Serialize for Edge {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.clone() {
+            // The guardian gets jobs in a binary format, which can't tell two forms apart.
+            Edge { job, on } if !serializer.is_human_readable() => (job, on).serialize(serializer),
+            Edge { job, on: On::Success } => WrittenEdge::Name(job).serialize(serializer),
+            Edge { job, on } => WrittenEdge::Whole { job, on }.serialize(serializer),
         }
     }
 }
 
-impl From<Edge> for WrittenEdge {
-    fn from(Edge { job, on }: Edge) -> WrittenEdge {
-        if on == On::Success { WrittenEdge::Name(job) } else { WrittenEdge::Whole { job, on } }
+impl<'de> Deserialize<'de> for Edge {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Edge, D::Error> {
+        if !deserializer.is_human_readable() {
+            return Deserialize::deserialize(deserializer).map(|(job, on)| Edge { job, on });
+        }
+        Ok(match WrittenEdge::deserialize(deserializer)? {
+            WrittenEdge::Name(job) => Edge { job, on: On::Success },
+            WrittenEdge::Whole { job, on } => Edge { job, on },
+        })
     }
 }
 
