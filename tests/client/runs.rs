@@ -155,7 +155,8 @@ fn pass(client: TcpStream, target: &str, follows: &AtomicUsize) {
     request.read_line(&mut first).unwrap();
     let is_cut = first.contains("follow=true") && follows.fetch_add(1, Ordering::SeqCst) == 0;
     let mut to_server = server.try_clone().unwrap();
-    to_server.write_all(first.as_bytes()).unwrap();
+    // This proxy reads only the first request, so the client must not reuse the connection.
+    to_server.write_all(format!("{first}Connection: close\r\n").as_bytes()).unwrap();
     std::thread::spawn(move || std::io::copy(&mut request, &mut to_server));
     let mut to_client = client.try_clone().unwrap();
     // Enough for the head and a few events.

@@ -156,7 +156,7 @@ fn only_an_editor_of_both_folders_ties_them_together() {
     b.send("PATCH /jobs/2", json!({"command": "date"}), 200);
     b.create("b/below", json!({"after": ["b/step"]}), 403);
     for change in [
-        json!({"parameters": {"KEY": null}}),
+        json!({"parameters": {"KEY": ""}}),
         json!({"after": [{"job": "a/root", "on": "done"}]}),
         json!({"priority": 1}),
         json!({"name": "c/step"}),
@@ -201,7 +201,7 @@ fn flows_and_locks_hide_other_folders_and_need_the_right_to_run_each_step() {
     assert!(text(&b.get("/jobs/2/runs")[0]["error"]).contains("waits for the lock `a/db`"));
     assert_eq!(Caller::with(&server, "viewer", &["c"]).send(&format!("GET {run}/flow"), Value::Null, 404)["code"], "no_such_run");
     // The open flow keeps the edge, and would fill the parameter.
-    b.send("PATCH /jobs/2", json!({"after": [], "parameters": {"KEY": null}}), 403);
+    b.send("PATCH /jobs/2", json!({"after": [], "parameters": {"KEY": ""}}), 403);
 
     assert_eq!(both.send(&format!("POST {run}/resume"), json!({}), 409)["code"], "flow_open");
     a.send(&format!("POST {run}/cancel"), json!({"flow": true}), 403);
