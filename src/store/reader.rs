@@ -11,7 +11,7 @@ use super::filter::{JobFilter, RunCursor, RunFilter};
 pub const AUDIT_OF_RUN_MAX: u32 = 10;
 /// How many audit records of a folder are read on each side of an instant.
 pub const AUDIT_OF_FOLDER_MAX: u32 = 100;
-/// How many runs of one flow are read.
+/// A query reads at most this many runs of one flow.
 pub(super) const FLOW_RUNS_MAX: u32 = 250_000;
 
 #[async_trait]

@@ -25,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(250);
 /// Maximum length of a line in the stream. Those of a server are much shorter.
 const LINE_BYTES_MAX: u64 = 16 << 20;
-/// How many bytes are copied at once.
+/// The client copies output in pieces of this size.
 const CHUNK_BYTES: usize = 64 * 1024;
 
 /// The current output of a run.

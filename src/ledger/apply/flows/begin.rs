@@ -87,7 +87,7 @@ impl Ledger {
         };
         let members: Vec<Arc<Member>> = match (earlier, fan_out.shards) {
             (Some(earlier), _) => earlier.members.iter().map(again).collect(),
-            (None, Some(shards)) => vec![Arc::new(part); shards.min(limits::SHARDS_MAX) as usize],
+            (None, Some(shards)) => std::iter::repeat_n(Arc::new(part), shards.min(limits::SHARDS_MAX) as usize).collect(),
             (None, None) => {
                 self.workers_for(&job.spec).into_iter().map(|it| Arc::new(Member { worker: Some(it), ..part.clone() })).collect()
             }

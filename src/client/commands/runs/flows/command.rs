@@ -18,7 +18,7 @@ use crate::views::runs::{CancelRun, ResumeFlow};
 
 use super::{output, tree};
 
-/// How long a cancellation waits for the workers, and the pause between two checks.
+/// The longest wait of a cancellation for the workers, and the pause between two checks.
 const CANCEL_WAIT: Duration = Duration::from_secs(1);
 const CANCEL_LOOK: Duration = Duration::from_millis(100);
 
