@@ -88,7 +88,7 @@ pub struct Member {
     pub run: Option<RunId>,
     /// Set when the member has ended for good.
     pub end: Option<End>,
-    /// The newest attempt that has ended, also from before a resume.
+    /// The newest attempt that has ended, also from before a resume. Unlike `end`, it follows a late outcome (PROTOCOL F3).
     pub last: Option<End>,
     /// None for a name on which the parts disagree.
     pub values: BTreeMap<String, Option<String>>,
@@ -162,6 +162,12 @@ impl Member {
 
     pub fn has_succeeded(&self) -> bool {
         self.end.is_some_and(|end| end.state == RunState::Succeeded)
+    }
+
+    /// Makes the member pending again, unless it has succeeded and need not run anew.
+    pub(super) fn reopen(&mut self, is_anew: bool) {
+        self.end = self.last.filter(|last| last.state == RunState::Succeeded && !is_anew);
+        self.run = self.end.map(|end| end.run);
     }
 
     pub(super) fn values_bytes(&self) -> usize {

@@ -33,6 +33,18 @@ fn kill_leader(cluster: &mut Cluster) {
     cluster.controller(leader).start();
 }
 
+/// Each fire of this paused root has one fate, and no step or part counts as a fire.
+fn assert_balanced(cluster: &Cluster, root: &Value) {
+    let paused = cluster.api().get(&format!("/jobs/{}", root["id"])).json();
+    let fates = eventually("as many fates as fires", || {
+        let fates = cluster.api().get("/fates").json();
+        let states = ["succeeded", "failed", "timed_out", "cancelled", "skipped", "lost"];
+        let recorded: i64 = states.iter().filter_map(|state| fates["total"][state].as_i64()).sum();
+        (fates["counted_to"].as_str() > paused["effective_from"].as_str() && fates["total"]["due"] == recorded).then_some(fates)
+    });
+    assert_eq!(fates["unexplained"], json!([]));
+}
+
 fn ended_flow(cluster: &Cluster, run: &str, resumes: u32) -> Value {
     eventually("the end of the flow", || {
         let flow = cluster.api().get(&format!("/runs/{run}/flow")).json();
@@ -95,6 +107,7 @@ fn the_last_step_of_a_diamond_runs_once_for_each_fire_and_two_locks_exclude_thro
         }
     }
     assert_eq!(count(&steps, "last"), ran);
+    assert_balanced(&cluster, &root);
 }
 
 #[test]
@@ -125,4 +138,70 @@ fn a_rollout_to_20_workers_halts_at_an_absent_one_and_resumes_without_repeating_
     assert_eq!(ended_flow(&cluster, &run, 1)["state"], "succeeded");
     assert!((1..=20).all(|number| count(&witness, &format!("in worker-{number} .")) == 1), "{:?}", lines(&witness));
     assert_eq!(most_at_once(&witness), 2);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn members_are_edited_paused_renamed_and_deleted_during_a_flow_without_the_database() {
+    let mut cluster = Cluster::start_with(Options { workers: 1, ..Options::default() });
+    cluster.wait_level(5);
+    let (api, witness, go) = (cluster.api(), cluster.path("steps"), cluster.path("go"));
+    let says = |word: &str| format!("echo {word} >> {witness:?}");
+    let command = format!("{}; until [ -e {go:?} ]; do sleep 0.1; done", says("root"));
+    let root = api.create(json!({"name": "root", "overlap": "skip", "command": command}));
+    let step = |name: &str, parent: &str| api.create(json!({"name": name, "after": [parent], "command": says("$CHRONO_FLOW_JOB_NAME")}));
+    let [edited, paused, renamed, deleted] = ["edited", "paused", "old-name", "deleted"].map(|name| step(name, "root"));
+    let (child, orphan) = (step("child", "old-name"), step("orphan", "deleted"));
+    api.patch(&root, json!({"schedule": "* * * * * *"}));
+    eventually("the root", || (count(&witness, "root") == 1).then_some(()));
+
+    cluster.postgres.stop();
+    api.patch(&edited, json!({"command": says("new-command"), "after": ["paused"]}));
+    api.patch(&paused, json!({"is_enabled": false}));
+    api.patch(&renamed, json!({"name": "new-name"}));
+    let refusal = api.call("DELETE", &format!("/jobs/{}", deleted["id"]), &[], None).expect(409);
+    assert!(refusal.to_string().contains("orphan"), "{refusal}");
+    api.call("DELETE", &format!("/jobs/{}?force=true", deleted["id"]), &[], None);
+    let added = step("added", "root");
+    kill_leader(&mut cluster);
+    api.patch(&root, json!({"is_enabled": false}));
+    std::fs::write(go, "").unwrap();
+    eventually("the last step", || (count(&witness, "child") == 1).then_some(()));
+    cluster.postgres.start_again();
+    api.wait_settled();
+
+    let flow = ended_flow(&cluster, &api.runs_of(&child)[0].id, 0);
+    let reason = |job: &Value| &flow["steps"].as_array().unwrap().iter().find(|step| step["job_id"] == job["id"]).unwrap()["run"]["reason"];
+    assert_eq!([reason(&paused), reason(&deleted), reason(&orphan), &flow["state"]], ["paused", "deleted", "upstream", "failed"]);
+    let mut ran = lines(&witness);
+    ran.sort();
+    assert_eq!(ran, ["child", "new-command", "new-name", "root"]);
+    assert!(api.runs_of(&added).is_empty());
+    assert_balanced(&cluster, &root);
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_lost_step_that_has_succeeded_is_not_repeated_by_a_resume() {
+    let mut cluster = Cluster::start_with(Options { workers: 1, ..Options::short_lease() });
+    cluster.wait_level(5);
+    let (api, witness, go) = (cluster.api(), cluster.path("steps"), cluster.path("go"));
+    let command = format!("echo bill >> {witness:?}; until [ -e {go:?} ]; do sleep 0.1; done; echo SUM=7 > $CHRONO_FLOW_VALUES");
+    let root = api.create(json!({"name": "bill", "command": command}));
+    api.create(json!({"name": "send", "after": ["bill"], "parameters": {"SUM": null}, "command": format!("echo $SUM >> {witness:?}")}));
+    let run = api.call("POST", &format!("/jobs/{}/run", root["id"]), &[], Some(r#"{"flow": true}"#)).json();
+    let run = run["id"].as_str().unwrap();
+    eventually("the root", || (count(&witness, "bill") == 1).then_some(()));
+    cluster.worker("worker-1").freeze();
+    std::fs::write(go, "").unwrap();
+    eventually("the worker is given up", || (api.call("DELETE", "/workers/worker-1", &[], None).status < 300).then_some(()));
+    assert_eq!(ended_flow(&cluster, run, 0)["steps"][0]["state"], "lost");
+
+    cluster.worker("worker-1").thaw();
+    eventually("the true outcome", || (api.get(&format!("/runs/{run}")).json()["state"] == "succeeded").then_some(()));
+    assert_eq!(ended_flow(&cluster, run, 0)["state"], "failed");
+    api.call("POST", &format!("/runs/{run}/resume"), &[], Some("{}")).expect(202);
+    eventually("the next step", || (lines(&witness).len() > 1).then_some(()));
+    assert_eq!(lines(&witness), ["bill", "7"]);
+    assert_eq!(ended_flow(&cluster, run, 1)["state"], "succeeded");
 }

@@ -331,7 +331,7 @@ fn is_given_up(row: &Run) -> bool {
     row.reason == Some(Reason::WorkerLost) && row.error.as_deref().is_some_and(|error| error.starts_with("its worker has"))
 }
 
-fn difference(one: &Ledger, other: &Ledger) -> String {
+pub fn difference(one: &Ledger, other: &Ledger) -> String {
     let (one, other) = (format!("{one:#?}"), format!("{other:#?}"));
     let lines = one.lines().zip(other.lines()).filter(|(one, other)| one != other).take(5);
     lines.map(|(one, other)| format!("`{}` and `{}`", one.trim(), other.trim())).collect::<Vec<_>>().join(", ")

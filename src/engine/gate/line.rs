@@ -15,6 +15,8 @@ use super::words::awaited;
 
 /// The pause between two looks at the line, unless a run in it changes. Workers and locks can change meanwhile.
 const LOOK_EVERY_MS: i64 = 250;
+/// The time that the database gets to supply a past success for `needs`, however small `wait_max_s` is.
+const LOOK_UP_MS: i64 = 2_000;
 /// A fan-out keeps this many shards open for each slot of its workers. More would only stand in the way of other jobs.
 const SHARDS_PER_SLOT: u32 = 2;
 const OPEN_SHARDS_MIN: u32 = 32;
@@ -222,7 +224,8 @@ impl Pass<'_> {
         let (ledger, now) = (self.ledger, self.now);
         let ties = ledger.ties(run.job)?;
         let since = ledger.waits_since(run).max(wait.overlapped_at.unwrap_or(UnixMs::MIN));
-        if now.since(since) >= i64::from(ties.wait_max_s) * 1000 {
+        let is_unknown = || ties.needs.iter().any(|(link, _)| ledger.last_success(link.id).is_none());
+        if now.since(since) >= i64::from(ties.wait_max_s) * 1000 && (now.since(since) >= LOOK_UP_MS || !is_unknown()) {
             return Some(Verdict::Skip(reason, format!("it waited {} s for {}", ties.wait_max_s, awaited(ledger, run, now))));
         }
         let cause = || format!("`queue_max` runs of the job were already waiting for {}", awaited(ledger, run, now));

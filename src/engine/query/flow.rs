@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::ledger::{End, Group, Ledger, Member};
 use crate::model::runs::flow::flow_result;
-use crate::model::{Flow, JobId, Membership, Part, Reason, Run, RunId, RunState, Step, StepEdge, Trigger, UnixMs};
+use crate::model::{Flow, JobId, Membership, Part, Run, RunId, RunState, Step, StepEdge, Trigger, UnixMs};
 
 /// The runs of a flow that are open or not recorded yet.
 pub fn live_rows(ledger: &Ledger, flow: RunId) -> Vec<Run> {
@@ -87,8 +87,8 @@ fn part_of(run: &Run) -> Part {
 }
 
 fn steps_of_rows(count: u32, rows: &HashMap<RunId, &Run>) -> Vec<Step> {
-    // As in the ledger, a retry that was skipped leaves the failure before it.
-    let counts = |run: &Run| run.trigger != Trigger::Retry || run.state != RunState::Skipped || run.reason == Some(Reason::Superseded);
+    // A retry that was skipped leaves the result before it.
+    let counts = |run: &Run| run.trigger != Trigger::Retry || run.state != RunState::Skipped;
     let mut placed: Vec<(&Run, &Membership)> = rows.values().filter_map(|run| Some((*run, run.flow.as_deref()?))).collect();
     placed.sort_unstable_by_key(|(run, place)| (place.resumes, counts(run), run.attempt));
     let newest: HashMap<_, _> = placed.into_iter().map(|(run, place)| ((place.step, place.part), (run, place))).collect();

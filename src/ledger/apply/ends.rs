@@ -163,9 +163,13 @@ impl Ledger {
         }
         if row.state == RunState::Succeeded {
             let is_next = |run: &&Arc<OpenRun>| run.retry_of == Some(row.id) && run.trigger == Trigger::Retry && run.assigned.is_none();
-            let retry = self.open_runs_of(row.job_id).find(is_next).cloned();
+            let (retry, member) = (self.open_runs_of(row.job_id).find(is_next).cloned(), self.member_of_row(&row));
             if let Some(retry) = retry {
                 self.end(turn, &retry, &Outcome::unstarted(RunState::Skipped, Some(Reason::Superseded), at));
+            }
+            member.and_then(|place| self.note_late_success(turn, place, &row));
+            if self.ties(row.job_id).is_none_or(|ties| ties.fan_out.is_none()) && row.trigger != Trigger::FanOut {
+                self.note_success(turn, row.job_id, row.finished_at.unwrap_or(at));
             }
         }
         self.leave_row(turn, row.clone());

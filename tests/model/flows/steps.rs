@@ -32,6 +32,8 @@ struct Rules {
     only_declared: bool,
     /// I9: resuming leaves the members that have succeeded.
     keeps_successes: bool,
+    /// I9: it also leaves those that have turned out to be a success.
+    keeps_late_successes: bool,
     /// I9: they keep their values.
     keeps_values: bool,
     /// I9: resumed members get new ids.
@@ -67,6 +69,7 @@ struct Member {
     /// The ids that the worker has seen, as bits.
     known: u8,
     has_succeeded: bool,
+    is_corrected: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -130,6 +133,7 @@ impl Rules {
             Step::LateSuccess(step) if world.members[step].end == Some(End::Lost) && !self.end_stays => {
                 self.end(world, step, End::Succeeded)
             }
+            Step::LateSuccess(step) if world.members[step].end == Some(End::Lost) => world.members[step].is_corrected = true,
             Step::LeaderProposes(step) => {
                 world.members[step].wrote |= std::mem::take(&mut world.uncommitted[step]);
                 if std::mem::take(&mut world.unreleased[step]) {
@@ -188,13 +192,16 @@ impl Rules {
             member.known |= id;
             member.running = Some(attempt);
             member.got = if self.only_declared { values & !PATH } else { values };
-            world.is_repeated |= member.has_succeeded;
+            world.is_repeated |= member.has_succeeded || member.is_corrected;
         }
     }
 
     fn resume(&self, world: &mut World) {
         world.resumes += 1;
-        for member in &mut world.members {
+        for (step, member) in world.members.iter_mut().enumerate() {
+            if member.is_corrected && self.keeps_late_successes {
+                (member.end, member.has_succeeded, member.wrote) = (Some(End::Succeeded), true, 1 << step | PATH);
+            }
             member.releases = 0;
             member.end.take_if(|end| *end != End::Succeeded || !self.keeps_successes);
             if member.end.is_none() || !self.keeps_values {
@@ -235,6 +242,7 @@ model! {
     without_only_of_success: only_of_success breaks NO_OTHERS;
     without_only_declared: only_declared breaks NO_OTHERS;
     without_keeps_successes: keeps_successes breaks NOT_REPEATED;
+    without_keeps_late_successes: keeps_late_successes breaks NOT_REPEATED;
     without_keeps_values: keeps_values breaks HAS_VALUES;
     without_new_ids: new_ids breaks GOES_ON;
 }

@@ -36,6 +36,10 @@ pub struct Member {
     /// The end of the attempt before a retry.
     pub failure: Option<End>,
     pub values: Values,
+    /// The attempt that `end` is from, or the one before a retry.
+    pub ended: Option<RunId>,
+    /// That attempt was lost, and has turned out to be a success.
+    pub is_corrected: bool,
     pub worker: Option<WorkerId>,
 }
 
@@ -44,6 +48,11 @@ type End = (RunState, Option<Reason>);
 impl Member {
     pub fn has_succeeded(&self) -> bool {
         matches!(self.end, Some((Succeeded, _)))
+    }
+
+    pub fn reopen(&mut self) {
+        self.end = (self.is_corrected || self.has_succeeded()).then_some((Succeeded, None));
+        self.run = self.run.filter(|_| self.end.is_some());
     }
 
     fn has_failed(&self) -> bool {
@@ -95,9 +104,10 @@ impl Flow {
         let plan: Vec<_> = self.steps.keys().map(|job| (*job, is_asked(*job), self.is_unfinished(*job))).collect();
         for (job, is_asked, _) in plan.into_iter().filter(|(_, is_asked, is_unfinished)| *is_asked || *is_unfinished) {
             let step = self.step(job);
-            (step.whole, step.spread) = Default::default();
+            step.whole.reopen();
+            step.spread = None;
             if is_asked {
-                step.parts.clear();
+                (step.whole, step.parts) = Default::default();
             }
         }
         (self.resumes, self.is_cancelled) = (self.resumes + 1, false);

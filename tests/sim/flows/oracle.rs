@@ -7,6 +7,7 @@ use chrono_flow::model::{Epoch, JobId, Membership, Overlap, Reason, Run, RunId, 
 use uuid::Uuid;
 
 use crate::guardian::Started;
+use crate::witness::difference;
 
 use super::flow::{Flow, Member};
 use super::gate::{Gate, selects};
@@ -36,6 +37,7 @@ pub struct Oracle {
 pub struct Counts {
     pub flows: u64,
     pub resumes: u64,
+    pub corrected: u64,
     pub steps: u64,
     pub parts: u64,
     pub with_values: u64,
@@ -121,6 +123,11 @@ impl Oracle {
             }
             touched.extend(self.members.get(&id).map(|(flow, _)| *flow));
         }
+        match command {
+            Command::Close { runs, .. } => runs.iter().for_each(|closing| _ = self.corrected(closing.run, applied)),
+            Command::Correct { run, .. } => _ = self.corrected(run.id, applied),
+            _ => {}
+        }
         released.iter().for_each(|(flow, run)| self.flows[flow].check_release(run, self.jobs.specs.get(&run.job_id).map(|it| &**it)));
         for id in touched {
             let flow = &self.flows[&id];
@@ -174,7 +181,7 @@ impl Oracle {
         check!(ResumeKeepsSuccesses, place.resumes == 0 || !member.has_succeeded(), "{run:?} repeats {member:?}");
         check!(MemberRunsOnce, is_next && !member.has_succeeded(), "{run:?} repeats {member:?}");
         check!(PartOnItsWorker, member.worker.is_none() || member.worker == place.worker, "{place:?} was {member:?}");
-        *member = Member { run: Some(run.id), failure: member.end, worker: place.worker.clone(), ..Member::default() };
+        *member = Member { run: Some(run.id), failure: member.end, ended: member.ended, worker: place.worker.clone(), ..Member::default() };
         self.members.insert(run.id, (place.id, place.part));
     }
 
@@ -192,7 +199,7 @@ impl Oracle {
                 None => workers.into_iter().map(|worker| Member { worker: Some(worker.clone()), ..Member::default() }).collect(),
             };
         }
-        step.parts.iter_mut().filter(|part| !part.has_succeeded()).for_each(|part| (part.run, part.end) = (None, None));
+        step.parts.iter_mut().for_each(Member::reopen);
         check_eq!(FanOutHasOneResult, place.parts, Some(step.parts.len() as u32), "the number of parts of {run:?}");
         step.spread = Some((fan_out, values));
     }
@@ -234,7 +241,25 @@ impl Oracle {
         let member = flow.member(run.job_id, part);
         // A retry that is skipped leaves the failure before it.
         member.end = member.failure.filter(|_| is_skipped && run.reason != Some(Reason::Superseded)).or(Some((run.state, run.reason)));
-        member.values = self.written.remove(&run.id).unwrap_or_default();
+        if !is_skipped || run.trigger != Trigger::Retry {
+            member.ended = Some(run.id);
+        }
+        if run.state != RunState::Lost {
+            member.values = self.written.remove(&run.id).unwrap_or_default();
+        }
+    }
+
+    /// Notes the true outcome of a lost member.
+    fn corrected(&mut self, id: RunId, applied: &Applied) -> Option<()> {
+        let (flow, part) = self.members.get(&id).filter(|_| applied.before.open_run(id).is_none())?;
+        let run = applied.after.run(id).filter(|run| run.state == RunState::Succeeded)?;
+        let step = self.flows.get_mut(flow)?.step(run.job_id);
+        let member = part.map_or(Some(&mut step.whole), |part| step.parts.get_mut(part as usize))?;
+        if member.end.is_some() && member.ended == Some(id) {
+            (member.values, member.is_corrected) = (self.written.remove(&id)?, true);
+            self.counts.corrected += 1;
+        }
+        Some(())
     }
 
     /// A command has started.
@@ -255,8 +280,8 @@ impl Oracle {
     pub fn check_ledger(&self, ledger: &Ledger, earlier: &BTreeSet<RunId>) {
         let mut holders = ledger.locks().flat_map(|(name, _)| ledger.holders(name)).filter(|run| !earlier.contains(&run.id));
         check_eq!(LockIsFreed, holders.find(|run| !self.gate.assigned.contains_key(&run.id)), None, "a run without a worker holds a lock");
-        let is_same = Ledger::decode(&ledger.encode()).is_ok_and(|decoded| decoded == *ledger);
-        check!(SameLedger, is_same, "the ledger differs from its snapshot at index {}", ledger.applied());
+        let decoded = Ledger::decode(&ledger.encode()).expect("a snapshot reads back");
+        check!(SameLedger, decoded == *ledger, "the snapshot at index {} differs: {}", ledger.applied(), difference(ledger, &decoded));
     }
 }
 

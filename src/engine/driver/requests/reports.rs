@@ -52,11 +52,13 @@ impl EngineHandle {
         let mut usage = usage.into_iter();
         let note = |run| self.note_event(&ledger, &worker, run, usage.next().flatten());
         let mut ends: Vec<End> = runs.into_iter().filter_map(note).collect();
-        let values = values_of_members(&ledger, &mut ends, values.into_iter().collect());
-        let term = self.close_pending(&mut ends, values).await?;
+        let values: BTreeMap<RunId, Values> = values.into_iter().collect();
+        let pending = ends.iter_mut().filter_map(|end| if let End::Pending(closing) = end { Some(closing) } else { None });
+        let of_members = values_command(pending.filter(|closing| ledger.membership(closing.run).is_some()), &values);
+        let term = self.close_pending(&mut ends, of_members).await?;
         // The ledger has forgotten the runs whose ends are still pending. Only the database knows them.
         for end in &mut ends {
-            self.correct(&worker, end).await?;
+            self.correct(&worker, end, &values).await?;
         }
         Ok(ReportAck { term, closed_at: ends.iter().map(End::acknowledgement).collect() })
     }
@@ -136,24 +138,27 @@ impl EngineHandle {
     }
 
     /// Handles a pending end that the ledger could not close. If the run was recorded as lost, records its true outcome (PROTOCOL F3).
-    async fn correct(&self, worker: &WorkerId, end: &mut End) -> Result<(), Refusal> {
-        let End::Pending(Closing { run: id, outcome, .. }) = end else { return Ok(()) };
-        let stored = if outcome.state == RunState::Lost {
+    async fn correct(&self, worker: &WorkerId, end: &mut End, values: &BTreeMap<RunId, Values>) -> Result<(), Refusal> {
+        let End::Pending(closing) = end else { return Ok(()) };
+        let stored = if closing.outcome.state == RunState::Lost {
             None // The worker knows no more than the database.
         } else {
             // While the database is away, this end stays pending. The other ends in the report don't wait for it.
-            let Ok(stored) = self.inner.store.run(*id).await else { return Ok(()) };
+            let Ok(stored) = self.inner.store.run(closing.run).await else { return Ok(()) };
             stored
         };
         *end = match stored.filter(|run| run.state == RunState::Lost && run.worker_id.as_ref().is_none_or(|its| its == worker)) {
             Some(mut run) => {
-                run.close(outcome);
+                let is_kept = run.flow.as_ref().is_some_and(|place| self.inner.shared.ledger().group(place.id).is_some());
+                let values = values_command(is_kept.then_some(&mut *closing), values);
+                run.close(&closing.outcome);
                 let correct = Command::Correct { at: self.inner.clock.wall(), run: Box::new(run) };
-                End::Applied(self.inner.proposer.propose(vec![correct]).await.map_err(|error| self.refusal(error))?.index)
+                let commands = values.into_iter().chain([correct]).collect();
+                End::Applied(self.inner.proposer.propose(commands).await.map_err(|error| self.refusal(error))?.index)
             }
             None => {
                 // The recorder will not ask for the output that `note_event` has kept.
-                self.inner.volatile.runs.forget([*id]);
+                self.inner.volatile.runs.forget([closing.run]);
                 End::Obsolete
             }
         };
@@ -161,13 +166,12 @@ impl EngineHandle {
     }
 }
 
-/// The command that goes in front of the `Close` (PROTOCOL I5). Fails runs whose values no correct worker sends.
-fn values_of_members(ledger: &Ledger, ends: &mut [End], mut reported: BTreeMap<RunId, Values>) -> Option<Command> {
+/// The command that goes in front of the ends of members (PROTOCOL I5). Fails runs whose values no correct worker sends.
+fn values_command<'a>(ends: impl IntoIterator<Item = &'a mut Closing>, reported: &BTreeMap<RunId, Values>) -> Option<Command> {
     let mut runs = Vec::new();
-    for end in ends {
-        let End::Pending(Closing { run, epoch, outcome }) = end else { continue };
-        match reported.remove(run).filter(|_| outcome.state == RunState::Succeeded && ledger.membership(*run).is_some()) {
-            Some(values) if values::are_valid(&values) => runs.push((*run, *epoch, values)),
+    for Closing { run, epoch, outcome } in ends {
+        match reported.get(run).filter(|_| outcome.state == RunState::Succeeded) {
+            Some(values) if values::are_valid(values) => runs.push((*run, *epoch, values.clone())),
             Some(_) => {
                 outcome.state = RunState::Failed;
                 outcome.error = Some(values::refusal("the worker has reported values that are too large or malformed"));

@@ -82,7 +82,7 @@ impl Ledger {
         ties.needs.iter().find(|(link, within_s)| !self.last_success(link.id).is_some_and(|at| is_recent(at, *within_s)))
     }
 
-    pub(super) fn note_success(&mut self, turn: &mut Turn, job: JobId, at: UnixMs) {
+    pub(in crate::ledger) fn note_success(&mut self, turn: &mut Turn, job: JobId, at: UnixMs) {
         if self.is_needed(job) && self.level() >= FLOWS {
             self.flows.successes.insert(job, self.last_success(job).map_or(at, |known| known.max(at)));
             turn.touch(Effect::Waiting(job));

@@ -81,9 +81,10 @@ impl Ledger {
         let (Some(fan_out), Some(job)) = (self.fan_out_of(&run), self.job(run.job)) else { return };
         let earlier = self.membership(id).and_then(|place| self.parts_of(place.id, place.step));
         let part = self.pending(run.job);
-        let again = |old: &Arc<Member>| match old.has_succeeded() && !mutation::is(Mutation::ResumesEverything) {
-            true => old.clone(),
-            false => Arc::new(Member { run: None, end: None, ..Member::clone(old) }),
+        let again = |old: &Arc<Member>| {
+            let mut part = Member::clone(old);
+            part.reopen(mutation::is(Mutation::ResumesEverything));
+            Arc::new(part)
         };
         let members: Vec<Arc<Member>> = match (earlier, fan_out.shards) {
             (Some(earlier), _) => earlier.members.iter().map(again).collect(),

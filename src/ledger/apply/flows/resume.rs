@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crate::ledger::apply::turn::Turn;
 use crate::ledger::command::{Reply, Request, Unfit};
-use crate::ledger::groups::{Group, GroupId};
+use crate::ledger::groups::{End, Group, GroupId, Member};
 use crate::ledger::state::{Ledger, RequestResult};
-use crate::model::{JobId, Reason, RunId, UnixMs, limits};
+use crate::model::{Epoch, JobId, Reason, Run, RunId, UnixMs, limits};
 use crate::testing::mutation::{self, Mutation};
 
 impl Ledger {
@@ -42,7 +42,7 @@ impl Ledger {
             again.push(is_again);
             let member = Arc::make_mut(member);
             if is_again {
-                (member.run, member.end) = (None, None);
+                member.reopen(is_anew);
             }
             if is_anew {
                 member.values.clear();
@@ -52,6 +52,27 @@ impl Ledger {
         self.flows.begin(GroupId::of_flow(flow), Group { stop: None, ended_at: None, resumes: group.resumes.saturating_add(1), ..group });
         turn.unsettle(GroupId::of_flow(flow), at);
         Ok(())
+    }
+
+    /// The member whose newest result is this row. The run may be recorded, and so have no seat.
+    pub(in crate::ledger) fn member_of_row(&self, row: &Run) -> Option<(GroupId, usize)> {
+        let has_it = |member: &Arc<Member>| member.end.or(member.last).is_some_and(|end| end.run == row.id);
+        let mut groups = self.flows.groups.iter().filter(|(_, group)| group.scheduled_at == row.scheduled_at);
+        groups.find_map(|(id, group)| Some((*id, group.members.iter().position(has_it)?)))
+    }
+
+    /// A lost member has turned out to be a success (PROTOCOL F3). That starts nothing, but a resume must not repeat it.
+    pub(in crate::ledger) fn note_late_success(&mut self, turn: &Turn, place @ (id, number): (GroupId, usize), row: &Run) -> Option<()> {
+        let attempt = self.flows.member_mut(place).filter(|member| member.end.is_some())?.last?.attempt;
+        let values = turn.values.range((row.id, 0)..=(row.id, Epoch::MAX)).flat_map(|(_, values)| values.clone()).collect();
+        // The values change the size of a kept flow.
+        let ended_at = self.group(id.flow)?.ended_at;
+        ended_at.into_iter().for_each(|at| self.stop_keeping(at, id.flow));
+        let has_room = self.merge_values(id.flow, id.step.unwrap_or(number as u32), values);
+        ended_at.into_iter().for_each(|at| self.keep_flow(at, id.flow));
+        let end = End { run: row.id, attempt, state: row.state, reason: None, started_at: row.started_at, finished_at: row.finished_at? };
+        self.flows.member_mut(place).filter(|_| has_room)?.last = Some(end);
+        Some(())
     }
 
     pub(super) fn keep_flow(&mut self, ended_at: UnixMs, flow: RunId) {

@@ -22,20 +22,28 @@ impl Ledger {
         Some(variables)
     }
 
-    /// Keeps the values of a successful attempt with its step. Those of parts are merged.
-    pub(in crate::ledger) fn take_values(&mut self, run: RunId, values: Values, outcome: &mut Outcome) -> Option<()> {
-        let place = self.membership(run).filter(|place| place.steps > 1 && outcome.state == RunState::Succeeded)?;
-        let step = self.flows.member_mut((GroupId::of_flow(place.id), place.step as usize))?;
-        let added = values.iter().filter(|(name, _)| !step.values.contains_key(*name)).map(|(name, value)| name.len() + value.len());
-        if step.values_bytes() + added.sum::<usize>() > limits::FAN_OUT_VALUES_BYTES_MAX {
+    /// Keeps the values of a successful attempt with its step.
+    pub(in crate::ledger) fn take_values(&mut self, run: RunId, values: Values, outcome: &mut Outcome) {
+        if let Some(place) = self.membership(run).filter(|_| outcome.state == RunState::Succeeded)
+            && !self.merge_values(place.id, place.step, values)
+        {
             outcome.state = RunState::Failed;
             outcome.error = Some(format!("the values of all parts have more than {} KiB", limits::FAN_OUT_VALUES_BYTES_MAX / 1024));
-            return None;
+        }
+    }
+
+    /// Adds values to those of the other parts of a step. False if they are too large together.
+    pub(super) fn merge_values(&mut self, flow: RunId, step: u32, values: Values) -> bool {
+        let has_readers = self.group(flow).is_some_and(|flow| flow.members.len() > 1);
+        let Some(step) = self.flows.member_mut((GroupId::of_flow(flow), step as usize)).filter(|_| has_readers) else { return true };
+        let added = values.iter().filter(|(name, _)| !step.values.contains_key(*name)).map(|(name, value)| name.len() + value.len());
+        if step.values_bytes() + added.sum::<usize>() > limits::FAN_OUT_VALUES_BYTES_MAX {
+            return false;
         }
         for (name, value) in values {
             step.values.entry(name).and_modify(|known| drop(known.take_if(|known| *known != value))).or_insert(Some(value));
         }
-        Some(())
+        true
     }
 
     /// Fills the parameters that the current revision of a step declares. If ancestors disagree, fails the run and returns false.
