@@ -164,7 +164,7 @@ impl Ledger {
         }
         let outputs: Vec<RunId> = self.outputs.iter().filter(|(_, output)| output.worker == *worker).map(|(run, _)| *run).collect();
         outputs.iter().for_each(|run| drop(self.outputs.remove(run)));
-        self.settings.remove(&(DRAINED.into(), worker.0.as_str().into()));
+        self.keep(DRAINED, &worker.0, None);
         self.keep(INVITED_WORKER, &worker.0, None);
         self.label_overrides(worker).keys().for_each(|name| self.keep(WORKER_LABELS, &format!("{worker}/{name}"), None));
         self.forget_sessions(turn, &sessions)
