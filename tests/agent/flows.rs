@@ -110,9 +110,12 @@ async fn a_member_knows_its_worker_and_has_the_trace_of_its_flow() {
 async fn due_runs_start_by_priority_and_a_future_run_delays_none() {
     let world = World::with(|config| config.slots = 1).await;
     let witness = world.path("witness");
-    let stages = [("e", -1, -400), ("d", 0, -200), ("c", 0, -300), ("b", 5, -100), ("a", 7, -50), ("never", 9, 600_000)];
+    let stages = [("e", -1, -400), ("d", 0, -200), ("c", -9, -300), ("b", 5, -100), ("a", 7, -50), ("never", 9, 600_000)];
     let stages = stages.map(|(name, priority, in_ms)| {
-        with_spec(stage_in(&format!("echo {name} >> {}", witness.display()), in_ms), |spec| spec.priority = priority)
+        with_spec(stage_in(&format!("echo {name} >> {}", witness.display()), in_ms), |spec| {
+            // With its lock, `c` counts as priority 0.
+            (spec.priority, spec.locks) = (priority, Vec::from_iter((name == "c").then(|| "x".into())));
+        })
     });
     world.stage(stages.into()).await;
     until("all due runs have started", || lines(&witness).len() == 5).await;

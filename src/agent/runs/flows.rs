@@ -38,6 +38,11 @@ impl Runs {
 }
 
 impl Launch {
+    /// The priority for a slot. Ordinary runs must not overtake a holder of locks, because an urgent run may wait for those.
+    pub(super) fn priority(&self) -> i32 {
+        if self.spec.locks.is_empty() { self.spec.priority } else { self.spec.priority.max(0) }
+    }
+
     /// The id of the run's flow.
     pub(crate) fn flow(&self) -> Option<&str> {
         self.spec.parameters.get(FLOW_ID_VARIABLE)?.as_deref()

@@ -380,7 +380,7 @@ impl Waiting {
 
     fn place(&self) -> queue::Place {
         queue::Place {
-            rank: -i64::from(self.launch.spec.priority),
+            rank: -i64::from(self.launch.priority()),
             start_at_us: self.start_at_us,
             arrival: self.arrival,
             run: self.launch.run,
