@@ -27,9 +27,9 @@ use crate::targets::rpc_frames::{CLUSTER, framed};
 use crate::targets::rpc_handshake::greeting;
 use crate::targets::worker_orders::{LEDGER, SESSION, TERM};
 
-const AT: UnixMs = UnixMs(1_790_000_000_000);
+pub const AT: UnixMs = UnixMs(1_790_000_000_000);
 const JOB: JobId = JobId(1);
-const RUN: RunId = RunId(Uuid::from_u128(0xA1));
+pub const RUN: RunId = RunId(Uuid::from_u128(0xA1));
 
 type Seeds = Vec<(&'static str, Vec<u8>)>;
 
@@ -162,7 +162,7 @@ fn launch_id(at: UnixMs) -> RunId {
     RunId::of_launch(CLUSTER, NUMBER, JobId(9), at, 1)
 }
 
-fn write(request: u128, at: UnixMs, change: Change) -> Command {
+pub fn write(request: u128, at: UnixMs, change: Change) -> Command {
     let request = Request { id: Uuid::from_u128(request), is_named: true };
     Command::Write(Write { request, author: "a".into(), at, beyond: UnixMs(0), change, missed: None })
 }
@@ -336,7 +336,7 @@ fn entries() -> Seeds {
     let names =
         ["found", "import", "create", "open", "decide", "resolve", "trigger", "close", "edit", "unstarted", "assign", "cancel", "end"];
     seeds.extend(names.into_iter().zip(life()).map(|(name, command)| (name, entry(1, &[command]))));
-    seeds.push(("told", entry(1, &told())));
+    seeds.extend([("told", entry(1, &told())), ("flow", entry(0, &crate::flows::life(&life()[..4])))]);
     seeds
 }
 
@@ -373,6 +373,7 @@ fn snapshots() -> Seeds {
         ("triggered", of(life()[..7].to_vec())),
         ("edited", of(life()[..9].to_vec())),
         ("over", of(life())),
+        ("flow", of(crate::flows::life(&life()[..4]))),
     ]
 }
 
