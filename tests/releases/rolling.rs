@@ -66,6 +66,11 @@ fn upgrade(order: impl FnOnce(&Cluster) -> Vec<(Restart, bool)>) {
         use_it(&cluster, &mut work);
         if cluster.controllers.values().any(|node| node.exe.is_some()) {
             assert_eq!(level(&cluster), old_level, "a controller of the release reads no more than that");
+            let sharded = json!({"name": "sharded", "command": "true", "fan_out": {"shards": 2}}).to_string();
+            for (id, _) in cluster.controllers.iter().filter(|(_, node)| node.exe.is_none() && old_level < 5) {
+                let refusal = cluster.api_of(*id).call("POST", "/jobs", &[], Some(&sharded)).json().to_string();
+                assert!(refusal.contains("level 5"), "{refusal}");
+            }
         }
     }
     cluster.wait_level(level_max().into());

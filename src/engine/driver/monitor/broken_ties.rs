@@ -1,4 +1,4 @@
-//! Finds the jobs that name a deleted job, or a lock that does not exist.
+//! Finds the jobs that name a deleted job or a missing lock, and the workers that are too old for flows.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use crate::engine::driver::state::shared::EngineState;
 use crate::engine::query::troubles::trouble;
 use crate::ledger::{LOCK, Ledger};
+use crate::level::FLOWS;
 use crate::model::Trouble;
 use crate::os::lock::Locked;
 
@@ -24,7 +25,8 @@ pub async fn watch(inner: &Arc<EngineState>) {
         // During an import, a parent may still come.
         let has_ties = ledger.has_begun() && ledger.tied_jobs().next().is_some();
         let found = if has_ties {
-            inner.look_aside(ledger, troubles).await
+            let old = inner.volatile.workers.below(&ledger, FLOWS);
+            inner.look_aside(ledger, move |ledger| troubles(ledger, &old)).await
         } else {
             drop(ledger);
             Vec::new()
@@ -34,7 +36,7 @@ pub async fn watch(inner: &Arc<EngineState>) {
     }
 }
 
-fn troubles(ledger: &Ledger) -> Vec<Trouble> {
+fn troubles(ledger: &Ledger, old_workers: &[String]) -> Vec<Trouble> {
     let (mut links, mut locks) = (Vec::new(), Vec::new());
     for (job, ties) in ledger.tied_jobs() {
         let naming = |name: &str| Some(format!("`{}` names `{name}`", ledger.packed_job(job)?.head().name));
@@ -51,7 +53,12 @@ fn troubles(ledger: &Ledger) -> Vec<Trouble> {
             .means("Such a lock admits one run at a time in the whole cluster.")
             .advise("Remove the name from `locks`, or declare the lock: chrono-flow lock set NAME")
     });
-    links.into_iter().chain(locks).collect()
+    let workers = listed(old_workers).map(|workers| {
+        trouble("workers_too_old", &format!("some workers are too old for flows and locks: {workers}"))
+            .means("They get no runs of jobs with steps after them, or with `after`, `needs`, `fan_out`, `locks` or `priority`.")
+            .advise("Upgrade these workers.")
+    });
+    [links, locks, workers].into_iter().flatten().collect()
 }
 
 fn listed(names: &[String]) -> Option<String> {

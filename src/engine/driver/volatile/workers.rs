@@ -142,6 +142,13 @@ impl Workers {
 
     // ---- lists
 
+    /// The names of the workers whose version lacks this level.
+    pub fn below(&self, ledger: &Ledger, level: u32) -> Vec<String> {
+        let state = self.lock();
+        let level_of = |id| Some(state.sessions.get(&id)?.heartbeat.as_ref()?.level.unwrap_or(OF_OLDEST_WORKER));
+        ledger.sessions().filter(|it| level_of(it.id).is_some_and(|own| own < level)).map(|it| it.worker.to_string()).collect()
+    }
+
     /// The workers that can get runs. `answers` tells whether a worker acknowledges its orders.
     pub fn fleet(
         &self,
