@@ -121,6 +121,10 @@ impl Sim {
         if self.job_named(LONG).is_none() {
             self.create_long(id);
         }
+        if self.users.jobs_max > JOBS_MAX && self.leader() == Some(id) && self.witness.ledger.job_count() < self.users.jobs_max / 4 {
+            // The first ones were refused.
+            (0..self.users.jobs_max / 2).for_each(|_| self.create(id));
+        }
         while self.users.jobs_made < self.users.jobs_max as u64 / 2 {
             self.create(id);
         }

@@ -282,6 +282,11 @@ impl Witness {
         self.refused.insert((run, epoch));
     }
 
+    /// Whether a user has said that the worker of this run is gone for good. That may be wrong.
+    pub fn is_forgotten(&self, run: RunId) -> bool {
+        self.history.rows.get(&run).and_then(|(_, row)| row.error.as_deref()).is_some_and(|error| error.contains("gone for good"))
+    }
+
     /// A process has started. `alive` has the other running runs.
     pub fn started(&mut self, now_ms: u64, start: &Started, alive: &[(RunId, JobId, bool)]) {
         let (run, origin, epoch) = (start.launch.run, &start.launch.origin, start.epoch);
@@ -314,7 +319,7 @@ impl Witness {
         for (other, of, is_excused) in alive.iter().filter(|(other, _, _)| *other != run) {
             check!(
                 OneAttemptAlive,
-                open.retry_of != Some(*other) || open.trigger != Trigger::Retry || *is_excused,
+                open.retry_of != Some(*other) || open.trigger != Trigger::Retry || *is_excused || self.is_forgotten(*other),
                 "run {run} starts while {other}, which it repeats, is alive"
             );
             // A run that was given up as lost may still be alive. It does not block the next run of its job.

@@ -18,11 +18,8 @@ impl Sim {
         let witness = &self.witness;
         // `lost_after_s` and `worker forget` free locks without proof of the end. A new ledger does not know the holders.
         let counts = |it: &Launch| {
-            let is_given_up = witness.history.rows.get(&it.run).is_some_and(|(_, row)| {
-                let is_forgotten = row.error.as_deref().is_some_and(|error| error.contains("gone for good"));
-                is_forgotten || row.reason == Some(Reason::WorkerLost) && !it.ends_with_lease
-            });
-            !is_given_up && !witness.earlier.contains(&it.run)
+            let is_lost = witness.history.rows.get(&it.run).is_some_and(|(_, row)| row.reason == Some(Reason::WorkerLost));
+            (!is_lost || it.ends_with_lease) && !witness.is_forgotten(it.run) && !witness.earlier.contains(&it.run)
         };
         for name in &launch.spec.locks {
             let (lock, here, mut holders) = (loosest(name), &self.workers[index].name, Vec::new());

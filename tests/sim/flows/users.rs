@@ -21,8 +21,9 @@ const LOCKS: [(&str, Lock); 4] = [
     ("pool", Lock { max: 3, per: Per::Cluster }),
     ("disk", Lock { max: 1, per: Per::Worker }),
 ];
-/// Users make graphs until they have this many jobs in them, or half of all jobs.
+/// Users make graphs until half of all jobs are in them, within these limits.
 const TIED_MIN: usize = 14;
+const TIED_MAX: usize = 100;
 /// Only this worker is drained, so the others can always run jobs.
 const DRAINED: &str = "c";
 
@@ -52,7 +53,7 @@ impl Users {
     }
 
     fn lock_sets(&self) -> Vec<[Box<str>; 4]> {
-        (0..self.jobs_max.div_ceil(JOBS_MAX)).map(|set| LOCKS.map(|(kind, _)| format!("{kind} {set}").into())).collect()
+        (0..self.jobs_max.min(2 * TIED_MAX).div_ceil(JOBS_MAX)).map(|set| LOCKS.map(|(kind, _)| format!("{kind} {set}").into())).collect()
     }
 
     /// A random job with these edges. It may need one of `others`.
@@ -88,7 +89,7 @@ impl Sim {
     /// Users send their requests to the controller `id`.
     pub fn use_flows(&mut self, id: NodeId) {
         let Some(oracle) = self.witness.oracle.as_ref().filter(|_| self.witness.ledger.level() >= 5) else { return };
-        let missing = TIED_MIN.max(self.users.jobs_max / 2).saturating_sub(oracle.jobs.specs.len());
+        let missing = (self.users.jobs_max / 2).clamp(TIED_MIN, TIED_MAX).saturating_sub(oracle.jobs.specs.len());
         let sets = self.users.lock_sets();
         let locks = sets.concat();
         let undeclared: Vec<_> = locks.iter().filter(|name| self.witness.ledger.lock(name).is_none()).collect();
