@@ -65,11 +65,12 @@ fn kind_of(part: &Part) -> (&'static str, Option<&'static str>) {
         (RunState::Failed | RunState::TimedOut | RunState::Lost, _) => ("failed", None),
         (RunState::Cancelled, _) => ("were cancelled", None),
         (_, Some(Reason::Halted)) => ("were halted after more than `failures_max` failures", None),
-        (_, Some(Reason::Drained)) => {
-            ("were skipped on a drained worker, which is no failure", Some("To end a drain: `chrono-flow worker drain --undo WORKER`."))
-        }
+        (_, Some(Reason::Drained)) => (
+            "were skipped on a drained or forgotten worker, which is no failure",
+            Some("To end a drain: `chrono-flow worker drain --undo WORKER`."),
+        ),
         (_, Some(Reason::NoWorker | Reason::Missed)) => (
-            "found their worker away or busy, which is a failure",
+            "found their worker away, busy or too old, which is a failure",
             Some("Start the workers that are away. If one is gone for good: `chrono-flow worker forget WORKER`."),
         ),
         (_, Some(Reason::Lock)) => ("did not get their locks, which is a failure", Some("To see the locks: `chrono-flow lock list`.")),

@@ -205,3 +205,24 @@ fn a_lost_step_that_has_succeeded_is_not_repeated_by_a_resume() {
     assert_eq!(lines(&witness), ["bill", "7"]);
     assert_eq!(ended_flow(&cluster, run, 1)["state"], "succeeded");
 }
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn an_old_worker_is_a_trouble_and_fails_a_rollout_until_it_is_forgotten() {
+    let mut cluster = Cluster::prepare(Options { workers: 2, ..Options::default() });
+    cluster.worker("worker-2").env.push(("CHRONO_FLOW_LEVEL_MAX", "4".into()));
+    cluster.start_all();
+    cluster.wait_ready();
+    cluster.wait_level(5);
+    let api = cluster.api();
+    let job = api.create(json!({"name": "roll", "fan_out": {"each_worker": true}, "start_deadline_s": 3, "command": "true"}));
+    let run = api.run_now(&job, None)["id"].as_str().unwrap().to_owned();
+    let part = ended_flow(&cluster, &run, 0)["steps"][0]["parts"][1]["run_id"].as_str().unwrap().to_owned();
+    assert_eq!(api.get(&format!("/runs/{part}")).json()["error"], "the version of the worker worker-2 was too old for fan-outs");
+    eventually("the trouble", || cluster.view(cluster.wait_leader())?.to_string().contains("flows and locks: worker-2").then_some(()));
+
+    cluster.worker("worker-2").stop();
+    eventually("it is forgotten", || (api.call("DELETE", "/workers/worker-2", &[], None).status == 204).then_some(()));
+    api.call("POST", &format!("/runs/{run}/resume"), &[], Some("{}")).expect(202);
+    assert_eq!(ended_flow(&cluster, &run, 1)["state"], "succeeded");
+}

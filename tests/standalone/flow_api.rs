@@ -224,9 +224,59 @@ fn needs_counts_a_success_from_before_the_edge_but_not_that_of_a_part() {
     admin.start(2);
     assert!(admin.0.follow(&format!("{}/output?follow=true", admin.start(1)), &[]).any(|event| event.contains("succeeded")));
     recorded(&place, 6);
-    for (needed, wait_max_s, end) in [("good", 60, "succeeded"), ("half", 1, "skipped")] {
+    for (needed, wait_max_s, end) in [("good", 0, "succeeded"), ("half", 1, "skipped")] {
         let job =
             admin.create(&format!("after {needed}"), json!({"needs": [{"job": needed, "within_s": 600}], "wait_max_s": wait_max_s}), 201);
         assert_eq!(admin.0.wait_ended(text(&admin.0.run_now(&job, None)["id"])).state, end);
     }
+}
+
+#[test]
+fn a_cluster_below_level_5_refuses_each_field_and_locks() {
+    let place = Place::new();
+    let server = place.start_with(&[], &[("CHRONO_FLOW_LEVEL_MAX", "4")]);
+    let admin = Caller::admin(&server);
+    admin.create("a", json!({}), 201);
+    let fields = json!({"after": ["a"], "needs": [{"job": "a", "within_s": 1}], "fan_out": {"shards": 2}, "locks": ["x"], "priority": 1});
+    let jobs = fields.as_object().unwrap().iter().map(|(field, value)| admin.create("b", json!({field: value}), 409));
+    for refusal in jobs.chain([admin.send("PUT /locks/x", json!({}), 409)]) {
+        assert!(refusal.to_string().contains("level 5"), "{refusal}");
+    }
+}
+
+#[test]
+fn steps_get_the_parameters_of_a_manual_flow_and_a_resume_gives_them_no_stale_or_mixed_values() {
+    let place = Place::new();
+    let server = place.start();
+    let (admin, seen) = (Caller::admin(&server), place.path("seen"));
+    let (writes, is_resumed) = (|text: &str| format!("echo X={text} > $CHRONO_FLOW_VALUES"), "[ $CHRONO_FLOW_ATTEMPT = 2 ]");
+    let (reads, parameters) = (format!("echo $CHRONO_FLOW_JOB_NAME $DAY $X >> {seen:?}"), json!({"DAY": "today", "X": null}));
+    admin.create("root", json!({"parameters": parameters, "command": writes("old")}), 201);
+    admin.create("try", json!({"after": ["root"], "command": format!("{is_resumed} && {}", writes("new"))}), 201);
+    admin.create("undo", json!({"after": [{"job": "try", "on": "failure"}], "command": writes("fallback")}), 201);
+    let (after, half) = (json!([{"job": "try", "on": "done"}]), format!("[ $CHRONO_FLOW_SHARD = 0 ] || {is_resumed} && {reads}"));
+    admin.create("part", json!({"after": after, "fan_out": {"shards": 2}, "parameters": parameters, "command": half}), 201);
+    admin.create("last", json!({"after": ["part", {"job": "undo", "on": "done"}], "parameters": parameters, "command": reads}), 201);
+    let run = admin.send("POST /jobs/1/run", json!({"flow": true, "parameters": {"DAY": "monday", "X": "given"}}), 202);
+    let run = format!("/runs/{}", text(&run["id"]));
+    admin.ended(&run);
+    admin.send(&format!("POST {run}/resume"), json!({}), 202);
+    admin.ended(&run);
+    assert_eq!(std::fs::read_to_string(seen).unwrap(), "part monday old\npart monday old\nlast monday new\n");
+}
+
+#[test]
+fn shards_outwait_their_siblings_at_a_lock_and_a_root_that_is_paused_halfway_gets_its_clean_up() {
+    let place = Place::new();
+    let server = place.start();
+    let (admin, seen) = (Caller::admin(&server), place.path("seen"));
+    admin.send("PUT /locks/x", json!({}), 201);
+    let command = format!("echo $CHRONO_FLOW_RUN_ID >> {seen:?}; sleep 0.7");
+    let root = admin.create("root", json!({"fan_out": {"shards": 30}, "locks": ["x"], "wait_max_s": 1, "command": command}), 201);
+    admin.create("clean", json!({"after": [{"job": "root", "on": "done"}]}), 201);
+    admin.0.patch(&root, json!({"schedule": "* * * * * *", "overlap": "skip"}));
+    let run = eventually("the fourth shard", || Some(format!("/runs/{}", std::fs::read_to_string(&seen).ok()?.lines().nth(3)?)));
+    admin.0.patch(&root, json!({"is_enabled": false}));
+    let steps = &admin.ended(&run)["steps"];
+    assert_eq!([&steps[0]["parts"][3]["state"], &steps[0]["run"]["reason"], &steps[1]["state"]], ["succeeded", "paused", "succeeded"]);
 }

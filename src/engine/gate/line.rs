@@ -7,7 +7,7 @@ use std::rc::Rc;
 use crate::engine::placement::{Fleet, Health, MANUAL_WAIT_MS};
 use crate::ledger::{Command, FlowCommand, Ledger, OpenRun};
 use crate::level::FLOWS;
-use crate::model::{CatchUp, JobId, JobSpec, Overlap, Reason, RunId, SessionId, Trigger, UnixMs};
+use crate::model::{CatchUp, JobId, JobSpec, Overlap, Per, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId};
 use crate::testing::mutation::{self, Mutation};
 
 use super::places::{Places, rank};
@@ -31,7 +31,7 @@ pub struct Gate {
 /// The observations of this leader about a run. A new leader begins them anew, which only makes it more patient with workers.
 #[derive(Default)]
 struct Wait {
-    /// The last time that it waited for an earlier run of its job.
+    /// The last time that it waited for another run of its job.
     overlapped_at: Option<UnixMs>,
     was_blocked: bool,
     /// Since this time, it needs only a worker.
@@ -120,6 +120,17 @@ pub fn has_deadline(ledger: &Ledger, run: &OpenRun, spec: &JobSpec) -> bool {
     ledger.bound_to(run.id).is_some() || spec.catch_up == CatchUp::None && (is_fire(run) || run.trigger == Trigger::After)
 }
 
+/// The last time that another part of the same fan-out had the locks that this one waits for.
+fn last_turn_of_sibling(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Option<UnixMs> {
+    let is_shared = || ledger.locks_for(run).iter().any(|name| ledger.lock(name).unwrap_or_default().per == Per::Cluster);
+    let place = ledger.membership(run.id).filter(|place| place.part.is_some() && (place.worker.is_none() || is_shared()))?;
+    let turns = ledger.parts_of(place.id, place.step)?.members.iter().filter_map(|part| {
+        let is_holder = part.open_run().and_then(|id| ledger.open_run(id)).is_some_and(|run| run.assigned.is_some());
+        if is_holder { Some(now) } else { part.last.filter(|last| last.started_at.is_some()).map(|last| last.finished_at.min(now)) }
+    });
+    turns.max()
+}
+
 /// One pass through the line.
 struct Pass<'a> {
     ledger: &'a Ledger,
@@ -155,6 +166,10 @@ impl Pass<'_> {
         let spec = self.specs.entry(run.job).or_insert_with(|| Some(Rc::new(ledger.job(run.job)?.spec))).clone()?;
         let fits = |health: &Health| health.level >= FLOWS && bound.is_none_or(|worker| *worker == health.session.worker);
         let takers: Vec<&Health> = self.fleet.takers(&spec, fits).collect();
+        let is_known = |worker: &WorkerId| ledger.sessions().chain(ledger.ended_sessions()).any(|session| session.worker == *worker);
+        if let Some(worker) = bound.filter(|worker| takers.is_empty() && !is_known(worker)) {
+            return Some(Verdict::Skip(Reason::Drained, format!("the worker {worker} was forgotten")));
+        }
         let has_room = |health: &Health| self.places.have_room(locks, &health.session.worker);
         if self.places.is_full(locks) || !takers.is_empty() && !takers.iter().any(|health| has_room(health)) {
             if self.places.may_reserve(locks) && !mutation::is(Mutation::NoReservation) {
@@ -171,6 +186,9 @@ impl Pass<'_> {
             let s = waited_ms / 1000;
             let (reason, cause) = match bound {
                 _ if can_start => (Reason::Missed, format!("it could not start for {s} s")),
+                Some(worker) if self.fleet.sessions.values().any(|it| it.session.worker == *worker && it.level < FLOWS) => {
+                    (Reason::NoWorker, format!("the version of the worker {worker} was too old for fan-outs"))
+                }
                 Some(worker) => (Reason::NoWorker, format!("the worker {worker} was away, or could not take this job, for {s} s")),
                 None => self.fleet.why_nobody_from(FLOWS, &spec, waited_ms, None),
             };
@@ -223,9 +241,13 @@ impl Pass<'_> {
         (wait.was_blocked, wait.free_since) = (true, None);
         let (ledger, now) = (self.ledger, self.now);
         let ties = ledger.ties(run.job)?;
-        let since = ledger.waits_since(run).max(wait.overlapped_at.unwrap_or(UnixMs::MIN));
-        let is_unknown = || ties.needs.iter().any(|(link, _)| ledger.last_success(link.id).is_none());
-        if now.since(since) >= i64::from(ties.wait_max_s) * 1000 && (now.since(since) >= LOOK_UP_MS || !is_unknown()) {
+        let is_unknown = ties.needs.iter().any(|(link, _)| ledger.last_success(link.id).is_none());
+        let limit_ms = (i64::from(ties.wait_max_s) * 1000).max(if is_unknown { LOOK_UP_MS } else { 0 });
+        let is_over = |wait: &Wait| now.since(ledger.waits_since(run).max(wait.overlapped_at.unwrap_or(UnixMs::MIN))) >= limit_ms;
+        if is_over(wait) {
+            wait.overlapped_at = wait.overlapped_at.max(last_turn_of_sibling(ledger, run, now));
+        }
+        if is_over(wait) {
             return Some(Verdict::Skip(reason, format!("it waited {} s for {}", ties.wait_max_s, awaited(ledger, run, now))));
         }
         let cause = || format!("`queue_max` runs of the job were already waiting for {}", awaited(ledger, run, now));

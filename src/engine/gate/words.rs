@@ -60,6 +60,7 @@ pub(super) fn awaited(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> String {
         let last = match ledger.last_success(link.id).filter(|at| *at > UnixMs::MIN) {
             _ if !ledger.has_job(link.id) => "that job was deleted".into(),
             Some(at) => format!("the last one was at {at}"),
+            None if ledger.last_success(link.id).is_none() => "the database has not told the last one yet".into(),
             None => "none is known".into(),
         };
         return format!("a success of `{}` that is at most {within_s} s old, and {last}", link.name);

@@ -362,9 +362,9 @@ pub const GIVEN: &[&str] = &[
     "effective_from",
     "next_fire_at",
     "paused_by",
-    "deleted_links",
     "is_done",
     "last_run",
+    "deleted_links",
     "pending_revocations",
     "warnings",
 ];

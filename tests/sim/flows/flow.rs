@@ -24,8 +24,10 @@ pub struct Step {
     is_orphan: bool,
     pub whole: Member,
     pub parts: Vec<Member>,
-    /// The settings and the values with which the run in `whole` has fanned out.
-    pub spread: Option<(FanOut, Values)>,
+    /// The settings with which the run in `whole` has fanned out.
+    pub spread: Option<FanOut>,
+    /// The values of the parts.
+    pub given: Values,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -119,11 +121,21 @@ impl Flow {
         if whole.is_skipped_for(Reason::Upstream) { after.iter().any(|(it, _)| self.is_unfinished(*it)) } else { !whole.has_succeeded() }
     }
 
+    /// Whether a step that has run would still run, after all resumes.
+    fn has_cause(&self, job: JobId) -> bool {
+        self.steps[&job].after.iter().all(|(parent, on)| match on {
+            On::Success => self.has_cause(*parent),
+            On::Failure => self.steps[parent].whole.has_failed(),
+            On::Done => true,
+        })
+    }
+
     /// The values for the parameters of a step. None if ancestors disagree.
     pub fn values_for(&self, job: JobId, spec: &JobSpec) -> Option<Values> {
         let mut values = Values::new();
         for name in spec.parameters.keys() {
-            let writers: Vec<JobId> = self.ancestors(job).into_iter().filter(|it| self.steps[it].texts(name).count() > 0).collect();
+            let writers: Vec<JobId> =
+                self.ancestors(job).into_iter().filter(|it| self.steps[it].texts(name).count() > 0 && self.has_cause(*it)).collect();
             let nearest = writers.iter().filter(|it| writers.iter().all(|other| !self.ancestors(*other).contains(it)));
             for text in nearest.flat_map(|it| self.steps[it].texts(name)) {
                 if values.entry(name.clone()).or_insert_with(|| text.clone()) != text {
@@ -160,7 +172,7 @@ impl Flow {
     pub fn check(&self, id: RunId, ledger: &Ledger) {
         for (job, step) in &self.steps {
             check!(FlowGoesOn, step.whole.run.is_some() || !self.is_ready(*job), "job {job} is not released: {self:#?}");
-            step.spread.iter().for_each(|(fan_out, _)| step.check_parts(fan_out, ledger));
+            step.spread.iter().for_each(|fan_out| step.check_parts(fan_out, ledger));
             let open = step.parts.iter().chain([&step.whole]).filter_map(|member| ledger.open_run(member.run?));
             let left = open.filter(|run| self.is_cancelled && run.cancel.is_none()).find(|run| !ledger.is_spread(run.id));
             check_eq!(NoStartAfterStop, left, None, "a member of a cancelled flow is left alone");

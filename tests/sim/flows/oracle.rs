@@ -201,7 +201,8 @@ impl Oracle {
         }
         step.parts.iter_mut().for_each(Member::reopen);
         check_eq!(FanOutHasOneResult, place.parts, Some(step.parts.len() as u32), "the number of parts of {run:?}");
-        step.spread = Some((fan_out, values));
+        let kept = step.given.clone().into_iter().filter(|_| step.parts.iter().any(Member::has_succeeded));
+        (step.spread, step.given) = (Some(fan_out), values.into_iter().chain(kept).collect());
     }
 
     fn assigned(&mut self, run: &OpenRun, ledger: &Ledger) {
@@ -212,9 +213,9 @@ impl Oracle {
         if let Some((id, part)) = self.members.get(&run.id) {
             let flow = self.flows.get_mut(id).expect("it has joined");
             let step = flow.step(run.job);
-            let values = if let Some((part, (_, values))) = part.zip(step.spread.as_ref()) {
+            let values = if let Some(part) = part {
                 expected.extend([(SHARD.into(), Some(part.to_string())), (format!("{SHARD}S"), Some(step.parts.len().to_string()))]);
-                values.clone()
+                step.given.clone()
             } else {
                 step.parts.clear(); // It may have fanned out before a resume.
                 flow.values_for(run.job, spec).unwrap_or_else(|| violated!(RightValues, "ancestors disagree: {flow:#?}"))

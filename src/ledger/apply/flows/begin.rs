@@ -93,8 +93,13 @@ impl Ledger {
                 self.workers_for(&job.spec).into_iter().map(|it| Arc::new(Member { worker: Some(it), ..part.clone() })).collect()
             }
         };
+        // The rest of a resumed fan-out gets the values that its other parts had.
+        let kept = earlier.filter(|_| members.iter().any(|part| part.has_succeeded())).and_then(|earlier| earlier.parameters.clone());
         if members.is_empty() || !self.hand_values(turn, at, &run) {
             return;
+        }
+        if let Some(kept) = kept {
+            Arc::make_mut(self.parameters.entry(id).or_default()).extend(Arc::unwrap_or_clone(kept));
         }
         if self.membership(id).is_none() {
             self.open_flow(&run, &BTreeSet::from([run.job]));

@@ -65,12 +65,13 @@ impl Ledger {
         if seat.ticket == 0 {
             let given = self.parameters.get(&run.id).cloned();
             self.flows.group_mut(id).into_iter().for_each(|group| group.parameters.clone_from(&given));
-            if state == RunState::Skipped && run.retry_of.is_none() {
+            let has_run = || self.parts_of(id.flow, 0).is_some_and(|parts| parts.ends().any(|end| end.started_at.is_some()));
+            if state == RunState::Skipped && run.retry_of.is_none() && !has_run() {
                 if !self.is_spread(run.id) {
                     self.flows.seats.remove(&run.id);
                     return self.forget_flow(id.flow);
                 }
-                // Some of its parts may have run, so the flow stays on record.
+                // Its parts have rows, so the flow stays on record.
                 self.stop_group(turn, finished_at, id, (RunState::Skipped, Reason::Upstream));
             }
         }

@@ -57,7 +57,7 @@ fn outcome_of_parts(group: &Group, has_other_steps: bool, at: UnixMs) -> Outcome
     let (all, names) = (group.members.len(), names.join(", "));
     let error = match (failed().count(), skipped().count()) {
         (0, 0) => None,
-        (0, _) if reason == Some(Reason::NoWorker) => Some("all its workers were drained".into()),
+        (0, _) if reason == Some(Reason::NoWorker) => Some("all its workers were drained or forgotten".into()),
         (0, skipped) => Some(format!("{skipped} of {all} parts did not run")),
         (failed, 0) => Some(format!("{failed} of {all} parts failed ({names})")),
         (failed, skipped) => Some(format!("{failed} of {all} parts failed ({names}), and {skipped} more did not run")),

@@ -6,7 +6,7 @@ use crate::ledger::apply::turn::Turn;
 use crate::ledger::groups::{Group, GroupId, Member};
 use crate::ledger::state::{Ledger, OpenRun};
 use crate::model::flows::member::{FLOW_ID_VARIABLE, SHARD_VARIABLE, SHARDS_VARIABLE};
-use crate::model::{Outcome, RunId, RunState, UnixMs, Values, limits};
+use crate::model::{On, Outcome, RunId, RunState, StepEdge, UnixMs, Values, limits};
 use crate::testing::mutation::{self, Mutation};
 
 impl Ledger {
@@ -74,7 +74,8 @@ impl Ledger {
         }
         let value = |name: String| {
             let writers = nearest_writers(flow, place.step as usize, &name);
-            let (first, named) = (writers.first()?, |member: &Member| self.name_for(run.job, &member.name));
+            let Some(first) = writers.first() else { return Some(Ok((name.clone(), flow.parameters.as_ref()?.get(&name)?.clone()))) };
+            let named = |member: &Member| self.name_for(run.job, &member.name);
             let split = writers.iter().find(|writer| writer.values[&name].is_none());
             Some(match (split, writers.iter().find(|other| other.values[&name] != first.values[&name])) {
                 (Some(split), _) => Err(format!("the parts of {} wrote different values for `{name}`", named(split))),
@@ -95,9 +96,18 @@ fn nearest_writers<'a>(flow: &'a Group, step: usize, name: &str) -> Vec<&'a Memb
         Overruled,
     }
     let mut kin = vec![Kin::Unrelated; flow.members.len()];
+    // After a resume, the cause of a step can be gone, such as the failure before a roll-back.
+    let mut counts: Vec<bool> = Vec::new();
+    for member in &flow.members {
+        let holds = |edge: &StepEdge| match edge.on {
+            On::Success => counts.get(edge.step as usize) == Some(&true),
+            on => flow.members.get(edge.step as usize).and_then(|parent| parent.end).is_some_and(|end| on.holds(end.state)),
+        };
+        counts.push(member.has_succeeded() && member.after.iter().all(holds));
+    }
     let mut writers = Vec::new();
     for (number, member) in flow.members.iter().enumerate().rev() {
-        let is_writer = kin[number] == Kin::Ancestor && member.has_succeeded() && member.values.contains_key(name);
+        let is_writer = kin[number] == Kin::Ancestor && counts[number] && member.values.contains_key(name);
         writers.extend(is_writer.then_some(&**member));
         let of_parents = match () {
             () if number == step => Kin::Ancestor,
