@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
 use crate::model::{JobId, Membership, Reason, Revision, RunId, RunState, StepEdge, UnixMs, Values, WorkerId};
 
+use super::messages::read_map;
 use super::ties::Ties;
 
 /// The approximate size of a member in memory, without its texts and edges.
@@ -19,15 +20,20 @@ const MEMBER_BYTES: usize = 250;
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 pub(super) struct FlowState {
     /// The groups of flows that are open, or can be resumed.
+    #[serde(deserialize_with = "read_map")]
     pub groups: OrdMap<GroupId, Arc<Group>>,
     /// The places of runs, until they are recorded.
+    #[serde(deserialize_with = "read_map")]
     pub seats: OrdMap<RunId, Arc<Seat>>,
     pub last_ticket: u64,
     /// Manual runs that open a flow when `overlap` lets them go.
+    #[serde(deserialize_with = "read_set")]
     pub wanted: OrdSet<RunId>,
     /// The start of the wait of admitted runs. So a run that its worker gives back keeps its place in line.
+    #[serde(deserialize_with = "read_map")]
     pub waited_since: OrdMap<RunId, UnixMs>,
     /// The last success of each job that another one needs.
+    #[serde(deserialize_with = "read_map")]
     pub successes: OrdMap<JobId, UnixMs>,
 
     #[serde(skip)]
@@ -204,4 +210,9 @@ impl FlowState {
 /// An id that every controller derives from another one.
 pub(super) fn derived_id(scheduled_at: UnixMs, from: RunId, name: &str) -> RunId {
     RunId::at(scheduled_at, Uuid::new_v5(&from.0, name.as_bytes()).as_u128())
+}
+
+/// Like `read_map`.
+fn read_set<'de, D: Deserializer<'de>>(deserializer: D) -> Result<OrdSet<RunId>, D::Error> {
+    Vec::<RunId>::deserialize(deserializer).map(OrdSet::from_iter)
 }

@@ -110,7 +110,7 @@ impl NotificationState {
 }
 
 /// Reads a map without trusting its length: imbl would allocate memory for as many entries as damaged bytes claim.
-fn read_map<'de, D, K, V>(deserializer: D) -> Result<OrdMap<K, V>, D::Error>
+pub(super) fn read_map<'de, D, K, V>(deserializer: D) -> Result<OrdMap<K, V>, D::Error>
 where
     D: Deserializer<'de>,
     K: Deserialize<'de> + Ord + Clone,
