@@ -11,6 +11,7 @@ use crate::model::{Job, JobId, JobSpec, PausedBy, Revision, Run, RunId, RunState
 use crate::schedule::{self, ClockChange, JobFires};
 
 use super::open::Open;
+use super::shown_spec::ShownSpec;
 
 /// A job with its state.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -43,9 +44,9 @@ pub struct JobView<Spec> {
     pub is_done: bool,
     /// The newest run that was not skipped.
     pub last_run: Option<LastRun>,
-    /// The names in `after` and `needs` whose jobs were deleted. Saving this job binds them to new jobs with these names.
-    #[serde(default)] // Earlier releases don't send it.
-    #[schemars(!default)]
+    /// The names in `after` and `needs` whose jobs were deleted. Saving this job binds them to new jobs with these names. Only if
+    /// there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deleted_links: Vec<String>,
     /// How many runs of a paused job may still start, because their workers have not confirmed that they won't.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -84,7 +85,7 @@ impl From<&Run> for LastRun {
     }
 }
 
-impl<'a> JobView<&'a JobSpec> {
+impl<'a> JobView<ShownSpec<'a>> {
     /// The JSON schema of a job in responses.
     pub fn schema() -> &'static Value {
         static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<JobView<&JobSpec>>);
@@ -97,7 +98,7 @@ impl<'a> JobView<&'a JobSpec> {
         let is_bounded = job.spec.at.is_some() || job.spec.ends_at.is_some();
         JobView {
             id: job.id,
-            spec: &job.spec,
+            spec: ShownSpec(&job.spec),
             in_words: in_words(&job.spec),
             kind: job.spec.kind().into(),
             created_at: job.created_at,

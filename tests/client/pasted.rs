@@ -223,5 +223,5 @@ fn the_pages_import_restructure_and_export_flows_and_locks() {
     assert_eq!(team.get("/ui/export?folder=f&download=true").text, team.shell.ok(&["export", "f"]));
     team.shell.ok(&["job", "delete", "f/r", "--force"]);
     plan(&steps("f/r")).press("apply").says(&["The plan is applied"]);
-    assert_eq!(team.shell.json(&["job", "show", "f/b"])["deleted_links"], json!([]));
+    assert_eq!(team.shell.json(&["job", "show", "f/b"])["deleted_links"], json!(null));
 }

@@ -19,10 +19,10 @@ fn the_readmes_first_example_answers_201_with_the_whole_job() {
     let body = r#"{"name": "Date Printer", "schedule": "*/10 * * * * *", "command": "echo \"The current date is $(date)\""}"#;
     let answer = server.send("POST", "/jobs", &["Content-Type: application/json"], body);
     assert_eq!((answer.status, answer.header("location"), answer.header("etag")), (201, Some("/jobs/1"), Some("\"1\"")));
+    // These are the fields of release 2. Its client can't apply or export a job with any other field that is not null.
     let expected = json!({
         "id": 1, "name": "Date Printer", "schedule": "*/10 * * * * *", "at": null, "time_zone": "UTC", "kind": "shell", "shell": null,
         "exec": null, "http": null, "stdin": null, "parameters": {}, "success_exit_codes": [0], "queue_max": 100, "jitter_s": 0,
-        "after": [], "needs": [], "locks": [], "priority": 0, "wait_max_s": 3600, "fan_out": null, "deleted_links": [],
         "paused_by": null, "is_done": false,
         "command": "echo \"The current date is $(date)\"", "is_enabled": true, "description": null, "labels": {}, "env": {},
         "user": null, "memory_max_bytes": null, "cpu_max": null, "processes_max": null,

@@ -50,6 +50,12 @@ fn level(spec: &JobSpec, fields: &Map<String, Value>) -> u32 {
     fields.keys().map(of_field).max().unwrap_or(1).max(of_overlap).max(of_env).max(of_http)
 }
 
+/// The original default of a field, if it belongs to a higher level than this.
+pub(crate) fn default_above(level: u32, name: &str) -> Option<&'static Value> {
+    // A level has few fields, so comparing is faster than hashing.
+    FROZEN.range(level + 1..).flat_map(|(_, fields)| fields).find_map(|(field, default)| (field == name).then_some(default))
+}
+
 /// The level that a worker needs to run this job.
 pub(crate) fn level_of(spec: &JobSpec) -> u32 {
     let mut fields = object(spec).unwrap_or_default();

@@ -16,9 +16,10 @@ use crate::http::message::query::{Query, not_allowed};
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::{Request, Tags, check_match};
 use crate::model::text::alike::same;
-use crate::model::{Job, JobId, JobSpec, Misfit, Revision, Run, UnixMs};
+use crate::model::{Job, JobId, Misfit, Revision, Run, UnixMs};
 use crate::store::JobFilter;
 use crate::views::jobs::{Deleted, JobView, warnings};
+use crate::views::shown_spec::ShownSpec;
 
 use super::sorting;
 
@@ -198,7 +199,7 @@ async fn answer_changed(context: &Context, changed: Changed) -> Answer {
     Ok(response)
 }
 
-fn view<'a>(context: &Context, job: &'a Job, last_run: Option<&Run>, now: UnixMs) -> JobView<&'a JobSpec> {
+fn view<'a>(context: &Context, job: &'a Job, last_run: Option<&Run>, now: UnixMs) -> JobView<ShownSpec<'a>> {
     let has_links = !job.spec.after.is_empty() || !job.spec.needs.is_empty();
     let deleted_links = if has_links { context.engine.deleted_links(job.id) } else { Vec::new() };
     JobView { deleted_links, ..JobView::new(job, last_run, now, context.engine.paused_by(&job.spec.name)) }
