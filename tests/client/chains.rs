@@ -6,16 +6,16 @@ use crate::flows::has;
 use crate::server::Place;
 use crate::shell::Shell;
 
-/// Imports into the folder `x`, applies the result, and checks fields of the jobs. Returns the warnings.
+/// Imports into the folder `x`, applies the result, and checks fields of the jobs. Returns the warnings and the file.
 fn carry(shell: &Shell, source: &str, input: &str, expected: Value) -> String {
     let left = shell.run_with_input(&["import", source, "--folder", "x"], input);
     let applied = shell.run_with_input(&["apply", "-f", "-"], &left.out);
     assert_eq!((left.code, applied.code), (0, 0), "{}{}", left.err, applied.err);
     for (place, value) in expected.as_object().unwrap() {
         let (name, pointer) = place.split_at(place.find('/').unwrap());
-        assert_eq!(shell.json(&["job", "show", &format!("x/{name}")]).pointer(pointer), Some(value), "{place}");
+        assert_eq!(shell.json(&["job", "show", &format!("x/{name}")]).pointer(pointer).unwrap_or(&Value::Null), value, "{place}");
     }
-    left.err
+    left.err + &left.out
 }
 
 #[test]
@@ -31,12 +31,20 @@ fn chains_and_tags_of_dkron_are_converted_or_reported() {
     jobs.as_array_mut().unwrap().iter_mut().for_each(|job| job["executor_config"] = json!({"command": "true"}));
     let expected = json!({
         "child/after": ["x/all"], "child/fan_out": null, "all/fan_out/each_worker": true, "three/fan_out/shards": 3, "three/schedule": null,
-        "ends/after": [],
+        "ends/after": null,
     });
     let warnings = carry(&Shell::new(&server), "dkron", &jobs.to_string(), expected);
     has(
         &warnings,
-        &["not start `gone`", "not run after `nobody`", "3 different nodes", "own `ends_at`", "after all parts", "Warnings: 5."],
+        &[
+            "not start `gone`",
+            "not run after `nobody`",
+            "3 different nodes",
+            "own `ends_at`",
+            "after all parts",
+            "worker drain",
+            "Warnings: 6.",
+        ],
     );
 }
 
@@ -61,10 +69,11 @@ fn chains_multiplexing_and_limits_of_cronicle_are_converted_or_reported() {
     let export = format!("global/categories/0 - {categories}\nglobal/schedule/0 - {}\n", json!({"items": events}));
     let expected = json!({
         "a/locks": ["x/Database"], "a/wait_max_s": 0, "a-2/locks": ["x/a-2", "x/Database"], "a-2/wait_max_s": 2_678_400, "a-2/after": ["x/a"],
-        "alarm/after/0/on": "failure", "any/after": [], "timed/after": [], "all/after/0/on": "done", "all/fan_out/parallel_max": 1,
+        "alarm/after/0/on": "failure", "any/after": null, "timed/after": null, "all/after/0/on": "done", "all/fan_out/parallel_max": 1,
     });
     let warnings = carry(&shell, "cronicle", &export, expected);
     has(&warnings, &["waits for all", "own `schedule`", "a disabled event", "`on: done`", "30 seconds apart", "a cycle", "Warnings: 6."]);
+    has(&warnings, &["# Here, a worker that is down"]);
     has(&shell.ok(&["lock", "list"]), &["x/Database 3 cluster", "x/a-2 2 cluster"]);
     shell.ok(&["job", "run", "x/a", "--wait"]);
 }

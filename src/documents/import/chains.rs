@@ -2,7 +2,7 @@
 //!
 //! There, each parent starts the job by itself, and so does its schedule. A chain is converted only if it is the job's only trigger.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use serde_json::{Map, Value, json};
 
@@ -16,6 +16,8 @@ use super::names::Taken;
 /// Warnings with their positions.
 type Lost = Vec<(String, String)>;
 
+const ABSENT_WORKER: &str = "a worker that is down is not left out. It fails the run, until `worker drain` or `worker forget`";
+
 pub fn link(jobs: &mut [Carried], lost: &mut Lost) {
     let mut edges: Vec<_> = parents(jobs, lost).iter().zip(&*jobs).map(|(parents, job)| only_trigger(jobs, job, parents, lost)).collect();
     let parents: Vec<Vec<usize>> = edges.iter().map(|edge| edge.iter().map(|(parent, _)| *parent).collect()).collect();
@@ -23,6 +25,15 @@ pub fn link(jobs: &mut [Carried], lost: &mut Lost) {
         let (job, parent) = (&jobs[cycle[0]], &jobs[parents[cycle[0]][0]].name);
         lost.push((job.source.clone(), format!("it does not run after `{parent}`, because the chain is a cycle. Give it a schedule")));
         edges[cycle[0]] = None;
+    }
+    let with_children: HashSet<usize> = edges.iter().flatten().map(|(parent, _)| *parent).collect();
+    let is_everywhere = |job: &Carried| job.fields.get("fan_out").is_some_and(|fan_out| fan_out["each_worker"] == true);
+    for (position, job) in jobs.iter_mut().enumerate().filter(|(_, job)| is_everywhere(job)) {
+        if with_children.contains(&position) {
+            lost.push((job.source.clone(), format!("here, {ABSENT_WORKER}. The jobs that wait for its success are then skipped")));
+        } else {
+            job.note(format!("Here, {ABSENT_WORKER}."));
+        }
     }
     for (child, (parent, on)) in edges.iter().enumerate().filter_map(|(child, edge)| Some((child, (*edge)?))) {
         let name = jobs[parent].name.clone();

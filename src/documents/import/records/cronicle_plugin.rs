@@ -22,11 +22,13 @@ const OF_RUN: &[(&str, &str)] = &[
     ("log", "A command writes to standard output"),
     ("log_file", "A command writes to standard output"),
     ("source", "A run does not know who started it"),
-    ("source_event", "Jobs can't start each other"),
-    ("chain_code", "Jobs can't start each other"),
-    ("chain_description", "Jobs can't start each other"),
-    ("escape_chain_description", "Jobs can't start each other"),
+    ("source_job", OF_PARENT),
+    ("source_event", OF_PARENT),
+    ("chain_code", OF_PARENT),
+    ("chain_description", OF_PARENT),
+    ("escape_chain_description", OF_PARENT),
 ];
+const OF_PARENT: &str = "A parent that succeeds can fill the `parameters` of this job through `$CHRONO_FLOW_VALUES`";
 /// The other properties that a run has in Cronicle, besides the fields of its event.
 const OF_EVENT: &[&str] = &["event", "event_title", "category_title", "plugin_title", "nice_target", "command"];
 const PROPERTY_BYTES_MAX: usize = 500;
