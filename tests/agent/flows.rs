@@ -158,6 +158,16 @@ fn only_ends_that_another_run_waits_for_are_reported_at_once() {
     assert_eq!(awaited(member, part(None)), [false, false, true]);
 }
 
+#[test]
+fn wrapped_base64_is_refused_but_an_empty_value_is_not() {
+    let read = |value: &str, next: &str| read_values(format!("A={value}\n{next}\n").as_bytes(), &[]);
+    for value in ["eHh4".repeat(19), format!("Basic {}", "eHh4".repeat(16))] {
+        assert!(["eA==", "eHg=", "eHh4", "+/8="].iter().all(|rest| read(&value, rest).unwrap_err().contains("base64 -w0")));
+        assert!(read(&value, "TAG=").is_ok());
+    }
+    assert!(read(&"0f".repeat(32), "DAY=").is_ok());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
 

@@ -1,5 +1,7 @@
 //! Reads the file in which a command leaves values for later steps. Errors never repeat its content, because it may have a secret.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+
 use crate::model::input::encoding;
 use crate::model::limits::VALUES_BYTES_MAX;
 
@@ -18,11 +20,15 @@ pub fn parse(bytes: &[u8], secrets: &[Vec<u8>]) -> Result<Values, String> {
     if text.len() > VALUES_BYTES_MAX {
         return Err(too_large()); // It was UTF-16.
     }
-    let mut values = Values::new();
+    let (mut values, mut previous) = (Values::new(), "");
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
+        if continues_base64(previous, line) {
+            return Err(format!("line {number} looks like the rest of the value before it. Use `base64 -w0` or `openssl base64 -A`"));
+        }
         let found = if text.is_guessed(number) { Err("is not UTF-8") } else { pair(line, secrets) };
         let (name, value) = found.map_err(|why| format!("line {number} {why}"))?;
         values.insert(name.to_owned(), value.to_owned());
+        previous = value;
     }
     Ok(values)
 }
@@ -53,6 +59,12 @@ fn pair<'a>(line: &'a str, secrets: &[Vec<u8>]) -> Result<(&'a str, &'a str), &'
         Some(_) => Err("has no valid name before its `=`. Allowed: letters, digits, `_`, `.` and `-`, without blanks"),
         None => Err("has no `=`. Write NAME=value, with the whole value on one line"),
     }
+}
+
+/// `base64` wraps at 76 characters, and `openssl` at 64. A padded last line looks like `NAME=`. A SHA-256 in hex has 64 characters too.
+fn continues_base64(value: &str, line: &str) -> bool {
+    let end = value.rsplit(|c: char| !c.is_ascii_alphanumeric() && !"+/".contains(c)).next().unwrap_or_default();
+    matches!(end.len(), 64 | 76) && !end.chars().all(|c| c.is_ascii_hexdigit()) && BASE64_STANDARD.decode(line).is_ok()
 }
 
 fn is_name(text: &str) -> bool {
