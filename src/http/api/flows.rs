@@ -11,6 +11,7 @@ use crate::http::message::problem::Problem;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::LockInfo;
+use crate::views::fields::fields;
 use crate::views::runs::ResumeFlow;
 
 use super::lookup;
@@ -60,7 +61,10 @@ pub async fn read_lock(context: Arc<Context>, request: Request) -> Answer {
 
 /// `PUT /locks/{name}`
 pub async fn replace_lock(context: Arc<Context>, mut request: Request) -> Answer {
-    let lock = json::read(request.object_or_none().await?, &context.present())?;
+    let mut body = request.object_or_none().await?;
+    // A client may send back a response.
+    body.retain(|name, _| !fields!(LockInfo, name, jobs, holders, queue).contains(&name.as_str()));
+    let lock = json::read(body, &context.present())?;
     context.engine.catch_up().await;
     let status = if find(&context, &request).is_ok() { StatusCode::OK } else { StatusCode::CREATED };
     context.engine.set_lock(request.path_value().to_owned(), Some(lock), context.caller.requester(None)).await?;
