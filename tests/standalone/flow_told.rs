@@ -143,11 +143,14 @@ fn a_fan_out_is_one_result_and_one_trace() {
     assert!(!api.get("/metrics").text.contains("last_success_timestamp_seconds{job_name=\"wide\"}"));
     assert_eq!(titles(&api, "ops", &ops), ["wide failed"]);
 
-    let spans = eventually("the span of the flow arrives", || {
-        let lists = collector.taken().into_iter().map(|letter| letter.json()["resourceSpans"][0]["scopeSpans"][0]["spans"].clone());
-        let spans: Vec<Value> = lists.flat_map(|list| list.as_array().cloned().unwrap()).collect();
-        spans.iter().any(|span| span["name"] == "flow root").then_some(spans)
-    });
+    let spans_of = |flows: usize| {
+        eventually("the span of the flow arrives", || {
+            let lists = collector.taken().into_iter().map(|letter| letter.json()["resourceSpans"][0]["scopeSpans"][0]["spans"].clone());
+            let spans: Vec<Value> = lists.flat_map(|list| list.as_array().cloned().unwrap()).collect();
+            (spans.iter().filter(|span| span["name"] == "flow root").count() == flows).then_some(spans)
+        })
+    };
+    let spans = spans_of(1);
     assert!(spans.iter().all(|span| span["traceId"] == trace));
     let output = messages(&api, "ops", &ops)[0]["output"].as_str().expect("the output of a part").to_owned();
     let printed: Vec<&str> = output.split('-').collect();
@@ -155,6 +158,10 @@ fn a_fan_out_is_one_result_and_one_trace() {
     let find = |id: &Value| spans.iter().find(|span| span["spanId"] == *id);
     let upwards = std::iter::successors(find(&json!(printed[2])), |span| find(&span["parentSpanId"]));
     assert_eq!(upwards.take(9).map(|span| &span["name"]).collect::<Vec<_>>(), ["command", "wide", "wide", "flow root"]);
+
+    api.call("POST", &format!("/runs/{}/resume", id(&run)), &[], None).expect(202);
+    let flows: Vec<Value> = spans_of(2).into_iter().filter(|span| span["name"] == "flow root").collect();
+    assert!(flows[1]["startTimeUnixNano"].as_str() >= flows[0]["endTimeUnixNano"].as_str(), "{flows:?}");
 }
 
 #[test]

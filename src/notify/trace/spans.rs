@@ -70,9 +70,10 @@ fn spans(run: &Run) -> Vec<Value> {
 fn of_flow(flow: &Run, place: &Membership, ended: UnixMs) -> Value {
     let mut attributes = vec![text("chrono_flow.job", &flow.job_name), text("chrono_flow.state", flow.state.name())];
     attributes.extend(flow_attributes(place));
+    let began = flow.started_at.unwrap_or(flow.scheduled_at).min(ended);
     let mut span = json!({
         "traceId": trace_id(place.id), "spanId": span_id(group_span(place, false)), "name": format!("flow {}", flow.job_name),
-        "kind": INTERNAL, "startTimeUnixNano": nanos(flow.scheduled_at.min(ended)), "endTimeUnixNano": nanos(ended),
+        "kind": INTERNAL, "startTimeUnixNano": nanos(began), "endTimeUnixNano": nanos(ended),
         "attributes": attributes, "status": if flow.state.is_failure() { json!({"code": ERROR}) } else { status(flow) },
     });
     if place.resumes > 0 {

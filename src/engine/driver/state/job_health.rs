@@ -8,7 +8,7 @@ use crate::engine::driver::volatile::timeline::Timeline;
 use crate::ledger::{Effect, Ledger};
 use crate::model::runs::ending;
 use crate::model::runs::flow::flow_result;
-use crate::model::{JobId, Membership, Reason, Run, RunState, Trigger, Trouble, UnixMs};
+use crate::model::{JobId, Membership, Reason, Run, RunId, RunState, Trigger, Trouble, UnixMs};
 use crate::os::lock::Locked;
 use crate::telemetry::metrics;
 
@@ -32,6 +32,8 @@ struct State {
     jobs: HashMap<JobId, Tally>,
     /// Jobs whose last run failed or did not start.
     troubled: BTreeSet<JobId>,
+    /// The first turn after each resume of an open flow. The ledger does not keep the time of a resume.
+    resumed_at: HashMap<(RunId, u32), UnixMs>,
 }
 
 /// The health of a job. Small, because every job has one: times are in seconds since 1970, and 0 means never.
@@ -119,6 +121,10 @@ impl JobHealth {
             if !run.is_part() && ledger.has_job(run.job_id) && (run.state == RunState::Succeeded || !is_repeated(run)) {
                 state.note(run);
             }
+            if let Some(place) = place.filter(|place| place.resumes > 0) {
+                let first = state.resumed_at.entry((place.id, place.resumes)).or_insert(place.released_at);
+                *first = place.released_at.min(*first);
+            }
             if is_leader {
                 count(before, run);
                 self.traces.add(run, timeline);
@@ -128,8 +134,9 @@ impl JobHealth {
         for (place, at) in last_steps.into_values() {
             let Some(flow) = ended_flow(before, ledger, place, at) else { continue };
             metrics::flow_ended(flow.state, (place.resumes == 0).then(|| at.since(flow.scheduled_at)));
-            self.traces.add(&flow, timeline);
+            self.traces.add(&Run { started_at: state.resumed_at.get(&(place.id, place.resumes)).copied(), ..flow }, timeline);
         }
+        state.resumed_at.retain(|(flow, _), _| ledger.group(*flow).is_some_and(|flow| flow.ended_at.is_none()));
     }
 
     /// At most `jobs_max` jobs whose last run failed or did not start.
