@@ -38,7 +38,10 @@ fn literal(line: &str) -> String {
     // A time has two colons too.
     let is_emoji = |word: &str| word.matches(':').count() > 1 && !word.starts_with(|c: char| c.is_ascii_digit());
     let is_list = line.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit()).starts_with(['-', '+', '=', '.', ')']);
-    if line.contains(is_markup) || line.split(' ').any(is_emoji) || is_list {
+    // Our own sentences have names in backticks. These can stay code by themselves.
+    let is_paired = line.matches('`').count().is_multiple_of(2) && !line.contains("``");
+    let has_markup = |(piece, is_code): (&str, bool)| piece.contains(|c| is_markup(c) && !(is_code && c == '_'));
+    if !is_paired || line.split('`').zip([false, true].into_iter().cycle()).any(has_markup) || line.split(' ').any(is_emoji) || is_list {
         format!("`{}`", line.replace('`', "'"))
     } else {
         line.to_owned()
@@ -50,6 +53,14 @@ mod tests {
     use super::super::tests::{body, letter, made};
     use super::*;
     use crate::model::TargetKind;
+
+    #[test]
+    fn a_name_in_backticks_does_not_turn_its_sentence_into_code() {
+        assert_eq!(
+            ["in its flow, `a/b_c` failed.", "a`@all`", "a ` b"].map(literal),
+            ["in its flow, `a/b_c` failed.", "`a'@all'`", "`a ' b`"]
+        );
+    }
 
     #[test]
     fn markup_and_mentions_are_inside_code_and_only_slack_gets_entities() {
