@@ -5,8 +5,8 @@ use std::io;
 
 use serde_json::Value;
 
-use crate::model::JobId;
 use crate::model::text::{is_deceptive, visible};
+use crate::model::{JobId, On};
 use crate::views::problem::ProblemView;
 
 /// How much of a schedule is shown above the marker for an error.
@@ -110,6 +110,13 @@ pub struct Pointer {
     pub length: usize,
 }
 
+/// `--after a:failed` names the job `a:failed`, but probably means `a:failure`.
+fn edge_meant(place: &str, sent: &Value) -> Option<String> {
+    let (field, index) = place.strip_suffix(']')?.split_once('[')?;
+    let (job, end) = sent[field][index.parse::<usize>().ok()?].as_str()?.rsplit_once(':')?;
+    On::ALL.map(On::name).into_iter().find(|on| *on != end && on.get(..4) == end.get(..4)).map(|on| format!("{job}:{on}"))
+}
+
 impl Problem {
     /// Parses an error response. `sent` is the body of the request, which contains the wrong field.
     pub fn read(status: u16, body: &str, sent: Option<&Value>) -> Problem {
@@ -119,6 +126,7 @@ impl Problem {
         let source = place.as_ref().and_then(|place| sent?[place.as_str()].as_str());
         let length = members.length.unwrap_or(1);
         let pointer = source.zip(members.column).map(|(text, column)| Pointer { text: text.to_owned(), column, length });
+        let nearest = place.as_deref().zip(sent).filter(|_| code == "no_such_parent").and_then(|(place, sent)| edge_meant(place, sent));
         let shown = match body.trim() {
             "" => "the server gave no reason".to_owned(),
             page if page.starts_with('<') => "the response is a web page, perhaps from a proxy. Check --server".to_owned(),
@@ -131,7 +139,7 @@ impl Problem {
             place,
             job_id: members.job_id,
             pointer,
-            nearest: None,
+            nearest,
             for_folder: None,
         }
     }

@@ -132,6 +132,14 @@ fn masked(value: &Value, schema: &Value) -> Value {
     Value::Object(fields.iter().map(field).collect())
 }
 
+/// The lines that say where a new job runs, and what it waits for.
+pub fn flow_lines(job: &JobSpec) -> Vec<String> {
+    let parts = job.fan_out.map(|fan_out| fan_out.shards.map_or("on each worker".to_owned(), |shards| format!("{shards} shards")));
+    let needs: Vec<String> = job.needs.iter().map(|need| format!("{} within {} s", need.job, need.within_s)).collect();
+    let all = [("fan_out", parts.unwrap_or_default()), ("needs", needs.join(", ")), ("locks", job.locks.join(", "))];
+    all.iter().filter(|(_, text)| !text.is_empty()).map(|(name, text)| format!("    {name}: {text}")).collect()
+}
+
 /// The lines that say what a new job does.
 pub fn action_lines(job: &JobSpec) -> Vec<String> {
     let line = |name: &str, text: &str| format!("    {name}: {}", cut(text, COMMAND_CHARS_MAX));

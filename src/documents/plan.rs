@@ -15,7 +15,7 @@ use crate::model::{Folder, JobSpec, UnixMs, limits};
 use crate::schedule;
 use crate::views::fields::field;
 
-use super::changes::{Change, action_lines, differences};
+use super::changes::{Change, action_lines, differences, flow_lines};
 use super::fields::{carriage_return, cut, size};
 use super::kinds::{AFTER, DELETED_LINKS, Kind, LOCK, LOCKS, NEEDS, World, Wrong};
 use super::names::{Names, There, lies_in_any_form};
@@ -260,7 +260,7 @@ impl Step {
         lines.extend(self.note.map(|note| format!("    ({note})")));
         if self.action == Action::Create {
             lines.extend(Some(&self.runs_after).filter(|runs| !runs.is_empty()).map(|runs| format!("    next runs: {runs}")));
-            lines.extend(self.job().iter().flat_map(action_lines));
+            lines.extend(self.job().iter().flat_map(|job| [flow_lines(job), action_lines(job)].concat()));
             return lines;
         }
         for change in &self.changes {

@@ -38,7 +38,13 @@ fn flags_set_and_clear_the_ties_of_a_job() {
     has(&shell.fails(1, &words("lock delete l")), &["`c`"]);
     assert_eq!(shell.json(&words("job edit c --each-worker"))["fan_out"]["shards"], Value::Null);
     let job = shell.json(&words("job edit c --after= --needs= --lock= --unset fan_out"));
-    assert_eq!(json!([job["after"], job["needs"], job["locks"], job["fan_out"]]), json!([[], [], [], null]));
+    assert_eq!(json!([job["after"], job["needs"], job["locks"], job["fan_out"]]), json!([null, null, null, null]));
+    shell.ok(&words("job edit c --unset priority --unset wait_max_s --unset fan_out.shards --each-worker"));
+    has(&shell.fails(1, &words("job edit c --after b:failed")), &["did you mean `b:failure`"]);
+    assert_eq!(shell.ok(&words("job next b")), "it runs after db:a\n");
+    has(&shell.ok(&words("job pause b")), &["does not succeed"]);
+    let new = "{name: d, command: x, locks: [l], needs: [{job: b, within_s: 9}], fan_out: {each_worker: true}}";
+    has(&shell.run_with_input(&words("apply --dry-run -f -"), new).out, &["fan_out: on each worker", "needs: b within 9 s", "locks: l"]);
     has(&shell.fails(1, &words("job delete db:a")), &["`b`", "--force"]);
     shell.ok(&words("job delete db:a --force"));
     has(&shell.ok(&words("flow show b --jobs")), &["its parent db:a is deleted"]);
@@ -77,6 +83,30 @@ fn a_flow_is_awaited_shown_and_resumed() {
 }
 
 #[test]
+fn commands_say_which_steps_they_leave_out() {
+    let place = Place::new();
+    let server = place.start();
+    let shell = Shell::new(&server);
+    let notes = |line: &str| shell.run(&words(line)).err;
+    shell.ok(&words("lock set l --max 0"));
+    create(&shell, "root", "true");
+    create(&shell, "load --after root --lock l --shards 1", "echo export A=1 > $CHRONO_FLOW_VALUES");
+    create(&shell, "undo --after load:failure", "true");
+    shell.ok(&words("job run root --flow"));
+    shell.ok(&words("run logs root -f"));
+    has(&notes("run cancel root"), &["nothing was cancelled", "--flow"]);
+    has(&shell.ok(&words("run show root")), &["(running, steps: 3)"]);
+    shell.ok(&words("lock set l --max 1"));
+    has(&notes("flow show root --wait"), &["failed after ", "NAME=value\n"]);
+    has(&notes("run resume root --wait"), &["after their parents: undo\n", "--from JOB"]);
+    assert!(!notes("run resume root --from load --wait").contains("--from JOB"));
+    let flow = shell.json(&words("flow show root"));
+    has(&notes(&format!("run again {}", flow["steps"][1]["parts"][0]["run_id"].as_str().unwrap())), &["all parts", "run resume"]);
+    let middle = shell.run(&words("job run load --flow"));
+    assert!(middle.err.contains("values are missing") && !middle.out.contains("it waits"), "{}{}", middle.out, middle.err);
+}
+
+#[test]
 fn the_last_run_of_a_job_is_its_fan_out_however_many_parts_it_has() {
     let place = Place::new();
     let server = place.start();
@@ -97,6 +127,8 @@ fn a_lock_shows_its_queue_and_a_waiting_flow_can_be_cancelled() {
     let shell = Shell::new(&server);
     shell.ok(&words("lock set db/main --per worker"));
     has(&shell.ok(&words("lock set db/main --max 0")), &["at most 0 per worker"]);
+    let lock = server.api().get("/locks/db/main").expect(200);
+    assert_eq!(server.api().call("PUT", "/locks/db/main", &[], Some(&lock.to_string())).expect(200), lock);
     create(&shell, "first --lock db/main", "true");
     create(&shell, "next --after first:done", "true");
     let id = shell.ok(&words("job run first --flow -q"));

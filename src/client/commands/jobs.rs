@@ -68,7 +68,7 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             job_fields::overlay(&mut patch, flags);
             unset.iter().try_for_each(|path| job_fields::unset(&mut patch, path))?;
             let found = Found::look_up(api, &job)?;
-            check_unset(&unset, &found.answer.read()?)?;
+            check_unset(&unset, found.answer.read()?)?;
             if file.is_none() && patch.is_empty() {
                 edit(api, screen, &found)
             } else {
@@ -86,13 +86,19 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             let found = Found::look_up(api, &job)?;
             let answer = api.get(format!("{}/next?count={count}", found.path()))?;
             warn(&answer.read::<Next>()?.warnings);
+            let Listed { after, .. } = found.answer.read()?;
+            if !after.is_empty() && screen.format != Format::Name {
+                return answer.show(screen, |_: Next| screen.line(format_args!("it runs {}", after_in_words(after.iter().map(edge)))));
+            }
             answer.show(screen, |next: Next| schedules::show_fires(screen, &next.next, &next.clock_changes, &found.job.spec.time_zone))
         }
     }
 }
 
 /// A merge patch would ignore a misspelt field. The job itself tells the fields, because the server may be newer.
-fn check_unset(paths: &[String], job: &Value) -> Result<(), Failure> {
+fn check_unset(paths: &[String], job: Map<String, Value>) -> Result<(), Failure> {
+    // A response leaves out some fields that have their defaults.
+    let job: &Value = &form::properties(JobSpec::schema()).map(|(name, _)| (name.to_owned(), Value::Null)).chain(job).collect();
     for path in paths {
         let (parent, name) = path.split_once('.').unwrap_or(("", path));
         let (parent, name) = if parent.is_empty() || job.get(parent).is_some() { (parent, name) } else { ("", parent) };
@@ -241,7 +247,7 @@ fn written(api: &Api, screen: &Screen, verb: &str, answer: &ApiResponse) -> Outc
         }
         let next = match (job.next_fire_at, job.paused_by) {
             (Some(at), _) => format!("next run {}", screen.when(at)),
-            _ if !job.spec.is_enabled && !after.is_empty() => "its flow skips it".to_owned(),
+            _ if !job.spec.is_enabled && !after.is_empty() => "its flow skips it, and then does not succeed".to_owned(),
             _ if !job.spec.is_enabled => "its schedule starts no runs".to_owned(),
             (_, Some(pause)) => format!("its folder `{}` is paused", pause.folder),
             _ if !after.is_empty() => format!("it runs {}", after_in_words(after.iter().map(edge))),

@@ -1,34 +1,29 @@
 //! Chooses the subcommand of `chrono-flow run`, and has `show`, `logs` and `cancel`.
 
-use std::time::{Duration, Instant};
-
 use serde_json::{Map, Value};
 
 use crate::cli::client::RunCommand;
 use crate::client::api::{Api, ApiResponse, Ask};
 use crate::client::failure::Outcome;
-use crate::client::screen::{Screen, or_empty, text};
+use crate::client::screen::{Screen, note, or_empty, text};
 use crate::client::times;
-use crate::model::Run;
+use crate::model::{Run, RunState};
 use crate::views::fields::{field, fields};
+use crate::views::open::Open;
 use crate::views::summaries::RunSummary;
 
 use super::describe::{cpu, ending, is_final, memory, pending, took};
 use super::find::{Which, look_up};
-use super::member::Member;
+use super::member::{Flow, Member};
 use super::start::{self, Shows};
-use super::{flows, follow, grep, list};
-
-/// How long a cancellation waits for the worker, and the pause between two checks.
-const CANCEL_WAIT: Duration = Duration::from_secs(1);
-const CANCEL_LOOK: Duration = Duration::from_millis(50);
+use super::{flows, follow, grep, list, waiting};
 
 pub fn run(api: &Api, screen: &Screen, command: RunCommand) -> Outcome {
     let newest = |typed: &str| look_up(api, screen, typed, Which::Newest);
     match command {
         RunCommand::List(command) => list::list(api, screen, &command),
         RunCommand::Grep(command) => grep::grep(api, screen, &command),
-        RunCommand::Show { run } => show(screen, &api.get(format!("/runs/{}", newest(&run)?))?),
+        RunCommand::Show { run } => show(api, screen, &api.get(format!("/runs/{}", newest(&run)?))?),
         RunCommand::Logs { run, follow, previous, stream } => {
             let which = match (previous, follow) {
                 (true, _) => Which::Previous,
@@ -53,18 +48,22 @@ pub fn run(api: &Api, screen: &Screen, command: RunCommand) -> Outcome {
 /// Waits briefly for the end of the run, to say whether it may still start.
 fn cancel(api: &Api, screen: &Screen, id: &str) -> Outcome {
     // Cancelling is idempotent.
-    let mut answer = api.call(&Ask::send("POST", format!("/runs/{id}/cancel"), None).repeatable())?;
-    let until = Instant::now() + CANCEL_WAIT;
-    while !is_final(&answer.read()?) && Instant::now() < until {
-        std::thread::sleep(CANCEL_LOOK);
-        let Ok(newer) = api.get(format!("/runs/{id}")) else { break };
-        answer = newer;
+    let answer = api.call(&Ask::send("POST", format!("/runs/{id}/cancel"), None).repeatable())?;
+    let member: Member = answer.read()?;
+    if is_final(&member.run) && member.run.state != RunState::Cancelled && flow_state(api, &member) == Some(Open::Known(RunState::Running))
+    {
+        note(format_args!("note: nothing was cancelled, because this run has ended. To stop its flow: chrono-flow run cancel {id} --flow"));
     }
+    let answer = waiting::briefly(api, &format!("/runs/{id}"), answer, is_final)?;
     answer.show(screen, |run: RunSummary| screen.line(format_args!("run {id}: {}{}", ending(&run), pending(&run))))
 }
 
+fn flow_state(api: &Api, member: &Member) -> Option<Open<RunState>> {
+    member.flow.as_ref().and_then(|_| waiting::read(api, &format!("/runs/{}/flow", member.run.id))).map(|flow: Flow| flow.state)
+}
+
 /// Prints all fields, including those of a newer server.
-fn show(screen: &Screen, answer: &ApiResponse) -> Outcome {
+fn show(api: &Api, screen: &Screen, answer: &ApiResponse) -> Outcome {
     let first = fields!(Run, id, job_id, job_name, state, reason, exit_code, signal, error, trigger, parameters, scheduled_at);
     let is_instant = |name: &str| name.ends_with("_at") || name == field!(Run, skipped_from);
     answer.show(screen, |run: Map<String, Value>| {
@@ -74,8 +73,10 @@ fn show(screen: &Screen, answer: &ApiResponse) -> Outcome {
         let mut pairs: Vec<(&str, String)> = names.map(|name| (name, shown(name))).collect();
         let member: Member = answer.read()?;
         pairs.retain(|(name, _)| !fields!(Run, cpu_ms, memory_peak_bytes, flow).contains(name));
+        let state = or_empty(flow_state(api, &member).map(|state| format!("{state}, ")));
         let (part, run) = (member.part(), member.run);
-        let flow = member.flow.map(|flow| format!("{} (steps: {})\nto see it: chrono-flow flow show {}", flow.id, flow.steps, run.id));
+        let flow =
+            member.flow.map(|flow| format!("{} ({state}steps: {})\nto see it: chrono-flow flow show {}", flow.id, flow.steps, run.id));
         pairs.extend([("part", part), ("flow", or_empty(flow))]);
         let figures = [("took", took(&run).map(times::span)), ("cpu", cpu(&run)), ("memory_peak", memory(&run))];
         pairs.extend(figures.map(|(name, figure)| (name, or_empty(figure))));

@@ -33,6 +33,12 @@ pub fn ending(run: &RunSummary) -> String {
     if reasons.is_empty() { run.state.to_string() } else { format!("{}: {reasons}", run.state) }
 }
 
+/// The same with the duration. That stands before an error, or it would read as a part of it.
+pub fn summary(run: &RunSummary) -> String {
+    let span = took(run).map(|ms| format!(" after {}", times::span(ms))).unwrap_or_default();
+    if run.error.is_some() { format!("{}{span}: {}", run.state, reasons(run)) } else { ending(run) + &span }
+}
+
 /// Describes the remaining steps of a cancellation.
 pub fn pending(run: &RunSummary) -> &'static str {
     match run.state {

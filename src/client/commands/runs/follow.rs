@@ -11,12 +11,11 @@ use crate::cli::client::StreamName;
 use crate::client::api::{Api, Ask, parse};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note};
-use crate::client::times;
 use crate::model::{RunId, RunState};
 use crate::views::events;
 use crate::views::summaries::RunSummary;
 
-use super::describe::{ending, is_final, took};
+use super::describe::{is_final, summary};
 use super::terminal::Printer;
 use super::waiting;
 
@@ -74,8 +73,7 @@ pub fn conclude(api: &Api, screen: &Screen, end: &str) -> Outcome {
     if screen.is_json() {
         screen.json(end)?;
     } else {
-        let span = took(&run).map(|ms| format!(" after {}", times::span(ms))).unwrap_or_default();
-        note(format_args!("run {}: {}{span}", run.id, ending(&run)));
+        note(format_args!("run {}: {}", run.id, summary(&run)));
     }
     if run.state == RunState::Succeeded {
         return Ok(0);

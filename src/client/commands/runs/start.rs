@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::cli::client::Format;
@@ -10,6 +10,7 @@ use crate::client::api::{Api, Ask};
 use crate::client::commands::find_job::Found;
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note, or_empty};
+use crate::documents::kinds::AFTER;
 use crate::model::input::pairs;
 use crate::model::{Reason, RunState};
 use crate::views::fields::field;
@@ -19,7 +20,8 @@ use crate::views::summaries::{JobSummary, RunSummary};
 
 use super::describe::ending;
 use super::flows::output;
-use super::member::JobFlow;
+use super::member::{JobFlow, Member};
+use super::waiting;
 
 /// Parses the values of `--parameter`.
 pub fn read_parameters(parameters: &[String]) -> Result<BTreeMap<String, String>, Failure> {
@@ -49,10 +51,14 @@ impl Shows {
 
 /// Runs the job of a run again, with the parameters of that run.
 pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
-    let run: RunSummary = api.get(format!("/runs/{id}"))?.read()?;
+    let member: Member = api.get(format!("/runs/{id}"))?.read()?;
+    let (is_part, run) = (member.is_part(), member.run);
     let job: JobSummary = api.get(format!("/jobs/{}", run.job_id))?.read()?;
     if let Some(name) = run.parameters.keys().find(|name| !job.spec.parameters.contains_key(*name)) {
         return Err(Failure::Failed(format!("this run had the parameter `{name}`, which the job no longer declares. Use `job run -p`")));
+    }
+    if is_part {
+        note(format_args!("note: this runs all parts. To repeat only those that did not succeed: chrono-flow run resume {id}"));
     }
     start(api, screen, &run.job_id.to_string(), None, run.parameters, false, shows)
 }
@@ -77,11 +83,15 @@ pub fn start(
     // The key makes the request idempotent (PROTOCOL B12).
     let ask = Ask::send("POST", format!("{}/run", found.path()), body).header("idempotency-key", key).repeatable();
     let answer = api.call(&ask)?;
+    let id = answer.read::<RunSummary>()?.id.to_string();
+    let answer = waiting::briefly(api, &format!("/runs/{id}"), answer, is_decided)?;
     let run: RunSummary = answer.read()?;
-    let id = run.id.to_string();
     let waits_for = run.error.as_ref().filter(|_| run.state == RunState::Queued);
     if !is_flow && JobFlow::continues_after(api, found.job.id) {
         note("note: the steps after this job don't start. `job run --flow` starts them too");
+    }
+    if is_flow && !found.answer.read::<Value>()?[AFTER][0].is_null() {
+        note("note: the steps before this job don't run, so their values are missing. -p NAME=VALUE gives them");
     }
     if shows == Shows::Output {
         let wait = or_empty(waits_for.map(|why| format!(": {why}")));
@@ -109,4 +119,10 @@ pub fn start(
         note(summary);
     }
     Ok(0)
+}
+
+/// The leader decides about locks and fan-outs just after its response. Until then, a run waits for nothing in particular.
+fn is_decided(run: &RunSummary) -> bool {
+    let awaited = run.error.as_deref().and_then(|why| why.strip_prefix("it waits for "));
+    !awaited.is_some_and(|awaited| awaited == "a worker" || awaited.starts_with("its turn"))
 }

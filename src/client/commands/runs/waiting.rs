@@ -1,11 +1,13 @@
 //! Says on a terminal what a followed run does, or what it waits for.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::client::api::{Api, ApiResponse, Ask};
+use crate::client::failure::Failure;
 use crate::client::progress::Watch;
 use crate::client::screen::{or_empty, pairs};
 use crate::client::times;
@@ -14,6 +16,10 @@ use crate::model::{RunState, WorkerState};
 use crate::os::clock::wall_now;
 use crate::views::open::Open;
 use crate::views::summaries::{RunSummary, WorkerSummary};
+
+/// The longest wait for a change that usually follows at once, and the pause between two checks.
+const BRIEF_WAIT: Duration = Duration::from_secs(1);
+const BRIEF_PAUSE: Duration = Duration::from_millis(50);
 
 /// The fields of a job that can hold a run back.
 #[derive(Deserialize)]
@@ -24,6 +30,22 @@ struct Needs {
 pub fn watch(api: &Api, id: &str) -> Option<Watch> {
     let (api, path) = (api.another(), format!("/runs/{id}"));
     Watch::start(move |_| describe(&api, &read(&api, &path)?))
+}
+
+/// Reads `path` again until the response has settled, but only briefly. Returns the last response.
+pub fn briefly<T: DeserializeOwned>(
+    api: &Api,
+    path: &str,
+    mut answer: ApiResponse,
+    has_settled: fn(&T) -> bool,
+) -> Result<ApiResponse, Failure> {
+    let until = Instant::now() + BRIEF_WAIT;
+    while !has_settled(&answer.read()?) && Instant::now() < until {
+        std::thread::sleep(BRIEF_PAUSE);
+        let Ok(newer) = api.get(path.to_owned()) else { break };
+        answer = newer;
+    }
+    Ok(answer)
 }
 
 /// An error only makes the line less exact.

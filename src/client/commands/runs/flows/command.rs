@@ -1,7 +1,5 @@
 //! `chrono-flow flow show`, `run resume` and `run cancel --flow`
 
-use std::time::{Duration, Instant};
-
 use serde_json::json;
 use uuid::Uuid;
 
@@ -10,17 +8,16 @@ use crate::client::api::{Api, Ask};
 use crate::client::commands::find_job::Found;
 use crate::client::commands::runs::find::{Meant, Which, look_up, meant, newest_in_flow};
 use crate::client::commands::runs::member::{Flow, JobFlow, Member};
+use crate::client::commands::runs::waiting;
 use crate::client::failure::{Failure, Outcome};
 use crate::client::screen::{Screen, note};
-use crate::model::{JobId, RunState};
+use crate::documents::fields::some_of;
+use crate::model::{JobId, On, RunState};
 use crate::views::fields::field;
+use crate::views::open::Open;
 use crate::views::runs::{CancelRun, ResumeFlow};
 
 use super::{output, tree};
-
-/// The longest wait of a cancellation for the workers, and the pause between two checks.
-const CANCEL_WAIT: Duration = Duration::from_secs(1);
-const CANCEL_LOOK: Duration = Duration::from_millis(100);
 
 pub fn run(api: &Api, screen: &Screen, FlowCommand::Show { member, jobs, wait }: FlowCommand) -> Outcome {
     let id = match meant(api, &member, Which::InFlow)? {
@@ -42,7 +39,7 @@ pub fn run(api: &Api, screen: &Screen, FlowCommand::Show { member, jobs, wait }:
     if wait {
         return output::wait_for_flow(api, screen, &id, None);
     }
-    api.get(format!("/runs/{id}/flow"))?.show(screen, |flow| tree::show(screen, &flow, &id))
+    api.get(format!("/runs/{id}/flow"))?.show(screen, |flow| tree::show(screen, flow, &id))
 }
 
 fn show_jobs(api: &Api, screen: &Screen, job: JobId) -> Outcome {
@@ -52,11 +49,26 @@ fn show_jobs(api: &Api, screen: &Screen, job: JobId) -> Outcome {
 pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait: bool) -> Outcome {
     let id = look_up(api, screen, typed, Which::InFlow)?;
     let from = from.map(|job| Found::look_up(api, job)).transpose()?;
-    let before: Option<Flow> = wait.then(|| api.get(format!("/runs/{id}/flow"))?.read()).transpose()?;
+    let before: Flow = api.get(format!("/runs/{id}/flow"))?.read()?;
     let ask = Ask::send("POST", format!("/runs/{id}/resume"), Some(json!({field!(ResumeFlow, from): from.map(|from| from.job.spec.name)})));
     // The key makes the request idempotent (PROTOCOL A3).
     let answer = api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable())?;
-    if wait { output::wait_for_flow(api, screen, &id, before.as_ref()) } else { answer.show(screen, |flow| tree::show(screen, &flow, &id)) }
+    note_kept_clean_ups(&before, &answer.read()?);
+    if wait { output::wait_for_flow(api, screen, &id, Some(&before)) } else { answer.show(screen, |flow| tree::show(screen, flow, &id)) }
+}
+
+/// A step that has succeeded stays so, even if it cleans up after a parent that runs again.
+fn note_kept_clean_ups(before: &Flow, now: &Flow) {
+    let run = |flow: &Flow, step: usize| Some(flow.steps.get(step)?.run.as_ref()?.run.id);
+    let is_repeated = |step: usize| run(before, step) != run(now, step);
+    let kept =
+        now.steps.iter().zip(0..).filter(|(step, number)| step.state == Some(Open::Known(RunState::Succeeded)) && !is_repeated(*number));
+    let clean_ups = kept.filter(|(step, _)| step.after.iter().any(|edge| edge.on != On::Success.name() && is_repeated(edge.step)));
+    let names = some_of(clean_ups.map(|(step, _)| step.name().to_owned()));
+    if !names.is_empty() {
+        note(format_args!("note: these steps have succeeded, so they don't run again after their parents: {names}"));
+        note("`run resume --from JOB` repeats JOB and all steps after it. `job run JOB` runs it alone");
+    }
 }
 
 /// Waits briefly for the end of the flow.
@@ -64,16 +76,10 @@ pub fn cancel(api: &Api, screen: &Screen, typed: &str) -> Outcome {
     let id = look_up(api, screen, typed, Which::InFlow)?;
     // Cancelling is idempotent.
     api.call(&Ask::send("POST", format!("/runs/{id}/cancel"), Some(json!({field!(CancelRun, flow): true}))).repeatable())?;
-    let until = Instant::now() + CANCEL_WAIT;
-    loop {
-        let answer = api.get(format!("/runs/{id}/flow"))?;
-        if answer.read::<Flow>()?.state == RunState::Running {
-            if Instant::now() < until {
-                std::thread::sleep(CANCEL_LOOK);
-                continue;
-            }
-            note("note: the flow is cancelled, but not all of its commands have stopped yet");
-        }
-        return answer.show(screen, |flow| tree::show(screen, &flow, &id));
+    let (path, has_ended) = (format!("/runs/{id}/flow"), |flow: &Flow| flow.state != RunState::Running);
+    let answer = waiting::briefly(api, &path, api.get(path.clone())?, has_ended)?;
+    if !has_ended(&answer.read()?) {
+        note("note: the flow is cancelled, but not all of its commands have stopped yet");
     }
+    answer.show(screen, |flow| tree::show(screen, flow, &id))
 }

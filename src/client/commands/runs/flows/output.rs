@@ -7,13 +7,12 @@ use serde_json::Value;
 
 use crate::cli::client::StreamName;
 use crate::client::api::{Api, ApiResponse, parse};
-use crate::client::commands::runs::describe::{ending, is_final, took};
+use crate::client::commands::runs::describe::{is_final, summary};
 use crate::client::commands::runs::member::{Flow, Member, Step, state_name};
 use crate::client::commands::runs::{follow, waiting};
 use crate::client::failure::{Failure, Outcome};
 use crate::client::progress::Watch;
 use crate::client::screen::{Screen, note, or_empty};
-use crate::client::times;
 use crate::model::{JobId, JobSpec, RunId, RunState};
 use crate::views::fields::field;
 use crate::views::open::Open;
@@ -112,10 +111,6 @@ fn runs(step: &Step) -> impl Iterator<Item = Run> {
         has_ended: is_final(run),
         state: summary(run),
     }))
-}
-
-fn summary(run: &RunSummary) -> String {
-    ending(run) + &or_empty(took(run).map(|ms| format!(" after {}", times::span(ms))))
 }
 
 struct Watcher<'a> {

@@ -84,7 +84,10 @@ pub fn show_jobs(screen: &Screen, steps: &[Step]) -> Result<(), Failure> {
 }
 
 /// `id` is any run of the flow.
-pub fn show(screen: &Screen, flow: &Flow, id: &str) -> Result<(), Failure> {
+pub fn show(screen: &Screen, mut flow: Flow, id: &str) -> Result<(), Failure> {
+    for step in flow.steps.iter_mut().filter(|step| flow.state == RunState::Lost && step.state.is_none()) {
+        (step.job_name, step.state) = (Some("(not in the history)".to_owned()), Some(Open::Unknown("unknown".into())));
+    }
     let (steps, is_wide) = (&flow.steps, screen.format == Format::Wide);
     if screen.format == Format::Name {
         return steps.iter().filter_map(|step| step.run.as_ref()).try_for_each(|member| screen.line(member.run.id));
@@ -107,13 +110,13 @@ pub fn show(screen: &Screen, flow: &Flow, id: &str) -> Result<(), Failure> {
     screen.line("")?;
     let resumes = or_empty((flow.resumes > 0).then_some(flow.resumes));
     screen.details(&[
-        ("flow", result(flow)),
+        ("flow", result(&flow)),
         ("scheduled", screen.when(flow.scheduled_at)),
         ("resumes", resumes),
-        ("slowest path", slowest(flow)),
+        ("slowest path", slowest(&flow)),
     ])?;
     screen.flush()?;
-    advise(flow, id);
+    advise(&flow, id);
     Ok(())
 }
 
@@ -124,6 +127,7 @@ fn left_out(name: String, state: String) -> Vec<String> {
 fn is_quiet(step: &Step) -> bool {
     let reason = step.run.as_ref().and_then(|member| member.run.reason.as_ref());
     matches!(step.state, None | Some(Open::Known(RunState::Succeeded | RunState::Cancelled)))
+        || step.run.is_none() && matches!(step.state, Some(Open::Unknown(_)))
         || reason == Some(&Open::Known(Reason::Upstream))
 }
 
