@@ -67,7 +67,7 @@ fn parameter(index: usize, name: &str, default: Option<&str>, earlier: Option<&S
             }
             small id=(hint) {
                 @match default {
-                    None => { "It has no default, so it needs a value." }
+                    None => { "It has no default. Enter a value, or choose to run without it." }
                     Some("") => { "Default: empty" }
                     Some(default) => { "Default: " code.parameters { (default) } }
                 }

@@ -27,7 +27,7 @@ impl Mistake {
         if self.why == format!("the field `{}` is missing", self.path) {
             return "Fill this in.".to_owned();
         }
-        let why = self.why.strip_prefix(&format!("`{}`: ", self.path)).unwrap_or(&self.why);
+        let why = [&self.path, &field.path].iter().find_map(|path| self.why.strip_prefix(&format!("`{path}`: "))).unwrap_or(&self.why);
         let why = why.replace("found its name", "this name is not valid").replace("an object with `secret`", "a secret");
         let mut why = match self.path.strip_prefix(&format!("{}.", field.path)) {
             Some(inner) => format!("`{inner}`: {why}"),
