@@ -126,7 +126,15 @@ fn actions(page: &RunPage) -> Markup {
                 (button("resume_flow", "run", run.id, "primary", &html! { "Resume the fan-out" }))
             }
             @if let Some(job) = page.job {
-                (button("again", "run", run.id, "", &html! { (icon("run")) "Run the job again" }))
+                @let step = run.flow.as_ref().filter(|place| place.steps > 1).map(|place| place.step);
+                @let label = match (job.spec.fan_out, step) {
+                    (None, None) => "Run the job again",
+                    (None, Some(_)) => "Run only this job again",
+                    (Some(_), None) => "Run all parts again",
+                    (Some(_), Some(_)) => "Run only this job again, all parts",
+                };
+                @if step == Some(0) { (button("again_flow", "run", run.id, "", &html! { (icon("run")) "Run the flow again" })) }
+                (button("again", "run", run.id, "", &html! { (icon("run")) (label) }))
                 @if !job.spec.parameters.is_empty() {
                     a.button.other-parameters href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Run again with other parameters…" }
                 }

@@ -21,7 +21,9 @@ pub fn flows(user: &mut User, api: &Api) {
     };
     let (root, child) = (format!("/ui/jobs/{}", job("flow/a", &[])), job("flow/b", &["flow/a"]));
     user.has_changed(2);
-    for (page, action) in [(&*root, "run_flow"), (&format!("{root}/run"), "start_flow"), ("", "resume_flow"), ("", "resume_from")] {
+    for (page, action) in
+        [(&*root, "run_flow"), (&format!("{root}/run"), "start_flow"), ("", "again_flow"), ("", "resume_flow"), ("", "resume_from")]
+    {
         user.uses(Form::at(page, format!("[value={action}]")), &has("[value=cancel_flow]"));
         user.uses(Form::at("", "[value=cancel_flow]"), &has("[value=resume_flow]"));
     }

@@ -34,7 +34,7 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
         ("pause", Some(path)) => pause_folder(&context, path, pause(&context, one("reason"), one("until"), one("zone"))?).await?,
         ("resume", Some(path)) => pause_folder(&context, path, None).await?,
         ("cancel", None) => drop(context.engine.cancel(run()?, context.caller.requester(None)).await?),
-        ("again", None) => return Ok(reply::redirect(&format!("/ui/runs/{}", run_again(&context, run()?).await?))),
+        (action @ ("again" | "again_flow"), None) => return run_again(&context, run()?, action == "again_flow").await,
         ("cancel_flow", None) => drop(context.engine.cancel_flow(run()?, context.caller.requester(None)).await?),
         (action @ ("resume_flow" | "resume_from"), None) => return resume(&context, run()?, action == "resume_from").await,
         ("start" | "start_flow", None) => return start::submit(&context, form).await,
@@ -70,8 +70,8 @@ async fn pause_folder(context: &Context, path: &str, pause: Option<Pause>) -> Re
     Ok(context.engine.set_folder(path, folder, context.caller.requester(None)).await?)
 }
 
-/// Runs the job of a run with the parameters of that run. Returns the new run.
-async fn run_again(context: &Context, id: RunId) -> Result<RunId, Problem> {
+/// Runs the job of a run with the parameters of that run, and leads to the new run.
+async fn run_again(context: &Context, id: RunId, is_flow: bool) -> Answer {
     let run = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?;
     let (job, _) = lookup::load(context, run.job_id).await?;
     if let Some(name) = run.parameters.keys().find(|name| !job.spec.parameters.contains_key(*name)) {
@@ -80,7 +80,11 @@ async fn run_again(context: &Context, id: RunId) -> Result<RunId, Problem> {
         );
         return Err(Problem::unprocessable("unknown_field", why));
     }
-    Ok(context.engine.trigger(job.id, run.parameters, context.caller.requester(None)).await?.run.id)
+    let started = match is_flow {
+        true => context.engine.trigger_flow(job.id, run.parameters, context.caller.requester(None)).await?,
+        false => context.engine.trigger(job.id, run.parameters, context.caller.requester(None)).await?,
+    };
+    Ok(reply::redirect(&format!("/ui/runs/{}", started.run.id)))
 }
 
 /// Resumes the flow of a run, and leads to the first step that runs again.
