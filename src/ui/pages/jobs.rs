@@ -252,7 +252,10 @@ fn table(page: &JobsPage, clock: &Clock) -> Markup {
                             @if !ties.is_empty() { br; span.muted title=(ties) { (ties) } }
                             @if row.has_deleted_link { br; (mark("skipped", "Waits for a deleted job")) }
                         }
-                        td.grow { (strip(&row.day, row.last.as_ref().map(|run| run.state), &hours)) }
+                        td.grow {
+                            @if job.spec.after.is_empty() { (strip(&row.day, row.last.as_ref().map(|run| run.state), &hours)) }
+                            @else { a.muted href={ "/ui/runs?job=" (job.id) } { "Show the runs of this step" } }
+                        }
                         td.num { @if let Some(next) = row.next { (clock.when(next)) } }
                         @if has_changes { td.num { (clock.distance(job.updated_at)) } }
                     }
