@@ -43,6 +43,11 @@ fn a_user_builds_a_flow_watches_it_fail_resumes_it_and_deletes_its_parents() {
     browser.press("Save");
     browser.until("document.querySelector('[data-key=after] .why')?.innerText.includes('etl/splot')");
     browser.fill("[name='after[0].name']", "etl/split");
+    browser.eval("document.querySelector('[data-key=locks]').closest('details').open = true");
+    browser.fill("[name='locks[0].name']", "bd");
+    browser.press("Save");
+    browser.sees("Locks: There is no lock");
+    browser.fill("[name='locks[0].name']", "db");
     browser.press("Save");
     browser.sees("After etl/split, etl/extract (on any end)");
 
@@ -63,10 +68,14 @@ fn a_user_builds_a_flow_watches_it_fail_resumes_it_and_deletes_its_parents() {
     assert_eq!(browser.eval("document.querySelector('.output')"), Value::Null);
     browser.click(".cells .failed a");
     browser.sees("shard 2 of a fan-out");
+    browser.sees("Run only this job again, all parts");
     api.patch(&split, json!({"command": "true"}));
     browser.press("Resume the flow");
     draws(&browser, "etl/load: Succeeded");
     assert_eq!(browser.eval("document.querySelectorAll('tr.slowest').length"), 3);
+    browser.resize(390, 800);
+    browser.until("document.querySelector('.times .job').offsetWidth > 120");
+    browser.resize(1_280, 800);
     browser.go("/ui/jobs/2");
     assert_eq!(browser.eval("document.querySelectorAll('#newest + table tbody tr').length"), 2, "two attempts, and no parts");
 
@@ -77,6 +86,49 @@ fn a_user_builds_a_flow_watches_it_fail_resumes_it_and_deletes_its_parents() {
     browser.sees("Other jobs depend on these 2 jobs: etl/load.");
     browser.press("Delete these 2 jobs anyway");
     browser.sees("Waits for a deleted job");
+}
+
+#[test]
+fn a_failure_after_a_successful_root_shows_until_a_resume_mends_it() {
+    let place = Place::new();
+    let server = place.start();
+    let api = server.api();
+    api.create_manual("alarm", "true");
+    api.call("PUT", "/targets/ops", &[], Some(r#"{"kind": "job", "job": "alarm"}"#)).expect(201);
+    let root = api.create(json!({"name": "a/root", "command": "true", "notify": {"to": ["ops"]}}));
+    let step = |name: &str, job: &str, on: &str, command: &str| {
+        api.create(json!({"name": name, "after": [{"job": job, "on": on}], "command": command}))
+    };
+    let work = step("a/work", "a/root", "success", "false");
+    let undo = step("a/undo", "a/root", "failure", "true");
+    step("a/next", "a/work", "success", "true");
+    step("a/clean", "a/work", "done", "true");
+    let shows = |path: &str, text: &str| eventually(text, || Some(api.get(path).text).filter(|page| page.contains(text)));
+    let first = start(&api, &root);
+    shows("/ui/", "1 flow failed in a later step");
+    let newest = format!("/ui/runs/{}", start(&api, &root));
+    for path in ["/ui/", "/ui/jobs/2"] {
+        let page = shows(path, "2 flows failed in a later step");
+        assert!(page.contains(&format!("{newest}\">Show the newest")) && !page.contains(&api.runs_of(&undo)[0].id), "{page}");
+    }
+    for text in ["a/undo: Not needed", "a/next: Skipped", "<code>a/work</code>", "have succeeded: <b><bdi>a/clean<", "Run the flow again"] {
+        shows(&newest, text);
+    }
+    let page = shows("/ui/jobs/3", "reports its failures");
+    assert!(!page.contains("Nobody") && !page.contains("in a later step"), "{page}");
+    assert_eq!(api.get("/ui/jobs").text.matches("Show the runs of this step").count(), 4);
+
+    api.create_manual("b/other", "true");
+    for (folder, is_shown) in [("a", true), ("b", false)] {
+        let token = json!({"name": folder, "grants": [{"role": "viewer", "folder": folder}]}).to_string();
+        let bearer = format!("Bearer {}", api.call("POST", "/tokens", &[], Some(&token)).expect(201)["token"].as_str().unwrap());
+        let page = api.call("GET", "/ui/", &[("authorization", &*bearer)], None).text;
+        assert!(page.contains("Scheduled runs") && page.contains("in a later step") == is_shown, "{page}");
+    }
+    api.patch(&work, json!({"command": "true"}));
+    api.call("POST", &format!("/runs/{first}/resume"), &[], Some("{}"));
+    shows(&format!("/ui/runs/{first}"), "a/next: Succeeded");
+    shows("/ui/", "1 flow failed in a later step");
 }
 
 #[test]
@@ -104,7 +156,7 @@ fn a_step_of_another_folder_has_no_name_and_its_parent_can_still_be_deleted() {
     let token = json!({"name": "us", "grants": [{"role": "editor", "folder": "ours"}]}).to_string();
     let bearer = format!("Bearer {}", api.call("POST", "/tokens", &[], Some(&token)).expect(201)["token"].as_str().unwrap());
     let origin = format!("http://{}", server.address());
-    let headers = [("authorization", &*bearer), ("origin", &*origin)];
+    let headers = [("authorization", &*bearer), ("origin", &*origin), ("content-type", "application/x-www-form-urlencoded")];
     for path in ["/ui/jobs/1", &format!("/ui/runs/{run}")] {
         let page = api.call("GET", path, &headers, None).text;
         assert!(page.contains("Hidden step") && !page.contains("theirs"), "{page}");

@@ -1,8 +1,11 @@
 //! Flows, the edges between jobs, and locks.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 
-use crate::model::{Flow, JobFlow, JobId, Lock, LockInfo, RunId, Values};
+use crate::engine::query::flow::FailedFlows;
+use crate::model::{Flow, JobFlow, JobId, Lock, LockInfo, RunId, UnixMs, Values};
 
 use super::error::EngineError;
 use super::requester::Requester;
@@ -25,6 +28,10 @@ pub trait FlowsApi: Send + Sync + 'static {
     /// A flow that has ended does not change.
     async fn cancel_flow(&self, _flow: &Flow, _requester: Requester) -> Result<(), EngineError> {
         unsupported()
+    }
+    /// By root. It counts only flows that can still be resumed.
+    async fn failed_flows(&self, _since: UnixMs) -> BTreeMap<JobId, FailedFlows> {
+        BTreeMap::new()
     }
 
     fn job_flow(&self, _job: JobId) -> JobFlow {

@@ -20,6 +20,7 @@ mod runs;
 mod slot;
 mod workers;
 
+pub use crate::engine::query::flow::FailedFlows;
 pub use crate::engine::query::plan::{Peak, Plan};
 pub use crate::engine::query::search::{Coming, JobList};
 pub use clock::ClockWait;

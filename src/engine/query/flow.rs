@@ -1,4 +1,4 @@
-//! Puts a run of a flow together, and finds the ancestors of a step. Pure.
+//! Puts a run of a flow together, counts failed flows, and finds the ancestors of a step. Pure.
 //!
 //! While the ledger has the group, that decides, and rows only add details. So the database may be down. Later the rows are enough.
 
@@ -124,6 +124,27 @@ fn slowest_path(steps: &[Step]) -> Vec<u32> {
     let mut path: Vec<u32> = std::iter::successors(last, parent).map(|(_, number)| number).collect();
     path.reverse();
     path
+}
+
+/// Flows that have failed although their root has succeeded. The balance of fires does not show them.
+#[derive(Clone, Copy, Debug)]
+pub struct FailedFlows {
+    pub count: i64,
+    /// The end of the newest, and the run of its root.
+    pub newest: (UnixMs, RunId),
+}
+
+/// Counts those that have ended since then, by root.
+pub fn failed_since(ledger: &Ledger, since: UnixMs) -> BTreeMap<JobId, FailedFlows> {
+    let mut found = BTreeMap::new();
+    for (ended_at, group) in ledger.kept_flows().take_while(|(ended_at, _)| *ended_at >= since) {
+        if let Some(root) = group.ends().next().filter(|root| root.state == RunState::Succeeded)
+            && flow_result(group.ends().map(|end| (end.state, end.reason))) == RunState::Failed
+        {
+            found.entry(group.job()).or_insert(FailedFlows { count: 0, newest: (ended_at, root.run) }).count += 1;
+        }
+    }
+    found
 }
 
 /// The jobs with these names, and their ancestors.

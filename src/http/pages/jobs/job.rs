@@ -13,7 +13,8 @@ use crate::http::message::query::not_allowed;
 use crate::http::message::reply::Answer;
 use crate::http::message::request::Request;
 use crate::http::pages::visit::Visit;
-use crate::model::{Job, JobSpec, WorkerState};
+use crate::model::limits::FLOW_KEPT_MS;
+use crate::model::{Event, Job, JobSpec, WorkerState};
 use crate::store::RunFilter;
 use crate::ui::pages::job::{History, Period, Ties, as_yaml};
 use crate::ui::{self, JobPage, Tab};
@@ -68,7 +69,7 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
         workers: workers.iter().filter(|worker| worker.state == WorkerState::Ready && worker.matches(&job.spec)).count(),
         rule: context.engine.notification_rule(job.id),
         history,
-        ties: ties(context, job),
+        ties: ties(visit, job).await,
     };
     Ok(match tab {
         Tab::Runs => ui::job(&page, &visit.clock),
@@ -77,11 +78,16 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
     })
 }
 
-fn ties(context: &Context, job: &Job) -> Ties {
-    let (engine, spec) = (&context.engine, &job.spec);
+async fn ties(visit: &Visit<'_>, job: &Job) -> Ties {
+    let (engine, spec) = (&visit.context.engine, &job.spec);
     let names = spec.after.iter().map(|edge| &edge.job).chain(spec.needs.iter().map(|need| &need.job));
     let linked = names.filter_map(|name| Some((name.clone(), engine.job_named(name)?.id))).collect();
-    Ties { flow: engine.job_flow(job.id), linked, deleted: engine.deleted_links(job.id) }
+    let flow = engine.job_flow(job.id);
+    let failed_flows = if flow.steps.len() > 1 { engine.failed_flows(Some(job.id), visit.now() - FLOW_KEPT_MS).await } else { None };
+    let reports = |root| engine.notification_rule(root).is_some_and(|rule| rule.on.contains(&Event::Failure));
+    let root = flow.steps.iter().find(|step| step.after.is_empty() && step.deleted_parents.is_empty());
+    let reporting_root = root.filter(|root| !spec.after.is_empty() && root.job_id.is_none_or(reports)).cloned();
+    Ties { flow, failed_flows, reporting_root, linked, deleted: engine.deleted_links(job.id) }
 }
 
 /// The fields that differ from their defaults.

@@ -15,7 +15,7 @@ use crate::http::message::problem::Problem;
 use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::model::fates::start_of;
-use crate::model::{JobId, Run, RunState, Scope};
+use crate::model::{JobId, Reason, Run, RunState, Scope};
 use crate::store::{JobFilter, RunFilter};
 use crate::ui::pages::overview::attention::BAD;
 use crate::ui::pages::runs::attempts;
@@ -67,6 +67,7 @@ async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
         day: &day,
         marks: &marks,
         unexplained: unexplained(visit.context).await,
+        failed_flows: engine.failed_flows(None, visit.now() - 24 * HOUR_MS).await,
         next: &next,
         cluster: &engine.cluster(),
         workers: &engine.workers(),
@@ -77,7 +78,7 @@ async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
 /// The newest of these runs, for the chart. A run with several attempts has one mark, or none if it has recovered.
 async fn marks(visit: &Visit<'_>, recent: &[Run]) -> Vec<Run> {
     let last_attempts = recent.iter().filter(|run| !recent.iter().any(|later| later.retry_of == Some(run.id)));
-    let mut marks: Vec<Run> = last_attempts.take(MARKS_SHOWN).cloned().collect();
+    let mut marks: Vec<Run> = last_attempts.filter(|run| run.reason != Some(Reason::Upstream)).take(MARKS_SHOWN).cloned().collect();
     let retries = history::retries(&visit.context.store, &visit.context.engine, &marks, false).await;
     marks.retain(|run| !attempts::later(run, retries.iter()).any(|later| later.state == RunState::Succeeded));
     marks

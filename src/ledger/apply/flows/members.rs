@@ -52,6 +52,11 @@ impl Ledger {
         self.flows.open.iter().filter(|(_, id)| id.step.is_none()).filter_map(|(_, id)| Some((id.flow, self.group(id.flow)?)))
     }
 
+    /// The flows that can be resumed, with their ends, newest first.
+    pub(crate) fn kept_flows(&self) -> impl Iterator<Item = (UnixMs, &Arc<Group>)> {
+        self.flows.kept.iter().rev().filter_map(|(ended_at, flow)| Some((*ended_at, self.group(*flow)?)))
+    }
+
     /// Notes the end of an attempt. It is the end of the member, unless `note_retry` follows.
     pub(in crate::ledger) fn note_end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
         let Outcome { state, reason, started_at, finished_at, .. } = *outcome;

@@ -10,12 +10,13 @@ mod time_line;
 
 use maud::{Markup, html};
 
+use crate::engine::api::FailedFlows;
 use crate::model::{FanOut, Flow, JobFlow, JobId, JobStep, Run, RunState, Step, UnixMs};
-use crate::ui::time::span;
-use crate::ui::widgets::{button, icon, mark, name_at, number, plural, state, word};
+use crate::ui::time::{Clock, span};
+use crate::ui::widgets::{button, icon, listed, mark, name_at, number, plural, state, word};
 
 use picture::{HIDDEN, Node, STEPS_DRAWN, parents, picture};
-use time_line::{PENDING, time_line, times};
+use time_line::{NOT_NEEDED, PENDING, time_line, times};
 
 pub use grid::grid;
 pub use picture::{after, condition};
@@ -36,6 +37,20 @@ pub fn of_job(flow: &JobFlow, job: JobId) -> Markup {
                     summary { "All steps" }
                     ol { @for node in &nodes { li { (link(node)) @if !node.after.is_empty() { " " span.muted { (parents(&nodes, node)) } } } } }
                 }
+            }
+        }
+    }
+}
+
+/// A notice about the failed flows of the last `period`.
+pub fn failures(flows: Option<FailedFlows>, period: &str, clock: &Clock) -> Markup {
+    let Some(FailedFlows { count, newest: (ended_at, run) }) = flows else { return html! {} };
+    html! {
+        div.notice.failed {
+            (icon("failed"))
+            p {
+                b { (number(count)) (plural(count, " flow", " flows")) " failed in a later step" } " in the last " (period) ". "
+                a href={ "/ui/runs/" (run) } { "Show the newest" } " (" (clock.distance(ended_at)) ")"
             }
         }
     }
@@ -67,7 +82,8 @@ pub fn of_run(flow: &Flow, run: &Run, own: usize, now: UnixMs) -> Markup {
     if flow.steps.len() < 2 {
         return html! {};
     }
-    let nodes: Vec<Node> = flow.steps.iter().map(|step| node_of_run(step, flow, now)).collect();
+    let unneeded = unneeded(flow);
+    let nodes: Vec<Node> = flow.steps.iter().zip(&unneeded).map(|(step, is_unneeded)| node_of_run(step, *is_unneeded, flow, now)).collect();
     let failed = flow.steps.iter().zip(&nodes).filter(|(step, _)| step.state.is_some_and(RunState::is_failure));
     html! {
         section.flow aria-labelledby="flow" {
@@ -83,6 +99,7 @@ pub fn of_run(flow: &Flow, run: &Run, own: usize, now: UnixMs) -> Markup {
                     }
                 }
             }
+            @if flow.is_resumable { (not_repeated(flow, &unneeded)) }
             @if nodes.len() > STEPS_DRAWN {
                 p.counts { (grid::counts(flow.steps.iter().map(|step| step.state))) }
                 p.counts { @for (_, node) in failed.take(FAILURES_NAMED) { span { (mark(node.mark, &node.words)) " " (link(node)) } } }
@@ -93,10 +110,44 @@ pub fn of_run(flow: &Flow, run: &Run, own: usize, now: UnixMs) -> Markup {
     }
 }
 
-fn node_of_run<'a>(step: &'a Step, flow: &Flow, now: UnixMs) -> Node<'a> {
+/// For each step, whether it was skipped only because a failure did not happen.
+fn unneeded(flow: &Flow) -> Vec<bool> {
+    let state = |at: u32| flow.steps.get(at as usize).and_then(|step| step.state);
+    let mut found = Vec::new();
+    for step in &flow.steps {
+        let mut broken = step.after.iter().filter(|edge| !state(edge.step).is_some_and(|end| edge.on.holds(end))).peekable();
+        let is_well = |at: u32| state(at) == Some(RunState::Succeeded) || found.get(at as usize) == Some(&true);
+        found.push(step.state == Some(RunState::Skipped) && broken.peek().is_some() && broken.all(|edge| is_well(edge.step)));
+    }
+    found
+}
+
+/// Names the steps that have succeeded after a failure, such as a clean-up. A user may expect that a resume repeats them.
+fn not_repeated(flow: &Flow, unneeded: &[bool]) -> Markup {
+    let (mut affected, mut names) = (Vec::new(), Vec::new());
+    for (step, is_unneeded) in flow.steps.iter().zip(unneeded) {
+        let follows = step.after.iter().any(|edge| affected.get(edge.step as usize) == Some(&true));
+        let has_succeeded = step.state == Some(RunState::Succeeded);
+        affected.push(follows || !has_succeeded && !is_unneeded);
+        names.extend((follows && has_succeeded).then(|| step.job_name.as_deref().unwrap_or("a hidden step").to_owned()));
+    }
+    html! {
+        @if !names.is_empty() {
+            div.notice data-needs="operator" {
+                p {
+                    "“Resume the flow” does not repeat steps that have succeeded: " b { bdi { (listed(names.into_iter())) } }
+                    ". To include them, open the failed step and choose “Resume from this step”."
+                }
+            }
+        }
+    }
+}
+
+fn node_of_run<'a>(step: &'a Step, is_unneeded: bool, flow: &Flow, now: UnixMs) -> Node<'a> {
     let good = step.parts.iter().filter(|part| part.state == Some(RunState::Succeeded)).count();
     let ran = times(step, now).filter(|_| step.run.as_ref().is_some_and(|run| run.started_at.is_some()));
     let words = match (step.state.map(word), ran) {
+        _ if is_unneeded => NOT_NEEDED.to_owned(),
         (None, _) if flow.state.is_final() => "Not in the history".to_owned(),
         (None, _) => PENDING.to_owned(),
         (Some(word), _) if good > 0 && good == step.parts.len() => format!("{word} · all {good}"),
@@ -105,5 +156,5 @@ fn node_of_run<'a>(step: &'a Step, flow: &Flow, now: UnixMs) -> Node<'a> {
         (Some(word), None) => word.to_owned(),
     };
     let link = step.run.as_ref().map(|run| format!("/ui/runs/{}", run.id)).or(step.job_id.map(|id| format!("/ui/jobs/{id}")));
-    Node { name: step.job_name.as_deref(), link, after: &step.after, mark: grid::mark_of(step.state), words }
+    Node { name: step.job_name.as_deref(), link, after: &step.after, mark: grid::mark_of(step.state.filter(|_| !is_unneeded)), words }
 }

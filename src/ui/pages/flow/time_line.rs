@@ -4,11 +4,12 @@ use maud::{Markup, html};
 
 use crate::model::{Flow, Step, UnixMs};
 use crate::ui::time::span;
-use crate::ui::widgets::{mark, name_at, word};
+use crate::ui::widgets::{mark, name_at, note, prose, word};
 
 use super::picture::{HIDDEN, Node};
 
 pub const PENDING: &str = "Not its turn yet";
+pub const NOT_NEEDED: &str = "Not needed";
 
 /// The instants at which the turn of a step came, at which it started, and at which it ended. The present stands for those to come.
 pub fn times(step: &Step, now: UnixMs) -> Option<[i64; 3]> {
@@ -49,12 +50,13 @@ pub fn time_line(flow: &Flow, nodes: &[Node], own: usize, now: UnixMs) -> Markup
                         @let has_started = step.run.as_ref().is_some_and(|run| run.started_at.is_some());
                         tr.slowest[is_slowest] aria-current=[(at == own).then_some("true")] {
                             td.job { @if let (Some(link), Some(name)) = (&node.link, node.name) { (name_at(link, name)) } @else { (HIDDEN) } }
-                            td { (mark(node.mark, step.state.map_or(&*node.words, |state| word(state)))) }
+                            td { (mark(node.mark, step.state.filter(|_| node.words != NOT_NEEDED).map_or(&*node.words, |state| word(state)))) }
                             td.num.wide { @if let Some([turn, start, _]) = bars[at].filter(|bar| has_started || bar[1] > bar[0]) { (span(start - turn)) } }
                             td.num { @if let Some([_, start, end]) = bars[at].filter(|_| has_started) { (span(end - start)) } }
                             td {
                                 @if is_slowest { span.hidden { "On the slowest path" } }
-                                @if let Some([turn, start, end]) = bars[at] {
+                                @if let Some(run) = step.run.as_ref().filter(|_| !has_started) { p.muted { (prose(&note(run))) } }
+                                @if let Some([turn, start, end]) = bars[at].filter(|bar| has_started || x(bar[1]) > x(bar[0])) {
                                     svg class=(node.mark) viewBox="0 0 1000 2" preserveAspectRatio="none" aria-hidden="true" {
                                         @if x(start) > x(turn) { path.waits d={ "M" (x(turn)) " 1H" (x(start)) } {} }
                                         @if has_started { path d={ "M" (x(start)) " 1H" (x(end).max(x(start) + 4)) } {} }

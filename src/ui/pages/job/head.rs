@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use crate::model::jobs::folder::{folders_of, split};
 use crate::model::text::shell::quoted;
 use crate::model::{Action, Event, Job, JobSpec, PausedBy, Rule, Run, RunState, UnixMs, form};
-use crate::ui::pages::flow::after;
+use crate::ui::pages::flow::{after, failures};
 use crate::ui::time::{Clock, span};
 use crate::ui::widgets::{button, icon, linked, mark, plural, prose, query_value, schedule_warning, state};
 
@@ -81,6 +81,7 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
         }
         (schedule_warning(spec.schedule.as_deref()))
         (page.ties.warning())
+        div data-live="failed-flows" { (failures(page.ties.failed_flows, "7 days", clock)) }
         (facts(page, clock))
         nav.tabs aria-label="This job" {
             @for (place, name, path) in [(Tab::Runs, "Runs", ""), (Tab::Definition, "Definition", "/definition"), (Tab::Changes, "Changes", "/changes")] {
@@ -160,7 +161,11 @@ fn facts(page: &JobPage, clock: &Clock) -> Markup {
             }
             div { dt { "Runs on" } (place(spec, page.workers)) }
             (page.ties.facts(spec))
-            div { dt { "Notifies" } (notified(page.rule.as_ref())) }
+            div {
+                dt { "Notifies" }
+                @if page.rule.is_some() || page.ties.reporting_root.is_none() { (notified(page.rule.as_ref())) }
+                (page.ties.reported_by_root())
+            }
             div {
                 dt { "Limits" }
                 dd { @match spec.timeout_s { Some(s) => { "Stops after " (duration(s)) } None => { "No time limit" } } }

@@ -4,14 +4,18 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 
+use crate::engine::api::FailedFlows;
 use crate::model::input::numbers::Unit;
-use crate::model::{JobFlow, JobId, JobSpec};
+use crate::model::{JobFlow, JobId, JobSpec, JobStep};
 use crate::ui::pages::flow::{condition, spread};
 use crate::ui::widgets::{NAMES_LISTED, icon, listed, lock_link, plural};
 
 #[derive(Default)]
 pub struct Ties {
     pub flow: JobFlow,
+    pub failed_flows: Option<FailedFlows>,
+    /// The root of this step, if its rule reports failures, or if the reader may not know that.
+    pub reporting_root: Option<JobStep>,
     /// The jobs in `after` and `needs` that the reader may see.
     pub linked: BTreeMap<Box<str>, JobId>,
     /// The names in `after` and `needs` whose jobs were deleted.
@@ -68,6 +72,16 @@ impl Ties {
                 }
             }
             @if spec.priority != 0 { div { dt { "Priority" } dd { (spec.priority) } } }
+        }
+    }
+
+    pub(super) fn reported_by_root(&self) -> Markup {
+        let Some(root) = &self.reporting_root else { return html! {} };
+        html! {
+            @match root.job_id.zip(root.job_name.as_ref()) {
+                Some((id, name)) => { dd { "The rule of " a href={ "/ui/jobs/" (id) } { bdi { (name) } } " reports its failures" } }
+                None => { dd { "The root of its flow may report its failures" } }
+            }
         }
     }
 

@@ -6,7 +6,7 @@ pub mod attention;
 
 use maud::{Markup, html};
 
-use crate::engine::api::{ClusterInfo, Coming, Plan};
+use crate::engine::api::{ClusterInfo, Coming, FailedFlows, Plan};
 use crate::model::{JobId, Run, WorkerInfo, WorkerState};
 use crate::ui::charts::{Day, density};
 use crate::ui::time::{Clock, rough, span};
@@ -32,6 +32,7 @@ pub struct Overview<'a> {
     pub marks: &'a [Run],
     /// Runs in this time that were due and have no record.
     pub unexplained: usize,
+    pub failed_flows: Option<FailedFlows>,
     pub next: &'a [Coming],
     pub cluster: &'a ClusterInfo,
     pub workers: &'a [WorkerInfo],
@@ -71,6 +72,7 @@ fn balance(page: &Overview, clock: &Clock) -> Markup {
         div data-live="balance" {
             h1.balance { (widgets::balance(page.day.total(), page.unexplained, "since=24h&")) }
             p.lead { "Scheduled runs of the last 24 hours. All times are in " (clock.zone_words()) "." }
+            (super::flow::failures(page.failed_flows, "24 hours", clock))
             (density(page.day, page.marks, clock))
         }
     }
@@ -123,7 +125,7 @@ fn trouble(page: &Overview, clock: &Clock) -> Markup {
                     }
                 }
                 @if page.has_more_trouble { p { a href="/ui/jobs?last=bad" { "Show all jobs whose last run failed" } } }
-            } @else if page.cluster.troubles.is_empty() && page.unexplained == 0 {
+            } @else if page.cluster.troubles.is_empty() && page.unexplained == 0 && page.failed_flows.is_none() {
                 p.muted { "All is well: no job is failing." }
             } @else {
                 p.muted { "No job is known to fail, but the problems above need attention." }

@@ -2,11 +2,12 @@
 
 pub(super) mod refusals;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::engine::api::{EngineError, FlowError, FlowsApi, Relation, Requester, Triggered};
+use crate::engine::api::{EngineError, FailedFlows, FlowError, FlowsApi, Relation, Requester, Triggered};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
 use crate::engine::gate;
 use crate::engine::query::flow;
@@ -19,6 +20,8 @@ use refusals::{Subject, names, refusal};
 
 /// A flow that the ledger has waits this long for the details in the database.
 const ROWS_WAIT: Duration = Duration::from_secs(2);
+/// More kept flows are counted on a separate thread.
+const FEW_FLOWS: usize = 100;
 const LOCKS_MAX: usize = 10_000;
 
 #[async_trait]
@@ -61,6 +64,14 @@ impl FlowsApi for EngineHandle {
         }
         let cancel = Command::Cancel { at: self.inner.clock.wall(), run: flow.id, reason: Reason::Requested };
         self.inner.ask(cancel, self.inner.audited(&requester, "cancel_flow", object(flow)), Subject::default()).await
+    }
+
+    async fn failed_flows(&self, since: UnixMs) -> BTreeMap<JobId, FailedFlows> {
+        let ledger = self.inner.shared.ledger();
+        if ledger.kept_flows().nth(FEW_FLOWS).is_none() {
+            return flow::failed_since(&ledger, since);
+        }
+        self.inner.look_aside(ledger, move |ledger| flow::failed_since(ledger, since)).await
     }
 
     fn job_flow(&self, job: JobId) -> JobFlow {

@@ -2,9 +2,9 @@
 
 mod ties;
 
-use crate::engine::api::{EngineError, FlowError, Relation, Requester, Triggered};
+use crate::engine::api::{EngineError, FailedFlows, FlowError, Relation, Requester, Triggered};
 use crate::model::text::alike::meant;
-use crate::model::{Flow, JobFlow, JobId, Lock, LockInfo, LockUser, Role, Run, RunId, Step, Values};
+use crate::model::{Flow, JobFlow, JobId, Lock, LockInfo, LockUser, Role, Run, RunId, Step, UnixMs, Values};
 
 use super::checks::{EngineGuard, Outcome};
 
@@ -44,6 +44,13 @@ impl EngineGuard {
             Some(known) if known.state.is_final() => Ok(known),
             known => self.run_seen(known.map_or(run, |known| known.id)).await,
         }
+    }
+
+    /// Of one root, or of all that the caller may see.
+    pub async fn failed_flows(&self, root: Option<JobId>, since: UnixMs) -> Option<FailedFlows> {
+        let all = self.engine.get().ok()?.failed_flows(since).await;
+        let seen = all.into_iter().filter(|(job, _)| root.is_none_or(|root| root == *job) && self.sees(*job)).map(|(_, flows)| flows);
+        seen.reduce(|sum, more| FailedFlows { count: sum.count + more.count, newest: sum.newest.max(more.newest) })
     }
 
     pub fn job_flow(&self, job: JobId) -> JobFlow {
