@@ -177,7 +177,7 @@ fn only_an_editor_of_both_folders_ties_them_together() {
         }
     }
     b.send("PATCH /jobs/2", json!({"command": "id"}), 403);
-    assert_eq!(ab.send("PATCH /jobs/2", json!({}), 200)["deleted_links"], json!([]));
+    assert_eq!(ab.send("PATCH /jobs/2", json!({}), 200)["deleted_links"], Value::Null);
 }
 
 #[test]
@@ -279,4 +279,22 @@ fn shards_outwait_their_siblings_at_a_lock_and_a_root_that_is_paused_halfway_get
     admin.0.patch(&root, json!({"is_enabled": false}));
     let steps = &admin.ended(&run)["steps"];
     assert_eq!([&steps[0]["parts"][3]["state"], &steps[0]["run"]["reason"], &steps[1]["state"]], ["succeeded", "paused", "succeeded"]);
+}
+
+#[test]
+fn the_largest_flow_has_1000_steps_and_its_unneeded_ones_hide_no_failure_on_the_overview() {
+    let place = Place::new();
+    let server = place.start();
+    let admin = Caller::admin(&server);
+    let broken = admin.create("broken", json!({"command": "false"}), 201);
+    let failure = admin.0.wait_ended(text(&admin.0.run_now(&broken, None)["id"])).id;
+    admin.0.patch(&broken, json!({"command": "true"}));
+    admin.0.wait_ended(text(&admin.0.run_now(&broken, None)["id"]));
+    admin.create("root", json!({}), 201);
+    let step = json!({"after": [{"job": "root", "on": "failure"}]});
+    (0..1_000).for_each(|number| drop(admin.create(&format!("step {number}"), step.clone(), 201)));
+    assert!(admin.create("one more", step, 409).to_string().contains("more than 1000 steps"));
+    assert_eq!(admin.ended(&admin.start(2))["state"], "succeeded");
+    recorded(&place, 1_003);
+    assert!(admin.0.get("/ui/").text.contains(&failure));
 }

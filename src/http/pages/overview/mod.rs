@@ -43,8 +43,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
     let engine = &visit.context.engine;
     let jobs = engine.jobs(&JobFilter::default(), None, 1).await?;
-    let recent = RunFilter { states: BAD.to_vec(), since: Some(visit.now() - 24 * HOUR_MS), ..RunFilter::default() };
-    let recent = visit.runs(&recent, TROUBLE_LOOKED_AT).await?;
+    let recent = bad_runs(visit).await?;
     let (attention, marks) = (attention::find(visit, &recent).await?, marks(visit, &recent).await);
     let day = visit.last_days(&[Scope::All]).await?.remove(0);
     let running = RunFilter { states: vec![RunState::Running], ..RunFilter::default() };
@@ -73,6 +72,19 @@ async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
         workers: &engine.workers(),
     };
     Ok(ui::overview(&page, &visit.clock))
+}
+
+/// The newest runs of the last day that did not succeed. Healthy flows skip steps all the time, which must not hide older failures.
+async fn bad_runs(visit: &Visit<'_>) -> Result<Vec<Run>, Problem> {
+    let mut filter = RunFilter { states: BAD.to_vec(), since: Some(visit.now() - 24 * HOUR_MS), ..RunFilter::default() };
+    let mut runs = visit.runs(&filter, TROUBLE_LOOKED_AT).await?;
+    if runs.len() >= TROUBLE_LOOKED_AT as usize && runs.iter().any(|run| run.reason == Some(Reason::Upstream)) {
+        filter.states.retain(|state| *state != RunState::Skipped);
+        let mut older = visit.runs(&filter, TROUBLE_LOOKED_AT).await?;
+        older.retain(|run| runs.iter().all(|known| known.id != run.id));
+        runs.extend(older);
+    }
+    Ok(runs)
 }
 
 /// The newest of these runs, for the chart. A run with several attempts has one mark, or none if it has recovered.

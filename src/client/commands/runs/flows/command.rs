@@ -54,7 +54,11 @@ pub fn resume(api: &Api, screen: &Screen, typed: &str, from: Option<&str>, wait:
     // The key makes the request idempotent (PROTOCOL A3).
     let answer = api.call(&ask.header("idempotency-key", Uuid::new_v4().to_string()).repeatable())?;
     note_kept_clean_ups(&before, &answer.read()?);
-    if wait { output::wait_for_flow(api, screen, &id, Some(&before)) } else { answer.show(screen, |flow| tree::show(screen, flow, &id)) }
+    if wait {
+        note("the flow is resumed"); // An error of the wait must not look like a refusal.
+        return output::wait_for_flow(api, screen, &id, Some(&before));
+    }
+    answer.show(screen, |flow| tree::show(screen, flow, &id))
 }
 
 /// A step that has succeeded stays so, even if it cleans up after a parent that runs again.
