@@ -122,6 +122,19 @@ async fn due_runs_start_by_priority_and_a_future_run_delays_none() {
     assert_eq!(lines(&witness).concat(), "abcde");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn later_runs_take_turns_with_waiting_shards() {
+    let world = World::with(|config| config.slots = 1).await;
+    let witness = world.path("witness");
+    let stages = ["1", "2", "3", "4", "a", "b"].into_iter().zip(-9..).map(|(name, time)| {
+        let fan_out = (name < "a").then(|| FanOut { shards: Some(4), ..FanOut::default() });
+        with_spec(stage_in(&format!("echo {name} >> {}", witness.display()), time * 100), |spec| spec.fan_out = fan_out)
+    });
+    world.stage(stages.collect()).await;
+    until("all runs have started", || lines(&witness).len() == 6).await;
+    assert_eq!(lines(&witness).concat(), "1a2b34");
+}
+
 /// Runs three like this one after the other in a table. Returns which of their ends are reported at once.
 fn awaited(stage: fn(&str) -> Stage, change: impl Fn(&mut JobSpec)) -> Vec<bool> {
     let (mut runs, now) = (Runs::new(Limits { slots: 1, held_max: 9 }, None, 0, None), Now { boot_us: 0, wall_us: 0 });

@@ -381,6 +381,7 @@ impl Waiting {
     fn place(&self) -> queue::Place {
         queue::Place {
             rank: -i64::from(self.launch.priority()),
+            is_shard: self.launch.spec.fan_out.is_some_and(|fan_out| fan_out.shards.is_some()),
             start_at_us: self.start_at_us,
             arrival: self.arrival,
             run: self.launch.run,

@@ -46,7 +46,7 @@ impl Runs {
             let Some((epoch, waited)) = self.drop_waiting(run) else { return };
             let token = self.next_token;
             self.next_token += 1;
-            self.queue.starts(token, waited.working_dir());
+            self.queue.starts(place, token, waited.working_dir());
             self.slots_taken += 1;
             self.journal(Record::Starting { run });
             self.actions.push(Action::Spawn {

@@ -6,11 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::Token;
 use crate::model::RunId;
 
-/// Runs that are due start in the order of these fields.
+/// Runs that are due start by priority, and then by time. But a shard lets one other run of its priority follow, so that a large
+/// fan-out does not hold up other jobs.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Place {
     /// The negative priority.
     pub rank: i64,
+    pub is_shard: bool,
     /// BOOTTIME.
     pub start_at_us: i64,
     pub arrival: u64,
@@ -20,6 +22,8 @@ pub(super) struct Place {
 #[derive(Default)]
 pub(super) struct Queue {
     places: BTreeSet<Place>,
+    /// Whether the last start was that of a shard.
+    was_shard: bool,
     /// By directory. No entry is empty.
     silent: BTreeMap<String, Silent>,
 }
@@ -45,19 +49,20 @@ impl Queue {
 
     /// The next run to start.
     pub fn first_due(&self, now_us: i64) -> Option<Place> {
-        self.heads().filter(|place| place.start_at_us <= now_us).min().copied()
+        let due = self.heads().filter(|place| place.start_at_us <= now_us);
+        due.min_by_key(|place| Place { is_shard: place.is_shard && self.was_shard, ..**place }).copied()
     }
 
     pub fn next_start_us(&self) -> Option<i64> {
         self.heads().map(|place| place.start_at_us).min()
     }
 
-    /// The earliest run of each priority, in the queue and in each directory that nobody is trying.
+    /// The earliest shard and other run of each priority, in the queue and in each directory that nobody is trying.
     fn heads(&self) -> impl Iterator<Item = &Place> {
         let untried = self.silent.values().filter(|silent| silent.trial.is_none()).map(|silent| &silent.aside);
         untried.chain([&self.places]).flat_map(|places| {
             std::iter::successors(places.first(), |head| {
-                places.range(Place { rank: head.rank + 1, start_at_us: i64::MIN, ..**head }..).next()
+                places.range(Place { start_at_us: i64::MAX, arrival: u64::MAX, ..**head }..).next()
             })
         })
     }
@@ -80,7 +85,8 @@ impl Queue {
     }
 
     /// Notes that a run in `dir` is starting.
-    pub fn starts(&mut self, token: Token, dir: Option<&str>) {
+    pub fn starts(&mut self, place: Place, token: Token, dir: Option<&str>) {
+        self.was_shard = place.is_shard;
         if let Some(silent) = dir.and_then(|dir| self.silent.get_mut(dir)) {
             silent.trial = Some(token);
         }

@@ -17,9 +17,11 @@ use super::words::awaited;
 const LOOK_EVERY_MS: i64 = 250;
 /// The time that the database gets to supply a past success for `needs`, however small `wait_max_s` is.
 const LOOK_UP_MS: i64 = 2_000;
-/// A fan-out keeps this many shards open for each slot of its workers. More would only stand in the way of other jobs.
+/// A fan-out keeps this many shards open for each slot of its workers.
 const SHARDS_PER_SLOT: u32 = 2;
-const OPEN_SHARDS_MIN: u32 = 32;
+/// It has at least this many, so that they are staged ahead like plain runs. Those that may wait at the gate would only lengthen its line.
+const OPEN_SHARDS_MIN: u32 = 1_024;
+const WAITING_SHARDS_MIN: u32 = 32;
 
 #[derive(Default)]
 pub struct Gate {
@@ -195,13 +197,15 @@ impl Pass<'_> {
             return Some(Verdict::Skip(reason, cause));
         }
         if ledger.fan_out_of(run).is_some() {
-            if ledger.fan_outs_of(run.job).count() > spec.queue_max as usize {
+            let earlier = ledger.fan_outs_of(run.job).count();
+            if earlier > spec.queue_max as usize {
                 return Some(Verdict::Skip(
                     Reason::QueueFull,
                     "too many earlier runs of the job still had open parts (`queue_max`)".into(),
                 ));
             }
-            return can_start.then_some(Verdict::Spread(slots.saturating_mul(SHARDS_PER_SLOT).max(OPEN_SHARDS_MIN)));
+            let least = if earlier == 0 && spec.locks.is_empty() { OPEN_SHARDS_MIN } else { WAITING_SHARDS_MIN };
+            return can_start.then_some(Verdict::Spread(slots.saturating_mul(SHARDS_PER_SLOT).max(least)));
         }
         let session = self.fleet.choose_among(&spec, |health| fits(health) && self.places.have_room(locks, &health.session.worker))?;
         self.places.take(locks, &ledger.session(session)?.worker);
