@@ -14,7 +14,7 @@ use crate::process::Process;
 use crate::support::burst::SLOTS;
 use crate::support::directory;
 use crate::support::figures::{Cpu, guardian_of};
-use crate::support::versus::Side;
+use crate::support::versus::{Side, body};
 
 /// The default election timeout of controllers. The longest is twice that.
 pub const ELECTION_TIMEOUT_MS: u64 = 500;
@@ -135,7 +135,7 @@ impl Cluster {
 
     /// Creates jobs at the leader, as fast as possible. Returns when all controllers have them.
     pub fn populate(&mut self, jobs: impl Iterator<Item = JobSpec>) -> Result<()> {
-        let jobs: Vec<String> = jobs.map(|job| serde_json::to_string(&job)).collect::<Result<_, _>>()?;
+        let jobs: Vec<String> = jobs.map(|job| body(&job)).collect();
         self.send_all(&jobs, |api, job| api.post("/jobs", job).map(drop))
     }
 

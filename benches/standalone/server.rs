@@ -13,7 +13,7 @@ use chrono_flow::store::{ChangeRecord, Step, Store};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::burst::SLOTS;
-use crate::support::versus::Side;
+use crate::support::versus::{Side, body};
 use crate::support::{EXE, bare, directory, now};
 
 /// The timeout of every wait.
@@ -122,7 +122,7 @@ impl Side for (Server, tempfile::TempDir) {
     fn add(&mut self, jobs: Vec<JobSpec>) -> Result<()> {
         let url = self.0.url("/jobs");
         let create = |job: &JobSpec| -> Result<()> {
-            ureq::post(&url).header("content-type", "application/json").send(serde_json::to_string(job)?)?;
+            ureq::post(&url).header("content-type", "application/json").send(body(job))?;
             Ok(())
         };
         std::thread::scope(|scope| {

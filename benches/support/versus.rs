@@ -3,8 +3,11 @@
 //! The speed of a shared machine changes by a third within a minute. So both programs are up at once, and take turns of one second. Each
 //! pair of turns gives a ratio.
 
+use std::sync::LazyLock;
+
 use anyhow::{Result, ensure};
 use chrono_flow::model::{JobSpec, Overlap, UnixMs};
+use serde_json::{Value, json};
 
 use super::figures::{median, median_range};
 use super::starts::{Fifo, Lateness, Start, command};
@@ -32,6 +35,14 @@ pub trait Side: Sized {
     fn launch(program: &str) -> Result<Self>;
     fn url(&self, path: &str) -> Result<String>;
     fn add(&mut self, jobs: Vec<JobSpec>) -> Result<()>;
+}
+
+/// The request for a job. It has no defaults, because an older program refuses fields that it does not know.
+pub fn body(job: &JobSpec) -> String {
+    static DEFAULTS: LazyLock<Value> = LazyLock::new(|| json!(JobSpec::new("", "", "")));
+    let mut fields = json!(job);
+    fields.as_object_mut().into_iter().for_each(|fields| fields.retain(|name, value| DEFAULTS[name] != *value));
+    fields.to_string()
 }
 
 pub fn run<S: Side>(effort: Effort) -> Result<()> {

@@ -293,7 +293,7 @@ fn the_largest_flow_has_1000_steps_and_its_unneeded_ones_hide_no_failure_on_the_
     admin.create("root", json!({}), 201);
     let step = json!({"after": [{"job": "root", "on": "failure"}]});
     (0..1_000).for_each(|number| drop(admin.create(&format!("step {number}"), step.clone(), 201)));
-    assert!(admin.create("one more", step, 409).to_string().contains("more than 1000 steps"));
+    assert!(admin.create("one more", step, 422).to_string().contains("more than 1000 steps"));
     assert_eq!(admin.ended(&admin.start(2))["state"], "succeeded");
     recorded(&place, 1_003);
     assert!(admin.0.get("/ui/").text.contains(&failure));
