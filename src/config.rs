@@ -239,6 +239,7 @@ impl EngineConfig {
         within("max-clock-skew-ms", self.settings.skew_ms_max.into(), 10, 60_000, " ms")?;
         within("history-days", self.history_days.into(), 1, 36_500, " days")?;
         within("history-runs", self.history_runs.into(), 1, i64::MAX.into(), "")?;
+        within("max-jobs-mib", (self.settings.jobs_bytes_max >> 20).into(), 1, 65_536, " MiB")?;
         within("max-unrecorded", self.settings.unrecorded_max.into(), 1_000, 100_000_000, "")
     }
 }
@@ -291,6 +292,8 @@ impl ControllerConfig {
             return Err("--database-url is not valid; allowed: postgres://USER@HOST:PORT/NAME".into());
         }
         self.http.validate()?;
+        // A snapshot must fit into one message of Raft, together with the runs.
+        within("max-jobs-mib", (self.engine.settings.jobs_bytes_max >> 20).into(), 1, 1_536, " MiB in a cluster")?;
         self.engine.validate()
     }
 }
@@ -352,7 +355,13 @@ mod tests {
     use crate::notify;
 
     fn engine() -> EngineConfig {
-        let settings = Settings { lookahead_ms: 2_000, skew_ms_max: 500, unrecorded_max: 1_000_000, fates_max: FATES_PER_ENTRY_MAX };
+        let settings = Settings {
+            lookahead_ms: 2_000,
+            skew_ms_max: 500,
+            unrecorded_max: 1_000_000,
+            jobs_bytes_max: 512 << 20,
+            fates_max: FATES_PER_ENTRY_MAX,
+        };
         EngineConfig { settings, history_days: 30, history_runs: 10_000_000, notify: notify::Settings::default() }
     }
 

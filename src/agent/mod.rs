@@ -198,12 +198,12 @@ impl Agent {
     ///
     /// The task continues even if its handle is dropped.
     pub fn serve(&self, io: impl Io) -> JoinHandle<()> {
-        tokio::spawn(self.server.serve(io, Duration::MAX))
+        tokio::spawn(self.server.serve(io, Arc::default()))
     }
 
     /// Opens a connection to each controller with `dial`, and serves it like one that the controller has opened.
-    pub(crate) fn offer(&self, dial: Arc<dyn Dial>) {
-        let offers = cluster::offers::run(self.shared.clone(), dial, self.server.clone());
+    pub(crate) fn offer(&self, dial: Arc<dyn Dial>, purpose: crate::rpc::link::Purpose) {
+        let offers = cluster::offers::run(self.shared.clone(), dial, purpose, self.server.clone());
         tokio::spawn(self.shutdown.clone().run_until_cancelled_owned(offers));
     }
 

@@ -228,6 +228,10 @@ pub struct Flags {
     /// How many ended runs may wait for the database. At this limit, nothing new starts until the database is back. [default: 1000000]
     #[arg(long, env = "CHRONO_FLOW_MAX_UNRECORDED", value_name = "N")]
     pub(super) max_unrecorded: Option<u64>,
+
+    /// The size limit of all jobs together. At this limit, no job can be added or made larger. [default: 512]
+    #[arg(long, env = "CHRONO_FLOW_MAX_JOBS_MIB", value_name = "MIB")]
+    pub(super) max_jobs_mib: Option<u32>,
 }
 
 /// How the database is reached.

@@ -188,6 +188,7 @@ impl Flags {
                 lookahead_ms: self.lookahead_ms.unwrap_or(limits::LOOKAHEAD_MS_DEFAULT),
                 skew_ms_max: self.max_clock_skew_ms.unwrap_or(limits::CLOCK_SKEW_MS_DEFAULT),
                 unrecorded_max: self.max_unrecorded.unwrap_or(limits::UNRECORDED_MAX_DEFAULT),
+                jobs_bytes_max: self.max_jobs_mib.map_or(limits::JOBS_BYTES_MAX_DEFAULT, |mib| u64::from(mib) << 20),
                 fates_max: FATES_PER_ENTRY_MAX,
             },
             history_days: self.history_days.unwrap_or(limits::HISTORY_DAYS_DEFAULT),
@@ -240,7 +241,7 @@ impl Flags {
         ]
     }
 
-    fn of_engine(&self) -> [(&'static str, bool); 24] {
+    fn of_engine(&self) -> [(&'static str, bool); 25] {
         [
             ("http-listen", self.http_listen.is_some()),
             ("http-cert-file", self.http_cert_file.is_some()),
@@ -263,6 +264,7 @@ impl Flags {
             ("history-days", self.history_days.is_some()),
             ("history-runs", self.history_runs.is_some()),
             ("max-unrecorded", self.max_unrecorded.is_some()),
+            ("max-jobs-mib", self.max_jobs_mib.is_some()),
             ("public-url", self.public_url.is_some()),
             ("private-targets", self.private_targets.is_some()),
             ("traces-url", self.traces_url.is_some()),

@@ -323,6 +323,12 @@ impl<O, T: Transport> Effects<O> for EffectHandler<O, T> {
         }
     }
 
+    fn send_snapshot(&mut self, to: NodeId, frame: Box<dyn FnOnce() -> Vec<u8> + Send>) {
+        if let Queued::Dropped { snapshot } = self.transport.send_snapshot(to, frame) {
+            self.backlog.push(if snapshot { Input::SnapshotSent { peer: to, arrived: false } } else { Input::Unreachable { peer: to } });
+        }
+    }
+
     fn proposed(&mut self, token: Token, result: Result<Applied<O>, ProposeError>) {
         if let Some(reply) = self.proposals.remove(&token) {
             let _ = reply.send(result);

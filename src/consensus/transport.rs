@@ -28,6 +28,10 @@ pub enum Queued {
 /// Sends frames to the other members. Called on the node's thread, so it must not block.
 pub trait Transport: Send + 'static {
     fn send(&mut self, to: NodeId, frame: Vec<u8>, is_snapshot: bool) -> Queued;
+    /// Making this frame copies the whole state, which can take longer than an election timeout. So it should happen on another thread.
+    fn send_snapshot(&mut self, to: NodeId, frame: Box<dyn FnOnce() -> Vec<u8> + Send>) -> Queued {
+        self.send(to, frame(), true)
+    }
     /// The members have changed, so the connections must follow.
     fn members(&mut self, members: &[Member]);
 }
@@ -48,7 +52,7 @@ struct Queue {
     frames: VecDeque<Vec<u8>>,
     bytes: usize,
     /// The newest snapshot. raft does not need older ones.
-    snapshot: Option<Vec<u8>>,
+    snapshot: Option<Box<dyn FnOnce() -> Vec<u8> + Send>>,
     /// Shared with the tasks that wait for frames and snapshots.
     has_frames: Arc<Notify>,
     has_snapshot: Arc<Notify>,
@@ -81,6 +85,11 @@ impl PeerQueues {
 
     /// Waits for a frame with a snapshot for `peer`.
     pub async fn next_snapshot(&self, peer: NodeId) -> Vec<u8> {
+        (self.next_snapshot_maker(peer).await)()
+    }
+
+    /// Like `next_snapshot`, for a caller that makes the frame where it may block.
+    pub(crate) async fn next_snapshot_maker(&self, peer: NodeId) -> Box<dyn FnOnce() -> Vec<u8> + Send> {
         loop {
             let has_snapshot = {
                 let mut queues = self.lock();
@@ -126,15 +135,21 @@ impl Queue {
 }
 
 impl Transport for PeerQueues {
-    fn send(&mut self, to: NodeId, bytes: Vec<u8>, is_snapshot: bool) -> Queued {
+    fn send_snapshot(&mut self, to: NodeId, frame: Box<dyn FnOnce() -> Vec<u8> + Send>) -> Queued {
         let mut queues = self.lock();
         let queue = queues.entry(to).or_default();
+        // The connection reports about the new snapshot. The old one needs no report.
+        queue.snapshot = Some(frame);
+        queue.has_snapshot.notify_one();
+        Queued::Kept
+    }
+
+    fn send(&mut self, to: NodeId, bytes: Vec<u8>, is_snapshot: bool) -> Queued {
         if is_snapshot {
-            // The connection reports about the new snapshot. The old one needs no report.
-            queue.snapshot = Some(bytes);
-            queue.has_snapshot.notify_one();
-            return Queued::Kept;
+            return self.send_snapshot(to, Box::new(|| bytes));
         }
+        let mut queues = self.lock();
+        let queue = queues.entry(to).or_default();
         let mut queued = Queued::Kept;
         while queue.frames.len() >= PEER_QUEUE_FRAMES_MAX || queue.bytes + bytes.len() > PEER_QUEUE_BYTES_MAX {
             let Some(oldest) = queue.frames.pop_front() else { break };

@@ -19,6 +19,8 @@ use crate::testing::mutation::{self, Mutation};
 /// Only the newest samples of each source count.
 const SAMPLES_MAX: usize = 8;
 const SAMPLE_AGE_MS_MAX: i64 = 10_000;
+/// With many workers, old samples are dropped less often: a millisecond later for this many.
+const SWEPT_PER_MS: i64 = 10;
 /// Larger offsets are cut to 100 years, so that calculations can't overflow.
 const OFFSET_MS_MAX: i64 = 100 * 366 * 86_400_000;
 /// How long a bad clock must stay within half the limit to be good again.
@@ -63,6 +65,8 @@ pub struct ClockJudge {
     /// The other voters. None until the configuration is known.
     others: Option<HashSet<NodeId>>,
     samples: HashMap<Source, VecDeque<Sample>>,
+    /// When the old samples were last dropped.
+    swept_boot_ms: i64,
     last: Option<Reading>,
     jump: Option<Jump>,
     state: ClockState,
@@ -122,19 +126,25 @@ impl Votes {
 
 impl ClockJudge {
     pub fn new(skew_ms_max: i64) -> ClockJudge {
-        ClockJudge { skew_ms_max, others: None, samples: HashMap::new(), last: None, jump: None, state: ClockState::NEW }
+        ClockJudge { skew_ms_max, others: None, samples: HashMap::new(), swept_boot_ms: 0, last: None, jump: None, state: ClockState::NEW }
     }
 
     /// Sets the other voters. Together with this node, they form the majority.
     pub fn set_others(&mut self, others: impl IntoIterator<Item = NodeId>) {
         let others: HashSet<NodeId> = others.into_iter().collect();
-        self.samples.retain(|source, _| !matches!(source, Source::Controller(id) if !others.contains(id)));
-        self.others = Some(others);
+        if self.others.as_ref() != Some(&others) {
+            self.samples.retain(|source, _| !matches!(source, Source::Controller(id) if !others.contains(id)));
+            self.others = Some(others);
+        }
     }
 
     /// Forgets the samples of closed sessions.
     pub fn retain_workers(&mut self, is_open: impl Fn(SessionId) -> bool) {
         self.samples.retain(|source, _| !matches!(source, Source::Worker(id) if !is_open(*id)));
+    }
+
+    pub(crate) fn forget_worker(&mut self, session: SessionId) {
+        self.samples.remove(&Source::Worker(session));
     }
 
     /// Adds a sample: how far another clock is ahead of this node's wall clock, and the round trip of the request (0 for a heartbeat).
@@ -155,10 +165,13 @@ impl ClockJudge {
     /// clock runs steadily and the other controllers have been asked again (PROTOCOL H3).
     pub fn observe(&mut self, reading: Reading) -> Option<i64> {
         let jump_ms = self.observe_jump(reading);
-        for samples in self.samples.values_mut() {
-            samples.retain(|sample| reading.boot_ms - sample.at_boot_ms <= SAMPLE_AGE_MS_MAX);
+        if reading.boot_ms - self.swept_boot_ms >= self.samples.len() as i64 / SWEPT_PER_MS {
+            self.swept_boot_ms = reading.boot_ms;
+            self.samples.retain(|_, samples| {
+                samples.retain(|sample| reading.boot_ms - sample.at_boot_ms <= SAMPLE_AGE_MS_MAX);
+                !samples.is_empty()
+            });
         }
-        self.samples.retain(|_, samples| !samples.is_empty());
         self.judge(reading.boot_ms);
         self.jump = self.jump.filter(|jump| !jump.is_steady || self.is_unproved());
         jump_ms

@@ -5,6 +5,7 @@
 //! ledger has applied it. So nothing is planned twice.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use crate::ledger::{Assign, CalendarCommand, Command, Decide, Effect, Ledger, OpenRun, Skip, WaitingKind};
 use crate::model::{Epoch, Job, JobId, Move, RunId, SessionId, Trigger, UnixMs};
@@ -13,7 +14,7 @@ use crate::testing::mutation::{self, Mutation};
 
 use super::gate::{self, Coming, Gate};
 pub use super::placement::MANUAL_WAIT_MS;
-use super::placement::{self, Fleet};
+use super::placement::{self, Fleet, FleetIndex};
 use super::policy::{self, Span};
 use super::staging::Staging;
 use super::timers::{self, Timers};
@@ -32,6 +33,10 @@ const DECIDE_SLACK_MS: i64 = 250;
 const FAR_AHEAD_MS: i64 = 1_000;
 /// How long a due run waits at a full worker before it moves to one with a free slot.
 const STUCK_MS: i64 = 1_000;
+/// Each look at this many runs that can only wait is followed by a millisecond of rest, up to `STUCK_MS`.
+const LOOKS_PER_MS: usize = 50;
+/// The shortest pause between two looks for runs at full workers.
+const STUCK_LOOK_MS: i64 = 100;
 /// How long a moved run then stays with its new worker.
 const MOVE_AGAIN_MS: i64 = 10_000;
 /// A new leader waits this long for workers before it reports that there are none. A resumed cluster waits as long, so that
@@ -46,6 +51,8 @@ pub struct Settings {
     pub unrecorded_max: u64,
     /// Approximate limit of fates in one entry. A larger decision is committed in parts (PROTOCOL B2).
     pub fates_max: usize,
+    /// The size limit of all jobs together.
+    pub jobs_bytes_max: u64,
 }
 
 impl Settings {
@@ -74,6 +81,8 @@ pub struct Core {
     /// Open runs without a worker, by start time.
     unassigned: BTreeSet<(UnixMs, RunId)>,
     unassigned_starts: BTreeMap<RunId, UnixMs>,
+    /// They are not looked at in this time, because many of them have just found no worker.
+    unassigned_rest: Range<UnixMs>,
     /// Those that wait for more than a worker.
     gate: Gate,
     /// The orders for each worker.
@@ -102,6 +111,7 @@ impl Core {
             rulings_at: BTreeSet::new(),
             unassigned: BTreeSet::new(),
             unassigned_starts: BTreeMap::new(),
+            unassigned_rest: UnixMs::MIN..UnixMs::MIN,
             gate: Gate::default(),
             staging: Staging::default(),
             full_workers: BTreeSet::new(),
@@ -193,6 +203,7 @@ impl Core {
     /// Returns the commands to propose now. `has_changes`: changes are waiting that need a decision first (PROTOCOL B3).
     pub fn plan(&mut self, ledger: &Ledger, now: UnixMs, fleet: &mut Fleet, has_changes: bool) -> TurnCommands {
         self.leads_since.get_or_insert(now);
+        fleet.index = FleetIndex::default();
         if let Some(rewind) = self.rewind(ledger, now) {
             return TurnCommands { first: Some(rewind), takes_changes: false, others: Vec::new() };
         }
@@ -214,16 +225,24 @@ impl Core {
 
     /// When to plan again if nothing happens before.
     pub fn wake_at(&self, ledger: &Ledger) -> Option<UnixMs> {
+        self.wake_times(ledger, UnixMs::MIN).min()
+    }
+
+    /// The same for each kind of work. Leaves out runs that have found no worker by `planned_at`.
+    pub(super) fn wake_times(&self, ledger: &Ledger, planned_at: UnixMs) -> impl Iterator<Item = UnixMs> {
         let ahead = self.settings.lookahead_ms;
         let timer = self.timers.earliest().filter(|_| !self.is_full(ledger)).map(|due| due - ahead);
         let ruling = self.rulings_at.first().map(|(at, _)| *at);
-        let start = self.unassigned.first().map(|(at, _)| *at - ahead);
-        [timer, ruling, start, self.gate.wake_at()].into_iter().flatten().min()
+        let start = self.unassigned.range((planned_at + ahead + 1, RunId(uuid::Uuid::nil()))..).next().map(|(at, _)| *at - ahead);
+        let rest = Some(&self.unassigned_rest).filter(|rest| rest.start < planned_at).map(|rest| rest.end);
+        [timer, ruling, start, rest, self.gate.wake_at()].into_iter().flatten()
     }
 
-    /// The same for the gate alone. No look-ahead hides a delay there.
-    pub(super) fn gate_wake_at(&self) -> Option<UnixMs> {
-        self.gate.wake_at()
+    /// Whether `plan` may look at the workers.
+    pub(super) fn needs_fleet(&self, ledger: &Ledger, now: UnixMs, has_changes: bool) -> bool {
+        let decides = self.has_due(ledger, now) || has_changes && ledger.watermark() < self.beyond(now);
+        let rules = !self.rulings.is_empty() || self.rulings_at.first().is_some_and(|(at, _)| *at <= now);
+        decides || rules || self.unassigned.first().is_some_and(|(at, _)| *at <= now + self.settings.lookahead_ms) || !self.gate.is_empty()
     }
 
     fn plan_not_started(&mut self, ledger: &Ledger, now: UnixMs, commands: &mut Vec<Command>) {
@@ -255,13 +274,16 @@ impl Core {
     }
 
     /// Assigns runs to workers, and ends those that have waited too long. A run that no worker can take does not block the runs behind it.
-    fn plan_unassigned(&self, ledger: &Ledger, now: UnixMs, fleet: &mut Fleet, commands: &mut Vec<Command>) {
+    fn plan_unassigned(&mut self, ledger: &Ledger, now: UnixMs, fleet: &mut Fleet, commands: &mut Vec<Command>) {
+        if self.unassigned_rest.contains(&now) {
+            return;
+        }
         let due = self.unassigned.iter().take_while(|(at, _)| *at <= now + self.settings.lookahead_ms);
         let mut by_job: BTreeMap<JobId, Vec<&OpenRun>> = BTreeMap::new();
         for run in due.filter_map(|(_, id)| ledger.open_run(*id)) {
             by_job.entry(run.job).or_default().push(run);
         }
-        let (mut assign, mut given_up) = (Vec::new(), Vec::new());
+        let (mut assign, mut given_up, mut looks) = (Vec::new(), Vec::new(), 0);
         let mut holders: BTreeMap<Option<BTreeSet<SessionId>>, Option<String>> = BTreeMap::new();
         let may_come = fleet.sessions.is_empty() && self.leads_since.is_none_or(|since| now.since(since) < WORKERS_COME_MS);
         let mut by_job = Vec::from_iter(by_job);
@@ -269,6 +291,7 @@ impl Core {
         for (job, runs) in by_job {
             let Some(job) = ledger.job(job) else { continue };
             let missed: BTreeSet<RunId> = too_late(ledger, &job, &runs, now).into_iter().map(|run| run.id).collect();
+            looks += runs.len();
             for run in &runs {
                 let is_late = now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000;
                 if missed.contains(&run.id) && may_come {
@@ -287,6 +310,7 @@ impl Core {
                 break;
             }
         }
+        self.unassigned_rest = now..now + rest_ms(looks - assign.len() - given_up.len());
         if !given_up.is_empty() {
             commands.push(Command::GiveUp { at: now, runs: given_up });
         }
@@ -297,14 +321,14 @@ impl Core {
 
     /// Asks back due runs that wait at full workers: those that would start too late, and those for which another worker has a free slot.
     pub fn ask_back_stuck(&mut self, ledger: &Ledger, now: UnixMs, fleet: &Fleet, has_started: impl Fn(RunId) -> bool) {
-        let stuck = self.staging.waiting_since(now - STUCK_MS).into_iter().filter(|(_, run)| !has_started(*run)).collect::<Vec<_>>();
+        let stuck = self.stuck(now, has_started);
         self.moved.retain(|_, at| now.since(*at) < MOVE_AGAIN_MS);
         self.full_workers = stuck.iter().map(|(session, _)| *session).collect();
         if stuck.is_empty() {
             return;
         }
         let mut room = fleet.room(|session| self.staging.due(session, now));
-        room.retain(|session, _| !self.full_workers.contains(session));
+        room.retain(|session, free| *free > 0 && !self.full_workers.contains(session));
         for (session, id) in stuck {
             let Some(run) = ledger.open_run(id) else { continue };
             let Some(job) = run.job(ledger).map(|job| job.unpack()) else { continue };
@@ -318,6 +342,16 @@ impl Core {
                 self.staging.ask_back(id);
             }
         }
+    }
+
+    pub(super) fn stuck(&self, now: UnixMs, has_started: impl Fn(RunId) -> bool) -> Vec<(SessionId, RunId)> {
+        self.staging.waiting_since(now - STUCK_MS).into_iter().filter(|(_, run)| !has_started(*run)).collect()
+    }
+
+    /// The time from one call of `ask_back_stuck` until another run can have waited long enough.
+    pub(super) fn stuck_in_ms(&self, ledger: &Ledger, now: UnixMs) -> i64 {
+        let first = self.staging.first_start_after(now - STUCK_MS).filter(|_| ledger.sessions_len() > 1);
+        first.map_or(STUCK_MS, |at| (at + STUCK_MS).since(now).clamp(STUCK_LOOK_MS.max(rest_ms(ledger.open_runs_len())), STUCK_MS))
     }
 
     // ---- deciding
@@ -346,8 +380,7 @@ impl Core {
         let ahead = self.beyond(now) + DECIDE_SLACK_MS;
         let partial = ledger.half();
         let to = partial.map_or(ahead.max(ledger.watermark()), |partial| partial.to);
-        let mut due: Vec<JobId> = self.timers.due(to).filter(|id| partial.is_none_or(|partial| *id > partial.up_to)).collect();
-        due.sort_unstable();
+        let due = self.timers.due_by_id(to, partial.map_or(JobId(i64::MIN), |partial| partial.up_to));
         let mut decide = Decide { at: now, after: ledger.last_change(), to, ..Decide::default() };
         let (mut last, mut moves, mut skips) = (None, Vec::new(), Vec::new());
         for id in due {
@@ -383,6 +416,10 @@ impl Core {
         let is_far = ledger.has_begun() && decided_up_to > explained && !mutation::is(Mutation::NoRewind);
         is_far.then(|| Command::Rewind { after: ledger.last_change(), to: self.beyond(now) })
     }
+}
+
+fn rest_ms(looks: usize) -> i64 {
+    STUCK_MS.min((looks / LOOKS_PER_MS) as i64)
 }
 
 /// Names the jobs whose runs use the slots of these workers, those with most runs first.

@@ -105,13 +105,16 @@ impl Leases {
     /// Updates the sessions from the ledger.
     pub fn follow(&mut self, ledger: &Ledger, boot_ms: i64) {
         self.sessions.retain(|id, _| ledger.any_session(*id).is_some());
-        let unheard = Lease { heard_boot_ms: boot_ms, over_boot_ms: None, is_ending: false };
-        for session in ledger.sessions() {
-            self.sessions.entry(session.id).or_insert(unheard);
-        }
-        for session in ledger.ended_sessions() {
-            self.sessions.entry(session.id).or_insert(unheard).over_boot_ms.get_or_insert(boot_ms);
-        }
+        ledger.sessions().chain(ledger.ended_sessions()).for_each(|session| self.follow_one(ledger, session.id, boot_ms));
+    }
+
+    pub(crate) fn follow_one(&mut self, ledger: &Ledger, id: SessionId, boot_ms: i64) {
+        let Some(session) = ledger.any_session(id) else {
+            self.sessions.remove(&id);
+            return;
+        };
+        let lease = self.sessions.entry(id).or_insert(Lease { heard_boot_ms: boot_ms, over_boot_ms: None, is_ending: false });
+        lease.over_boot_ms = lease.over_boot_ms.or(session.ended_at.map(|_| boot_ms));
     }
 
     /// Whether the permit of this session covers new runs.

@@ -2,7 +2,8 @@
 //! may run jobs of this folder. Workers that are full or don't acknowledge orders are used only if there is no other. Pure.
 
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use std::sync::Arc;
 
 use crate::ledger::{Ledger, Session};
@@ -10,16 +11,44 @@ use crate::level::{FLOWS, level_max};
 use crate::model::jobs::folder::folders_of;
 use crate::model::jobs::spec_text::level_of;
 use crate::model::rights::invitation;
-use crate::model::worker::selects;
+use crate::model::worker::{label_of, selects};
 use crate::model::{Job, JobId, JobSpec, Reason, SessionId, WorkerLimits, has_labels};
 
 /// The longest wait of a manual run for a worker.
 pub const MANUAL_WAIT_MS: i64 = 10 * 60 * 1000;
 
+/// Up to this many workers, a look at each is faster than the index.
+const FEW_WORKERS: usize = 8;
+
 /// The state of the open sessions, in addition to the ledger.
 #[derive(Default, Clone, Debug)]
 pub struct Fleet {
     pub sessions: HashMap<SessionId, Health>,
+    pub index: FleetIndex,
+}
+
+/// Spares a look at every worker for every run. It is built on demand, and holds as long as only `outstanding` grows.
+#[derive(Default, Clone, Debug)]
+pub struct FleetIndex {
+    /// For the name of a label, the sessions with each value.
+    labelled: HashMap<String, HashMap<String, Vec<SessionId>>>,
+    /// All folders in invitations.
+    folders: Option<BTreeSet<Box<str>>>,
+    takers: HashMap<Demand, BinaryHeap<Reverse<Rank>>>,
+    is_mixed: Option<bool>,
+}
+
+/// Jobs with the same selector, innermost folder of an invitation, and level have the same takers.
+type Demand = (BTreeMap<String, String>, Option<Box<str>>, u32);
+
+/// The lowest gets the next run.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Rank {
+    is_slow: bool,
+    is_full: bool,
+    /// Runs for each slot, with 32 binary places.
+    load: u64,
+    id: SessionId,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -54,12 +83,25 @@ fn taker_of(job: &JobSpec) -> impl Fn(&Health) -> bool {
     }
 }
 
+fn by_value(sessions: &HashMap<SessionId, Health>, label: &str) -> HashMap<String, Vec<SessionId>> {
+    let mut found: HashMap<String, Vec<SessionId>> = HashMap::new();
+    for (id, Health { session, .. }) in sessions {
+        label_of(label, &session.worker, &session.labels).into_iter().for_each(|value| found.entry(value.clone()).or_default().push(*id));
+    }
+    found
+}
+
 /// The level that a worker needs for a job, apart from its fields. An older worker would lose the values of a root.
 pub(super) fn level_for(ledger: &Ledger, job: JobId) -> u32 {
     if ledger.children_of(job).next().is_some() { FLOWS } else { 1 }
 }
 
 impl Health {
+    fn rank(&self, id: SessionId) -> Rank {
+        let load = (u64::from(self.outstanding) << 32) / u64::from(self.session.slots.max(1));
+        Rank { is_slow: !self.answers, is_full: self.is_full, load, id }
+    }
+
     fn matches(&self, job: &JobSpec) -> bool {
         selects(&job.worker_selector, &self.session.worker, &self.session.labels)
     }
@@ -71,6 +113,10 @@ impl Health {
 }
 
 impl Fleet {
+    pub fn new(sessions: HashMap<SessionId, Health>) -> Fleet {
+        Fleet { sessions, index: FleetIndex::default() }
+    }
+
     /// Chooses a session, and adds a run to its count.
     pub fn choose(&mut self, job: &JobSpec) -> Option<SessionId> {
         self.choose_among(job, |_| true)
@@ -85,7 +131,44 @@ impl Fleet {
     /// Like `choose` or `choose_with_room`, by the ties of the job. None if its runs must pass the gate.
     pub(super) fn choose_for(&mut self, ledger: &Ledger, job: &Job, is_late: bool) -> Option<SessionId> {
         let level = (!ledger.is_gated_job(job.id)).then(|| level_for(ledger, job.id))?;
+        if self.sessions.len() > FEW_WORKERS {
+            let best = self.best(&job.spec, level)?;
+            if !(is_late && best.is_full) {
+                self.sessions.get_mut(&best.id)?.outstanding += 1;
+                return Some(best.id);
+            }
+        }
         self.choose_among(&job.spec, |health| health.level >= level && !(is_late && health.is_full))
+    }
+
+    /// Finds the taker with the lowest rank by the index.
+    fn best(&mut self, job: &JobSpec, level: u32) -> Option<Rank> {
+        let (sessions, FleetIndex { labelled, folders, takers, is_mixed }) = (&self.sessions, &mut self.index);
+        let folders = folders.get_or_insert_with(|| sessions.values().flat_map(Health::folders).cloned().collect());
+        let is_mixed = *is_mixed.get_or_insert_with(|| sessions.values().any(|health| health.level < level_max()));
+        let folder = folders_of(&job.name).find_map(|folder| folders.get(folder)).cloned();
+        let demand = (job.worker_selector.clone(), folder, if is_mixed { level.max(level_of(job)) } else { level });
+        let ranks = takers.entry(demand).or_insert_with(|| {
+            for name in job.worker_selector.keys() {
+                labelled.entry(name.clone()).or_insert_with(|| by_value(sessions, name));
+            }
+            let having = job.worker_selector.iter().map(|(name, value)| labelled[name].get(value).map_or(&[][..], Vec::as_slice));
+            let may_take = taker_of(job);
+            let rank = |(id, health): (&SessionId, &Health)| (health.level >= level && may_take(health)).then(|| Reverse(health.rank(*id)));
+            match having.min_by_key(|ids| ids.len()) {
+                Some(fewest) => fewest.iter().filter_map(|id| rank(sessions.get_key_value(id)?)).collect(),
+                None => sessions.iter().filter_map(rank).collect(),
+            }
+        });
+        // A noted rank can only be too low.
+        loop {
+            let mut noted = ranks.peek_mut()?;
+            let rank = sessions.get(&noted.0.id)?.rank(noted.0.id);
+            if rank == noted.0 {
+                return Some(rank);
+            }
+            noted.0 = rank;
+        }
     }
 
     /// The candidates that can take a run of this job now.
@@ -97,11 +180,7 @@ impl Fleet {
     pub(super) fn choose_among(&mut self, job: &JobSpec, is_candidate: impl Fn(&Health) -> bool) -> Option<SessionId> {
         let may_take = taker_of(job);
         let candidates = self.sessions.iter_mut().filter(|(_, health)| is_candidate(health) && may_take(health));
-        let (id, health) = candidates.min_by(|(a_id, a), (b_id, b)| {
-            let a_load = u64::from(a.outstanding) * u64::from(b.session.slots);
-            let b_load = u64::from(b.outstanding) * u64::from(a.session.slots);
-            (!a.answers, a.is_full).cmp(&(!b.answers, b.is_full)).then(a_load.cmp(&b_load)).then_with(|| a_id.cmp(b_id))
-        })?;
+        let (id, health) = candidates.min_by_key(|(id, health)| health.rank(**id))?;
         health.outstanding += 1;
         Some(*id)
     }
@@ -213,7 +292,7 @@ mod tests {
                 },
             )
         };
-        Fleet { sessions: workers.iter().map(health).collect() }
+        Fleet::new(workers.iter().map(health).collect())
     }
 
     #[test]

@@ -15,6 +15,10 @@ pub const STAGES_PER_BATCH_MAX: usize = 1_000;
 pub struct Staging {
     sessions: BTreeMap<SessionId, SessionOrders>,
     runs: HashMap<RunId, (SessionId, Epoch, UnixMs)>,
+    /// Sessions that may have got orders since `take_touched`.
+    touched: BTreeSet<SessionId>,
+    /// The sessions in the last call of `hand_back`.
+    draining: Vec<SessionId>,
 }
 
 #[derive(Default)]
@@ -58,6 +62,7 @@ impl Staging {
             }
         }
         let (Some(run), Some(assigned)) = (run, assigned) else { return };
+        self.touched.insert(assigned.session);
         let pending = self.sessions.entry(assigned.session).or_default();
         if (run.recalled.is_some() || pending.hands_back) && !pending.revoked.contains(&id) {
             pending.to_revoke.insert(id);
@@ -78,6 +83,7 @@ impl Staging {
         pending.cancelled.remove(&id);
         if pending.outstanding.is_empty() {
             self.sessions.remove(&session);
+            self.touched.remove(&session);
         }
     }
 
@@ -107,6 +113,7 @@ impl Staging {
 
     /// Asks a run back, because its worker can't start it in time, or another worker can start it earlier.
     pub fn ask_back(&mut self, id: RunId) {
+        self.touched.extend(self.runs.get(&id).map(|(session, ..)| *session));
         if let Some(pending) =
             self.runs.get(&id).and_then(|(session, ..)| self.sessions.get_mut(session)).filter(|pending| !pending.revoked.contains(&id))
         {
@@ -120,6 +127,24 @@ impl Staging {
         self.sessions.get(&session).is_some_and(has)
     }
 
+    /// Lets `take_touched` name this session.
+    pub(super) fn touch(&mut self, session: SessionId) {
+        if self.has_orders(session) {
+            self.touched.insert(session);
+        }
+    }
+
+    /// The sessions that may have new orders since the last call.
+    pub(super) fn take_touched(&mut self) -> BTreeSet<SessionId> {
+        std::mem::take(&mut self.touched)
+    }
+
+    /// The first time of an assigned run after this one.
+    pub(super) fn first_start_after(&self, after: UnixMs) -> Option<UnixMs> {
+        let first = |pending: &SessionOrders| pending.outstanding.range((after + 1, RunId(uuid::Uuid::nil()))..).next().map(|(at, _)| *at);
+        self.sessions.values().filter_map(first).min()
+    }
+
     /// The sessions that have assigned runs.
     pub fn sessions(&self) -> impl Iterator<Item = SessionId> + '_ {
         self.sessions.keys().copied()
@@ -128,9 +153,13 @@ impl Staging {
     /// Asks back the runs of these draining sessions that have not started, so that other workers get them in time. A worker keeps a run
     /// that it has started, and says so.
     pub fn hand_back(&mut self, draining: &[SessionId]) {
-        for (session, pending) in &mut self.sessions {
-            let hands_back = draining.contains(session);
+        let before = std::mem::replace(&mut self.draining, draining.to_vec());
+        self.draining.sort_unstable();
+        for session in before.iter().chain(draining) {
+            let Some(pending) = self.sessions.get_mut(session) else { continue };
+            let hands_back = self.draining.binary_search(session).is_ok();
             if hands_back && !pending.hands_back {
+                self.touched.insert(*session);
                 let its_own = pending.outstanding.iter().map(|(_, id)| *id);
                 pending.to_revoke.extend(its_own.filter(|id| !pending.revoked.contains(id)));
             }
@@ -140,7 +169,8 @@ impl Staging {
 
     /// Asks again for runs that were not given back and are not running. Their start may have failed, and then they wait again.
     pub fn ask_again(&mut self, has_started: impl Fn(RunId) -> bool) {
-        for pending in self.sessions.values_mut() {
+        for (session, pending) in self.sessions.iter_mut().filter(|(_, pending)| !pending.revoked.is_empty()) {
+            self.touched.insert(*session);
             pending.to_revoke.extend(pending.revoked.extract_if(.., |id| !has_started(*id)));
         }
     }
@@ -178,6 +208,7 @@ impl Staging {
                 && let Some(pending) = sessions.get_mut(session)
             {
                 repeat(pending, *start_at);
+                self.touched.insert(*session);
             }
         };
         for id in &orders.stage {

@@ -233,6 +233,10 @@ impl Ledger {
     }
 
     fn of_image(image: Image) -> Result<Ledger, SnapshotError> {
+        let jobs_bytes = image.jobs.iter().map(|job| job.bytes() as u64).sum();
+        let mut names: Vec<_> = image.jobs.iter().map(PackedJob::head).map(|head| (name_hash(head.name), head.id)).collect();
+        // In random order, each insert would miss the cache. In full order, the nodes would stay half empty.
+        names.sort_unstable_by_key(|(hash, id)| (hash >> 52, *id));
         let mut ledger = Ledger {
             cluster: image.cluster,
             number: image.number,
@@ -256,8 +260,9 @@ impl Ledger {
             changes: image.changes.into_iter().map(|(index, row, change)| ((index, row), change)).collect(),
             recorded: image.recorded,
             outputs: image.outputs.into_iter().collect(),
-            configured_bytes: image.jobs.iter().map(|job| job.bytes() as u64).sum(),
-            names: image.jobs.iter().map(|job| (name_hash(job.head().name), job.head().id)).collect(),
+            configured_bytes: jobs_bytes,
+            jobs_bytes,
+            names: names.into_iter().collect(),
             jobs: image.jobs.into_iter().map(|job| (job.head().id, job)).collect(),
             ..Ledger::default()
         };

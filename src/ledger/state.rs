@@ -54,6 +54,7 @@ pub struct Ledger {
     pub(super) names: OrdSet<(u64, JobId)>,
     /// The size of all jobs and settings.
     pub(super) configured_bytes: u64,
+    pub(super) jobs_bytes: u64,
     /// Configuration other than jobs, by kind and key.
     pub(super) settings: SettingsMap,
     /// The results of recent requests (PROTOCOL A3), with the time when each is forgotten.
@@ -259,6 +260,9 @@ impl Ledger {
     pub fn job_count(&self) -> usize {
         self.jobs.len()
     }
+    pub(crate) fn jobs_bytes(&self) -> u64 {
+        self.jobs_bytes
+    }
     pub fn has_job(&self, id: JobId) -> bool {
         self.jobs.contains_key(&id)
     }
@@ -402,6 +406,16 @@ impl Ledger {
     pub fn sessions(&self) -> impl Iterator<Item = &Arc<Session>> {
         self.sessions.values().filter(|session| session.ended_at.is_none())
     }
+    /// The number of open and closed sessions.
+    pub(crate) fn sessions_len(&self) -> usize {
+        self.sessions.len()
+    }
+    /// The sessions that were opened, closed or forgotten since an earlier state.
+    pub(crate) fn sessions_changed_since(&self, earlier: &Ledger) -> impl Iterator<Item = SessionId> {
+        earlier.sessions.diff(&self.sessions).map(|change| match change {
+            DiffItem::Add(id, _) | DiffItem::Remove(id, _) | DiffItem::Update { new: (id, _), .. } => *id,
+        })
+    }
     /// An open session.
     pub fn session(&self, id: SessionId) -> Option<&Arc<Session>> {
         self.sessions.get(&id).filter(|session| session.ended_at.is_none())
@@ -457,6 +471,10 @@ impl Ledger {
     /// Recorded runs whose output is not in the database yet.
     pub fn missing_outputs(&self) -> impl Iterator<Item = (RunId, &Output)> {
         self.outputs.iter().map(|(run, output)| (*run, output))
+    }
+
+    pub(crate) fn runs_len(&self) -> usize {
+        self.open.len() + self.waiting.len() + self.unrecorded.len()
     }
 
     /// Whether a run is open, waiting, or not recorded yet.

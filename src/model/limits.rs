@@ -161,6 +161,8 @@ pub const LOOKAHEAD_MS_DEFAULT: i64 = 2_000;
 pub const CLOCK_SKEW_MS_DEFAULT: i64 = 500;
 /// How many runs may wait for the database before deciding stops (PROTOCOL B10).
 pub const UNRECORDED_MAX_DEFAULT: u64 = 1_000_000;
+/// The size of all jobs together.
+pub const JOBS_BYTES_MAX_DEFAULT: u64 = 512 << 20;
 /// How long the history is kept, and how many runs it has.
 pub const HISTORY_DAYS_DEFAULT: u32 = 30;
 pub const HISTORY_RUNS_DEFAULT: u64 = 10_000_000;

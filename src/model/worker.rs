@@ -222,7 +222,11 @@ impl fmt::Display for NodeVersion {
 
 /// Whether a `worker_selector` chooses the worker with this name and these labels.
 pub(crate) fn selects(selector: &BTreeMap<String, String>, worker: &WorkerId, labels: &BTreeMap<String, String>) -> bool {
-    selector.iter().all(|(name, value)| labels.get(name).or((name == NAME_LABEL).then_some(&worker.0)) == Some(value))
+    selector.iter().all(|(name, value)| label_of(name, worker, labels) == Some(value))
+}
+
+pub(crate) fn label_of<'a>(name: &str, worker: &'a WorkerId, labels: &'a BTreeMap<String, String>) -> Option<&'a String> {
+    labels.get(name).or((name == NAME_LABEL).then_some(&worker.0))
 }
 
 /// Whether these labels match the `worker_selector` of the job, whatever the name of their worker is.

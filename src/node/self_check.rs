@@ -33,7 +33,7 @@ impl SelfCheck {
             if let Ok(found) = tokio::task::spawn_blocking(move || looking.look()).await {
                 engine.set_premises(found);
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            crate::os::clock::Clock::default().rest(LOOK_EVERY).await;
         }
     }
 

@@ -11,7 +11,6 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, pending};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
 
 use crate::agent::Agent;
 use crate::config::{CLUSTER_SECRET_VARIABLE, HttpConfig, RpcConfig, SecretConfig};
@@ -98,7 +97,7 @@ pub fn credentials(
 async fn follow_secret(path: PathBuf, mut known: Arc<ClusterSecret>, credentials: Arc<Credentials>) {
     let (mut seen, mut is_refused) = (known.clone(), false);
     loop {
-        sleep(SECRET_LOOK_EVERY).await;
+        crate::os::clock::Clock::default().rest(SECRET_LOOK_EVERY).await;
         let reading = path.clone();
         let Ok(Ok(read)) = spawn_blocking(move || ClusterSecret::read(&reading)).await else { continue };
         let is_steady = *seen == read;

@@ -45,6 +45,14 @@ impl Moment {
 #[derive(Clone, Default, Debug)]
 pub struct Clock(Option<Arc<Mutex<Moment>>>);
 
+/// Shortens a pause so that it ends on a whole second of BOOTTIME. Waking a thread costs more than most periodic checks, so they share
+/// that beat.
+pub(crate) fn until_beat_ms(boot_ms: i64, pause_ms: i64) -> i64 {
+    // A timer may ring a little before its beat.
+    let end = boot_ms + 20 + pause_ms.max(1_000);
+    end - end.rem_euclid(1_000) - boot_ms
+}
+
 impl Clock {
     /// A clock that shows the time in `moment`.
     pub fn shown(moment: Arc<Mutex<Moment>>) -> Clock {
@@ -56,6 +64,11 @@ impl Clock {
             None => Moment::now(),
             Some(shown) => *shown.locked(),
         }
+    }
+
+    /// Sleeps for about this time, until a [beat](until_beat_ms).
+    pub(crate) async fn rest(&self, time: std::time::Duration) {
+        tokio::time::sleep(std::time::Duration::from_millis(until_beat_ms(self.boot_ms(), time.as_millis() as i64) as u64)).await;
     }
 
     pub fn wall(&self) -> UnixMs {

@@ -85,7 +85,7 @@ impl PeerLink {
         let Ways { queues, node, snapshots, .. } = &self.ways;
         let (peer, mut backoff) = (self.peer, Backoff::default());
         loop {
-            let frame = queues.next_snapshot(peer).await;
+            let Ok(frame) = tokio::task::spawn_blocking(queues.next_snapshot_maker(peer).await).await else { continue };
             let bytes = frame.len();
             match snapshots::send(frame, &**snapshots, &self.address).await {
                 Ok(()) => {

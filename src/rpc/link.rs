@@ -42,7 +42,7 @@ pub trait Dial: Send + Sync + 'static {
 }
 
 /// A controller has one connection to a worker for each purpose, so that output can't delay an order.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Purpose {
     Orders,
     Output,

@@ -3,31 +3,39 @@
 //! After the handshake, the worker sends the 16 bytes of its data directory's UUID, and serves `Worker`. The controller calls `health`
 //! regularly. That keeps the entry of a NAT alive, and a worker that hears nothing knows that it must connect again.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use tarpc::client::NewClient;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::model::WorkerId;
 use crate::model::limits::START_PERMIT_MS;
+use crate::os::clock::Clock;
 
 use super::client::Connected;
 use super::codec::transport;
 use super::link::{Connection, Dial, Purpose};
 use super::services::wire::WorkerClient;
 
-const PING_EVERY: Duration = Duration::from_millis(1_500);
+/// All offers are checked at once, at this interval.
+const TEND_EVERY: Duration = Duration::from_secs(1);
+/// An offer gets a call at this check after its last use: the leader's one for orders, and the others.
+const PING_AT: u32 = 2;
+const SPARE_PING_AT: u32 = 20;
 /// Long, because the answer may wait behind output. A newer offer of the worker counts at once anyway.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
-/// A worker gives up an offer without a call for this long. The rest of a permit is for the new connection.
+/// A worker gives up its offer for the orders of the leader after this long without a call. The rest of a permit is for the new connection.
 pub const SILENCE_MAX: Duration = Duration::from_millis(START_PERMIT_MS as u64 - 1_500);
+/// The same for its other offers.
+pub const SPARE_SILENCE_MAX: Duration = Duration::from_secs(45);
 
 /// Makes a new connection of a worker an offer.
 pub async fn begin(connection: &mut Connection, data_dir: Uuid) -> io::Result<()> {
@@ -43,10 +51,25 @@ pub fn client(connection: Connection) -> Connected<WorkerClient> {
 /// The name alone is not enough: a second machine with the same name must not get the orders of the first (PROTOCOL C1).
 type Key = (WorkerId, Uuid, Purpose);
 
+struct Offer {
+    client: Connected<WorkerClient>,
+    /// Identifies an invited worker.
+    key: Option<Box<str>>,
+    /// The number of checks since its last use.
+    idle: AtomicU32,
+}
+
+impl Offer {
+    fn used(&self) -> Connected<WorkerClient> {
+        self.idle.store(0, Ordering::Relaxed);
+        self.client.clone()
+    }
+}
+
 /// The ways from a controller to its workers.
 pub struct Offers {
     /// The newest is last. An older one may be dead, or lead to another address of this controller.
-    open: watch::Sender<BTreeMap<Key, Vec<Connected<WorkerClient>>>>,
+    open: watch::Sender<HashMap<Key, Vec<Offer>>>,
     /// Reaches the workers that make no offer.
     dial: Arc<dyn Dial>,
 }
@@ -56,26 +79,37 @@ impl Offers {
         Offers { open: watch::Sender::default(), dial }
     }
 
-    /// Keeps an offer until it closes, or until the worker is no longer welcome.
-    pub async fn keep(&self, worker: WorkerId, purpose: Purpose, mut connection: Connection, is_welcome: impl Fn() -> bool) {
+    /// Keeps an offer until it closes.
+    pub async fn keep(&self, worker: WorkerId, key: Option<Box<str>>, purpose: Purpose, mut connection: Connection) {
         let Ok(Ok(data_dir)) = timeout(SILENCE_MAX, connection.read_u128()).await else { return };
-        let (key, client) = ((worker, Uuid::from_u128(data_dir), purpose), client(connection));
-        self.open.send_modify(|open| open.entry(key.clone()).or_default().push(client.clone()));
-        let pings = async {
-            while is_welcome() {
-                let client = client.clone();
-                tokio::spawn(async move { client.call(PING_TIMEOUT, |client, context| async move { client.health(context).await }).await });
-                sleep(PING_EVERY).await;
-            }
-        };
-        tokio::select! {
-            () = client.hold() => {}
-            () = pings => client.close(),
-        }
+        let (place, client) = ((worker, Uuid::from_u128(data_dir), purpose), client(connection));
+        // Workers that connect together get their rare calls at different times.
+        let offer = Offer { client: client.clone(), key, idle: (data_dir as u32 % SPARE_PING_AT).into() };
+        self.open.send_modify(|open| open.entry(place.clone()).or_default().push(offer));
+        client.hold().await;
         self.open.send_modify(|open| {
-            let others: Vec<_> = open.remove(&key).into_iter().flatten().filter(|other| !other.is_closed()).collect();
-            open.extend((!others.is_empty()).then_some((key, others)));
+            let others: Vec<_> = open.remove(&place).into_iter().flatten().filter(|other| !other.client.is_closed()).collect();
+            open.extend((!others.is_empty()).then_some((place, others)));
         });
+    }
+
+    /// Calls over idle offers, and closes those of workers that are no longer welcome. Never returns.
+    pub async fn tend(&self, leads: impl Fn() -> bool, is_welcome: impl Fn(&WorkerId, Option<&str>) -> bool) {
+        loop {
+            Clock::default().rest(TEND_EVERY).await;
+            let (leads, open) = (leads(), self.open.borrow());
+            for ((worker, _, purpose), offer) in open.iter().flat_map(|(place, all)| all.iter().map(move |offer| (place, offer))) {
+                let ping_at = if leads && *purpose == Purpose::Orders { PING_AT } else { SPARE_PING_AT };
+                if !is_welcome(worker, offer.key.as_deref()) {
+                    offer.client.close();
+                } else if offer.idle.fetch_add(1, Ordering::Relaxed) + 1 >= ping_at {
+                    let client = offer.used();
+                    tokio::spawn(
+                        async move { client.call(PING_TIMEOUT, |client, context| async move { client.health(context).await }).await },
+                    );
+                }
+            }
+        }
     }
 }
 
@@ -95,7 +129,8 @@ impl Dial for Offers {
     async fn offered(&self, worker: &WorkerId, data_dir: Uuid, purpose: Purpose) -> Connected<WorkerClient> {
         let (key, mut open) = ((worker.clone(), data_dir, purpose), self.open.subscribe());
         loop {
-            let newest = open.borrow_and_update().get(&key).and_then(|all| all.iter().rfind(|client| !client.is_closed()).cloned());
+            let newest =
+                open.borrow_and_update().get(&key).and_then(|all| all.iter().rfind(|offer| !offer.client.is_closed()).map(Offer::used));
             match newest {
                 Some(client) => return client,
                 // The sender lives as long as `self`.

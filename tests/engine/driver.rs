@@ -122,7 +122,13 @@ impl Controller {
         let members = BTreeMap::from([(1, "here".to_owned())]);
         let node = consensus::start(NodeConfig::new(1, dir.path().join("raft"), CLUSTER, members), machine, NoPeers).unwrap();
         let config = EngineConfig {
-            settings: Settings { lookahead_ms: 2_000, skew_ms_max: 500, unrecorded_max: 1_000_000, fates_max: FATES_PER_ENTRY_MAX },
+            settings: Settings {
+                lookahead_ms: 2_000,
+                skew_ms_max: 500,
+                unrecorded_max: 1_000_000,
+                jobs_bytes_max: 512 << 20,
+                fates_max: FATES_PER_ENTRY_MAX,
+            },
             history_days: 30,
             history_runs: 1_000_000,
             notify: Default::default(),

@@ -66,7 +66,13 @@ pub struct World {
 
 impl World {
     pub fn new(now: UnixMs) -> World {
-        let settings = Settings { lookahead_ms: 2_000, skew_ms_max: SKEW_MS, unrecorded_max: 1_000_000, fates_max: FATES_PER_ENTRY_MAX };
+        let settings = Settings {
+            lookahead_ms: 2_000,
+            skew_ms_max: SKEW_MS,
+            unrecorded_max: 1_000_000,
+            jobs_bytes_max: 512 << 20,
+            fates_max: FATES_PER_ENTRY_MAX,
+        };
         let ledger = Ledger::default();
         let mut world = World {
             now,
@@ -209,7 +215,7 @@ impl World {
                 },
             )
         };
-        Fleet { sessions: self.ledger.sessions().map(health).collect() }
+        Fleet::new(self.ledger.sessions().map(health).collect())
     }
 
     // ---- time

@@ -154,6 +154,7 @@ impl Controller {
                 lookahead_ms: 2_000,
                 skew_ms_max: SKEW_MS,
                 unrecorded_max: self.unrecorded_max,
+                jobs_bytes_max: 512 << 20,
                 fates_max: self.fates_max,
             },
             history_days: 30,

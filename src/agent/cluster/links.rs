@@ -149,6 +149,11 @@ impl Links {
         self.granted_ms.store(self.now_ms(), Ordering::Relaxed);
     }
 
+    /// Whether this controller is the presumed leader, and grants arrive.
+    pub(crate) fn grants(&self, index: usize) -> bool {
+        self.leader.load(Ordering::Relaxed) == index && self.silent_ms() < 2 * REFER_AFTER_MS
+    }
+
     /// The leader may be a controller that this worker does not know. The next hint about it counts immediately.
     pub fn doubt_leader(&self) {
         self.granted_ms.store(0, Ordering::Relaxed);

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
-use uuid::Uuid;
 
-use crate::rpc::link::{Backoff, Dial};
-use crate::rpc::offers::{SILENCE_MAX, begin};
+use crate::rpc::link::{Backoff, Dial, Purpose};
+use crate::rpc::offers::{SILENCE_MAX, SPARE_SILENCE_MAX, begin};
 
-use super::links::Link;
 use super::service::Server;
 use super::session::AgentContext;
 
@@ -19,14 +18,28 @@ const QUICK_ATTEMPTS: u32 = 10;
 const SLOW_PAUSE: Duration = Duration::from_secs(3);
 
 /// Makes offers to all controllers, including those that are added later. Never returns.
-pub(crate) async fn run(shared: Arc<AgentContext>, dial: Arc<dyn Dial>, server: Server) {
+pub(crate) async fn run(shared: Arc<AgentContext>, dial: Arc<dyn Dial>, purpose: Purpose, server: Server) {
     let (mut count, mut tasks) = (shared.links.count(), JoinSet::new());
     while count.wait_for(|count| *count > tasks.len()).await.is_ok() {
-        tasks.spawn(keep_open(shared.links.get(tasks.len()), dial.clone(), server.clone(), shared.caller.data_dir));
+        tasks.spawn(keep_open(shared.clone(), tasks.len(), dial.clone(), purpose, server.clone()));
     }
 }
 
-async fn keep_open(link: Arc<dyn Link>, dial: Arc<dyn Dial>, server: Server, data_dir: Uuid) {
+/// Waits until an offer has had no call for too long.
+async fn silence(called: &Notify, expects_orders: impl Fn() -> bool) {
+    let mut called_at = Instant::now();
+    loop {
+        let expected_orders = expects_orders();
+        if timeout(SILENCE_MAX, called.notified()).await.is_ok() {
+            called_at = Instant::now();
+        } else if expected_orders && expects_orders() || called_at.elapsed() >= SPARE_SILENCE_MAX {
+            return;
+        }
+    }
+}
+
+async fn keep_open(shared: Arc<AgentContext>, index: usize, dial: Arc<dyn Dial>, purpose: Purpose, server: Server) {
+    let (link, data_dir) = (shared.links.get(index), shared.caller.data_dir);
     let (mut backoff, mut failures) = (Backoff::default(), 0_u32);
     loop {
         // The link waits for a controller that is down, and logs that.
@@ -37,8 +50,13 @@ async fn keep_open(link: Arc<dyn Link>, dial: Arc<dyn Dial>, server: Server, dat
         };
         match offer.await {
             Ok(connection) => {
-                let since = Instant::now();
-                server.serve(connection, SILENCE_MAX).await;
+                let (since, called) = (Instant::now(), Arc::new(Notify::new()));
+                tokio::select! {
+                    () = server.serve(connection, called.clone()) => {}
+                    () = silence(&called, || purpose == Purpose::Orders && shared.links.grants(index)) => {}
+                    // The heartbeats test the way to this controller for all three connections.
+                    () = link.is_lost() => {}
+                }
                 backoff.reset_after(since.elapsed());
                 failures = 0;
             }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
-use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -47,11 +47,11 @@ impl Server {
         Server { requests, status, shutdown, newest: Arc::default(), reads: Arc::new(Semaphore::new(READS_QUEUED_MAX)) }
     }
 
-    /// Gives a connection its number now. The future serves it until it closes, has no call for `silence_max`, or the agent stops.
-    pub fn serve<I: Io>(&self, io: I, silence_max: Duration) -> impl Future<Output = ()> + use<I> {
+    /// Gives a connection its number now. The future serves it until it closes, or the agent stops. Each call notifies `called`.
+    pub fn serve<I: Io>(&self, io: I, called: Arc<Notify>) -> impl Future<Output = ()> + use<I> {
         let Server { requests, status, shutdown, newest, reads } = self.clone();
         let connection = newest.fetch_add(1, Ordering::Relaxed) + 1;
-        serve(io, WorkerService { requests, connection, status, reads }, silence_max, shutdown)
+        serve(io, WorkerService { requests, connection, status, reads }, called, shutdown)
     }
 }
 
@@ -64,10 +64,11 @@ struct WorkerService {
     reads: Arc<Semaphore>,
 }
 
-async fn serve(io: impl Io, service: WorkerService, silence_max: Duration, shutdown: CancellationToken) {
+async fn serve(io: impl Io, service: WorkerService, called: Arc<Notify>, shutdown: CancellationToken) {
     let channel = BaseChannel::with_defaults(codec::serving(io, FRAME_BYTES_MAX)).max_concurrent_requests(CALLS_MAX);
     let mut calls = std::pin::pin!(channel.execute(service.serve()));
-    while let Some(Ok(Some(call))) = shutdown.run_until_cancelled(tokio::time::timeout(silence_max, calls.next())).await {
+    while let Some(Some(call)) = shutdown.run_until_cancelled(calls.next()).await {
+        called.notify_one();
         // Polling once here passes the order on, so orders keep their sequence.
         let mut call = Box::pin(call);
         if futures::poll!(call.as_mut()).is_pending() {

@@ -200,13 +200,13 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
     let (mut pause_end, mut only_dials_workers) = (Instant::now(), false);
     loop {
         let wish = async {
+            drop(wishes.changed().await);
             tokio::time::sleep_until(pause_end).await;
-            wishes.changed().await
         };
         tokio::select! {
             biased;
             // The sender lives as long as `shared`.
-            _ = wish => shared.links.doubt_leader(),
+            () = wish => shared.links.doubt_leader(),
             _ = beat.tick() => {}
             // Reports the drain immediately, so that other workers get the runs in time.
             () = &mut drains => {}

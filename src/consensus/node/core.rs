@@ -26,6 +26,8 @@ pub(crate) const TAG_COMMAND: &[u8] = b"c";
 pub(super) const TAG_BIND: &[u8] = b"b";
 /// How often the Ready loop repeats before it checks the inbox again.
 pub(super) const READY_ROUNDS_MAX: usize = 16;
+/// The sleep of the only member.
+const ALONE_TICKS: usize = 200;
 
 /// A change of members in progress.
 pub(super) struct PendingChange {
@@ -63,6 +65,8 @@ pub struct Core<S: StateMachine, D: Disk> {
     pub(super) election: Election,
     pub(super) now_ms: u64,
     next_tick_ms: u64,
+    /// The number of next ticks that would only count. The node sleeps through them.
+    silent_ticks: u64,
     /// When each peer was last heard.
     pub(super) heard_ms: BTreeMap<NodeId, u64>,
     /// The directory in which each member was last seen (PROTOCOL G1).
@@ -97,10 +101,11 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
             reads: Reads::new(config.node_id, seed),
             change: None,
             transfer: None,
-            snapshots: Snapshots::default(),
+            snapshots: Snapshots { last_bytes: image.map_or(0, |image| image.bytes().len() as u64), ..Snapshots::default() },
             election: Election::new(seed ^ config.node_id.rotate_left(32)),
             now_ms,
             next_tick_ms: now_ms + config.tick_ms(),
+            silent_ticks: 0,
             heard_ms: BTreeMap::new(),
             stores: BTreeMap::from([(config.node_id, identity.store)]),
             bound: (0, BTreeSet::new()),
@@ -123,23 +128,33 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         effects: &mut dyn Effects<S::Outcome>,
     ) -> Result<(), Failure> {
         self.now_ms = self.now_ms.max(now_ms);
+        // They come before the inputs, as if the node had been awake.
+        while self.silent_ticks > 0 && self.next_tick_ms <= self.now_ms {
+            self.silent_ticks -= 1;
+            self.tick(self.next_tick_ms);
+        }
         let mut commands = Vec::new();
         for input in inputs {
             self.take(input, &mut commands, effects)?;
         }
         self.propose(commands, effects);
-        self.tick();
+        // Only one, even if the turn is late. So a pause of this thread does not count against the leader.
+        if self.next_tick_ms <= self.now_ms {
+            self.tick(self.now_ms);
+        }
         self.issue_reads();
         self.ready_rounds(effects)?;
         if self.stand_alone() {
             self.ready_rounds(effects)?;
         }
-        self.tend(effects)
+        self.tend(effects)?;
+        self.silent_ticks = self.count_silent_ticks() as u64;
+        Ok(())
     }
 
     /// The time of the next turn if there is no input.
     pub fn next_turn_ms(&self) -> u64 {
-        if self.raw.has_ready() { self.now_ms } else { self.next_tick_ms }
+        if self.raw.has_ready() { self.now_ms } else { self.next_tick_ms + self.silent_ticks * self.config.tick_ms() }
     }
 
     /// The status after the last turn. Empty before the first.
@@ -263,12 +278,23 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         }
     }
 
-    /// Ticks at most once, even if the turn is late. So a pause of this thread does not count against the leader.
-    fn tick(&mut self) {
-        if self.now_ms < self.next_tick_ms {
-            return;
-        }
-        self.next_tick_ms = self.now_ms + self.config.tick_ms();
+    fn count_silent_ticks(&self) -> usize {
+        let raft = &self.raw.raft;
+        let has_deadlines = self.reads.len() + self.proposals.len() > 0 || self.change.is_some() || self.transfer.is_some();
+        let until_effect = match raft.state {
+            _ if has_deadlines || self.store().is_trimming() => 0,
+            StateRole::Leader if self.membership.records().len() == 1 => ALONE_TICKS,
+            StateRole::Leader => {
+                HEARTBEAT_TICKS.saturating_sub(raft.heartbeat_elapsed()).min(ELECTION_TICKS.saturating_sub(raft.election_elapsed))
+            }
+            // Just beyond the next heartbeat. With more, a follower that was paused would begin an election before it reads its mail.
+            _ => raft.randomized_election_timeout().saturating_sub(raft.election_elapsed).min(2 * HEARTBEAT_TICKS),
+        };
+        until_effect.saturating_sub(1)
+    }
+
+    fn tick(&mut self, at_ms: u64) {
+        self.next_tick_ms = at_ms + self.config.tick_ms();
         self.refused.clear();
         self.election.steady(&mut self.raw.raft);
         self.raw.tick();

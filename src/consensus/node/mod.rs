@@ -86,6 +86,10 @@ pub enum Input {
 pub trait Effects<O> {
     /// Queues a frame for a peer. The frame may be lost.
     fn send(&mut self, to: NodeId, frame: Vec<u8>, is_snapshot: bool);
+    /// See [`super::Transport::send_snapshot`].
+    fn send_snapshot(&mut self, to: NodeId, frame: Box<dyn FnOnce() -> Vec<u8> + Send>) {
+        self.send(to, frame(), true);
+    }
     fn proposed(&mut self, token: Token, result: Result<Applied<O>, ProposeError>);
     fn read(&mut self, token: Token, result: Result<ReadAt, ReadError>);
     /// Replies to a change of members, or to a transfer of leadership.

@@ -60,11 +60,12 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
     fn send(&mut self, messages: Vec<Message>, fx: &mut dyn Effects<S::Outcome>) {
         let identity = *self.identity();
         for message in messages {
-            let is_snapshot = message.msg_type == MessageType::MsgSnapshot;
-            if is_snapshot {
+            if message.msg_type == MessageType::MsgSnapshot {
                 self.snapshots.sent_ms.insert(message.to, self.now_ms);
+                fx.send_snapshot(message.to, Box::new(move || frame::encode_raft(&identity, &message)));
+            } else {
+                fx.send(message.to, frame::encode_raft(&identity, &message), false);
             }
-            fx.send(message.to, frame::encode_raft(&identity, &message), is_snapshot);
         }
     }
 
@@ -75,6 +76,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
             self.raw.mut_store().install(&image, ready.hs())?;
             restore(&mut self.machine, &image)?;
             self.applied = image.mark;
+            self.snapshots.last_bytes = image.bytes().len() as u64;
             self.membership = image.membership.clone();
             for token in self.proposals.jump(image.mark.index) {
                 fx.proposed(token, Err(ProposeError::Unknown));

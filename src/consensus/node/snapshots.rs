@@ -2,9 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use crate::consensus::config::Limits;
 use crate::consensus::members::Membership;
 use crate::consensus::storage::{Disk, Image, Mark, StorageError};
 use crate::model::{ClusterId, NodeId};
+
+/// The limits for the next snapshot hold for each such part of the last one.
+const USUAL_BYTES_MAX: u64 = 128 << 20;
 
 /// A task for a thread that may block. Its result returns to the node as [`super::Input::Done`].
 pub struct Work(Box<dyn FnOnce() -> WorkDone + Send>);
@@ -24,10 +28,11 @@ impl Work {
         encode: Box<dyn FnOnce() -> Vec<u8> + Send>,
     ) -> Work {
         Work(Box::new(move || {
-            let bytes = Image::encode(cluster, mark, &membership, &encode());
+            let bytes = Image::encode(cluster, mark, &membership, encode());
+            let size = bytes.len() as u64;
             let result = Image::store(&disk, mark, &bytes).map(|()| bytes);
             let image = result.map(|bytes| if keep { Image::decode(cluster, bytes.into()).ok() } else { None });
-            WorkDone { mark, image }
+            WorkDone { mark, size, image }
         }))
     }
 }
@@ -35,6 +40,7 @@ impl Work {
 /// The result of writing a snapshot.
 pub struct WorkDone {
     pub(super) mark: Mark,
+    pub(super) size: u64,
     pub(super) image: Result<Option<Image>, StorageError>,
 }
 
@@ -45,6 +51,8 @@ pub struct Snapshots {
     /// Entries that were applied since the last snapshot.
     pub entries: u64,
     pub bytes: u64,
+    /// The size of the last snapshot.
+    pub last_bytes: u64,
     /// Followers that are being sent a snapshot, and since when.
     pub sent_ms: BTreeMap<NodeId, u64>,
     /// When a snapshot was last kept in memory for sending.
@@ -55,6 +63,12 @@ impl Snapshots {
     pub fn applied(&mut self, bytes: usize) {
         self.entries += 1;
         self.bytes += bytes as u64;
+    }
+
+    /// Large snapshots are rarer, so that their cost for each entry does not grow with the state.
+    pub fn is_due(&self, limits: &Limits) -> bool {
+        let factor = (self.last_bytes / USUAL_BYTES_MAX).max(1);
+        self.entries / factor >= limits.snapshot_entries || self.bytes / factor >= limits.snapshot_bytes
     }
 
     pub fn begin(&mut self) {

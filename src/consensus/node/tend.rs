@@ -24,14 +24,13 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
         self.give_out_settled(fx);
         self.answer_reads(fx);
         self.answer_late(fx);
-        Ok(())
+        Ok(self.raw.mut_store().trim()?)
     }
 
     /// Starts a snapshot if enough entries were applied since the last one, or if a follower needs one.
     fn take_snapshot(&mut self, fx: &mut dyn Effects<S::Outcome>) {
         let wanted = self.store().take_wanted();
-        let limits = self.limits();
-        let is_due = self.snapshots.entries >= limits.snapshot_entries || self.snapshots.bytes >= limits.snapshot_bytes;
+        let is_due = self.snapshots.is_due(self.limits());
         if self.snapshots.is_writing || self.applied.index == 0 || !(is_due || wanted.is_some()) {
             return;
         }
@@ -45,7 +44,7 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
     }
 
     pub(super) fn snapshot_written(&mut self, done: WorkDone) -> Result<(), Failure> {
-        self.snapshots.is_writing = false;
+        (self.snapshots.is_writing, self.snapshots.last_bytes) = (false, done.size);
         let image = done.image?;
         let limits = self.config.limits.clone();
         self.raw.mut_store().compact(done.mark, &limits)?;

@@ -10,6 +10,8 @@ pub const LOG_FILE: &str = "log.redb";
 /// The suffix of files that may be incomplete after a crash. The next start removes them.
 pub const TEMPORARY_SUFFIX: &str = ".tmp";
 const NEW_LOG_FILE: &str = "log.redb.tmp";
+/// A large file is synced in such pieces, because an fsync of the log may have to wait for all unwritten data.
+pub(super) const PIECE_BYTES: usize = 8 << 20;
 
 /// The directory of a node.
 pub trait Disk: Clone + Send + Sync + 'static {
@@ -98,7 +100,12 @@ impl Disk for Directory {
         let temporary = self.path(&format!("{name}{TEMPORARY_SUFFIX}"));
         let written = (|| {
             let mut file = File::create(&temporary)?;
-            file.write_all(bytes)?;
+            for piece in bytes.chunks(PIECE_BYTES) {
+                file.write_all(piece)?;
+                if piece.len() == PIECE_BYTES {
+                    file.sync_data()?;
+                }
+            }
             file.sync_all()?;
             std::fs::rename(&temporary, self.path(name))
         })();
@@ -111,12 +118,21 @@ impl Disk for Directory {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        std::fs::remove_file(self.path(name))
+        let large = File::open(self.path(name)).ok().filter(|file| file.metadata().is_ok_and(|it| it.len() > PIECE_BYTES as u64));
+        std::fs::remove_file(self.path(name))?;
+        // Its last close frees the blocks.
+        large.into_iter().for_each(drop_aside);
+        Ok(())
     }
 
     fn path(&self, name: &str) -> PathBuf {
         self.dir.join(name)
     }
+}
+
+/// Frees something large on another thread, so that the node misses no heartbeat.
+pub(super) fn drop_aside(large: impl Send + 'static) {
+    drop(std::thread::Builder::new().name("freeing".into()).spawn(|| drop(large)));
 }
 
 fn sync_directory(dir: &Path) -> io::Result<()> {

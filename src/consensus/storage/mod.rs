@@ -44,6 +44,9 @@ use self::log::{Log, LogState};
 use super::config::Limits;
 use crate::model::NodeId;
 
+/// Maximum number of entries that one turn removes.
+const TRIMMED_MAX: u64 = 256;
+
 /// A follower needs a snapshot that was not available immediately.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Wanted {
@@ -61,6 +64,8 @@ pub(crate) struct Store<D: Disk> {
     last: Mark,
     /// The commit index on disk. The one in `state` may be higher.
     durable_commit: u64,
+    /// The entries up to this one are no longer needed.
+    trim_to: u64,
     cache: EntryCache,
     /// The configuration at the last applied entry when the node started.
     conf_state: ConfState,
@@ -143,14 +148,29 @@ impl<D: Disk> Store<D> {
         }
         let cached_from = self.cache.first_index().unwrap_or(mark.index);
         let keep_from = cached_from.max((mark.index + 1).saturating_sub(limits.log_keep_entries));
-        let base_index = keep_from.saturating_sub(1).clamp(self.state.base_index, mark.index);
+        self.trim_to = keep_from.saturating_sub(1).clamp(self.state.base_index, mark.index);
+        self.state.snapshot = Some((mark.index, mark.term));
+        self.remove_oldest()?;
+        self.remove_snapshot(before)
+    }
+
+    pub fn is_trimming(&self) -> bool {
+        self.state.base_index < self.trim_to
+    }
+
+    /// Goes on with what `compact` has begun.
+    pub fn trim(&mut self) -> Result<(), StorageError> {
+        if self.is_trimming() { self.remove_oldest() } else { Ok(()) }
+    }
+
+    fn remove_oldest(&mut self) -> Result<(), StorageError> {
+        let base_index = self.trim_to.min(self.state.base_index + TRIMMED_MAX);
         let base_term = self.read_term(base_index)?;
         (self.state.base_index, self.state.base_term) = (base_index, base_term);
-        self.state.snapshot = Some((mark.index, mark.term));
         self.log.remove(0..base_index + 1, &self.state)?;
         self.durable_commit = self.state.commit;
         self.cache.forget_before(base_index + 1);
-        self.remove_snapshot(before)
+        Ok(())
     }
 
     fn remove_snapshot(&self, mark: Option<Mark>) -> Result<(), StorageError> {
@@ -172,7 +192,10 @@ impl<D: Disk> Store<D> {
 
     /// Keeps a snapshot in memory for sending, or drops it.
     pub fn set_outgoing(&mut self, image: Option<Image>) {
-        self.outgoing = image;
+        std::mem::replace(&mut self.outgoing, image)
+            .into_iter()
+            .filter(|old| old.bytes().len() > disk::PIECE_BYTES)
+            .for_each(disk::drop_aside);
     }
 
     pub fn take_fault(&self) -> Option<StorageError> {
@@ -246,7 +269,9 @@ impl<D: Disk> raft::Storage for Store<D> {
     /// The snapshot in memory, if it can be used: it must be new enough, must not end before the log begins, and must include the receiver
     /// as a member, because a node ignores others. Otherwise raft retries while a new one is prepared.
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<raft::eraftpb::Snapshot> {
-        let serves = |image: &&Image| image.mark.index >= request_index.max(self.state.base_index) && image.membership.contains(to);
+        let serves = |image: &&Image| {
+            image.mark.index >= request_index.max(self.state.base_index).max(self.trim_to) && image.membership.contains(to)
+        };
         match self.outgoing.as_ref().filter(serves) {
             Some(image) => Ok(image.to_raft()),
             None => {

@@ -126,6 +126,7 @@ fn assemble<D: Disk>(disk: D, config: &NodeConfig, opened: Opened) -> Result<Rec
         cache,
         conf_state: membership.conf_state(),
         outgoing: None,
+        trim_to: 0,
         wanted: Cell::new(None),
         fault: RefCell::new(None),
     };

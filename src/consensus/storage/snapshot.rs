@@ -60,9 +60,10 @@ pub enum ImageError {
 
 impl Image {
     /// Creates a snapshot from its parts.
-    pub fn encode(cluster: ClusterId, mark: Mark, membership: &Membership, body: &[u8]) -> Vec<u8> {
+    pub fn encode(cluster: ClusterId, mark: Mark, membership: &Membership, body: impl Into<Vec<u8>>) -> Vec<u8> {
+        let mut body = body.into();
         let header = postcard::to_stdvec(membership).expect("a membership is maps and integers, which postcard always writes");
-        let mut bytes = Vec::with_capacity(FIXED_BYTES + header.len() + body.len() + CRC_BYTES);
+        let mut bytes = Vec::with_capacity(FIXED_BYTES + header.len());
         bytes.extend_from_slice(MAGIC);
         bytes.extend_from_slice(&VERSION.to_le_bytes());
         bytes.extend_from_slice(cluster.0.as_bytes());
@@ -71,10 +72,11 @@ impl Image {
         bytes.extend_from_slice(&(header.len() as u32).to_le_bytes());
         bytes.extend_from_slice(&(body.len() as u64).to_le_bytes());
         bytes.extend_from_slice(&header);
-        bytes.extend_from_slice(body);
-        let crc = crc32fast::hash(&bytes);
-        bytes.extend_from_slice(&crc.to_le_bytes());
-        bytes
+        // In place, because the body can have gigabytes.
+        body.splice(..0, bytes);
+        let crc = crc32fast::hash(&body);
+        body.extend_from_slice(&crc.to_le_bytes());
+        body
     }
 
     /// Checks a snapshot and separates its parts.

@@ -130,6 +130,7 @@ pub struct Measures {
     /// Data that is not in the database yet.
     pub unrecorded_runs: Queue,
     pub unrecorded_change_bytes: Queue,
+    pub jobs_bytes: Queue,
     /// Filled only on the leader. Jobs with problems come first.
     pub of_jobs: Vec<JobMeasures>,
     pub open_flows: u64,

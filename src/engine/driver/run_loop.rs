@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tokio::sync::{mpsc, oneshot};
+use tokio::runtime::{self, RuntimeFlavor};
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
 use crate::consensus::{Applied, Handle, ProposeError};
@@ -28,14 +29,15 @@ use super::state::members::Members;
 use super::state::outputs::{Connections, Outputs, Spools};
 use super::state::peers::{Peers, Pulses};
 use super::state::queue::{PROPOSALS_WAITING_MAX, Proposer, Request};
-use super::state::shared::{EngineConfig, EngineHandle, EngineState, Reads, TroubleFacts};
+use super::state::quorum::Quorum;
+use super::state::shared::{EngineConfig, EngineHandle, EngineState, OPENINGS_MAX, Reads, TroubleFacts};
 use super::state::traces::{self, Traces};
 use super::turns::{Todo, Turns};
 use super::volatile::VolatileState;
 use super::volatile::clocks::reading;
 
 /// How many results of worker links may wait for the loop. Further links wait until there is room.
-const LINK_EVENTS_MAX: usize = 256;
+const LINK_EVENTS_MAX: usize = 8_192;
 
 /// The parts of the program that the engine uses.
 pub struct Surroundings {
@@ -73,6 +75,8 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         shared,
         volatile,
         proposer: Proposer(requests),
+        quorum: Quorum::default(),
+        openings: Semaphore::new(OPENINGS_MAX),
         members: Members::new(consensus),
         peers,
         pulses: Pulses::default(),
@@ -86,6 +90,7 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
     let handle = EngineHandle { inner: inner.clone() };
     let background: Vec<BoxFuture<'static, ()>> = vec![
         Box::pin(begin::run(handle.clone(), shutdown.clone())),
+        Box::pin(inner.quorum.clone().run(inner.consensus.clone(), inner.shared.clone(), shutdown.clone())),
         Box::pin(pulse::run(inner.clone(), shutdown.clone())),
         Box::pin(tasks::run(inner.clone(), Lane::Changes, shutdown.clone())),
         Box::pin(tasks::run(inner.clone(), Lane::Runs, shutdown.clone())),
@@ -148,7 +153,7 @@ struct EngineLoop {
     shared: Arc<SharedLedger>,
     consensus: Handle<Vec<Reply>>,
     clock: Clock,
-    in_flight: Option<oneshot::Receiver<Landed>>,
+    in_flight: Option<BoxFuture<'static, Landed>>,
     links: HashMap<SessionId, WorkerLink>,
     link_config: LinkConfig,
     job_health: Arc<JobHealth>,
@@ -158,9 +163,9 @@ struct EngineLoop {
 type Landed = Result<Applied<Vec<Reply>>, ProposeError>;
 
 /// Waits for the result of the proposal in flight. Never returns if there is none.
-async fn landed(in_flight: &mut Option<oneshot::Receiver<Landed>>) -> Landed {
+async fn landed(in_flight: &mut Option<BoxFuture<'static, Landed>>) -> Landed {
     match in_flight {
-        Some(result) => result.await.unwrap_or(Err(ProposeError::Unknown)),
+        Some(result) => result.await,
         None => std::future::pending().await,
     }
 }
@@ -177,15 +182,19 @@ impl EngineLoop {
                     self.on_changed();
                     self.turns.landed(result, reading(&self.clock));
                 }
-                Some(request) = inbox.recv(), if self.turns.has_room() => {
-                    self.turns.request(request);
-                    while self.turns.has_room() && let Ok(request) = inbox.try_recv() {
-                        self.turns.request(request);
-                    }
-                }
+                // While a proposal is in flight, a request can only wait.
+                Some(request) = inbox.recv(), if self.turns.has_room() && self.in_flight.is_none() => self.turns.request(request),
                 Some(event) = from_links.recv() => self.turns.link_event(event),
                 () = tokio::time::sleep(wake) => {}
                 () = shutdown.requested() => break,
+            }
+            while self.turns.has_room()
+                && let Ok(request) = inbox.try_recv()
+            {
+                self.turns.request(request);
+            }
+            while let Ok(event) = from_links.try_recv() {
+                self.turns.link_event(event);
             }
             let todo = self.turns.turn(reading(&self.clock));
             self.act(todo);
@@ -196,9 +205,13 @@ impl EngineLoop {
     fn on_changed(&mut self) {
         let update = self.shared.take();
         self.job_health.look(self.turns.ledger(), &update, &self.volatile.timeline);
-        self.turns.changed(update, reading(&self.clock));
-        let ledger = self.turns.ledger();
-        self.links.retain(|session, _| ledger.session(*session).is_some());
+        for ended in update.ledger.sessions_changed_since(self.turns.ledger()).filter(|id| update.ledger.session(*id).is_none()) {
+            self.links.remove(&ended);
+        }
+        // The index of millions of jobs takes seconds.
+        let is_slow = update.must_rebuild && runtime::Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread;
+        let absorb = || self.turns.changed(update, reading(&self.clock));
+        if is_slow { tokio::task::block_in_place(absorb) } else { absorb() }
     }
 
     fn act(&mut self, todo: Todo) {
@@ -211,12 +224,8 @@ impl EngineLoop {
             });
         }
         if let Some(entry) = todo.entry {
-            let (reply, result) = oneshot::channel();
             let consensus = self.consensus.clone();
-            tokio::spawn(async move {
-                let _ = reply.send(consensus.propose(entry).await);
-            });
-            self.in_flight = Some(result);
+            self.in_flight = Some(Box::pin(async move { consensus.propose(entry).await }));
         }
         if todo.must_relink {
             self.links.clear();

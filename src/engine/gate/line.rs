@@ -62,6 +62,10 @@ impl Gate {
         self.planned = None;
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.runs.is_empty()
+    }
+
     pub fn wake_at(&self) -> Option<UnixMs> {
         self.planned.as_ref().map(|planned| planned.end)
     }

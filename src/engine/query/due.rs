@@ -4,10 +4,12 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::ledger::Ledger;
+use crate::engine::timers::CACHED_MAX;
+use crate::engine::timers::queue::JobQueue;
+use crate::ledger::{Jobs, Ledger, PackedJob};
 use crate::model::fates::{start_of, step_of};
 use crate::model::{Job, JobId, JobRecord, Move, Run, Scope, Trigger, UnixMs, WhenClosed};
-use crate::schedule::{Agenda, Entry, JobFires};
+use crate::schedule::{Agenda, Entry, JobFires, ScheduleCache};
 use crate::store::PastRevision;
 
 /// Over how many five-minute steps one row of skipped runs can spread: about a year.
@@ -16,8 +18,50 @@ const STEPS_MAX: i32 = 100_000;
 /// The number of runs due in (`from`, `to`], by scope and five-minute step. `past` has the revisions that were in force during this time
 /// and are replaced by now. Those that the ledger still has are ignored.
 pub fn count(ledger: &Ledger, past: &[PastRevision], from: UnixMs, to: UnixMs) -> Vec<(Scope, i32, u64)> {
+    count_among(ledger, ledger.jobs_after(JobId(i64::MIN)), past, from, to)
+}
+
+/// Spares `count` the jobs without a fire. It shares nothing with the timers of the decisions.
+#[derive(Default)]
+pub(crate) struct DueIndex {
+    of: Jobs,
+    /// The first fire of each job after `after`.
+    next: JobQueue,
+    after: Option<UnixMs>,
+}
+
+impl DueIndex {
+    pub(crate) fn count(&mut self, ledger: &Ledger, past: &[PastRevision], from: UnixMs, to: UnixMs) -> Vec<(Scope, i32, u64)> {
+        if self.after > Some(from) {
+            *self = DueIndex::default();
+        }
+        let mut cache = ScheduleCache::new(CACHED_MAX);
+        let mut next = |id| {
+            let job = ledger.job(id).filter(|job| job.spec.is_enabled)?;
+            // A later or earlier fire may move here.
+            if job.spec.when_closed == WhenClosed::Skip { JobFires::with(&job, &mut cache).ok()?.next_after(from) } else { Some(from) }
+        };
+        self.next.renew_up_to(from, &mut next);
+        ledger.changed_since(&self.of).for_each(|id| self.next.set(id, next(id)));
+        (self.of, self.after) = (ledger.all_jobs().clone(), Some(from));
+        count_among(ledger, self.next.by_id(to, JobId(i64::MIN)).filter_map(|id| ledger.packed_job(id)), past, from, to)
+    }
+
+    /// Whether no job has changed since the last count, and none has a fire from its beginning up to `to`.
+    pub(crate) fn is_quiet(&self, ledger: &Ledger, to: UnixMs) -> bool {
+        self.after.is_some() && self.of.ptr_eq(ledger.all_jobs()) && self.next.earliest().is_none_or(|next| next > to)
+    }
+}
+
+fn count_among<'a>(
+    ledger: &Ledger,
+    jobs: impl Iterator<Item = &'a PackedJob>,
+    past: &[PastRevision],
+    from: UnixMs,
+    to: UnixMs,
+) -> Vec<(Scope, i32, u64)> {
     let (mut counts, mut landed) = (HashMap::new(), Vec::from_iter(ledger.moves().filter(|it| from < it.to && it.to <= to).cloned()));
-    in_force(ledger, past, None, to, |job, until| {
+    in_force(ledger, jobs, past.iter(), to, |job, until| {
         let fires = unmoved(ledger, &job, from, until, &mut landed);
         for (step, count) in by_step(&fires, from, until) {
             for scope in Scope::of_job(job.id, &job.spec.name) {
@@ -35,7 +79,7 @@ pub fn count(ledger: &Ledger, past: &[PastRevision], from: UnixMs, to: UnixMs) -
 /// The runs of one job that were due in (`from`, `to`], in order.
 pub fn instants(ledger: &Ledger, past: &[PastRevision], job: JobId, from: UnixMs, to: UnixMs) -> Vec<UnixMs> {
     let mut instants: Vec<UnixMs> = ledger.marks(job).landing_after(from).map(|moved| moved.to).take_while(|at| *at <= to).collect();
-    in_force(ledger, past, Some(job), to, |job, until| {
+    in_force(ledger, ledger.packed_job(job).into_iter(), past.iter().filter(|past| past.job.id == job), to, |job, until| {
         instants.extend(unmoved(ledger, &job, from, until, &mut Vec::new()).between(from, until));
     });
     instants.sort_unstable();
@@ -64,14 +108,17 @@ fn unmoved(ledger: &Ledger, job: &Job, from: UnixMs, to: UnixMs, landed: &mut Ve
 }
 
 /// Passes each revision that was in force before `to` to the closure, with the instant at which it ended.
-fn in_force(ledger: &Ledger, past: &[PastRevision], only: Option<JobId>, to: UnixMs, mut see: impl FnMut(Job, UnixMs)) {
-    let is_wanted = |id: JobId| only.is_none_or(|only| only == id);
-    let one = only.and_then(|id| ledger.packed_job(id));
-    let all = only.is_none().then(|| ledger.jobs_after(JobId(i64::MIN))).into_iter().flatten();
-    for packed in one.into_iter().chain(all).filter(|job| job.head().is_enabled && job.head().effective_from < to) {
+fn in_force<'a, 'b>(
+    ledger: &Ledger,
+    jobs: impl Iterator<Item = &'a PackedJob>,
+    past: impl Iterator<Item = &'b PastRevision>,
+    to: UnixMs,
+    mut see: impl FnMut(Job, UnixMs),
+) {
+    for packed in jobs.filter(|job| job.head().is_enabled && job.head().effective_from < to) {
         see(packed.unpack(), to);
     }
-    for PastRevision { job, replaced_at } in past.iter().filter(|past| is_wanted(past.job.id)) {
+    for PastRevision { job, replaced_at } in past {
         let is_current = ledger.packed_job(job.id).is_some_and(|current| current.head().revision == job.revision);
         if let Some(job) = read(job).filter(|job| !is_current && job.spec.is_enabled) {
             see(job, to.min(*replaced_at));

@@ -89,7 +89,8 @@ impl Ledger {
 
     /// Removes the records up to this one, because the database has them.
     pub(super) fn forget_audit(&mut self, up_to: u64) -> Reply {
-        let numbers: Vec<u64> = self.audit().map(|record| record.number).take_while(|number| *number <= up_to).collect();
+        let numbers: Vec<u64> =
+            self.settings_of(RECORD).filter_map(|(key, _)| key.parse().ok()).take_while(|number| *number <= up_to).collect();
         numbers.into_iter().for_each(|number| self.keep(RECORD, &key(number), None));
         Reply::Done
     }

@@ -7,14 +7,15 @@ use crate::ledger::command::{Change, Effect, Reply, Request, Unfit, Write, Writt
 use crate::ledger::packed::{Definition, Head, PackedJob};
 use crate::ledger::state::{FOLDER, Ledger, OpenRun, RequestResult, Waiting, change_bytes, name_hash, setting_bytes};
 use crate::ledger::ties::LOCK;
+use crate::level::JOBS_LIMIT_IS_FLAG;
 use crate::model::jobs::folder::lies_in;
 use crate::model::{Folder, JobId, JobRecord, Outcome, Overlap, Reason, RunId, RunState, SpecText, Trigger, UnixMs, limits};
 use crate::testing::mutation::{self, Mutation};
 
 use super::turn::Turn;
 
-/// Maximum size of all jobs and settings. They are part of each snapshot.
-pub(super) const CONFIGURED_BYTES_MAX: u64 = 512 * 1024 * 1024;
+/// Maximum size of all settings. Below `JOBS_LIMIT_IS_FLAG`, the jobs count, too.
+const CONFIGURED_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// Maximum number of remembered requests. Those that expire first are dropped first.
 const REQUESTS_MAX: usize = 1_000_000;
 
@@ -168,11 +169,16 @@ impl Ledger {
         if let Some(by) = self.job_named(&definition.name).map(|job| job.head().id).filter(|by| *by != id) {
             return Some(Reply::NameTaken { by });
         }
-        if self.configured_bytes + definition.text.as_str().len() as u64 > CONFIGURED_BYTES_MAX {
+        if self.level() < JOBS_LIMIT_IS_FLAG && self.lacks_room(definition.text.as_str().len() as u64) {
             return Some(Reply::Full);
         }
         let is_early = self.decided_up_to(id) < write.beyond && !mutation::is(Mutation::ChangeNotRefused);
         (definition.is_enabled && is_early).then_some(Reply::NotYet)
+    }
+
+    pub(super) fn lacks_room(&self, added_bytes: u64) -> bool {
+        let exempt = if self.level() < JOBS_LIMIT_IS_FLAG { 0 } else { self.jobs_bytes };
+        self.configured_bytes - exempt + added_bytes > CONFIGURED_BYTES_MAX
     }
 
     /// Stores a new revision, and creates its record.
@@ -187,6 +193,7 @@ impl Ledger {
         let (id, hash) = (job.head().id, name_hash(job.head().name));
         self.let_go(id);
         self.configured_bytes += job.bytes() as u64;
+        self.jobs_bytes += job.bytes() as u64;
         self.names.insert((hash, id));
         self.index_ties(id, Some(&job));
         self.jobs.insert(id, job);
@@ -197,6 +204,7 @@ impl Ledger {
     fn let_go(&mut self, id: JobId) {
         if let Some(old) = self.jobs.remove(&id) {
             self.configured_bytes -= old.bytes() as u64;
+            self.jobs_bytes -= old.bytes() as u64;
             self.names.remove(&(name_hash(old.head().name), id));
         }
     }
@@ -281,7 +289,7 @@ impl Ledger {
         }
         let bytes = |value: &str| setting_bytes(&kind, &key, value);
         let added = value.as_deref().map_or(0, bytes);
-        if self.configured_bytes + added > CONFIGURED_BYTES_MAX {
+        if self.lacks_room(added) {
             return Reply::Full;
         }
         if *kind == *LOCK && value.is_none() && self.jobs_with_lock(&key).next().is_some() {

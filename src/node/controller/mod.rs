@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -61,6 +62,9 @@ const STORE_SAID_EVERY: Duration = Duration::from_secs(10);
 
 /// Runs until a signal asks it to stop, or until a part fails.
 pub fn run(config: ControllerConfig) -> Result<()> {
+    // Each worker has three connections, and a controller starts no command that could inherit the limit.
+    let hard = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: hard, maximum: hard });
     block_on(serve(config))
 }
 
@@ -209,7 +213,7 @@ impl Surroundings {
             driver::start(engine_config, self.store.clone(), node.clone(), shared, offers.clone(), peers, shutdown.clone());
         let workers = WorkerGate { engine: engine.clone(), credentials: self.credentials.clone(), offers };
         self.gate.open(node.clone(), workers.clone());
-        let watching = futures::future::join(self.premises.clone().watch(engine.clone()), workers.note_refusals());
+        let watching = futures::future::join(self.premises.clone().watch(engine.clone()), workers.tend());
         let watching = AbortOnDropHandle::new(tokio::spawn(watching));
         self.slot.fill(Arc::new(engine));
         give_back_memory();

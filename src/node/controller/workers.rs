@@ -43,11 +43,17 @@ impl WorkerGate {
             }
             sleep(LOOK_AGAIN).await;
         }
-        offers.keep(worker.clone(), purpose, stream, is_welcome).await;
+        offers.keep(worker, key, purpose, stream).await;
+    }
+
+    /// The work for all workers together. Never returns.
+    pub async fn tend(self) {
+        let offers = self.offers.tend(|| self.engine.leads(), |worker, key| self.engine.is_welcome(worker, key));
+        tokio::join!(offers, self.note_refusals());
     }
 
     /// Tells the engine about workers that are refused before they reach it.
-    pub async fn note_refusals(self) {
+    async fn note_refusals(&self) {
         let mut refused = self.credentials.refused.subscribe();
         loop {
             match refused.recv().await {

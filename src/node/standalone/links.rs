@@ -46,7 +46,7 @@ impl WorkerPort {
 
     /// Serves workers until this future is dropped.
     pub async fn serve(self, gate: WorkerGate, cluster: ClusterId) {
-        let refusals = gate.clone().note_refusals();
+        let tending = gate.clone().tend();
         let handle = move |caller: Caller, stream| {
             let gate = gate.clone();
             async move {
@@ -61,7 +61,7 @@ impl WorkerPort {
                 }
             }
         };
-        self.listener.run(SERVICES, watch::Sender::new(Some(cluster)).subscribe(), handle, refusals).await;
+        self.listener.run(SERVICES, watch::Sender::new(Some(cluster)).subscribe(), handle, tending).await;
     }
 }
 

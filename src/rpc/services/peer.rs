@@ -12,8 +12,8 @@ use crate::schedule::ZoneDataVersion;
 
 /// Maximum size of a chunk of a snapshot.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 1024 * 1024;
-/// Maximum size of a frame with a snapshot.
-pub const SNAPSHOT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+/// Maximum size of a frame with a snapshot. Protobuf ends at 2 GiB.
+pub const SNAPSHOT_BYTES_MAX: u64 = 2047 * 1024 * 1024;
 /// Maximum size of a call or answer between controllers. Larger than the largest command.
 pub const PEER_CALL_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Approximate limit of raft frames in one call. A single frame may be larger.

@@ -21,7 +21,7 @@ use super::socket;
 use super::unauthenticated::UnknownCallers;
 
 /// Maximum number of connections. Each peer and each worker needs three.
-const CONNECTIONS_MAX: usize = 3 * 4_096;
+const CONNECTIONS_MAX: usize = 3 * 16_384;
 /// Maximum number of connections of one caller, so that one worker can't use all of them.
 const CONNECTIONS_OF_ONE_MAX: usize = 64;
 /// Maximum number of callers that are not identified yet. If there are more, one of them is disconnected (`unauthenticated`).
@@ -132,6 +132,8 @@ where
             }
             drop(place);
         });
+        // After a restart, all workers come at once. The handshakes must go on before newer ones displace them.
+        tokio::task::yield_now().await;
     }
 }
 

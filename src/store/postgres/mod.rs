@@ -69,6 +69,7 @@ pub struct PostgresStore {
     /// replaced, even by an empty one.
     is_checked: AtomicBool,
     checking: Mutex<()>,
+    last_runs: runs::last::LastRuns,
 }
 
 /// Updates the schema of the database. Returns a sentence about the result.
@@ -100,7 +101,14 @@ impl PostgresStore {
     pub fn open(settings: &PostgresConfig) -> Result<PostgresStore> {
         let connector = Connector::new(settings)?;
         let pool = connect::pool(connector.clone(), settings.pool_max)?;
-        Ok(PostgresStore { connector, pool, expected: OnceLock::new(), is_checked: AtomicBool::new(false), checking: Mutex::new(()) })
+        Ok(PostgresStore {
+            connector,
+            pool,
+            expected: OnceLock::new(),
+            is_checked: AtomicBool::new(false),
+            checking: Mutex::new(()),
+            last_runs: runs::last::LastRuns::new(),
+        })
     }
 
     /// The location of the database for messages: hosts and database, without user and password.
@@ -257,7 +265,8 @@ impl HistoryReader for PostgresStore {
     }
 
     async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>> {
-        self.last_runs_before(jobs, UnixMs(i64::MAX)).await
+        let query = |jobs: Vec<JobId>| async move { self.last_runs_before(&jobs, UnixMs(i64::MAX)).await };
+        if let [job] = jobs { self.last_runs.of(*job, query).await } else { query(jobs.to_vec()).await }
     }
 
     async fn last_runs_before(&self, jobs: &[JobId], until: UnixMs) -> Result<Vec<Run>> {

@@ -9,6 +9,7 @@ use futures::stream::FuturesUnordered;
 use tokio::time::Instant;
 
 use crate::engine::api::{EngineError, Requester};
+use crate::engine::driver::state::pace::Pace;
 use crate::engine::driver::state::shared::EngineState;
 use crate::engine::driver::volatile::clocks::reading;
 use crate::engine::query::calendars::backfill::instants;
@@ -35,6 +36,7 @@ struct Ahead {
 
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     let (mut driven, mut drivers) = (BTreeSet::new(), FuturesUnordered::new());
+    let mut pace = Pace::new(&inner, &shutdown);
     loop {
         if inner.is_licensed() {
             let ledger = inner.shared.ledger();
@@ -45,7 +47,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
             biased;
             () = shutdown.requested() => return,
             Some(id) = drivers.next() => drop(driven.remove(&id)),
-            () = tokio::time::sleep(POLL) => {}
+            () = pace.next(POLL) => {}
         }
     }
 }

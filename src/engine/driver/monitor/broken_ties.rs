@@ -45,7 +45,7 @@ pub async fn watch(inner: &Arc<EngineState>) {
                 .advise("Remove `calendar` from these jobs, or create the calendar again: chrono-flow calendar set NAME")
         }));
         *inner.job_health.broken_ties.locked() = found;
-        tokio::time::sleep((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
+        inner.clock.rest((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
     }
 }
 

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use crate::engine::api::EngineError;
 use crate::engine::clock::Reading;
 use crate::engine::driver::requests::notifications::put_health;
+use crate::engine::driver::state::pace::Pace;
 use crate::engine::driver::state::shared::EngineState;
 use crate::engine::driver::volatile::clocks::reading;
 use crate::engine::notify_queue::{NotifyQueue, Outcome};
@@ -22,7 +23,7 @@ use crate::os::shutdown::Shutdown;
 /// The pause between two looks for new messages.
 const LOOK: Duration = Duration::from_millis(100);
 /// The pause between two checks that the jobs of `job` targets exist.
-const REVIEW_MS: i64 = 1_000;
+const REVIEW_MS: i64 = 900;
 
 /// The state of the leader's deliveries.
 #[derive(Default)]
@@ -69,14 +70,16 @@ impl Version {
 
 pub async fn run(inner: &Arc<EngineState>, shutdown: &Shutdown) {
     let mut deliveries = None;
+    let mut pace = Pace::new(inner, shutdown);
     while !shutdown.is_requested() {
-        if !inner.is_licensed() || !inner.shared.ledger().has_begun() || inner.shared.ledger().on_hold_since().is_some() {
+        if !inner.is_licensed() || !inner.shared.current().has_begun() || inner.shared.current().on_hold_since().is_some() {
             // Another leader sends the messages now, or they wait.
             deliveries = None;
         } else if let Err(error) = deliveries.get_or_insert_with(Deliveries::new).step(inner).await {
             log::debug!("notifications wait: {error}");
         }
-        shutdown.pause(LOOK).await;
+        let has_messages = deliveries.is_some() && inner.shared.current().messages().next().is_some();
+        if has_messages { shutdown.pause(LOOK).await } else { pace.next(LOOK).await }
     }
 }
 

@@ -42,20 +42,20 @@ async fn watch_runs(inner: &Arc<EngineState>) {
         {
             log::debug!("can't send notifications about late runs: {error}");
         }
-        tokio::time::sleep((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
+        inner.clock.rest((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
     }
 }
 
 async fn call_monitor(inner: &EngineState) {
     loop {
         let pause = if inner.is_licensed() && heartbeat(inner).await { HEARTBEAT } else { LOOK };
-        tokio::time::sleep(pause).await;
+        inner.clock.rest(pause).await;
     }
 }
 
 async fn look(inner: &Arc<EngineState>) -> anyhow::Result<()> {
     let ledger = inner.shared.ledger();
-    if !ledger.has_targets() {
+    if !ledger.has_targets() || ledger.open_runs_len() == 0 && ledger.waiting().next().is_none() {
         return Ok(());
     }
     let now = inner.clock.wall();
@@ -92,8 +92,8 @@ fn out_of_time(ledger: &Ledger, now: UnixMs, seen: impl Fn(Run) -> Run) -> Vec<(
 async fn heartbeat(inner: &EngineState) -> bool {
     let ledger = inner.shared.ledger();
     // If nothing can run, the monitor should raise its alarm.
-    let decides = !inner.cluster_info().troubles.iter().any(|trouble| trouble.stops_runs());
-    let Some(url) = ledger.announcements().heartbeat_url.filter(|_| decides) else { return false };
+    let decides = || !inner.cluster_info().troubles.iter().any(|trouble| trouble.stops_runs());
+    let Some(url) = ledger.announcements().heartbeat_url.filter(|_| decides()) else { return false };
     let why = inner.mailer.call(&url).await.err().map(|failure| failure.to_string());
     if let Some(why) = &why {
         log::warn!("can't call `heartbeat_url`: {why}");

@@ -31,6 +31,7 @@ impl EngineState {
             open_runs: ledger.open_runs_len() as u64,
             unrecorded_runs: Queue { is: ledger.unrecorded_len(), max: self.settings.unrecorded_max },
             unrecorded_change_bytes: Queue { is: ledger.changes_bytes(), max: CHANGES_BYTES_MAX },
+            jobs_bytes: Queue { is: ledger.jobs_bytes(), max: self.settings.jobs_bytes_max },
             open_flows: ledger.open_flows().count() as u64,
             ..Measures::default()
         };

@@ -39,9 +39,9 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
         }
         raise_level(&inner, &status.members).await;
         // Until a majority has answered, this node can't decide. A single node can raise its level as soon as it leads.
-        let can_raise = status.members.len() == 1 && inner.shared.ledger().level() < level_max();
-        let pause = if inner.volatile.clocks.is_unproved() || can_raise { PULSE_SOON } else { PULSE_EVERY };
-        let mut pause = pin!(tokio::time::sleep(pause));
+        let can_raise = status.members.len() == 1 && inner.shared.current().level() < level_max();
+        let is_urgent = inner.volatile.clocks.is_unproved() || can_raise;
+        let mut pause = pin!(async { if is_urgent { tokio::time::sleep(PULSE_SOON).await } else { inner.clock.rest(PULSE_EVERY).await } });
         loop {
             tokio::select! {
                 biased;
@@ -56,7 +56,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
 
 /// Raises the level of the cluster as soon as all members can read the new one. Until then, the cluster uses the old formats.
 async fn raise_level(inner: &EngineState, members: &[Member]) {
-    let (level, node_id, now_boot_ms) = (inner.shared.ledger().level(), inner.shared.status().node_id, inner.clock.boot_ms());
+    let (level, node_id, now_boot_ms) = (inner.shared.current().level(), inner.shared.status().node_id, inner.clock.boot_ms());
     if !inner.is_licensed() || level >= level_max() {
         return;
     }

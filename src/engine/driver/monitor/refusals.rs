@@ -25,9 +25,12 @@ impl EngineHandle {
 /// Writes new refusals, and deletes those that are over.
 pub async fn write(inner: &EngineState) {
     loop {
-        tokio::time::sleep(WRITE_EVERY).await;
+        tokio::select! {
+            () = inner.volatile.workers.has_refused.notified() => tokio::time::sleep(WRITE_EVERY).await,
+            () = inner.clock.rest(WRITE_EVERY) => {}
+        }
         let new = inner.volatile.workers.take_refused();
-        let changes = refusals::changes(&inner.shared.ledger(), new.clone(), inner.is_licensed(), inner.clock.wall());
+        let changes = refusals::changes(&inner.shared.current(), new.clone(), inner.is_licensed(), inner.clock.wall());
         let put =
             |(worker, record): (&WorkerId, &Option<Record>)| inner.put(REFUSED, &worker.0, record.as_ref(), &Requester::default()).ok();
         let commands: Vec<_> = changes.iter().take(REFUSED_MAX).filter_map(put).collect();

@@ -28,7 +28,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     let (mut lasting, mut leaderless) = (Lasting::default(), Leaderless::default());
     let telling = async {
         loop {
-            let ledger = inner.shared.ledger();
+            let ledger = inner.shared.current();
             if !ledger.announcements().cluster_to.is_empty() && ledger.on_hold_since().is_none() {
                 let found = found(&inner);
                 leaderless.look(&inner, &found).await;
@@ -40,7 +40,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
                     log::debug!("can't send notifications about the cluster: {error}");
                 }
             }
-            tokio::time::sleep(LOOK).await;
+            inner.clock.rest(LOOK).await;
         }
     };
     tokio::select! {
@@ -129,7 +129,7 @@ struct Leaderless {
 
 impl Leaderless {
     async fn look(&mut self, inner: &EngineState, found: &[ClusterTrouble]) {
-        let ledger = inner.shared.ledger();
+        let ledger = inner.shared.current();
         let notices = self.due(found, &ledger.announcements().cluster_to, ledger.applied(), inner.clock.boot_ms());
         let pauses = join_all(notices.iter().map(|notice| tell(inner, notice))).await;
         for (notice, pause_ms) in notices.into_iter().zip(pauses) {

@@ -24,6 +24,7 @@ use crate::schedule::ZoneDataVersion;
 
 /// How often to check for troubles, so that each gets the time when it began.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+const LOOK_PER_SESSION: Duration = Duration::from_millis(1);
 /// The pause between two queries for the version of the database, and for runs without a record.
 const UNEXPLAINED_EVERY: Duration = Duration::from_secs(30);
 const UNEXPLAINED_MAX: u32 = 10_000;
@@ -37,7 +38,7 @@ impl EngineHandle {
 
     /// Notes what the time zone data of the system would change, if it is newer. Blocks while it reads all jobs.
     pub(crate) fn compare_time_zones(&self, system: Option<ZoneDataVersion>, file_of: impl Fn(&str) -> Option<Vec<u8>>) {
-        let compare = |newer| time_zones::compare(&self.inner.shared.ledger(), self.inner.clock.wall(), newer, file_of);
+        let compare = |newer| time_zones::compare(&self.inner.shared.current(), self.inner.clock.wall(), newer, file_of);
         let found = system.filter(|system| *system > ZoneDataVersion::BUNDLED).and_then(compare);
         *self.inner.trouble_facts.newer_zones.locked() = found;
     }
@@ -160,7 +161,7 @@ pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
     let looking = async {
         loop {
             inner.cluster_info();
-            tokio::time::sleep(LOOK_EVERY).await;
+            inner.clock.rest(LOOK_EVERY + LOOK_PER_SESSION * inner.shared.current().sessions_len() as u32).await;
         }
     };
     let asking = async {
@@ -176,7 +177,7 @@ pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
                 }
                 pause = UNEXPLAINED_EVERY;
             }
-            tokio::time::sleep(pause).await;
+            inner.clock.rest(pause).await;
         }
     };
     tokio::select! {

@@ -8,7 +8,7 @@ use crate::model::AuditRecord;
 use super::revisions;
 
 /// Maximum number of records in one transaction.
-const RECORDS_MAX: usize = 500;
+const RECORDS_MAX: usize = 2_000;
 
 /// Writes the oldest records into the database, and then removes them from the ledger.
 pub async fn record(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<()> {

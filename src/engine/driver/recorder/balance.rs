@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::engine::driver::state::shared::EngineState;
+use crate::engine::query::due::DueIndex;
 use crate::engine::query::{due, live_runs};
 use crate::ledger::{Command, Lane, Ledger};
 use crate::model::fates::{start_of, step_of};
@@ -23,6 +24,8 @@ const SPAN_MS_MAX: i64 = 3_600_000;
 const EVERY: Duration = Duration::from_secs(3);
 const REST: u32 = 50;
 const REST_MAX: Duration = Duration::from_secs(30);
+/// The same while nothing is due. Each count is a commit.
+const QUIET_EVERY: Duration = Duration::from_secs(30);
 /// How long to wait until the database has the changes of jobs that a count needs.
 const CHANGES_WAIT: Duration = Duration::from_secs(2);
 /// How long after its end a five-minute step is compared. By then, most of its runs have ended.
@@ -38,7 +41,7 @@ const NAMED_MAX: usize = 5;
 
 /// How many scheduled runs a row represents, by five-minute step.
 pub async fn stood_for(inner: &EngineState, run: &Run) -> Vec<(i32, u64)> {
-    let ledger = inner.shared.ledger();
+    let ledger = inner.shared.current();
     if !ledger.is_of_schedule(run) {
         return Vec::new();
     }
@@ -58,25 +61,35 @@ async fn version(inner: &EngineState, ledger: &Ledger, run: &Run) -> Option<crat
 }
 
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
-    let mut compared_to = None;
+    let (mut compared_to, mut index, mut counted_at) = (None, DueIndex::default(), Instant::now());
     while !shutdown.is_requested() {
         let began = Instant::now();
-        let is_behind = if inner.may_write() {
-            count(&inner, &mut compared_to).await.unwrap_or_else(|error| {
+        let is_behind = if !inner.may_write() {
+            (compared_to, index) = Default::default();
+            false
+        } else if counted_at.elapsed() < QUIET_EVERY && index.is_quiet(&inner.shared.current(), inner.clock.wall() - LAG_MS) {
+            false
+        } else {
+            counted_at = began;
+            count(&inner, &mut compared_to, &mut index).await.unwrap_or_else(|error| {
                 log::debug!("due runs are not counted: {error}");
                 false
             })
-        } else {
-            compared_to = None;
-            false
         };
-        let wait = if is_behind { began.elapsed() } else { (began.elapsed() * REST).clamp(EVERY, REST_MAX) };
-        shutdown.pause(wait).await;
+        if is_behind {
+            counted_at -= QUIET_EVERY;
+            shutdown.pause(began.elapsed()).await;
+            continue;
+        }
+        tokio::select! {
+            () = inner.clock.rest((began.elapsed() * REST).clamp(EVERY, REST_MAX)) => {}
+            () = shutdown.requested() => {}
+        }
     }
 }
 
 /// Continues the count where the last leader or the last call stopped. Returns true if there is more to count.
-async fn count(inner: &EngineState, compared_to: &mut Option<i32>) -> anyhow::Result<bool> {
+async fn count(inner: &EngineState, compared_to: &mut Option<i32>, index: &mut DueIndex) -> anyhow::Result<bool> {
     let ledger = inner.shared.ledger();
     let end = inner.clock.wall() - LAG_MS;
     if !ledger.has_begun() || ledger.unknown_until().is_some() || !has_changes_of(inner, &ledger).await {
@@ -90,7 +103,10 @@ async fn count(inner: &EngineState, compared_to: &mut Option<i32>) -> anyhow::Re
     let to = end.min(from + SPAN_MS_MAX);
     if to > from {
         let past = past(inner, from, to).await?;
-        let due = inner.look_aside(ledger.clone(), move |ledger| due::count(ledger, &past, from, to)).await;
+        // The first count reads every job, so searches don't wait for it.
+        let (mut lent, ledger) = (std::mem::take(index), ledger.clone());
+        let (due, updated) = tokio::task::spawn_blocking(move || (lent.count(&ledger, &past, from, to), lent)).await?;
+        *index = updated;
         inner.volatile.database.note(inner.store.add_due(counted, to, due).await)?;
     }
     compare(inner, &ledger, to, compared_to).await?;
@@ -100,7 +116,7 @@ async fn count(inner: &EngineState, compared_to: &mut Option<i32>) -> anyhow::Re
 /// Waits until the database has all revisions that this ledger has.
 async fn has_changes_of(inner: &EngineState, ledger: &Ledger) -> bool {
     let recorded = async {
-        while inner.shared.ledger().recorded_up_to(Lane::Changes) < ledger.newest_change() {
+        while inner.shared.current().recorded_up_to(Lane::Changes) < ledger.newest_change() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
@@ -110,8 +126,9 @@ async fn has_changes_of(inner: &EngineState, ledger: &Ledger) -> bool {
 /// The time of the first job. No run was due before it.
 async fn beginning(inner: &EngineState, ledger: &Ledger, end: UnixMs) -> anyhow::Result<UnixMs> {
     let past = past(inner, UnixMs::MIN, end).await?;
-    let first = ledger.jobs_after(JobId(i64::MIN)).map(|job| job.head().effective_from);
-    Ok(first.chain(past.iter().map(|past| past.job.effective_from)).min().unwrap_or(end).min(end))
+    let first =
+        inner.look_aside(ledger.clone(), |ledger| ledger.jobs_after(JobId(i64::MIN)).map(|job| job.head().effective_from).min()).await;
+    Ok(first.into_iter().chain(past.iter().map(|past| past.job.effective_from)).min().unwrap_or(end).min(end))
 }
 
 async fn past(inner: &EngineState, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<PastRevision>> {
@@ -160,7 +177,7 @@ async fn rows(inner: &EngineState, job: JobId, from: UnixMs, to: UnixMs) -> anyh
     // One row can represent many skipped runs, and has the instant of the last one.
     let skipped = RunFilter { states: vec![RunState::Skipped], until: None, ..exact.clone() };
     // Reads the ledger first. A run that is recorded in between is then in the database.
-    let mut rows = live_runs::runs(&inner.shared.ledger(), &RunFilter { until: None, ..exact.clone() }, None, RUNS_MAX as usize);
+    let mut rows = live_runs::runs(&inner.shared.current(), &RunFilter { until: None, ..exact.clone() }, None, RUNS_MAX as usize);
     for filter in [exact, skipped] {
         rows.extend(inner.volatile.database.note(inner.store.runs(&filter, None, RUNS_MAX).await)?);
     }

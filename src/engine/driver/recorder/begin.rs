@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::engine::api::ClockApi;
 use crate::engine::core::WORKERS_COME_MS;
 use crate::engine::driver::state::members::IN_PROCESS;
+use crate::engine::driver::state::pace::Pace;
 use crate::engine::driver::state::peers::keys;
 use crate::engine::driver::state::queue::{ENTRY_BYTES_MAX, definition_bytes};
 use crate::engine::driver::state::shared::{EngineHandle, EngineState};
@@ -22,7 +23,7 @@ use super::revisions::BATCH_ROWS_MAX;
 
 /// Maximum number of jobs in one read.
 const JOBS_MAX: u32 = 1_000;
-/// The pause after a failure, and between checks when idle.
+/// The pause after a failure, and between checks of a busy ledger.
 const AGAIN: Duration = Duration::from_millis(500);
 const LOOK: Duration = Duration::from_millis(50);
 /// How often to check the database while nothing else uses it.
@@ -33,14 +34,15 @@ const ID_GAP: i64 = 1_000_000;
 pub async fn run(engine: EngineHandle, shutdown: Shutdown) {
     let inner = engine.inner.clone();
     let mut watched_at = tokio::time::Instant::now() - WATCH_EVERY;
+    let mut pace = Pace::new(&inner, &shutdown);
     while !shutdown.is_requested() {
-        let (status, has_begun) = (inner.shared.status(), inner.shared.ledger().has_begun());
-        let wait = if status.first_own_applied && !(inner.volatile.database.has_claimed(status.term) && has_begun) {
+        let (status, has_begun) = (inner.shared.status(), inner.shared.current().has_begun());
+        if status.first_own_applied && !(inner.volatile.database.has_claimed(status.term) && has_begun) {
             match take_over(&engine, status.term).await {
-                Ok(()) => Duration::ZERO,
+                Ok(()) => inner.shared.news.send_replace(()),
                 Err(error) => {
                     log::debug!("can't claim the database for this ledger yet: {error}");
-                    AGAIN
+                    shutdown.pause(if inner.shared.current().cluster().is_some() { AGAIN } else { LOOK }).await;
                 }
             }
         } else {
@@ -51,9 +53,8 @@ pub async fn run(engine: EngineHandle, shutdown: Shutdown) {
                     if inner.volatile.database.works() { inner.store.cluster().await.map(drop) } else { inner.store.check().await };
                 let _ = inner.volatile.database.note(is_there);
             }
-            LOOK
-        };
-        shutdown.pause(wait).await;
+            pace.next(LOOK).await;
+        }
     }
 }
 
@@ -82,7 +83,7 @@ async fn take_over(engine: &EngineHandle, term: u64) -> anyhow::Result<()> {
     if !ledger.has_begun() {
         import(engine, claim).await?;
     }
-    if inner.shared.ledger().on_hold_since().is_some() {
+    if inner.shared.current().on_hold_since().is_some() {
         log::warn!("{}", recorded::ON_HOLD);
     }
     inner.volatile.database.set_claimed(Some(term));
@@ -93,24 +94,24 @@ async fn take_over(engine: &EngineHandle, term: u64) -> anyhow::Result<()> {
 async fn import(engine: &EngineHandle, claim: Claim) -> anyhow::Result<()> {
     let inner = &engine.inner;
     let stored = inner.volatile.database.note(inner.store.settings().await)?;
-    if !inner.shared.ledger().has_its_settings() && level_max() >= RECORDED_LEVEL {
+    if !inner.shared.current().has_its_settings() && level_max() >= RECORDED_LEVEL {
         import_settings(inner, &stored).await?;
     }
     let mut left_out = Vec::new();
     let mut last_said = tokio::time::Instant::now();
-    let mut chunk = read_chunk(inner, inner.shared.ledger().imported(), &mut left_out).await?;
+    let mut chunk = read_chunk(inner, inner.shared.current().imported(), &mut left_out).await?;
     while chunk.up_to != chunk.after {
         // Reads the next chunk while this one is committed.
         let reading = read_chunk(inner, chunk.up_to, &mut left_out);
         ((), chunk) = futures::future::try_join(propose(inner, Command::Import(chunk)), reading).await?;
         if last_said.elapsed() >= Duration::from_secs(2) {
             last_said = tokio::time::Instant::now();
-            log::info!("reading the jobs from the database: {} so far", inner.shared.ledger().job_count());
+            log::info!("reading the jobs from the database: {} so far", inner.shared.current().job_count());
         }
     }
     let usual = begin(engine, claim).await?;
     // A restored ledger begins at its backup, so that the fires since then get their rows (PROTOCOL A6).
-    let watermark = inner.shared.ledger().on_hold_since().map_or(usual.watermark, |backup_at| backup_at.min(usual.watermark));
+    let watermark = inner.shared.current().on_hold_since().map_or(usual.watermark, |backup_at| backup_at.min(usual.watermark));
     chunk.begin = Some(Begin { watermark, ..usual });
     let resume = stored.mark.filter(|mark| !mark.is_on_hold).map(|_| Command::Resume { after: Some(usual.watermark + WORKERS_COME_MS) });
     propose_all(inner, [Command::Import(chunk)].into_iter().chain(resume).collect()).await?;
@@ -123,7 +124,7 @@ async fn import_settings(inner: &EngineState, stored: &StoredSettings) -> anyhow
     if *stored == StoredSettings::default() && audit.is_empty() {
         return Ok(());
     }
-    anyhow::ensure!(inner.shared.ledger().level() >= RECORDED_LEVEL, "not all controllers have told their level");
+    anyhow::ensure!(inner.shared.current().level() >= RECORDED_LEVEL, "not all controllers have told their level");
     let mut opened = keys(inner.peers.secret().as_deref()).open(&stored.rows);
     if mutation::is(Mutation::BeginsWithoutSettings) {
         opened.settings.clear();
@@ -152,7 +153,7 @@ async fn import_settings(inner: &EngineState, stored: &StoredSettings) -> anyhow
 
 /// Writes the rows of the runs that were open at the backup. Some have ended before it read the database, and keep their rows.
 async fn record_unknown(inner: &EngineState, rows: Vec<RunRecord>) -> anyhow::Result<()> {
-    let step = Step { ledger: inner.shared.ledger().number(), from: 0, to: 0 };
+    let step = Step { ledger: inner.shared.current().number(), from: 0, to: 0 };
     for rows in rows.chunks(BATCH_ROWS_MAX) {
         let mut batch = RecordBatch::default();
         for row in rows {
@@ -207,7 +208,7 @@ async fn begin(engine: &EngineHandle, claim: Claim) -> anyhow::Result<Begin> {
     let next_job = if claim.newest_job == 0 { 1 } else { claim.newest_job + ID_GAP };
     let (usual, shared) = (Begin { next_job, watermark }, &engine.inner.shared);
     match &shared.succession {
-        Some(succession) => succession(shared.ledger().number(), usual).await,
+        Some(succession) => succession(shared.current().number(), usual).await,
         None => Ok(usual),
     }
 }

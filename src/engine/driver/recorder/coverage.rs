@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::engine::driver::backfills::history::state_with_flow;
+use crate::engine::driver::state::pace::Pace;
 use crate::engine::driver::state::shared::EngineState;
 use crate::engine::query::live_runs;
 use crate::ledger::{CalendarCommand, Command, Ledger};
@@ -19,15 +20,16 @@ const JOBS_MAX: usize = 100;
 const PASSED_MAX: usize = 1_000;
 
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
+    let mut pace = Pace::new(&inner, &shutdown);
     while !shutdown.is_requested() {
-        let ledger = inner.is_licensed().then(|| inner.shared.ledger());
+        let ledger = inner.is_licensed().then(|| inner.shared.current());
         if let Some(ledger) = ledger.filter(|ledger| ledger.has_begun() && ledger.unasked_jobs().next().is_some()) {
             match supply(&inner, &ledger).await {
                 Ok(()) => continue,
                 Err(error) => log::debug!("can't look up the last successes yet: {error}"),
             }
         }
-        shutdown.pause(POLL).await;
+        pace.next(POLL).await;
     }
 }
 

@@ -10,6 +10,7 @@ use futures::stream::FuturesOrdered;
 use tokio::time::Instant;
 
 use crate::engine::api::EngineError;
+use crate::engine::driver::state::pace::Pace;
 use crate::engine::driver::state::shared::EngineState;
 use crate::ledger::{Command, Forgiven, Lane, Ledger};
 use crate::model::{Run, RunId};
@@ -30,8 +31,8 @@ const FETCHES_AT_ONCE_MAX: usize = 32;
 const FETCHES_MAX: u32 = 3;
 /// The pause after a failed attempt.
 const FETCH_AGAIN: Duration = Duration::from_millis(100);
-/// The pause between checks for missing outputs, and how many one check fetches.
-const LATE_OUTPUTS_EVERY: Duration = Duration::from_secs(1);
+/// The shortest pause between checks for missing outputs, and how many one check fetches.
+const LATE_OUTPUTS_EVERY: Duration = Duration::from_millis(900);
 const LATE_OUTPUTS_MAX: usize = 100;
 
 /// Writes the oldest rows, and returns their number. `Recorded` names an entry, so all rows of an entry must be written first, in several
@@ -135,7 +136,7 @@ impl Written {
                 step.from
             );
             // The database has lost commits, so its jobs may be outdated, too.
-            write_anew(inner, &inner.shared.ledger()).await?;
+            write_anew(inner, &inner.shared.current()).await?;
         }
         self.at = to;
         Ok(())
@@ -178,7 +179,7 @@ async fn fetch_output(inner: &EngineState, ledger: u64, row: &Run) -> Result<Vec
                 }
                 from = page.next;
                 if kept_bytes >= BATCH_OUTPUT_BYTES_MAX {
-                    let at = inner.shared.ledger().recorded_up_to(Lane::Runs);
+                    let at = inner.shared.current().recorded_up_to(Lane::Runs);
                     // Without their row, the pages of a backfill look like old orphans, and get deleted. The final row replaces this one.
                     let runs = Vec::from_iter(row.backfill_id.map(|_| RunRecord::new(0, row.clone())));
                     let batch = RecordBatch { runs, output: std::mem::take(&mut pages), ..RecordBatch::default() };
@@ -200,13 +201,14 @@ async fn fetch_output(inner: &EngineState, ledger: u64, row: &Run) -> Result<Vec
 /// Fetches missing output from workers that are back, and records those runs again. Every wait must end, because until then the worker
 /// can't delete the output of any later run (PROTOCOL E4).
 pub async fn bring_late_outputs(inner: Arc<EngineState>, shutdown: Shutdown) {
+    let mut pace = Pace::new(&inner, &shutdown);
     while !shutdown.is_requested() {
         if inner.is_licensed()
             && let Err(error) = late_outputs(&inner).await
         {
             log::debug!("can't fetch missing output yet: {error}");
         }
-        shutdown.pause(LATE_OUTPUTS_EVERY).await;
+        pace.next(LATE_OUTPUTS_EVERY).await;
     }
 }
 

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::engine::driver::requests::reads::in_turn;
+use crate::engine::driver::state::pace::Pace;
 use crate::engine::driver::state::peers::keys;
 use crate::engine::driver::state::shared::EngineState;
 use crate::engine::driver::volatile::database::SettingsSeen;
@@ -37,6 +38,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     }
     let (mut all, mut settings) = (SettingsMap::new(), Arc::new(Settings::new()));
     let (mut compared, mut next) = (None, Instant::now());
+    let mut pace = Pace::new(&inner, &shutdown);
     while !shutdown.is_requested() {
         let is_writer = is_writer(&inner);
         if let Some(ledger) = is_writer.then(|| inner.shared.ledger()).filter(|ledger| !all.ptr_eq(ledger.all_settings())) {
@@ -49,15 +51,18 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
                 COMPARE_EVERY
             });
             next = Instant::now() + pause;
+            if pause.is_zero() {
+                inner.shared.news.send_replace(());
+            }
         }
         compared = state;
-        shutdown.pause((POLL_PER_ROW * settings.len() as u32).clamp(POLL, POLL_MAX)).await;
+        pace.next((POLL_PER_ROW * settings.len() as u32).clamp(POLL, POLL_MAX)).await;
     }
 }
 
 /// Whether this controller writes the settings. It does so only after the import.
 fn is_writer(inner: &EngineState) -> bool {
-    inner.may_write() && inner.shared.ledger().level() >= RECORDED_LEVEL
+    inner.may_write() && inner.shared.current().level() >= RECORDED_LEVEL
 }
 
 /// Returns the pause until the next comparison.
@@ -83,7 +88,7 @@ async fn compare(inner: &EngineState) -> anyhow::Result<Duration> {
     let Some(change) = change else { return Ok(COMPARE_EVERY + PAUSE_PER_ROW * rows as u32) };
     inner.volatile.database.note(inner.store.record_settings(number, change).await)?;
     // If the database had lost the settings, it has lost jobs, too.
-    revisions::record(inner, &inner.shared.ledger()).await?;
+    revisions::record(inner, &inner.shared.current()).await?;
     // The next comparison shows whether another controller was first.
     Ok(Duration::ZERO)
 }

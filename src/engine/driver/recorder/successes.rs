@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::engine::driver::state::pace::Pace;
 use crate::engine::driver::state::shared::EngineState;
 use crate::ledger::{Command, FlowCommand, Ledger};
 use crate::level::FLOWS;
@@ -19,8 +20,9 @@ const JOBS_MAX: usize = 100;
 pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
     // The last change of jobs after which nothing was missing.
     let mut complete_at = None;
+    let mut pace = Pace::new(&inner, &shutdown);
     while !shutdown.is_requested() {
-        let ledger = inner.is_licensed().then(|| inner.shared.ledger());
+        let ledger = inner.is_licensed().then(|| inner.shared.current());
         let mut wait = POLL;
         if let Some(ledger) = ledger.filter(|it| it.has_begun() && it.level() >= FLOWS && complete_at != Some(it.newest_change())) {
             match supply(&inner, &ledger).await {
@@ -31,7 +33,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
                 }
             }
         }
-        shutdown.pause(wait).await;
+        pace.next(wait).await;
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::engine::driver::state::pace::Pace;
 use crate::engine::driver::state::shared::{EngineConfig, EngineState};
 use crate::ledger::{CalendarCommand, Command, Lane};
 use crate::model::UnixMs;
@@ -20,7 +21,7 @@ const GATHER: Duration = Duration::from_millis(20);
 /// While many runs are open, the recorder waits this many times more. Each batch costs a dozen statements, and an entry in every log.
 const BUSY_GATHERS: u32 = 4;
 const BUSY_RUNS: usize = 100;
-/// How often to check the ledger when idle.
+/// The shortest pause between checks of a busy ledger.
 const POLL: Duration = Duration::from_millis(50);
 /// The pause after a failure. It doubles from the first limit to the second.
 const AGAIN_MIN: Duration = Duration::from_millis(100);
@@ -32,8 +33,9 @@ const RETENTION_RUNS_MAX: u32 = 1_000;
 /// Writes one lane until shutdown.
 pub async fn run(inner: Arc<EngineState>, lane: Lane, shutdown: Shutdown) {
     let mut again = AGAIN_MIN;
+    let mut pace = Pace::new(&inner, &shutdown);
     while !shutdown.is_requested() {
-        let ledger = inner.shared.ledger();
+        let ledger = inner.shared.current();
         if lane == Lane::Changes
             && inner.may_write()
             && let Err(error) = audit::record(&inner, &ledger).await
@@ -48,7 +50,9 @@ pub async fn run(inner: Arc<EngineState>, lane: Lane, shutdown: Shutdown) {
             if lane == Lane::Runs {
                 inner.volatile.database.note_history(false);
             }
-            POLL
+            drop(ledger);
+            pace.next(POLL).await;
+            Duration::ZERO
         } else {
             let written = match lane {
                 Lane::Changes => revisions::record(&inner, &ledger).await,
@@ -66,8 +70,10 @@ pub async fn run(inner: Arc<EngineState>, lane: Lane, shutdown: Shutdown) {
                 }
             }
         };
-        shutdown.pause(wait).await;
-        if lane == Lane::Runs {
+        if !wait.is_zero() {
+            shutdown.pause(wait).await;
+        }
+        if lane == Lane::Runs && inner.may_write() && inner.shared.current().unrecorded_len() > 0 {
             gather_while_busy(&inner, &shutdown).await;
         }
     }
@@ -75,9 +81,9 @@ pub async fn run(inner: Arc<EngineState>, lane: Lane, shutdown: Shutdown) {
 
 async fn gather_while_busy(inner: &EngineState, shutdown: &Shutdown) {
     for _ in 0..BUSY_GATHERS {
-        let ledger = inner.shared.ledger();
+        let ledger = inner.shared.current();
         let rows_max = (BATCH_ROWS_MAX as u64).min(inner.settings.unrecorded_max / 2);
-        if ledger.unrecorded_len() >= rows_max || ledger.open_runs().nth(BUSY_RUNS).is_none() {
+        if ledger.unrecorded_len() >= rows_max || ledger.open_runs_len() <= BUSY_RUNS {
             return;
         }
         shutdown.pause(GATHER).await;
@@ -86,18 +92,18 @@ async fn gather_while_busy(inner: &EngineState, shutdown: &Shutdown) {
 
 /// Deletes old history periodically.
 pub async fn cut_history(inner: Arc<EngineState>, config: EngineConfig, shutdown: Shutdown) {
-    let mut next = Instant::now() + RETENTION_EVERY;
+    let (mut next, mut pace) = (Instant::now() + RETENTION_EVERY, Pace::new(&inner, &shutdown));
     while !shutdown.is_requested() {
         // Every controller follows its clock, so that a new leader knows about a jump.
         let now = inner.volatile.clocks.steady(&inner.clock);
         // A restored server may have lower limits than its original. Until the resume, the operator can correct them.
-        if inner.may_write() && Instant::now() >= next && inner.shared.ledger().on_hold_since().is_none() {
+        if inner.may_write() && Instant::now() >= next && inner.shared.current().on_hold_since().is_none() {
             next = Instant::now() + RETENTION_EVERY;
             if let Err(error) = cut(&inner, &config, now).await {
                 log::warn!("can't delete old history: {error}");
             }
         }
-        shutdown.pause(POLL * 10).await;
+        pace.next(POLL * 10).await;
     }
 }
 
@@ -113,7 +119,7 @@ async fn cut(inner: &EngineState, config: &EngineConfig, now: UnixMs) -> anyhow:
         }
         tokio::task::yield_now().await;
     }
-    if inner.shared.ledger().marks_before(older_than).next().is_some() {
+    if inner.shared.current().marks_before(older_than).next().is_some() {
         inner.proposer.propose(vec![Command::Calendar(CalendarCommand::Forget { before: older_than })]).await?;
     }
     if removed > 0 {

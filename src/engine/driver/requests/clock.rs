@@ -44,7 +44,7 @@ impl ClockApi for EngineHandle {
     }
 
     fn forgiven_after(&self) -> Option<UnixMs> {
-        self.inner.shared.ledger().forgiven().map(|forgiven| forgiven.from)
+        self.inner.shared.current().forgiven().map(|forgiven| forgiven.from)
     }
 
     async fn forgive_clock(&self, until: UnixMs, requester: Requester) -> Result<(), EngineError> {

@@ -74,7 +74,7 @@ impl EngineState {
         let wants = commands.iter().map(Command::level).max().unwrap_or(1).min(level_max());
         let needs = commands.iter().filter(|command| !matches!(command, Command::Audit(_))).map(Command::level).max().unwrap_or(1);
         loop {
-            let ledger = self.shared.ledger();
+            let ledger = self.shared.current();
             let (has, is_late) = (ledger.level(), Instant::now() >= until);
             // The number of a ledger is the time of its founding.
             let is_new = || ledger.number() == 0 || self.clock.wall().0.abs_diff(ledger.number() as i64) < NEW_LEDGER_MS;
@@ -114,11 +114,10 @@ impl EngineState {
 
     /// None if this controller leads.
     fn leader_elsewhere(&self) -> Result<Option<NodeId>, EngineError> {
-        let status = self.shared.status();
-        match status.leader {
+        self.shared.with_status(|status| match status.leader {
             Some(leader) => Ok((leader != status.node_id).then_some(leader)),
             None => Err(EngineError::NoLeader("there is no leader".into())),
-        }
+        })
     }
 }
 

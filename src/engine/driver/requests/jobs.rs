@@ -44,16 +44,16 @@ impl JobsApi for EngineHandle {
     }
 
     fn is_repeated(&self, requester: &Requester) -> bool {
-        requester.key.is_some() && self.inner.shared.ledger().has_made(&self.inner.request(requester))
+        requester.key.is_some() && self.inner.shared.current().has_made(&self.inner.request(requester))
     }
 
     fn job(&self, id: JobId) -> Option<Job> {
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         ledger.packed_job(id).map(|job| search::as_it_fires(&ledger, job))
     }
 
     fn job_named(&self, name: &str) -> Option<Job> {
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         ledger.job_named(name).map(|job| search::as_it_fires(&ledger, job))
     }
 
@@ -63,7 +63,7 @@ impl JobsApi for EngineHandle {
     }
 
     fn job_existed(&self, id: JobId) -> bool {
-        self.inner.shared.ledger().job_existed(id)
+        self.inner.shared.current().job_existed(id)
     }
 
     /// A search for labels in all folders uses the index of the database, if that has the newest changes
@@ -72,7 +72,7 @@ impl JobsApi for EngineHandle {
         let after = after.unwrap_or(JobId(i64::MIN));
         let limit_rows = limit as usize;
         if *filter == JobFilter::default() {
-            return Ok(search::page(&self.inner.shared.ledger(), after, limit_rows));
+            return Ok(search::page(&self.inner.shared.current(), after, limit_rows));
         }
         if !filter.labels.is_empty()
             && filter.labels.iter().all(|(name, value)| name.is_ascii() && value.as_deref().is_none_or(str::is_ascii))
@@ -81,7 +81,7 @@ impl JobsApi for EngineHandle {
             && filter.folder.is_none()
             && let Some(page) = self.inner.search_database(filter, after, limit).await
         {
-            let ledger = self.inner.shared.ledger();
+            let ledger = self.inner.shared.current();
             // The database finds the ids. The jobs come from the ledger, which has the versions in use.
             let jobs = page.jobs.iter().filter_map(|job| Some(search::as_it_fires(&ledger, ledger.packed_job(job.id)?))).collect();
             return Ok(JobList { jobs, total: page.total, has_more: page.has_more });
@@ -98,23 +98,23 @@ impl JobsApi for EngineHandle {
     }
 
     fn job_names(&self, ids: &[JobId]) -> Vec<Box<str>> {
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         ids.iter().filter_map(|id| Some(ledger.packed_job(*id)?.head().name.into())).collect()
     }
 
     fn notification_rule(&self, id: JobId) -> Option<Rule> {
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         ledger.rule_of(ledger.packed_job(id)?)
     }
 
     fn pending(&self, job: JobId) -> u32 {
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         let is_pending = |id| !self.inner.volatile.runs.has_started(id);
         ledger.open_runs_of(job).filter(|run| run.recalled.is_some() && run.assigned.is_some() && is_pending(run.id)).count() as u32
     }
 
     fn unrecorded_changes(&self, job: JobId) -> Vec<JobRecord> {
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         ledger.changes().rev().filter(|(_, change)| change.id == job).map(|(_, change)| JobRecord::clone(change)).collect()
     }
 
@@ -162,7 +162,7 @@ impl JobsApi for EngineHandle {
     }
 
     fn paused_by(&self, name: &str) -> Option<PausedBy> {
-        self.inner.shared.ledger().paused_by(name)
+        self.inner.shared.current().paused_by(name)
     }
 }
 
@@ -176,9 +176,9 @@ impl EngineState {
     }
 
     async fn search_database(&self, filter: &JobFilter, after: JobId, limit: u32) -> Option<JobPage> {
-        let wanted = self.shared.ledger().newest_change();
+        let wanted = self.shared.current().newest_change();
         let until = Instant::now() + RECORD_WAIT;
-        while self.shared.ledger().recorded_up_to(Lane::Changes) < wanted {
+        while self.shared.current().recorded_up_to(Lane::Changes) < wanted {
             if Instant::now() >= until || !self.volatile.database.works() {
                 return None;
             }
@@ -190,7 +190,7 @@ impl EngineState {
             page.jobs.extend(next.jobs);
             page.has_more = next.has_more;
         }
-        (page.ledger == self.shared.ledger().number() && page.up_to >= wanted).then_some(page)
+        (page.ledger == self.shared.current().number() && page.up_to >= wanted).then_some(page)
     }
 }
 

@@ -75,7 +75,7 @@ impl NotificationsApi for EngineHandle {
             Err(setback) => (Condition::Fails, Some(setback.why)),
         };
         let health = Health { is_tested: condition != Condition::Fails, ..Health::new(condition, self.inner.clock.wall(), why.clone()) };
-        if self.inner.shared.ledger().setting(TARGET, name) == ledger.setting(TARGET, name)
+        if self.inner.shared.current().setting(TARGET, name) == ledger.setting(TARGET, name)
             && let Err(error) = self.inner.propose(put_health(name, Some(&health))).await
         {
             log::warn!("can't record the test of the target `{name}`: {error}");
@@ -101,11 +101,11 @@ impl EngineState {
         }
         // An older controller would ignore the limit.
         let (needs, until) = (target::LIMITS_LEVEL, Instant::now() + LEVEL_WAIT);
-        while !target.folders.is_empty() && self.shared.ledger().level() < needs {
+        while !target.folders.is_empty() && self.shared.current().level() < needs {
             if Instant::now() >= until {
                 return Err(EngineError::Conflict(format!(
                     "`folders` needs a newer version on all controllers (level {needs}, the cluster has {}). Upgrade and start all of them",
-                    self.shared.ledger().level()
+                    self.shared.current().level()
                 )));
             }
             tokio::time::sleep(LEVEL_LOOK).await;
@@ -159,13 +159,15 @@ pub(crate) fn put_health(target: &str, health: Option<&Health>) -> Command {
 
 /// Keeps the list of names that reach no target up to date, for the troubles of the cluster.
 pub async fn watch(inner: &EngineState) {
-    let mut index = NamerIndex::default();
+    let (mut index, mut seen) = (NamerIndex::default(), None);
     loop {
-        let began = Instant::now();
-        let look = move |ledger: &Ledger| (index.unreached(ledger), index);
-        let (unreached, updated) = inner.look_aside(inner.shared.ledger(), look).await;
-        index = updated;
-        *inner.trouble_facts.unreached.locked() = unreached;
-        tokio::time::sleep((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
+        let (began, applied) = (Instant::now(), inner.shared.current().applied());
+        if seen.replace(applied) != Some(applied) {
+            let look = move |ledger: &Ledger| (index.unreached(ledger), index);
+            let (unreached, updated) = inner.look_aside(inner.shared.ledger(), look).await;
+            index = updated;
+            *inner.trouble_facts.unreached.locked() = unreached;
+        }
+        inner.clock.rest((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
     }
 }

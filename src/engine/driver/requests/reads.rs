@@ -18,7 +18,7 @@ impl EngineState {
             return true;
         }
         let is_current = matches!(tokio::time::timeout(CATCH_UP_WAIT, self.consensus.read_index()).await, Ok(Ok(_)));
-        is_current && self.shared.ledger().has_begun()
+        is_current && self.shared.current().has_begun()
     }
 
     /// Reads the runs of the ledger. While the database is down, there can be a million. Then this runs on a separate thread, one read at a

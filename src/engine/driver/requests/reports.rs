@@ -48,17 +48,18 @@ impl EngineHandle {
     pub async fn report(&self, report: Report) -> Result<ReportAck, Refusal> {
         self.check_report(&report)?;
         let Report { worker, runs, usage, values, .. } = report;
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         let mut usage = usage.into_iter();
         let note = |run| self.note_event(&ledger, &worker, run, usage.next().flatten());
         let mut ends: Vec<End> = runs.into_iter().filter_map(note).collect();
         let values: BTreeMap<RunId, Values> = values.into_iter().collect();
         let pending = ends.iter_mut().filter_map(|end| if let End::Pending(closing) = end { Some(closing) } else { None });
         let of_members = values_command(pending.filter(|closing| ledger.membership(closing.run).is_some()), &values);
+        drop(ledger);
         let term = self.close_pending(&mut ends, of_members).await?;
         // The ledger has forgotten the runs whose ends are still pending. Only the database knows them.
-        for end in &mut ends {
-            self.correct(&worker, end, &values).await?;
+        for end in ends.iter_mut().filter(|end| end.pending().is_some()) {
+            Box::pin(self.correct(&worker, end, &values)).await?;
         }
         Ok(ReportAck { term, closed_at: ends.iter().map(End::acknowledgement).collect() })
     }
@@ -69,7 +70,7 @@ impl EngineHandle {
         if !is_licensed && report.runs.iter().any(|run| matches!(run.event, RunEvent::Ended { .. })) {
             return Err(self.not_leader());
         }
-        match self.inner.shared.ledger().session(report.session) {
+        match self.inner.shared.current().session(report.session) {
             Some(_) => Ok(()),
             None if is_licensed => Err(Refusal::OtherSession { ours: None, given: report.session }),
             // A follower may lag behind, so it can't say that the session is over.
@@ -149,7 +150,7 @@ impl EngineHandle {
         };
         *end = match stored.filter(|run| run.state == RunState::Lost && run.worker_id.as_ref().is_none_or(|its| its == worker)) {
             Some(mut run) => {
-                let is_kept = run.flow.as_ref().is_some_and(|place| self.inner.shared.ledger().group(place.id).is_some());
+                let is_kept = run.flow.as_ref().is_some_and(|place| self.inner.shared.current().group(place.id).is_some());
                 let values = values_command(is_kept.then_some(&mut *closing), values);
                 run.close(&closing.outcome);
                 let correct = Command::Correct { at: self.inner.clock.wall(), run: Box::new(run) };

@@ -24,7 +24,7 @@ const FORGOTTEN_MAX: usize = 50;
 impl RightsApi for EngineHandle {
     async fn token(&self, id: &str) -> Result<Option<Token>, EngineError> {
         self.inner.needs_leader()?;
-        let known = self.inner.shared.ledger().token(id);
+        let known = self.inner.shared.current().token(id);
         if known.is_some() {
             return Ok(known);
         }
@@ -33,17 +33,17 @@ impl RightsApi for EngineHandle {
             return Err(EngineError::Busy(format!("{CREDENTIAL_LOOKUPS_MAX} unknown tokens are already being checked")));
         };
         self.inner.catch_up().await;
-        Ok(self.inner.shared.ledger().token(id))
+        Ok(self.inner.shared.current().token(id))
     }
 
     fn tokens(&self) -> Vec<(String, Token)> {
-        self.inner.shared.ledger().tokens().map(|(id, token)| (id.to_owned(), token)).collect()
+        self.inner.shared.current().tokens().map(|(id, token)| (id.to_owned(), token)).collect()
     }
 
     async fn put_token(&self, id: &str, token: Option<Token>, requester: Requester) -> Result<(), EngineError> {
         let mut commands = vec![self.inner.put(TOKEN, id, token.as_ref(), &requester)?];
         let Some(token) = token else {
-            let name = self.inner.shared.ledger().token(id).map_or(String::new(), |token| token.name.into());
+            let name = self.inner.shared.current().token(id).map_or(String::new(), |token| token.name.into());
             commands.extend(self.inner.audited(&requester, "revoke_token", format!("{id} {name}")));
             return self.inner.keep(commands).await;
         };
@@ -64,7 +64,7 @@ impl RightsApi for EngineHandle {
 
     async fn access_rules(&self) -> Result<Vec<AccessRule>, EngineError> {
         self.inner.needs_leader()?;
-        Ok(self.inner.shared.ledger().access_rules().collect())
+        Ok(self.inner.shared.current().access_rules().collect())
     }
 
     async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, requester: Requester) -> Result<(), EngineError> {
@@ -73,7 +73,7 @@ impl RightsApi for EngineHandle {
     }
 
     fn audit(&self) -> AuditEnd {
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         let (number, hash) = ledger.audit_newest();
         AuditEnd { newest: (ledger.number(), number, hash.to_owned()), waiting: ledger.audit().collect() }
     }
@@ -92,7 +92,7 @@ impl EngineState {
 
     /// The tokens to delete for this new one, and the number of the others.
     fn forgotten(&self, made: &Token) -> (Vec<String>, usize) {
-        let ledger = self.shared.ledger();
+        let ledger = self.shared.current();
         let now = made.created_at.min(self.volatile.clocks.steady(&self.clock));
         let is_old = |token: &Token| now.since(token.expires_at) > if token.is_session() { 0 } else { SHOWN_MS };
         let (old, kept): (Vec<_>, Vec<_>) = ledger.tokens().partition(|(_, token)| is_old(token));

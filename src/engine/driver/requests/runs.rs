@@ -29,7 +29,7 @@ impl RunsApi for EngineHandle {
         if self.live_run(run).is_none() {
             self.inner.catch_up().await;
         }
-        if self.inner.shared.ledger().run(run).is_some_and(|run| !run.state.is_final()) {
+        if self.inner.shared.current().run(run).is_some_and(|run| !run.state.is_final()) {
             let cancel = Command::Cancel { at: self.inner.clock.wall(), run, reason: Reason::Requested };
             let audit = self.inner.audited(&requester, "cancel_run", run.to_string());
             self.inner.propose_all([cancel].into_iter().chain(audit).collect()).await?;
@@ -130,7 +130,7 @@ impl EngineState {
     /// Waits until `overlap` has decided about a new run. If the run then waits, returns what it waits for.
     async fn wait_of_manual_run(&self, run: RunId) -> Option<String> {
         let until = Instant::now() + RULING_WAIT;
-        while self.shared.ledger().waiting_run(run).is_some_and(|fire| fire.kind == WaitingKind::Deferred) && Instant::now() < until {
+        while self.shared.current().waiting_run(run).is_some_and(|fire| fire.kind == WaitingKind::Deferred) && Instant::now() < until {
             tokio::time::sleep(RULING_LOOK).await;
         }
         let ledger = self.shared.ledger();

@@ -32,7 +32,13 @@ impl EngineHandle {
         let channel = BaseChannel::with_defaults(serving(io, FRAME_BYTES_MAX)).max_concurrent_requests(CALLS_MAX);
         channel
             .execute(ControllerService { engine: self.clone(), worker, key }.serve())
-            .for_each(|call| async move { drop(tokio::spawn(call)) })
+            .for_each(|call| async move {
+                // A follower answers at once, and needs no task for that.
+                let mut call = Box::pin(call);
+                if futures::poll!(call.as_mut()).is_pending() {
+                    tokio::spawn(call);
+                }
+            })
             .await;
     }
 }
@@ -50,7 +56,7 @@ impl ControllerService {
     /// are refused later (PROTOCOL C7).
     fn check(&self, worker: &WorkerId, of_ledger: u64, session: Option<SessionId>, runs: &[RunReport]) -> Result<(), Refusal> {
         self.engine.check_worker(&self.worker, self.key.as_deref())?;
-        let ledger = self.engine.inner.shared.ledger();
+        let ledger = self.engine.inner.shared.current();
         let is_other = of_ledger != 0 && of_ledger != ledger.number();
         let is_own = |session: SessionId| ledger.any_session(session).is_none_or(|session| session.worker == self.worker);
         let holder = |run: &RunReport| {
@@ -68,13 +74,16 @@ impl ControllerService {
 impl Controller for ControllerService {
     async fn open_session(self, _: Context, request: OpenSession) -> Result<SessionOpened, Refusal> {
         self.check(&request.worker, request.ledger, None, &[])?;
+        let busy = |_| Refusal::Busy { what: "many other workers are connecting".into() };
+        let _place = self.engine.inner.openings.try_acquire().map_err(busy)?;
         self.engine.check_limits(&request)?;
         self.engine.check_original(&request)?;
-        self.engine.open_session(request).await
+        // Boxed, because each call takes as much memory as the largest.
+        Box::pin(self.engine.open_session(request)).await
     }
     async fn heartbeat(self, _: Context, heartbeat: Heartbeat) -> Result<Grant, Refusal> {
         if let Err(refusal) = self.check(&heartbeat.worker, heartbeat.ledger, Some(heartbeat.session), &[]) {
-            let is_over = self.engine.inner.is_licensed() && self.engine.inner.shared.ledger().is_revoked(&self.worker);
+            let is_over = self.engine.inner.is_licensed() && self.engine.inner.shared.current().is_revoked(&self.worker);
             // The worker then ends its session now instead of waiting for the lease to lapse.
             return Err(if is_over { Refusal::OtherSession { ours: None, given: heartbeat.session } } else { refusal });
         }
@@ -82,7 +91,7 @@ impl Controller for ControllerService {
     }
     async fn report(self, _: Context, report: Report) -> Result<ReportAck, Refusal> {
         self.check(&report.worker, report.ledger, Some(report.session), &report.runs)?;
-        self.engine.report(report).await
+        Box::pin(self.engine.report(report)).await
     }
     async fn close_session(self, _: Context, request: CloseSession) -> Result<(), Refusal> {
         self.check(&request.worker, request.ledger, Some(request.session), &[])?;
@@ -98,7 +107,7 @@ impl EngineHandle {
         if let Some(theirs) = cluster.filter(|theirs| *theirs != ours) {
             return Err(Refusal::OtherCluster { ours, theirs });
         }
-        let ours = self.inner.shared.ledger().number();
+        let ours = self.inner.shared.current().number();
         if ours == 0 {
             return Err(Refusal::Busy { what: "this controller is still starting".into() });
         }
@@ -106,11 +115,12 @@ impl EngineHandle {
     }
 
     pub(crate) fn not_leader(&self) -> Refusal {
-        let status = self.inner.shared.status();
-        // This node may still list itself as leader although it has lost its licence. Don't send workers back to it.
-        let leader = status.leader.filter(|leader| *leader != status.node_id);
-        let member = status.members.into_iter().find(|member| Some(member.id) == leader);
-        Refusal::NotLeader { leader, address: member.map(|member| member.address) }
+        self.inner.shared.with_status(|status| {
+            // This node may still list itself as leader although it has lost its licence. Don't send workers back to it.
+            let leader = status.leader.filter(|leader| *leader != status.node_id);
+            let member = status.members.iter().find(|member| Some(member.id) == leader);
+            Refusal::NotLeader { leader, address: member.map(|member| member.address.clone()) }
+        })
     }
 
     pub async fn open_session(&self, request: OpenSession) -> Result<SessionOpened, Refusal> {
@@ -158,7 +168,7 @@ impl EngineHandle {
         self.note_keeping(*session, request.data_dir, keep_ms).await?;
         let heartbeat = Heartbeat {
             cluster: self.inner.cluster,
-            ledger: self.inner.shared.ledger().number(),
+            ledger: self.inner.shared.current().number(),
             worker: request.worker.clone(),
             session: *session,
             now: request.now + (self.inner.clock.boot_ms() - came_boot_ms),
@@ -196,7 +206,7 @@ impl EngineHandle {
 
     /// Refuses a worker with kept runs that are closed (PROTOCOL E6). Its session must be open, so that the others can't be given up.
     fn check_kept(&self, kept: &[RunRef]) -> Result<(), Refusal> {
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         let is_closed = |of: &&RunRef| ledger.open_run(of.run).is_none_or(|run| run.epoch != of.epoch);
         let closed: Vec<_> = kept.iter().filter(is_closed).map(|of| of.run).collect();
         if closed.is_empty() { Ok(()) } else { Err(Refusal::RunsClosed(closed)) }
@@ -204,7 +214,7 @@ impl EngineHandle {
 
     /// Refuses a request that does not name the worker's newest session (PROTOCOL C1).
     fn check_newer(&self, data_dir: Uuid, previous: Option<SessionId>) -> Result<(), Refusal> {
-        let newest = self.inner.shared.ledger().newest_session(data_dir);
+        let newest = self.inner.shared.current().newest_session(data_dir);
         match newest.filter(|newest| Some(*newest) > previous) {
             Some(newest) if !mutation::is(Mutation::StaleSessionOpens) => Err(Refusal::NewerSession { newest }),
             _ => Ok(()),
@@ -213,7 +223,7 @@ impl EngineHandle {
 
     /// Refuses a second worker with the same name but another data directory, until the lease of the first has surely lapsed (PROTOCOL C1).
     fn check_rival(&self, request: &OpenSession) -> Result<(), Refusal> {
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         let rivals = ledger.sessions().filter(|session| session.worker == request.worker && session.data_dir != request.data_dir);
         // The loop ends sessions with a lapsed lease. Until that is committed, the lease may still be valid.
         let Some(rival) = rivals.min_by_key(|session| session.id) else { return Ok(()) };
@@ -231,7 +241,7 @@ impl EngineHandle {
 
     pub async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<Grant, Refusal> {
         self.check_ledger(Some(heartbeat.cluster), heartbeat.ledger)?;
-        if self.inner.shared.ledger().session(heartbeat.session).is_none() {
+        if self.inner.shared.current().session(heartbeat.session).is_none() {
             if !self.inner.is_licensed() {
                 return Err(self.not_leader());
             }
@@ -246,19 +256,20 @@ impl EngineHandle {
     async fn grant(&self, session: SessionId, heartbeat: Heartbeat) -> Result<Grant, Refusal> {
         let is_over = || Refusal::OtherSession { ours: None, given: session };
         let (is_draining, worker) = (heartbeat.is_draining, heartbeat.worker.clone());
+        let was_fresh = self.inner.volatile.workers.is_fresh(session, self.inner.clock.boot_ms());
         if !self.inner.volatile.workers.seen(session, self.inner.clock.wall(), self.inner.clock.boot_ms(), heartbeat) {
             // Only a leader ends sessions, and it ends this one.
             return Err(if self.inner.is_licensed() { is_over() } else { self.not_leader() });
         }
-        if is_draining {
-            self.inner.shared.wake(); // Other workers should get its runs soon.
+        if is_draining || !was_fresh {
+            self.inner.shared.wake(); // Other workers should get its runs soon, or it should get those that wait.
         }
         if mutation::is(Mutation::GrantsWithoutQuorum) && self.inner.is_licensed() {
             return Ok(self.grant_of(&worker, self.inner.shared.status().term));
         }
-        let confirmed = self.inner.consensus.confirm_leader().await.map_err(|_| self.not_leader())?;
-        let Some(term) = confirmed.leader_term.filter(|_| self.inner.is_licensed()) else { return Err(self.not_leader()) };
-        if self.inner.shared.ledger().session(session).is_none() {
+        let confirmed = self.inner.quorum.confirm(&self.inner.shared).await;
+        let Some(term) = confirmed.filter(|_| self.inner.is_licensed()) else { return Err(self.not_leader()) };
+        if self.inner.shared.current().session(session).is_none() {
             return Err(is_over()); // The session ended in the meantime.
         }
         Ok(self.grant_of(&worker, term))
@@ -266,19 +277,19 @@ impl EngineHandle {
 
     fn grant_of(&self, worker: &WorkerId, term: u64) -> Grant {
         Grant {
-            ledger: self.inner.shared.ledger().number(),
+            ledger: self.inner.shared.current().number(),
             term,
             now: self.inner.clock.wall(),
             permit_ms: limits::START_PERMIT_MS as u64,
             lease_ms: lease_ms() as u64,
             recorded_up_to: self.recorded_up_to(worker),
-            layout: Some(Layout { controllers: self.inner.controllers(), level: self.inner.shared.ledger().level() }),
+            layout: Some(Layout { controllers: self.inner.controllers(), level: self.inner.shared.current().level() }),
         }
     }
 
     /// The database has all runs of this worker that were closed up to this index, with their output (PROTOCOL E4).
     fn recorded_up_to(&self, worker: &WorkerId) -> u64 {
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         let lane = ledger.unrecorded().next().map_or(ledger.applied(), |(index, _)| index - 1);
         let outputs = ledger.missing_outputs().filter(|(_, output)| output.worker == *worker).map(|(_, output)| output.closed_at - 1);
         outputs.min().map_or(lane, |output| output.min(lane))
@@ -291,7 +302,7 @@ impl EngineHandle {
         if !self.inner.is_licensed() {
             return Err(self.not_leader());
         }
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         let Some(session) = ledger.session(request.session).filter(|session| session.worker == request.worker) else { return Ok(()) };
         let command = Command::EndSession { at: self.inner.clock.wall(), session: session.id, unstarted_after: UnixMs::MIN };
         self.inner.proposer.propose(vec![command]).await.map_err(|error| self.refusal(error))?;

@@ -26,7 +26,7 @@ const KEPT_MS: i64 = 7 * 86_400_000;
 #[async_trait]
 impl WorkersApi for EngineHandle {
     fn workers(&self) -> Vec<WorkerInfo> {
-        self.inner.workers(&self.inner.shared.ledger())
+        self.inner.workers(&self.inner.shared.current())
     }
 
     async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Result<(), EngineError> {
@@ -35,7 +35,7 @@ impl WorkersApi for EngineHandle {
         }
         let audit = self.inner.audited(&requester, if is_drained { "drain_worker" } else { "undrain_worker" }, worker.0.clone());
         // With the index, a later session shows that the worker was restarted.
-        let put = self.inner.set(DRAINED, &worker.0, is_drained.then(|| self.inner.shared.ledger().applied().to_string()));
+        let put = self.inner.set(DRAINED, &worker.0, is_drained.then(|| self.inner.shared.current().applied().to_string()));
         self.inner.propose_all([put].into_iter().chain(audit).collect()).await.map(drop)
     }
 
@@ -68,7 +68,7 @@ impl WorkersApi for EngineHandle {
             return Err(EngineError::NoSuchWorker);
         }
         let name = worker.0.clone();
-        if let Some(left_ms) = self.inner.volatile.workers.kept_ms(&self.inner.shared.ledger(), &worker, self.inner.clock.boot_ms()) {
+        if let Some(left_ms) = self.inner.volatile.workers.kept_ms(&self.inner.shared.current(), &worker, self.inner.clock.boot_ms()) {
             let left_s = left_ms / 1000 + 1;
             let why = format!("commands of worker {name} may still be running (--keep-runs-s). If it has stopped, try again in {left_s} s");
             return Err(EngineError::Conflict(why));
@@ -109,13 +109,13 @@ impl WorkersApi for EngineHandle {
         commands.extend(over.iter().take(FORGOTTEN_MAX).map(|(hash, _)| self.inner.set(INVITATION, hash, None)));
         self.inner.keep(commands).await?;
         // An older controller can't reach a worker that only dials out.
-        let is_enough = self.inner.shared.ledger().level() >= level::WORKERS_DIAL_OUT;
+        let is_enough = self.inner.shared.current().level() >= level::WORKERS_DIAL_OUT;
         let directions = invitation::Directions { worker: invitation.worker.into(), controllers: self.inner.controllers() };
         Ok(if is_enough { directions.added_to(&text) } else { text })
     }
 
     fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
-        self.inner.shared.ledger().invitations_with_workers()
+        self.inner.shared.current().invitations_with_workers()
     }
 
     /// Revokes a worker and its invitation, and deletes the other invitations for its name.
@@ -186,12 +186,12 @@ impl EngineHandle {
             return Err(Refusal::Conflict("this is not a valid invitation. Check that you have copied all of it".into()));
         };
         let hash = parts.hash();
-        if self.inner.shared.ledger().invitation(&hash).is_none() {
+        if self.inner.shared.current().invitation(&hash).is_none() {
             // Another controller may just have created it. Limited, because anybody can send an invitation id.
             let Ok(_place) = self.inner.reads.credential_lookups.try_acquire() else {
                 return Err(Refusal::Busy { what: format!("{CREDENTIAL_LOOKUPS_MAX} unknown invitations are already being checked") });
             };
-            if !self.inner.catch_up().await && self.inner.shared.ledger().invitation(&hash).is_none() {
+            if !self.inner.catch_up().await && self.inner.shared.current().invitation(&hash).is_none() {
                 return Err(Refusal::Busy { what: "the controller can't check invitations now".into() });
             }
         }
@@ -219,12 +219,16 @@ impl EngineHandle {
 
     /// The labels in the invitation by which a worker has joined.
     pub(crate) fn invited_labels(&self, worker: &WorkerId) -> BTreeMap<String, String> {
-        self.inner.shared.ledger().invited_worker(worker).map(|invited| invited.limits.labels).unwrap_or_default()
+        self.inner.shared.current().invited_worker(worker).map(|invited| invited.limits.labels).unwrap_or_default()
+    }
+
+    pub(crate) fn leads(&self) -> bool {
+        self.inner.is_licensed()
     }
 
     /// Whether the ledger lets this worker in. `key` identifies an invited worker.
     pub(crate) fn is_welcome(&self, worker: &WorkerId, key: Option<&str>) -> bool {
-        match self.inner.shared.ledger().invited_worker(worker) {
+        match self.inner.shared.current().invited_worker(worker) {
             None => key.is_none(),
             Some(invited) => invited.key.is_some() && key.is_none_or(|key| invited.key.as_deref() == Some(key)),
         }
@@ -258,8 +262,8 @@ impl EngineHandle {
 
     /// Refuses a copy of a data directory: its journal lacks a session that another process is using (PROTOCOL C1).
     pub(crate) fn check_original(&self, request: &OpenSession) -> Result<(), Refusal> {
-        let ledger = self.inner.shared.ledger();
-        let newer = ledger.newest_session(request.data_dir).filter(|newest| Some(*newest) > request.previous && self.inner.is_licensed());
+        let newest = self.inner.is_licensed().then(|| self.inner.shared.current().newest_session(request.data_dir));
+        let newer = newest.flatten().filter(|newest| Some(*newest) > request.previous);
         match newer.is_some_and(|session| self.inner.volatile.workers.is_in_use(session)) {
             true => Err(self.refuse(&request.worker, &RefusalCause::Copy)),
             false => Ok(()),

@@ -3,13 +3,13 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures::future::BoxFuture;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use crate::consensus::{StateMachine, Status};
 use crate::ledger::{Begin, Effect, Ledger, Reply, SnapshotError, decode_entry};
 use crate::os::lock::Locked;
 
-/// Maximum number of effects to keep for the driver. If there are more, it must rebuild its index.
+/// Maximum number of effects to keep for the driver, plus one for each job. If there are more, it must rebuild its index.
 const EFFECTS_KEPT_MAX: usize = 500_000;
 
 /// Gets the number of a new ledger and its usual beginning, and returns the beginning to use.
@@ -20,12 +20,14 @@ pub struct SharedLedger {
     published: Mutex<Published>,
     /// Wakes the driver.
     changed: Notify,
+    /// Wakes the background tasks.
+    pub(in crate::engine::driver) news: watch::Sender<()>,
     pub(crate) succession: Option<Succession>,
 }
 
 #[derive(Default)]
 struct Published {
-    ledger: Ledger,
+    ledger: Arc<Ledger>,
     status: Status,
     effects: Vec<Effect>,
     must_rebuild: bool,
@@ -47,7 +49,17 @@ impl SharedLedger {
     }
 
     pub fn ledger(&self) -> Ledger {
+        Ledger::clone(&self.current())
+    }
+
+    /// Like `ledger`, for one reference count.
+    pub(crate) fn current(&self) -> Arc<Ledger> {
         self.lock().ledger.clone()
+    }
+
+    /// Reads the status without copying it.
+    pub(crate) fn with_status<T>(&self, read: impl FnOnce(&Status) -> T) -> T {
+        read(&self.lock().status)
     }
 
     pub fn status(&self) -> Status {
@@ -67,7 +79,7 @@ impl SharedLedger {
     pub fn take(&self) -> Update {
         let mut published = self.lock();
         Update {
-            ledger: published.ledger.clone(),
+            ledger: Ledger::clone(&published.ledger),
             status: published.status.clone(),
             effects: std::mem::take(&mut published.effects),
             must_rebuild: std::mem::take(&mut published.must_rebuild),
@@ -98,7 +110,8 @@ impl Machine {
     }
 
     fn with(succession: Option<Succession>) -> (Machine, Arc<SharedLedger>) {
-        let shared = Arc::new(SharedLedger { published: Mutex::default(), changed: Notify::new(), succession });
+        let shared =
+            Arc::new(SharedLedger { published: Mutex::default(), changed: Notify::new(), news: watch::Sender::new(()), succession });
         (Machine { ledger: Ledger::default(), effects: Vec::new(), must_rebuild: true, shared: shared.clone() }, shared)
     }
 }
@@ -140,16 +153,20 @@ impl StateMachine for Machine {
     }
 
     fn publish(&mut self, status: &Status) {
+        // The old ledger is freed outside the lock.
+        let mut ledger = Arc::new(self.ledger.clone());
         {
             let mut published = self.shared.lock();
-            published.ledger = self.ledger.clone();
+            std::mem::swap(&mut published.ledger, &mut ledger);
             published.status = status.clone();
             published.effects.append(&mut self.effects);
-            published.must_rebuild |= std::mem::take(&mut self.must_rebuild) || published.effects.len() > EFFECTS_KEPT_MAX;
+            published.must_rebuild |=
+                std::mem::take(&mut self.must_rebuild) || published.effects.len() > EFFECTS_KEPT_MAX + self.ledger.job_count();
             if published.must_rebuild {
                 published.effects.clear();
             }
         }
         self.shared.changed.notify_one();
+        self.shared.news.send_replace(());
     }
 }

@@ -52,6 +52,8 @@ impl Proposer {
 pub struct Queue {
     changes: VecDeque<Request>,
     others: VecDeque<Request>,
+    /// An entry can open only one session, so these would hold up the others.
+    openings: VecDeque<Request>,
 }
 
 /// An entry under construction.
@@ -76,12 +78,16 @@ impl Queue {
             Command::Calendar(CalendarCommand::Write { .. }) => !mutation::is(Mutation::CalendarChangesAtOnce),
             other => matches!(other, Command::Calendar(CalendarCommand::StartBackfill { .. })),
         };
-        if request.commands.iter().any(may_fire) { self.changes.push_back(request) } else { self.others.push_back(request) }
+        match &request.commands {
+            commands if commands.iter().any(may_fire) => self.changes.push_back(request),
+            commands if commands.iter().any(|command| matches!(command, Command::OpenSession { .. })) => self.openings.push_back(request),
+            _ => self.others.push_back(request),
+        }
     }
 
     /// The number of waiting requests.
     pub fn len(&self) -> usize {
-        self.changes.len() + self.others.len()
+        self.changes.len() + self.others.len() + self.openings.len()
     }
 
     pub fn has_changes(&self) -> bool {
@@ -95,6 +101,16 @@ impl Queue {
             entry.fill(&mut self.changes);
         }
         entry.fill(&mut self.others);
+        // The index of the entry becomes the id of the session.
+        entry.fill(&mut self.openings.pop_front().into_iter().collect());
+    }
+
+    pub fn refuse_if(&mut self, mut is_refused: impl FnMut(&[Command]) -> bool, error: impl Fn() -> EngineError) {
+        for queue in [&mut self.changes, &mut self.others] {
+            for request in std::mem::take(queue) {
+                if is_refused(&request.commands) { drop(request.answer.send(Err(error()))) } else { queue.push_back(request) }
+            }
+        }
     }
 
     /// Refuses all waiting changes that could fire.
@@ -107,7 +123,7 @@ impl Queue {
     /// Refuses all waiting requests.
     pub fn refuse_all(&mut self, error: &EngineError) {
         self.refuse_changes(error);
-        for request in self.others.drain(..) {
+        for request in self.others.drain(..).chain(self.openings.drain(..)) {
             let _ = request.answer.send(Err(error.clone()));
         }
     }
@@ -115,13 +131,11 @@ impl Queue {
 
 impl NextEntry {
     fn fill(&mut self, from: &mut VecDeque<Request>) {
-        // The index of the entry becomes the id of the session, so an entry can open only one.
-        let opens = |commands: &[Command]| commands.iter().any(|command| matches!(command, Command::OpenSession { .. }));
         let (mut count, mut bytes) = (0, 0);
         while let Some(request) = from.front() {
             let (more, heavier) = (count + request.commands.len(), bytes + request.commands.iter().map(weight).sum::<usize>());
             let is_full = more > COMMANDS_PER_ENTRY_MAX || heavier > ENTRY_BYTES_MAX;
-            if count > 0 && (is_full || (opens(&request.commands) && opens(&self.commands))) {
+            if count > 0 && is_full {
                 return;
             }
             let Some(request) = from.pop_front() else { return };

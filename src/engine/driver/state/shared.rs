@@ -26,9 +26,12 @@ use super::members::Members;
 use super::outputs::Outputs;
 use super::peers::{Peers, Pulses};
 use super::queue::Proposer;
+use super::quorum::Quorum;
 
 /// How many unknown tokens and invitations may be looked up at the leader at a time.
 pub const CREDENTIAL_LOOKUPS_MAX: usize = 16;
+/// Maximum number of sessions that are being opened. Each needs an entry of its own, so in a longer queue, all requests would time out.
+pub const OPENINGS_MAX: usize = 32;
 
 /// The settings of the engine.
 #[derive(Clone, Debug, PartialEq)]
@@ -53,7 +56,10 @@ pub struct EngineState {
     pub shared: Arc<SharedLedger>,
     pub volatile: Arc<VolatileState>,
     pub proposer: Proposer,
+    pub quorum: Quorum,
     pub outputs: Outputs,
+    /// Has [`OPENINGS_MAX`] permits.
+    pub openings: Semaphore,
     pub members: Members,
     pub peers: Arc<dyn Peers>,
     pub pulses: Pulses,
@@ -107,7 +113,7 @@ pub struct TroubleFacts {
 impl EngineState {
     /// PROTOCOL B1.
     pub fn is_licensed(&self) -> bool {
-        self.shared.status().first_own_applied && !self.volatile.database.is_shut_out()
+        self.shared.with_status(|status| status.first_own_applied) && !self.volatile.database.is_shut_out()
     }
 
     /// Whether another controller leads.
@@ -118,6 +124,6 @@ impl EngineState {
 
     /// Whether this leader may write to the database.
     pub fn may_write(&self) -> bool {
-        self.is_licensed() && self.volatile.database.has_claimed(self.shared.status().term)
+        self.is_licensed() && self.volatile.database.has_claimed(self.shared.with_status(|status| status.term))
     }
 }

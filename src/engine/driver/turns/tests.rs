@@ -27,7 +27,13 @@ fn put(name: &str, command: &str, is_enabled: bool) -> Change {
 
 /// The error with which a leader refuses the change. None if it proposes the change.
 fn refusal(ledger: &Ledger, change: Change) -> Option<EngineError> {
-    let settings = Settings { lookahead_ms: 2_000, skew_ms_max: 500, unrecorded_max: 1_000, fates_max: FATES_PER_ENTRY_MAX };
+    let settings = Settings {
+        lookahead_ms: 2_000,
+        skew_ms_max: 500,
+        unrecorded_max: 1_000,
+        jobs_bytes_max: 512 << 20,
+        fates_max: FATES_PER_ENTRY_MAX,
+    };
     let volatile = Arc::new(VolatileState::new(settings.skew_ms_max));
     volatile.clocks.set_other_voters([]);
     let now = Reading { wall: NOW, boot_ms: 0 };

@@ -54,9 +54,8 @@ impl Clocks {
         self.lock().judge.set_others(others);
     }
 
-    /// Forgets the samples of closed sessions.
-    pub fn retain_workers(&self, is_open: impl Fn(SessionId) -> bool) {
-        self.lock().judge.retain_workers(is_open);
+    pub fn forget_worker(&self, session: SessionId) {
+        self.lock().judge.forget_worker(session);
     }
 
     /// Reads this node's clock. Returns the jump, if there was one, and the problem with the clock, if that has changed. After a jump, the

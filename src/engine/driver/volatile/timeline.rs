@@ -10,6 +10,7 @@ use crate::os::lock::Locked;
 
 /// Maximum number of runs with times. Further runs have none.
 const RUNS_MAX: usize = 1_000_000;
+const OLD_MIN: usize = 20_000;
 
 #[derive(Default)]
 pub struct Timeline(Mutex<HashMap<RunId, Times>>);
@@ -70,10 +71,16 @@ impl Timeline {
         run
     }
 
+    /// Whether a sweep is worth its time. Rare sweeps of a busy cluster would hold up the loop.
+    pub fn is_mostly_old(&self, ledger: &Ledger) -> bool {
+        self.lock().len() > OLD_MIN + 2 * ledger.runs_len()
+    }
+
     /// Forgets the runs that have left the ledger.
     pub fn sweep(&self, ledger: &Ledger) {
         let mut all = self.lock();
         all.retain(|run, _| ledger.has_run(*run));
-        all.shrink_to_fit();
+        let kept = all.len();
+        all.shrink_to(3 * kept);
     }
 }

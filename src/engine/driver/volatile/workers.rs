@@ -4,12 +4,14 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use tokio::sync::Notify;
+
 use crate::engine::clock::{Reading, Source};
 use crate::engine::leases::{FRESH_MS, Leases, lease_ms};
 use crate::engine::placement::{Fleet, Health};
 use crate::engine::query::refusals::{self, Record, Records};
 use crate::engine::staging::Staging;
-use crate::ledger::{Command, DRAINED, Ledger, Session};
+use crate::ledger::{Command, DRAINED, INVITED_WORKER, Ledger, Session, WORKER_LABELS};
 use crate::level::OF_OLDEST_WORKER;
 use crate::model::{SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState};
 use crate::os::lock::Locked;
@@ -21,6 +23,7 @@ pub struct Workers {
     state: Mutex<State>,
     /// Used while `state` is locked, so that no worker gets runs before its clock is compared.
     clocks: Arc<Clocks>,
+    pub has_refused: Notify,
 }
 
 #[derive(Default)]
@@ -29,6 +32,7 @@ struct State {
     sessions: HashMap<SessionId, Seen>,
     /// Sessions that ended although their workers had not announced a stop.
     vanished: BTreeSet<SessionId>,
+    stopping: BTreeSet<SessionId>,
     /// Refusals that the ledger does not have yet.
     refused: Records,
 }
@@ -40,7 +44,7 @@ struct Seen {
 
 impl Workers {
     pub fn new(clocks: Arc<Clocks>) -> Workers {
-        Workers { state: Mutex::default(), clocks }
+        Workers { state: Mutex::default(), clocks, has_refused: Notify::new() }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -55,22 +59,21 @@ impl Workers {
         self.lock().leases.lead(now_boot_ms);
     }
 
-    /// Forgets closed sessions. For a session that was never heard, the silence begins now.
-    pub fn follow(&self, ledger: &Ledger, now: UnixMs, now_boot_ms: i64) {
+    /// Follows a session that has changed in the ledger. If it was never heard, its silence begins now.
+    pub fn follow(&self, ledger: &Ledger, id: SessionId, now: Reading) {
         let mut state = self.lock();
-        state.leases.follow(ledger, now_boot_ms);
-        self.clocks.retain_workers(|id| ledger.session(id).is_some());
-        let State { sessions, vanished, .. } = &mut *state;
-        sessions.retain(|id, seen| {
-            let is_over = ledger.session(*id).is_none();
-            if is_over && seen.heartbeat.as_ref().is_some_and(|heartbeat| !heartbeat.is_draining) {
-                vanished.insert(*id);
-            }
-            !is_over
-        });
-        vanished.retain(|id| ledger.any_session(*id).is_some());
-        for session in ledger.sessions() {
-            state.sessions.entry(session.id).or_insert(Seen { at: now, heartbeat: None });
+        state.leases.follow_one(ledger, id, now.boot_ms);
+        if ledger.session(id).is_some() {
+            state.sessions.entry(id).or_insert(Seen { at: now.wall, heartbeat: None });
+            return;
+        }
+        self.clocks.forget_worker(id);
+        state.stopping.remove(&id);
+        if state.sessions.remove(&id).and_then(|seen| seen.heartbeat).is_some_and(|heartbeat| !heartbeat.is_draining) {
+            state.vanished.insert(id);
+        }
+        if ledger.any_session(id).is_none() {
+            state.vanished.remove(&id);
         }
     }
 
@@ -90,6 +93,11 @@ impl Workers {
         if !state.leases.heard(session, at_boot_ms) {
             return false;
         }
+        if heartbeat.is_draining {
+            state.stopping.insert(session);
+        } else {
+            state.stopping.remove(&session);
+        }
         self.clocks.sample(Source::Worker(session), heartbeat.now.since(at), 0, at_boot_ms);
         state.sessions.insert(session, Seen { at, heartbeat: Some(heartbeat) });
         true
@@ -98,6 +106,12 @@ impl Workers {
     /// Whether a worker has sent a heartbeat for this open session. The one that stands for its opening has no version.
     pub(crate) fn is_in_use(&self, session: SessionId) -> bool {
         self.lock().sessions.get(&session).and_then(|seen| seen.heartbeat.as_ref()).is_some_and(|heartbeat| heartbeat.version.is_some())
+    }
+
+    /// Whether a session has sent a heartbeat lately.
+    pub fn is_fresh(&self, session: SessionId, now_boot_ms: i64) -> bool {
+        let state = self.lock();
+        state.leases.is_fresh(session, now_boot_ms) && state.sessions.get(&session).is_some_and(|seen| seen.heartbeat.is_some())
     }
 
     /// Whether a session may still start runs.
@@ -133,6 +147,7 @@ impl Workers {
         let mut state = self.lock();
         if record.fits(&worker, &state.refused) {
             state.refused.insert(worker, record);
+            self.has_refused.notify_one();
         }
     }
 
@@ -159,17 +174,20 @@ impl Workers {
         now_boot_ms: i64,
     ) -> Fleet {
         let state = self.lock();
+        let [has_invited, has_drained, has_labels] =
+            [INVITED_WORKER, DRAINED, WORKER_LABELS].map(|kind| ledger.settings_of(kind).next().is_some());
         let health = |session: &Arc<Session>| {
             let id = session.id;
             let heartbeat = state.sessions.get(&id)?.heartbeat.as_ref()?;
-            let invited = ledger.invited_worker(&session.worker);
+            let invited = has_invited.then(|| ledger.invited_worker(&session.worker)).flatten();
+            let is_drained = has_drained && ledger.is_drained(&session.worker);
             let is_welcome = invited.as_ref().is_none_or(|invited| invited.key.is_some());
-            let is_willing = !heartbeat.is_draining && heartbeat.trouble.is_none() && !ledger.is_drained(&session.worker) && is_welcome;
+            let is_willing = !heartbeat.is_draining && heartbeat.trouble.is_none() && !is_drained && is_welcome;
             let takes_work = is_willing && state.leases.is_fresh(id, now_boot_ms) && !self.clocks.is_worker_off(id);
             Some((
                 id,
                 Health {
-                    session: ledger.labelled(session),
+                    session: if has_labels { ledger.labelled(session) } else { session.clone() },
                     level: heartbeat.level.unwrap_or(OF_OLDEST_WORKER),
                     limits: invited.map(|invited| invited.limits),
                     takes_work,
@@ -179,16 +197,14 @@ impl Workers {
                 },
             ))
         };
-        Fleet { sessions: ledger.sessions().filter_map(health).collect() }
+        let mut sessions = HashMap::with_capacity(ledger.sessions_len());
+        sessions.extend(ledger.sessions().filter_map(health));
+        Fleet::new(sessions)
     }
 
-    /// Sessions of workers that are stopping or draining.
-    pub fn draining(&self, ledger: &Ledger) -> Vec<SessionId> {
-        let state = self.lock();
-        let is_stopping =
-            |id| state.sessions.get(&id).and_then(|seen| seen.heartbeat.as_ref()).is_some_and(|heartbeat| heartbeat.is_draining);
-        let is_draining = |session: &&Arc<Session>| is_stopping(session.id) || ledger.is_drained(&session.worker);
-        ledger.sessions().filter(is_draining).map(|session| session.id).collect()
+    /// Sessions whose workers have announced a stop.
+    pub fn stopping(&self) -> BTreeSet<SessionId> {
+        self.lock().stopping.clone()
     }
 
     /// Lists each worker by its newest session. A worker without an open session is unreachable. `is_led`: another controller leads. Not

@@ -113,6 +113,8 @@ impl Gauges {
 
     fn queues(&self, measures: &Measures) -> Registered {
         let (runs, changes) = (measures.unrecorded_runs, measures.unrecorded_change_bytes);
+        self.one("chrono_flow_jobs_bytes", "The size of all jobs together.", measures.jobs_bytes.is as f64)?;
+        self.one("chrono_flow_jobs_limit_bytes", "The limit of that size: --max-jobs-mib.", measures.jobs_bytes.max as f64)?;
         self.one("chrono_flow_open_runs", "Runs that have not ended, including runs that wait.", measures.open_runs as f64)?;
         self.one("chrono_flow_open_flows", "Flows and fan-outs that have not ended.", measures.open_flows as f64)?;
         self.one("chrono_flow_unrecorded_runs", "Ended runs that wait for the database.", runs.is as f64)?;

@@ -104,11 +104,30 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
         let mut requester = context.caller.requester(request.key()?);
         // Each attempt is a separate request. If the client repeats the whole request, the attempts have the same names.
         requester.key = requester.key.map(|key| format!("{key} {attempt}"));
-        let (current, is_current) = lookup::load(&context, id).await?;
-        check(&context, &requester, tags.as_ref(), Some(&current), is_current)?;
-        let spec = job_json::parse_patch(patch.clone(), &current, context.reading())?;
-        let change = JobChange::Replace { id, expected: Some(current.revision), spec };
-        match context.engine.change(change, requester).await {
+        let patched = |current: &Job, is_current| {
+            check(&context, &requester, tags.as_ref(), Some(current), is_current)?;
+            let spec = job_json::parse_patch(patch.clone(), current, context.reading())?;
+            Ok::<_, Problem>(JobChange::Replace { id, expected: Some(current.revision), spec })
+        };
+        // The ledger refuses a change of an outdated revision, so the first attempt does not ask the leader for the current one. Only a
+        // refusal by this controller needs it.
+        let mut outcome = None;
+        if let Some(known) = context.engine.job(id).filter(|_| attempt == 1)
+            && let Ok(change) = patched(&known, true)
+        {
+            outcome = Some(context.engine.change(change, requester.clone()).await);
+            if matches!(outcome, Some(Err(EngineError::Forbidden(_)))) && lookup::load(&context, id).await?.0.revision != known.revision {
+                outcome = None;
+            }
+        }
+        let outcome = match outcome {
+            Some(outcome) => outcome,
+            None => {
+                let (current, is_current) = lookup::load(&context, id).await?;
+                context.engine.change(patched(&current, is_current)?, requester).await
+            }
+        };
+        match outcome {
             // A patch applies to the current job, so it is retried. If it names a revision, the next attempt notices that it is outdated.
             Err(EngineError::Stale { .. }) => {}
             outcome => return answer_changed(&context, outcome?).await,

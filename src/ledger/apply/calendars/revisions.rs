@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::ledger::apply::changes::CONFIGURED_BYTES_MAX;
 use crate::ledger::apply::turn::Turn;
 use crate::ledger::calendars::{CALENDAR, Calendars};
 use crate::ledger::command::{Effect, Reply, Unfit};
@@ -74,7 +73,7 @@ impl Ledger {
             _ if expected.is_some_and(|expected| expected != current) => return Reply::Stale { current },
             _ if old.map(|old| &old.calendar) == calendar.as_deref() => return Reply::Done,
             None if self.jobs_with_calendar(&name).next().is_some() => return Unfit::CalendarNamed.into(),
-            Some(_) if self.configured_bytes > CONFIGURED_BYTES_MAX => return Reply::Full,
+            Some(_) if self.lacks_room(0) => return Reply::Full,
             Some(_) if old.is_none() && self.calendars().count() >= limits::CALENDARS_MAX => return Unfit::TooManyCalendars.into(),
             Some(_) if self.partial.is_some() || self.watermark < beyond => return Reply::NotYet,
             _ => {}

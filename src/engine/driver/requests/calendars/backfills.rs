@@ -82,11 +82,11 @@ pub async fn start(engine: &EngineHandle, job: JobId, asked: BackfillRequest, re
     let (inner, BackfillRequest { only, parallel_max, .. }) = (&engine.inner, asked);
     let request = inner.request(&requester);
     inner.catch_up().await;
-    if let Some(id) = inner.shared.ledger().backfill_by(&request) {
+    if let Some(id) = inner.shared.current().backfill_by(&request) {
         return find(engine, id);
     }
     let (job, BackfillPreview { from, until, total, .. }) = preview(engine, job, asked).await?;
-    let jobs: Vec<JobId> = [job.id].into_iter().chain(inner.shared.ledger().later_steps(job.id)).collect();
+    let jobs: Vec<JobId> = [job.id].into_iter().chain(inner.shared.current().later_steps(job.id)).collect();
     let usual = if inner.volatile.database.works() { inner.store.usual_ms(&jobs, JobId(0), jobs.len() as u32).await.ok() } else { None };
     let took_ms = usual.iter().flatten().map(|(_, ms)| *ms as i64).sum();
     let created_at = inner.clock.wall();
@@ -113,7 +113,7 @@ pub async fn start(engine: &EngineHandle, job: JobId, asked: BackfillRequest, re
     let audit = inner.audited(&requester, "start_backfill", object(&backfill));
     let command = CalendarCommand::StartBackfill { request, backfill, revision: job.revision, took_ms };
     inner.ask(Command::Calendar(command), audit, Subject::default()).await?;
-    find(engine, inner.shared.ledger().backfill_by(&request).unwrap_or(id))
+    find(engine, inner.shared.current().backfill_by(&request).unwrap_or(id))
 }
 
 pub async fn steer(engine: &EngineHandle, id: RunId, action: BackfillAction, requester: Requester) -> Result<Backfill, EngineError> {

@@ -24,11 +24,11 @@ const FEW_JOBS: usize = 5_000;
 #[async_trait]
 impl CalendarsApi for EngineHandle {
     fn calendars(&self) -> Vec<Arc<CalendarRevision>> {
-        self.inner.shared.ledger().calendars().cloned().collect()
+        self.inner.shared.current().calendars().cloned().collect()
     }
 
     fn calendar(&self, name: &str, at: Option<UnixMs>) -> Option<Arc<CalendarRevision>> {
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         at.map_or(ledger.calendar(name), |at| ledger.calendar_at(name, at)).cloned()
     }
 
@@ -67,7 +67,7 @@ impl CalendarsApi for EngineHandle {
             let write = CalendarCommand::Write { request, beyond: UnixMs::MIN, author, name, expected, calendar };
             self.inner.ask(Command::Calendar(write), audit, subject).await?;
             let is_written = |it: &&Arc<CalendarRevision>| (it.is_deleted, &it.calendar) == (new.is_deleted, &new.calendar);
-            new = self.inner.shared.ledger().calendar_revisions(&new.name).rfind(is_written).unwrap_or(&new).clone();
+            new = self.inner.shared.current().calendar_revisions(&new.name).rfind(is_written).unwrap_or(&new).clone();
         }
         Ok(self.inner.look_at_jobs(move |ledger| edits::effects(ledger, old, new)).await)
     }
@@ -126,8 +126,8 @@ impl CalendarsApi for EngineHandle {
 
 impl EngineState {
     async fn look_at_jobs<T: Send + 'static>(&self, look: impl FnOnce(&Ledger) -> T + Send + 'static) -> T {
-        let ledger = self.shared.ledger();
-        if ledger.job_count() <= FEW_JOBS { look(&ledger) } else { self.look_aside(ledger, look).await }
+        let ledger = self.shared.current();
+        if ledger.job_count() <= FEW_JOBS { look(&ledger) } else { self.look_aside(Ledger::clone(&ledger), look).await }
     }
 }
 

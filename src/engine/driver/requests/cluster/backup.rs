@@ -57,11 +57,11 @@ async fn list_open_runs(engine: &EngineHandle, ledger: Ledger, at: UnixMs) -> Re
     let put = |runs| inner.put(OPEN_RUNS, "", runs, &Requester::default());
     let delete = put(None)?;
     inner.keep(vec![put(Some(&runs).filter(|runs| !runs.is_empty()))?]).await?;
-    let listed = inner.shared.ledger().setting(OPEN_RUNS, "").cloned();
+    let listed = inner.shared.current().setting(OPEN_RUNS, "").cloned();
     tokio::spawn(async move {
         tokio::time::sleep(LIST_KEPT).await;
         // A later backup may have its own list by now. If this one stays, the next backup replaces it.
-        if listed.zip(inner.shared.ledger().setting(OPEN_RUNS, "").cloned()).is_some_and(|(own, now)| Arc::ptr_eq(&own, &now)) {
+        if listed.zip(inner.shared.current().setting(OPEN_RUNS, "").cloned()).is_some_and(|(own, now)| Arc::ptr_eq(&own, &now)) {
             let _ = inner.keep(vec![delete]).await;
         }
     });

@@ -25,7 +25,7 @@ impl ClusterApi for EngineHandle {
     }
 
     fn hold(&self) -> Option<UnixMs> {
-        self.inner.shared.ledger().on_hold_since()
+        self.inner.shared.current().on_hold_since()
     }
 
     async fn resume(&self, requester: Requester) -> Result<UnixMs, EngineError> {

@@ -51,7 +51,7 @@ impl FlowsApi for EngineHandle {
 
     async fn resume_flow(&self, flow: &Flow, from: Option<JobId>, requester: Requester) -> Result<(), EngineError> {
         let resume = FlowCommand::Resume { at: self.request_time().await?, request: self.inner.request(&requester), flow: flow.id, from };
-        let first = names(&self.inner.shared.ledger(), from).pop().map_or(String::new(), |name| format!(", from {name}"));
+        let first = names(&self.inner.shared.current(), from).pop().map_or(String::new(), |name| format!(", from {name}"));
         let audit = self.inner.audited(&requester, "resume_flow", object(flow) + &first);
         self.inner
             .ask(Command::Flow(resume), audit, Subject { has_succeeded: flow.state == RunState::Succeeded, ..Subject::default() })
@@ -75,7 +75,7 @@ impl FlowsApi for EngineHandle {
     }
 
     fn job_flow(&self, job: JobId) -> JobFlow {
-        self.inner.shared.ledger().job_flow(job, self.inner.clock.wall())
+        self.inner.shared.current().job_flow(job, self.inner.clock.wall())
     }
 
     fn related(&self, relation: Relation<'_>) -> Vec<String> {
@@ -90,7 +90,7 @@ impl FlowsApi for EngineHandle {
     }
 
     fn locks(&self) -> Vec<LockInfo> {
-        gate::lock_infos(&self.inner.shared.ledger(), self.inner.clock.wall())
+        gate::lock_infos(&self.inner.shared.current(), self.inner.clock.wall())
     }
 
     async fn set_lock(&self, name: String, lock: Option<Lock>, requester: Requester) -> Result<(), EngineError> {

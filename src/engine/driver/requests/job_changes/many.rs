@@ -20,7 +20,7 @@ impl EngineHandle {
             }
         }
         while !waiting.is_empty() {
-            let mut entry: Vec<(usize, Prepared)> = waiting.drain(..fitting(&waiting, self.inner.shared.ledger().level())).collect();
+            let mut entry: Vec<(usize, Prepared)> = waiting.drain(..fitting(&waiting, self.inner.shared.current().level())).collect();
             let commands = entry.iter_mut().flat_map(|(_, prepared)| std::mem::take(&mut prepared.commands)).collect();
             match self.inner.propose_each(commands).await {
                 Ok(replies) => {

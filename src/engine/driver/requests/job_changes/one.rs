@@ -70,7 +70,7 @@ impl EngineHandle {
             Reply::NoSuchJob => return Err(EngineError::NoSuchJob),
             Reply::Stale { current } => return Err(EngineError::Stale { current }),
             Reply::NameTaken { by } => return Err(EngineError::NameTaken { name, by }),
-            Reply::Unfit(unfit) => return Err(refusal(&self.inner.shared.ledger(), unfit, &subject).into()),
+            Reply::Unfit(unfit) => return Err(refusal(&self.inner.shared.current(), unfit, &subject).into()),
             Reply::Full => {
                 return Err(EngineError::Busy("all jobs together have reached their size limit. Delete some, or make them smaller".into()));
             }
@@ -78,7 +78,7 @@ impl EngineHandle {
         };
         let pending = if takes_back { self.proved(written.job).await } else { self.pending(written.job) };
         let Written { job, effective_from, is_new, .. } = written;
-        let ledger = self.inner.shared.ledger();
+        let ledger = self.inner.shared.current();
         Ok(Changed { job: ledger.packed_job(job).map(|job| search::as_it_fires(&ledger, job)), effective_from, is_new, pending })
     }
 
@@ -96,7 +96,7 @@ impl EngineHandle {
 
 impl EngineState {
     fn defined(&self, change: JobChange) -> Result<Change, serde_json::Error> {
-        let ledger = self.shared.ledger();
+        let ledger = self.shared.current();
         let replaced = |job: Option<&PackedJob>| job.map(PackedJob::text);
         Ok(match change {
             JobChange::Create(spec) => Change::Create(Definition::of(&spec, None)?),

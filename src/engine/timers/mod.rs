@@ -2,49 +2,46 @@
 //! build it. Pure.
 //!
 //! The queue does not keep parsed schedules. Parsing takes a microsecond, and a parsed schedule would double the memory of a job.
+//! `queue` is its data structure.
 
-use std::collections::{BTreeSet, HashMap};
+pub(crate) mod queue;
 
 use crate::ledger::{Ledger, PackedJob};
 use crate::model::{Job, JobId, UnixMs, WhenClosed};
 use crate::schedule::{Agenda, JobFires, ScheduleCache};
 
-/// How many schedules are kept while the queue is built.
-const CACHED_MAX: usize = 4_096;
+use queue::JobQueue;
+
+/// How many schedules are kept while many timers are set.
+pub(crate) const CACHED_MAX: usize = 4_096;
 
 #[derive(Default)]
-pub struct Timers {
-    next: HashMap<JobId, UnixMs>,
-    queue: BTreeSet<(UnixMs, JobId)>,
-}
+pub struct Timers(JobQueue);
 
 impl Timers {
     pub fn new(ledger: &Ledger) -> Timers {
         let mut cache = ScheduleCache::new(CACHED_MAX);
-        let timers: Vec<_> = ledger.jobs_after(JobId(i64::MIN)).filter_map(|job| timer(job, ledger, &mut cache)).collect();
-        Timers { next: timers.iter().map(|(next, id)| (*id, *next)).collect(), queue: timers.into_iter().collect() }
+        let mut queue = JobQueue::default();
+        ledger
+            .jobs_after(JobId(i64::MIN))
+            .filter_map(|job| timer(job, ledger, &mut cache))
+            .for_each(|(next, id)| queue.set(id, Some(next)));
+        Timers(queue)
     }
 
     /// Updates the timer of a job that was created, changed or deleted.
     pub fn refresh(&mut self, ledger: &Ledger, id: JobId) {
-        if let Some(next) = self.next.remove(&id) {
-            self.queue.remove(&(next, id));
-        }
-        if let Some((next, _)) = ledger.packed_job(id).and_then(|job| timer(job, ledger, &mut ScheduleCache::default())) {
-            self.next.insert(id, next);
-            self.queue.insert((next, id));
-        }
+        self.0.set(id, next_fire(ledger, id, &mut ScheduleCache::default()));
     }
 
     /// Moves the timers behind the watermark to their next fire.
     pub fn advance(&mut self, ledger: &Ledger) {
-        while let Some((_, id)) = self.queue.first().copied().filter(|(due, _)| *due <= ledger.watermark()) {
-            self.refresh(ledger, id);
-        }
+        let mut cache = ScheduleCache::new(CACHED_MAX);
+        self.0.renew_up_to(ledger.watermark(), |id| next_fire(ledger, id, &mut cache));
     }
 
     pub fn earliest(&self) -> Option<UnixMs> {
-        self.queue.first().map(|(due, _)| *due)
+        self.0.earliest()
     }
 
     /// Jobs with a fire at or before `to`, in the order of their first fires.
@@ -54,8 +51,17 @@ impl Timers {
 
     /// The same with the times.
     pub(super) fn fires_up_to(&self, to: UnixMs) -> impl Iterator<Item = (UnixMs, JobId)> {
-        self.queue.iter().copied().take_while(move |(due, _)| *due <= to)
+        self.0.by_time().take_while(move |(due, _)| *due <= to)
     }
+
+    /// The same in the order of their ids, after this one.
+    pub(super) fn due_by_id(&self, to: UnixMs, after: JobId) -> impl Iterator<Item = JobId> {
+        self.0.by_id(to, after)
+    }
+}
+
+fn next_fire(ledger: &Ledger, id: JobId, cache: &mut ScheduleCache) -> Option<UnixMs> {
+    timer(ledger.packed_job(id)?, ledger, cache).map(|(next, _)| next)
 }
 
 /// The first fire of a job that is not decided yet.

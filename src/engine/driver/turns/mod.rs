@@ -1,5 +1,9 @@
 //! The decisions of the main loop: whether this node may decide (PROTOCOL B1), what goes into the next entry, and which orders go to which
 //! worker. It gets events and clock readings, and returns a list of things to do. The main loop does them, and so does the simulation.
+//! `workers` has the part about workers, and `size` the limit of all jobs.
+
+mod size;
+mod workers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,10 +15,9 @@ use crate::engine::core::{Core, Settings, WORKERS_COME_MS};
 use crate::engine::placement::Fleet;
 use crate::engine::query::recorded::{IMPORTING, ON_HOLD};
 use crate::engine::timers;
-use crate::ledger::{CalendarCommand, Change, Command, Effect, FlowCommand, Ledger, OpenRun, Reply, Session, Skip, encode_entry};
-use crate::level::{CALENDARS, level_max};
-use crate::model::text::shell::operand;
-use crate::model::{ClusterId, NodeId, Overlap, Reason, SessionId, UnixMs};
+use crate::ledger::{CalendarCommand, Change, Command, Effect, FlowCommand, Ledger, Reply, Skip, encode_entry};
+use crate::model::{ClusterId, NodeId, Reason, SessionId, UnixMs};
+use crate::os::clock::until_beat_ms;
 use crate::rpc::services::wire::{RevokeAck, StageAck, StageResult};
 use crate::testing::mutation::{self, Mutation};
 
@@ -23,24 +26,19 @@ use super::state::machine::Update;
 use super::state::queue::{Callers, NextEntry, PROPOSALS_WAITING_MAX, Queue, Request};
 use super::volatile::VolatileState;
 
-/// The longest pause between two turns.
+/// The longest pause between two turns, and the same without runs.
 const HOUSEKEEPING_MS: i64 = 500;
+const IDLE_MS: i64 = 1_000;
 /// A leader with a bad clock hands over. If nobody takes over, it tries again after this time.
 const HAND_OVER_AGAIN_MS: i64 = 2_000;
 /// The pause after a failed proposal.
 const PROPOSE_AGAIN_MS: i64 = 20;
 /// How often to forget runs that are no longer open. A run can end in the ledger before its start is reported here.
 const SWEEP_EVERY_MS: i64 = 60_000;
-/// How often to ask a worker again for runs that it has not given back, or can't start in time.
-const ASK_AGAIN_EVERY_MS: i64 = 1_000;
 /// How many runs may wait for a worker. Beyond that, manual runs are refused.
 const UNASSIGNED_MAX: usize = 10_000;
 /// Maximum size of unrecorded changes. They are part of each snapshot of the ledger.
 pub const CHANGES_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// A worker that acknowledges orders more slowly gets new runs only if all others are slow, too.
-const ANSWER_MS_MAX: i64 = 500;
-/// The longest wait of orders for the database to supply a last success.
-const COVERAGE_WAIT_MS: i64 = 1_000;
 
 pub struct Turns {
     cluster: ClusterId,
@@ -63,7 +61,13 @@ pub struct Turns {
     handed_over_at_boot_ms: Option<i64>,
     handed_over_to: Option<NodeId>,
     swept_at_boot_ms: i64,
-    asked_again_at_boot_ms: i64,
+    /// The next look for runs that a worker has not given back, or can't start in time.
+    ask_back_at_boot_ms: i64,
+    /// The last view of the workers. It is valid only after `view_fleet`.
+    fleet: Fleet,
+    viewed_until_boot_ms: i64,
+    /// The sessions of workers that a user has drained.
+    drained: BTreeSet<SessionId>,
     lacking_since_boot_ms: Option<i64>,
     /// Sessions with a batch of orders in flight, and since when.
     busy: BTreeMap<SessionId, Reading>,
@@ -93,7 +97,7 @@ impl Turns {
         volatile: Arc<VolatileState>,
         now: Reading,
     ) -> Turns {
-        Turns {
+        let mut turns = Turns {
             core: Core::new(settings, &ledger),
             cluster,
             settings,
@@ -105,15 +109,20 @@ impl Turns {
             not_before_boot_ms: now.boot_ms,
             licence: None,
             is_full: false,
-            planned_at: UnixMs(i64::MIN),
+            planned_at: UnixMs::MIN,
             handed_over_at_boot_ms: None,
             handed_over_to: None,
             swept_at_boot_ms: now.boot_ms,
-            asked_again_at_boot_ms: now.boot_ms,
+            ask_back_at_boot_ms: now.boot_ms,
+            fleet: Fleet::default(),
+            viewed_until_boot_ms: i64::MIN,
+            drained: BTreeSet::new(),
             lacking_since_boot_ms: None,
             busy: BTreeMap::new(),
             failing: BTreeSet::new(),
-        }
+        };
+        turns.follow_workers(&Ledger::default(), now);
+        turns
     }
 
     pub fn ledger(&self) -> &Ledger {
@@ -122,10 +131,16 @@ impl Turns {
 
     /// How long to wait until the next turn if nothing happens.
     pub fn wake_in_ms(&self, now: Reading) -> i64 {
-        let times = [self.core.wake_at(&self.ledger), self.core.gate_wake_at()].into_iter().flatten();
+        let times = self.core.wake_times(&self.ledger, self.planned_at);
         // Work that was due at the last plan waits for an event, such as a free worker. It needs no timer.
         let until = times.filter(|at| *at > self.planned_at && self.licence.is_some() && self.in_flight.is_none()).min();
-        let ms = until.map_or(HOUSEKEEPING_MS, |at| at.since(now.wall).clamp(1, HOUSEKEEPING_MS));
+        let has_runs = self.licence.is_some() && (self.ledger.open_runs_len() > 0 || self.ledger.waiting().next().is_some());
+        let longest = match self.ask_back_at_boot_ms - now.boot_ms {
+            ms @ 0..HOUSEKEEPING_MS if has_runs => ms.max(1),
+            _ if has_runs || self.queue.len() > 0 || !self.volatile.clocks.is_good() => HOUSEKEEPING_MS,
+            _ => until_beat_ms(now.boot_ms, IDLE_MS),
+        };
+        let ms = until.map_or(longest, |at| at.since(now.wall).clamp(1, longest));
         ms.max(self.not_before_boot_ms - now.boot_ms)
     }
 
@@ -140,7 +155,7 @@ impl Turns {
                  wait: chrono-flow cluster forgive-clock"
             );
         }
-        self.ledger = update.ledger;
+        let before = std::mem::replace(&mut self.ledger, update.ledger);
         self.status = update.status;
         if update.must_rebuild {
             self.core.rebuild(&self.ledger);
@@ -152,11 +167,8 @@ impl Turns {
             self.volatile.runs.ended(runs.filter(|id| self.ledger.open_run(*id).is_none()));
             self.core.absorb(&self.ledger, &update.effects);
         }
-        self.volatile.workers.follow(&self.ledger, now.wall, now.boot_ms);
+        self.follow_workers(&before, now);
         self.set_other_voters();
-        let ledger = &self.ledger;
-        self.busy.retain(|session, _| ledger.session(*session).is_some());
-        self.failing.retain(|session| ledger.session(*session).is_some());
     }
 
     /// Sets the voters whose clocks count. A node that is still starting does not know them.
@@ -218,6 +230,7 @@ impl Turns {
             self.take_silence_as_proof(&event);
         }
         self.core.staging.failed(&event.failed);
+        self.core.staging.touch(event.session);
         if event.failed.is_empty() {
             self.failing.remove(&event.session);
         } else {
@@ -258,7 +271,7 @@ impl Turns {
         let mut todo = Todo { hand_over: self.successor(now), ..Todo::default() };
         todo.must_relink = self.check_licence(now);
         self.log_limit();
-        if now.boot_ms - self.swept_at_boot_ms >= SWEEP_EVERY_MS {
+        if now.boot_ms - self.swept_at_boot_ms >= SWEEP_EVERY_MS || self.volatile.timeline.is_mostly_old(&self.ledger) {
             self.swept_at_boot_ms = now.boot_ms;
             self.volatile.runs.sweep(&self.ledger);
             self.volatile.timeline.sweep(&self.ledger);
@@ -368,6 +381,7 @@ impl Turns {
             entry.commands.push(Command::Found { cluster: self.cluster, number: now.wall.0.max(1) as u64 });
             return entry;
         }
+        size::refuse_excess(&mut self.queue, &self.ledger, self.settings.jobs_bytes_max);
         if !self.volatile.clocks.is_good() {
             // Late fires, retries and lost workers depend on the clock, too. While it is not good, only the callers' commands go into the
             // entry.
@@ -375,8 +389,10 @@ impl Turns {
             self.queue.fill(&mut entry, false);
             return entry;
         }
-        let mut fleet = self.fleet(now);
-        let plan = self.core.plan(&self.ledger, now.wall, &mut fleet, self.queue.has_changes());
+        if self.core.needs_fleet(&self.ledger, now.wall, self.queue.has_changes()) {
+            self.view_fleet(now);
+        }
+        let plan = self.core.plan(&self.ledger, now.wall, &mut self.fleet, self.queue.has_changes());
         if let Some(error) = self.refuses_changes(plan.takes_changes) {
             self.queue.refuse_changes(&error);
         }
@@ -406,7 +422,9 @@ impl Turns {
     /// Sets the fields that only the leader knows: the worker of a manual run, the time of a change, and the instant that the watermark
     /// must have reached.
     fn complete(&mut self, commands: &mut [Command], now: Reading) {
-        let mut fleet = self.fleet(now);
+        if commands.iter().any(|command| matches!(command, Command::Trigger { .. })) {
+            self.view_fleet(now);
+        }
         let beyond = self.core.beyond(now.wall);
         for command in commands {
             match command {
@@ -415,7 +433,7 @@ impl Turns {
                         *at = now.wall;
                     }
                     let job = self.ledger.job(*job);
-                    *session = job.and_then(|job| fleet.choose_for(&self.ledger, &job, false));
+                    *session = job.and_then(|job| self.fleet.choose_for(&self.ledger, &job, false));
                 }
                 Command::Write(write) => {
                     (write.at, write.beyond) = (now.wall, beyond);
@@ -450,107 +468,6 @@ impl Turns {
         let reason = if self.ledger.unknown_until().is_some() { Reason::Unknown } else { Reason::Missed };
         Some(Skip { job: id, from: first, to: last, count, reason })
     }
-
-    /// Logs runs of lost workers, and the jobs that wait for them.
-    fn warn_of_lost_workers(&self, effects: &[Effect]) {
-        let ended = effects.iter().filter_map(|effect| match effect {
-            Effect::Session(id) if self.licence.is_some() => self.ledger.any_session(*id).filter(|session| session.ended_at.is_some()),
-            _ => None,
-        });
-        for session in ended {
-            if let Some(text) = lost_worker(&self.ledger, session) {
-                log::warn!("{text}");
-            }
-        }
-    }
-
-    fn fleet(&self, now: Reading) -> Fleet {
-        let staging = &self.core.staging;
-        let answers = |id: SessionId| match self.busy.get(&id) {
-            Some(since) => !self.failing.contains(&id) && now.boot_ms - since.boot_ms <= ANSWER_MS_MAX,
-            // If the failed orders are no longer needed, nothing would show that the worker answers again. So such a worker counts as
-            // answering.
-            None => !(self.failing.contains(&id) && staging.has_orders(id)),
-        };
-        self.volatile.workers.fleet(&self.ledger, staging, &self.core.full_workers, answers, now.boot_ms)
-    }
-
-    /// Whether the orders wait for a last success from the history (PROTOCOL J6). One server raises its level right after an upgrade.
-    fn awaits_coverage(&mut self, now: Reading) -> bool {
-        let ledger = &self.ledger;
-        let is_rising = ledger.level() < CALENDARS && level_max() >= CALENDARS && self.status.members.len() == 1;
-        let lacks = |job| ledger.is_unasked(job) || is_rising && ledger.is_strict(job);
-        let is_lacking = (is_rising || ledger.unasked_jobs().next().is_some())
-            && self.volatile.database.works()
-            && ledger
-                .open_runs()
-                .filter(|run| !self.volatile.runs.has_started(run.id))
-                .filter_map(|run| ledger.coverage_source(run))
-                .any(lacks);
-        self.lacking_since_boot_ms = is_lacking.then(|| self.lacking_since_boot_ms.unwrap_or(now.boot_ms));
-        self.lacking_since_boot_ms.is_some_and(|since| now.boot_ms - since < COVERAGE_WAIT_MS)
-    }
-
-    /// The next orders for each worker without a batch in flight. Only applied decisions, and only by a leader with a licence (PROTOCOL B1,
-    /// B2).
-    fn orders(&mut self, now: Reading) -> Vec<OrderBatch> {
-        if !self.volatile.clocks.is_good() {
-            return Vec::new(); // The duration until the start would be wrong.
-        }
-        if self.awaits_coverage(now) {
-            return Vec::new();
-        }
-        self.core.staging.hand_back(&self.volatile.workers.draining(&self.ledger));
-        if now.boot_ms - self.asked_again_at_boot_ms >= ASK_AGAIN_EVERY_MS {
-            self.asked_again_at_boot_ms = now.boot_ms;
-            let (fleet, volatile) = (self.fleet(now), self.volatile.clone());
-            self.core.staging.ask_again(|run| volatile.runs.has_started(run));
-            self.core.ask_back_stuck(&self.ledger, now.wall, &fleet, |run| volatile.runs.has_started(run));
-        }
-        let sessions: Vec<SessionId> = self.core.staging.sessions().collect();
-        let mut batches = Vec::new();
-        for id in sessions.into_iter().filter(|id| !self.busy.contains_key(id)) {
-            // Sessions that are closed, have no permit, or belong to a revoked worker get no orders.
-            let takes_orders =
-                |session: &&Arc<Session>| self.volatile.workers.has_permit(id, now.boot_ms) && !self.ledger.is_revoked(&session.worker);
-            let Some(session) = self.ledger.session(id).filter(takes_orders) else { continue };
-            let orders = self.core.staging.take_orders(id);
-            if !orders.is_empty() {
-                batches.push(OrderBatch::new(session.clone(), self.status.term, now, orders, &self.ledger));
-            }
-        }
-        self.busy.extend(batches.iter().map(|batch| (batch.session.id, now)));
-        batches
-    }
-}
-
-/// Describes the effects of a silent worker: its runs, and the fires that wait for them. None if it has no runs.
-fn lost_worker(ledger: &Ledger, session: &Session) -> Option<String> {
-    const NAMED_MAX: usize = 10;
-    let is_its = |run: &&Arc<OpenRun>| run.assigned.as_ref().is_some_and(|assigned| assigned.session == session.id);
-    let (mut held, mut blocked) = (Vec::new(), BTreeSet::new());
-    for (run, job) in ledger.open_runs().filter(is_its).filter_map(|run| Some((run, run.job(ledger)?.head()))) {
-        held.push(format!("{} ({:?})", run.id, job.name));
-        if job.overlap != Overlap::Allow {
-            blocked.insert(format!("{:?}", job.name));
-        }
-    }
-    let list = |names: Vec<String>| match names.len() {
-        count if count > NAMED_MAX => format!("{} and {} more", names[..NAMED_MAX].join(", "), count - NAMED_MAX),
-        _ => names.join(", "),
-    };
-    if held.is_empty() {
-        return None;
-    }
-    let waits =
-        if blocked.is_empty() { String::new() } else { format!(". These jobs wait for them: {}", list(blocked.into_iter().collect())) };
-    let worker = &session.worker;
-    Some(format!(
-        "worker {worker} does not respond, so the state of its runs is unknown: {}{waits}. If its machine is gone for good: \
-         chrono-flow worker forget {}",
-        list(held),
-        operand(&worker.0)
-    ))
 }
 
 // ---- deliberate bugs, which only the simulation turns on

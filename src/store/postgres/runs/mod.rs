@@ -1,4 +1,6 @@
-//! The SQL of runs: writes batches in one transaction, and reads lists from indexes.
+//! The SQL of runs: writes batches in one transaction, and reads lists from indexes. `last` combines lookups.
+
+pub(super) mod last;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -17,7 +19,7 @@ use crate::store::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, Ru
 use super::claim::Lane;
 use super::connection::connect::Session;
 use super::connection::error::{Fault, Outcome};
-use super::connection::statement::{Value, Values, execute, query};
+use super::connection::statement::{Column, Value, Values, copy, execute, query};
 use super::connection::text::{escape, unescape};
 use super::counts;
 use super::days::{self, Table, UNDATED};
@@ -27,6 +29,8 @@ use super::sql::sql;
 
 /// How often to retry a batch because the partition of a day was missing or dropped.
 const DAYS_TRIES_MAX: u32 = 4;
+/// From this many rows on, COPY is worth its further round trips.
+const COPIED_MIN: usize = 100;
 
 /// A run in the form of the table.
 struct RunRow<'a> {
@@ -134,9 +138,8 @@ async fn attempt(session: &mut Session, step: Step, batch: &RecordBatch, work: &
     Table::Runs.lock(session, &work.run_days()).await?;
     Table::Output.lock(session, &work.output_days()).await?;
     let ledger = signed(step.ledger)?;
-    // Nearly always, all rows are new and valid. Then a plain insert saves a third of the time.
-    let columns = Columns::of(&work.runs);
-    let runs = match undo_if_refused(session, execute(session, sql!("run_insert"), &columns.values(&ledger))).await {
+    // Nearly always, all rows are new and valid.
+    let runs = match undo_if_refused(session, insert(session, ledger, &work.runs)).await {
         Ok(_) => Sifted { written: vec![work.runs.iter().map(|row| (row, None)).collect()], aside: Vec::new() },
         Err(Fault::Row(_)) => sift(session, &work.runs, |runs| write_runs(session, ledger, runs)).await?,
         Err(other) => return Err(other),
@@ -169,6 +172,14 @@ async fn attempt(session: &mut Session, step: Step, batch: &RecordBatch, work: &
     }
     session.commit().await?;
     Ok(Recorded { aside: aside.into_iter().map(Aside::report).collect(), lost_after })
+}
+
+async fn insert(client: &Client, ledger: i64, rows: &[RunRow<'_>]) -> Outcome<u64> {
+    let columns = Columns::of(rows);
+    if rows.len() < COPIED_MIN {
+        return execute(client, sql!("run_insert"), &columns.values(&ledger)).await;
+    }
+    copy(client, sql!("run_copy"), &columns.all(&vec![ledger; rows.len()]), rows.len()).await
 }
 
 /// Writes rows with different ids. Returns the written ones, with the previous state of each row.
@@ -278,6 +289,12 @@ impl<'a> Columns<'a> {
     }
 
     fn values<'v>(&'v self, ledger: &'v i64) -> [&'v (dyn Value + Sync); 35] {
+        let mut values = self.all(&self.ledger_index).map(|column| column as &(dyn Value + Sync));
+        values[29] = ledger;
+        values
+    }
+
+    fn all<'v>(&'v self, ledger: &'v (dyn Column + Sync)) -> [&'v (dyn Column + Sync); 35] {
         [
             &self.day,
             &self.id,

@@ -1,0 +1,56 @@
+//! Combines concurrent requests for the last run of one job into one query. The answer to each edit has that run.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, oneshot};
+
+use crate::model::{JobId, Run};
+use crate::os::lock::Locked;
+use crate::store::Result;
+
+/// The longest wait for the end of the previous query.
+const TURN_WAIT: Duration = Duration::from_millis(50);
+
+type Answer = Result<Vec<Run>>;
+
+pub struct LastRuns {
+    waiting: Mutex<Vec<(JobId, oneshot::Sender<Answer>)>>,
+    turn: Semaphore,
+}
+
+impl LastRuns {
+    pub fn new() -> LastRuns {
+        LastRuns { waiting: Mutex::default(), turn: Semaphore::new(1) }
+    }
+
+    /// The result comes from a `query` that begins after this call.
+    pub async fn of<F: Future<Output = Answer>>(&self, job: JobId, query: impl Fn(Vec<JobId>) -> F) -> Answer {
+        let (caller, mut answer) = oneshot::channel();
+        self.waiting.locked().push((job, caller));
+        let answer = tokio::select! {
+            biased;
+            answer = &mut answer => answer,
+            turn = tokio::time::timeout(TURN_WAIT, self.turn.acquire()) => {
+                self.answer_all(&query).await;
+                drop(turn);
+                answer.await
+            }
+        };
+        match answer {
+            Ok(answer) => answer,
+            Err(_) => query(vec![job]).await, // The caller that asked for all has given up.
+        }
+    }
+
+    async fn answer_all<F: Future<Output = Answer>>(&self, query: impl Fn(Vec<JobId>) -> F) {
+        let waiting = std::mem::take(&mut *self.waiting.locked());
+        if !waiting.is_empty() {
+            let found = query(waiting.iter().map(|(job, _)| *job).collect()).await;
+            for (job, caller) in waiting {
+                let its_own = |runs: &Vec<Run>| runs.iter().filter(|run| run.job_id == job).cloned().collect();
+                let _ = caller.send(found.as_ref().map(its_own).map_err(Clone::clone));
+            }
+        }
+    }
+}
