@@ -11,7 +11,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 pub struct Api {
     agent: Agent,
-    address: String,
+    pub address: String,
 }
 
 impl Api {

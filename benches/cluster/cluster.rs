@@ -1,6 +1,7 @@
 //! Three controllers, a worker and the database, as processes of this machine.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -22,7 +23,7 @@ const CONTROLLERS: [u64; 3] = [1, 2, 3];
 /// Below the ports that the system assigns. The address is unique to this process.
 const PORT: u64 = 12_000;
 /// The timeout of every wait.
-const PATIENCE: Duration = Duration::from_secs(60);
+const PATIENCE: Duration = Duration::from_secs(300);
 /// How many connections create or edit jobs in parallel.
 const CLIENTS: usize = 64;
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -32,9 +33,9 @@ pub struct Cluster {
     pub controllers: BTreeMap<u64, Process>,
     pub worker: Process,
     pub database: Database,
-    postgres: Postgres,
+    pub postgres: Postgres,
     host: String,
-    dir: tempfile::TempDir,
+    pub dir: tempfile::TempDir,
 }
 
 /// The processor time of each part, in milliseconds.
@@ -71,46 +72,58 @@ impl Cluster {
     }
 
     /// Like `start_logging`, with any build of the program.
-    fn start_program(program: &str, slots: u32, election_timeout_ms: u64, worker_log: &'static str) -> Result<Cluster> {
-        let dir = directory()?;
-        let postgres = database::server();
-        let host = own_address();
-        let places: Vec<String> = CONTROLLERS.iter().map(|id| format!("{host}:{}", PORT + id)).collect();
-        let members: Vec<String> = CONTROLLERS.iter().zip(&places).map(|(id, place)| format!("{id}={place}")).collect();
-        let mut controllers = BTreeMap::new();
-        for (id, place) in CONTROLLERS.iter().zip(&places) {
-            let flags = [
-                ("--role", "controller".to_owned()),
-                ("--node-id", id.to_string()),
-                ("--cluster", members.join(",")),
-                ("--rpc-listen", place.clone()),
-                ("--http-listen", http_address(&host, *id)),
-                ("--http-insecure", "true".to_owned()),
-                ("--database-url", postgres.flag_url()),
-                ("--database-password-file", postgres.password_file()),
-                ("--election-timeout-ms", election_timeout_ms.to_string()),
-            ];
-            controllers.insert(*id, process(dir.path(), &format!("controller-{id}"), &flags)?);
-        }
-        let place = format!("{host}:{}", PORT + 50);
-        let flags = [
-            ("--role", "worker".to_owned()),
-            ("--node-id", "worker-1".to_owned()),
-            ("--controllers", places.join(",")),
-            ("--rpc-listen", place.clone()),
-            ("--rpc-advertise", place),
-            ("--slots", slots.to_string()),
-        ];
-        let mut worker = process(dir.path(), "worker-1", &flags)?;
-        worker.log = worker_log;
-        let database = Database::open(&postgres.url())?;
-        let mut cluster = Cluster { controllers, worker, database, postgres, host, dir };
-        for process in cluster.controllers.values_mut().chain([&mut cluster.worker]) {
-            process.program = program.into();
-            process.start()?;
-        }
-        cluster.wait_ready()?;
+    pub fn start_program(program: &str, slots: u32, election_timeout_ms: u64, worker_log: &'static str) -> Result<Cluster> {
+        let mut cluster = Cluster::prepare(program, slots, &[("--election-timeout-ms", election_timeout_ms.to_string())])?;
+        cluster.worker.log = worker_log;
+        cluster.start_all()?;
         Ok(cluster)
+    }
+
+    /// Starts only the database. The controllers get these further flags.
+    pub fn prepare(program: &str, slots: u32, more: &[(&str, String)]) -> Result<Cluster> {
+        let (dir, postgres, host) = (directory()?, database::server(), own_address());
+        let (worker, database) = (worker(dir.path(), &host, program, 1, slots)?, Database::open(&postgres.url())?);
+        let mut cluster = Cluster { controllers: BTreeMap::new(), worker, database, postgres, host, dir };
+        for id in CONTROLLERS {
+            cluster.controllers.insert(id, cluster.new_controller(id, more)?);
+        }
+        Ok(cluster)
+    }
+
+    /// Starts the processes that are down. Returns the leader when the cluster is ready.
+    pub fn start_all(&mut self) -> Result<u64> {
+        self.controllers.values_mut().chain([&mut self.worker]).filter(|process| !process.is_up()).try_for_each(Process::start)?;
+        self.wait_ready()
+    }
+
+    pub fn new_controller(&self, id: u64, more: &[(&str, String)]) -> Result<Process> {
+        let members: Vec<String> = (1..=id.max(3)).map(|id| format!("{id}={}", self.rpc_address(id))).collect();
+        let flags = [
+            ("--role", "controller".to_owned()),
+            ("--node-id", id.to_string()),
+            ("--cluster", members.join(",")),
+            ("--rpc-listen", self.rpc_address(id)),
+            ("--http-listen", http_address(&self.host, id)),
+            ("--http-insecure", "true".to_owned()),
+            ("--database-url", self.postgres.flag_url()),
+            ("--database-password-file", self.postgres.password_file()),
+        ];
+        process(self.dir.path(), &format!("controller-{id}"), &self.worker.program, &[&flags, more].concat())
+    }
+
+    /// Starts a further worker. Its number must be above 1.
+    pub fn add_worker(&self, number: u64, slots: u32) -> Result<Process> {
+        let mut worker = worker(self.dir.path(), &self.host, &self.worker.program, number, slots)?;
+        worker.start().map(|()| worker)
+    }
+
+    pub fn wait_for_workers(&self, count: usize) -> Result<()> {
+        let api = self.api(self.wait_ready()?);
+        wait_for("the workers", Duration::from_secs(1), || Ok(api.get("/workers")?.matches(r#""ready""#).count() >= count))
+    }
+
+    pub fn rpc_address(&self, id: u64) -> String {
+        format!("{}:{}", self.host, PORT + id)
     }
 
     pub fn api(&self, id: u64) -> Api {
@@ -127,7 +140,7 @@ impl Cluster {
             if let Some(leader) = leaders[0].filter(|leader| leaders.iter().all(|other| *other == Some(*leader)) && is_ready()) {
                 return Ok(leader);
             }
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(LOOK_AGAIN.max(started.elapsed() / 20));
         }
         let answers: Vec<String> = apis.iter().map(|api| format!("{:?} {:?}", api.cluster(), api.get("/readyz"))).collect();
         bail!("the cluster does not get ready; it says {}; logs were in {}", answers.join("; "), self.dir.path().display())
@@ -210,8 +223,39 @@ impl Drop for Cluster {
     }
 }
 
-fn process(dir: &std::path::Path, name: &str, flags: &[(&str, String)]) -> Result<Process> {
-    Process::new(&dir.join(name), flags.iter().flat_map(|(flag, value)| [flag.to_string(), value.clone()]).collect())
+pub fn wait_for(what: &str, pause: Duration, mut is_there: impl FnMut() -> Result<bool>) -> Result<()> {
+    let started = Instant::now();
+    while !is_there()? {
+        ensure!(started.elapsed() < PATIENCE, "waited too long for {what}");
+        std::thread::sleep(pause);
+    }
+    Ok(())
+}
+
+/// A server without `--role`. It is not started yet.
+pub fn one_server(dir: &Path, more: &[(&str, String)]) -> Result<(Process, Api)> {
+    let address = http_address(&own_address(), 0);
+    let flags = [("--http-listen", address.clone()), ("--http-insecure", "true".to_owned())];
+    Ok((process(dir, "server", crate::support::EXE, &[&flags, more].concat())?, Api::new(&address)))
+}
+
+fn worker(dir: &Path, host: &str, program: &str, number: u64, slots: u32) -> Result<Process> {
+    let (name, place) = (format!("worker-{number}"), format!("{host}:{}", PORT + 50 + number));
+    let flags = [
+        ("--role", "worker".to_owned()),
+        ("--node-id", name.clone()),
+        ("--controllers", CONTROLLERS.map(|id| format!("{host}:{}", PORT + id)).join(",")),
+        ("--rpc-listen", place.clone()),
+        ("--rpc-advertise", place),
+        ("--slots", slots.to_string()),
+    ];
+    process(dir, &name, program, &flags)
+}
+
+pub fn process(dir: &Path, name: &str, program: &str, flags: &[(&str, String)]) -> Result<Process> {
+    let mut process = Process::new(&dir.join(name), flags.iter().flat_map(|(flag, value)| [flag.to_string(), value.clone()]).collect())?;
+    process.program = program.into();
+    Ok(process)
 }
 
 fn http_address(host: &str, id: u64) -> String {
@@ -219,7 +263,7 @@ fn http_address(host: &str, id: u64) -> String {
 }
 
 /// A loopback address that no other process of this machine uses. Two clusters of this process can be up at once.
-fn own_address() -> String {
+pub fn own_address() -> String {
     static CLUSTERS: AtomicU32 = AtomicU32::new(0);
     // The id of a process has at most 22 bits.
     let pid = std::process::id() | CLUSTERS.fetch_add(1, Ordering::Relaxed) << 22;

@@ -45,8 +45,17 @@ impl Database {
         Ok((row.get::<_, i64>(0) as usize, ends.0.zip(ends.1).map(|(first, last)| (UnixMs(first), UnixMs(last)))))
     }
 
+    /// The number of runs in the history. Cheap enough to ask during a measurement.
+    pub fn recorded(&self) -> Result<usize> {
+        Ok(self.number("SELECT coalesce(sum(runs), 0)::bigint FROM run_days")? as usize)
+    }
+
+    pub fn number(&self, sql: &str) -> Result<i64> {
+        Ok(self.runtime.block_on(self.client.query_typed(sql, &[]))?[0].get(0))
+    }
+
     pub fn count(&self, table: &str) -> Result<i64> {
-        Ok(self.runtime.block_on(self.client.query_one(&format!("SELECT count(*) FROM {table}"), &[]))?.get(0))
+        self.number(&format!("SELECT count(*) FROM {table}"))
     }
 
     pub fn execute(&self, sql: &str, values: &[&(dyn ToSql + Sync)]) -> Result<u64> {

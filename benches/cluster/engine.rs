@@ -3,6 +3,8 @@
 //! The members are in this process and exchange frames in memory. The worker is a session that accepts everything immediately. Time is an
 //! argument of the engine, and advances as fast as the engine can follow. So this measures: calculating fires, writing the entry to a
 //! quorum's disks, applying it on all three, and preparing the orders for the worker.
+//!
+//! `CHRONO_FLOW_BENCH_OTHER` names the program of this bench from another commit. Both then take turns.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -20,7 +22,7 @@ use chrono_flow::model::{ClusterId, JobId, JobSpec, NodeId, Outcome, RunState, S
 use chrono_flow::rpc::peer::FRAMES_BYTES_MAX;
 use uuid::Uuid;
 
-use crate::support::figures::{Cpu, median};
+use crate::support::figures::{Cpu, median, print_ratio};
 use crate::support::{Effort, bare, calendars, directory};
 
 const MEMBERS: [NodeId; 3] = [1, 2, 3];
@@ -54,7 +56,14 @@ pub fn run(effort: Effort) -> Result<()> {
         }
         println!("| {name:<36} | {:>7.0} | {:>26.1} |", median(rates), median(costs));
     }
-    println!("\naim: 50,000 decided");
+    let Ok(other) = std::env::var("CHRONO_FLOW_BENCH_OTHER") else { return Ok(()) };
+    let mut pairs = Vec::new();
+    for _ in 0..effort.pick(6, 1) {
+        let table = String::from_utf8(std::process::Command::new(&other).args(["quick", "engine"]).output()?.stdout)?;
+        let theirs = table.split('|').skip_while(|cell| !cell.contains("ended, recorded")).nth(1).context("the other bench has failed")?;
+        pairs.push((runtime.block_on(round(Duration::from_secs(3), true, &jobs))?.per_s, theirs.trim().parse()?));
+    }
+    print_ratio("\nfires decided, ended and recorded, by the other bench", pairs, "2 for b19ac89");
     Ok(())
 }
 
@@ -159,7 +168,13 @@ impl Leader {
         while started.elapsed() < PATIENCE {
             if let Some((node, shared)) = group.nodes.values().find(|(_, shared)| shared.status().first_own_applied) {
                 let ledger = shared.ledger();
-                let settings = Settings { lookahead_ms: 2_000, skew_ms_max: 500, unrecorded_max: u64::MAX, fates_max: FATES_PER_ENTRY_MAX };
+                let settings = Settings {
+                    lookahead_ms: 2_000,
+                    skew_ms_max: 500,
+                    unrecorded_max: u64::MAX,
+                    jobs_bytes_max: 512 << 20,
+                    fates_max: FATES_PER_ENTRY_MAX,
+                };
                 return Ok(Leader { node: node.clone(), shared: shared.clone(), core: Core::new(settings, &ledger), ledger });
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -217,7 +232,7 @@ impl Leader {
             let outstanding = self.core.staging.outstanding(session);
             let health =
                 Health { session: worker, level: u32::MAX, limits: None, takes_work: true, answers: true, is_full: false, outstanding };
-            let mut fleet = Fleet { sessions: HashMap::from([(session, health)]) };
+            let mut fleet = Fleet::new(HashMap::from([(session, health)]));
             let Some(command) = self.core.plan(&self.ledger, now, &mut fleet, false).first else { return Ok(fires) };
             if let Some(decide) = command.decision() {
                 fires += decide.fires.len();

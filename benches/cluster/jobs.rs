@@ -56,6 +56,6 @@ pub fn run(effort: Effort) -> Result<()> {
     Ok(())
 }
 
-fn job(n: usize) -> JobSpec {
+pub fn job(n: usize) -> JobSpec {
     JobSpec::new(&format!("job number {n}"), &format!("{} {} 1 1 *", n % 60, n / 60 % 24), "/usr/local/bin/backup --all --quiet")
 }

@@ -1,19 +1,18 @@
 //! The performance of a cluster on one machine: three controllers, a worker and PostgreSQL, as processes of the release build.
 //!
 //! `cargo bench --bench cluster` runs all sections. Arguments select sections, and `quick` runs fewer and shorter rounds: `cargo bench
-//! --bench cluster -- quick lateness`. PostgreSQL must be installed. Each section has its own server.
+//! --bench cluster -- quick lateness`. PostgreSQL and etcd must be installed. Each section has its own server.
 //!
 //! All parts share the processors of the machine: controllers, worker, commands, database, and this bench. Rounds with Chrono-Flow and with
 //! the comparison alternate.
 
 mod api;
 mod cluster;
+mod costs;
 mod database;
 mod engine;
-mod history;
 mod jobs;
 mod kills;
-mod lateness;
 mod pages;
 #[path = "../../tests/support/port.rs"]
 mod port;
@@ -21,19 +20,31 @@ mod port;
 #[path = "../../tests/support/postgres.rs"]
 mod postgres;
 mod process;
+mod scale;
 #[allow(dead_code)] // Not every bench uses everything in the shared code.
 #[path = "../support/mod.rs"]
 mod support;
 mod takeover;
-mod throughput;
 
 fn main() -> anyhow::Result<()> {
+    if let [_, first, rest @ ..] = &Vec::from_iter(std::env::args())[..]
+        && first == scale::light::ARGUMENT
+    {
+        return scale::light::run(rest);
+    }
     support::run(&[
         ("engine", engine::run),
         ("calendars", engine::with_calendars),
-        ("history", history::run),
-        ("lateness", lateness::run),
-        ("throughput", throughput::run),
+        ("history", costs::history::run),
+        ("lateness", costs::lateness::run),
+        ("throughput", costs::throughput::run),
+        ("rest", costs::rest::run),
+        ("workers", costs::rest::with_workers),
+        ("writes", costs::writes::run),
+        ("stuck", costs::stuck::run),
+        ("millions", scale::millions::in_a_cluster),
+        ("millions-alone", scale::millions::on_one_server),
+        ("fleet", scale::fleet::run),
         ("flows", |effort| support::flows::run::<cluster::Cluster>(effort, 25)),
         ("backfill", support::backfill::run::<cluster::Cluster>),
         ("kills", kills::run),

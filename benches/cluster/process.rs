@@ -13,9 +13,11 @@ use crate::support::EXE;
 /// The one setting that a worker inherits from the bench.
 const KEEP_RUNS: &str = "CHRONO_FLOW_KEEP_RUNS_S";
 
+pub const SECRET: &str = "3f9c1e7a5b2d48f0a6c4e8b1d7f3a9c5e2b6d0f4a8c1e5b9d3f7a2c6e0b4d8f1";
+
 pub struct Process {
-    dir: PathBuf,
-    flags: Vec<String>,
+    pub dir: PathBuf,
+    pub flags: Vec<String>,
     /// The value of RUST_LOG.
     pub log: &'static str,
     pub program: String,
@@ -43,9 +45,7 @@ impl Process {
             command.env(KEEP_RUNS, seconds);
         }
         // Without a secret, nodes on loopback would speak plain text.
-        command
-            .env("RUST_LOG", self.log)
-            .env("CHRONO_FLOW_CLUSTER_SECRET", "3f9c1e7a5b2d48f0a6c4e8b1d7f3a9c5e2b6d0f4a8c1e5b9d3f7a2c6e0b4d8f1");
+        command.env("RUST_LOG", self.log).env("CHRONO_FLOW_CLUSTER_SECRET", SECRET);
         // SAFETY: the closure makes one system call, and uses no memory that other threads may have locked.
         unsafe {
             command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?));

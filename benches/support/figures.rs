@@ -26,6 +26,15 @@ pub fn median_range(mut values: Vec<f64>) -> (f64, f64) {
     (values[outside], values[values.len() - 1 - outside])
 }
 
+/// Prints the medians of both sides of these rounds, and the median of their ratios with its range.
+pub fn print_ratio(name: &str, rounds: impl IntoIterator<Item = (f64, f64)>, aim: &str) {
+    let (ours, theirs): (Vec<f64>, Vec<f64>) = rounds.into_iter().unzip();
+    let ratios: Vec<f64> = ours.iter().zip(&theirs).map(|(ours, theirs)| ours / theirs).collect();
+    let ((lowest, highest), rounds) = (median_range(ratios.clone()), ratios.len());
+    let [ours, theirs, ratio] = [ours, theirs, ratios].map(median);
+    println!("{name}: {ours:.3} by {theirs:.3} = {ratio:.3} ({lowest:.3} to {highest:.3}, {rounds} rounds; aim: {aim})");
+}
+
 /// The load averages of the machine.
 pub fn load() -> Result<String> {
     let text = fs::read_to_string("/proc/loadavg")?;
@@ -44,7 +53,7 @@ impl Cpu {
     pub fn of(pid: u32) -> Result<Cpu> {
         let fields = stat(pid)?;
         let ms = |number: usize| fields[number - 3].parse::<f64>().map(|ticks| ticks * 1000.0 / TICKS_PER_S);
-        Ok(Cpu { own_ms: ms(14)? + ms(15)?, children_ms: ms(16)? + ms(17)? })
+        Ok(Cpu { own_ms: own_ms(pid)?, children_ms: ms(16)? + ms(17)? })
     }
 
     /// The time of a guardian and its keepers. Their children are the commands.
@@ -57,6 +66,15 @@ impl Cpu {
     pub fn since(self, before: Cpu) -> Cpu {
         Cpu { own_ms: self.own_ms - before.own_ms, children_ms: self.children_ms - before.children_ms }
     }
+}
+
+/// Much finer than the ticks in /proc.
+fn own_ms(pid: u32) -> Result<f64> {
+    let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
+    // SAFETY: both calls only write to the given variables.
+    let is_read = unsafe { libc::clock_getcpuclockid(pid as i32, &mut clock) == 0 && libc::clock_gettime(clock, &mut time) == 0 };
+    anyhow::ensure!(is_read, "process {pid} has ended");
+    Ok(time.tv_sec as f64 * 1e3 + time.tv_nsec as f64 / 1e6)
 }
 
 /// The fields of /proc/<pid>/stat, from the third on.
@@ -79,7 +97,15 @@ pub fn guardian_of(server: u32) -> Result<u32> {
 
 /// The resident memory in bytes.
 pub fn resident_bytes(pid: u32) -> Result<f64> {
+    memory_bytes(pid, "VmRSS:")
+}
+
+pub fn peak_bytes(pid: u32) -> Result<f64> {
+    memory_bytes(pid, "VmHWM:")
+}
+
+fn memory_bytes(pid: u32, field: &str) -> Result<f64> {
     let text = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("a status has VmRSS")?;
+    let line = text.lines().find_map(|line| line.strip_prefix(field)).context("the process has ended")?;
     Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? * 1024.0)
 }

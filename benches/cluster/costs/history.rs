@@ -11,7 +11,7 @@ use tokio_postgres::types::ToSql;
 use uuid::Uuid;
 
 use crate::database::{self, Database};
-use crate::support::figures::median;
+use crate::support::figures::print_ratio;
 use crate::support::{Effort, bare, now};
 
 const ROWS_PER_BATCH: usize = 1_000;
@@ -31,7 +31,7 @@ const INSERT: &str =
     FROM unnest($1::integer[], $2::uuid[], $3::bigint[], $4::text[], $5::bigint[]) AS new (day, id, job_id, job_name, at)";
 
 pub fn run(effort: Effort) -> Result<()> {
-    let (batches, rounds) = (effort.pick(100, 40), effort.rounds());
+    let (batches, rounds) = (10, effort.pick(31, 11));
     println!("\n## History: rows/s into PostgreSQL, in {batches} batches of {ROWS_PER_BATCH}, one after the other\n");
     let postgres = database::server();
     let runtime = bare::runtime()?;
@@ -47,28 +47,17 @@ pub fn run(effort: Effort) -> Result<()> {
         runtime.block_on(store.record_runs(Step { ledger: LEDGER, from: index - 1, to: index }, batch))
     };
     record(rows.batch())?; // Creates the partition of the day.
-    let (mut ours, mut keyed, mut indexed) = (Vec::new(), Vec::new(), Vec::new());
+    LISTS.iter().try_for_each(|index| database.execute(index, &[]).map(drop))?;
+    let mut pairs = Vec::new();
     for _ in 0..rounds {
-        ours.push(rate(batches, || {
+        let ours = rate(batches, || {
             let aside = record(rows.batch())?.aside;
             ensure!(aside.is_empty(), "{} rows were set aside", aside.len());
             Ok(())
-        })?);
-        database.execute("TRUNCATE bare_runs", &[])?;
-        keyed.push(rate(batches, || rows.insert_bare(&database, &insert))?);
-        LISTS.iter().try_for_each(|index| database.execute(index, &[]).map(drop))?;
-        database.execute("TRUNCATE bare_runs", &[])?;
-        indexed.push(rate(batches, || rows.insert_bare(&database, &insert))?);
-        database.execute("DROP INDEX bare_job_state, bare_state", &[])?;
+        })?;
+        pairs.push((ours, rate(batches, || rows.insert_bare(&database, &insert))?));
     }
-    println!("|                                         |  rows/s | ours by this |");
-    println!("|-----------------------------------------|--------:|-------------:|");
-    println!("| PostgresStore::record_runs              | {:>7.0} | {:>12} |", median(ours.clone()), "");
-    for (name, bares) in [("bare unnest, its key the only index", keyed), ("bare unnest, with the indexes for lists", indexed)] {
-        let ratio = median(ours.iter().zip(&bares).map(|(ours, bare)| ours / bare).collect());
-        println!("| {name:<39} | {:>7.0} | {:>10.0} % |", median(bares), ratio * 100.0);
-    }
-    println!("\naim: 50 % or more");
+    print_ratio("rows/s, by a bare insert with the same indexes", pairs, "0.9");
     store.close();
     Ok(())
 }

@@ -9,10 +9,10 @@ use crate::support::{Effort, directory, now};
 const RATES: [usize; 2] = [100, 1_000];
 const SLOTS: u32 = 256;
 /// From the creation of the jobs to their first instants.
-const AHEAD_MS: i64 = 5_000;
+const AHEAD_MS: i64 = 3_500;
 
 pub fn run(effort: Effort) -> Result<()> {
-    let (seconds, rounds) = (5, effort.pick(2, 1));
+    let (seconds, rounds) = (3, effort.pick(9, 2));
     println!("\n## Lateness: start of the command after its instant, in ms; instants spread over the second, for {seconds} s\n");
     head();
     let mut cluster = Cluster::start(SLOTS, ELECTION_TIMEOUT_MS)?;
@@ -23,7 +23,7 @@ pub fn run(effort: Effort) -> Result<()> {
             round(&mut cluster, number, rate, seconds)
         })?;
     }
-    println!("\naim: 2 or less at 100 fires/s");
+    println!("\naim: 1.2 at 100 fires/s, 1.5 at 1,000");
     Ok(())
 }
 

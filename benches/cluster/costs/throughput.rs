@@ -3,15 +3,15 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 
 use crate::cluster::{Bill, Cluster, ELECTION_TIMEOUT_MS};
 use crate::support::burst::{self, COMMAND, SLOTS};
-use crate::support::figures::median;
+use crate::support::figures::{median, print_ratio};
 use crate::support::{Effort, now, sleep_until};
 
 /// From the creation of the jobs to their instant.
-const AHEAD_MS: i64 = 12_000;
+const AHEAD_MS: i64 = 6_000;
 /// The leader decides 2 s ahead. The processor time counts from here on.
 const COUNT_FROM_MS: i64 = 3_000;
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -24,7 +24,7 @@ struct Round {
 }
 
 pub fn run(effort: Effort) -> Result<()> {
-    let (runs, rounds) = (effort.pick(6_000, 2_000), effort.pick(2, 1));
+    let (runs, rounds) = (4_000, effort.pick(11, 3));
     println!(
         "\n## Throughput: `sh -c {COMMAND}`, {runs} due at one instant, {SLOTS} slots, from the first start to the last row of history\n"
     );
@@ -52,8 +52,8 @@ pub fn run(effort: Effort) -> Result<()> {
     let (own, commands) = (bare(|bare| bare.cpu.own_ms) / runs as f64, bare(|bare| bare.cpu.children_ms) / runs as f64);
     let per_s = bare(|bare| bare.per_s);
     println!("| bare loop   | {per_s:>6.0} | {per_s:>11.0} | {:>25} | {own:>6.2} | {:>8} | {:>8} | {commands:>8.2} |", "", "", "");
-    let ratios = ours.iter().zip(&bares).map(|(ours, bare)| ours.per_s / bare.per_s).collect();
-    println!("\nruns/s, ours by bare: {:.0} % (aim: 50 % or more)", median(ratios) * 100.0);
+    print_ratio("\nruns/s, by the bare loop", ours.iter().zip(&bares).map(|(ours, bare)| (ours.per_s, bare.per_s)), "0.95");
+    print_ratio("ms of the controllers, by the commands", ours.iter().map(|it| (it.bill.controllers_ms, it.bill.commands_ms)), "0.2");
     Ok(())
 }
 
@@ -66,18 +66,16 @@ fn round(cluster: &mut Cluster, number: usize, runs: usize) -> Result<Round> {
     let before = cluster.bill()?;
     sleep_until(instant);
     let started = Instant::now();
-    let (first, last) = loop {
-        let (succeeded, ends) = cluster.database.history(&name)?;
-        if let (true, Some(ends)) = (succeeded >= runs, ends) {
-            break ends;
-        }
-        ensure!(started.elapsed() < PATIENCE, "only {succeeded} of {runs} runs were recorded");
+    while cluster.database.recorded()? < (number + 1) * runs {
+        ensure!(started.elapsed() < PATIENCE, "not all runs were recorded");
         std::thread::sleep(Duration::from_millis(20));
-    };
-    let recorded_at = now();
+    }
+    let (recorded_at, bill) = (now(), cluster.bill()?.since(before));
+    let (succeeded, ends) = cluster.database.history(&name)?;
+    let (first, last) = ends.filter(|_| succeeded == runs).context("not all runs have succeeded")?;
     Ok(Round {
         per_s: runs as f64 * 1000.0 / recorded_at.since(first) as f64,
         ended_per_s: runs as f64 * 1000.0 / last.since(first) as f64,
-        bill: cluster.bill()?.since(before),
+        bill,
     })
 }

@@ -1,0 +1,103 @@
+//! Thousands of light workers with two fires a second each, while the leader is killed three times. Their notes and the history must both
+//! have each fire once. `CHRONO_FLOW_BENCH_SECONDS` sets the duration.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use chrono_flow::model::{JobSpec, UnixMs};
+
+use crate::cluster::{Cluster, wait_for};
+use crate::process::Process;
+use crate::support::figures::{Cpu, resident_bytes};
+use crate::support::starts::{Lateness, Start};
+use crate::support::{EXE, Effort, now, sleep_until};
+
+use super::light;
+
+/// Each worker has nine sockets, and a process may have only so many files.
+const WORKERS_PER_PROCESS: usize = 1_700;
+/// The run is cut into this many parts. The leader dies at the beginning of some.
+const PARTS: i64 = 10;
+const KILLS_IN: [i64; 3] = [2, 5, 8];
+
+pub fn run(effort: Effort) -> Result<()> {
+    let seconds = std::env::var("CHRONO_FLOW_BENCH_SECONDS").map_or(Ok(effort.pick(600, 60)), |text| text.parse())?;
+    super::sizes(effort, 5_000)?.into_iter().try_for_each(|workers| round(workers, 2 * workers, seconds))
+}
+
+fn round(workers: usize, jobs: usize, seconds: i64) -> Result<()> {
+    println!("\n## {workers} light workers and {jobs} fires at the beginning of each second, for {seconds} s\n");
+    let fires = jobs * seconds as usize;
+    let mut cluster = Cluster::prepare(EXE, 1, &[("--history-runs", (2 * fires).to_string())])?;
+    cluster.start_all()?;
+    let began = Instant::now();
+    let start = |first: usize| start_workers(&cluster, first, workers.min(first + WORKERS_PER_PROCESS));
+    let hosts: Vec<Process> = (0..workers).step_by(WORKERS_PER_PROCESS).map(start).collect::<Result<_>>()?;
+    cluster.wait_for_workers(workers + 1)?;
+    println!("all have joined after {:.0} s\n", began.elapsed().as_secs_f64());
+    let from = now() + 4_000 + jobs as i64 * 3 / 2;
+    cluster.populate((0..jobs).map(|n| job(n, from, seconds)))?;
+    ensure!(now() < from - 2_500, "the jobs came too late into the ledger");
+    sleep_until(from);
+    watch(&mut cluster, &hosts, from, seconds, jobs)?;
+    wait_for("the history", Duration::from_secs(1), || Ok(cluster.database.recorded()? >= fires))?;
+    println!("\nthe history was complete {} s after the last fire", now().since(from) / 1_000 - seconds + 1);
+    std::thread::sleep(2 * light::FLUSH_EVERY);
+    let mut notes = Vec::new();
+    for host in hosts {
+        notes.extend(light::read_notes(&host.dir.join("data"))?);
+    }
+    check(&cluster, notes, fires)
+}
+
+fn start_workers(cluster: &Cluster, first: usize, end: usize) -> Result<Process> {
+    let flags = [light::ARGUMENT.into(), first.to_string(), end.to_string(), [1, 2, 3].map(|id| cluster.rpc_address(id)).join(",")];
+    let mut host = Process::new(&cluster.dir.path().join(format!("light-{first}")), flags.into())?;
+    host.program = std::env::current_exe()?.display().to_string();
+    host.start().map(|()| host)
+}
+
+fn job(n: usize, from: UnixMs, seconds: i64) -> JobSpec {
+    let job = JobSpec::new(&format!("job number {n}"), "@every 1s", "/usr/local/bin/backup --all --quiet");
+    JobSpec { starts_at: Some(from), ends_at: Some(from + seconds * 1_000), worker_selector: light::labels(), ..job }
+}
+
+fn watch(cluster: &mut Cluster, hosts: &[Process], from: UnixMs, seconds: i64, per_s: usize) -> Result<()> {
+    println!("| until, s | leader, term | CPU-µs a fire: controllers | database | light workers | not recorded | MB of each controller |");
+    println!("|--:|---|--:|--:|--:|--:|---|");
+    let hosts_ms = || hosts.iter().map(|host| Ok(Cpu::of(host.pid()?)?.own_ms)).sum::<Result<f64>>();
+    for part in 0..PARTS {
+        if KILLS_IN.contains(&part) {
+            let leader = cluster.wait_ready()?;
+            cluster.controller(leader)?.bury();
+            std::thread::sleep(Duration::from_secs(3));
+            cluster.controller(leader)?.start()?;
+        }
+        let (before, hosts_before, began) = (cluster.bill()?, hosts_ms()?, Instant::now());
+        let until_s = (part + 1) * seconds / PARTS;
+        sleep_until(from + until_s * 1_000 - 100);
+        let bill = cluster.bill()?.since(before);
+        let each = |ms: f64| ms * 1e3 / (began.elapsed().as_secs_f64() * per_s as f64);
+        let [controllers, database, light] = [bill.controllers_ms, bill.database_ms, hosts_ms()? - hosts_before].map(each);
+        let memory: Vec<f64> = cluster.controllers.values().map(|it| Ok(resident_bytes(it.pid()?)? / 1e6)).collect::<Result<_>>()?;
+        let behind = (until_s as usize * per_s).saturating_sub(cluster.database.recorded()?);
+        let view = cluster.api(1).cluster().unwrap_or_default();
+        let (leader, term) = (&view["leader"], &view["term"]);
+        println!("| {until_s} | {leader}, {term} | {controllers:.0} | {database:.0} | {light:.0} | {behind} | {memory:.0?} |");
+    }
+    Ok(())
+}
+
+fn check(cluster: &Cluster, mut notes: Vec<light::Note>, fires: usize) -> Result<()> {
+    ensure!(!notes.is_empty(), "nothing has started");
+    let late = Lateness::of(&Vec::from_iter(notes.iter().map(|[_, due, at]| Start { instant: UnixMs(*due), late_ms: (at - due) as f64 })));
+    let starts = notes.len();
+    notes.sort_unstable();
+    notes.dedup_by_key(|[job, due, _]| (*job, *due));
+    let succeeded = cluster.database.count("(SELECT DISTINCT job_id, scheduled_at FROM runs WHERE state = 'succeeded') AS once")? as usize;
+    let counts = [notes.len(), starts, succeeded, cluster.database.count("runs")? as usize];
+    println!("late: p50 {:.0}, p99 {:.0}, at most {:.0} ms", late.p50, late.p99, late.max);
+    println!("{fires} fires; those that started, starts, those that succeeded in the history, rows: {counts:?}");
+    ensure!(counts == [fires; 4], "a fire is lost, or has run twice");
+    Ok(())
+}
