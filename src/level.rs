@@ -15,8 +15,8 @@ const LEVEL_MAX: u32 = 6;
 /// The level of flows, fan-outs and locks, for controllers and workers.
 pub(crate) const FLOWS: u32 = 5;
 pub(crate) const CALENDARS: u32 = 6;
-/// From this level on, only the leader limits the size of all jobs, and snapshots may be larger than 1 GiB.
-pub(crate) const JOBS_LIMIT_IS_FLAG: u32 = 6;
+/// From this level on, only the leader limits the size of all jobs, snapshots may exceed 1 GiB, and followers need fewer heartbeats.
+pub(crate) const LARGE_CLUSTERS: u32 = 6;
 
 /// From this level on, every controller sends its orders over the connections of the workers, so no worker needs a port.
 pub(crate) const WORKERS_DIAL_OUT: u32 = 4;

@@ -119,7 +119,7 @@ impl Cluster {
 
     pub fn wait_for_workers(&self, count: usize) -> Result<()> {
         let api = self.api(self.wait_ready()?);
-        wait_for("the workers", Duration::from_secs(1), || Ok(api.get("/workers")?.matches(r#""ready""#).count() >= count))
+        wait_for("the workers", Duration::from_secs(2), || Ok(api.get("/workers")?.matches(r#""ready""#).count() >= count))
     }
 
     pub fn rpc_address(&self, id: u64) -> String {

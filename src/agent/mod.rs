@@ -399,5 +399,6 @@ fn ended_in_tests(run: u128, bytes: usize) -> Arc<runs::Ended> {
         usage: None,
         values: BTreeMap::new(),
         is_awaited: false,
+        is_blocking: true,
     })
 }

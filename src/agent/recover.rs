@@ -272,6 +272,7 @@ fn lose(
         usage: None,
         values: Values::new(),
         is_awaited: false,
+        is_blocking: true,
     })
 }
 

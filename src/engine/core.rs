@@ -350,8 +350,10 @@ impl Core {
 
     /// The time from one call of `ask_back_stuck` until another run can have waited long enough.
     pub(super) fn stuck_in_ms(&self, ledger: &Ledger, now: UnixMs) -> i64 {
-        let first = self.staging.first_start_after(now - STUCK_MS).filter(|_| ledger.sessions_len() > 1);
-        first.map_or(STUCK_MS, |at| (at + STUCK_MS).since(now).clamp(STUCK_LOOK_MS.max(rest_ms(ledger.open_runs_len())), STUCK_MS))
+        // A run that waits already needs only a free slot, which can come at any time.
+        let first = if self.full_workers.is_empty() { self.staging.first_start_after(now - STUCK_MS) } else { Some(now - STUCK_MS) };
+        let first = first.filter(|_| ledger.sessions_len() > 1);
+        first.map_or(STUCK_MS, |at| (at + STUCK_MS).since(now).clamp(STUCK_LOOK_MS.max(rest_ms(4 * ledger.open_runs_len())), STUCK_MS))
     }
 
     // ---- deciding

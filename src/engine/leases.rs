@@ -14,6 +14,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use crate::ledger::{Closing, Command, Ledger, OpenRun, Session};
+use crate::level::LARGE_CLUSTERS;
 use crate::model::limits::{HEARTBEAT_MS, LOOKAHEAD_MS_DEFAULT, SESSION_LEASE_MS, START_PERMIT_MS};
 use crate::model::{Outcome, Reason, RunState, SessionId, UnixMs};
 use crate::testing;
@@ -28,6 +29,9 @@ pub(crate) const KEEPS_RUNS: &str = "keeps_runs";
 pub const FRESH_MS: i64 = 2_500;
 /// The permit must cover look-ahead and `DECIDE_SLACK_MS`.
 const _: () = assert!(FRESH_MS + LOOKAHEAD_MS_DEFAULT + 250 < START_PERMIT_MS);
+/// A follower hears a worker at least every 8 seconds, so its samples of that clock stay valid.
+const SPARED_BEATS_MAX: usize = 7;
+const SESSIONS_PER_SPARED_BEAT: usize = 25;
 /// How much two clocks can differ when they measure the same time span: a percentage, plus some milliseconds.
 const DRIFT_PERCENT: i64 = 1;
 const DRIFT_MS: i64 = 300;
@@ -61,6 +65,13 @@ pub(crate) fn lease_ms() -> i64 {
     *LEASE_MS
 }
 
+/// The number of heartbeats in a row that a worker need not send to a follower (PROTOCOL C3).
+pub(crate) fn spared_beats(ledger: &Ledger) -> u32 {
+    static FORCED: LazyLock<Option<usize>> = LazyLock::new(|| testing::variable("CHRONO_FLOW_SPARED_BEATS"));
+    let beats = FORCED.unwrap_or(ledger.sessions_len() / SESSIONS_PER_SPARED_BEAT).min(SPARED_BEATS_MAX);
+    if ledger.level() < LARGE_CLUSTERS { 0 } else { beats as u32 }
+}
+
 /// The start time after which a run has surely not started at `at`, whichever clock the worker used (PROTOCOL C6, D1).
 pub fn unstarted_after(at: UnixMs, skew_ms_max: i64) -> UnixMs {
     at + SKEWS * skew_ms_max
@@ -78,6 +89,8 @@ pub struct Leases {
 struct Lease {
     /// When the session was last heard, or first seen in the ledger.
     heard_boot_ms: i64,
+    /// Its next heartbeat may come this much later, because this node did not lead at the last one.
+    spared_ms: i64,
     /// Since when the session is closed.
     over_boot_ms: Option<i64>,
     /// Its end is proposed.
@@ -94,11 +107,16 @@ impl Leases {
 
     /// Notes a heartbeat. Returns false if the session is closed or about to be closed, and must get no grant.
     pub fn heard(&mut self, session: SessionId, boot_ms: i64) -> bool {
-        let lease = self.sessions.entry(session).or_insert(Lease { heard_boot_ms: boot_ms, over_boot_ms: None, is_ending: false });
+        self.heard_sparing(session, boot_ms, 0)
+    }
+
+    pub(crate) fn heard_sparing(&mut self, session: SessionId, boot_ms: i64, spared_beats: u32) -> bool {
+        let lease =
+            self.sessions.entry(session).or_insert(Lease { heard_boot_ms: boot_ms, spared_ms: 0, over_boot_ms: None, is_ending: false });
         if lease.is_ending || lease.over_boot_ms.is_some() {
             return false;
         }
-        lease.heard_boot_ms = boot_ms;
+        (lease.heard_boot_ms, lease.spared_ms) = (boot_ms, i64::from(spared_beats) * HEARTBEAT_MS);
         true
     }
 
@@ -113,18 +131,23 @@ impl Leases {
             self.sessions.remove(&id);
             return;
         };
-        let lease = self.sessions.entry(id).or_insert(Lease { heard_boot_ms: boot_ms, over_boot_ms: None, is_ending: false });
+        let lease = self.sessions.entry(id).or_insert(Lease { heard_boot_ms: boot_ms, spared_ms: 0, over_boot_ms: None, is_ending: false });
         lease.over_boot_ms = lease.over_boot_ms.or(session.ended_at.map(|_| boot_ms));
     }
 
     /// Whether the permit of this session covers new runs.
     pub fn is_fresh(&self, session: SessionId, boot_ms: i64) -> bool {
-        self.lease(session).is_some_and(|lease| !lease.is_ending && boot_ms - lease.heard_boot_ms <= FRESH_MS)
+        self.lease(session).is_some_and(|lease| !lease.is_ending && boot_ms - lease.heard_boot_ms <= FRESH_MS + lease.spared_ms)
+    }
+
+    /// Like `is_fresh`, without the benefit of the doubt that a former follower gives.
+    pub(crate) fn is_surely_fresh(&self, session: SessionId, boot_ms: i64) -> bool {
+        self.lease(session).is_some_and(|lease| boot_ms - lease.heard_boot_ms <= FRESH_MS)
     }
 
     /// Whether the session may still start runs, as far as this node knows.
     pub fn has_permit(&self, session: SessionId, boot_ms: i64) -> bool {
-        self.lease(session).is_some_and(|lease| boot_ms - lease.heard_boot_ms <= START_PERMIT_MS)
+        self.lease(session).is_some_and(|lease| boot_ms - lease.heard_boot_ms <= START_PERMIT_MS + lease.spared_ms)
     }
 
     /// Whether the session has been silent for longer than its lease.

@@ -93,13 +93,19 @@ impl PackedJob {
     pub(super) fn may_have_ties(&self) -> bool {
         static FIELDS: LazyLock<[Finder; 5]> =
             LazyLock::new(|| ["\"after\":", "\"needs\":", "\"locks\":", "\"fan_out\":", "\"priority\":"].map(Finder::new));
-        let text = self.parts().1;
-        text.contains("\"level ") && FIELDS.iter().any(|field| field.find(text.as_bytes()).is_some())
+        static MARK: LazyLock<Finder> = LazyLock::new(|| Finder::new("\"level "));
+        let has = |text: &[u8]| MARK.find(text).is_some() && FIELDS.iter().any(|field| field.find(text).is_some());
+        has(&self.0) && has(self.parts().1.as_bytes())
+    }
+
+    pub(super) fn may_have_parameters(&self) -> bool {
+        static FIELD: LazyLock<Finder> = LazyLock::new(|| Finder::new("\"parameters\""));
+        FIELD.find(&self.0).is_some()
     }
 
     /// The declared parameters, with their defaults. Few jobs have any, so most are not parsed.
     pub(super) fn parameters(&self) -> BTreeMap<String, Option<String>> {
-        if self.mentions("\"parameters\"") { self.unpack().spec.parameters } else { BTreeMap::new() }
+        if self.may_have_parameters() { self.unpack().spec.parameters } else { BTreeMap::new() }
     }
 
     pub fn bytes(&self) -> usize {

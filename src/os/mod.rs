@@ -2,12 +2,13 @@
 //!
 //! - `clock`: the wall clock and BOOTTIME. `shutdown`: the request to stop.
 //! - `privacy`: keeps files and memory from other users. `secrets`: reads the files of `--secrets-dir`.
-//! - `files`: reads the files that users name.
+//! - `files`: reads the files that users name. `movable`: a socket that can change its runtime.
 //! - `readiness`: lets the runtime watch raw file descriptors. `lock`: takes locks after a panic, too.
 
 pub mod clock;
 pub mod files;
 pub mod lock;
+pub mod movable;
 pub mod privacy;
 pub mod readiness;
 pub mod secrets;

@@ -7,6 +7,7 @@
 //! ```
 //!
 //! - `links` sends frames, and `snapshots` carries snapshots. `calls` sends requests. `server` receives all of them.
+//! - `receipts` collects the answers to frames. `thread` keeps this traffic apart from other work.
 //! - `node`: what they need from consensus. `founding`: the check of an empty directory.
 //!
 //! Guarantees:
@@ -21,8 +22,10 @@ mod calls;
 pub mod founding;
 mod links;
 mod node;
+mod receipts;
 mod server;
 mod snapshots;
+pub(crate) mod thread;
 
 pub use calls::{CallError, PeerCalls};
 pub use links::PeerLinks;

@@ -1,5 +1,6 @@
 //! The service for other controllers.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use crate::rpc::services::peer::{CallerState, MembersWish, PEER_CALL_BYTES_MAX, 
 use crate::rpc::services::wire::Refusal;
 
 use super::node::Node;
+use super::receipts::{Receipts, SMALL_CALL_BYTES};
 use super::snapshots::Assembly;
 
 /// Maximum number of concurrent calls on one connection.
@@ -65,8 +67,10 @@ impl PeerServer {
 
     /// Serves one connection of either kind until it closes.
     pub async fn serve(&self, io: impl Io) {
+        let may_wait = Arc::new(AtomicBool::new(false));
+        let io = Receipts::new(io, may_wait.clone());
         let channel = BaseChannel::with_defaults(serving(io, PEER_CALL_BYTES_MAX)).max_concurrent_requests(CALLS_MAX);
-        let service = PeerService { server: self.clone(), transfer: Arc::default() };
+        let service = PeerService { server: self.clone(), transfer: Arc::default(), may_wait };
         let mut calls = std::pin::pin!(channel.execute(service.clone().serve()));
         let mut running = JoinSet::new();
         loop {
@@ -77,6 +81,7 @@ impl PeerServer {
             };
             let Some(call) = call else { return };
             while running.try_join_next().is_some() {}
+            service.may_wait.store(false, Ordering::Relaxed);
             // Polling once here handles frames and chunks immediately, so they keep their order.
             let mut call = Box::pin(call);
             if futures::poll!(call.as_mut()).is_pending() {
@@ -95,6 +100,7 @@ impl PeerServer {
 struct PeerService {
     server: PeerServer,
     transfer: Arc<Mutex<Transfer>>,
+    may_wait: Arc<AtomicBool>,
 }
 
 #[derive(Default)]
@@ -129,6 +135,7 @@ impl Peer for PeerService {
     async fn frames(self, _: Context, frames: Vec<ByteBuf>) {
         // Before the founding, no node knows this one as a member. Frames are dropped, which Raft allows.
         let Some(open) = self.server.open.get() else { return };
+        self.may_wait.store(frames.iter().map(|frame| frame.len()).sum::<usize>() < SMALL_CALL_BYTES, Ordering::Relaxed);
         for frame in frames {
             open.node.receive(frame.into_vec());
         }

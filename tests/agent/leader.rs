@@ -143,7 +143,7 @@ impl Leader {
 impl State {
     fn grant(&self) -> Grant {
         let State { ledger, term, permit_ms, lease_ms, recorded_up_to, .. } = *self;
-        Grant { ledger, term, now: UnixMs(0), permit_ms, lease_ms, recorded_up_to, layout: None }
+        Grant { ledger, term, now: UnixMs(0), permit_ms, lease_ms, recorded_up_to, layout: None, spared_beats: None }
     }
 }
 

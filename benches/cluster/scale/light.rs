@@ -26,7 +26,7 @@ use chrono_flow::rpc::wire::*;
 use futures::{SinkExt, StreamExt};
 use tarpc::{ClientMessage, Request, Response};
 use tokio::io::AsyncWriteExt;
-use tokio::sync::{Mutex, Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -37,13 +37,17 @@ pub const ARGUMENT: &str = "light-workers";
 pub const FLUSH_EVERY: Duration = Duration::from_millis(500);
 const HEARTBEAT: Duration = Duration::from_secs(1);
 const AGAIN: Duration = Duration::from_millis(200);
-const SLOTS: u32 = 16;
+const SLOTS: u32 = 64;
+const DIALS_MAX: usize = 2;
+/// The heartbeats of a process begin on this grid, which spares it most wake-ups.
+const GRID_MS: i64 = 25;
 
 /// The job, the instant of its fire, and the time of the start.
 pub type Note = [i64; 3];
 
-pub fn labels() -> BTreeMap<String, String> {
-    [("kind".into(), "light".into())].into()
+/// Ten workers form a pool.
+pub fn labels(worker: usize) -> BTreeMap<String, String> {
+    [("pool".into(), (worker / 10).to_string())].into()
 }
 
 pub fn read_notes(file: &Path) -> Result<Vec<Note>> {
@@ -52,12 +56,13 @@ pub fn read_notes(file: &Path) -> Result<Vec<Note>> {
 
 struct Host {
     /// The address of each, and the turn to dial it.
-    controllers: Vec<(String, Mutex<()>)>,
+    controllers: Vec<(String, Semaphore)>,
     notes: RefCell<BufWriter<File>>,
 }
 
 struct Light {
     host: Rc<Host>,
+    number: usize,
     name: WorkerId,
     data_dir: Uuid,
     dial: TcpDial,
@@ -74,6 +79,7 @@ struct State {
     /// With the newest grant.
     opened: Option<SessionOpened>,
     leader: usize,
+    granted_at: UnixMs,
     permit_end: UnixMs,
     waiting: Vec<Stage>,
     ends: Vec<RunReport>,
@@ -86,7 +92,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
     let [first, end, controllers, _, file] = arguments else { bail!("only the section `fleet` starts light workers") };
     let hard = rustix::process::getrlimit(rustix::process::Resource::Nofile).maximum;
     rustix::process::setrlimit(rustix::process::Resource::Nofile, rustix::process::Rlimit { current: hard, maximum: hard })?;
-    let controllers = controllers.split(',').map(|address| (address.to_owned(), Mutex::new(()))).collect();
+    let controllers = controllers.split(',').map(|address| (address.to_owned(), Semaphore::new(DIALS_MAX))).collect();
     let host = Rc::new(Host { controllers, notes: BufWriter::new(File::create(file)?).into() });
     let secret = Arc::new(ClusterSecret::from_text(crate::process::SECRET, "the bench")?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -95,7 +101,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
             let name = WorkerId(format!("light-{number}"));
             let dial = TcpDial::new(Credentials::new(Some(secret.clone()), Name::Worker(name.clone()))?, watch::channel(None).1);
             let (state, changed, has_ends, wants_grant) = Default::default();
-            let light = Light { host: host.clone(), name, data_dir: Uuid::new_v4(), dial, state, changed, has_ends, wants_grant };
+            let light = Light { host: host.clone(), number, name, data_dir: Uuid::new_v4(), dial, state, changed, has_ends, wants_grant };
             let light = Rc::new(light);
             (0..3).for_each(|index| drop(spawn_local(light.clone().stay_connected(index))));
             spawn_local(light.start_due());
@@ -111,7 +117,7 @@ impl Light {
     async fn stay_connected(self: Rc<Light>, index: usize) {
         let (address, turn) = &self.host.controllers[index];
         loop {
-            let turn = turn.lock().await;
+            let turn = turn.acquire().await;
             let Ok((calls, orders, output)) = Box::pin(self.connect(address)).await else {
                 sleep(AGAIN).await;
                 continue;
@@ -121,7 +127,7 @@ impl Light {
             tasks.spawn_local(self.clone().call(index, calls));
             tasks.spawn_local(self.clone().serve(orders));
             tasks.spawn_local(self.clone().serve(output));
-            tasks.join_next().await;
+            eprintln!("{} {}, {address}: {:?}", now(), self.name, tasks.join_next().await);
         }
     }
 
@@ -139,10 +145,11 @@ impl Light {
 
     async fn call(self: Rc<Light>, index: usize, connection: Connection) -> Result<()> {
         let mut wire = transport::<_, Response<ControllerResponse>, _>(connection);
-        let mut beat = tokio::time::interval(HEARTBEAT);
+        let phase_ms = (self.number as i64 * GRID_MS - now().0).rem_euclid(1_000);
+        let mut beat = tokio::time::interval_at(tokio::time::Instant::now() + Duration::from_millis(phase_ms as u64), HEARTBEAT);
         beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
         // One heartbeat and one report are under way at a time.
-        let (mut asked_at, mut reported, mut id) = (None, Vec::new(), 0);
+        let (mut asked_at, mut reported, mut id, mut beats) = (None, Vec::new(), 0, self.number as u32 / 40);
         loop {
             let is_beat = tokio::select! {
                 biased;
@@ -150,7 +157,10 @@ impl Light {
                     self.answered(index, answer.context("closed")??.message?, &mut asked_at, &mut reported);
                     false
                 }
-                _ = beat.tick(), if asked_at.is_none() => true,
+                _ = beat.tick(), if asked_at.is_none() => {
+                    beats += 1;
+                    id == 0 || beats % (self.state.borrow().spared_beats(index) + 1) == 0
+                }
                 () = self.wants_grant.notified(), if asked_at.is_none() => true,
                 () = self.has_ends[index].notified() => false,
             };
@@ -167,7 +177,7 @@ impl Light {
         let (state, worker) = (self.state.borrow(), self.name.clone());
         let Some(SessionOpened { cluster, session, grant }) = &state.opened else {
             let (data_dir, address) = (self.data_dir, String::new());
-            let caller = chrono_flow::agent::calls::Caller { worker, data_dir, address, labels: labels(), slots: SLOTS };
+            let caller = chrono_flow::agent::calls::Caller { worker, data_dir, address, labels: labels(self.number), slots: SLOTS };
             return ControllerRequest::OpenSession { request: caller.open_session(Default::default(), now()) };
         };
         let heartbeat = Heartbeat {
@@ -205,7 +215,7 @@ impl Light {
                 }
                 let acks = reported.drain(..).zip(ack.map(|ack| ack.closed_at).unwrap_or_default());
                 let now = now();
-                state.closed.retain(|(_, at)| now.since(*at) < 10_000);
+                state.closed.retain(|(_, at)| now.since(*at) < 30_000);
                 for (run, _) in acks.filter(|(_, closed_at)| closed_at.is_some()) {
                     state.ends.retain(|end| end.run != run);
                     state.closed.push((run, now));
@@ -227,7 +237,7 @@ impl Light {
                 self.changed.notify_one();
             }
             (state.leader, state.permit_end) = (index, state.permit_end.max(asked_at + grant.permit_ms as i64));
-            opened.grant = grant;
+            (opened.grant, state.granted_at) = (grant, now());
         }
     }
 
@@ -283,6 +293,11 @@ impl Light {
 }
 
 impl State {
+    fn spared_beats(&self, index: usize) -> u32 {
+        let is_led = self.leader != index && now().since(self.granted_at) < 1_500;
+        self.opened.as_ref().and_then(|opened| opened.grant.spared_beats).filter(|_| is_led).unwrap_or(0)
+    }
+
     fn has_started(&self, run: RunId) -> bool {
         self.ends.iter().any(|end| end.run == run) || self.closed.iter().any(|(closed, _)| *closed == run)
     }

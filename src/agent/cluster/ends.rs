@@ -27,6 +27,10 @@ impl Ends {
         self.0.iter().any(|ended| ended.is_awaited)
     }
 
+    pub(crate) fn may_wait(&self) -> bool {
+        !self.0.iter().any(|ended| ended.is_awaited || ended.is_blocking)
+    }
+
     /// Takes the ends for the next report: at most `runs_max`, and fewer if they have much output or many values.
     pub fn take(&mut self, runs_max: usize) -> Vec<Arc<Ended>> {
         let mut batch = Vec::new();

@@ -1,6 +1,6 @@
 //! The controllers that a worker knows, and which of them it takes for the leader.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 use async_trait::async_trait;
@@ -57,6 +57,8 @@ pub struct Links {
     leader: AtomicUsize,
     /// When a leader last granted something, in milliseconds.
     granted_ms: AtomicU64,
+    /// As the last grant has said.
+    spared_beats: AtomicU32,
     started: Instant,
     /// The number of links, for the tasks that work on each of them.
     count: watch::Sender<usize>,
@@ -72,6 +74,7 @@ impl Links {
             all: RwLock::default(),
             leader: AtomicUsize::new(0),
             granted_ms: AtomicU64::new(0),
+            spared_beats: AtomicU32::new(0),
             started: Instant::now(),
             count: watch::Sender::new(0),
             layout: watch::Sender::default(),
@@ -154,8 +157,19 @@ impl Links {
         self.leader.load(Ordering::Relaxed) == index && self.silent_ms() < 2 * REFER_AFTER_MS
     }
 
+    pub(crate) fn spare(&self, beats: u32) {
+        self.spared_beats.store(beats, Ordering::Relaxed);
+    }
+
+    /// The number of heartbeats in a row that a follower need not get now. None are spared as soon as a grant is missing.
+    pub(crate) fn spared_beats(&self) -> u32 {
+        let is_led = || self.silent_ms() < REFER_AFTER_MS && self.leader().is_connected().now_or_never().is_some();
+        Some(self.spared_beats.load(Ordering::Relaxed)).filter(|beats| *beats > 0 && is_led()).unwrap_or(0)
+    }
+
     /// The leader may be a controller that this worker does not know. The next hint about it counts immediately.
     pub fn doubt_leader(&self) {
+        self.spare(0);
         self.granted_ms.store(0, Ordering::Relaxed);
     }
 

@@ -25,6 +25,13 @@ const STARTED_WAIT: Duration = Duration::from_millis(25);
 /// The shortest time between two reports of ends. Each report costs an fsync on every controller, so a busy worker collects its ends.
 /// An end that another run waits for is reported sooner.
 const ENDS_EVERY: Duration = Duration::from_millis(20);
+/// With this many runs to come, a worker collects starts, and ends that hold up nothing, this many times longer.
+const BUSY_RUNS: u32 = 100;
+const BUSY_ROUNDS: u32 = 8;
+
+fn is_busy(shared: &AgentContext) -> bool {
+    shared.status.borrow().counts.waiting >= BUSY_RUNS
+}
 
 /// The events to report. The driver adds them, and the reporter removes them. It has at most as many entries as the run table.
 #[derive(Default)]
@@ -110,6 +117,15 @@ impl ReportQueue {
         while !self.lock().ends.has_awaited() && tokio::time::timeout_at(until, self.hurry.notified()).await.is_ok() {}
     }
 
+    async fn collect(&self, shared: &AgentContext, until: Instant) {
+        for round in 0..BUSY_ROUNDS {
+            self.collect_until(until + ENDS_EVERY * round).await;
+            if !is_busy(shared) || !self.lock().ends.may_wait() {
+                return;
+            }
+        }
+    }
+
     /// Waits until there are ends to report.
     async fn take(&self) -> Vec<Arc<Ended>> {
         loop {
@@ -171,10 +187,14 @@ pub async fn tell_starts(shared: Arc<AgentContext>, report_queue: Arc<ReportQueu
                 () = link.is_lost() => break,
                 news = report_queue.news(told) => news,
             };
+            let is_whole = runs.len() < REPORT_BATCH_RUNS_MAX;
             let Some(report) = shared.report(session, runs) else { break };
             match link.report(report).await {
                 Ok(_) => {
                     told = up_to;
+                    if is_whole && is_busy(&shared) {
+                        tokio::time::sleep(ENDS_EVERY * BUSY_ROUNDS).await;
+                    }
                     backoff.reset();
                 }
                 Err(missed) => {
@@ -208,7 +228,7 @@ pub async fn run(shared: Arc<AgentContext>, report_queue: Arc<ReportQueue>) {
                 if is_whole {
                     backoff.reset();
                     if reported < REPORT_BATCH_RUNS_MAX {
-                        report_queue.collect_until(next_at).await;
+                        report_queue.collect(&shared, next_at).await;
                     }
                     continue;
                 }

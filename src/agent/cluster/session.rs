@@ -198,19 +198,25 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
     let mut drains = pin!(begins_to_drain(shared.clone()).fuse());
     let mut wishes = shared.grant_wish.0.subscribe();
     let (mut pause_end, mut only_dials_workers) = (Instant::now(), false);
+    // The state that this controller has heard as a follower, and the number of heartbeats that it has missed since.
+    let (mut known, mut spared) = (None, 0);
     loop {
         let wish = async {
             drop(wishes.changed().await);
             tokio::time::sleep_until(pause_end).await;
         };
         tokio::select! {
-            biased;
-            // The sender lives as long as `shared`.
-            () = wish => shared.links.doubt_leader(),
-            _ = beat.tick() => {}
-            // Reports the drain immediately, so that other workers get the runs in time.
-            () = &mut drains => {}
+                    biased;
+                    // The sender lives as long as `shared`.
+                    () = wish => {
+        shared.links.doubt_leader();
+        known = None;
         }
+        () = link.is_lost(), if known.is_some() => known = None,
+                    _ = beat.tick() => {}
+                    // Reports the drain immediately, so that other workers get the runs in time.
+                    () = &mut drains => {}
+                }
         let session = shared.session_open().await;
         link.is_connected().await;
         if shared.has_left.load(Ordering::Relaxed) {
@@ -220,18 +226,28 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
         if std::mem::take(&mut only_dials_workers) && shared.caller.address.is_empty() {
             heartbeat.trouble = Some(NO_PORT.into());
         }
+        let state = Some((session, heartbeat.running > 0, heartbeat.is_draining, heartbeat.trouble.clone()));
+        if known == state && spared < shared.links.spared_beats() {
+            spared += 1;
+            continue;
+        }
+        (known, spared) = (None, 0);
         let sent_us = (shared.clock)().boot_us;
         pause_end = Instant::now() + HEARTBEAT_PAUSE_MIN;
         match link.heartbeat(heartbeat).await {
             Ok(grant) => {
                 shared.links.set_leader(index);
+                shared.links.spare(grant.spared_beats.unwrap_or(0));
                 only_dials_workers = grant.layout.is_none();
                 grant.layout.iter().for_each(|layout| shared.links.note(layout));
                 if !shared.request(SessionRequest::Granted(granted(sent_us, session, &grant))).await {
                     return;
                 }
             }
-            Err(Missed::Refused(Refusal::NotLeader { address: Some(leader), .. })) => shared.links.refer(&leader),
+            Err(Missed::Refused(Refusal::NotLeader { address: Some(leader), .. })) => {
+                shared.links.refer(&leader);
+                known = state.filter(|_| shared.links.spared_beats() > 0);
+            }
             Err(Missed::Refused(Refusal::NotLeader { .. }) | Missed::NotConnected) => {}
             Err(missed) => {
                 log::debug!("a heartbeat to {} was not granted: {missed}", link.address());

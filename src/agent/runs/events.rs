@@ -191,6 +191,9 @@ pub struct Ended {
     /// Another run waits for this end, so its report does not wait for further ends.
     #[serde(skip)]
     pub is_awaited: bool,
+    /// Until the leader has this end, `overlap` may skip the next run.
+    #[serde(skip)]
+    pub is_blocking: bool,
 }
 
 impl Ended {

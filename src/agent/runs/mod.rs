@@ -402,6 +402,7 @@ impl Ended {
             usage: None,
             values: Values::new(),
             is_awaited,
+            is_blocking: launch.spec.overlap != crate::model::Overlap::Allow,
         }
     }
 }

@@ -282,6 +282,7 @@ impl Runs {
             spooled_bytes: captured.spooled_bytes,
             usage,
             values,
+            is_blocking: launch.spec.overlap != crate::model::Overlap::Allow,
             is_awaited: self.is_awaited(&launch),
         }));
     }

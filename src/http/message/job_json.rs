@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 
 use crate::model::input::{fields, times};
 use crate::model::jobs::rules;
+use crate::model::jobs::spec_text::{default_of, given_fields};
 use crate::model::{Job, JobSpec, UnixMs, form};
 use crate::schedule::{self, Schedule};
 use crate::views::jobs::JobView;
@@ -99,9 +100,11 @@ fn time_zone(spec: &JobSpec, is_given: bool, anchor: UnixMs, default: &str) -> R
 
 /// Applies a merge patch (RFC 7396) to a job, and reads the result like a complete job.
 pub fn parse_patch(mut patch: Map<String, Value>, current: &Job, reading: Reading) -> Result<JobSpec, Problem> {
-    let Value::Object(mut object) = serde_json::to_value(&current.spec).map_err(Problem::internal)? else {
-        return Err(Problem::internal("a job is not a JSON object"));
-    };
+    // Defaults need no check. Only the time zone and the patched fields mean something else if they are missing.
+    let mut object = given_fields(&current.spec).map_err(Problem::internal)?;
+    for (name, default) in patch.keys().map(String::as_str).chain(["time_zone"]).filter_map(|name| Some((name, default_of(name)?))) {
+        object.entry(name).or_insert_with(|| default.clone());
+    }
     let present = Reading { time_zone: &current.spec.time_zone, ..reading }.present();
     fields::normalize(JobSpec::schema(), &mut patch, &present)?;
     rules::make_way(&current.spec, &mut object, &patch);

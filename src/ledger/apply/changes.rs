@@ -7,14 +7,14 @@ use crate::ledger::command::{Change, Effect, Reply, Request, Unfit, Write, Writt
 use crate::ledger::packed::{Definition, Head, PackedJob};
 use crate::ledger::state::{FOLDER, Ledger, OpenRun, RequestResult, Waiting, change_bytes, name_hash, setting_bytes};
 use crate::ledger::ties::LOCK;
-use crate::level::JOBS_LIMIT_IS_FLAG;
+use crate::level::LARGE_CLUSTERS;
 use crate::model::jobs::folder::lies_in;
 use crate::model::{Folder, JobId, JobRecord, Outcome, Overlap, Reason, RunId, RunState, SpecText, Trigger, UnixMs, limits};
 use crate::testing::mutation::{self, Mutation};
 
 use super::turn::Turn;
 
-/// Maximum size of all settings. Below `JOBS_LIMIT_IS_FLAG`, the jobs count, too.
+/// Maximum size of all settings. Below `LARGE_CLUSTERS`, the jobs count, too.
 const CONFIGURED_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// Maximum number of remembered requests. Those that expire first are dropped first.
 const REQUESTS_MAX: usize = 1_000_000;
@@ -169,7 +169,7 @@ impl Ledger {
         if let Some(by) = self.job_named(&definition.name).map(|job| job.head().id).filter(|by| *by != id) {
             return Some(Reply::NameTaken { by });
         }
-        if self.level() < JOBS_LIMIT_IS_FLAG && self.lacks_room(definition.text.as_str().len() as u64) {
+        if self.level() < LARGE_CLUSTERS && self.lacks_room(definition.text.as_str().len() as u64) {
             return Some(Reply::Full);
         }
         let is_early = self.decided_up_to(id) < write.beyond && !mutation::is(Mutation::ChangeNotRefused);
@@ -177,7 +177,7 @@ impl Ledger {
     }
 
     pub(super) fn lacks_room(&self, added_bytes: u64) -> bool {
-        let exempt = if self.level() < JOBS_LIMIT_IS_FLAG { 0 } else { self.jobs_bytes };
+        let exempt = if self.level() < LARGE_CLUSTERS { 0 } else { self.jobs_bytes };
         self.configured_bytes - exempt + added_bytes > CONFIGURED_BYTES_MAX
     }
 
@@ -191,22 +191,23 @@ impl Ledger {
 
     pub(super) fn hold(&mut self, turn: &mut Turn, job: PackedJob) {
         let (id, hash) = (job.head().id, name_hash(job.head().name));
-        self.let_go(id);
         self.configured_bytes += job.bytes() as u64;
         self.jobs_bytes += job.bytes() as u64;
-        self.names.insert((hash, id));
         self.index_ties(id, Some(&job));
-        self.jobs.insert(id, job);
+        let old_hash = self.jobs.insert(id, job).map(|old| self.uncount(&old));
+        if old_hash != Some(hash) {
+            old_hash.and_then(|old_hash| self.names.remove(&(old_hash, id)));
+            self.names.insert((hash, id));
+        }
         turn.touch(Effect::Job(id));
         turn.touch(Effect::Waiting(id)); // Waiting fires follow the new revision.
     }
 
-    fn let_go(&mut self, id: JobId) {
-        if let Some(old) = self.jobs.remove(&id) {
-            self.configured_bytes -= old.bytes() as u64;
-            self.jobs_bytes -= old.bytes() as u64;
-            self.names.remove(&(name_hash(old.head().name), id));
-        }
+    /// Takes a revision out of the sizes. Returns the hash of its name.
+    fn uncount(&mut self, old: &PackedJob) -> u64 {
+        self.configured_bytes -= old.bytes() as u64;
+        self.jobs_bytes -= old.bytes() as u64;
+        name_hash(old.head().name)
     }
 
     fn delete(&mut self, turn: &mut Turn, write: &Write, id: JobId, expected: Option<u64>) -> Reply {
@@ -224,7 +225,9 @@ impl Ledger {
         self.stop_backfills(turn, write.at, id, Reason::Deleted);
         self.end_marks(turn, write.at, id);
         let incidents = self.incidents_of(id);
-        self.let_go(id);
+        let hash = self.uncount(&old);
+        self.names.remove(&(hash, id));
+        self.jobs.remove(&id);
         self.index_ties(id, None);
         self.reset_coverage(id);
         self.forget_trouble(id);

@@ -23,6 +23,7 @@ mod parameters;
 mod sessions;
 mod turn;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::level::CALENDARS;
@@ -165,7 +166,9 @@ impl Ledger {
         if self.membership(run.id).is_none() {
             self.note_lone_end(turn, run, outcome);
         }
-        self.keep_parameters(run.id);
+        if self.parameters.contains_key(&run.id) || run.job(self).is_some_and(PackedJob::may_have_parameters) {
+            self.keep_parameters(run.id);
+        }
         self.forget_early(run.id);
         self.open.remove(&run.id);
         self.open_of_job.remove(&(run.job, run.id));
@@ -218,14 +221,20 @@ impl Ledger {
                 self.recorded.changes = self.recorded.changes.max(up_to);
             }
             Lane::Runs => {
-                while let Some((place, run)) = self.unrecorded.get_min().filter(|(place, _)| place.0 <= up_to) {
-                    let (place, run) = (*place, run.clone());
-                    self.unrecorded.remove(&place);
-                    self.unrecorded_runs.remove(&run.id);
+                let without_output = BTreeSet::from_iter(without_output);
+                let rows = self.unrecorded.clone();
+                // Often, few rows stay. New maps of those cost less than the removals.
+                let stay = || rows.iter().rev().take_while(|(place, _)| place.0 > up_to);
+                if rows.range(..=(up_to, u32::MAX)).count() > rows.len() / 2 {
+                    self.unrecorded = stay().map(|(place, run)| (*place, run.clone())).collect();
+                    self.unrecorded_runs = stay().map(|(place, run)| (run.id, *place)).collect();
+                }
+                for (place, run) in rows.range(..=(up_to, u32::MAX)) {
+                    self.unrecorded.remove(place).and_then(|_| self.unrecorded_runs.remove(&run.id));
                     self.parameters.remove(&run.id);
                     self.flows.seats.remove(&run.id);
                     self.past.members.remove(&run.id);
-                    self.keep_output(&run, place.0, without_output.contains(&run.id));
+                    self.keep_output(run, place.0, without_output.contains(&run.id));
                 }
                 self.coverage_recorded(up_to);
                 self.recorded.runs = self.recorded.runs.max(up_to);

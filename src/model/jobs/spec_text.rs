@@ -63,15 +63,26 @@ pub(crate) fn has_separators(schedule: &str) -> bool {
 
 /// The original default of a field, if it belongs to a higher level than this.
 pub(crate) fn default_above(level: u32, name: &str) -> Option<&'static Value> {
-    // A level has few fields, so comparing is faster than hashing.
-    FROZEN.range(level + 1..).flat_map(|(_, fields)| fields).find_map(|(field, default)| (field == name).then_some(default))
+    // The newest first. A level has few fields, so comparing is faster than hashing.
+    static FIELDS: LazyLock<Vec<(u32, &str, &Value)>> = LazyLock::new(|| {
+        FROZEN.iter().rev().flat_map(|(level, fields)| fields.iter().map(|(name, default)| (*level, name.as_str(), default))).collect()
+    });
+    FIELDS.iter().take_while(|(its, ..)| *its > level).find_map(|(_, field, default)| (*field == name).then_some(*default))
+}
+
+pub(crate) fn default_of(name: &str) -> Option<&'static Value> {
+    ORIGINAL.get(name)
+}
+
+/// The fields that differ from their original defaults.
+pub(crate) fn given_fields(spec: &JobSpec) -> Result<Map<String, Value>, serde_json::Error> {
+    // Both have all fields, in the same order.
+    Ok(object(spec)?.into_iter().zip(ORIGINAL.values()).filter(|((_, value), default)| value != *default).map(|(field, _)| field).collect())
 }
 
 /// The level that a worker needs to run this job.
 pub(crate) fn level_of(spec: &JobSpec) -> u32 {
-    let mut fields = object(spec).unwrap_or_default();
-    fields.retain(|name, value| ORIGINAL.get(name) != Some(value));
-    level(spec, &fields)
+    level(spec, &given_fields(spec).unwrap_or_default())
 }
 
 /// The level in the mark of a text. 1 if there is no mark. Fails if this program does not know the mark.
@@ -118,8 +129,7 @@ impl SpecText {
     }
 
     fn with_fields(spec: &JobSpec, unknown: Map<String, Value>) -> Result<SpecText, serde_json::Error> {
-        let mut fields = object(spec)?;
-        fields.retain(|name, value| ORIGINAL.get(name) != Some(value));
+        let mut fields = given_fields(spec)?;
         let level = level(spec, &fields);
         fields.extend(unknown);
         if level >= MARKED_FROM {

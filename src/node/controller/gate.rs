@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::consensus::Handle;
 use crate::engine::driver::{EngineHandle, Peers};
@@ -25,13 +26,18 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 const PULSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Accepts connections from the start of the process. Until the engine exists, workers are refused, and retry.
-#[derive(Default)]
 pub struct Gate {
+    /// The runtime for the connections of peers.
+    pub thread: tokio::runtime::Handle,
     peers: PeerServer,
     workers: OnceLock<WorkerGate>,
 }
 
 impl Gate {
+    pub fn start() -> io::Result<Gate> {
+        Ok(Gate { thread: crate::peers::thread::start()?, peers: PeerServer::default(), workers: OnceLock::new() })
+    }
+
     /// Passes connections on from now on.
     pub fn open(&self, node: Handle<Vec<Reply>>, workers: WorkerGate) {
         self.peers.open(Arc::new(node), Arc::new(ForPeers(workers.engine.clone())));
@@ -41,7 +47,10 @@ impl Gate {
     /// Serves one connection until it closes.
     pub async fn serve(self: Arc<Gate>, caller: Caller, stream: Connection) {
         match (caller.hello.service, self.workers.get()) {
-            (Service::Peer | Service::PeerSnapshots, _) => self.peers.serve(stream).await,
+            (Service::Peer, _) => {
+                drop(AbortOnDropHandle::new(self.thread.clone().spawn(async move { self.peers.serve(stream).await })).await)
+            }
+            (Service::PeerSnapshots, _) => self.peers.serve(stream).await,
             (_, Some(workers)) => workers.clone().serve(caller, stream).await,
             (_, None) => {}
         }

@@ -127,7 +127,7 @@ async fn serve(config: ControllerConfig) -> Result<()> {
     let cluster = watch::Sender::new(None);
     let slot = Arc::new(EngineSlot::empty(config.cluster.clone()));
     let dial = TcpDial::new(credentials.clone(), cluster.subscribe());
-    let gate = Arc::new(Gate::default());
+    let gate = Arc::new(Gate::start().context("can't start a thread")?);
     let (stop_http, stop_rpc) = (Shutdown::default(), Shutdown::default());
     let api = {
         let (slot, store, stop_http) = (slot.clone(), store.clone(), stop_http.clone());
@@ -205,7 +205,10 @@ impl Surroundings {
         let node = consensus::start(node_config, machine, queues.clone()).context("can't open the ledger")?;
         let shutdown = Shutdown::default();
         let calls = PeerCalls::new(config.node_id, config.cluster.clone(), queues.watch_members(), self.dial.to(Service::Peer));
-        let links = PeerLinks::start(config.node_id, config.cluster.clone(), queues, Arc::new(node.clone()), &self.dial);
+        let links = {
+            let _on_its_thread = self.gate.thread.enter();
+            PeerLinks::start(config.node_id, config.cluster.clone(), queues, Arc::new(node.clone()), &self.dial)
+        };
         let engine_config = config.engine.clone();
         let offers = Arc::new(Offers::new(self.dial.to(Service::Worker)));
         let peers = Arc::new(ToPeers { calls, credentials: self.credentials.clone(), secret: self.secret.clone() });

@@ -22,6 +22,7 @@ use tokio::sync::{broadcast, watch};
 use crate::model::worker::RefusalCause;
 use crate::model::{ClusterId, UnixMs, WorkerId};
 use crate::os::lock::RwLocked;
+use crate::os::movable::Movable;
 use crate::rpc::link::Connection;
 use crate::rpc::services::admission::{Admitted, life};
 use crate::tls::authorities;
@@ -202,7 +203,7 @@ impl Credentials {
         let Some(tls) = &proof.tls else {
             let may_ask = |hello: &Hello| self.may_ask(hello) && hello.service != Service::Join;
             let hello = handshake::accept(&mut stream, cluster, services, may_ask).await?;
-            return Ok(Accepted { caller: Caller { hello, key: None }, connection: Box::new(stream), has_old_secret: false });
+            return Ok(Accepted { caller: Caller { hello, key: None }, connection: Box::new(Movable::new(stream)), has_old_secret: false });
         };
         let accepting = async {
             let mut first = [0];
@@ -210,7 +211,7 @@ impl Credentials {
             if first != [TLS_FIRST_BYTE] {
                 return Err(handshake::refuse_caller(&mut stream).await);
             }
-            let mut stream = tls.acceptor.accept(stream).await?;
+            let mut stream = tls.acceptor.accept(Movable::new(stream)).await?;
             let proved = uris_of(stream.get_ref().1);
             let has_old_secret = tls.is_by_old_secret(stream.get_ref().1);
             let is_named = |hello: &Hello| proved.contains(&uri(&hello.from)) || proved.is_empty() && hello.service == Service::Join;

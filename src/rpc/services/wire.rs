@@ -322,6 +322,9 @@ pub struct Grant {
     /// A grant is the end of its frame, so release 2 ignores this field, and ends its grant before it.
     #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
     pub layout: Option<Layout>,
+    /// While grants arrive, a follower may miss this many heartbeats in a row (PROTOCOL C3). Set only together with `layout`.
+    #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
+    pub spared_beats: Option<u32>,
 }
 
 /// The cluster, as its leader describes it to workers.

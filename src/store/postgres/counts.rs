@@ -1,5 +1,7 @@
 //! The SQL of counted runs, usual durations, last successes and failing jobs.
 
+use std::collections::BTreeMap;
+
 use tokio_postgres::Client;
 
 use crate::model::fates::{start_of, step_of};
@@ -11,7 +13,7 @@ use crate::store::{PastPage, PastRevision};
 
 use super::connection::connect::Session;
 use super::connection::error::Outcome;
-use super::connection::statement::{execute, query};
+use super::connection::statement::{Values, execute, query};
 use super::connection::text::{escape, unescape};
 use super::jobs::read;
 use super::sql::sql;
@@ -21,24 +23,24 @@ const ROWS_MAX: usize = 10_000;
 /// How many counts one call of `prune` removes.
 const PRUNED_MAX: i64 = 100_000;
 
-/// Adds the changes of a batch to the counts, in the transaction that writes the batch.
-pub(super) async fn add(client: &Client, counts: &Counts) -> Outcome<()> {
+/// Adds the changes of a batch to the counts, in the transaction that writes the batch. `added` has its new rows by day.
+pub(super) async fn add(client: &Client, counts: &Counts, added: &BTreeMap<i32, i64>) -> Outcome<()> {
     let rows: Vec<(&str, i32, Fates)> = counts.fates.iter().map(|((scope, step), fates)| (scope.as_str(), *step, *fates)).collect();
-    add_fates(client, &rows).await?;
     let (jobs, took_ms) = counts.took();
-    if !jobs.is_empty() {
-        execute(client, sql!("durations_add"), &[&jobs, &took_ms]).await?;
-    }
-    if !counts.failures.is_empty() {
-        let (jobs, states): (Vec<i64>, Vec<&str>) = counts.failures.keys().copied().unzip();
-        let due: Vec<i64> = counts.failures.values().copied().collect();
-        execute(client, sql!("failures_add"), &[&jobs, &states, &due]).await?;
-    }
-    if !counts.successes.is_empty() {
-        let (jobs, due): (Vec<i64>, Vec<i64>) = counts.successes.iter().unzip();
-        execute(client, sql!("failures_clear"), &[&jobs, &due]).await?;
-    }
-    Ok(())
+    let (failed, states): (Vec<i64>, Vec<&str>) = counts.failures.keys().copied().unzip();
+    let failed_due: Vec<i64> = counts.failures.values().copied().collect();
+    let (succeeded, succeeded_due): (Vec<i64>, Vec<i64>) = counts.successes.iter().unzip();
+    let (days, runs): (Vec<i32>, Vec<i64>) = added.iter().unzip();
+    let statements: [(usize, &str, Values<'_>); 4] = [
+        (days.len(), sql!("days_add_to_counts"), &[&days, &runs]),
+        (jobs.len(), sql!("durations_add"), &[&jobs, &took_ms]),
+        (failed.len(), sql!("failures_add"), &[&failed, &states, &failed_due]),
+        (succeeded.len(), sql!("failures_clear"), &[&succeeded, &succeeded_due]),
+    ];
+    // One round trip. They are sent in this order, and only the first error says what is wrong.
+    let sent = Vec::from_iter(statements.iter().filter(|(rows, ..)| *rows > 0).map(|(_, text, values)| execute(client, text, values)));
+    futures::future::join_all(sent).await.into_iter().try_for_each(|written| written.map(drop))?;
+    add_fates(client, &rows).await
 }
 
 async fn add_fates(client: &Client, rows: &[(&str, i32, Fates)]) -> Outcome<()> {
@@ -50,8 +52,7 @@ async fn add_fates(client: &Client, rows: &[(&str, i32, Fates)]) -> Outcome<()> 
         let (failed, timed_out) = (column(|fates| fates.failed), column(|fates| fates.timed_out));
         let (cancelled, skipped) = (column(|fates| fates.cancelled), column(|fates| fates.skipped));
         let (lost, recovered) = (column(|fates| fates.lost), column(|fates| fates.recovered));
-        let values: super::connection::statement::Values<'_> =
-            &[&scopes, &steps, &due, &succeeded, &failed, &timed_out, &cancelled, &skipped, &lost, &recovered];
+        let values: Values<'_> = &[&scopes, &steps, &due, &succeeded, &failed, &timed_out, &cancelled, &skipped, &lost, &recovered];
         execute(client, sql!("fates_add"), values).await?;
     }
     Ok(())

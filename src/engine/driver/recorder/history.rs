@@ -25,6 +25,8 @@ use super::revisions::{BATCH_ROWS_MAX, write_anew};
 
 /// Approximate limit of output in one transaction.
 const BATCH_OUTPUT_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Approximate limit of rows for one `Recorded`.
+const RECORDED_ROWS_MAX: usize = 10 * BATCH_ROWS_MAX;
 /// How many outputs are fetched at a time. A silent worker does not delay the runs of the others.
 const FETCHES_AT_ONCE_MAX: usize = 32;
 /// After this many failed attempts, a run is recorded without its output. The output follows when the worker answers again.
@@ -39,14 +41,18 @@ const LATE_OUTPUTS_MAX: usize = 100;
 /// transactions if necessary.
 pub async fn record(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<usize> {
     let forgiven = uncounted(ledger);
-    let mut rest = ledger.unrecorded_up_to(forgiven.map_or(u64::MAX, |forgiven| forgiven.index)).peekable();
-    let first = rest.peek().map_or(0, |(index, _)| *index);
+    let (end, mut output_bytes) = (forgiven.map_or(u64::MAX, |forgiven| forgiven.index), 0_u64);
+    // Only whole entries. Of half an entry, the rows would be written twice.
+    let last = ledger.unrecorded_up_to(end).enumerate().find_map(|(count, (index, run))| {
+        output_bytes = output_bytes.saturating_add(run.output_bytes);
+        (count >= RECORDED_ROWS_MAX || output_bytes >= BATCH_OUTPUT_BYTES_MAX as u64).then_some(index)
+    });
+    let mut rest = ledger.unrecorded_up_to(last.unwrap_or(end)).peekable();
     let mut lane = Written { number: ledger.number(), at: ledger.recorded_up_to(Lane::Runs), runs: Vec::new(), without_output: Vec::new() };
-    // At least the first entry must be complete.
-    while lane.at < first {
+    while rest.peek().is_some() {
         lane.write(inner, ledger, &mut rest).await?;
     }
-    if let Some(forgiven) = forgiven.filter(|_| rest.peek().is_none()) {
+    if let Some(forgiven) = forgiven.filter(|_| last.is_none_or(|last| last == end)) {
         lane.count_anew(inner, ledger, forgiven).await?;
     }
     let rows = lane.runs.len();

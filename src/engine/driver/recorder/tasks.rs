@@ -19,8 +19,11 @@ use super::{audit, history};
 /// How long to wait for a full batch, so that runs that end together are written together.
 const GATHER: Duration = Duration::from_millis(20);
 /// While many runs are open, the recorder waits this many times more. Each batch costs a dozen statements, and an entry in every log.
-const BUSY_GATHERS: u32 = 4;
+const BUSY_GATHERS: u32 = 12;
 const BUSY_RUNS: usize = 100;
+/// The same after a batch with this many changes.
+const BUSY_CHANGES: usize = 50;
+const BUSY_CHANGES_GATHER: Duration = Duration::from_millis(100);
 /// The shortest pause between checks of a busy ledger.
 const POLL: Duration = Duration::from_millis(50);
 /// The pause after a failure. It doubles from the first limit to the second.
@@ -61,7 +64,11 @@ pub async fn run(inner: Arc<EngineState>, lane: Lane, shutdown: Shutdown) {
             match written {
                 Ok(rows) => {
                     again = AGAIN_MIN;
-                    if rows < BATCH_ROWS_MAX { GATHER } else { Duration::ZERO }
+                    match rows {
+                        BATCH_ROWS_MAX.. => Duration::ZERO,
+                        BUSY_CHANGES.. if lane == Lane::Changes => BUSY_CHANGES_GATHER,
+                        _ => GATHER,
+                    }
                 }
                 Err(error) => {
                     log::debug!("the recorder waits: {error}");

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::engine::api::{ClockApi, EngineError};
 use crate::engine::driver::state::shared::EngineHandle;
-use crate::engine::leases::{KEEPS_RUNS, lease_ms, unstarted_after};
+use crate::engine::leases::{KEEPS_RUNS, lease_ms, spared_beats, unstarted_after};
 use crate::ledger::{Command, ForeignRun, Reply, Request};
 use crate::model::worker::RefusalCause;
 use crate::model::{ClusterId, Origin, SessionId, UnixMs, WorkerId, limits};
@@ -256,18 +256,20 @@ impl EngineHandle {
     async fn grant(&self, session: SessionId, heartbeat: Heartbeat) -> Result<Grant, Refusal> {
         let is_over = || Refusal::OtherSession { ours: None, given: session };
         let (is_draining, worker) = (heartbeat.is_draining, heartbeat.worker.clone());
+        let leads = self.inner.is_licensed();
+        let spared = if leads { 0 } else { spared_beats(&self.inner.shared.current()) };
         let was_fresh = self.inner.volatile.workers.is_fresh(session, self.inner.clock.boot_ms());
-        if !self.inner.volatile.workers.seen(session, self.inner.clock.wall(), self.inner.clock.boot_ms(), heartbeat) {
+        if !self.inner.volatile.workers.seen(session, self.inner.clock.wall(), self.inner.clock.boot_ms(), heartbeat, spared) {
             // Only a leader ends sessions, and it ends this one.
             return Err(if self.inner.is_licensed() { is_over() } else { self.not_leader() });
         }
-        if is_draining || !was_fresh {
+        if leads && (is_draining || !was_fresh) {
             self.inner.shared.wake(); // Other workers should get its runs soon, or it should get those that wait.
         }
         if mutation::is(Mutation::GrantsWithoutQuorum) && self.inner.is_licensed() {
             return Ok(self.grant_of(&worker, self.inner.shared.status().term));
         }
-        let confirmed = self.inner.quorum.confirm(&self.inner.shared).await;
+        let confirmed = self.inner.quorum.confirm(&self.inner.shared, !was_fresh).await;
         let Some(term) = confirmed.filter(|_| self.inner.is_licensed()) else { return Err(self.not_leader()) };
         if self.inner.shared.current().session(session).is_none() {
             return Err(is_over()); // The session ended in the meantime.
@@ -284,6 +286,7 @@ impl EngineHandle {
             lease_ms: lease_ms() as u64,
             recorded_up_to: self.recorded_up_to(worker),
             layout: Some(Layout { controllers: self.inner.controllers(), level: self.inner.shared.current().level() }),
+            spared_beats: Some(spared_beats(&self.inner.shared.current())).filter(|beats| *beats > 0),
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use tokio::sync::{Notify, oneshot};
+use tokio::time::{Instant, timeout_at};
 
 use crate::consensus::Handle;
 use crate::ledger::Reply;
@@ -16,7 +17,7 @@ use super::machine::SharedLedger;
 
 /// The pause between rounds grows with the workers. It shortens their permits, so it has a limit.
 const PAUSE_PER_SESSION: Duration = Duration::from_millis(1);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Default)]
 pub struct Quorum(Arc<NextRound>);
@@ -26,11 +27,12 @@ struct NextRound {
     /// The limits of connections and their calls bound this list.
     callers: Mutex<Vec<oneshot::Sender<Option<u64>>>>,
     is_wanted: Notify,
+    is_urgent: Notify,
 }
 
 impl Quorum {
-    /// The term in which a majority has confirmed this node as the leader, after the call.
-    pub async fn confirm(&self, shared: &SharedLedger) -> Option<u64> {
+    /// The term in which a majority has confirmed this node as the leader, after the call. An urgent call shortens the pause.
+    pub async fn confirm(&self, shared: &SharedLedger, is_urgent: bool) -> Option<u64> {
         let (term, members) = shared.with_status(|status| status.is_leader().then_some((status.term, status.members.len())))?;
         if members == 1 {
             return Some(term); // A new member shows as a learner before it can vote.
@@ -38,13 +40,19 @@ impl Quorum {
         let (caller, answer) = oneshot::channel();
         self.0.callers.locked().push(caller);
         self.0.is_wanted.notify_one();
+        if is_urgent {
+            self.0.is_urgent.notify_one();
+        }
         answer.await.ok()?
     }
 
     pub async fn run(self, consensus: Handle<Vec<Reply>>, shared: Arc<SharedLedger>, shutdown: Shutdown) {
         let wishes = futures::stream::repeat(()).then(|()| async {
-            tokio::time::sleep((PAUSE_PER_SESSION * shared.current().sessions_len() as u32).min(PAUSE_MAX)).await;
+            let next_at = Instant::now() + (PAUSE_PER_SESSION * shared.current().sessions_len() as u32).min(PAUSE_MAX);
             self.0.is_wanted.notified().await;
+            if Instant::now() < next_at {
+                let _ = timeout_at(next_at, self.0.is_urgent.notified()).await;
+            }
         });
         let rounds = wishes.for_each_concurrent(None, |()| async {
             let callers = std::mem::take(&mut *self.0.callers.locked());

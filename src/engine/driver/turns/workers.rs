@@ -95,7 +95,6 @@ impl Turns {
         }
         self.core.staging.hand_back(&Vec::from_iter(self.volatile.workers.stopping().union(&self.drained).copied()));
         if now.boot_ms >= self.ask_back_at_boot_ms {
-            self.ask_back_at_boot_ms = now.boot_ms + self.core.stuck_in_ms(&self.ledger, now.wall);
             let volatile = self.volatile.clone();
             let has_started = |run| volatile.runs.has_started(run);
             if !self.core.stuck(now.wall, has_started).is_empty() {
@@ -104,6 +103,7 @@ impl Turns {
             }
             self.core.staging.ask_again(has_started);
             self.core.ask_back_stuck(&self.ledger, now.wall, &self.fleet, has_started);
+            self.ask_back_at_boot_ms = now.boot_ms + self.core.stuck_in_ms(&self.ledger, now.wall);
         }
         let mut batches = Vec::new();
         // The result of its batch touches a busy session again.

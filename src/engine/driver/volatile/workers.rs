@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::engine::clock::{Reading, Source};
-use crate::engine::leases::{FRESH_MS, Leases, lease_ms};
+use crate::engine::leases::{FRESH_MS, Leases, lease_ms, spared_beats};
 use crate::engine::placement::{Fleet, Health};
 use crate::engine::query::refusals::{self, Record, Records};
 use crate::engine::staging::Staging;
@@ -85,12 +85,12 @@ impl Workers {
     }
 
     /// Notes a heartbeat. Returns false if the session is closed or about to be closed. Such a session gets no grant.
-    pub fn seen(&self, session: SessionId, at: UnixMs, at_boot_ms: i64, heartbeat: Heartbeat) -> bool {
+    pub fn seen(&self, session: SessionId, at: UnixMs, at_boot_ms: i64, heartbeat: Heartbeat, spared_beats: u32) -> bool {
         let mut state = self.lock();
         if heartbeat.is_draining {
             state.vanished.remove(&session);
         }
-        if !state.leases.heard(session, at_boot_ms) {
+        if !state.leases.heard_sparing(session, at_boot_ms, spared_beats) {
             return false;
         }
         if heartbeat.is_draining {
@@ -191,7 +191,7 @@ impl Workers {
                     level: heartbeat.level.unwrap_or(OF_OLDEST_WORKER),
                     limits: invited.map(|invited| invited.limits),
                     takes_work,
-                    answers: answers(id),
+                    answers: answers(id) && state.leases.is_surely_fresh(id, now_boot_ms),
                     is_full: full.contains(&id),
                     outstanding: staging.outstanding(id),
                 },
@@ -235,6 +235,7 @@ impl Workers {
     /// Like `list`, with the refusals. A refused worker may never have had a session.
     pub(crate) fn list_with_refused(&self, ledger: &Ledger, is_led: bool, now: UnixMs, now_boot_ms: i64) -> Vec<WorkerInfo> {
         let mut workers = self.list(ledger, is_led, now_boot_ms);
+        let spared_ms = if is_led { i64::from(spared_beats(ledger)) * crate::model::limits::HEARTBEAT_MS } else { 0 };
         for (id, Record { refusal, .. }) in refusals::current(ledger, now) {
             let place = workers.binary_search_by(|worker| worker.id.cmp(&id)).unwrap_or_else(|place| {
                 let invited = ledger.invited_worker(&id).is_some_and(|invited| invited.key.is_some());
@@ -243,7 +244,7 @@ impl Workers {
             });
             let worker = &mut workers[place];
             // After a crash, the old session stays open for a while.
-            let is_quiet = worker.lease_expires_at.is_some_and(|end| now.since(end) + lease_ms() > FRESH_MS);
+            let is_quiet = worker.lease_expires_at.is_some_and(|end| now.since(end) + lease_ms() > FRESH_MS + spared_ms);
             if worker.state == WorkerState::Unreachable || is_quiet {
                 (worker.state, worker.trouble) = (WorkerState::Refused, Some(refusal.reason.clone()));
             }

@@ -152,11 +152,7 @@ async fn attempt(session: &mut Session, step: Step, batch: &RecordBatch, work: &
         }
         counted.add(row.record, before.as_ref());
     }
-    if !added.is_empty() {
-        let (days, counts): (Vec<i32>, Vec<i64>) = added.into_iter().unzip();
-        execute(session, sql!("days_add_to_counts"), &[&days, &counts]).await?;
-    }
-    counts::add(session, &counted).await?;
+    counts::add(session, &counted, &added).await?;
     if !batch.last_successes.is_empty() {
         let (jobs, due): (Vec<i64>, Vec<i64>) = batch.last_successes.iter().map(|(job, due)| (job.0, due.0)).unzip();
         execute(session, sql!("last_successes_put"), &[&jobs, &due, &ledger, &signed(step.to)?]).await?;
