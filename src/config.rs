@@ -293,7 +293,7 @@ impl ControllerConfig {
         }
         self.http.validate()?;
         // A snapshot must fit into one message of Raft, together with the runs.
-        within("max-jobs-mib", (self.engine.settings.jobs_bytes_max >> 20).into(), 1, 1_536, " MiB in a cluster")?;
+        within("max-jobs-mib", (self.engine.settings.jobs_bytes_max >> 20).into(), 1, 1_024, " MiB in a cluster")?;
         self.engine.validate()
     }
 }

@@ -13,7 +13,7 @@ use crate::support::EXE;
 /// The one setting that a worker inherits from the bench.
 const KEEP_RUNS: &str = "CHRONO_FLOW_KEEP_RUNS_S";
 
-pub const SECRET: &str = "3f9c1e7a5b2d48f0a6c4e8b1d7f3a9c5e2b6d0f4a8c1e5b9d3f7a2c6e0b4d8f1";
+const SECRET: &str = "3f9c1e7a5b2d48f0a6c4e8b1d7f3a9c5e2b6d0f4a8c1e5b9d3f7a2c6e0b4d8f1";
 
 pub struct Process {
     pub dir: PathBuf,
@@ -21,6 +21,7 @@ pub struct Process {
     /// The value of RUST_LOG.
     pub log: &'static str,
     pub program: String,
+    pub has_tls: bool,
     child: Option<Child>,
 }
 
@@ -28,7 +29,7 @@ impl Process {
     /// A process that works in `dir`. It is not started yet.
     pub fn new(dir: &Path, flags: Vec<String>) -> Result<Process> {
         std::fs::create_dir(dir)?;
-        Ok(Process { dir: dir.to_owned(), flags, log: "info", program: EXE.into(), child: None })
+        Ok(Process { dir: dir.to_owned(), flags, log: "info", program: EXE.into(), has_tls: true, child: None })
     }
 
     /// Starts the process. Its log goes to the file `log` in its directory.
@@ -45,7 +46,7 @@ impl Process {
             command.env(KEEP_RUNS, seconds);
         }
         // Without a secret, nodes on loopback would speak plain text.
-        command.env("RUST_LOG", self.log).env("CHRONO_FLOW_CLUSTER_SECRET", SECRET);
+        command.env("RUST_LOG", self.log).envs(self.has_tls.then_some(("CHRONO_FLOW_CLUSTER_SECRET", SECRET)));
         // SAFETY: the closure makes one system call, and uses no memory that other threads may have locked.
         unsafe {
             command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?));

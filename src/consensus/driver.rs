@@ -22,6 +22,7 @@ use super::status::{Member, Status};
 use super::storage::{Directory, Disk, StorageError};
 use super::transport::{Queued, Transport};
 use crate::model::NodeId;
+use crate::os::memory::give_back_memory;
 
 /// The reason why a node can't start.
 #[derive(Debug, thiserror::Error)]
@@ -83,6 +84,7 @@ impl Worker {
         let run = move || {
             for work in receiver {
                 let _ = inbox.post(Mail::Own(Input::Done(work.run())));
+                give_back_memory();
             }
         };
         let thread = std::thread::Builder::new().name("snapshots".to_owned()).spawn(run)?;

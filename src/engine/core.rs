@@ -285,7 +285,8 @@ impl Core {
         }
         let (mut assign, mut given_up, mut looks) = (Vec::new(), Vec::new(), 0);
         let mut holders: BTreeMap<Option<BTreeSet<SessionId>>, Option<String>> = BTreeMap::new();
-        let may_come = fleet.sessions.is_empty() && self.leads_since.is_none_or(|since| now.since(since) < WORKERS_COME_MS);
+        let may_come = (fleet.sessions.is_empty() || !fleet.unheard.is_empty())
+            && self.leads_since.is_none_or(|since| now.since(since) < WORKERS_COME_MS);
         let mut by_job = Vec::from_iter(by_job);
         by_job.sort_by_key(|(job, _)| std::cmp::Reverse(ledger.ties(*job).map_or(0, |ties| ties.priority)));
         for (job, runs) in by_job {

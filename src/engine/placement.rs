@@ -24,6 +24,8 @@ const FEW_WORKERS: usize = 8;
 #[derive(Default, Clone, Debug)]
 pub struct Fleet {
     pub sessions: HashMap<SessionId, Health>,
+    /// Workers that this node has last heard as a follower, some seconds ago. Runs wait for their next heartbeat (PROTOCOL C3).
+    pub unheard: BTreeSet<SessionId>,
     pub index: FleetIndex,
 }
 
@@ -35,7 +37,6 @@ pub struct FleetIndex {
     /// All folders in invitations.
     folders: Option<BTreeSet<Box<str>>>,
     takers: HashMap<Demand, BinaryHeap<Reverse<Rank>>>,
-    is_mixed: Option<bool>,
 }
 
 /// Jobs with the same selector, innermost folder of an invitation, and level have the same takers.
@@ -114,7 +115,7 @@ impl Health {
 
 impl Fleet {
     pub fn new(sessions: HashMap<SessionId, Health>) -> Fleet {
-        Fleet { sessions, index: FleetIndex::default() }
+        Fleet { sessions, ..Fleet::default() }
     }
 
     /// Chooses a session, and adds a run to its count.
@@ -132,7 +133,7 @@ impl Fleet {
     pub(super) fn choose_for(&mut self, ledger: &Ledger, job: &Job, is_late: bool) -> Option<SessionId> {
         let level = (!ledger.is_gated_job(job.id)).then(|| level_for(ledger, job.id))?;
         if self.sessions.len() > FEW_WORKERS {
-            let best = self.best(&job.spec, level)?;
+            let best = self.best(&job.spec, level.max(ledger.packed_job(job.id)?.level()))?;
             if !(is_late && best.is_full) {
                 self.sessions.get_mut(&best.id)?.outstanding += 1;
                 return Some(best.id);
@@ -143,18 +144,19 @@ impl Fleet {
 
     /// Finds the taker with the lowest rank by the index.
     fn best(&mut self, job: &JobSpec, level: u32) -> Option<Rank> {
-        let (sessions, FleetIndex { labelled, folders, takers, is_mixed }) = (&self.sessions, &mut self.index);
+        let (sessions, FleetIndex { labelled, folders, takers }) = (&self.sessions, &mut self.index);
         let folders = folders.get_or_insert_with(|| sessions.values().flat_map(Health::folders).cloned().collect());
-        let is_mixed = *is_mixed.get_or_insert_with(|| sessions.values().any(|health| health.level < level_max()));
         let folder = folders_of(&job.name).find_map(|folder| folders.get(folder)).cloned();
-        let demand = (job.worker_selector.clone(), folder, if is_mixed { level.max(level_of(job)) } else { level });
+        let demand = (job.worker_selector.clone(), folder, level);
         let ranks = takers.entry(demand).or_insert_with(|| {
             for name in job.worker_selector.keys() {
                 labelled.entry(name.clone()).or_insert_with(|| by_value(sessions, name));
             }
             let having = job.worker_selector.iter().map(|(name, value)| labelled[name].get(value).map_or(&[][..], Vec::as_slice));
             let may_take = taker_of(job);
-            let rank = |(id, health): (&SessionId, &Health)| (health.level >= level && may_take(health)).then(|| Reverse(health.rank(*id)));
+            let rank = |(id, health): (&SessionId, &Health)| {
+                (health.level >= level && may_take(health) && !self.unheard.contains(id)).then(|| Reverse(health.rank(*id)))
+            };
             match having.min_by_key(|ids| ids.len()) {
                 Some(fewest) => fewest.iter().filter_map(|id| rank(sessions.get_key_value(id)?)).collect(),
                 None => sessions.iter().filter_map(rank).collect(),
@@ -179,7 +181,8 @@ impl Fleet {
 
     pub(super) fn choose_among(&mut self, job: &JobSpec, is_candidate: impl Fn(&Health) -> bool) -> Option<SessionId> {
         let may_take = taker_of(job);
-        let candidates = self.sessions.iter_mut().filter(|(_, health)| is_candidate(health) && may_take(health));
+        let candidates =
+            self.sessions.iter_mut().filter(|(id, health)| is_candidate(health) && may_take(health) && !self.unheard.contains(id));
         let (id, health) = candidates.min_by_key(|(id, health)| health.rank(**id))?;
         health.outstanding += 1;
         Some(*id)
@@ -354,5 +357,24 @@ mod tests {
         assert!(why("x", &[]).1.starts_with("no connected worker may run jobs without a folder"));
         assert!(why("b/x", &[("gpu", "yes")]).1.contains("has the labels gpu=yes"));
         assert_eq!(why("a/x", &[]).0, Reason::Missed);
+    }
+
+    #[test]
+    fn the_index_chooses_like_a_look_at_every_worker() {
+        let pairs: [&[(&str, &str)]; 5] =
+            [&[], &[("a", "1")], &[("a", "2")], &[("a", "1"), ("b", "1")], &[(crate::model::worker::NAME_LABEL, "w8")]];
+        let mut fleet = fleet(&Vec::from_iter((0..60).map(|id| (id, id as u32 % 7, id % 11 != 0, pairs[id as usize % 4]))));
+        for (SessionId(id), health) in &mut fleet.sessions {
+            (health.answers, health.is_full, health.level) = (id % 13 != 0, id % 9 == 0, 4 + *id as u32 % 3);
+            let folders = ["f", "f/g"].get(*id as usize % 5).map(|folder| vec![(*folder).into()]);
+            health.limits = folders.map(|folders| WorkerLimits { folders, ..WorkerLimits::default() });
+        }
+        fleet.unheard.insert(SessionId(3));
+        for n in 0..2_000 {
+            let (job, level) = (job(["x", "f/x", "f/g/x", "f/h/x"][n % 4], pairs[n % 5]), 4 + n as u32 % 3);
+            let best = fleet.best(&job, level).map(|rank| rank.id);
+            assert_eq!(best, fleet.choose_among(&job, |health| health.level >= level), "run {n}");
+        }
+        assert_eq!(fleet.sessions[&SessionId(3)].outstanding, 0, "it may be dead");
     }
 }

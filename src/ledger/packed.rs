@@ -2,12 +2,15 @@
 //! job, but reads few at a time.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 
 use memchr::memmem::Finder;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use triomphe::ThinArc;
 
 use crate::model::{Job, JobId, JobRecord, JobSpec, OnWorkerLost, Overlap, Revision, SpecText, UnixMs};
+
+static MARK: LazyLock<Finder> = LazyLock::new(|| Finder::new("\"level "));
 
 /// The definition of a job. The fields that `apply` reads are stored beside the text, so that neighbouring versions read the same values.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
@@ -61,23 +64,35 @@ pub struct Head<'a> {
 
 /// One revision of a job. Clones share it.
 #[derive(Clone, PartialEq)]
-pub struct PackedJob(Arc<[u8]>);
+pub struct PackedJob(ThinArc<(), u8>);
 
 impl PackedJob {
     pub fn new(head: &Head, text: &SpecText) -> PackedJob {
         let room = Vec::with_capacity(size_of::<Head>() + head.name.len() + text.as_str().len());
         let mut bytes = postcard::to_extend(head, room).expect("a head is plain data");
         bytes.extend_from_slice(text.as_str().as_bytes());
-        PackedJob(bytes.into())
+        PackedJob(ThinArc::from_header_and_slice((), &bytes))
     }
 
     fn parts(&self) -> (Head<'_>, &str) {
-        let (head, text) = postcard::take_from_bytes(&self.0).expect("it begins with a head");
+        let (head, text) = postcard::take_from_bytes(&self.0.slice).expect("it begins with a head");
         (head, std::str::from_utf8(text).expect("a text follows"))
     }
 
     pub fn head(&self) -> Head<'_> {
-        postcard::from_bytes(&self.0).expect("it begins with a head")
+        postcard::from_bytes(&self.0.slice).expect("it begins with a head")
+    }
+
+    /// Faster than `head`, for each run.
+    pub(super) fn policies(&self) -> (Overlap, OnWorkerLost) {
+        // Five numbers and a flag come first. Each ends with a byte below 128.
+        let end = self.0.slice.iter().enumerate().filter(|(_, byte)| **byte < 128).nth(5).map_or(0, |(place, _)| place + 1);
+        postcard::from_bytes(&self.0.slice[end..]).expect("it begins with a head")
+    }
+
+    /// The level in the mark of its text.
+    pub(crate) fn level(&self) -> u32 {
+        if MARK.find(&self.0.slice).is_some() { self.text().level() } else { 1 }
     }
 
     pub fn text(&self) -> SpecText {
@@ -93,14 +108,13 @@ impl PackedJob {
     pub(super) fn may_have_ties(&self) -> bool {
         static FIELDS: LazyLock<[Finder; 5]> =
             LazyLock::new(|| ["\"after\":", "\"needs\":", "\"locks\":", "\"fan_out\":", "\"priority\":"].map(Finder::new));
-        static MARK: LazyLock<Finder> = LazyLock::new(|| Finder::new("\"level "));
         let has = |text: &[u8]| MARK.find(text).is_some() && FIELDS.iter().any(|field| field.find(text).is_some());
-        has(&self.0) && has(self.parts().1.as_bytes())
+        has(&self.0.slice) && has(self.parts().1.as_bytes())
     }
 
     pub(super) fn may_have_parameters(&self) -> bool {
         static FIELD: LazyLock<Finder> = LazyLock::new(|| Finder::new("\"parameters\""));
-        FIELD.find(&self.0).is_some()
+        FIELD.find(&self.0.slice).is_some()
     }
 
     /// The declared parameters, with their defaults. Few jobs have any, so most are not parsed.
@@ -109,7 +123,7 @@ impl PackedJob {
     }
 
     pub fn bytes(&self) -> usize {
-        self.0.len()
+        self.0.slice.len()
     }
 
     /// Parses the job. If this version can't read the specification, the job is paused. That should not happen, because new fields need a
@@ -145,7 +159,7 @@ impl std::fmt::Debug for PackedJob {
 
 impl Serialize for PackedJob {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(&self.0)
+        serializer.serialize_bytes(&self.0.slice)
     }
 }
 
@@ -155,7 +169,7 @@ impl<'de> Deserialize<'de> for PackedJob {
         let bytes: serde_bytes::ByteBuf = Deserialize::deserialize(deserializer)?;
         let (_, text) = postcard::take_from_bytes::<Head>(&bytes).map_err(serde::de::Error::custom)?;
         std::str::from_utf8(text).map_err(serde::de::Error::custom)?;
-        Ok(PackedJob(bytes.into_vec().into()))
+        Ok(PackedJob(ThinArc::from_header_and_slice((), &bytes)))
     }
 }
 

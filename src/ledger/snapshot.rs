@@ -107,6 +107,12 @@ struct ImageOfLevel4 {
 }
 
 impl Ledger {
+    /// Encodes the present state later. It leaves out the largest index, or each new job would have to copy a part of that.
+    pub(crate) fn encoder(&self) -> impl FnOnce() -> Vec<u8> + use<> {
+        let ledger = Ledger { names: Default::default(), ..self.clone() };
+        move || ledger.encode()
+    }
+
     pub fn encode(&self) -> Vec<u8> {
         let waits = |_: &&Waiting| !mutation::is(Mutation::SnapshotWithoutWaiting);
         let image = Image {

@@ -9,6 +9,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::engine::driver::EngineHandle;
 use crate::engine::query::troubles;
 use crate::node::system_zones;
+use crate::os::clock::Clock;
 use crate::rpc::auth::credentials::Credentials;
 use crate::tls::certificate::Shown;
 
@@ -33,7 +34,7 @@ impl SelfCheck {
             if let Ok(found) = tokio::task::spawn_blocking(move || looking.look()).await {
                 engine.set_premises(found);
             }
-            crate::os::clock::Clock::default().rest(LOOK_EVERY).await;
+            Clock::default().rest(LOOK_EVERY).await;
         }
     }
 

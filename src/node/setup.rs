@@ -14,6 +14,7 @@ use tokio::task::spawn_blocking;
 
 use crate::agent::Agent;
 use crate::config::{CLUSTER_SECRET_VARIABLE, HttpConfig, RpcConfig, SecretConfig};
+use crate::os::clock::Clock;
 use crate::os::privacy;
 use crate::rpc::auth::credentials::Credentials;
 use crate::rpc::auth::handshake::Name;
@@ -97,7 +98,7 @@ pub fn credentials(
 async fn follow_secret(path: PathBuf, mut known: Arc<ClusterSecret>, credentials: Arc<Credentials>) {
     let (mut seen, mut is_refused) = (known.clone(), false);
     loop {
-        crate::os::clock::Clock::default().rest(SECRET_LOOK_EVERY).await;
+        Clock::default().rest(SECRET_LOOK_EVERY).await;
         let reading = path.clone();
         let Ok(Ok(read)) = spawn_blocking(move || ClusterSecret::read(&reading)).await else { continue };
         let is_steady = *seen == read;
@@ -223,14 +224,5 @@ impl Signals {
             agent.hand_over().await;
         }
         hands_over
-    }
-}
-
-/// Returns free memory to the system. After reading the log at the start, the C library keeps up to a quarter of the memory for itself.
-pub fn give_back_memory() {
-    #[cfg(target_env = "gnu")]
-    // SAFETY: malloc_trim takes a number, changes only free memory of the allocator, and can be called at any time.
-    unsafe {
-        libc::malloc_trim(0);
     }
 }

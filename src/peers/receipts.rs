@@ -61,3 +61,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Receipts<S> {
         Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_answer_waits_only_if_it_may_and_arrives_without_another_call() {
+        for (may_wait, bytes, delay) in [(true, 1, HOLD_MAX), (false, 1, Duration::ZERO), (true, HELD_BYTES_MAX, Duration::ZERO)] {
+            let ((near, mut far), began) = (tokio::io::duplex(1_000), Instant::now());
+            let mut near = Receipts::new(near, Arc::new(may_wait.into()));
+            near.write_all(&vec![7; bytes]).await.unwrap();
+            near.flush().await.unwrap();
+            tokio::spawn(async move { near.read_u8().await });
+            assert_eq!((far.read_u8().await.unwrap(), began.elapsed()), (7, delay));
+        }
+    }
+}

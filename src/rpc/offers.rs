@@ -94,13 +94,14 @@ impl Offers {
     }
 
     /// Calls over idle offers, and closes those of workers that are no longer welcome. Never returns.
-    pub async fn tend(&self, leads: impl Fn() -> bool, is_welcome: impl Fn(&WorkerId, Option<&str>) -> bool) {
+    /// `state` tells whether this controller leads, and whether it knows invited workers. Without those, all are welcome.
+    pub async fn tend(&self, state: impl Fn() -> (bool, bool), is_welcome: impl Fn(&WorkerId, Option<&str>) -> bool) {
         loop {
             Clock::default().rest(TEND_EVERY).await;
-            let (leads, open) = (leads(), self.open.borrow());
+            let ((leads, has_invited), open) = (state(), self.open.borrow());
             for ((worker, _, purpose), offer) in open.iter().flat_map(|(place, all)| all.iter().map(move |offer| (place, offer))) {
                 let ping_at = if leads && *purpose == Purpose::Orders { PING_AT } else { SPARE_PING_AT };
-                if !is_welcome(worker, offer.key.as_deref()) {
+                if (has_invited || offer.key.is_some()) && !is_welcome(worker, offer.key.as_deref()) {
                     offer.client.close();
                 } else if offer.idle.fetch_add(1, Ordering::Relaxed) + 1 >= ping_at {
                     let client = offer.used();

@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 
 use crate::api::{Api, instant, instant_ms};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Options};
 use crate::wait::{eventually, now_ms, wait_until_ms};
 use crate::work::Work;
 
@@ -43,6 +43,34 @@ fn killing_the_leader_loses_no_fire_and_delays_no_run_that_could_be_staged() {
     let raw: Vec<String> =
         lines.filter(|line| ["RpcError", "DeadlineExceeded", "errored out"].iter().any(|word| line.contains(word))).collect();
     assert!(raw.is_empty(), "these messages of a library tell users nothing: {raw:#?}");
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_takeover_delays_no_run_if_followers_get_few_heartbeats() {
+    let mut cluster = Cluster::prepare(Options::default());
+    cluster.controllers.values_mut().for_each(|node| node.env.push(("CHRONO_FLOW_SPARED_BEATS", "7".into())));
+    cluster.start_all();
+    cluster.wait_ready();
+    let leader = cluster.wait_leader();
+    let worker_at = |id| cluster.api_of(id).get("/workers").expect(200)[0].clone();
+    let age_ms = |worker: &serde_json::Value| instant_ms(&worker_at(leader)["lease_expires_at"]) - instant_ms(&worker["lease_expires_at"]);
+    let spared = eventually("a follower misses heartbeats", || {
+        Some(worker_at(leader % 3 + 1)).filter(|it| it["lease_expires_at"].is_string() && age_ms(it) > 3_500)
+    });
+    assert!(spared["state"] == "ready" && spared["trouble"].is_null(), "{spared}");
+
+    let mut work = Work::default();
+    work.add(&cluster, "second", 1, "", serde_json::json!({}));
+    rest(QUIET_MS + 3_000);
+    // A frozen leader closes no connection.
+    let froze_ms = now_ms();
+    cluster.controller(leader).freeze();
+    rest(QUIET_MS);
+    cluster.controller(leader).kill();
+    let verdict = work.finish(&cluster);
+    verdict.check_undisturbed(&work);
+    verdict.check_staged_ahead(&cluster, &work, froze_ms - BEFORE_MS, froze_ms + AFTER_MS);
 }
 
 #[test]

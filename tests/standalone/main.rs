@@ -61,6 +61,7 @@ mod sealed;
 mod second;
 mod services;
 mod sign_in;
+mod size;
 mod stop;
 mod store_away;
 mod tls;

@@ -11,7 +11,7 @@ use crate::support::figures::{median, print_ratio};
 use crate::support::{Effort, now, sleep_until};
 
 /// From the creation of the jobs to their instant.
-const AHEAD_MS: i64 = 6_000;
+const AHEAD_MS: i64 = 7_500;
 /// The leader decides 2 s ahead. The processor time counts from here on.
 const COUNT_FROM_MS: i64 = 3_000;
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -34,8 +34,10 @@ fn round(workers: usize, per_s: usize, seconds: i64) -> Result<()> {
     println!("\n## {workers} light workers and {per_s} fires a second, for {seconds} s\n");
     let (fires, jobs) = (per_s * seconds as usize, per_s * PERIOD_S);
     let mut cluster = Cluster::prepare(EXE, 1, &[("--history-runs", (2 * fires).to_string())])?;
+    // The handshakes of both sides would fill two cores for a minute, and again after each kill.
+    cluster.controllers.values_mut().chain([&mut cluster.worker]).for_each(|process| process.has_tls = false);
     cluster.start_all()?;
-    let from = now() + 8_000 + (jobs / 3 + workers * 8) as i64;
+    let from = now() + 8_000 + (jobs / 2 + workers * 8) as i64;
     cluster.populate((0..jobs).map(|n| job(n, n * workers / jobs, workers, from, seconds)))?;
     let began = Instant::now();
     let start = |first: usize| start_workers(&cluster, first, workers.min(first + WORKERS_PER_PROCESS));

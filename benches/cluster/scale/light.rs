@@ -1,4 +1,4 @@
-//! Light workers. Each has a certificate, a session, and three TLS connections to every controller, with the messages and heartbeats of a
+//! Light workers. Each has a session and three connections to every controller, with the messages and heartbeats of a
 //! real one. It checks session, term and permit. Instead of starting a process, it writes a note and reports a success.
 //!
 //! They have no journal and no timeouts, and end if a session is lost. Those of one process take turns to dial, because they share a
@@ -10,7 +10,6 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
@@ -21,7 +20,6 @@ use chrono_flow::rpc::credentials::Credentials;
 use chrono_flow::rpc::dial::TcpDial;
 use chrono_flow::rpc::handshake::{Name, Service};
 use chrono_flow::rpc::link::Connection;
-use chrono_flow::rpc::secret::ClusterSecret;
 use chrono_flow::rpc::wire::*;
 use futures::{SinkExt, StreamExt};
 use tarpc::{ClientMessage, Request, Response};
@@ -38,7 +36,7 @@ pub const FLUSH_EVERY: Duration = Duration::from_millis(500);
 const HEARTBEAT: Duration = Duration::from_secs(1);
 const AGAIN: Duration = Duration::from_millis(200);
 const SLOTS: u32 = 64;
-const DIALS_MAX: usize = 2;
+const DIALS_MAX: usize = 4;
 /// The heartbeats of a process begin on this grid, which spares it most wake-ups.
 const GRID_MS: i64 = 25;
 
@@ -94,12 +92,11 @@ pub fn run(arguments: &[String]) -> Result<()> {
     rustix::process::setrlimit(rustix::process::Resource::Nofile, rustix::process::Rlimit { current: hard, maximum: hard })?;
     let controllers = controllers.split(',').map(|address| (address.to_owned(), Semaphore::new(DIALS_MAX))).collect();
     let host = Rc::new(Host { controllers, notes: BufWriter::new(File::create(file)?).into() });
-    let secret = Arc::new(ClusterSecret::from_text(crate::process::SECRET, "the bench")?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     tokio::task::LocalSet::new().block_on(&runtime, async {
         for number in first.parse::<usize>()?..end.parse()? {
             let name = WorkerId(format!("light-{number}"));
-            let dial = TcpDial::new(Credentials::new(Some(secret.clone()), Name::Worker(name.clone()))?, watch::channel(None).1);
+            let dial = TcpDial::new(Credentials::new(None, Name::Worker(name.clone()))?, watch::channel(None).1);
             let (state, changed, has_ends, wants_grant) = Default::default();
             let light = Light { host: host.clone(), number, name, data_dir: Uuid::new_v4(), dial, state, changed, has_ends, wants_grant };
             let light = Rc::new(light);
@@ -127,7 +124,12 @@ impl Light {
             tasks.spawn_local(self.clone().call(index, calls));
             tasks.spawn_local(self.clone().serve(orders));
             tasks.spawn_local(self.clone().serve(output));
-            eprintln!("{} {}, {address}: {:?}", now(), self.name, tasks.join_next().await);
+            tasks.join_next().await;
+            let mut state = self.state.borrow_mut();
+            if state.leader == index {
+                state.granted_at = UnixMs(0);
+                self.wants_grant.notify_waiters();
+            }
         }
     }
 

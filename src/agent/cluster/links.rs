@@ -57,7 +57,7 @@ pub struct Links {
     leader: AtomicUsize,
     /// When a leader last granted something, in milliseconds.
     granted_ms: AtomicU64,
-    /// As the last grant has said.
+    /// As the last grant has said. 0 as soon as one is missing.
     spared_beats: AtomicU32,
     started: Instant,
     /// The number of links, for the tasks that work on each of them.
@@ -161,15 +161,13 @@ impl Links {
         self.spared_beats.store(beats, Ordering::Relaxed);
     }
 
-    /// The number of heartbeats in a row that a follower need not get now. None are spared as soon as a grant is missing.
+    /// The number of heartbeats in a row that a follower need not get now.
     pub(crate) fn spared_beats(&self) -> u32 {
-        let is_led = || self.silent_ms() < REFER_AFTER_MS && self.leader().is_connected().now_or_never().is_some();
-        Some(self.spared_beats.load(Ordering::Relaxed)).filter(|beats| *beats > 0 && is_led()).unwrap_or(0)
+        self.spared_beats.load(Ordering::Relaxed)
     }
 
     /// The leader may be a controller that this worker does not know. The next hint about it counts immediately.
     pub fn doubt_leader(&self) {
-        self.spare(0);
         self.granted_ms.store(0, Ordering::Relaxed);
     }
 

@@ -23,6 +23,8 @@ use super::requests::{AgentRequest, AgentStatus, SessionRequest};
 const HEARTBEAT: Duration = Duration::from_millis(HEARTBEAT_MS as u64);
 /// The minimum pause between heartbeats, even if a grant is urgent.
 const HEARTBEAT_PAUSE_MIN: Duration = Duration::from_millis(50);
+/// A later grant counts as missing for the followers. Together with a heartbeat, this is shorter than the default look-ahead.
+const GRANT_PATIENCE: Duration = Duration::from_millis(600);
 /// How long to wait for a connection to a controller before trying the next one.
 const CONNECT_PATIENCE: Duration = Duration::from_millis(500);
 /// A repeated refusal is logged again after this many attempts.
@@ -200,6 +202,14 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
     let (mut pause_end, mut only_dials_workers) = (Instant::now(), false);
     // The state that this controller has heard as a follower, and the number of heartbeats that it has missed since.
     let (mut known, mut spared) = (None, 0);
+    // If this controller spares the others their heartbeats and stops granting, the next leader must hear of this worker at once.
+    let mut spares_others = false;
+    let stop_sparing = |spares_others: &mut bool| {
+        if std::mem::take(spares_others) {
+            shared.links.spare(0);
+            shared.grant_wish.wish();
+        }
+    };
     loop {
         let wish = async {
             drop(wishes.changed().await);
@@ -212,7 +222,10 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
         shared.links.doubt_leader();
         known = None;
         }
-        () = link.is_lost(), if known.is_some() => known = None,
+        () = link.is_lost(), if known.is_some() || spares_others => {
+                known = None;
+                stop_sparing(&mut spares_others);
+            }
                     _ = beat.tick() => {}
                     // Reports the drain immediately, so that other workers get the runs in time.
                     () = &mut drains => {}
@@ -234,9 +247,17 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
         (known, spared) = (None, 0);
         let sent_us = (shared.clock)().boot_us;
         pause_end = Instant::now() + HEARTBEAT_PAUSE_MIN;
-        match link.heartbeat(heartbeat).await {
+        let mut call = link.heartbeat(heartbeat);
+        let in_time = if spares_others { tokio::time::timeout(GRANT_PATIENCE, &mut call).await.ok() } else { None };
+        if !matches!(in_time, Some(Ok(_))) {
+            stop_sparing(&mut spares_others);
+            wishes.mark_unchanged();
+        }
+        let answer = if let Some(answer) = in_time { answer } else { call.await };
+        match answer {
             Ok(grant) => {
                 shared.links.set_leader(index);
+                spares_others = grant.spared_beats.is_some();
                 shared.links.spare(grant.spared_beats.unwrap_or(0));
                 only_dials_workers = grant.layout.is_none();
                 grant.layout.iter().for_each(|layout| shared.links.note(layout));

@@ -15,6 +15,9 @@ use super::requests::normal_entry;
 use super::snapshots::{Work, WorkDone};
 use super::{Effects, Failure, RequestError, StateMachine};
 
+/// A large snapshot gets the time that it needs at this speed.
+const SENT_BYTES_PER_MS_MIN: u64 = 2_000;
+
 impl<S: StateMachine, D: Disk> Core<S, D> {
     pub(super) fn tend(&mut self, fx: &mut dyn Effects<S::Outcome>) -> Result<(), Failure> {
         self.take_snapshot(fx);
@@ -66,11 +69,12 @@ impl<S: StateMachine, D: Disk> Core<S, D> {
     /// nobody needs it.
     fn watch_outgoing(&mut self) {
         let (now_ms, timeout_ms) = (self.now_ms, self.limits().snapshot_send_timeout_ms);
+        let send_ms = timeout_ms + self.snapshots.last_bytes / SENT_BYTES_PER_MS_MIN;
         let progress = self.raw.raft.prs();
         let is_receiving = |id: NodeId| progress.get(id).is_some_and(|peer| peer.state == ProgressState::Snapshot);
         self.snapshots.sent_ms.retain(|id, _| is_receiving(*id));
         let late: Vec<NodeId> =
-            self.snapshots.sent_ms.iter().filter(|(_, sent_ms)| now_ms >= *sent_ms + timeout_ms).map(|(id, _)| *id).collect();
+            self.snapshots.sent_ms.iter().filter(|(_, sent_ms)| now_ms >= *sent_ms + send_ms).map(|(id, _)| *id).collect();
         for peer in late {
             self.snapshot_sent(peer, false);
         }

@@ -276,4 +276,22 @@ mod tests {
         assert_eq!(without_row(&due, &rows), [UnixMs(1), UnixMs(4), UnixMs(6)]);
         assert_eq!(without_row(&due, &[]), due);
     }
+
+    #[test]
+    fn the_index_counts_like_a_look_at_every_job() {
+        let of_schedules = |schedules: &[&str]| {
+            ledger((1..).zip(schedules).map(|(id, text)| (id, 1, UnixMs(0), spec(&format!("f/{id}"), text))).collect())
+        };
+        let ledgers =
+            [of_schedules(&["* * * * *", "@yearly", "*/7 * * * *", "@hourly"]), of_schedules(&["@yearly", "@every 50s", "*/7 * * * *"])];
+        let mut index = DueIndex::default();
+        // The jobs change, and a forgiven clock sets the count back.
+        for (n, step) in (0..100).chain(30..60).enumerate() {
+            let (ledger, from, to) = (&ledgers[n / 40 % 2], UnixMs(step * 45_000), UnixMs((step + 1) * 45_000));
+            let expected = count(ledger, &[], from, to);
+            assert!(expected.is_empty() || n == 100 || !index.is_quiet(ledger, to));
+            let counted = index.count(ledger, &[], from, to);
+            assert!(counted.len() == expected.len() && counted.iter().all(|count| expected.contains(count)), "{n}: {counted:?}");
+        }
+    }
 }

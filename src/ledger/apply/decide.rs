@@ -32,7 +32,7 @@ impl Ledger {
     }
 
     fn decide_fire(&mut self, turn: &mut Turn, fire: &Fire, at: UnixMs) {
-        let Some(overlap) = self.jobs.get(&fire.job).map(|job| job.head().overlap) else { return };
+        let Some(overlap) = self.jobs.get(&fire.job).map(|job| job.policies().0) else { return };
         let id = self.launch_id(fire.job, fire.scheduled_at);
         turn.touch(Effect::Decided(id, at));
         match fire.fate {

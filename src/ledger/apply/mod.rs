@@ -142,7 +142,7 @@ impl Ledger {
         let Some(session) = session.filter(|session| self.session(*session).is_some()) else { return };
         let Some(job) = self.jobs.get(&run.job).cloned() else { return };
         run.epoch = run.epoch.saturating_add(1);
-        let dies_with_lease = job.head().on_worker_lost == crate::model::OnWorkerLost::Retry;
+        let dies_with_lease = job.policies().1 == crate::model::OnWorkerLost::Retry;
         run.assigned = Some(Assignment { session, epoch: run.epoch, job, dies_with_lease });
     }
 

@@ -48,7 +48,8 @@ impl WorkerGate {
 
     /// The work for all workers together. Never returns.
     pub async fn tend(self) {
-        let offers = self.offers.tend(|| self.engine.leads(), |worker, key| self.engine.is_welcome(worker, key));
+        let offers =
+            self.offers.tend(|| (self.engine.leads(), self.engine.has_invited()), |worker, key| self.engine.is_welcome(worker, key));
         tokio::join!(offers, self.note_refusals());
     }
 

@@ -47,7 +47,7 @@ impl TcpDial {
     /// Like `connect`, but accepts only the node `whom`.
     async fn connect_to(&self, address: &str, service: Service, whom: Option<&Name>) -> io::Result<Connection> {
         let hello = Hello { cluster: *self.cluster.borrow(), from: self.credentials.name.clone(), service };
-        match self.credentials.dial(|| reach(address), &hello, whom).await {
+        match self.credentials.dial(|| reach(address, service), &hello, whom).await {
             Ok(connection) => Ok(connection),
             Err(error) => {
                 if error.is_lasting() {
@@ -80,14 +80,16 @@ impl Dial for ToService {
     }
 }
 
-async fn reach(address: &str) -> io::Result<TcpStream> {
+async fn reach(address: &str, service: Service) -> io::Result<TcpStream> {
     let timed_out = |what: &str| io::Error::new(io::ErrorKind::TimedOut, format!("{what} has timed out"));
     let resolved = timeout(RESOLVE_TIMEOUT, lookup_host(address)).await.unwrap_or_else(|_| Err(timed_out("resolving the name")))?;
     let addresses: Vec<SocketAddr> = resolved.take(ADDRESSES_MAX).collect();
     let mut last_error = io::Error::new(io::ErrorKind::NotFound, format!("{address} has no address"));
     for address in addresses {
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await.unwrap_or_else(|_| Err(timed_out("connecting"))) {
-            Ok(stream) => return socket::tune(&stream).map(|()| stream),
+            Ok(stream) => {
+                return socket::tune(&stream, matches!(service, Service::Controller | Service::Orders | Service::Output)).map(|()| stream);
+            }
             Err(error) => last_error = error,
         }
     }

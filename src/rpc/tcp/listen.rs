@@ -139,7 +139,7 @@ where
 
 impl<H> Greeter<H> {
     async fn greet(&self, stream: TcpStream, peer: SocketAddr) -> Option<(Caller, Connection, Call)> {
-        if let Err(error) = socket::tune(&stream) {
+        if let Err(error) = socket::tune(&stream, true) {
             log::debug!("{peer}: the socket's options can't be set: {error}");
         }
         let cluster = *self.cluster.borrow();

@@ -24,7 +24,9 @@ use crate::schedule::ZoneDataVersion;
 
 /// How often to check for troubles, so that each gets the time when it began.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-const LOOK_PER_SESSION: Duration = Duration::from_millis(1);
+/// Each worker makes that pause longer, up to a limit.
+const LOOK_PER_SESSION: Duration = Duration::from_millis(10);
+const LOOK_EVERY_MAX: Duration = Duration::from_secs(10);
 /// The pause between two queries for the version of the database, and for runs without a record.
 const UNEXPLAINED_EVERY: Duration = Duration::from_secs(30);
 const UNEXPLAINED_MAX: u32 = 10_000;
@@ -161,7 +163,8 @@ pub async fn watch(inner: Arc<EngineState>, shutdown: Shutdown) {
     let looking = async {
         loop {
             inner.cluster_info();
-            inner.clock.rest(LOOK_EVERY + LOOK_PER_SESSION * inner.shared.current().sessions_len() as u32).await;
+            let sessions = inner.shared.current().sessions_len() as u32;
+            inner.clock.rest(LOOK_EVERY_MAX.min(LOOK_EVERY + LOOK_PER_SESSION * sessions)).await;
         }
     };
     let asking = async {

@@ -226,6 +226,10 @@ impl EngineHandle {
         self.inner.is_licensed()
     }
 
+    pub(crate) fn has_invited(&self) -> bool {
+        self.inner.shared.current().settings_of(INVITED_WORKER).next().is_some()
+    }
+
     /// Whether the ledger lets this worker in. `key` identifies an invited worker.
     pub(crate) fn is_welcome(&self, worker: &WorkerId, key: Option<&str>) -> bool {
         match self.inner.shared.current().invited_worker(worker) {

@@ -138,8 +138,7 @@ impl StateMachine for Machine {
     }
 
     fn snapshot(&self) -> Box<dyn FnOnce() -> Vec<u8> + Send> {
-        let ledger = self.ledger.clone();
-        Box::new(move || ledger.encode())
+        Box::new(self.ledger.encoder())
     }
 
     fn restore(&mut self, _index: u64, bytes: &[u8]) -> Result<(), String> {

@@ -16,7 +16,7 @@ use crate::os::shutdown::Shutdown;
 use super::machine::SharedLedger;
 
 /// The pause between rounds grows with the workers. It shortens their permits, so it has a limit.
-const PAUSE_PER_SESSION: Duration = Duration::from_millis(1);
+const PAUSE_PER_SESSION: Duration = Duration::from_millis(2);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Default)]

@@ -29,6 +29,8 @@ use super::volatile::VolatileState;
 /// The longest pause between two turns, and the same without runs.
 const HOUSEKEEPING_MS: i64 = 500;
 const IDLE_MS: i64 = 1_000;
+/// The same while runs may wait for the first heartbeats after a takeover.
+const UNHEARD_LOOK_MS: i64 = 50;
 /// A leader with a bad clock hands over. If nobody takes over, it tries again after this time.
 const HAND_OVER_AGAIN_MS: i64 = 2_000;
 /// The pause after a failed proposal.
@@ -136,6 +138,7 @@ impl Turns {
         let until = times.filter(|at| *at > self.planned_at && self.licence.is_some() && self.in_flight.is_none()).min();
         let has_runs = self.licence.is_some() && (self.ledger.open_runs_len() > 0 || self.ledger.waiting().next().is_some());
         let longest = match self.ask_back_at_boot_ms - now.boot_ms {
+            _ if has_runs && self.core.unassigned_len() > 0 && !self.fleet.unheard.is_empty() => UNHEARD_LOOK_MS,
             ms @ 0..HOUSEKEEPING_MS if has_runs => ms.max(1),
             _ if has_runs || self.queue.len() > 0 || !self.volatile.clocks.is_good() => HOUSEKEEPING_MS,
             _ => until_beat_ms(now.boot_ms, IDLE_MS),

@@ -111,7 +111,7 @@ impl Workers {
     /// Whether a session has sent a heartbeat lately.
     pub fn is_fresh(&self, session: SessionId, now_boot_ms: i64) -> bool {
         let state = self.lock();
-        state.leases.is_fresh(session, now_boot_ms) && state.sessions.get(&session).is_some_and(|seen| seen.heartbeat.is_some())
+        state.leases.is_surely_fresh(session, now_boot_ms) && state.sessions.get(&session).is_some_and(|seen| seen.heartbeat.is_some())
     }
 
     /// Whether a session may still start runs.
@@ -199,7 +199,9 @@ impl Workers {
         };
         let mut sessions = HashMap::with_capacity(ledger.sessions_len());
         sessions.extend(ledger.sessions().filter_map(health));
-        Fleet::new(sessions)
+        let is_unheard =
+            |health: &&Health| health.takes_work && !health.answers && !state.leases.is_surely_fresh(health.session.id, now_boot_ms);
+        Fleet { unheard: sessions.values().filter(is_unheard).map(|health| health.session.id).collect(), ..Fleet::new(sessions) }
     }
 
     /// Sessions whose workers have announced a stop.

@@ -116,7 +116,9 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
             && let Ok(change) = patched(&known, true)
         {
             outcome = Some(context.engine.change(change, requester.clone()).await);
-            if matches!(outcome, Some(Err(EngineError::Forbidden(_)))) && lookup::load(&context, id).await?.0.revision != known.revision {
+            if matches!(outcome, Some(Err(EngineError::Forbidden(_) | EngineError::Conflict(_))))
+                && lookup::load(&context, id).await?.0.revision != known.revision
+            {
                 outcome = None;
             }
         }

@@ -7,7 +7,7 @@ use crate::testing::mutation::{self, Mutation};
 impl Ledger {
     /// Whether the runs of a job must not overlap.
     pub fn is_strict(&self, job: JobId) -> bool {
-        self.jobs.get(&job).is_some_and(|job| job.head().overlap != Overlap::Allow)
+        self.jobs.get(&job).is_some_and(|job| job.policies().0 != Overlap::Allow)
     }
 
     /// Whether this is the root run of a backfill's instant, and waits at the gate. It blocks no other run.

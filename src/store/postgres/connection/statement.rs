@@ -3,13 +3,11 @@
 
 use std::borrow::Cow;
 
-use tokio_postgres::binary_copy::BinaryCopyInWriter;
-use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Row};
 use uuid::Uuid;
 
-use super::error::{Fault, Outcome};
+use super::error::Outcome;
 use crate::store::StoreError;
 
 /// A value with its SQL type.
@@ -76,37 +74,4 @@ pub(crate) async fn one(client: &Client, text: &str, values: Values<'_>) -> Outc
 /// Runs a statement. Returns the number of written rows.
 pub(crate) async fn execute(client: &Client, text: &str, values: Values<'_>) -> Outcome<u64> {
     Ok(client.execute_typed(text, &typed(values)).await?)
-}
-
-/// An array whose elements can be written one by one.
-pub(crate) trait Column: Value {
-    fn cell(&self, row: usize) -> &(dyn ToSql + Sync);
-    fn cell_type(&self) -> Type;
-}
-
-impl<T: ToSql + Typed + Sync> Column for Vec<T> {
-    fn cell(&self, row: usize) -> &(dyn ToSql + Sync) {
-        &self[row]
-    }
-
-    fn cell_type(&self) -> Type {
-        T::ONE
-    }
-}
-
-/// Runs a binary COPY. Its statement has a name until it ends, so it must be in a transaction.
-pub(crate) async fn copy(client: &Client, text: &str, columns: &[&(dyn Column + Sync)], rows: usize) -> Outcome<u64> {
-    let statement = client.prepare(text).await?;
-    let sink = client.copy_in(&statement).await.map_err(|error| match error.code() {
-        // A table with row-level security takes only inserts.
-        Some(&SqlState::FEATURE_NOT_SUPPORTED) => Fault::Row(error.to_string()),
-        _ => error.into(),
-    })?;
-    let types: Vec<Type> = columns.iter().map(|column| column.cell_type()).collect();
-    let mut writer = std::pin::pin!(BinaryCopyInWriter::new(sink, &types));
-    for row in 0..rows {
-        let cells: Vec<_> = columns.iter().map(|column| column.cell(row)).collect();
-        writer.as_mut().write(&cells).await?;
-    }
-    Ok(writer.finish().await?)
 }

@@ -54,3 +54,24 @@ impl LastRuns {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+    use crate::model::{RunId, RunState, Trigger, UnixMs};
+
+    #[tokio::test(start_paused = true)]
+    async fn callers_share_the_next_query_and_get_only_their_own_runs() {
+        let (last, asked) = (LastRuns::new(), Mutex::new(Vec::new()));
+        let query = |jobs: Vec<JobId>| {
+            asked.locked().push(jobs.len());
+            let run = |job| Run::blank(RunId::at(UnixMs(0), 0), job, Trigger::Manual, UnixMs(0), RunState::Failed);
+            tokio::time::sleep(Duration::from_millis(5)).map(move |()| Ok(jobs.into_iter().map(run).collect()))
+        };
+        let answers = futures::future::join_all((0..9).map(|job| last.of(JobId(job), query))).await;
+        assert!(answers.into_iter().flat_map(Result::unwrap).map(|run| run.job_id.0).eq(0..9));
+        assert_eq!(*asked.locked(), [1, 8]);
+    }
+}

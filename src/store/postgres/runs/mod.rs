@@ -19,7 +19,7 @@ use crate::store::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, Ru
 use super::claim::Lane;
 use super::connection::connect::Session;
 use super::connection::error::{Fault, Outcome};
-use super::connection::statement::{Column, Value, Values, copy, execute, query};
+use super::connection::statement::{Value, Values, execute, query};
 use super::connection::text::{escape, unescape};
 use super::counts;
 use super::days::{self, Table, UNDATED};
@@ -29,8 +29,6 @@ use super::sql::sql;
 
 /// How often to retry a batch because the partition of a day was missing or dropped.
 const DAYS_TRIES_MAX: u32 = 4;
-/// From this many rows on, COPY is worth its further round trips.
-const COPIED_MIN: usize = 100;
 
 /// A run in the form of the table.
 struct RunRow<'a> {
@@ -139,7 +137,9 @@ async fn attempt(session: &mut Session, step: Step, batch: &RecordBatch, work: &
     Table::Output.lock(session, &work.output_days()).await?;
     let ledger = signed(step.ledger)?;
     // Nearly always, all rows are new and valid.
-    let runs = match undo_if_refused(session, insert(session, ledger, &work.runs)).await {
+    // COPY would be faster, but PgBouncer loses a connection if it fails, and row-level security forbids it.
+    let columns = Columns::of(&work.runs);
+    let runs = match undo_if_refused(session, execute(session, sql!("run_insert"), &columns.values(&ledger))).await {
         Ok(_) => Sifted { written: vec![work.runs.iter().map(|row| (row, None)).collect()], aside: Vec::new() },
         Err(Fault::Row(_)) => sift(session, &work.runs, |runs| write_runs(session, ledger, runs)).await?,
         Err(other) => return Err(other),
@@ -170,14 +170,6 @@ async fn attempt(session: &mut Session, step: Step, batch: &RecordBatch, work: &
     Ok(Recorded { aside: aside.into_iter().map(Aside::report).collect(), lost_after })
 }
 
-async fn insert(client: &Client, ledger: i64, rows: &[RunRow<'_>]) -> Outcome<u64> {
-    let columns = Columns::of(rows);
-    if rows.len() < COPIED_MIN {
-        return execute(client, sql!("run_insert"), &columns.values(&ledger)).await;
-    }
-    copy(client, sql!("run_copy"), &columns.all(&vec![ledger; rows.len()]), rows.len()).await
-}
-
 /// Writes rows with different ids. Returns the written ones, with the previous state of each row.
 async fn write_runs<'r, 'a>(client: &Client, ledger: i64, rows: &'r [RunRow<'a>]) -> Outcome<Vec<(&'r RunRow<'a>, Option<Replaced>)>> {
     let columns = Columns::of(rows);
@@ -195,6 +187,14 @@ async fn write_runs<'r, 'a>(client: &Client, ledger: i64, rows: &'r [RunRow<'a>]
         }
     }
     Ok(written)
+}
+
+/// `unnest` fills up a short array with NULL, and most columns have nothing else.
+fn put<T>(column: &mut Vec<Option<T>>, place: usize, value: Option<T>) {
+    if value.is_some() {
+        column.resize_with(place, || None);
+        column.push(value);
+    }
 }
 
 /// Rows as columns for `unnest`.
@@ -247,7 +247,7 @@ impl<'a> Columns<'a> {
 
     /// `RunRow::of` has checked that the numbers fit.
     fn push(&mut self, row: &RunRow<'a>) {
-        let run = row.run;
+        let (run, place) = (row.run, self.id.len());
         self.day.push(row.day);
         self.id.push(run.id.0);
         self.output_day.push(row.output_day);
@@ -255,42 +255,36 @@ impl<'a> Columns<'a> {
         self.job_name.push(escape(&run.job_name));
         self.job_revision.push(run.job_revision as i64);
         self.trigger.push(run.trigger.name());
-        self.retry_of.push(run.retry_of.map(|id| id.0));
+        put(&mut self.retry_of, place, run.retry_of.map(|id| id.0));
         self.scheduled_at.push(run.scheduled_at.0);
         self.attempt.push(i64::from(run.attempt));
         self.state.push(run.state.name());
-        self.reason.push(run.reason.map(Reason::name));
-        self.worker_id.push(run.worker_id.as_ref().map(|id| escape(&id.0)));
-        self.started_at.push(run.started_at.map(|at| at.0));
-        self.finished_at.push(run.finished_at.map(|at| at.0));
-        self.exit_code.push(run.exit_code);
-        self.signal.push(run.signal);
-        self.error.push(run.error.as_deref().map(escape));
+        put(&mut self.reason, place, run.reason.map(Reason::name));
+        put(&mut self.worker_id, place, run.worker_id.as_ref().map(|id| escape(&id.0)));
+        put(&mut self.started_at, place, run.started_at.map(|at| at.0));
+        put(&mut self.finished_at, place, run.finished_at.map(|at| at.0));
+        put(&mut self.exit_code, place, run.exit_code);
+        put(&mut self.signal, place, run.signal);
+        put(&mut self.error, place, run.error.as_deref().map(escape));
         self.output_bytes.push(run.output_bytes as i64);
         self.output_truncated.push(run.output_truncated);
-        self.output_missing.push(run.output_missing.as_deref().map(escape));
-        self.skipped_from.push(run.skipped_from.map(|at| at.0));
-        self.skipped_count.push(run.skipped_count.map(|count| count as i64));
+        put(&mut self.output_missing, place, run.output_missing.as_deref().map(escape));
+        put(&mut self.skipped_from, place, run.skipped_from.map(|at| at.0));
+        put(&mut self.skipped_count, place, run.skipped_count.map(|count| count as i64));
         self.ledger_index.push(row.ledger_index);
-        self.decided_at.push(run.decided_at.map(|at| at.0));
-        self.staged_at.push(run.staged_at.map(|at| at.0));
-        self.parameters.push(encode_parameters(&run.parameters));
-        self.cpu_ms.push(encode_figure(run.cpu_ms));
-        self.memory_peak_bytes.push(encode_figure(run.memory_peak_bytes));
-        self.flow.push(run.flow.as_deref().map(encode_flow));
-        self.flow_id.push(run.flow.as_ref().map(|flow| flow.id.0));
-        self.part.push(run.flow.as_ref().and_then(|flow| flow.part).map(i64::from));
-        self.moved_from.push(run.moved_from.map(|at| at.0));
-        self.backfill_id.push(run.backfill_id.map(|id| id.0));
+        put(&mut self.decided_at, place, run.decided_at.map(|at| at.0));
+        put(&mut self.staged_at, place, run.staged_at.map(|at| at.0));
+        put(&mut self.parameters, place, encode_parameters(&run.parameters));
+        put(&mut self.cpu_ms, place, encode_figure(run.cpu_ms));
+        put(&mut self.memory_peak_bytes, place, encode_figure(run.memory_peak_bytes));
+        put(&mut self.flow, place, run.flow.as_deref().map(encode_flow));
+        put(&mut self.flow_id, place, run.flow.as_ref().map(|flow| flow.id.0));
+        put(&mut self.part, place, run.flow.as_ref().and_then(|flow| flow.part).map(i64::from));
+        put(&mut self.moved_from, place, run.moved_from.map(|at| at.0));
+        put(&mut self.backfill_id, place, run.backfill_id.map(|id| id.0));
     }
 
     fn values<'v>(&'v self, ledger: &'v i64) -> [&'v (dyn Value + Sync); 35] {
-        let mut values = self.all(&self.ledger_index).map(|column| column as &(dyn Value + Sync));
-        values[29] = ledger;
-        values
-    }
-
-    fn all<'v>(&'v self, ledger: &'v (dyn Column + Sync)) -> [&'v (dyn Column + Sync); 35] {
         [
             &self.day,
             &self.id,
