@@ -119,7 +119,9 @@ impl Cluster {
 
     pub fn wait_for_workers(&self, count: usize) -> Result<()> {
         let api = self.api(self.wait_ready()?);
-        wait_for("the workers", Duration::from_secs(2), || Ok(api.get("/workers")?.matches(r#""ready""#).count() >= count))
+        wait_for("the workers", Duration::from_millis(500 + count as u64), || {
+            Ok(api.get("/workers")?.matches(r#""ready""#).count() >= count)
+        })
     }
 
     pub fn rpc_address(&self, id: u64) -> String {

@@ -141,10 +141,10 @@ impl Core {
 
     /// Updates the index after commands were applied.
     pub fn absorb(&mut self, ledger: &Ledger, effects: &[Effect]) {
+        self.absorb_timers(ledger, effects);
         for effect in effects {
             match *effect {
                 Effect::Job(id) => {
-                    self.timers.refresh(ledger, id);
                     // The new revision says whether they must pass the gate.
                     ledger.open_runs_of(id).filter(|run| run.assigned.is_none()).for_each(|run| self.look_at_run(ledger, run.id));
                 }
@@ -156,6 +156,15 @@ impl Core {
                     }
                 }
                 Effect::Decided(..) | Effect::Session(_) | Effect::Unrecorded | Effect::Calendar => {}
+            }
+        }
+    }
+
+    /// The part of `absorb` that a follower needs. `take_over` builds the rest.
+    pub(super) fn absorb_timers(&mut self, ledger: &Ledger, effects: &[Effect]) {
+        for effect in effects {
+            if let Effect::Job(id) = *effect {
+                self.timers.refresh(ledger, id);
             }
         }
         if effects.contains(&Effect::Calendar) {
@@ -330,15 +339,16 @@ impl Core {
         }
         let mut room = fleet.room(|session| self.staging.due(session, now));
         room.retain(|session, free| *free > 0 && !self.full_workers.contains(session));
-        for (session, id) in stuck {
+        let mut index = FleetIndex::default();
+        for (_, id) in stuck {
             let Some(run) = ledger.open_run(id) else { continue };
-            let Some(job) = run.job(ledger).map(|job| job.unpack()) else { continue };
+            let Some((job, level)) = run.job(ledger).map(|job| (job.unpack(), job.level())) else { continue };
             // A run that was assigned late is caught up on purpose, so it has no deadline.
             let has_deadline =
                 if ledger.is_gated(run) { gate::has_deadline(ledger, run, &job.spec) } else { run.trigger == Trigger::Schedule };
             let is_late = has_deadline && now.since(run.start_at) > i64::from(job.spec.start_deadline_s) * 1000;
             let is_movable = !self.moved.contains_key(&id) && ledger.bound_to(id).is_none();
-            if is_late || is_movable && fleet.take_room_beside(session, &job.spec, &mut room) {
+            if is_late || is_movable && index.take_room(fleet, &job.spec, level, &mut room) {
                 self.moved.insert(id, now);
                 self.staging.ask_back(id);
             }

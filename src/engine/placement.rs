@@ -113,6 +113,48 @@ impl Health {
     }
 }
 
+impl FleetIndex {
+    fn takers(
+        &mut self,
+        sessions: &HashMap<SessionId, Health>,
+        unheard: &BTreeSet<SessionId>,
+        job: &JobSpec,
+        level: u32,
+    ) -> &mut BinaryHeap<Reverse<Rank>> {
+        let FleetIndex { labelled, folders, takers } = self;
+        let folders = folders.get_or_insert_with(|| sessions.values().flat_map(Health::folders).cloned().collect());
+        let folder = folders_of(&job.name).find_map(|folder| folders.get(folder)).cloned();
+        let demand = (job.worker_selector.clone(), folder, level);
+        takers.entry(demand).or_insert_with(|| {
+            for name in job.worker_selector.keys() {
+                labelled.entry(name.clone()).or_insert_with(|| by_value(sessions, name));
+            }
+            let having = job.worker_selector.iter().map(|(name, value)| labelled[name].get(value).map_or(&[][..], Vec::as_slice));
+            let may_take = taker_of(job);
+            let rank = |(id, health): (&SessionId, &Health)| {
+                (health.level >= level && may_take(health) && !unheard.contains(id)).then(|| Reverse(health.rank(*id)))
+            };
+            match having.min_by_key(|ids| ids.len()) {
+                Some(fewest) => fewest.iter().filter_map(|id| rank(sessions.get_key_value(id)?)).collect(),
+                None => sessions.iter().filter_map(rank).collect(),
+            }
+        })
+    }
+
+    /// Like `Fleet::take_room_beside`, for many runs. It drops the workers without room, so it needs an index of its own.
+    pub(super) fn take_room(&mut self, fleet: &Fleet, job: &JobSpec, level: u32, room: &mut BTreeMap<SessionId, u32>) -> bool {
+        let ranks = self.takers(&fleet.sessions, &fleet.unheard, job, level);
+        while let Some(Reverse(best)) = ranks.peek() {
+            if let Some(free) = room.get_mut(&best.id).filter(|free| **free > 0) {
+                *free -= 1;
+                return true;
+            }
+            ranks.pop();
+        }
+        false
+    }
+}
+
 impl Fleet {
     pub fn new(sessions: HashMap<SessionId, Health>) -> Fleet {
         Fleet { sessions, ..Fleet::default() }
@@ -144,24 +186,7 @@ impl Fleet {
 
     /// Finds the taker with the lowest rank by the index.
     fn best(&mut self, job: &JobSpec, level: u32) -> Option<Rank> {
-        let (sessions, FleetIndex { labelled, folders, takers }) = (&self.sessions, &mut self.index);
-        let folders = folders.get_or_insert_with(|| sessions.values().flat_map(Health::folders).cloned().collect());
-        let folder = folders_of(&job.name).find_map(|folder| folders.get(folder)).cloned();
-        let demand = (job.worker_selector.clone(), folder, level);
-        let ranks = takers.entry(demand).or_insert_with(|| {
-            for name in job.worker_selector.keys() {
-                labelled.entry(name.clone()).or_insert_with(|| by_value(sessions, name));
-            }
-            let having = job.worker_selector.iter().map(|(name, value)| labelled[name].get(value).map_or(&[][..], Vec::as_slice));
-            let may_take = taker_of(job);
-            let rank = |(id, health): (&SessionId, &Health)| {
-                (health.level >= level && may_take(health) && !self.unheard.contains(id)).then(|| Reverse(health.rank(*id)))
-            };
-            match having.min_by_key(|ids| ids.len()) {
-                Some(fewest) => fewest.iter().filter_map(|id| rank(sessions.get_key_value(id)?)).collect(),
-                None => sessions.iter().filter_map(rank).collect(),
-            }
-        });
+        let (sessions, ranks) = (&self.sessions, self.index.takers(&self.sessions, &self.unheard, job, level));
         // A noted rank can only be too low.
         loop {
             let mut noted = ranks.peek_mut()?;

@@ -61,7 +61,7 @@ fn a_takeover_delays_no_run_if_followers_get_few_heartbeats() {
     assert!(spared["state"] == "ready" && spared["trouble"].is_null(), "{spared}");
 
     let mut work = Work::default();
-    work.add(&cluster, "second", 1, "", serde_json::json!({}));
+    work.add(&cluster, "second", 1, "w end", serde_json::json!({}));
     rest(QUIET_MS + 3_000);
     // A frozen leader closes no connection.
     let froze_ms = now_ms();

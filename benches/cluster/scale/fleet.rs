@@ -1,7 +1,8 @@
-//! Thousands of light workers with two fires a second each, while the leader is killed three times. Their notes and the history must both
-//! have each fire once. The jobs of a pool of workers fire together, and the pools take turns.
+//! Light workers get runs while the leader is killed three times. Their notes and the history must both have each fire once. The jobs of a
+//! pool of workers fire together, and the pools take turns.
 //!
-//! `CHRONO_FLOW_BENCH_SECONDS` sets the duration, and `CHRONO_FLOW_BENCH_FIRES` the fires a second.
+//! Two cores hold either 5,000 workers or 10,000 fires a second, so each has its section. `CHRONO_FLOW_BENCH_WORKERS` sets the full number
+//! of workers, and `CHRONO_FLOW_BENCH_SECONDS` the duration.
 
 use std::time::{Duration, Instant};
 
@@ -18,32 +19,41 @@ use super::light;
 
 /// Each worker has nine sockets, and a process may have only so many files.
 const WORKERS_PER_PROCESS: usize = 1_700;
-/// Each job fires at this interval.
-const PERIOD_S: usize = 10;
+const JOBS: usize = 10_000;
 /// The run is cut into this many parts. The leader dies at the beginning of some.
 const PARTS: i64 = 10;
 const KILLS_IN: [i64; 3] = [2, 5, 8];
 
-pub fn run(effort: Effort) -> Result<()> {
-    let seconds = std::env::var("CHRONO_FLOW_BENCH_SECONDS").map_or(Ok(effort.pick(600, 60)), |text| text.parse())?;
-    let per_s = std::env::var("CHRONO_FLOW_BENCH_FIRES").ok().map(|text| text.parse()).transpose()?;
-    super::sizes(effort, 5_000)?.into_iter().try_for_each(|workers| round(workers, per_s.unwrap_or(2 * workers), seconds))
+pub fn many_workers(effort: Effort) -> Result<()> {
+    run(effort, 5_000, 10)
 }
 
-fn round(workers: usize, per_s: usize, seconds: i64) -> Result<()> {
+pub fn many_fires(effort: Effort) -> Result<()> {
+    run(effort, 500, 1)
+}
+
+fn run(effort: Effort, workers: usize, period_s: usize) -> Result<()> {
+    let number = |name: &str, default: usize| std::env::var(name).map_or(Ok(default), |text| text.parse());
+    let (workers, seconds) = (number("CHRONO_FLOW_BENCH_WORKERS", workers)?, number("CHRONO_FLOW_BENCH_SECONDS", effort.pick(600, 60))?);
+    super::sizes(effort, JOBS)?.into_iter().try_for_each(|jobs| round(workers * jobs / JOBS, jobs, period_s, seconds as i64))
+}
+
+fn round(workers: usize, jobs: usize, period_s: usize, seconds: i64) -> Result<()> {
+    let per_s = jobs / period_s;
     println!("\n## {workers} light workers and {per_s} fires a second, for {seconds} s\n");
-    let (fires, jobs) = (per_s * seconds as usize, per_s * PERIOD_S);
+    let fires = per_s * seconds as usize;
     let mut cluster = Cluster::prepare(EXE, 1, &[("--history-runs", (2 * fires).to_string())])?;
     // The handshakes of both sides would fill two cores for a minute, and again after each kill.
     cluster.controllers.values_mut().chain([&mut cluster.worker]).for_each(|process| process.has_tls = false);
     cluster.start_all()?;
-    let from = now() + 8_000 + (jobs / 2 + workers * 8) as i64;
-    cluster.populate((0..jobs).map(|n| job(n, n * workers / jobs, workers, from, seconds)))?;
     let began = Instant::now();
     let start = |first: usize| start_workers(&cluster, first, workers.min(first + WORKERS_PER_PROCESS));
     let hosts: Vec<Process> = (0..workers).step_by(WORKERS_PER_PROCESS).map(start).collect::<Result<_>>()?;
     cluster.wait_for_workers(workers + 1)?;
-    println!("all have joined after {:.0} s, {} s before the first fire\n", began.elapsed().as_secs_f64(), from.since(now()) / 1_000);
+    println!("all have joined after {:.0} s\n", began.elapsed().as_secs_f64());
+    let from = now() + 4_000 + (jobs + 3 * workers) as i64;
+    cluster.populate((0..jobs).map(|n| job(n, n * workers / jobs, workers, period_s, from..from + seconds * 1_000)))?;
+    ensure!(now() < from - 2_500, "the jobs came too late into the ledger");
     sleep_until(from);
     watch(&mut cluster, &hosts, from, seconds, per_s)?;
     wait_for("the history", Duration::from_secs(1), || Ok(cluster.database.recorded()? >= fires))?;
@@ -63,10 +73,10 @@ fn start_workers(cluster: &Cluster, first: usize, end: usize) -> Result<Process>
     host.start().map(|()| host)
 }
 
-fn job(n: usize, worker: usize, workers: usize, from: UnixMs, seconds: i64) -> JobSpec {
-    let job = JobSpec::new(&format!("job number {n}"), &format!("@every {PERIOD_S}s"), "/usr/local/bin/backup --all --quiet");
-    let starts_at = Some(from + (worker / 10 * 10 * PERIOD_S * 1_000 / workers) as i64);
-    JobSpec { starts_at, ends_at: Some(from + seconds * 1_000), worker_selector: light::labels(worker), ..job }
+fn job(n: usize, worker: usize, workers: usize, period_s: usize, span: std::ops::Range<UnixMs>) -> JobSpec {
+    let job = JobSpec::new(&format!("job number {n}"), &format!("@every {period_s}s"), "/usr/local/bin/backup --all --quiet");
+    let starts_at = Some(span.start + (worker / 10 * 10 * period_s * 1_000 / workers) as i64);
+    JobSpec { starts_at, ends_at: Some(span.end), worker_selector: light::labels(worker), ..job }
 }
 
 fn watch(cluster: &mut Cluster, hosts: &[Process], from: UnixMs, seconds: i64, per_s: usize) -> Result<()> {

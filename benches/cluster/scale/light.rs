@@ -217,7 +217,7 @@ impl Light {
                 }
                 let acks = reported.drain(..).zip(ack.map(|ack| ack.closed_at).unwrap_or_default());
                 let now = now();
-                state.closed.retain(|(_, at)| now.since(*at) < 30_000);
+                state.closed.retain(|(_, at)| now.since(*at) < 15_000);
                 for (run, _) in acks.filter(|(_, closed_at)| closed_at.is_some()) {
                     state.ends.retain(|end| end.run != run);
                     state.closed.push((run, now));

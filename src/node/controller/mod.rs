@@ -64,8 +64,10 @@ const STORE_SAID_EVERY: Duration = Duration::from_secs(10);
 /// Runs until a signal asks it to stop, or until a part fails.
 pub fn run(config: ControllerConfig) -> Result<()> {
     // Each worker has three connections, and a controller starts no command that could inherit the limit.
-    let hard = getrlimit(Resource::Nofile).maximum;
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: hard, maximum: hard });
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    if current != maximum {
+        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    }
     block_on(serve(config))
 }
 

@@ -40,6 +40,7 @@ pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
                     log::debug!("can't send notifications about the cluster: {error}");
                 }
             }
+            drop(ledger);
             inner.clock.rest(LOOK).await;
         }
     };

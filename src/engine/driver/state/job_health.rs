@@ -96,6 +96,7 @@ impl JobHealth {
         let seen = std::mem::replace(&mut state.seen, ledger.applied());
         let is_leader = std::mem::replace(&mut state.led, leads) && leads;
         if update.must_rebuild {
+            state.jobs.retain(|job, _| ledger.has_job(*job));
             return; // The effects in between are lost.
         }
         let mut touched = HashSet::new();
@@ -119,8 +120,8 @@ impl JobHealth {
             let has_more = place.is_some() || ledger.backfill_of(run.id).is_some() || !ledger.marks(run.job_id).is_empty();
             let member = has_more.then(|| ledger.with_parameters(Run::clone(run)));
             let run = member.as_ref().unwrap_or(run);
-            if !run.is_part() && !run.is_backfill() && ledger.has_job(run.job_id) && (run.state == RunState::Succeeded || !is_repeated(run))
-            {
+            let has_job = state.jobs.contains_key(&run.job_id) || ledger.has_job(run.job_id);
+            if !run.is_part() && !run.is_backfill() && has_job && (run.state == RunState::Succeeded || !is_repeated(run)) {
                 state.note(run);
             }
             if let Some(place) = place.filter(|place| place.resumes > 0 || run.is_backfill()) {

@@ -167,8 +167,11 @@ impl Turns {
             self.warn_of_lost_workers(&update.effects);
             self.volatile.timeline.note_decisions(&update.effects);
             let runs = update.effects.iter().filter_map(|effect| if let Effect::Run(id) = effect { Some(*id) } else { None });
-            self.volatile.runs.ended(runs.filter(|id| self.ledger.open_run(*id).is_none()));
-            self.core.absorb(&self.ledger, &update.effects);
+            self.volatile.runs.ended(runs, &self.ledger);
+            match self.licence {
+                Some(_) => self.core.absorb(&self.ledger, &update.effects),
+                None => self.core.absorb_timers(&self.ledger, &update.effects),
+            }
         }
         self.follow_workers(&before, now);
         self.set_other_voters();
@@ -217,7 +220,7 @@ impl Turns {
     fn refuses(&self, command: &Command) -> Option<EngineError> {
         match command {
             Command::Trigger { .. } if self.ledger.on_hold_since().is_some() => Some(EngineError::Conflict(ON_HOLD.into())),
-            Command::Trigger { .. } if self.core.unassigned_len() >= UNASSIGNED_MAX => {
+            Command::Trigger { .. } if self.licence.is_some() && self.core.unassigned_len() >= UNASSIGNED_MAX => {
                 Some(EngineError::Busy(format!("{UNASSIGNED_MAX} runs are already waiting for a worker")))
             }
             // The import would undo a deletion.

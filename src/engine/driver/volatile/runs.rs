@@ -60,12 +60,14 @@ impl Runs {
         self.lock().started.contains_key(&run)
     }
 
-    /// Forgets runs that are not open. A worker may report a start before or after this ledger has the run.
-    pub fn ended(&self, runs: impl IntoIterator<Item = RunId>) {
+    /// Forgets those of these runs that are not open. A worker may report a start before or after this ledger has the run.
+    pub fn ended(&self, runs: impl IntoIterator<Item = RunId>, ledger: &Ledger) {
         let mut state = self.lock();
         for run in runs {
-            state.started.remove(&run);
-            state.hanging.remove(&run);
+            if (state.started.contains_key(&run) || state.hanging.contains_key(&run)) && ledger.open_run(run).is_none() {
+                state.started.remove(&run);
+                state.hanging.remove(&run);
+            }
         }
     }
 
