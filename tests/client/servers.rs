@@ -90,6 +90,17 @@ fn a_drain_waits_for_running_commands_and_can_be_undone() {
 }
 
 #[test]
+fn a_drain_waits_for_a_command_that_no_heartbeat_has_counted() {
+    let place = Place::new();
+    let server = place.start();
+    let (shell, api, mark) = (Shell::new(&server), server.api(), place.path("mark"));
+    api.run_now(&api.create_manual("long", &format!("touch {0}; sleep 3; rm {0}", mark.display())), None);
+    eventually("the command is running", || mark.exists().then_some(()));
+    shell.ok(&["worker", "drain", "standalone"]);
+    assert!(!mark.exists());
+}
+
+#[test]
 fn the_status_begins_with_what_is_wrong_and_what_to_do() {
     let place = Place::new();
     let server = place.start_with(&["--http-open"], &[]);

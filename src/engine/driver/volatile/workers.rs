@@ -225,9 +225,9 @@ impl Workers {
         let assigned = LazyCell::new(|| assigned_runs(ledger));
         let describe = |session: &Arc<Session>| {
             let mut worker = state.worker(&ledger.labelled(session), ledger, is_led, is_off(session), now_boot_ms);
-            // Silence does not end a command, and `worker drain` relies on this number.
-            if state.sessions.get(&session.id).is_none_or(|seen| seen.heartbeat.is_none()) {
-                worker.running = assigned.get(&session.worker).copied().unwrap_or(0);
+            // `worker drain` relies on this number. Silence does not end a command, and the last heartbeat may be older than a run.
+            if ledger.is_drained(&session.worker) || state.sessions.get(&session.id).is_none_or(|seen| seen.heartbeat.is_none()) {
+                worker.running = worker.running.max(assigned.get(&session.worker).map_or(0, |runs| runs.saturating_sub(worker.staged)));
             }
             worker
         };
