@@ -150,3 +150,21 @@ tests:
             exp_annotations:
               summary: 1% of commands start more than 14.9s late.
               description: Usually, all worker slots are in use. See `chrono-flow worker list` and the Plan page.
+
+  - name: the jobs grow towards their size limit
+    interval: 1m
+    input_series:
+      - series: chrono_flow_jobs_bytes{job="chrono-flow", instance="a"}
+        values: 80x4 95x4
+      - series: chrono_flow_jobs_limit_bytes{job="chrono-flow", instance="a"}
+        values: 100x9
+    alert_rule_test:
+      - alertname: ChronoFlowJobsNearlyFull
+        eval_time: 4m
+      - alertname: ChronoFlowJobsNearlyFull
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: chrono-flow }
+            exp_annotations:
+              summary: The jobs take 95% of their size limit.
+              description: At 100%, nobody can add a job. Delete some, or raise `--max-jobs-mib`.

@@ -77,3 +77,12 @@ groups:
         annotations:
           summary: The queue of runs that wait for the database is {{ $value | humanizePercentage }} full.
           description: At 100%, no new runs start until the database is back.
+
+      - alert: ChronoFlowJobsNearlyFull
+        expr: max by (job) (chrono_flow_jobs_bytes / chrono_flow_jobs_limit_bytes) > 0.9
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The jobs take {{ $value | humanizePercentage }} of their size limit.
+          description: At 100%, nobody can add a job. Delete some, or raise `--max-jobs-mib`.

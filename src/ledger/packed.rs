@@ -209,7 +209,7 @@ mod tests {
     fn bytes_without_a_valid_job_are_refused() {
         let job = packed(r#"{"command":"c","name":"n","schedule":"@daily"}"#);
         for end in 0..12 {
-            let bytes = postcard::to_stdvec(serde_bytes::Bytes::new(&job.0[..end])).unwrap();
+            let bytes = postcard::to_stdvec(serde_bytes::Bytes::new(&job.0.slice[..end])).unwrap();
             assert!(postcard::from_bytes::<PackedJob>(&bytes).is_err(), "cut at {end}");
         }
     }

@@ -15,6 +15,7 @@ use tokio::task::spawn_blocking;
 use crate::agent::Agent;
 use crate::config::{CLUSTER_SECRET_VARIABLE, HttpConfig, RpcConfig, SecretConfig};
 use crate::os::clock::Clock;
+pub use crate::os::memory::give_back_memory;
 use crate::os::privacy;
 use crate::rpc::auth::credentials::Credentials;
 use crate::rpc::auth::handshake::Name;

@@ -22,7 +22,7 @@ pub enum ProposeError {
     #[error("this node does not lead")]
     NotLeader { leader: Option<NodeId> },
     /// Not applied. The caller may retry later.
-    #[error("the queue is full")]
+    #[error("the queue is full, or the leader is handing over")]
     Busy,
     /// Not applied: an entry of another leader took its place.
     #[error("another leader's entry took its place")]

@@ -118,7 +118,7 @@ mod tests {
         ledger.apply(1, vec![Command::Import(import)], &mut Vec::new());
         let mut one_by_one = Timers::default();
         (1..=count).for_each(|id| one_by_one.refresh(&ledger, JobId(id)));
-        assert_eq!(one_by_one.queue.len(), count as usize);
-        assert_eq!(Timers::new(&ledger).queue, one_by_one.queue);
+        assert_eq!(one_by_one.0.by_time().count(), count as usize);
+        assert!(Timers::new(&ledger).0.by_time().eq(one_by_one.0.by_time()));
     }
 }
