@@ -76,6 +76,8 @@ fn a_batch_of_proposals_costs_one_fsync() {
         assert_eq!(disk.syncs() - syncs, 1 + growth);
         let done = yielded.works.into_iter().map(|work| Input::Done(work.run())).collect();
         turn(&mut core, done).unwrap();
+        // Compaction has fsyncs of its own, and removes 256 entries in a turn.
+        (0..4).for_each(|_| drop(turn(&mut core, Vec::new()).unwrap()));
     }
     assert!(disk.file("log.redb").len() < 1 << 20, "compaction keeps the file small: {}", disk.file("log.redb").len());
 }

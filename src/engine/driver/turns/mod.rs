@@ -391,7 +391,11 @@ impl Turns {
         if !self.volatile.clocks.is_good() {
             // Late fires, retries and lost workers depend on the clock, too. While it is not good, only the callers' commands go into the
             // entry.
-            self.queue.refuse_changes(&EngineError::NoLeader("the clock of the leader is wrong".into()));
+            let wrong = || EngineError::NoLeader("the clock of the leader is wrong".into());
+            self.queue.refuse_changes(&wrong());
+            // The caller's clock may be ahead, too. The run would wait until then, and block its job.
+            let begins_run = |command: &Command| matches!(command, Command::Trigger { .. } | Command::Flow(FlowCommand::Resume { .. }));
+            self.queue.refuse_if(|commands| commands.iter().any(begins_run), wrong);
             self.queue.fill(&mut entry, false);
             return entry;
         }
@@ -435,9 +439,7 @@ impl Turns {
         for command in commands {
             match command {
                 Command::Trigger { at, job, session, .. } => {
-                    if self.volatile.clocks.is_good() {
-                        *at = now.wall;
-                    }
+                    *at = now.wall;
                     let job = self.ledger.job(*job);
                     *session = job.and_then(|job| self.fleet.choose_for(&self.ledger, &job, false));
                 }
@@ -451,7 +453,7 @@ impl Turns {
                 Command::Resume { after: after @ None } if self.volatile.clocks.is_good() => {
                     *after = Some(self.settings.staged_up_to(now.wall) + WORKERS_COME_MS)
                 }
-                Command::Flow(FlowCommand::Resume { at, .. }) if self.volatile.clocks.is_good() => *at = now.wall,
+                Command::Flow(FlowCommand::Resume { at, .. }) => *at = now.wall,
                 Command::ForgiveClock(forgive) => forgive.times = self.volatile.clocks.is_good().then_some((now.wall, beyond)),
                 _ => {}
             }

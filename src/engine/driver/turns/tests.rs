@@ -25,8 +25,12 @@ fn put(name: &str, command: &str, is_enabled: bool) -> Change {
     Change::PutByName { expected: None, definition: Definition::of(&spec, None).unwrap() }
 }
 
-/// The error with which a leader refuses the change. None if it proposes the change.
 fn refusal(ledger: &Ledger, change: Change) -> Option<EngineError> {
+    refusal_of(ledger, write(ledger, "a test", change), &[])
+}
+
+/// The error with which a leader refuses the command. None if it proposes it. The other voters have not sent their time.
+fn refusal_of(ledger: &Ledger, command: Command, others: &[u64]) -> Option<EngineError> {
     let settings = Settings {
         lookahead_ms: 2_000,
         skew_ms_max: 500,
@@ -35,14 +39,15 @@ fn refusal(ledger: &Ledger, change: Change) -> Option<EngineError> {
         fates_max: FATES_PER_ENTRY_MAX,
     };
     let volatile = Arc::new(VolatileState::new(settings.skew_ms_max));
-    volatile.clocks.set_other_voters([]);
+    volatile.clocks.set_other_voters(others.iter().copied());
     let now = Reading { wall: NOW, boot_ms: 0 };
     let mut turns = Turns::new(CLUSTER, settings, ledger.clone(), Status { first_own_applied: true, ..Status::default() }, volatile, now);
     let (answer, mut answered) = oneshot::channel();
-    turns.request(Request { commands: vec![write(ledger, "a test", change)], answer });
+    let kind = std::mem::discriminant(&command);
+    turns.request(Request { commands: vec![command], answer });
     let proposed = turns.turn(now).entry.map(|entry| decode_entry(&entry).unwrap()).unwrap_or_default();
     let error = answered.try_recv().ok().and_then(Result::err);
-    assert_eq!(proposed.iter().any(|command| matches!(command, Command::Write(_))), error.is_none(), "{error:?}");
+    assert_eq!(proposed.iter().any(|command| std::mem::discriminant(command) == kind), error.is_none(), "{error:?}");
     error
 }
 
@@ -71,4 +76,14 @@ fn while_unrecorded_changes_are_full_jobs_can_only_be_paused_or_deleted() {
     let up_to = ledger.applied();
     apply(&mut ledger, Command::Recorded { lane: Lane::Changes, up_to, without_output: Default::default() });
     assert_eq!(refusal(&ledger, put("new", "true", true)), None);
+}
+
+#[test]
+fn a_leader_whose_clock_is_in_doubt_takes_no_run_with_the_time_of_another_clock() {
+    let mut ledger = Ledger::default();
+    apply(&mut ledger, Command::Found { cluster: CLUSTER, number: 1 });
+    let (at, request) = (NOW + 3_600_000, crate::ledger::Request { id: uuid::Uuid::nil(), is_named: false });
+    let trigger = || Command::Trigger { at, request, job: JobId(1), run: crate::model::RunId::at(at, 1), session: None };
+    assert!(matches!(refusal_of(&ledger, trigger(), &[2, 3]), Some(EngineError::NoLeader(_))));
+    assert_eq!(refusal_of(&ledger, trigger(), &[]), None);
 }
