@@ -202,8 +202,8 @@ impl Agent {
     }
 
     /// Opens a connection to each controller with `dial`, and serves it like one that the controller has opened.
-    pub(crate) fn offer(&self, dial: Arc<dyn Dial>, purpose: crate::rpc::link::Purpose) {
-        let offers = cluster::offers::run(self.shared.clone(), dial, purpose, self.server.clone());
+    pub(crate) fn offer(&self, dial: Arc<dyn Dial>) {
+        let offers = cluster::offers::run(self.shared.clone(), dial, self.server.clone());
         tokio::spawn(self.shutdown.clone().run_until_cancelled_owned(offers));
     }
 

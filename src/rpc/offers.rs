@@ -27,12 +27,12 @@ use super::services::wire::WorkerClient;
 
 /// All offers are checked at once, at this interval.
 const TEND_EVERY: Duration = Duration::from_secs(1);
-/// An offer gets a call at this check after its last use: the leader's one for orders, and the others.
+/// An offer gets a call at this check after its last use: from the leader, and from a follower.
 const PING_AT: u32 = 2;
 const SPARE_PING_AT: u32 = 20;
 /// Long, because the answer may wait behind output. A newer offer of the worker counts at once anyway.
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
-/// A worker gives up its offer for the orders of the leader after this long without a call. The rest of a permit is for the new connection.
+/// A worker gives up an offer to the leader after this long without a call. The rest of a permit is for the new connection.
 pub const SILENCE_MAX: Duration = Duration::from_millis(START_PERMIT_MS as u64 - 1_500);
 /// The same for its other offers.
 pub const SPARE_SILENCE_MAX: Duration = Duration::from_secs(45);
@@ -99,8 +99,8 @@ impl Offers {
         loop {
             Clock::default().rest(TEND_EVERY).await;
             let ((leads, has_invited), open) = (state(), self.open.borrow());
-            for ((worker, _, purpose), offer) in open.iter().flat_map(|(place, all)| all.iter().map(move |offer| (place, offer))) {
-                let ping_at = if leads && *purpose == Purpose::Orders { PING_AT } else { SPARE_PING_AT };
+            for ((worker, ..), offer) in open.iter().flat_map(|(place, all)| all.iter().map(move |offer| (place, offer))) {
+                let ping_at = if leads { PING_AT } else { SPARE_PING_AT };
                 if (has_invited || offer.key.is_some()) && !is_welcome(worker, offer.key.as_deref()) {
                     offer.client.close();
                 } else if offer.idle.fetch_add(1, Ordering::Relaxed) + 1 >= ping_at {

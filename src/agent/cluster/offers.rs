@@ -7,7 +7,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::rpc::link::{Backoff, Dial, Purpose};
+use crate::rpc::link::{Backoff, Dial};
 use crate::rpc::offers::{SILENCE_MAX, SPARE_SILENCE_MAX, begin};
 
 use super::service::Server;
@@ -18,27 +18,27 @@ const QUICK_ATTEMPTS: u32 = 10;
 const SLOW_PAUSE: Duration = Duration::from_secs(3);
 
 /// Makes offers to all controllers, including those that are added later. Never returns.
-pub(crate) async fn run(shared: Arc<AgentContext>, dial: Arc<dyn Dial>, purpose: Purpose, server: Server) {
+pub(crate) async fn run(shared: Arc<AgentContext>, dial: Arc<dyn Dial>, server: Server) {
     let (mut count, mut tasks) = (shared.links.count(), JoinSet::new());
     while count.wait_for(|count| *count > tasks.len()).await.is_ok() {
-        tasks.spawn(keep_open(shared.clone(), tasks.len(), dial.clone(), purpose, server.clone()));
+        tasks.spawn(keep_open(shared.clone(), tasks.len(), dial.clone(), server.clone()));
     }
 }
 
 /// Waits until an offer has had no call for too long.
-async fn silence(called: &Notify, expects_orders: impl Fn() -> bool) {
+async fn silence(called: &Notify, leads: impl Fn() -> bool) {
     let mut called_at = Instant::now();
     loop {
-        let expected_orders = expects_orders();
+        let led = leads();
         if timeout(SILENCE_MAX, called.notified()).await.is_ok() {
             called_at = Instant::now();
-        } else if expected_orders && expects_orders() || called_at.elapsed() >= SPARE_SILENCE_MAX {
+        } else if led && leads() || called_at.elapsed() >= SPARE_SILENCE_MAX {
             return;
         }
     }
 }
 
-async fn keep_open(shared: Arc<AgentContext>, index: usize, dial: Arc<dyn Dial>, purpose: Purpose, server: Server) {
+async fn keep_open(shared: Arc<AgentContext>, index: usize, dial: Arc<dyn Dial>, server: Server) {
     let (link, data_dir) = (shared.links.get(index), shared.caller.data_dir);
     let (mut backoff, mut failures) = (Backoff::default(), 0_u32);
     loop {
@@ -53,7 +53,7 @@ async fn keep_open(shared: Arc<AgentContext>, index: usize, dial: Arc<dyn Dial>,
                 let (since, called) = (Instant::now(), Arc::new(Notify::new()));
                 tokio::select! {
                     () = server.serve(connection, called.clone()) => {}
-                    () = silence(&called, || purpose == Purpose::Orders && shared.links.grants(index)) => {}
+                    () = silence(&called, || shared.links.grants(index)) => {}
                     // The heartbeats test the way to this controller for all three connections.
                     () = link.is_lost() => {}
                 }

@@ -1,4 +1,4 @@
-//! Tests of the limit of unrecorded changes. They need neither a log nor a database.
+//! Tests of the requests that a leader refuses. They need neither a log nor a database.
 
 use tokio::sync::oneshot;
 use uuid::Uuid;
