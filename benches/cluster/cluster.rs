@@ -23,7 +23,8 @@ const CONTROLLERS: [u64; 3] = [1, 2, 3];
 /// Below the ports that the system assigns. The address is unique to this process.
 const PORT: u64 = 12_000;
 /// The timeout of every wait.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// Enough to read millions of jobs from the database.
+const PATIENCE: Duration = Duration::from_secs(900);
 /// How many connections create or edit jobs in parallel.
 const CLIENTS: usize = 64;
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
