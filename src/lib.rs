@@ -80,6 +80,6 @@ mod views;
 mod why;
 
 #[doc(hidden)]
-pub use program::main;
+pub use {os::memory::Allocator, program::main};
 
 released_paths!(crate);

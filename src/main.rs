@@ -1,5 +1,8 @@
 //! The entry point. `program.rs` has the code, so that it can use the private modules of the library.
 
+#[global_allocator]
+static ALLOCATOR: chrono_flow::Allocator = chrono_flow::Allocator;
+
 fn main() -> std::process::ExitCode {
     chrono_flow::main()
 }

@@ -10,7 +10,7 @@ use crate::agent::{guardian, http_request};
 use crate::config::{CLUSTER_SECRET_VARIABLE, Config, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, INVITATION_VARIABLE, Secrets};
 use crate::model::text::visible;
 use crate::node::{controller, healthcheck, reload, setup, standalone, supervisor, worker};
-use crate::os::privacy;
+use crate::os::{memory, privacy};
 use crate::{cli, client, telemetry};
 
 pub fn main() -> ExitCode {
@@ -87,6 +87,9 @@ pub fn main() -> ExitCode {
         Ok(config) => config,
         Err(wrong) => return wrong_usage(&wrong),
     };
+    if !matches!(config, Config::Worker(_)) {
+        memory::prefer_speed();
+    }
     let ended = match config {
         Config::Standalone(config) => standalone::run(config),
         Config::Controller(config) => {

@@ -1,4 +1,4 @@
-//! The performance of a cluster on one machine: three controllers, a worker and PostgreSQL, as processes of the release build.
+//! The performance of a cluster on one machine: three controllers, a worker and PostgreSQL, as processes of the profile `dist`.
 //!
 //! `cargo bench --bench cluster` runs all sections. Arguments select sections, and `quick` runs fewer and shorter rounds: `cargo bench
 //! --bench cluster -- quick lateness`. PostgreSQL and etcd must be installed. Each section has its own server.
@@ -25,6 +25,10 @@ mod scale;
 #[path = "../support/mod.rs"]
 mod support;
 mod takeover;
+
+/// The allocator of a controller, because some sections run its code in this process.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> anyhow::Result<()> {
     if let [_, first, rest @ ..] = &Vec::from_iter(std::env::args())[..]

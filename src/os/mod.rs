@@ -1,6 +1,6 @@
 //! Services of the operating system that several parts use.
 //!
-//! - `clock`: the wall clock and BOOTTIME. `shutdown`: the request to stop. `memory`: returns unused memory.
+//! - `clock`: the wall clock and BOOTTIME. `shutdown`: the request to stop. `memory`: the allocator.
 //! - `privacy`: keeps files and memory from other users. `secrets`: reads the files of `--secrets-dir`.
 //! - `files`: reads the files that users name. `movable`: a socket that can change its runtime.
 //! - `readiness`: lets the runtime watch raw file descriptors. `lock`: takes locks after a panic, too.

@@ -14,6 +14,7 @@ use crate::ledger::{Lane, Reply};
 use crate::model::SessionId;
 use crate::notify::Mailer;
 use crate::os::clock::Clock;
+use crate::os::memory::give_back_memory;
 use crate::os::shutdown::Shutdown;
 use crate::rpc::link::Dial;
 use crate::store::Store;
@@ -211,7 +212,13 @@ impl EngineLoop {
         // The index of millions of jobs takes seconds.
         let is_slow = update.must_rebuild && runtime::Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread;
         let absorb = || self.turns.changed(update, reading(&self.clock));
-        if is_slow { tokio::task::block_in_place(absorb) } else { absorb() }
+        if !is_slow {
+            return absorb();
+        }
+        tokio::task::block_in_place(|| {
+            absorb();
+            give_back_memory();
+        });
     }
 
     fn act(&mut self, todo: Todo) {
