@@ -21,6 +21,7 @@
 //! - `ties`: the edges and locks of jobs. `groups`: the flows and fan-outs that they lead to.
 //! - `calendars`: working days, moves and skips. `backfills`: their cursors, and the last successes.
 //! - `entry` and `snapshot`: commands and state as bytes. `labels`: those of a worker, as admins have changed them.
+//! - `maps`: keys and orders that make its maps faster and smaller.
 
 mod apply;
 mod backfills;
@@ -29,6 +30,7 @@ mod command;
 mod entry;
 mod groups;
 mod labels;
+mod maps;
 mod messages;
 mod packed;
 mod snapshot;

@@ -14,6 +14,7 @@ use crate::model::notifications::rules::Overlaps;
 use crate::model::{ClusterId, Epoch, JobId, JobRecord, Reason, Run, RunId, SessionId, Trigger, UnixMs};
 use crate::testing::mutation::{self, Mutation};
 
+use super::maps::densely;
 use super::messages::NotificationState;
 use super::packed::PackedJob;
 use super::state::{
@@ -269,7 +270,7 @@ impl Ledger {
             configured_bytes: jobs_bytes,
             jobs_bytes,
             names: names.into_iter().collect(),
-            jobs: image.jobs.into_iter().map(|job| (job.head().id, job)).collect(),
+            jobs: densely(image.jobs).map(|job| (job.head().id, job)).collect(),
             ..Ledger::default()
         };
         for run in image.open {

@@ -20,6 +20,7 @@ use super::backfills::PastState;
 use super::calendars::Calendars;
 use super::command::{Lane, Unfit, Written};
 use super::groups::FlowState;
+use super::maps::SettingKey;
 use super::messages::NotificationState;
 use super::packed::{Head, PackedJob};
 
@@ -326,7 +327,7 @@ impl Ledger {
         !job.head().is_enabled || self.paused_until(job.head().name).is_some_and(|until| at < until)
     }
     pub fn setting(&self, kind: &str, key: &str) -> Option<&Arc<str>> {
-        self.settings.get(&(kind.into(), key.into()))
+        self.settings.get(&SettingKey(kind, key))
     }
     /// All settings. As long as none has changed, it is the same map (`ptr_eq`).
     pub(crate) fn all_settings(&self) -> &SettingsMap {
@@ -334,8 +335,7 @@ impl Ledger {
     }
     /// All settings of a kind, by key.
     pub(crate) fn settings_of(&self, wanted: &'static str) -> impl Iterator<Item = (&str, &Arc<str>)> {
-        let first: (Box<str>, Box<str>) = (wanted.into(), "".into());
-        let found = self.settings.range(first..).take_while(move |((kind, _), _)| **kind == *wanted);
+        let found = self.settings.range(SettingKey(wanted, "")..).take_while(move |((kind, _), _)| **kind == *wanted);
         found.map(|((_, key), value)| (&**key, value))
     }
 

@@ -3,9 +3,8 @@
 //!
 //! Records, and the hash of the newest one, are settings, so they are part of snapshots.
 
-use std::sync::Arc;
-
 use crate::ledger::command::{Audit, Change, Command, FlowCommand, Reply};
+use crate::ledger::maps::SettingKey;
 use crate::ledger::packed::PackedJob;
 use crate::ledger::state::{Ledger, RequestResult, setting_bytes};
 use crate::model::AuditRecord;
@@ -97,16 +96,14 @@ impl Ledger {
 
     /// Sets or deletes a setting.
     pub(super) fn keep(&mut self, kind: &str, key: &str, value: Option<String>) {
-        let old = self.setting(kind, key).map_or(0, |old| setting_bytes(kind, key, old));
-        let new = value.as_deref().map_or(0, |new| setting_bytes(kind, key, new));
-        self.configured_bytes = self.configured_bytes + new - old;
-        let place = (kind.into(), key.into());
-        self.settings.get(&place).and_then(|old| self.calendars.index(kind, old, false));
-        value.as_deref().and_then(|new| self.calendars.index(kind, new, true));
-        match value {
-            Some(value) => drop(self.settings.insert(place, Arc::from(value))),
-            None => drop(self.settings.remove(&place)),
-        }
+        let (new, bytes) = (value.as_deref(), |text: Option<&str>| text.map_or(0, |text| setting_bytes(kind, key, text)));
+        let old = match new {
+            Some(new) => self.settings.insert((kind.into(), key.into()), new.into()),
+            None => self.settings.remove(&SettingKey(kind, key)),
+        };
+        self.configured_bytes = self.configured_bytes + bytes(new) - bytes(old.as_deref());
+        old.and_then(|old| self.calendars.index(kind, &old, false));
+        new.and_then(|new| self.calendars.index(kind, new, true));
     }
 }
 

@@ -194,7 +194,7 @@ impl Ledger {
     /// manual runs.
     fn next_attempt(&self, run: &OpenRun, outcome: &Outcome) -> Next {
         let is_repeated = matches!(outcome.state, RunState::Failed | RunState::TimedOut | RunState::Lost);
-        let job = self.jobs.get(&run.job).filter(|_| is_repeated && run.cancel.is_none() && !self.is_stray(run));
+        let job = (is_repeated && run.cancel.is_none() && !self.is_stray(run)).then(|| self.jobs.get(&run.job)).flatten();
         let is_on = |job: &&PackedJob| run.is_by_hand || !self.is_paused(job, outcome.finished_at) || mutation::is(Mutation::RetriesPaused);
         let Some(spec) = job.filter(is_on).map(|job| job.unpack().spec) else { return Next::Nothing };
         let Some((losses, wait_ms)) = waits(run, self.attempts_before(run.id), outcome, &spec) else {

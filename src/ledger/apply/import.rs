@@ -1,8 +1,11 @@
 //! Imports the settings and jobs of the database when a new ledger begins. There are none, or those of a lost ledger (PROTOCOL A5).
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::ledger::command::{Import, Imported, Reply};
+use crate::ledger::maps::densely;
 use crate::ledger::packed::{Head, PackedJob};
 use crate::ledger::state::Ledger;
 use crate::model::JobId;
@@ -59,11 +62,10 @@ impl Ledger {
         if self.has_begun || import.after != self.imported {
             return Reply::Refused;
         }
-        for Imported { id, revision, created_at, updated_at, effective_from, definition } in import.jobs {
-            // Two jobs with the same name: somebody changed the database by hand. The first one keeps the name.
-            if self.job_named(&definition.name).is_some() {
-                continue;
-            }
+        // Two jobs with the same name: somebody changed the database by hand. The first one keeps the name.
+        let mut names = BTreeSet::new();
+        let jobs = import.jobs.iter().filter(|job| names.insert(&job.definition.name) && self.job_named(&job.definition.name).is_none());
+        for &Imported { id, revision, created_at, updated_at, effective_from, ref definition } in densely(Vec::from_iter(jobs)) {
             let head = Head {
                 id,
                 revision,
@@ -85,5 +87,28 @@ impl Ledger {
         }
         self.last_change = turn.index;
         Reply::Done
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ledger::{Command, Definition};
+    use crate::model::{JobSpec, UnixMs};
+
+    #[test]
+    fn of_jobs_with_the_same_name_the_first_is_imported() {
+        let mut ledger = Ledger::default();
+        for (first, names) in [(1, ["a", "b", "b", "c", "a"]), (6, ["c", "d", "d", "e", "b"])] {
+            let job = |(id, name)| {
+                let (at, definition) = (UnixMs(0), Definition::of(&JobSpec::new(name, "@daily", "true"), None).unwrap());
+                Imported { id: JobId(id), revision: 1, created_at: at, updated_at: at, effective_from: at, definition }
+            };
+            let import =
+                Import { after: JobId(first - 1), up_to: JobId(first + 4), jobs: (first..).zip(names).map(job).collect(), begin: None };
+            ledger.apply(first as u64, vec![Command::Import(import)], &mut Vec::new());
+        }
+        let jobs = ledger.jobs_after(JobId(0)).map(|job| (job.head().id.0, job.head().name));
+        assert_eq!(Vec::from_iter(jobs), [(1, "a"), (2, "b"), (4, "c"), (7, "d"), (9, "e")]);
     }
 }

@@ -225,12 +225,16 @@ impl Ledger {
                 let rows = self.unrecorded.clone();
                 // Often, few rows stay. New maps of those cost less than the removals.
                 let stay = || rows.iter().rev().take_while(|(place, _)| place.0 > up_to);
-                if rows.range(..=(up_to, u32::MAX)).count() > rows.len() / 2 {
+                let are_replaced = rows.range(..=(up_to, u32::MAX)).count() > rows.len() / 2;
+                if are_replaced {
                     self.unrecorded = stay().map(|(place, run)| (*place, run.clone())).collect();
                     self.unrecorded_runs = stay().map(|(place, run)| (run.id, *place)).collect();
                 }
                 for (place, run) in rows.range(..=(up_to, u32::MAX)) {
-                    self.unrecorded.remove(place).and_then(|_| self.unrecorded_runs.remove(&run.id));
+                    if !are_replaced {
+                        self.unrecorded.remove(place);
+                        self.unrecorded_runs.remove(&run.id);
+                    }
                     self.parameters.remove(&run.id);
                     self.flows.seats.remove(&run.id);
                     self.past.members.remove(&run.id);
