@@ -46,6 +46,7 @@ fn check_path(context: &Context, route: &Route, path_values: &[String]) -> Resul
         };
     }
     let job = match route.pattern {
+        _ if context.caller.rights.everywhere() >= Some(needed) => None,
         pattern if pattern.contains("/by-name/{name}") => context.engine.job_named(value),
         pattern if pattern.contains("/jobs/{id}") => value.parse().ok().and_then(|id| context.engine.job(JobId(id))),
         _ => None,

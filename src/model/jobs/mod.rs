@@ -1,6 +1,7 @@
 //! Jobs and their folders.
 //!
 //! - `spec`: the fields of a job. `rules`: checks across fields. `spec_text`: the stored form. `cores`: a limit of processor time.
+//! - `sparse`: writes the fields that differ from their defaults.
 //! - `request`: the request of an HTTP job. `revision`: a job with its id, at one of its revisions.
 //! - `folder`: folders and their settings. `namer`: the jobs, folders and rules that name a notification target.
 //! - `order`: the orders of lists of jobs.
@@ -12,5 +13,6 @@ pub mod order;
 mod request;
 pub mod revision;
 pub mod rules;
+pub(crate) mod sparse;
 pub mod spec;
 pub mod spec_text;

@@ -16,6 +16,8 @@ use serde_json::{Map, Value};
 
 use crate::model::{EnvValue, JobId, JobSpec, Overlap};
 
+use super::sparse;
+
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SpecText(Arc<str>);
 
@@ -27,14 +29,15 @@ const MARK_OF_LEVEL: &str = "level ";
 const LINKS: &str = "links";
 
 /// All fields that this version knows, with their original defaults.
-static ORIGINAL: LazyLock<Map<String, Value>> = LazyLock::new(|| object(&JobSpec::default()).unwrap_or_default());
+static ORIGINAL: LazyLock<Map<String, Value>> =
+    LazyLock::new(|| serde_json::to_value(JobSpec::default()).and_then(object).unwrap_or_default());
 
 /// The original defaults by level. They must never change.
 static FROZEN: LazyLock<BTreeMap<u32, Map<String, Value>>> =
     LazyLock::new(|| serde_json::from_str(include_str!("original_defaults.json")).unwrap_or_default());
 
-fn object(spec: &JobSpec) -> Result<Map<String, Value>, serde_json::Error> {
-    match serde_json::to_value(spec)? {
+fn object(spec: Value) -> Result<Map<String, Value>, serde_json::Error> {
+    match spec {
         Value::Object(object) => Ok(object),
         other => Err(serde::ser::Error::custom(format!("a specification became {other}"))),
     }
@@ -77,7 +80,8 @@ pub(crate) fn default_of(name: &str) -> Option<&'static Value> {
 /// The fields that differ from their original defaults.
 pub(crate) fn given_fields(spec: &JobSpec) -> Result<Map<String, Value>, serde_json::Error> {
     // Both have all fields, in the same order.
-    Ok(object(spec)?.into_iter().zip(ORIGINAL.values()).filter(|((_, value), default)| value != *default).map(|(field, _)| field).collect())
+    static DEFAULTS: LazyLock<Vec<&Value>> = LazyLock::new(|| ORIGINAL.values().collect());
+    object(sparse::serialize(spec, |place, _| DEFAULTS.get(place).copied(), serde_json::value::Serializer)?)
 }
 
 /// The level that a worker needs to run this job.

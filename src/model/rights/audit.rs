@@ -1,10 +1,10 @@
 //! The audit: a record of every change, with its author. Each record has the hash of the previous one, so a changed or missing record is
 //! noticed. Pure.
 
+use ring::digest::{SHA256, digest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use sha2::{Digest, Sha256};
 
 use crate::model::{Revision, RunId, SpecText, UnixMs};
 
@@ -61,7 +61,7 @@ impl AuditRecord {
     fn digest(&self) -> String {
         // Serializing can't fail, because a record has only numbers, texts and lists of them.
         let text = serde_json::to_vec(self).unwrap_or_default();
-        hex::encode(Sha256::digest(text))
+        hex::encode(digest(&SHA256, &text))
     }
 }
 
