@@ -1,10 +1,11 @@
 //! The timer queue: the next undecided fire of each enabled job. Every controller keeps it up to date, so a new leader does not have to
 //! build it. Pure.
 //!
-//! The queue does not keep parsed schedules. Parsing takes a microsecond, and a parsed schedule would double the memory of a job.
-//! `queue` is its data structure.
+//! A parsed schedule would double the memory of a job, so only frequent jobs keep theirs. `queue` is the data structure.
 
 pub(crate) mod queue;
+
+use std::collections::HashMap;
 
 use crate::ledger::{Ledger, PackedJob};
 use crate::model::{Job, JobId, UnixMs, WhenClosed};
@@ -15,33 +16,53 @@ use queue::JobQueue;
 /// How many schedules are kept while many timers are set.
 pub(crate) const CACHED_MAX: usize = 4_096;
 
+/// A job keeps its parsed schedule if it fires again within this time.
+const FREQUENT_MS: i64 = 60_000;
+/// Maximum number of such jobs. Each needs about 200 bytes.
+const FREQUENT_MAX: usize = 100_000;
+
 #[derive(Default)]
-pub struct Timers(JobQueue);
+pub struct Timers {
+    queue: JobQueue,
+    /// Only jobs whose timers don't depend on a calendar.
+    frequent: HashMap<JobId, JobFires>,
+}
 
 impl Timers {
     pub fn new(ledger: &Ledger) -> Timers {
         let mut cache = ScheduleCache::new(CACHED_MAX);
         let mut queue = JobQueue::default();
-        ledger
-            .jobs_after(JobId(i64::MIN))
-            .filter_map(|job| timer(job, ledger, &mut cache))
-            .for_each(|(next, id)| queue.set(id, Some(next)));
-        Timers(queue)
+        ledger.jobs_after(JobId(i64::MIN)).for_each(|job| queue.set(job.head().id, timer(job, ledger, &mut cache).map(|(next, _)| next)));
+        Timers { queue, frequent: HashMap::new() }
     }
 
     /// Updates the timer of a job that was created, changed or deleted.
     pub fn refresh(&mut self, ledger: &Ledger, id: JobId) {
-        self.0.set(id, next_fire(ledger, id, &mut ScheduleCache::default()));
+        self.frequent.remove(&id);
+        self.queue.set(id, ledger.packed_job(id).and_then(|job| timer(job, ledger, &mut ScheduleCache::default())).map(|(next, _)| next));
     }
 
     /// Moves the timers behind the watermark to their next fire.
     pub fn advance(&mut self, ledger: &Ledger) {
         let mut cache = ScheduleCache::new(CACHED_MAX);
-        self.0.renew_up_to(ledger.watermark(), |id| next_fire(ledger, id, &mut cache));
+        let is_soon = |next: UnixMs| next.since(ledger.watermark()) <= FREQUENT_MS;
+        self.queue.renew_up_to(ledger.watermark(), |id| {
+            if let Some(fires) = self.frequent.get(&id).filter(|_| ledger.marks(id).is_empty()) {
+                let next = fires.next_after(ledger.decided_up_to(id));
+                if !next.is_some_and(is_soon) {
+                    self.frequent.remove(&id);
+                }
+                return next;
+            }
+            self.frequent.remove(&id);
+            let (next, fires) = timer(ledger.packed_job(id)?, ledger, &mut cache)?;
+            self.frequent.extend(fires.filter(|_| is_soon(next) && self.frequent.len() < FREQUENT_MAX).map(|fires| (id, fires)));
+            Some(next)
+        });
     }
 
     pub fn earliest(&self) -> Option<UnixMs> {
-        self.0.earliest()
+        self.queue.earliest()
     }
 
     /// Jobs with a fire at or before `to`, in the order of their first fires.
@@ -51,28 +72,28 @@ impl Timers {
 
     /// The same with the times.
     pub(super) fn fires_up_to(&self, to: UnixMs) -> impl Iterator<Item = (UnixMs, JobId)> {
-        self.0.by_time().take_while(move |(due, _)| *due <= to)
+        self.queue.by_time().take_while(move |(due, _)| *due <= to)
     }
 
     /// The same in the order of their ids, after this one.
     pub(super) fn due_by_id(&self, to: UnixMs, after: JobId) -> impl Iterator<Item = JobId> {
-        self.0.by_id(to, after)
+        self.queue.by_id(to, after)
     }
 }
 
-fn next_fire(ledger: &Ledger, id: JobId, cache: &mut ScheduleCache) -> Option<UnixMs> {
-    timer(ledger.packed_job(id)?, ledger, cache).map(|(next, _)| next)
-}
-
-/// The first fire of a job that is not decided yet.
-fn timer(job: &PackedJob, ledger: &Ledger, cache: &mut ScheduleCache) -> Option<(UnixMs, JobId)> {
+/// The first fire of a job that is not decided yet. Also returns its fires, if they alone give its later timers.
+fn timer(job: &PackedJob, ledger: &Ledger, cache: &mut ScheduleCache) -> Option<(UnixMs, Option<JobFires>)> {
     let head = job.head();
     let has_marks = !ledger.marks(head.id).is_empty();
     let job = (head.is_enabled || has_marks).then(|| job.unpack())?;
     let (fires, after) = (fires_with(&job, cache).unwrap_or_else(JobFires::never), ledger.decided_up_to(job.id));
     // Most fires get their fate at their own instant, whatever the calendar says.
     let needs_agenda = has_marks || job.spec.when_closed == WhenClosed::Previous || !job.spec.business_days.is_empty();
-    Some((if needs_agenda { ledger.agenda(&job, fires).next_decision(after) } else { fires.next_after(after) }?, job.id))
+    if needs_agenda {
+        Some((ledger.agenda(&job, fires).next_decision(after)?, None))
+    } else {
+        Some((fires.next_after(after)?, Some(fires)))
+    }
 }
 
 /// A paused job has only the fires that have moved before its pause.
@@ -99,7 +120,7 @@ fn fires_with(job: &Job, cache: &mut ScheduleCache) -> Option<JobFires> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{Begin, Command, Definition, Import, Imported};
+    use crate::ledger::{Begin, Change, Command, Decide, Definition, Effect, Import, Imported, Request, Write};
     use crate::model::SpecText;
 
     #[test]
@@ -118,7 +139,35 @@ mod tests {
         ledger.apply(1, vec![Command::Import(import)], &mut Vec::new());
         let mut one_by_one = Timers::default();
         (1..=count).for_each(|id| one_by_one.refresh(&ledger, JobId(id)));
-        assert_eq!(one_by_one.0.by_time().count(), count as usize);
-        assert!(Timers::new(&ledger).0.by_time().eq(one_by_one.0.by_time()));
+        assert_eq!(one_by_one.queue.by_time().count(), count as usize);
+        assert!(Timers::new(&ledger).queue.by_time().eq(one_by_one.queue.by_time()));
+    }
+
+    #[test]
+    fn a_frequent_job_keeps_its_schedule_only_until_it_changes_or_gets_rare() {
+        let (at, mut ledger, mut timers) = (UnixMs(1_790_000_000_000), Ledger::default(), Timers::default());
+        let mut apply = |command: &dyn Fn(&Ledger) -> Command| {
+            let mut effects = Vec::new();
+            ledger.apply(ledger.applied() + 1, vec![command(&ledger)], &mut effects);
+            effects.contains(&Effect::Job(JobId(1))).then(|| timers.refresh(&ledger, JobId(1)));
+            timers.advance(&ledger);
+            assert_eq!(timers.earliest(), Timers::new(&ledger).earliest(), "at {}", ledger.watermark());
+            timers.frequent.len()
+        };
+        let begin = Some(Begin { next_job: 1, watermark: at });
+        apply(&|_| Command::Import(Import { after: JobId(0), up_to: JobId(0), jobs: Vec::new(), begin }));
+        let ends = format!(r#""schedule":"* * * * * *","ends_at":"{}""#, at + 25_000);
+        let edits = [(r#""schedule":"@every 1s""#, 1), (r#""schedule":"@every 7s""#, 1), (&*ends, 0), (r#""schedule":"@hourly""#, 0)];
+        for (fields, kept) in edits {
+            apply(&|ledger| {
+                let definition = Definition::read(SpecText::from_text(&format!(r#"{{"name":"a",{fields}}}"#))).unwrap();
+                let request = Request { id: uuid::Uuid::from_u128(ledger.applied().into()), is_named: false };
+                let change = Change::PutByName { expected: None, definition };
+                Command::Write(Write { request, author: "".into(), at, beyond: at, change, missed: None })
+            });
+            let decide = |ledger: &Ledger| Decide { after: ledger.last_change(), to: ledger.watermark() + 1_000, ..Decide::default() };
+            let counts: Vec<usize> = (0..10).map(|_| apply(&|ledger| Command::Decide(decide(ledger)))).collect();
+            assert_eq!(counts.last(), Some(&kept), "{fields}");
+        }
     }
 }
