@@ -39,8 +39,8 @@ pub(super) async fn add(client: &Client, counts: &Counts, added: &BTreeMap<i32, 
     ];
     // One round trip. They are sent in this order, and only the first error says what is wrong.
     let sent = Vec::from_iter(statements.iter().filter(|(rows, ..)| *rows > 0).map(|(_, text, values)| execute(client, text, values)));
-    futures::future::join_all(sent).await.into_iter().try_for_each(|written| written.map(drop))?;
-    add_fates(client, &rows).await
+    let (written, of_fates) = futures::join!(futures::future::join_all(sent), add_fates(client, &rows));
+    written.into_iter().try_for_each(|written| written.map(drop)).and(of_fates)
 }
 
 async fn add_fates(client: &Client, rows: &[(&str, i32, Fates)]) -> Outcome<()> {

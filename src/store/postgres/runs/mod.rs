@@ -133,32 +133,38 @@ pub(super) async fn record(session: &mut Session, step: Step, batch: &RecordBatc
 async fn attempt(session: &mut Session, step: Step, batch: &RecordBatch, work: &mut Work<'_>) -> Outcome<Recorded> {
     let lost_after = Lane::Runs.step(session, step).await?.lost_after(step)?;
     work.place_backfills(session, batch).await?;
-    Table::Runs.lock(session, &work.run_days()).await?;
-    Table::Output.lock(session, &work.output_days()).await?;
-    let ledger = signed(step.ledger)?;
+    let (ledger, run_days, output_days) = (signed(step.ledger)?, work.run_days(), work.output_days());
     // Nearly always, all rows are new and valid.
     // COPY would be faster, but PgBouncer loses a connection if it fails, and row-level security forbids it.
     let columns = Columns::of(&work.runs);
-    let runs = match undo_if_refused(session, execute(session, sql!("run_insert"), &columns.values(&ledger))).await {
-        Ok(_) => Sifted { written: vec![work.runs.iter().map(|row| (row, None)).collect()], aside: Vec::new() },
-        Err(Fault::Row(_)) => sift(session, &work.runs, |runs| write_runs(session, ledger, runs)).await?,
+    let values = columns.values(&ledger);
+    // One round trip, in this order. The rows are counted while the server writes them.
+    let (has_runs, has_output, inserted, as_new) = futures::join!(
+        Table::Runs.lock(session, &run_days),
+        Table::Output.lock(session, &output_days),
+        undo_if_refused(session, execute(session, sql!("run_insert"), &values)),
+        async {
+            tokio::task::yield_now().await;
+            count(work.runs.iter().map(|row| (row, None)))
+        }
+    );
+    has_runs.and(has_output)?;
+    let ((added, counted), refused) = match inserted {
+        Ok(_) => (as_new, Vec::new()),
+        Err(Fault::Row(_)) => {
+            let Sifted { written, aside } = sift(session, &work.runs, |runs| write_runs(session, ledger, runs)).await?;
+            (count(written.into_iter().flatten()), aside)
+        }
         Err(other) => return Err(other),
     };
     let pages = sift(session, &work.pages, |pages| output::write(session, pages)).await?;
-    let (mut added, mut counted): (BTreeMap<i32, i64>, Counts) = Default::default();
-    for (row, before) in runs.written.iter().flatten() {
-        if before.is_none() {
-            *added.entry(row.day).or_default() += 1;
-        }
-        counted.add(row.record, before.as_ref());
-    }
     counts::add(session, &counted, &added).await?;
     if !batch.last_successes.is_empty() {
         let (jobs, due): (Vec<i64>, Vec<i64>) = batch.last_successes.iter().map(|(job, due)| (job.0, due.0)).unzip();
         execute(session, sql!("last_successes_put"), &[&jobs, &due, &ledger, &signed(step.to)?]).await?;
     }
     let mut aside = std::mem::take(&mut work.aside);
-    aside.extend(runs.aside.into_iter().map(|(row, error)| Aside::of_run(row.run, error)));
+    aside.extend(refused.into_iter().map(|(row, error)| Aside::of_run(row.run, error)));
     aside.extend(pages.aside.into_iter().map(|(page, error)| Aside::of_output(page.run, page.offset, error)));
     for row in &aside {
         set_aside(session, row).await?;
@@ -168,6 +174,18 @@ async fn attempt(session: &mut Session, step: Step, batch: &RecordBatch, work: &
     }
     session.commit().await?;
     Ok(Recorded { aside: aside.into_iter().map(Aside::report).collect(), lost_after })
+}
+
+/// Returns the number of new rows by day, and the changes of the counts. Each row comes with the one that it has replaced.
+fn count<'r>(written: impl Iterator<Item = (&'r RunRow<'r>, Option<Replaced>)>) -> (BTreeMap<i32, i64>, Counts) {
+    let (mut added, mut counted): (BTreeMap<i32, i64>, Counts) = Default::default();
+    for (row, before) in written {
+        if before.is_none() {
+            *added.entry(row.day).or_default() += 1;
+        }
+        counted.add(row.record, before.as_ref());
+    }
+    (added, counted)
 }
 
 /// Writes rows with different ids. Returns the written ones, with the previous state of each row.
