@@ -8,6 +8,7 @@ use uuid::Uuid;
 
 use crate::agent::runs::{Claims, Granted};
 use crate::level::level_max;
+use crate::model::limits::HEARTBEAT_MS;
 use crate::model::worker::NodeVersion;
 use crate::model::{SessionId, UnixMs, WorkerId};
 use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Report, RunReport};
@@ -25,6 +26,17 @@ pub const CLOSE_DEADLINE: Duration = HEARTBEAT_DEADLINE;
 pub const LEAVE_PATIENCE: Duration = Duration::from_secs(3);
 /// The timeout of a report.
 pub const REPORT_DEADLINE: Duration = Duration::from_secs(10);
+
+/// The heartbeats of a large fleet begin at multiples of this time. Waking a controller costs more than a heartbeat.
+const BEAT_GRID_MS: i64 = 125;
+
+/// The time from a heartbeat to the next one on the grid. It is never longer than the usual pause, whatever the clock shows.
+pub(super) fn until_shared_beat(now: UnixMs) -> Duration {
+    // A timer may ring a little before its time. That must not move the worker to an earlier place on the grid.
+    const EARLY_MS: i64 = 5;
+    let behind_ms = (now.0 + EARLY_MS).rem_euclid(BEAT_GRID_MS) - EARLY_MS;
+    Duration::from_millis((HEARTBEAT_MS - behind_ms.max(0)) as u64)
+}
 
 /// The worker, as the controllers know it.
 pub struct Caller {
@@ -104,5 +116,19 @@ pub fn granted(sent_us: i64, session: SessionId, grant: &Grant) -> Granted {
         permit_end_us: end(grant.permit_ms),
         lease_end_us: end(grant.lease_ms),
         recorded_up_to: grant.recorded_up_to,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn heartbeats_reach_the_grid_and_never_pause_longer_than_usual() {
+        for now in -300..300 {
+            let pause_ms = until_shared_beat(UnixMs(now)).as_millis() as i64;
+            assert!((HEARTBEAT_MS - BEAT_GRID_MS..=HEARTBEAT_MS).contains(&pause_ms), "{now}: {pause_ms}");
+            assert!((now + pause_ms + 5).rem_euclid(BEAT_GRID_MS) <= 5, "{now}: {pause_ms}");
+        }
     }
 }

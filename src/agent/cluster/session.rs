@@ -16,7 +16,7 @@ use crate::model::{RunId, SessionId};
 use crate::rpc::link::Backoff;
 use crate::rpc::services::wire::{Heartbeat, Refusal, Report, RunReport, SessionOpened};
 
-use super::calls::{Caller, LEAVE_PATIENCE, granted};
+use super::calls::{Caller, LEAVE_PATIENCE, granted, until_shared_beat};
 use super::links::{Links, Missed};
 use super::requests::{AgentRequest, AgentStatus, SessionRequest};
 
@@ -216,20 +216,24 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
             tokio::time::sleep_until(pause_end).await;
         };
         tokio::select! {
-                    biased;
-                    // The sender lives as long as `shared`.
-                    () = wish => {
-        shared.links.doubt_leader();
-        known = None;
-        }
-        () = link.is_lost(), if known.is_some() || spares_others => {
+            biased;
+            // The sender lives as long as `shared`.
+            () = wish => {
+                shared.links.doubt_leader();
+                known = None;
+            }
+            () = link.is_lost(), if known.is_some() || spares_others => {
                 known = None;
                 stop_sparing(&mut spares_others);
             }
-                    _ = beat.tick() => {}
-                    // Reports the drain immediately, so that other workers get the runs in time.
-                    () = &mut drains => {}
+            _ = beat.tick() => {
+                if shared.links.spared_beats() > 0 {
+                    beat.reset_after(until_shared_beat((shared.clock)().wall()));
                 }
+            }
+            // Reports the drain immediately, so that other workers get the runs in time.
+            () = &mut drains => {}
+        }
         let session = shared.session_open().await;
         link.is_connected().await;
         if shared.has_left.load(Ordering::Relaxed) {

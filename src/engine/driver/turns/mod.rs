@@ -1,7 +1,8 @@
 //! The decisions of the main loop: whether this node may decide (PROTOCOL B1), what goes into the next entry, and which orders go to which
 //! worker. It gets events and clock readings, and returns a list of things to do. The main loop does them, and so does the simulation.
-//! `workers` has the part about workers, and `size` the limit of all jobs.
+//! `workers` has the part about workers, `size` the limit of all jobs, and `gather` the pause between entries.
 
+mod gather;
 mod size;
 mod workers;
 
@@ -25,6 +26,8 @@ use super::orders::delivery::{LinkEvent, OrderBatch};
 use super::state::machine::Update;
 use super::state::queue::{Callers, NextEntry, PROPOSALS_WAITING_MAX, Queue, Request};
 use super::volatile::VolatileState;
+
+use gather::Gather;
 
 /// The longest pause between two turns, and the same without runs.
 const HOUSEKEEPING_MS: i64 = 500;
@@ -53,6 +56,7 @@ pub struct Turns {
     /// The callers of the proposal in flight.
     in_flight: Option<Callers>,
     not_before_boot_ms: i64,
+    gather: Gather,
     /// The term in which this node has the licence.
     licence: Option<u64>,
     /// At the last look, the limit of unrecorded runs was reached.
@@ -109,6 +113,7 @@ impl Turns {
             queue: Queue::default(),
             in_flight: None,
             not_before_boot_ms: now.boot_ms,
+            gather: Gather::default(),
             licence: None,
             is_full: false,
             planned_at: UnixMs::MIN,
@@ -143,6 +148,8 @@ impl Turns {
             _ if has_runs || self.queue.len() > 0 || !self.volatile.clocks.is_good() => HOUSEKEEPING_MS,
             _ => until_beat_ms(now.boot_ms, IDLE_MS),
         };
+        let gathered_in_ms = self.gather.left_ms(now.boot_ms).filter(|_| self.queue.len() > 0 && self.in_flight.is_none());
+        let longest = gathered_in_ms.map_or(longest, |ms| ms.min(longest));
         let ms = until.map_or(longest, |at| at.since(now.wall).clamp(1, longest));
         ms.max(self.not_before_boot_ms - now.boot_ms)
     }
@@ -213,7 +220,10 @@ impl Turns {
     pub fn request(&mut self, request: Request) {
         match request.commands.iter().find_map(|command| self.refuses(command)) {
             Some(error) => drop(request.answer.send(Err(error))),
-            None => self.queue.push(request),
+            None => {
+                self.gather.note(&self.ledger, &request.commands);
+                self.queue.push(request);
+            }
         }
     }
 
@@ -376,6 +386,7 @@ impl Turns {
             self.stage_unapplied(&entry.commands);
         }
         self.in_flight = Some(entry.callers);
+        self.gather.begin(&self.ledger, self.queue.len(), now.boot_ms);
         Some(encode_entry(&entry.commands))
     }
 
@@ -387,7 +398,10 @@ impl Turns {
             entry.commands.push(Command::Found { cluster: self.cluster, number: now.wall.0.max(1) as u64 });
             return entry;
         }
-        size::refuse_excess(&mut self.queue, &self.ledger, self.settings.jobs_bytes_max);
+        let is_gathering = self.gather.holds(now.boot_ms);
+        if !is_gathering {
+            size::refuse_excess(&mut self.queue, &self.ledger, self.settings.jobs_bytes_max);
+        }
         if !self.volatile.clocks.is_good() {
             // Late fires, retries and lost workers depend on the clock, too. While it is not good, only the callers' commands go into the
             // entry.
@@ -407,9 +421,12 @@ impl Turns {
             self.queue.refuse_changes(&error);
         }
         entry.commands.extend(plan.first);
-        self.queue.fill(&mut entry, plan.takes_changes);
-        entry.commands.extend(plan.others);
-        entry.commands.extend(self.volatile.workers.plan_lost(&self.ledger, &self.core.staging, now, self.settings.skew_ms_max));
+        let lost = self.volatile.workers.plan_lost(&self.ledger, &self.core.staging, now, self.settings.skew_ms_max);
+        let has_plans = !entry.commands.is_empty() || !plan.others.is_empty() || !lost.is_empty();
+        if has_plans || !is_gathering {
+            self.queue.fill(&mut entry, plan.takes_changes);
+        }
+        entry.commands.extend(plan.others.into_iter().chain(lost));
         entry
     }
 

@@ -1,12 +1,12 @@
-//! Tests of the requests that a leader refuses. They need neither a log nor a database.
+//! Tests of the requests that a leader refuses or delays. They need neither a log nor a database.
 
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
 use super::*;
 use crate::engine::core::{FATES_PER_ENTRY_MAX, Settings};
-use crate::ledger::{Begin, Definition, Import, Lane, Write, decode_entry};
-use crate::model::{ClusterId, JobId, JobSpec};
+use crate::ledger::{Begin, Closing, Decide, Definition, Fate, Fire, Import, Lane, Write, decode_entry};
+use crate::model::{ClusterId, JobId, JobSpec, Outcome, Overlap, RunState, Trigger, WorkerId};
 
 const CLUSTER: ClusterId = ClusterId(Uuid::from_u128(1));
 const NOW: UnixMs = UnixMs(1_800_000_000_000);
@@ -29,8 +29,12 @@ fn refusal(ledger: &Ledger, change: Change) -> Option<EngineError> {
     refusal_of(ledger, write(ledger, "a test", change), &[])
 }
 
-/// The error with which a leader refuses the command. None if it proposes it. The other voters have not sent their time.
-fn refusal_of(ledger: &Ledger, command: Command, others: &[u64]) -> Option<EngineError> {
+fn after(ms: i64) -> Reading {
+    Reading { wall: NOW + ms, boot_ms: ms }
+}
+
+/// The other voters have not sent their time.
+fn leader(ledger: &Ledger, others: &[u64]) -> Turns {
     let settings = Settings {
         lookahead_ms: 2_000,
         skew_ms_max: 500,
@@ -40,8 +44,12 @@ fn refusal_of(ledger: &Ledger, command: Command, others: &[u64]) -> Option<Engin
     };
     let volatile = Arc::new(VolatileState::new(settings.skew_ms_max));
     volatile.clocks.set_other_voters(others.iter().copied());
-    let now = Reading { wall: NOW, boot_ms: 0 };
-    let mut turns = Turns::new(CLUSTER, settings, ledger.clone(), Status { first_own_applied: true, ..Status::default() }, volatile, now);
+    Turns::new(CLUSTER, settings, ledger.clone(), Status { first_own_applied: true, ..Status::default() }, volatile, after(0))
+}
+
+/// The error with which a leader refuses the command. None if it proposes it.
+fn refusal_of(ledger: &Ledger, command: Command, others: &[u64]) -> Option<EngineError> {
+    let (mut turns, now) = (leader(ledger, others), after(0));
     let (answer, mut answered) = oneshot::channel();
     let kind = std::mem::discriminant(&command);
     turns.request(Request { commands: vec![command], answer });
@@ -86,4 +94,63 @@ fn a_leader_whose_clock_is_in_doubt_takes_no_run_with_the_time_of_another_clock(
     let trigger = || Command::Trigger { at, request, job: JobId(1), run: crate::model::RunId::at(at, 1), session: None };
     assert!(matches!(refusal_of(&ledger, trigger(), &[2, 3]), Some(EngineError::NoLeader(_))));
     assert_eq!(refusal_of(&ledger, trigger(), &[]), None);
+}
+
+/// A ledger with this many workers, and the ends of two runs. Another fire waits for the second one.
+fn fleet(workers: u128) -> (Ledger, [Command; 2]) {
+    let mut ledger = Ledger::default();
+    apply(&mut ledger, Command::Found { cluster: CLUSTER, number: 1 });
+    let begin = Some(Begin { next_job: 1, watermark: NOW });
+    apply(&mut ledger, Command::Import(Import { after: JobId(0), up_to: JobId(0), jobs: Vec::new(), begin }));
+    for number in 0..workers {
+        let (worker, data_dir) = (WorkerId(number.to_string()), Uuid::from_u128(number));
+        let (address, labels, not_started, held, strangers, previous) = Default::default();
+        let (at, slots, unstarted_after) = (NOW, 1, NOW);
+        let open =
+            Command::OpenSession { at, worker, data_dir, address, labels, slots, not_started, held, strangers, previous, unstarted_after };
+        apply(&mut ledger, open);
+    }
+    for name in ["alone", "awaited"] {
+        let spec = JobSpec { overlap: Overlap::QueueOne, ..JobSpec::new(name, "@yearly", "true") };
+        let command = write(&ledger, "a test", Change::Create(Definition::of(&spec, None).unwrap()));
+        apply(&mut ledger, command);
+    }
+    let fate = Fate::Launch { session: ledger.sessions().next().map(|session| session.id) };
+    let fire = |(job, ms): (i64, i64)| Fire { job: JobId(job), scheduled_at: NOW + ms, trigger: Trigger::Schedule, fate };
+    let fires = [(1, 1), (2, 1), (2, 1_500)].map(fire).into();
+    let decide = Decide { at: NOW, after: ledger.last_change(), to: NOW + 2_000, fires, ..Decide::default() };
+    apply(&mut ledger, Command::Decide(decide));
+    let end = |job| {
+        let run = ledger.open_runs_of(JobId(job)).next().unwrap();
+        let outcome = Outcome::unstarted(RunState::Succeeded, None, NOW);
+        Command::Close { at: NOW, runs: vec![Closing { run: run.id, epoch: run.epoch, outcome }] }
+    };
+    let ends = [1, 2].map(end);
+    (ledger, ends)
+}
+
+#[test]
+fn a_large_fleet_gathers_only_the_ends_that_hold_up_nothing() {
+    let client = || Command::ForgetAudit { up_to: 0 };
+    // Returns when the commands are proposed, if they come a millisecond after an entry.
+    let proposed_at = |workers: u128, commands: &dyn Fn([Command; 2]) -> Vec<Command>| {
+        let (ledger, ends) = fleet(workers);
+        let mut turns = leader(&ledger, &[]);
+        turns.request(Request { commands: vec![client()], answer: oneshot::channel().0 });
+        assert!(turns.turn(after(0)).entry.is_some());
+        turns.landed(Ok(Applied { index: 1, term: 1, outcome: vec![Reply::Done] }), after(1));
+        let (commands, mut ms) = (commands(ends), 1);
+        commands.iter().for_each(|command| turns.request(Request { commands: vec![command.clone()], answer: oneshot::channel().0 }));
+        loop {
+            match turns.turn(after(ms)).entry {
+                Some(entry) => break Some(ms).filter(|_| decode_entry(&entry).unwrap() == commands),
+                None => ms += turns.wake_in_ms(after(ms)).max(1),
+            }
+        }
+    };
+    for (workers, ms) in [(29, 1), (200, 20), (600, 50)] {
+        assert_eq!(proposed_at(workers, &|[alone, _]| vec![alone]), Some(ms), "{workers} workers");
+    }
+    assert_eq!(proposed_at(200, &|ends| ends.into()), Some(1));
+    assert_eq!(proposed_at(200, &|[alone, _]| vec![alone, client()]), Some(1));
 }
