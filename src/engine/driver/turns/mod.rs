@@ -149,7 +149,7 @@ impl Turns {
             _ => until_beat_ms(now.boot_ms, IDLE_MS),
         };
         let gathered_in_ms = self.gather.left_ms(now.boot_ms).filter(|_| self.queue.len() > 0 && self.in_flight.is_none());
-        let longest = gathered_in_ms.map_or(longest, |ms| ms.min(longest));
+        let longest = gathered_in_ms.map_or(longest, |ms| ms.clamp(1, longest));
         let ms = until.map_or(longest, |at| at.since(now.wall).clamp(1, longest));
         ms.max(self.not_before_boot_ms - now.boot_ms)
     }

@@ -144,7 +144,11 @@ fn a_large_fleet_gathers_only_the_ends_that_hold_up_nothing() {
         loop {
             match turns.turn(after(ms)).entry {
                 Some(entry) => break Some(ms).filter(|_| decode_entry(&entry).unwrap() == commands),
-                None => ms += turns.wake_in_ms(after(ms)).max(1),
+                None => {
+                    // The loop reads the clock again after a turn, and the pause can be over by then.
+                    assert_eq!(turns.wake_in_ms(after(100)), 1);
+                    ms += turns.wake_in_ms(after(ms));
+                }
             }
         }
     };
