@@ -134,21 +134,14 @@ async fn attempt(session: &mut Session, step: Step, batch: &RecordBatch, work: &
     let lost_after = Lane::Runs.step(session, step).await?.lost_after(step)?;
     work.place_backfills(session, batch).await?;
     let (ledger, run_days, output_days) = (signed(step.ledger)?, work.run_days(), work.output_days());
+    let (of_runs, of_output) = (Table::Runs.lock(session, &run_days), Table::Output.lock(session, &output_days));
+    let (has_runs, has_output, columns) = futures::join!(of_runs, of_output, meanwhile(|| Columns::of(&work.runs)));
+    has_runs.and(has_output)?;
     // Nearly always, all rows are new and valid.
     // COPY would be faster, but PgBouncer loses a connection if it fails, and row-level security forbids it.
-    let columns = Columns::of(&work.runs);
     let values = columns.values(&ledger);
-    // One round trip, in this order. The rows are counted while the server writes them.
-    let (has_runs, has_output, inserted, as_new) = futures::join!(
-        Table::Runs.lock(session, &run_days),
-        Table::Output.lock(session, &output_days),
-        undo_if_refused(session, execute(session, sql!("run_insert"), &values)),
-        async {
-            tokio::task::yield_now().await;
-            count(work.runs.iter().map(|row| (row, None)))
-        }
-    );
-    has_runs.and(has_output)?;
+    let insert = undo_if_refused(session, execute(session, sql!("run_insert"), &values));
+    let (inserted, as_new) = futures::join!(insert, meanwhile(|| count(work.runs.iter().map(|row| (row, None)))));
     let ((added, counted), refused) = match inserted {
         Ok(_) => (as_new, Vec::new()),
         Err(Fault::Row(_)) => {
@@ -174,6 +167,12 @@ async fn attempt(session: &mut Session, step: Step, batch: &RecordBatch, work: &
     }
     session.commit().await?;
     Ok(Recorded { aside: aside.into_iter().map(Aside::report).collect(), lost_after })
+}
+
+/// Calculates while the server works: it lets the connection send the statements that come before it in a `join!`.
+async fn meanwhile<T>(calculate: impl FnOnce() -> T) -> T {
+    tokio::task::yield_now().await;
+    calculate()
 }
 
 /// Returns the number of new rows by day, and the changes of the counts. Each row comes with the one that it has replaced.
