@@ -77,7 +77,9 @@ def licences(packages):
     for package in packages:
         name = f"{package['name']} {package['version']} ({package.get('license') or 'see below'})"
         folder = pathlib.Path(package["manifest_path"]).parent
-        files = sorted(path for path in folder.iterdir() if path.is_file() and LICENCE_FILES.match(path.name))
+        # A crate that wraps a C library may have only the licence in the folder of that library.
+        found = (sorted(path for path in folder.glob(depth) if path.is_file() and LICENCE_FILES.match(path.name)) for depth in ("*", "*/*"))
+        files = next(filter(None, found), [])
         for text in [path.read_text(errors="replace").strip() for path in files] or [""]:
             texts.setdefault(text, []).append(name)
     without = texts.pop("", [])

@@ -11,6 +11,9 @@ use mimalloc::MiMalloc;
 /// The C library grows larger blocks without a copy, and returns them to the system when they are freed.
 const FAST_BYTES_MAX: usize = 4 << 20;
 
+/// Every process of this program reserves up to this much for a table of mimalloc. It is not in use, but counts for `RLIMIT_DATA`.
+pub const RESERVED_BYTES: u64 = 5 << 20;
+
 static IS_FAST: AtomicBool = AtomicBool::new(false);
 
 /// The allocator of the program.

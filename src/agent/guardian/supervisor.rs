@@ -225,7 +225,8 @@ impl Supervisor {
         let group = self.cgroups.as_mut().map_or(Ok(None), |cgroups| cgroups.group(token, job));
         let group = group.map_err(|error| failure(error, "the limits of the run"))?;
         // Without a control group, limits at least the memory of each process.
-        let data_max_bytes = job.memory_max_bytes.filter(|_| !self.enforced().memory);
+        let reserved_bytes = if job.http.is_some() { crate::os::memory::RESERVED_BYTES } else { 0 };
+        let data_max_bytes = job.memory_max_bytes.filter(|_| !self.enforced().memory).map(|bytes| bytes.saturating_add(reserved_bytes));
         let limits = Limits { entrance: group.as_ref().map(|group| &group.entrance), data_max_bytes };
         let keeper = self.starts.start(token, command, output, &limits, deadline_boot_ms, |plan| self.keepers.order(plan));
         self.groups.extend(group.map(|group| (token, group)));
