@@ -163,3 +163,14 @@ fn a_memory_limit_is_enforced_and_an_unenforceable_limit_is_logged_once() {
     let holds = std::fs::read_to_string("/sys/fs/cgroup/cgroup.controllers").is_ok_and(|known| known.contains("memory"));
     assert!(warned == 1 || holds && warned == 0, "{warned}");
 }
+
+#[test]
+fn the_table_of_our_allocator_does_not_count_for_the_memory_limit_of_a_request() {
+    let place = Place::new();
+    let server = place.start();
+    let job = json!({"name": "a", "http": {"url": format!("http://{}/healthz", server.address())}, "memory_max_bytes": 2 << 20});
+    let (row, output) = run(&server.api(), job);
+    let has_cgroups = std::fs::read_to_string("/sys/fs/cgroup/cgroup.controllers").is_ok_and(|known| known.contains("memory"));
+    // A control group counts the memory in use, which can be more than this.
+    assert!(row.state == "succeeded" || has_cgroups && !output.contains("mimalloc"), "{output}");
+}

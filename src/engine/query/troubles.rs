@@ -15,6 +15,8 @@ use super::time_zones::NewerZones;
 const TROUBLES_MAX: usize = 100;
 /// From this fill level, a queue for the database is a trouble.
 const QUEUE_PERCENT: u64 = 80;
+/// The same for the size of all jobs.
+const JOBS_PERCENT: u64 = 90;
 /// Certificates are renewed earlier than this. One that ends sooner was not renewed.
 const CERTIFICATE_DAYS: i64 = 14;
 /// A disk is nearly full if less than this percentage is free, and less than this number of bytes.
@@ -105,6 +107,8 @@ pub struct Facts {
     pub settings_left_out: Option<String>,
     /// The settings that the database had lost when this ledger began.
     pub settings_missing: Option<String>,
+    /// The size of all jobs, in bytes.
+    pub jobs: Queue,
 }
 
 /// Lists the troubles. An empty list means that all is well.
@@ -338,6 +342,13 @@ fn database(facts: &Facts) -> Vec<Trouble> {
                 .advise(bring_back),
         );
     }
+    if let Some(percent) = (facts.jobs.is * 100).checked_div(facts.jobs.max).filter(|percent| *percent >= JOBS_PERCENT) {
+        found.push(
+            trouble("jobs_filling", &format!("the jobs take {percent}% of their size limit of {} MiB", facts.jobs.max >> 20))
+                .means("Jobs run as usual. At the limit, you can't add a job or make one larger.")
+                .advise("Delete jobs, or restart with a higher --max-jobs-mib."),
+        );
+    }
     if let Some(jobs) = &facts.left_out {
         found.push(
             trouble("jobs_unreadable", &format!("can't read these jobs from the database: {jobs}"))
@@ -504,7 +515,7 @@ mod tests {
     #[test]
     fn each_trouble_has_a_code_and_says_whether_the_controller_is_ready() {
         type Case = (&'static str, Option<&'static str>, fn(&mut Facts));
-        let cases: [Case; 30] = [
+        let cases: [Case; 31] = [
             ("on_hold", None, |facts| (facts.on_hold_since, facts.workers, facts.is_standalone) = (Some(NOW), Vec::new(), true)),
             ("no_secret", None, |facts| facts.lacks_secret = true),
             ("settings_unreadable", None, |facts| facts.settings_left_out = Some("token a".into())),
@@ -532,6 +543,7 @@ mod tests {
             ("history_filling", None, |facts| facts.runs.is = 800),
             ("changes_full", None, |facts| facts.changes.is = 256 << 20),
             ("changes_filling", None, |facts| facts.changes.is = 250 << 20),
+            ("jobs_filling", None, |facts| facts.jobs = Queue { is: 9 << 20, max: 10 << 20 }),
             ("jobs_unreadable", None, |facts| facts.left_out = Some("7, 9".into())),
             ("runs_unexplained", None, |facts| facts.unexplained = 1),
             ("certificate_ends", None, |facts| facts.premises.certificates[0].1 = NOW + 13 * DAY_MS),

@@ -129,6 +129,7 @@ impl EngineState {
             is_importing: !ledger.has_begun(),
             runs: Queue { is: ledger.unrecorded_len(), max: self.settings.unrecorded_max },
             changes: Queue { is: ledger.changes_bytes(), max: CHANGES_BYTES_MAX },
+            jobs: Queue { is: ledger.jobs_bytes(), max: self.settings.jobs_bytes_max },
             store: known.trouble,
             waits_until: ledger.waits_until(now),
             left_out: known.left_out,

@@ -18,7 +18,10 @@ pub fn refuse_excess(queue: &mut Queue, ledger: &Ledger, bytes_max: u64) {
     };
     queue.refuse_if(is_excess, || {
         let mib = bytes_max >> 20;
-        EngineError::Busy(format!("all jobs together would exceed their size limit of {mib} MiB. Delete some, or raise --max-jobs-mib"))
+        EngineError::Conflict(format!(
+            "all jobs together would exceed their size limit of {mib} MiB. Delete some, or raise --max-jobs-mib. In a cluster, the flag of \
+             the leader counts"
+        ))
     });
 }
 
