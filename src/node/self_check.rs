@@ -10,10 +10,13 @@ use crate::engine::driver::EngineHandle;
 use crate::engine::query::troubles;
 use crate::node::system_zones;
 use crate::os::clock::Clock;
+use crate::os::memory::give_back_memory;
 use crate::rpc::auth::credentials::Credentials;
 use crate::tls::certificate::Shown;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// Each such look also returns free memory. An allocator does that only while it is used, so a server at rest would keep its peak.
+const GIVE_BACK_AT: u32 = 15;
 
 pub struct SelfCheck {
     pub data_dir: PathBuf,
@@ -28,10 +31,16 @@ impl SelfCheck {
     /// Updates the engine regularly.
     pub async fn watch(self: Arc<SelfCheck>, engine: EngineHandle) {
         let _zones = AbortOnDropHandle::new(tokio::spawn(system_zones::watch(engine.clone())));
-        loop {
+        for round in (1..=GIVE_BACK_AT).cycle() {
             // Runs separately, so that a disk that hangs delays nothing else.
             let looking = self.clone();
-            if let Ok(found) = tokio::task::spawn_blocking(move || looking.look()).await {
+            let look = move || {
+                if round == GIVE_BACK_AT {
+                    give_back_memory();
+                }
+                looking.look()
+            };
+            if let Ok(found) = tokio::task::spawn_blocking(look).await {
                 engine.set_premises(found);
             }
             Clock::default().rest(LOOK_EVERY).await;

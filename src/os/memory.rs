@@ -1,7 +1,7 @@
 //! The memory of this process.
 //!
 //! A process with a ledger uses mimalloc, because the allocator of the C library would take a fifth of its time. The others stay with the
-//! C library: mimalloc needs 4 MB more, and does not start under a small `memory_max_bytes`.
+//! C library: mimalloc needs up to 20 MB more for its huge pages, and does not start under a small `memory_max_bytes`.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -73,7 +73,7 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
-/// Returns free memory to the system, after a start or a snapshot. A process at rest would keep it for long.
+/// Returns free memory to the system.
 pub fn give_back_memory() {
     if is_fast() {
         mimalloc::collect(true);
