@@ -20,6 +20,8 @@ use crate::support::{EXE, Effort, bare, directory, now, sleep_until};
 use crate::takeover::kill_leader;
 
 const PROBES_PER_S: usize = 20;
+/// Processor time a second. An index takes a whole core, and the probes up to a tenth.
+const REST_MS_MAX: f64 = 200.0;
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 /// Statements for both databases. The jobs are due half a year from now.
@@ -113,7 +115,7 @@ fn at_rest(process: &Process, count: usize) -> Result<()> {
     let (pid, mut cpu) = (process.pid()?, [0.0]);
     wait_for("rest", Duration::ZERO, || {
         cpu = per_second(3, || Ok([Cpu::of(pid)?.own_ms]))?;
-        Ok(cpu[0] < 60.0)
+        Ok(cpu[0] < REST_MS_MAX)
     })?;
     println!("{:.0} bytes a job, {:.1} CPU-ms a second", resident_bytes(pid)? / count as f64, cpu[0]);
     Ok(())
