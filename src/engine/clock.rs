@@ -11,7 +11,9 @@
 //!
 //! The driver takes the samples, and handles a bad clock.
 
-use std::collections::{HashMap, HashSet, VecDeque};
+use std::collections::{HashSet, VecDeque};
+
+use foldhash::HashMap;
 
 use crate::model::{NodeId, SessionId, UnixMs};
 use crate::testing::mutation::{self, Mutation};
@@ -126,7 +128,15 @@ impl Votes {
 
 impl ClockJudge {
     pub fn new(skew_ms_max: i64) -> ClockJudge {
-        ClockJudge { skew_ms_max, others: None, samples: HashMap::new(), swept_boot_ms: 0, last: None, jump: None, state: ClockState::NEW }
+        ClockJudge {
+            skew_ms_max,
+            others: None,
+            samples: HashMap::default(),
+            swept_boot_ms: 0,
+            last: None,
+            jump: None,
+            state: ClockState::NEW,
+        }
     }
 
     /// Sets the other voters. Together with this node, they form the majority.

@@ -10,8 +10,9 @@
 //!
 //! `core` moves the runs. A worker that comes back reports what it did.
 
-use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
+
+use foldhash::HashMap;
 
 use crate::ledger::{Closing, Command, Ledger, OpenRun, Session};
 use crate::level::LARGE_CLUSTERS;

@@ -33,10 +33,10 @@ pub struct Fleet {
 #[derive(Default, Clone, Debug)]
 pub struct FleetIndex {
     /// For the name of a label, the sessions with each value.
-    labelled: HashMap<String, HashMap<String, Vec<SessionId>>>,
+    labelled: foldhash::HashMap<String, foldhash::HashMap<String, Vec<SessionId>>>,
     /// All folders in invitations.
     folders: Option<BTreeSet<Box<str>>>,
-    takers: HashMap<Demand, BinaryHeap<Reverse<Rank>>>,
+    takers: foldhash::HashMap<Demand, BinaryHeap<Reverse<Rank>>>,
 }
 
 /// Jobs with the same selector, innermost folder of an invitation, and level have the same takers.
@@ -84,8 +84,8 @@ fn taker_of(job: &JobSpec) -> impl Fn(&Health) -> bool {
     }
 }
 
-fn by_value(sessions: &HashMap<SessionId, Health>, label: &str) -> HashMap<String, Vec<SessionId>> {
-    let mut found: HashMap<String, Vec<SessionId>> = HashMap::new();
+fn by_value(sessions: &HashMap<SessionId, Health>, label: &str) -> foldhash::HashMap<String, Vec<SessionId>> {
+    let mut found: foldhash::HashMap<String, Vec<SessionId>> = Default::default();
     for (id, Health { session, .. }) in sessions {
         label_of(label, &session.worker, &session.labels).into_iter().for_each(|value| found.entry(value.clone()).or_default().push(*id));
     }

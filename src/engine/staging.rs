@@ -3,7 +3,9 @@
 //! A stage without an acknowledgement proves nothing (PROTOCOL D1). It is repeated, and only to the same session, which notices the
 //! repetition. So this state may be lost with a leader: the next one sends all orders for assigned runs again.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
+
+use foldhash::HashMap;
 
 use crate::ledger::OpenRun;
 use crate::model::{Epoch, Reason, RunId, SessionId, UnixMs};
@@ -105,10 +107,10 @@ impl Staging {
 
     /// Assigned runs that were due at `since`, the earliest first for each session.
     pub fn waiting_since(&self, since: UnixMs) -> Vec<(SessionId, RunId)> {
-        let due = |pending: &SessionOrders| {
-            pending.outstanding.iter().take_while(|(start_at, _)| *start_at <= since).map(|(_, run)| *run).collect::<Vec<_>>()
-        };
-        self.sessions.iter().flat_map(|(session, pending)| due(pending).into_iter().map(|run| (*session, run))).collect()
+        let due = self.sessions.iter().flat_map(|(session, pending)| {
+            pending.outstanding.iter().take_while(|(start_at, _)| *start_at <= since).map(|(_, run)| (*session, *run))
+        });
+        due.collect()
     }
 
     /// Asks a run back, because its worker can't start it in time, or another worker can start it earlier.

@@ -472,6 +472,9 @@ impl Ledger {
     pub fn missing_outputs(&self) -> impl Iterator<Item = (RunId, &Output)> {
         self.outputs.iter().map(|(run, output)| (*run, output))
     }
+    pub(crate) fn missing_output(&self, run: RunId) -> Option<&Output> {
+        self.outputs.get(&run)
+    }
 
     pub(crate) fn runs_len(&self) -> usize {
         self.open.len() + self.waiting.len() + self.unrecorded.len()

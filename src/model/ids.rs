@@ -1,5 +1,6 @@
 //! Identifiers. Each kind has its own type, so they can't be mixed up.
 
+use std::cmp::Ordering;
 use std::fmt;
 
 use schemars::JsonSchema;
@@ -42,9 +43,24 @@ pub struct SessionId(pub u64);
 pub struct ClusterId(#[schemars(with = "String")] pub Uuid);
 
 /// One attempt at one launch.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct RunId(#[schemars(with = "String")] pub Uuid);
+
+/// The order of the bytes. As numbers, they are compared without branches.
+impl Ord for RunId {
+    #[inline]
+    fn cmp(&self, other: &RunId) -> Ordering {
+        u128::from_be_bytes(*self.0.as_bytes()).cmp(&u128::from_be_bytes(*other.0.as_bytes()))
+    }
+}
+
+impl PartialOrd for RunId {
+    #[inline]
+    fn partial_cmp(&self, other: &RunId) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl RunId {
     /// The id of a scheduled launch. It has the form of UUID version 7 (RFC 9562, section 5.7): first the instant in milliseconds, then a
@@ -116,7 +132,7 @@ mod tests {
             RunId::of_launch(ClusterId(Uuid::from_u128(8)), 5, JobId(1), at, 1),
             RunId::of_launch(CLUSTER, 6, JobId(1), at, 1),
         ];
-        assert!(others.iter().all(|other| *other != id));
+        assert!(others.iter().all(|other| *other != id && other.cmp(&id) == other.0.cmp(&id.0)));
         assert!(RunId::of_launch(CLUSTER, 5, JobId(9), at + 1, 1) > id);
     }
 }

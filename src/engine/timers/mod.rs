@@ -5,7 +5,7 @@
 
 pub(crate) mod queue;
 
-use std::collections::HashMap;
+use foldhash::HashMap;
 
 use crate::ledger::{Ledger, PackedJob};
 use crate::model::{Job, JobId, UnixMs, WhenClosed};
@@ -33,7 +33,7 @@ impl Timers {
         let mut cache = ScheduleCache::new(CACHED_MAX);
         let mut queue = JobQueue::default();
         ledger.jobs_after(JobId(i64::MIN)).for_each(|job| queue.set(job.head().id, timer(job, ledger, &mut cache).map(|(next, _)| next)));
-        Timers { queue, frequent: HashMap::new() }
+        Timers { queue, frequent: HashMap::default() }
     }
 
     /// Updates the timer of a job that was created, changed or deleted.

@@ -25,7 +25,8 @@ pub fn bytes(status: StatusCode, content_type: &'static str, body: impl Into<Byt
 }
 
 pub fn json(status: StatusCode, body: &impl Serialize) -> Answer {
-    let mut text = serde_json::to_vec(body).map_err(Problem::internal)?;
+    let mut text = Vec::with_capacity(2_048); // A job fits.
+    serde_json::to_writer(&mut text, body).map_err(Problem::internal)?;
     // For terminals.
     text.push(b'\n');
     Ok(bytes(status, "application/json", text))

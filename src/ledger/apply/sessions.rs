@@ -32,15 +32,15 @@ impl Ledger {
         if self.sessions.contains_key(&id) {
             return Reply::Refused; // The index is the session's id, so an entry can open only one.
         }
-        if self.newest_session(data_dir) > previous && !mutation::is(Mutation::StaleSessionOpens) {
+        let related = Vec::from_iter(self.sessions.values().filter(|it| it.data_dir == data_dir || it.worker == worker).cloned());
+        let before: Vec<SessionId> = related.iter().filter(|session| session.data_dir == data_dir).map(|session| session.id).collect();
+        if before.last().copied() > previous && !mutation::is(Mutation::StaleSessionOpens) {
             return Reply::Refused;
         }
-        let before: Vec<SessionId> =
-            self.sessions.values().filter(|session| session.data_dir == data_dir).map(|session| session.id).collect();
         let is_theirs = |run: &&Arc<OpenRun>| run.assigned.as_ref().is_some_and(|assigned| before.contains(&assigned.session));
-        let runs: Vec<Arc<OpenRun>> = self.open.values().filter(is_theirs).cloned().collect();
-        let is_rival = |session: &Session| session.ended_at.is_none() && session.worker == worker && session.data_dir != data_dir;
-        if self.sessions.values().any(|session| is_rival(session)) {
+        let runs: Vec<Arc<OpenRun>> = self.open.values().take_while(|_| !before.is_empty()).filter(is_theirs).cloned().collect();
+        let namesakes = || related.iter().filter(|session| session.data_dir != data_dir);
+        if namesakes().any(|session| session.ended_at.is_none()) {
             return Reply::Refused; // Another process with this name may still run (PROTOCOL C1).
         }
         let (held, not_started): (HashSet<_>, HashSet<_>) = (held.into_iter().collect(), not_started.into_iter().collect());
@@ -48,7 +48,7 @@ impl Ledger {
             self.sessions.remove(&session);
             turn.touch(Effect::Session(session));
         }
-        let replaced: Vec<SessionId> = self.ended_sessions().filter(|session| session.worker == worker).map(|session| session.id).collect();
+        let replaced: Vec<SessionId> = namesakes().map(|session| session.id).collect();
         self.forget_sessions(turn, &replaced);
         let session = Session { id, worker, data_dir, address, labels, slots, opened_at: at, ended_at: None };
         self.sessions.insert(id, Arc::new(session));

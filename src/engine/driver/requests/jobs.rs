@@ -16,7 +16,7 @@ use crate::ledger::{FOLDER, Lane, Ledger, Request};
 use crate::model::jobs::namer::Namer;
 use crate::model::limits::PAGE_BYTES_MAX;
 use crate::model::rights::folder_change;
-use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Rule, UnixMs};
+use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Rule, RunId, UnixMs};
 use crate::os::lock::Locked;
 use crate::store::{JobFilter, JobPage};
 
@@ -171,7 +171,8 @@ impl EngineState {
     pub fn request(&self, requester: &Requester) -> Request {
         match &requester.key {
             Some(key) => Request { id: Uuid::new_v5(&self.cluster.0, key.as_bytes()), is_named: true },
-            None => Request { id: Uuid::new_v4(), is_named: false },
+            // The ledger adds ids in the order of time at one place of its map. Random ones would each copy a path of it.
+            None => Request { id: RunId::at(self.clock.wall(), Uuid::new_v4().as_u128()).0, is_named: false },
         }
     }
 

@@ -1,8 +1,10 @@
 //! Counts ended runs and tracks the health of each job, for `/metrics` and the log. Every controller tracks, because any of them may become
 //! the leader. Only the leader counts.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
+
+use foldhash::{HashMap, HashSet};
 
 use crate::engine::driver::volatile::timeline::Timeline;
 use crate::ledger::{Effect, Ledger};
@@ -99,7 +101,7 @@ impl JobHealth {
             state.jobs.retain(|job, _| ledger.has_job(*job));
             return; // The effects in between are lost.
         }
-        let mut touched = HashSet::new();
+        let mut touched = HashSet::default();
         for effect in &update.effects {
             match effect {
                 Effect::Run(id) => drop(touched.insert(*id)),
@@ -114,7 +116,7 @@ impl JobHealth {
         let is_new = |run: &&Arc<Run>| run.state == RunState::Skipped || touched.contains(&run.id);
         // A run that is retried has not failed yet.
         let is_repeated = |run: &Run| ledger.open_runs_of(run.job_id).any(|open| open.retry_of == Some(run.id));
-        let mut last_steps = HashMap::new();
+        let mut last_steps = HashMap::default();
         for run in ledger.unrecorded_after(seen).filter(is_new) {
             let place = ledger.membership(run.id);
             let has_more = place.is_some() || ledger.backfill_of(run.id).is_some() || !ledger.marks(run.job_id).is_empty();

@@ -1,7 +1,7 @@
 //! Remembers when runs were decided and sent to their workers, and their usage, until the database has them. These figures are only for
 //! people, so they are not replicated. A controller that has not seen a step leaves its figures out.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
 use crate::ledger::{Effect, Ledger};
@@ -12,8 +12,9 @@ use crate::os::lock::Locked;
 const RUNS_MAX: usize = 1_000_000;
 const OLD_MIN: usize = 20_000;
 
+/// Ids begin with their time, so a sorted map keeps the runs of the moment together in the cache.
 #[derive(Default)]
-pub struct Timeline(Mutex<HashMap<RunId, Times>>);
+pub struct Timeline(Mutex<BTreeMap<RunId, Times>>);
 
 #[derive(Default)]
 struct Times {
@@ -24,12 +25,12 @@ struct Times {
     usage: Option<Usage>,
 }
 
-fn times_of(all: &mut HashMap<RunId, Times>, run: RunId) -> Option<&mut Times> {
+fn times_of(all: &mut BTreeMap<RunId, Times>, run: RunId) -> Option<&mut Times> {
     if all.len() < RUNS_MAX { Some(all.entry(run).or_default()) } else { all.get_mut(&run) }
 }
 
 impl Timeline {
-    fn lock(&self) -> MutexGuard<'_, HashMap<RunId, Times>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<RunId, Times>> {
         // No code that can panic runs under this lock.
         self.0.locked()
     }
@@ -78,9 +79,6 @@ impl Timeline {
 
     /// Forgets the runs that have left the ledger.
     pub fn sweep(&self, ledger: &Ledger) {
-        let mut all = self.lock();
-        all.retain(|run, _| ledger.has_run(*run));
-        let kept = all.len();
-        all.shrink_to(3 * kept);
+        self.lock().retain(|run, _| ledger.has_run(*run));
     }
 }

@@ -29,7 +29,7 @@ pub struct Workers {
 #[derive(Default)]
 struct State {
     leases: Leases,
-    sessions: HashMap<SessionId, Seen>,
+    sessions: foldhash::HashMap<SessionId, Seen>,
     /// Sessions that ended although their workers had not announced a stop.
     vanished: BTreeSet<SessionId>,
     stopping: BTreeSet<SessionId>,

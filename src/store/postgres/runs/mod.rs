@@ -3,8 +3,9 @@
 pub(super) mod last;
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use foldhash::HashSet;
 use tokio_postgres::{Client, Row};
 use uuid::Uuid;
 

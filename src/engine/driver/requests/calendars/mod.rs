@@ -73,7 +73,7 @@ impl CalendarsApi for EngineHandle {
     }
 
     fn agenda(&self, job: &Job, at: Option<UnixMs>) -> Option<Agenda> {
-        let (ledger, fires) = (self.inner.shared.ledger(), JobFires::of(job).ok()?);
+        let (ledger, fires) = (self.inner.shared.current(), JobFires::of(job).ok()?);
         Some(match at {
             Some(at) => ledger.agenda_at(job, fires, at),
             None => ledger.agenda(job, fires),
