@@ -37,6 +37,9 @@ const STUCK_MS: i64 = 1_000;
 const LOOKS_PER_MS: usize = 50;
 /// The shortest pause between two looks for runs at full workers.
 const STUCK_LOOK_MS: i64 = 100;
+/// Maximum number of workers with enough slots in one such look. Their runs rarely wait. If many seem to, the leader is behind with their
+/// reports, and asking them all would put it further behind.
+const DOUBTED_WORKERS_MAX: usize = 25;
 /// How long a moved run then stays with its new worker.
 const MOVE_AGAIN_MS: i64 = 10_000;
 /// A new leader waits this long for workers before it reports that there are none. A resumed cluster waits as long, so that
@@ -89,6 +92,8 @@ pub struct Core {
     pub staging: Staging,
     /// Workers that had due runs waiting at the last check. Other workers get new runs first.
     pub full_workers: BTreeSet<SessionId>,
+    /// Workers with enough slots take turns in the look for waiting runs. The next look begins after this one.
+    doubted_up_to: SessionId,
     /// Runs that moved away from a full worker recently, with the time of the move.
     moved: BTreeMap<RunId, UnixMs>,
     /// Runs that their workers reported as not started, with the epoch. Workers report this only once, so it is kept here until the ledger
@@ -115,6 +120,7 @@ impl Core {
             gate: Gate::default(),
             staging: Staging::default(),
             full_workers: BTreeSet::new(),
+            doubted_up_to: SessionId::default(),
             moved: BTreeMap::new(),
             not_started: BTreeMap::new(),
             leads_since: None,
@@ -331,7 +337,7 @@ impl Core {
 
     /// Asks back due runs that wait at full workers: those that would start too late, and those for which another worker has a free slot.
     pub fn ask_back_stuck(&mut self, ledger: &Ledger, now: UnixMs, fleet: &Fleet, has_started: impl Fn(RunId) -> bool) {
-        let stuck = self.stuck(now, has_started);
+        let mut stuck = self.stuck(now, has_started);
         self.moved.retain(|_, at| now.since(*at) < MOVE_AGAIN_MS);
         self.full_workers = stuck.iter().map(|(session, _)| *session).collect();
         if stuck.is_empty() {
@@ -339,6 +345,8 @@ impl Core {
         }
         let mut room = fleet.room(|session| self.staging.due(session, now));
         room.retain(|session, free| *free > 0 && !self.full_workers.contains(session));
+        let spared = self.spare_doubted(ledger, now);
+        stuck.retain(|(session, _)| !spared.contains(session));
         let mut index = FleetIndex::default();
         for (_, id) in stuck {
             let Some(run) = ledger.open_run(id) else { continue };
@@ -353,6 +361,16 @@ impl Core {
                 self.staging.ask_back(id);
             }
         }
+    }
+
+    /// The workers that only seem full, and don't have their turn in this look.
+    fn spare_doubted(&mut self, ledger: &Ledger, now: UnixMs) -> BTreeSet<SessionId> {
+        let has_slots = |id: &SessionId| ledger.session(*id).is_some_and(|session| self.staging.due(*id, now) <= session.slots);
+        let mut doubted: Vec<SessionId> = self.full_workers.iter().copied().filter(has_slots).collect();
+        doubted.sort_by_key(|id| *id <= self.doubted_up_to);
+        let spared = doubted.split_off(doubted.len().min(DOUBTED_WORKERS_MAX));
+        self.doubted_up_to = doubted.pop().unwrap_or_default();
+        spared.into_iter().collect()
     }
 
     pub(super) fn stuck(&self, now: UnixMs, has_started: impl Fn(RunId) -> bool) -> Vec<(SessionId, RunId)> {

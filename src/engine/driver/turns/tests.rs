@@ -158,3 +158,25 @@ fn a_large_fleet_gathers_only_the_ends_that_hold_up_nothing() {
     assert_eq!(proposed_at(200, &|ends| ends.into()), Some(1));
     assert_eq!(proposed_at(200, &|[alone, _]| vec![alone, client()]), Some(1));
 }
+
+#[test]
+fn workers_that_only_seem_full_are_asked_in_turns_and_full_ones_at_once() {
+    // The runs are past their deadline, and no worker has reported a start. Each has one slot.
+    for (runs_of_each, asked) in [(1, [25, 25, 9, 0]), (2, [59, 0, 0, 0])] {
+        let (mut ledger, ends) = fleet(60);
+        ends.into_iter().for_each(|end| apply(&mut ledger, end));
+        let command = write(&ledger, "a test", put("everywhere", "true", true));
+        apply(&mut ledger, command);
+        let sessions = Vec::from_iter(ledger.sessions().skip(1).map(|session| session.id));
+        let fates = sessions.repeat(runs_of_each).into_iter().map(|session| Fate::Launch { session: Some(session) });
+        let fires = fates.zip(2_001..).map(|(fate, ms)| Fire { job: JobId(3), scheduled_at: NOW + ms, trigger: Trigger::Schedule, fate });
+        let decide = Decide { at: NOW, after: ledger.last_change(), to: NOW + 3_000, fires: fires.collect(), ..Decide::default() };
+        apply(&mut ledger, Command::Decide(decide));
+        let mut core = leader(&ledger, &[]).core;
+        let look = |_| {
+            core.ask_back_stuck(&ledger, NOW + 60_000, &Fleet::default(), |_| false);
+            sessions.iter().filter(|session| !core.staging.take_orders(**session).revoke.is_empty()).count()
+        };
+        assert_eq!(asked.map(look), asked);
+    }
+}
