@@ -95,7 +95,7 @@ pub struct Limits {
     /// A proposal that is not applied after this time gets `Unknown`.
     pub proposal_timeout_ms: u64,
     pub read_timeout_ms: u64,
-    /// A snapshot is created after this many applied entries, or after this many bytes of them.
+    /// A snapshot is created after this many applied entries, or after this many bytes of them. A large state waits for more.
     pub snapshot_entries: u64,
     pub snapshot_bytes: u64,
     /// If a peer does not react to a snapshot for this long, it gets another one.
@@ -131,7 +131,7 @@ impl Default for Limits {
             proposal_timeout_ms: 10_000,
             read_timeout_ms: 5_000,
             snapshot_entries: 50_000,
-            snapshot_bytes: 64 * MIB as u64,
+            snapshot_bytes: 16 * MIB as u64,
             snapshot_send_timeout_ms: 60_000,
             log_keep_entries: 5_000,
             log_cache_bytes: 8 * MIB,

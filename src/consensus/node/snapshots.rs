@@ -7,7 +7,7 @@ use crate::consensus::members::Membership;
 use crate::consensus::storage::{Disk, Image, Mark, StorageError};
 use crate::model::{ClusterId, NodeId};
 
-/// The limits for the next snapshot hold for each such part of the last one.
+/// The limit of entries holds for each such part of the last one.
 const USUAL_BYTES_MAX: u64 = 128 << 20;
 
 /// A task for a thread that may block. Its result returns to the node as [`super::Input::Done`].
@@ -68,12 +68,25 @@ impl Snapshots {
     /// Large snapshots are rarer, so that their cost for each entry does not grow with the state.
     pub fn is_due(&self, limits: &Limits) -> bool {
         let factor = (self.last_bytes / USUAL_BYTES_MAX).max(1);
-        self.entries / factor >= limits.snapshot_entries || self.bytes / factor >= limits.snapshot_bytes
+        self.entries / factor >= limits.snapshot_entries || self.bytes >= limits.snapshot_bytes.max(self.last_bytes / 2)
     }
 
     pub fn begin(&mut self) {
         self.is_writing = true;
         self.entries = 0;
         self.bytes = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_state_keeps_a_short_log_and_a_large_one_is_written_rarely() {
+        for (state_mib, log_mib) in [(0, 16), (32, 16), (100, 50), (1_000, 500)] {
+            let is_due = |bytes| Snapshots { bytes, last_bytes: state_mib << 20, ..Snapshots::default() }.is_due(&Limits::default());
+            assert!(is_due(log_mib << 20) && !is_due((log_mib << 20) - 1), "{state_mib} MiB");
+        }
     }
 }
