@@ -18,7 +18,16 @@ const STEPS_MAX: i32 = 100_000;
 /// The number of runs due in (`from`, `to`], by scope and five-minute step. `past` has the revisions that were in force during this time
 /// and are replaced by now. Those that the ledger still has are ignored.
 pub fn count(ledger: &Ledger, past: &[PastRevision], from: UnixMs, to: UnixMs) -> Vec<(Scope, i32, u64)> {
-    count_among(ledger, ledger.jobs_after(JobId(i64::MIN)), past, from, to)
+    count_among(ledger, ledger.jobs_after(JobId(i64::MIN)), past, landed(ledger, from, to), from, to)
+}
+
+/// The share of these revisions in `count`.
+pub(crate) fn count_past(ledger: &Ledger, past: &[PastRevision], from: UnixMs, to: UnixMs) -> Vec<(Scope, i32, u64)> {
+    count_among(ledger, std::iter::empty(), past, Vec::new(), from, to)
+}
+
+fn landed(ledger: &Ledger, from: UnixMs, to: UnixMs) -> Vec<Arc<Move>> {
+    ledger.moves().filter(|it| from < it.to && it.to <= to).cloned().collect()
 }
 
 /// Spares `count` the jobs without a fire. It shares nothing with the timers of the decisions.
@@ -31,7 +40,8 @@ pub(crate) struct DueIndex {
 }
 
 impl DueIndex {
-    pub(crate) fn count(&mut self, ledger: &Ledger, past: &[PastRevision], from: UnixMs, to: UnixMs) -> Vec<(Scope, i32, u64)> {
+    /// The share of the current revisions in `count`.
+    pub(crate) fn count(&mut self, ledger: &Ledger, from: UnixMs, to: UnixMs) -> Vec<(Scope, i32, u64)> {
         if self.after > Some(from) {
             *self = DueIndex::default();
         }
@@ -44,7 +54,14 @@ impl DueIndex {
         self.next.renew_up_to(from, &mut next);
         ledger.changed_since(&self.of).for_each(|id| self.next.set(id, next(id)));
         (self.of, self.after) = (ledger.all_jobs().clone(), Some(from));
-        count_among(ledger, self.next.by_id(to, JobId(i64::MIN)).filter_map(|id| ledger.packed_job(id)), past, from, to)
+        count_among(
+            ledger,
+            self.next.by_id(to, JobId(i64::MIN)).filter_map(|id| ledger.packed_job(id)),
+            &[],
+            landed(ledger, from, to),
+            from,
+            to,
+        )
     }
 
     /// Whether no job has changed since the last count, and none has a fire from its beginning up to `to`.
@@ -57,10 +74,11 @@ fn count_among<'a>(
     ledger: &Ledger,
     jobs: impl Iterator<Item = &'a PackedJob>,
     past: &[PastRevision],
+    mut landed: Vec<Arc<Move>>,
     from: UnixMs,
     to: UnixMs,
 ) -> Vec<(Scope, i32, u64)> {
-    let (mut counts, mut landed) = (HashMap::new(), Vec::from_iter(ledger.moves().filter(|it| from < it.to && it.to <= to).cloned()));
+    let mut counts = HashMap::new();
     in_force(ledger, jobs, past.iter(), to, |job, until| {
         let fires = unmoved(ledger, &job, from, until, &mut landed);
         for (step, count) in by_step(&fires, from, until) {
@@ -226,6 +244,8 @@ mod tests {
         assert_eq!(of(&counts, &Scope::Job(JobId(2))), [(0, 3)]);
         assert_eq!(of(&counts, &Scope::Folder("f".into())), of(&counts, &Scope::Job(JobId(1))));
         assert_eq!(of(&counts, &Scope::All), [(0, 5), (1, 3), (2, 3)]);
+        let pages = replaced.chunks(1).flat_map(|page| count_past(&ledger, page, UnixMs(0), UnixMs(12 * MINUTE)));
+        assert_eq!(of(&Vec::from_iter(pages), &Scope::All), [(0, 2), (0, 3), (1, 1)], "the share of the replaced ones");
         let minutes: Vec<i64> =
             instants(&ledger, &replaced, JobId(1), UnixMs(5 * MINUTE), UnixMs(9 * MINUTE)).iter().map(|at| at.0 / MINUTE).collect();
         assert_eq!(minutes, [6, 8, 9]);
@@ -290,7 +310,7 @@ mod tests {
             let (ledger, from, to) = (&ledgers[n / 40 % 2], UnixMs(step * 45_000), UnixMs((step + 1) * 45_000));
             let expected = count(ledger, &[], from, to);
             assert!(expected.is_empty() || n == 100 || !index.is_quiet(ledger, to));
-            let counted = index.count(ledger, &[], from, to);
+            let counted = index.count(ledger, from, to);
             assert!(counted.len() == expected.len() && counted.iter().all(|count| expected.contains(count)), "{n}: {counted:?}");
         }
     }

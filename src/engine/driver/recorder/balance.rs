@@ -1,6 +1,7 @@
 //! Compares the number of scheduled runs that were due with the number of recorded ones. If a run has no record, logs an error that names
 //! it. The cause is a bug, or lost data of the ledger or the database.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use crate::engine::query::due::DueIndex;
 use crate::engine::query::{due, live_runs};
 use crate::ledger::{Command, Lane, Ledger};
 use crate::model::fates::{start_of, step_of};
-use crate::model::{JobId, Run, RunState, Unexplained, UnixMs};
+use crate::model::{JobId, Revision, Run, RunState, Unexplained, UnixMs};
 use crate::os::shutdown::Shutdown;
 use crate::schedule::JobFires;
 use crate::store::{PastRevision, RunFilter};
@@ -102,11 +103,19 @@ async fn count(inner: &EngineState, compared_to: &mut Option<i32>, index: &mut D
     };
     let to = end.min(from + SPAN_MS_MAX);
     if to > from {
-        let past = past(inner, from, to).await?;
+        let mut counts = HashMap::new();
+        let mut add = |due: Vec<_>| due.into_iter().for_each(|(scope, step, count)| *counts.entry((scope, step)).or_default() += count);
+        let mut past = Past::between(from, to);
+        while let Some(page) = past.next(inner).await? {
+            let ledger = ledger.clone();
+            add(tokio::task::spawn_blocking(move || due::count_past(&ledger, &page, from, to)).await?);
+        }
         // The first count reads every job, so searches don't wait for it.
         let (mut lent, ledger) = (std::mem::take(index), ledger.clone());
-        let (due, updated) = tokio::task::spawn_blocking(move || (lent.count(&ledger, &past, from, to), lent)).await?;
+        let (due, updated) = tokio::task::spawn_blocking(move || (lent.count(&ledger, from, to), lent)).await?;
         *index = updated;
+        add(due);
+        let due = counts.into_iter().map(|((scope, step), count)| (scope, step, count)).collect();
         inner.volatile.database.note(inner.store.add_due(counted, to, due).await)?;
     }
     compare(inner, &ledger, to, compared_to).await?;
@@ -125,21 +134,32 @@ async fn has_changes_of(inner: &EngineState, ledger: &Ledger) -> bool {
 
 /// The time of the first job. No run was due before it.
 async fn beginning(inner: &EngineState, ledger: &Ledger, end: UnixMs) -> anyhow::Result<UnixMs> {
-    let past = past(inner, UnixMs::MIN, end).await?;
+    let (mut earliest, mut past) = (end, Past::between(UnixMs::MIN, end));
+    while let Some(page) = past.next(inner).await? {
+        earliest = page.iter().map(|past| past.job.effective_from).fold(earliest, Ord::min);
+    }
     let first =
         inner.look_aside(ledger.clone(), |ledger| ledger.jobs_after(JobId(i64::MIN)).map(|job| job.head().effective_from).min()).await;
-    Ok(first.into_iter().chain(past.iter().map(|past| past.job.effective_from)).min().unwrap_or(end).min(end))
+    Ok(first.unwrap_or(end).min(earliest))
 }
 
-async fn past(inner: &EngineState, from: UnixMs, to: UnixMs) -> anyhow::Result<Vec<PastRevision>> {
-    let (mut past, mut after) = (Vec::new(), (JobId(i64::MIN), 0));
-    loop {
-        let page = inner.volatile.database.note(inner.store.past_revisions(from, to, after, PAST_MAX).await)?;
-        past.extend(page.revisions);
-        match page.next {
-            Some(next) => after = next,
-            None => return Ok(past),
-        }
+/// Reads the replaced revisions of a time in pages. After a large `apply`, they are as large as all jobs.
+struct Past {
+    from: UnixMs,
+    to: UnixMs,
+    after: Option<(JobId, Revision)>,
+}
+
+impl Past {
+    fn between(from: UnixMs, to: UnixMs) -> Past {
+        Past { from, to, after: Some((JobId(i64::MIN), 0)) }
+    }
+
+    async fn next(&mut self, inner: &EngineState) -> anyhow::Result<Option<Vec<PastRevision>>> {
+        let Some(after) = self.after else { return Ok(None) };
+        let page = inner.volatile.database.note(inner.store.past_revisions(self.from, self.to, after, PAST_MAX).await)?;
+        self.after = page.next;
+        Ok(Some(page.revisions))
     }
 }
 
@@ -149,8 +169,14 @@ async fn compare(inner: &EngineState, ledger: &Ledger, counted_to: UnixMs, compa
     let first = compared_to.unwrap_or(end - COMPARED_STEPS).max(end - COMPARED_STEPS);
     for step in first..end {
         let (from, to) = (start_of(step) - 1, start_of(step + 1) - 1);
-        for job in inner.volatile.database.note(inner.store.unbalanced(step, JOBS_MAX).await)? {
-            let past = past(inner, from, to).await?;
+        let (jobs, mut past) = (inner.volatile.database.note(inner.store.unbalanced(step, JOBS_MAX).await)?, Vec::new());
+        let mut pages = Past::between(from, to);
+        while !jobs.is_empty()
+            && let Some(page) = pages.next(inner).await?
+        {
+            past.extend(page.into_iter().filter(|past| jobs.contains(&past.job.id)));
+        }
+        for job in jobs {
             let due = due::instants(ledger, &past, job, from, to);
             let missing = due::without_row(&due, &rows(inner, job, from, to).await?);
             // A backup names only so many of the runs that were open (PROTOCOL A6).
