@@ -14,7 +14,8 @@ use crate::database::{self, Database};
 use crate::support::figures::print_ratio;
 use crate::support::{Effort, bare, now};
 
-const ROWS_PER_BATCH: usize = 1_000;
+/// As many as a recorder takes when it has to catch up.
+const ROWS_PER_BATCH: usize = 5_000;
 const ROWS_PER_MS: i64 = 100;
 const LEDGER: u64 = 1;
 /// A table like that of the store, without partitions.
@@ -31,7 +32,7 @@ const INSERT: &str =
     FROM unnest($1::integer[], $2::uuid[], $3::bigint[], $4::text[], $5::bigint[]) AS new (day, id, job_id, job_name, at)";
 
 pub fn run(effort: Effort) -> Result<()> {
-    let (batches, rounds) = (10, effort.pick(31, 11));
+    let (batches, rounds) = (2, effort.pick(61, 11));
     println!("\n## History: rows/s into PostgreSQL, in {batches} batches of {ROWS_PER_BATCH}, one after the other\n");
     let postgres = database::server();
     let runtime = bare::runtime()?;
@@ -50,24 +51,23 @@ pub fn run(effort: Effort) -> Result<()> {
     LISTS.iter().try_for_each(|index| database.execute(index, &[]).map(drop))?;
     let mut pairs = Vec::new();
     for _ in 0..rounds {
-        let ours = rate(batches, || {
-            let aside = record(rows.batch())?.aside;
+        let ours = rate((0..batches).map(|_| rows.batch()).collect(), |batch| {
+            let aside = record(batch)?.aside;
             ensure!(aside.is_empty(), "{} rows were set aside", aside.len());
             Ok(())
         })?;
-        pairs.push((ours, rate(batches, || rows.insert_bare(&database, &insert))?));
+        let ids = (0..batches).map(|_| rows.ids().collect()).collect();
+        pairs.push((ours, rate(ids, |ids| insert_bare(ids, &database, &insert))?));
     }
     print_ratio("rows/s, by a bare insert with the same indexes", pairs, "0.9");
     store.close();
     Ok(())
 }
 
-fn rate(batches: usize, mut batch: impl FnMut() -> Result<()>) -> Result<f64> {
-    let started = Instant::now();
-    for _ in 0..batches {
-        batch()?;
-    }
-    Ok((batches * ROWS_PER_BATCH) as f64 / started.elapsed().as_secs_f64())
+fn rate<B>(batches: Vec<B>, write: impl FnMut(B) -> Result<()>) -> Result<f64> {
+    let (rows, started) = (batches.len() * ROWS_PER_BATCH, Instant::now());
+    batches.into_iter().try_for_each(write)?;
+    Ok(rows as f64 / started.elapsed().as_secs_f64())
 }
 
 /// Generates rows, a hundred for each millisecond of simulated time.
@@ -86,16 +86,16 @@ impl Rows {
         let record = |(n, (at, id)): (usize, (UnixMs, Uuid))| RunRecord::new(1, row(n, at, RunId(id)));
         RecordBatch { runs: self.ids().enumerate().map(record).collect(), ..RecordBatch::default() }
     }
+}
 
-    fn insert_bare(&mut self, database: &Database, insert: &Statement) -> Result<()> {
-        let (at, ids): (Vec<i64>, Vec<Uuid>) = self.ids().map(|(at, id)| (at.0, id)).unzip();
-        let days: Vec<i32> = at.iter().map(|at| (at / 86_400_000) as i32).collect();
-        let jobs: Vec<i64> = (0..ROWS_PER_BATCH as i64).collect();
-        let names: Vec<String> = jobs.iter().map(|job| format!("job number {job}")).collect();
-        let values: [&(dyn ToSql + Sync); 5] = [&days, &ids, &jobs, &names, &at];
-        database.execute_prepared(insert, &values)?;
-        Ok(())
-    }
+fn insert_bare(ids: Vec<(UnixMs, Uuid)>, database: &Database, insert: &Statement) -> Result<()> {
+    let (at, ids): (Vec<i64>, Vec<Uuid>) = ids.into_iter().map(|(at, id)| (at.0, id)).unzip();
+    let days: Vec<i32> = at.iter().map(|at| (at / 86_400_000) as i32).collect();
+    let jobs: Vec<i64> = (0..ROWS_PER_BATCH as i64).collect();
+    let names: Vec<String> = jobs.iter().map(|job| format!("job number {job}")).collect();
+    let values: [&(dyn ToSql + Sync); 5] = [&days, &ids, &jobs, &names, &at];
+    database.execute_prepared(insert, &values)?;
+    Ok(())
 }
 
 fn row(n: usize, at: UnixMs, id: RunId) -> Run {

@@ -1,4 +1,5 @@
 -- Makes revisions current, unless there are later ones. $11 has the labels, as JSON arrays of the column's elements.
+-- OFFSET keeps the lookup in the index. As a join, it reads all revisions for each batch.
 INSERT INTO jobs (id, revision, created_at, updated_at, effective_from, author, spec, ledger_index, name, is_enabled, labels, ledger)
 SELECT
     new.id, new.revision, new.created_at, new.updated_at, new.effective_from, new.author, new.spec::json, new.ledger_index, new.name,
@@ -9,7 +10,8 @@ FROM unnest(
     id, revision, created_at, updated_at, effective_from, author, spec, ledger_index, name, is_enabled, labels)
 WHERE NOT EXISTS (
     SELECT 1 FROM job_revisions AS later
-    WHERE later.job_id = new.id AND later.revision > new.revision AND (later.ledger, later.ledger_index) >= ($12, new.ledger_index))
+    WHERE later.job_id = new.id AND later.revision > new.revision AND (later.ledger, later.ledger_index) >= ($12, new.ledger_index)
+    OFFSET 0)
 ON CONFLICT (id) DO UPDATE
 SET revision = excluded.revision, created_at = excluded.created_at, updated_at = excluded.updated_at,
     effective_from = excluded.effective_from, author = excluded.author, spec = excluded.spec, ledger = excluded.ledger,

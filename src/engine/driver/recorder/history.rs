@@ -21,12 +21,14 @@ use crate::telemetry::metrics;
 use crate::testing::mutation::{self, Mutation};
 
 use super::balance::stood_for;
-use super::revisions::{BATCH_ROWS_MAX, write_anew};
+use super::revisions::write_anew;
 
-/// Approximate limit of output in one transaction.
+/// Maximum number of rows in one transaction. Its fixed cost is that of about 300 rows.
+pub const BATCH_RUNS_MAX: usize = 5_000;
+/// Approximate limit of output and parameters in one transaction.
 const BATCH_OUTPUT_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Approximate limit of rows for one `Recorded`.
-const RECORDED_ROWS_MAX: usize = 10 * BATCH_ROWS_MAX;
+const RECORDED_ROWS_MAX: usize = 2 * BATCH_RUNS_MAX;
 /// How many outputs are fetched at a time. A silent worker does not delay the runs of the others.
 const FETCHES_AT_ONCE_MAX: usize = 32;
 /// After this many failed attempts, a run is recorded without its output. The output follows when the worker answers again.
@@ -38,8 +40,8 @@ const LATE_OUTPUTS_EVERY: Duration = Duration::from_millis(900);
 const LATE_OUTPUTS_MAX: usize = 100;
 
 /// Writes the oldest rows, and returns their number. `Recorded` names an entry, so all rows of an entry must be written first, in several
-/// transactions if necessary.
-pub async fn record(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<usize> {
+/// transactions of up to `rows_max` if necessary.
+pub async fn record(inner: &EngineState, ledger: &Ledger, rows_max: usize) -> anyhow::Result<usize> {
     let forgiven = uncounted(ledger);
     let (end, mut output_bytes) = (forgiven.map_or(u64::MAX, |forgiven| forgiven.index), 0_u64);
     // Only whole entries. Of half an entry, the rows would be written twice.
@@ -50,7 +52,7 @@ pub async fn record(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<usiz
     let mut rest = ledger.unrecorded_up_to(last.unwrap_or(end)).peekable();
     let mut lane = Written { number: ledger.number(), at: ledger.recorded_up_to(Lane::Runs), runs: Vec::new(), without_output: Vec::new() };
     while rest.peek().is_some() {
-        lane.write(inner, ledger, &mut rest).await?;
+        lane.write(inner, ledger, rows_max, &mut rest).await?;
     }
     if let Some(forgiven) = forgiven.filter(|_| last.is_none_or(|last| last == end)) {
         lane.count_anew(inner, ledger, forgiven).await?;
@@ -91,13 +93,14 @@ impl Written {
         &mut self,
         inner: &EngineState,
         ledger: &Ledger,
+        rows_max: usize,
         rest: &mut Peekable<impl Iterator<Item = (u64, &'a Arc<Run>)>>,
     ) -> anyhow::Result<()> {
         let mut batch = RecordBatch::default();
         let (mut output_bytes, mut last) = (0, self.at);
         let mut fetching = FuturesOrdered::new();
         loop {
-            let has_room = |rows: usize| rows < BATCH_ROWS_MAX && output_bytes < BATCH_OUTPUT_BYTES_MAX;
+            let has_room = |rows: usize| rows < rows_max && output_bytes < BATCH_OUTPUT_BYTES_MAX;
             while fetching.len() < FETCHES_AT_ONCE_MAX
                 && has_room(batch.runs.len() + fetching.len())
                 && let Some((index, row)) = rest.next()
@@ -108,6 +111,7 @@ impl Written {
             self.without_output.extend(pages.is_none().then_some(run.id));
             let pages = pages.unwrap_or_default();
             output_bytes += pages.iter().flat_map(|page| &page.parts).map(|part| part.bytes.len()).sum::<usize>();
+            output_bytes += run.parameters.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
             batch.output.extend(pages);
             self.runs.push(run.id);
             let fires = stood_for(inner, &run).await;
@@ -156,7 +160,8 @@ async fn whole(inner: &EngineState, ledger: u64, index: u64, row: Run) -> (u64, 
     if run.output_bytes == 0 || run.output_missing.is_some() {
         return (index, run, Some(Vec::new()));
     }
-    let pages = fetch_output(inner, ledger, &run).await.map_err(|why| {
+    // Boxed, because each row takes as much memory as this future.
+    let pages = Box::pin(fetch_output(inner, ledger, &run)).await.map_err(|why| {
         log::warn!("run {}: its output is not in the database yet: {why}", run.id);
         run.output_missing = Some(why);
     });

@@ -59,7 +59,9 @@ pub async fn run(inner: Arc<EngineState>, lane: Lane, shutdown: Shutdown) {
         } else {
             let written = match lane {
                 Lane::Changes => revisions::record(&inner, &ledger).await,
-                Lane::Runs => history::record(&inner, &ledger).await,
+                // After a failure, a slow database must get a batch that it can write in time.
+                Lane::Runs if again > AGAIN_MIN => history::record(&inner, &ledger, BATCH_ROWS_MAX).await,
+                Lane::Runs => history::record(&inner, &ledger, history::BATCH_RUNS_MAX).await,
             };
             match written {
                 Ok(rows) => {
@@ -89,7 +91,7 @@ pub async fn run(inner: Arc<EngineState>, lane: Lane, shutdown: Shutdown) {
 async fn gather_while_busy(inner: &EngineState, shutdown: &Shutdown) {
     for _ in 0..BUSY_GATHERS {
         let ledger = inner.shared.current();
-        let rows_max = (BATCH_ROWS_MAX as u64).min(inner.settings.unrecorded_max / 2);
+        let rows_max = (history::BATCH_RUNS_MAX as u64).min(inner.settings.unrecorded_max / 2);
         if ledger.unrecorded_len() >= rows_max || ledger.open_runs_len() <= BUSY_RUNS {
             return;
         }
