@@ -51,7 +51,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::model::WorkerId;
 use crate::model::limits::WORKER_SLOTS_MAX;
-use crate::rpc::link::{Dial, Io};
+use crate::rpc::link::{Dial, Io, Purpose};
 use crate::rpc::services::wire::INLINE_OUTPUT_BYTES_MAX;
 
 #[cfg(test)]
@@ -202,8 +202,8 @@ impl Agent {
     }
 
     /// Opens a connection to each controller with `dial`, and serves it like one that the controller has opened.
-    pub(crate) fn offer(&self, dial: Arc<dyn Dial>) {
-        let offers = cluster::offers::run(self.shared.clone(), dial, self.server.clone());
+    pub(crate) fn offer(&self, dial: Arc<dyn Dial>, purpose: Purpose) {
+        let offers = cluster::offers::run(self.shared.clone(), dial, purpose, self.server.clone());
         tokio::spawn(self.shutdown.clone().run_until_cancelled_owned(offers));
     }
 

@@ -15,14 +15,15 @@ use crate::consensus::PeerQueues;
 use crate::model::NodeId;
 use crate::rpc::auth::handshake::Service;
 use crate::rpc::link::{Backoff, Connection, Dial};
-use crate::rpc::services::peer::FRAMES_BYTES_MAX;
+use crate::rpc::services::peer::{FRAMES_BYTES_MAX, PEER_CALL_BYTES_MAX, PeerRequest, PeerResponse};
+use crate::rpc::stub::Direct;
 use crate::rpc::tcp::dial::TcpDial;
-use crate::rpc::{PeerClient, within};
+use crate::rpc::{PeerClient, bounded, within};
 
 use super::node::Node;
-use super::{Addresses, client, peers_of, snapshots};
+use super::{Addresses, peers_of, snapshots};
 
-/// Maximum number of calls in flight to one peer. The queue of tarpc has room for 100.
+/// Maximum number of calls in flight to one peer.
 const CALLS_MAX: usize = 64;
 /// Approximate limit of data in flight to one peer.
 const BYTES_UNDER_WAY_MAX: usize = 2 * FRAMES_BYTES_MAX;
@@ -133,14 +134,14 @@ impl PeerLink {
 
     /// Sends frames until the connection fails. Returns the reason.
     async fn converse(&self, connection: Connection) -> String {
-        let (client, ended) = client(connection);
+        let (stub, ended) = Direct::new(connection, PEER_CALL_BYTES_MAX);
         let mut ended = pin!(ended);
         let mut calls = FuturesUnordered::new();
         let mut bytes_under_way = 0;
         loop {
             let has_room = calls.len() < CALLS_MAX && bytes_under_way < BYTES_UNDER_WAY_MAX;
             tokio::select! {
-                reason = &mut ended => return reason,
+                reason = &mut ended => return reason.to_string(),
                 Some((bytes, result)) = calls.next(), if !calls.is_empty() => {
                     bytes_under_way -= bytes;
                     if let Err(error) = result {
@@ -150,7 +151,7 @@ impl PeerLink {
                 frames = self.ways.queues.next_frames(self.peer, FRAMES_BYTES_MAX), if has_room => {
                     let bytes: usize = frames.iter().map(Vec::len).sum();
                     bytes_under_way += bytes;
-                    let mut call = Box::pin(call(client.clone(), frames, bytes, bytes_under_way));
+                    let mut call = Box::pin(call(stub.clone().into(), frames, bytes, bytes_under_way));
                     // The first poll passes the call to the connection. It must happen here, so that the next batch can't overtake it. The
                     // call can't finish yet, because this task drives the connection, unless that has closed.
                     match futures::poll!(call.as_mut()) {
@@ -163,7 +164,12 @@ impl PeerLink {
     }
 }
 
-async fn call(client: PeerClient, frames: Vec<Vec<u8>>, bytes: usize, under_way: usize) -> (usize, Result<(), tarpc::client::RpcError>) {
+async fn call(
+    client: PeerClient<Direct<PeerRequest, PeerResponse>>,
+    frames: Vec<Vec<u8>>,
+    bytes: usize,
+    under_way: usize,
+) -> (usize, Result<(), tarpc::client::RpcError>) {
     let timeout = CALL_TIMEOUT + CALL_TIMEOUT * (under_way >> 20) as u32;
-    (bytes, client.frames(within(timeout), frames.into_iter().map(ByteBuf::from).collect()).await)
+    (bytes, bounded(timeout, client.frames(within(timeout), frames.into_iter().map(ByteBuf::from).collect())).await)
 }

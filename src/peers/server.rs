@@ -5,19 +5,17 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures::StreamExt;
 use serde_bytes::ByteBuf;
 use tarpc::context::Context;
-use tarpc::server::{BaseChannel, Channel};
+use tarpc::server::Serve as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::JoinSet;
 
 use crate::consensus::{MemberRole, Status};
 use crate::model::NodeId;
 use crate::os::lock::Locked;
 use crate::rpc::Peer;
-use crate::rpc::codec::serving;
 use crate::rpc::link::Io;
+use crate::rpc::served::Served;
 use crate::rpc::services::peer::{CallerState, MembersWish, PEER_CALL_BYTES_MAX, PeerState, Proposed, Pulse, SnapshotChunk};
 use crate::rpc::services::wire::Refusal;
 
@@ -69,23 +67,17 @@ impl PeerServer {
     pub async fn serve(&self, io: impl Io) {
         let may_wait = Arc::new(AtomicBool::new(false));
         let io = Receipts::new(io, may_wait.clone());
-        let channel = BaseChannel::with_defaults(serving(io, PEER_CALL_BYTES_MAX)).max_concurrent_requests(CALLS_MAX);
-        let service = PeerService { server: self.clone(), transfer: Arc::default(), may_wait };
-        let mut calls = std::pin::pin!(channel.execute(service.clone().serve()));
-        let mut running = JoinSet::new();
+        let service = PeerService { server: self.clone(), transfer: Mutex::default(), may_wait };
+        let mut calls = Served::new(io, PEER_CALL_BYTES_MAX, CALLS_MAX);
         loop {
-            let call = if service.is_receiving() {
-                tokio::time::timeout(TRANSFER_IDLE, calls.next()).await.unwrap_or(None)
-            } else {
-                calls.next().await
-            };
-            let Some(call) = call else { return };
-            while running.try_join_next().is_some() {}
-            service.may_wait.store(false, Ordering::Relaxed);
-            // Polling once here handles frames and chunks immediately, so they keep their order.
-            let mut call = Box::pin(call);
-            if futures::poll!(call.as_mut()).is_pending() {
-                running.spawn(call);
+            let next = calls.next(|context, call| {
+                service.may_wait.store(false, Ordering::Relaxed);
+                (&service).serve().serve(context, call)
+            });
+            let is_open =
+                if service.is_receiving() { tokio::time::timeout(TRANSFER_IDLE, next).await.unwrap_or(false) } else { next.await };
+            if !is_open {
+                return;
             }
         }
     }
@@ -96,10 +88,9 @@ impl PeerServer {
 }
 
 /// The service for one connection.
-#[derive(Clone)]
 struct PeerService {
     server: PeerServer,
-    transfer: Arc<Mutex<Transfer>>,
+    transfer: Mutex<Transfer>,
     may_wait: Arc<AtomicBool>,
 }
 
@@ -131,7 +122,7 @@ impl PeerService {
     }
 }
 
-impl Peer for PeerService {
+impl Peer for &PeerService {
     async fn frames(self, _: Context, frames: Vec<ByteBuf>) {
         // Before the founding, no node knows this one as a member. Frames are dropped, which Raft allows.
         let Some(open) = self.server.open.get() else { return };

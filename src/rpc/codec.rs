@@ -16,6 +16,11 @@ use super::services::wire::FRAME_BYTES_MAX;
 /// The longest deadline that a caller may set. tarpc calculates with this value, and panics if it is very large.
 pub const CALL_DEADLINE_MAX: Duration = Duration::from_secs(3600);
 
+/// The first size of the two buffers of a connection. Most connections carry only heartbeats.
+const BUFFER_BYTES: usize = 1024;
+
+pub(crate) type Frames<S, Item, SinkItem> = Transport<S, Item, SinkItem, Postcard<Item, SinkItem>>;
+
 /// The beginning of tarpc's `ClientMessage`.
 #[derive(Deserialize)]
 enum Call {
@@ -55,12 +60,14 @@ impl<Item: for<'de> Deserialize<'de>, SinkItem> tokio_serde::Deserializer<Item> 
 impl<Item, SinkItem: Serialize> tokio_serde::Serializer<SinkItem> for Postcard<Item, SinkItem> {
     type Error = io::Error;
     fn serialize(self: Pin<&mut Self>, item: &SinkItem) -> io::Result<Bytes> {
-        postcard::to_stdvec(item).map(Bytes::from).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+        postcard::to_extend(item, Vec::with_capacity(BUFFER_BYTES / 4))
+            .map(Bytes::from)
+            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
     }
 }
 
 /// A tarpc transport over `io` for the calling side.
-pub fn transport<S, Item, SinkItem>(io: S) -> Transport<S, Item, SinkItem, Postcard<Item, SinkItem>>
+pub fn transport<S, Item, SinkItem>(io: S) -> Frames<S, Item, SinkItem>
 where
     S: AsyncRead + AsyncWrite,
     Item: for<'de> Deserialize<'de>,
@@ -70,7 +77,7 @@ where
 }
 
 /// Like `transport`, with frames of up to `frame_bytes_max`. Both sides must use the same limit. A larger frame closes the connection.
-pub fn transport_of<S, Item, SinkItem>(io: S, frame_bytes_max: usize) -> Transport<S, Item, SinkItem, Postcard<Item, SinkItem>>
+pub fn transport_of<S, Item, SinkItem>(io: S, frame_bytes_max: usize) -> Frames<S, Item, SinkItem>
 where
     S: AsyncRead + AsyncWrite,
     Item: for<'de> Deserialize<'de>,
@@ -80,7 +87,7 @@ where
 }
 
 /// Like `transport_of`, for the called side. A call with a longer deadline than `CALL_DEADLINE_MAX` closes the connection.
-pub fn serving<S, Item, SinkItem>(io: S, frame_bytes_max: usize) -> Transport<S, Item, SinkItem, Postcard<Item, SinkItem>>
+pub fn serving<S, Item, SinkItem>(io: S, frame_bytes_max: usize) -> Frames<S, Item, SinkItem>
 where
     S: AsyncRead + AsyncWrite,
     Item: for<'de> Deserialize<'de>,
@@ -90,5 +97,5 @@ where
 }
 
 fn framed<S: AsyncRead + AsyncWrite>(io: S, frame_bytes_max: usize) -> Framed<S, LengthDelimitedCodec> {
-    Framed::new(io, LengthDelimitedCodec::builder().max_frame_length(frame_bytes_max).new_codec())
+    Framed::with_capacity(io, LengthDelimitedCodec::builder().max_frame_length(frame_bytes_max).new_codec(), BUFFER_BYTES)
 }

@@ -10,11 +10,12 @@ use uuid::Uuid;
 use crate::model::WorkerId;
 
 use super::client::Connected;
-use super::services::wire::WorkerClient;
+use super::services::wire::{WorkerClient, WorkerRequest, WorkerResponse};
+use super::stub::Direct;
 
 /// The first and the longest pause between connection attempts.
 const BACKOFF_FIRST: Duration = Duration::from_millis(20);
-const BACKOFF_MAX: Duration = Duration::from_millis(500);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// If a connection lasted this long, the next attempt follows after the first pause.
 const GOOD_CONNECTION: Duration = Duration::from_secs(1);
 
@@ -23,6 +24,9 @@ pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
 
 pub type Connection = Box<dyn Io>;
+
+/// The client with which a controller calls a worker.
+pub type ToWorker = WorkerClient<Direct<WorkerRequest, WorkerResponse>>;
 
 /// Opens connections. In standalone, both sides are in the same process and use a pair of buffers, so nothing listens on a port.
 #[async_trait]
@@ -36,7 +40,7 @@ pub trait Dial: Send + Sync + 'static {
     }
 
     /// Waits until this worker has a connection to this node for the purpose.
-    async fn offered(&self, _worker: &WorkerId, _data_dir: Uuid, _purpose: Purpose) -> Connected<WorkerClient> {
+    async fn offered(&self, _worker: &WorkerId, _data_dir: Uuid, _purpose: Purpose) -> Connected<ToWorker> {
         std::future::pending().await
     }
 }

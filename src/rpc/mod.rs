@@ -2,6 +2,7 @@
 //!
 //! - `services`: the calls and their messages. `codec`: their frames.
 //! - `link`: a connection as a stream of bytes. `client`: calls on it, with deadlines.
+//! - `stub` and `served`: the two ends of the connections that a controller uses most. `tests` pairs each with that of tarpc.
 //! - `auth`: who is at the other end. Nodes use mutual TLS, or plain text on loopback if they have no secret.
 //! - `tcp`: opens and accepts connections. `offers`: those that workers open to get their orders.
 
@@ -10,8 +11,12 @@ pub mod client;
 pub mod codec;
 pub mod link;
 pub(crate) mod offers;
+pub(crate) mod served;
 pub(crate) mod services;
+pub(crate) mod stub;
 pub(crate) mod tcp;
+#[cfg(test)]
+mod tests;
 
 released_paths!(rpc);
 

@@ -1,7 +1,7 @@
 //! A worker behind NAT, with nothing but an invitation. No connection from outside reaches it.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use chrono_flow::model::limits::START_PERMIT_MS;
 use serde_json::json;
@@ -45,16 +45,39 @@ fn connections(worker: &Node) -> BTreeMap<u16, u64> {
     table.lines().filter_map(|line| Some((after(line, "10.78.0.2:")? as u16, after(line, "bytes_acked:")?))).collect()
 }
 
-#[test]
-#[ignore = "needs root and iptables"]
-fn a_worker_of_one_server_makes_each_dropped_connection_again_within_the_permit() {
-    let (network, dir) = (Network::new(&[ROUTER]), tempfile::tempdir().unwrap());
-    let mut server = Node::new("server", &dir.path().join("server"), vec!["--rpc-listen".into(), "10.77.0.1:12000".into()]);
+/// A server with these variables, and its worker.
+fn one_server(network: &Network, dir: &Path, env: &[(&'static str, PathBuf)]) -> (Node, Api, Node) {
+    let mut server = Node::new("server", &dir.join("server"), vec!["--rpc-listen".into(), "10.77.0.1:12000".into()]);
+    server.env.extend_from_slice(env);
     server.start();
     // This test has a network of its own, so the port is free.
     let api = Api::new("127.0.0.1:8080");
     eventually("the server is ready", || api.try_call("GET", "/readyz", &[], None).ok().filter(|answer| answer.status == 200));
-    let worker = invited(&network, &api, &dir.path().join("worker-1"));
+    let worker = invited(network, &api, &dir.join("worker-1"));
+    (server, api, worker)
+}
+
+#[test]
+#[ignore = "needs root and iptables"]
+fn in_a_large_fleet_the_connection_for_output_rests_and_stays_open() {
+    let (network, dir) = (Network::new(&[ROUTER]), tempfile::tempdir().unwrap());
+    let (_server, api, worker) = one_server(&network, dir.path(), &[("CHRONO_FLOW_SPARED_BEATS", "3".into())]);
+    cancel(&api, &follow(&api, "first"));
+    // The recorder fetches the output.
+    wait_until_ms(now_ms() + 3_000);
+    let before = connections(&worker);
+    wait_until_ms(now_ms() + 8_000);
+    let after = connections(&worker);
+    assert!(after.len() == 3 && after.keys().eq(before.keys()), "{before:?}, {after:?}");
+    assert_eq!(after.iter().filter(|(port, bytes)| before[port] == **bytes).count(), 1, "{before:?}, {after:?}");
+    cancel(&api, &follow(&api, "second"));
+}
+
+#[test]
+#[ignore = "needs root and iptables"]
+fn a_worker_of_one_server_makes_each_dropped_connection_again_within_the_permit() {
+    let (network, dir) = (Network::new(&[ROUTER]), tempfile::tempdir().unwrap());
+    let (server, api, worker) = one_server(&network, dir.path(), &[]);
     let id = follow(&api, "first");
     assert_eq!(run(worker.netns.as_deref(), "ss -Hltn"), "", "it listens on no port");
 

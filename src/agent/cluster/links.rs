@@ -1,6 +1,6 @@
 //! The controllers that a worker knows, and which of them it takes for the leader.
 
-use std::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 use async_trait::async_trait;
@@ -59,6 +59,8 @@ pub struct Links {
     granted_ms: AtomicU64,
     /// As the last grant has said. 0 as soon as one is missing.
     spared_beats: AtomicU32,
+    /// The last grant has spared heartbeats.
+    is_large_fleet: AtomicBool,
     started: Instant,
     /// The number of links, for the tasks that work on each of them.
     count: watch::Sender<usize>,
@@ -75,6 +77,7 @@ impl Links {
             leader: AtomicUsize::new(0),
             granted_ms: AtomicU64::new(0),
             spared_beats: AtomicU32::new(0),
+            is_large_fleet: AtomicBool::new(false),
             started: Instant::now(),
             count: watch::Sender::new(0),
             layout: watch::Sender::default(),
@@ -159,6 +162,15 @@ impl Links {
 
     pub(crate) fn spare(&self, beats: u32) {
         self.spared_beats.store(beats, Ordering::Relaxed);
+        self.is_large_fleet.store(beats > 0, Ordering::Relaxed);
+    }
+
+    pub(crate) fn stop_sparing(&self) {
+        self.spared_beats.store(0, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_large_fleet(&self) -> bool {
+        self.is_large_fleet.load(Ordering::Relaxed)
     }
 
     /// The number of heartbeats in a row that a follower need not get now.

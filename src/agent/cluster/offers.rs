@@ -7,8 +7,8 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::rpc::link::{Backoff, Dial};
-use crate::rpc::offers::{SILENCE_MAX, SPARE_SILENCE_MAX, begin};
+use crate::rpc::link::{Backoff, Dial, Purpose};
+use crate::rpc::offers::{SILENCE_MAX, SPARE_SILENCE_MAX, begin, is_watched};
 
 use super::service::Server;
 use super::session::AgentContext;
@@ -18,27 +18,27 @@ const QUICK_ATTEMPTS: u32 = 10;
 const SLOW_PAUSE: Duration = Duration::from_secs(3);
 
 /// Makes offers to all controllers, including those that are added later. Never returns.
-pub(crate) async fn run(shared: Arc<AgentContext>, dial: Arc<dyn Dial>, server: Server) {
+pub(crate) async fn run(shared: Arc<AgentContext>, dial: Arc<dyn Dial>, purpose: Purpose, server: Server) {
     let (mut count, mut tasks) = (shared.links.count(), JoinSet::new());
     while count.wait_for(|count| *count > tasks.len()).await.is_ok() {
-        tasks.spawn(keep_open(shared.clone(), tasks.len(), dial.clone(), server.clone()));
+        tasks.spawn(keep_open(shared.clone(), tasks.len(), dial.clone(), purpose, server.clone()));
     }
 }
 
 /// Waits until an offer has had no call for too long.
-async fn silence(called: &Notify, leads: impl Fn() -> bool) {
+async fn silence(called: &Notify, is_watched: impl Fn() -> bool) {
     let mut called_at = Instant::now();
     loop {
-        let led = leads();
+        let was_watched = is_watched();
         if timeout(SILENCE_MAX, called.notified()).await.is_ok() {
             called_at = Instant::now();
-        } else if led && leads() || called_at.elapsed() >= SPARE_SILENCE_MAX {
+        } else if was_watched && is_watched() || called_at.elapsed() >= SPARE_SILENCE_MAX {
             return;
         }
     }
 }
 
-async fn keep_open(shared: Arc<AgentContext>, index: usize, dial: Arc<dyn Dial>, server: Server) {
+async fn keep_open(shared: Arc<AgentContext>, index: usize, dial: Arc<dyn Dial>, purpose: Purpose, server: Server) {
     let (link, data_dir) = (shared.links.get(index), shared.caller.data_dir);
     let (mut backoff, mut failures) = (Backoff::default(), 0_u32);
     loop {
@@ -53,7 +53,7 @@ async fn keep_open(shared: Arc<AgentContext>, index: usize, dial: Arc<dyn Dial>,
                 let (since, called) = (Instant::now(), Arc::new(Notify::new()));
                 tokio::select! {
                     () = server.serve(connection, called.clone()) => {}
-                    () = silence(&called, || shared.links.grants(index)) => {}
+                    () = silence(&called, || shared.links.grants(index) && is_watched(purpose, shared.links.is_large_fleet())) => {}
                     // The heartbeats test the way to this controller for all three connections.
                     () = link.is_lost() => {}
                 }

@@ -206,7 +206,7 @@ pub(super) async fn heartbeats(shared: Arc<AgentContext>, index: usize) {
     let mut spares_others = false;
     let stop_sparing = |spares_others: &mut bool| {
         if std::mem::take(spares_others) {
-            shared.links.spare(0);
+            shared.links.stop_sparing();
             shared.grant_wish.wish();
         }
     };

@@ -1,9 +1,9 @@
 //! The main loop: waits for the next event, passes it to `Turns`, and does what that returns.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use foldhash::HashMap;
 use futures::future::BoxFuture;
 use tokio::runtime::{self, RuntimeFlavor};
 use tokio::sync::{Semaphore, mpsc};
@@ -123,6 +123,7 @@ pub fn start(
         workers: workers.clone(),
         events,
         clock: clock.clone(),
+        shared: shared.clone(),
     };
     let spools = Arc::new(Connections::new(workers, shared.clone()));
     let surroundings = Surroundings { store, consensus: consensus.clone(), shared: shared.clone(), spools, peers, clock: clock.clone() };
@@ -133,7 +134,7 @@ pub fn start(
         consensus,
         clock,
         in_flight: None,
-        links: HashMap::new(),
+        links: HashMap::default(),
         link_config: links,
         job_health: handle.inner.job_health.clone(),
         volatile: handle.inner.volatile.clone(),

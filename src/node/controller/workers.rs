@@ -30,7 +30,7 @@ impl WorkerGate {
         let (WorkerGate { engine, credentials, offers }, Name::Worker(worker)) = (self, hello.from) else { return };
         let purpose = match hello.service {
             Service::Controller => return engine.serve_worker(worker, key, stream).await,
-            Service::Join => return AdmissionService { engine, credentials, worker, key }.serve_connection(stream).await,
+            Service::Join => return Box::pin(AdmissionService { engine, credentials, worker, key }.serve_connection(stream)).await,
             Service::Orders => Purpose::Orders,
             Service::Output => Purpose::Output,
             Service::Worker | Service::Peer | Service::PeerSnapshots => return,
@@ -48,8 +48,7 @@ impl WorkerGate {
 
     /// The work for all workers together. Never returns.
     pub async fn tend(self) {
-        let offers =
-            self.offers.tend(|| (self.engine.leads(), self.engine.has_invited()), |worker, key| self.engine.is_welcome(worker, key));
+        let offers = self.offers.tend(|| self.engine.standing(), |worker, key| self.engine.is_welcome(worker, key));
         tokio::join!(offers, self.note_refusals());
     }
 

@@ -15,6 +15,7 @@ use crate::node::setup::{cluster_secret, credentials, host_name};
 use crate::rpc::auth::credentials::{Caller, Credentials};
 use crate::rpc::auth::handshake::{Name, Service};
 use crate::rpc::link::Dial;
+use crate::rpc::link::Purpose;
 use crate::rpc::tcp::dial::TcpDial;
 use crate::rpc::tcp::listen::Listener;
 
@@ -84,8 +85,8 @@ impl Network {
     /// Lets the controllers reach the agent, and keeps addresses and credentials up to date. Returns the tasks that do so.
     pub fn serve(self, agent: &Arc<Agent>) -> JoinSet<()> {
         let Network { dir, learnt, controllers, are_controllers_given, cluster, dial, listener, mut tasks, .. } = self;
-        agent.offer(dial.to(Service::Orders));
-        agent.offer(dial.to(Service::Output));
+        agent.offer(dial.to(Service::Orders), Purpose::Orders);
+        agent.offer(dial.to(Service::Output), Purpose::Output);
         if let Some(listener) = listener {
             tasks.spawn(serve_older_controllers(listener, agent, cluster.subscribe()));
         }

@@ -127,7 +127,9 @@ where
                 let _ = timeout(JOIN_TIMEOUT, (greeter.handle)(caller, connection)).await;
                 None
             };
-            if let Some((caller, connection, _call)) = stranger.unless_sent_away(getting_known).await {
+            // Boxed, so that the memory of the handshake does not stay with the connection.
+            let known = Box::pin(stranger.unless_sent_away(getting_known)).await;
+            if let Some((caller, connection, _call)) = known {
                 (greeter.handle)(caller, connection).await;
             }
             drop(place);

@@ -5,19 +5,24 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
+use crate::engine::driver::state::machine::SharedLedger;
 use crate::engine::staging::Orders;
 use crate::ledger::Session;
 use crate::model::ClusterId;
 use crate::os::clock::Clock;
 use crate::rpc::client::{Connected, Reconnecting};
-use crate::rpc::link::{Backoff, Dial, Purpose};
+use crate::rpc::link::{BACKOFF_MAX, Backoff, Dial, Purpose, ToWorker};
 use crate::rpc::offers;
-use crate::rpc::services::wire::{Order, Refusal, WorkerClient};
+use crate::rpc::services::wire::{Order, Refusal};
 
 use super::delivery::{Call, CallResult, Delivery, LinkEvent, OrderBatch};
 
 /// A call that takes longer counts as failed, and closes the connection.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The pause after a failure grows by this much for each worker. After a takeover, all of them refuse orders until they have a new grant,
+/// and quick retries would hold up those grants.
+const PAUSE_PER_SESSION: Duration = Duration::from_micros(100);
 
 /// The driver's side of a link.
 pub struct WorkerLink {
@@ -32,6 +37,7 @@ pub struct LinkConfig {
     pub workers: Arc<dyn Dial>,
     pub events: mpsc::Sender<LinkEvent>,
     pub clock: Clock,
+    pub shared: Arc<SharedLedger>,
 }
 
 impl WorkerLink {
@@ -55,7 +61,7 @@ impl WorkerLink {
 struct Carrier {
     session: Arc<Session>,
     config: LinkConfig,
-    client: Reconnecting<WorkerClient>,
+    client: Reconnecting<ToWorker>,
     backoff: Backoff,
 }
 
@@ -72,7 +78,8 @@ impl Carrier {
             }
             if has_failed {
                 self.client = Reconnecting::default();
-                self.backoff.wait().await;
+                let for_fleet = PAUSE_PER_SESSION * self.config.shared.current().sessions_len() as u32;
+                tokio::time::sleep(self.backoff.pause().max(for_fleet.min(BACKOFF_MAX))).await;
             } else {
                 self.backoff.reset();
             }
@@ -99,7 +106,7 @@ impl Carrier {
         delivery.finish()
     }
 
-    async fn call(&self, worker: Connected<WorkerClient>, of: (u64, u64), call: Call) -> Result<CallResult, Failed> {
+    async fn call(&self, worker: Connected<ToWorker>, of: (u64, u64), call: Call) -> Result<CallResult, Failed> {
         Ok(match call {
             Call::Stage(stages) => {
                 let acks = worker.call(CALL_TIMEOUT, |client, context| async move { client.stage(context, self.order(of, stages)).await });
@@ -125,7 +132,7 @@ impl Carrier {
 
     fn done<T>(
         &self,
-        connection: &Connected<WorkerClient>,
+        connection: &Connected<ToWorker>,
         what: &str,
         result: Result<Result<T, Refusal>, tarpc::client::RpcError>,
     ) -> Result<T, Failed> {
@@ -149,11 +156,11 @@ impl Carrier {
 
 /// The connection that a worker offers. If there is none, dials the worker, unless `dialled` has a connection.
 pub async fn connect(
-    dialled: &Reconnecting<WorkerClient>,
+    dialled: &Reconnecting<ToWorker>,
     workers: &dyn Dial,
     session: &Session,
     purpose: Purpose,
-) -> std::io::Result<Connected<WorkerClient>> {
+) -> std::io::Result<Connected<ToWorker>> {
     let dial = async { workers.dial_worker(&session.address, &session.worker).await.map(offers::client) };
     tokio::select! {
         biased;

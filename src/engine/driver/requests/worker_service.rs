@@ -2,9 +2,8 @@
 
 use std::collections::HashSet;
 
-use futures::StreamExt;
 use tarpc::context::Context;
-use tarpc::server::{BaseChannel, Channel};
+use tarpc::server::Serve as _;
 use uuid::Uuid;
 
 use crate::engine::api::{ClockApi, EngineError};
@@ -13,8 +12,8 @@ use crate::engine::leases::{KEEPS_RUNS, lease_ms, spared_beats, unstarted_after}
 use crate::ledger::{Command, ForeignRun, Reply, Request};
 use crate::model::worker::RefusalCause;
 use crate::model::{ClusterId, Origin, SessionId, UnixMs, WorkerId, limits};
-use crate::rpc::codec::serving;
 use crate::rpc::link::Io;
+use crate::rpc::served::Served;
 use crate::rpc::services::wire::{
     CloseSession, Controller, FRAME_BYTES_MAX, Grant, Heartbeat, Layout, OpenSession, PROTOCOL_VERSION, Refusal, Report, ReportAck, RunRef,
     RunReport, SessionOpened,
@@ -29,21 +28,12 @@ const FORGOTTEN_MAX: usize = 50;
 impl EngineHandle {
     /// Serves a worker's connection until it closes. `key` identifies an invited worker.
     pub async fn serve_worker(&self, worker: WorkerId, key: Option<Box<str>>, io: impl Io) {
-        let channel = BaseChannel::with_defaults(serving(io, FRAME_BYTES_MAX)).max_concurrent_requests(CALLS_MAX);
-        channel
-            .execute(ControllerService { engine: self.clone(), worker, key }.serve())
-            .for_each(|call| async move {
-                // A follower answers at once, and needs no task for that.
-                let mut call = Box::pin(call);
-                if futures::poll!(call.as_mut()).is_pending() {
-                    tokio::spawn(call);
-                }
-            })
-            .await;
+        let service = ControllerService { engine: self.clone(), worker, key };
+        let mut calls = Served::new(io, FRAME_BYTES_MAX, CALLS_MAX);
+        while calls.next(|context, call| (&service).serve().serve(context, call)).await {}
     }
 }
 
-#[derive(Clone)]
 struct ControllerService {
     engine: EngineHandle,
     /// The worker at the other end, as its certificate says.
@@ -71,7 +61,7 @@ impl ControllerService {
     }
 }
 
-impl Controller for ControllerService {
+impl Controller for &ControllerService {
     async fn open_session(self, _: Context, request: OpenSession) -> Result<SessionOpened, Refusal> {
         self.check(&request.worker, request.ledger, None, &[])?;
         let busy = |_| Refusal::Busy { what: "many other workers are connecting".into() };
@@ -278,15 +268,16 @@ impl EngineHandle {
     }
 
     fn grant_of(&self, worker: &WorkerId, term: u64) -> Grant {
+        let ledger = self.inner.shared.current();
         Grant {
-            ledger: self.inner.shared.current().number(),
+            ledger: ledger.number(),
             term,
             now: self.inner.clock.wall(),
             permit_ms: limits::START_PERMIT_MS as u64,
             lease_ms: lease_ms() as u64,
             recorded_up_to: self.recorded_up_to(worker),
-            layout: Some(Layout { controllers: self.inner.controllers(), level: self.inner.shared.current().level() }),
-            spared_beats: Some(spared_beats(&self.inner.shared.current())).filter(|beats| *beats > 0),
+            layout: Some(Layout { controllers: self.inner.controllers(), level: ledger.level() }),
+            spared_beats: Some(spared_beats(&ledger)).filter(|beats| *beats > 0),
         }
     }
 

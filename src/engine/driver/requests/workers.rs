@@ -8,12 +8,14 @@ use rustix::rand::{GetRandomFlags, getrandom};
 use crate::engine::api::{ClockApi, EngineError, Requester, WorkersApi};
 use crate::engine::driver::state::members::IN_PROCESS;
 use crate::engine::driver::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
+use crate::engine::leases::spared_beats;
 use crate::engine::query::refusals::{self, REFUSED, REVOKED};
 use crate::ledger::{Command, DRAINED, INVITATION, INVITED_WORKER, Ledger, Reply, WORKER_LABELS};
 use crate::level;
 use crate::model::rights::invitation;
 use crate::model::worker::{LabelChange, OWN_WORKER, RefusalCause};
 use crate::model::{Invitation, InvitedWorker, NotInvited, WorkerId, WorkerInfo, limits};
+use crate::rpc::offers::Standing;
 use crate::rpc::services::wire::{OpenSession, Refusal};
 
 /// Maximum number of invitations.
@@ -168,8 +170,10 @@ impl EngineState {
 
     /// The addresses at which workers reach the controllers.
     pub fn controllers(&self) -> Vec<String> {
-        let members = self.shared.status().members.into_iter().map(|member| member.address);
-        members.filter(|address| address != IN_PROCESS).chain(self.peers.own_address()).collect()
+        let mut members = self.shared.with_status(|status| Vec::from_iter(status.members.iter().map(|member| member.address.clone())));
+        members.retain(|address| address != IN_PROCESS);
+        members.extend(self.peers.own_address());
+        members
     }
 
     fn set(&self, kind: &str, key: &str, value: Option<String>) -> Command {
@@ -222,12 +226,10 @@ impl EngineHandle {
         self.inner.shared.current().invited_worker(worker).map(|invited| invited.limits.labels).unwrap_or_default()
     }
 
-    pub(crate) fn leads(&self) -> bool {
-        self.inner.is_licensed()
-    }
-
-    pub(crate) fn has_invited(&self) -> bool {
-        self.inner.shared.current().settings_of(INVITED_WORKER).next().is_some()
+    pub(crate) fn standing(&self) -> Standing {
+        let ledger = self.inner.shared.current();
+        let has_invited = ledger.settings_of(INVITED_WORKER).next().is_some();
+        Standing { leads: self.inner.is_licensed(), is_large_fleet: spared_beats(&ledger) > 0, has_invited }
     }
 
     /// Whether the ledger lets this worker in. `key` identifies an invited worker.

@@ -14,8 +14,8 @@ use crate::ledger::{Ledger, Session};
 use crate::model::{ClusterId, RunId, SessionId, WorkerId};
 use crate::os::lock::Locked;
 use crate::rpc::client::Reconnecting;
-use crate::rpc::link::{Dial, Purpose};
-use crate::rpc::services::wire::{OutputPage, ReadOutput, Refusal, WorkerClient};
+use crate::rpc::link::{Dial, Purpose, ToWorker};
+use crate::rpc::services::wire::{OutputPage, ReadOutput, Refusal};
 
 use super::machine::SharedLedger;
 
@@ -36,7 +36,7 @@ impl Outputs {
 
     /// A page of the output of a run that is open or not recorded yet. None for other runs.
     pub async fn live(&self, run: RunId, from: u64, bytes_max: u32, wait: Duration) -> Result<Option<LiveOutput>, EngineError> {
-        let ledger = self.shared.ledger();
+        let ledger = self.shared.current();
         if let Some(open) = ledger.open_run(run) {
             let session = open.assigned.as_ref().and_then(|assigned| ledger.session(assigned.session));
             let Some(session) = session else {
@@ -53,7 +53,7 @@ impl Outputs {
                 Err(refusal) => Err(EngineError::Unavailable(refusal.to_string())),
             };
         }
-        let missing = ledger.missing_outputs().find(|(id, _)| *id == run).map(|(_, output)| output.worker.clone());
+        let missing = ledger.missing_output(run).map(|output| output.worker.clone());
         let Some(row) = ledger.run(run) else {
             return match missing {
                 Some(worker) => self.read_ended(&ledger, Some(&worker), run, from, bytes_max).await.map(Some),
@@ -110,7 +110,7 @@ pub trait Spools: Send + Sync + 'static {
 pub struct Connections {
     workers: Arc<dyn Dial>,
     shared: Arc<SharedLedger>,
-    clients: Mutex<HashMap<SessionId, Arc<Reconnecting<WorkerClient>>>>,
+    clients: Mutex<HashMap<SessionId, Arc<Reconnecting<ToWorker>>>>,
 }
 
 impl Connections {
@@ -124,9 +124,11 @@ impl Spools for Connections {
     async fn read(&self, session: &Session, request: ReadOutput, patience: Duration) -> Result<OutputPage, Refusal> {
         let away = |error: &dyn std::fmt::Display| Refusal::Failed(format!("can't reach worker {}: {error}", session.worker));
         let client = {
-            let ledger = self.shared.ledger();
+            let ledger = self.shared.current();
             let mut clients = self.clients.locked();
-            clients.retain(|id, _| ledger.session(*id).is_some());
+            if !clients.contains_key(&session.id) {
+                clients.retain(|id, _| ledger.session(*id).is_some());
+            }
             clients.entry(session.id).or_default().clone()
         };
         let worker = connect(&client, &*self.workers, session, Purpose::Output).await.map_err(|error| away(&error))?;
