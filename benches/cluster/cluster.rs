@@ -82,7 +82,11 @@ impl Cluster {
 
     /// Starts only the database. The controllers get these further flags.
     pub fn prepare(program: &str, slots: u32, more: &[(&str, String)]) -> Result<Cluster> {
-        let (dir, postgres, host) = (directory()?, database::server(), own_address());
+        Cluster::prepare_on(database::server(), program, slots, more)
+    }
+
+    pub fn prepare_on(postgres: Postgres, program: &str, slots: u32, more: &[(&str, String)]) -> Result<Cluster> {
+        let (dir, host) = (directory()?, own_address());
         let (worker, database) = (worker(dir.path(), &host, program, 1, slots)?, Database::open(&postgres.url())?);
         let mut cluster = Cluster { controllers: BTreeMap::new(), worker, database, postgres, host, dir };
         for id in CONTROLLERS {

@@ -12,7 +12,7 @@ const SLOTS: u32 = 256;
 const AHEAD_MS: i64 = 3_500;
 
 pub fn run(effort: Effort) -> Result<()> {
-    let (seconds, rounds) = (3, effort.pick(9, 2));
+    let (seconds, rounds) = (3, effort.pick(13, 2));
     println!("\n## Lateness: start of the command after its instant, in ms; instants spread over the second, for {seconds} s\n");
     head();
     let mut cluster = Cluster::start(SLOTS, ELECTION_TIMEOUT_MS)?;

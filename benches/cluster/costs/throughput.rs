@@ -11,7 +11,7 @@ use crate::support::figures::{median, print_ratio};
 use crate::support::{Effort, now, sleep_until};
 
 /// From the creation of the jobs to their instant.
-const AHEAD_MS: i64 = 7_500;
+const AHEAD_MS: i64 = 7_000;
 /// The leader decides 2 s ahead. The processor time counts from here on.
 const COUNT_FROM_MS: i64 = 3_000;
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -24,7 +24,7 @@ struct Round {
 }
 
 pub fn run(effort: Effort) -> Result<()> {
-    let (runs, rounds) = (4_000, effort.pick(11, 3));
+    let (runs, rounds) = (4_000, effort.pick(21, 3));
     println!(
         "\n## Throughput: `sh -c {COMMAND}`, {runs} due at one instant, {SLOTS} slots, from the first start to the last row of history\n"
     );

@@ -1,8 +1,8 @@
 //! Light workers get runs while the leader is killed three times. Their notes and the history must both have each fire once. The jobs of a
 //! pool of workers fire together, and the pools take turns.
 //!
-//! Two cores hold either 5,000 workers or 10,000 fires a second, so each has its section. `CHRONO_FLOW_BENCH_WORKERS` sets the full number
-//! of workers, and `CHRONO_FLOW_BENCH_SECONDS` the duration.
+//! `CHRONO_FLOW_BENCH_WORKERS` sets the full number of workers, and `CHRONO_FLOW_BENCH_SECONDS` the duration. With a shorter
+//! `CHRONO_FLOW_BENCH_PERIOD_S`, fewer jobs have the same fires, so fewer runs share a call.
 
 use std::time::{Duration, Instant};
 
@@ -10,6 +10,7 @@ use anyhow::{Result, ensure};
 use chrono_flow::model::{JobSpec, UnixMs};
 
 use crate::cluster::{Cluster, wait_for};
+use crate::postgres::Postgres;
 use crate::process::Process;
 use crate::support::figures::{Cpu, resident_bytes};
 use crate::support::starts::{Lateness, Start};
@@ -19,30 +20,27 @@ use super::light;
 
 /// Each worker has nine sockets, and a process may have only so many files.
 const WORKERS_PER_PROCESS: usize = 1_700;
-const JOBS: usize = 10_000;
+const FIRES_PER_S: usize = 10_000;
+/// The history has gigabytes, and each job writes to a page of an index of its own.
+const DATABASE: [&str; 3] = ["shared_buffers=2GB", "max_wal_size=16GB", "max_connections=100"];
 /// The run is cut into this many parts. The leader dies at the beginning of some.
 const PARTS: i64 = 10;
 const KILLS_IN: [i64; 3] = [2, 5, 8];
 
-pub fn many_workers(effort: Effort) -> Result<()> {
-    run(effort, 5_000, 10)
-}
-
-pub fn many_fires(effort: Effort) -> Result<()> {
-    run(effort, 500, 1)
-}
-
-fn run(effort: Effort, workers: usize, period_s: usize) -> Result<()> {
+pub fn run(effort: Effort) -> Result<()> {
     let number = |name: &str, default: usize| std::env::var(name).map_or(Ok(default), |text| text.parse());
-    let (workers, seconds) = (number("CHRONO_FLOW_BENCH_WORKERS", workers)?, number("CHRONO_FLOW_BENCH_SECONDS", effort.pick(600, 60))?);
-    super::sizes(effort, JOBS)?.into_iter().try_for_each(|jobs| round(workers * jobs / JOBS, jobs, period_s, seconds as i64))
+    let (workers, seconds) = (number("CHRONO_FLOW_BENCH_WORKERS", 5_000)?, number("CHRONO_FLOW_BENCH_SECONDS", effort.pick(600, 100))?);
+    let period_s = number("CHRONO_FLOW_BENCH_PERIOD_S", 5)?;
+    super::sizes(effort, FIRES_PER_S)?
+        .into_iter()
+        .try_for_each(|per_s| round(workers * per_s / FIRES_PER_S, per_s, period_s, seconds as i64))
 }
 
-fn round(workers: usize, jobs: usize, period_s: usize, seconds: i64) -> Result<()> {
-    let per_s = jobs / period_s;
-    println!("\n## {workers} light workers and {per_s} fires a second, for {seconds} s\n");
+fn round(workers: usize, per_s: usize, period_s: usize, seconds: i64) -> Result<()> {
+    let jobs = per_s * period_s;
+    println!("\n## {workers} light workers and {per_s} fires a second of {jobs} jobs, for {seconds} s\n");
     let fires = per_s * seconds as usize;
-    let mut cluster = Cluster::prepare(EXE, 1, &[("--history-runs", (2 * fires).to_string())])?;
+    let mut cluster = Cluster::prepare_on(Postgres::start_with(&DATABASE), EXE, 1, &[("--history-runs", (2 * fires).to_string())])?;
     // The handshakes of both sides would fill two cores for a minute, and again after each kill.
     cluster.controllers.values_mut().chain([&mut cluster.worker]).for_each(|process| process.has_tls = false);
     cluster.start_all()?;
@@ -51,7 +49,7 @@ fn round(workers: usize, jobs: usize, period_s: usize, seconds: i64) -> Result<(
     let hosts: Vec<Process> = (0..workers).step_by(WORKERS_PER_PROCESS).map(start).collect::<Result<_>>()?;
     cluster.wait_for_workers(workers + 1)?;
     println!("all have joined after {:.0} s\n", began.elapsed().as_secs_f64());
-    let from = now() + 4_000 + (jobs + 3 * workers) as i64;
+    let from = now() + 4_000 + (jobs + workers) as i64;
     cluster.populate((0..jobs).map(|n| job(n, n * workers / jobs, workers, period_s, from..from + seconds * 1_000)))?;
     ensure!(now() < from - 2_500, "the jobs came too late into the ledger");
     sleep_until(from);

@@ -122,8 +122,8 @@ impl Light {
             drop(turn);
             let mut tasks = tokio::task::JoinSet::new();
             tasks.spawn_local(self.clone().call(index, calls));
-            tasks.spawn_local(self.clone().serve(orders));
-            tasks.spawn_local(self.clone().serve(output));
+            tasks.spawn_local(self.clone().offer(index, Service::Orders, orders));
+            tasks.spawn_local(self.clone().offer(index, Service::Output, output));
             tasks.join_next().await;
             let mut state = self.state.borrow_mut();
             if state.leader == index {
@@ -134,15 +134,26 @@ impl Light {
     }
 
     async fn connect(&self, address: &str) -> Result<(Connection, Connection, Connection)> {
-        let connect = async |service| {
-            let mut connection = self.dial.connect(address, service).await?;
-            if service != Service::Controller {
-                connection.write_all(self.data_dir.as_bytes()).await?;
-                connection.flush().await?;
-            }
-            Ok(connection)
-        };
-        tokio::try_join!(connect(Service::Controller), connect(Service::Orders), connect(Service::Output))
+        let connect = |service| self.connect_one(address, service);
+        Ok((connect(Service::Controller).await?, connect(Service::Orders).await?, connect(Service::Output).await?))
+    }
+
+    async fn connect_one(&self, address: &str, service: Service) -> Result<Connection> {
+        let mut connection = self.dial.connect(address, service).await?;
+        if service != Service::Controller {
+            connection.write_all(self.data_dir.as_bytes()).await?;
+            connection.flush().await?;
+        }
+        Ok(connection)
+    }
+
+    /// As on a real worker, the heartbeats go on while an offer is made again.
+    async fn offer(self: Rc<Light>, index: usize, service: Service, mut connection: Connection) -> Result<()> {
+        loop {
+            let _ = self.clone().serve(connection).await;
+            sleep(AGAIN).await;
+            connection = Box::pin(self.connect_one(&self.host.controllers[index].0, service)).await?;
+        }
     }
 
     async fn call(self: Rc<Light>, index: usize, connection: Connection) -> Result<()> {
