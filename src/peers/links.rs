@@ -165,7 +165,7 @@ impl PeerLink {
 }
 
 async fn call(
-    client: PeerClient<Direct<PeerRequest, PeerResponse>>,
+    client: PeerClient<Direct<Connection, PeerRequest, PeerResponse>>,
     frames: Vec<Vec<u8>>,
     bytes: usize,
     under_way: usize,

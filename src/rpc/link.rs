@@ -26,7 +26,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
 pub type Connection = Box<dyn Io>;
 
 /// The client with which a controller calls a worker.
-pub type ToWorker = WorkerClient<Direct<WorkerRequest, WorkerResponse>>;
+pub type ToWorker = WorkerClient<Direct<Connection, WorkerRequest, WorkerResponse>>;
 
 /// Opens connections. In standalone, both sides are in the same process and use a pair of buffers, so nothing listens on a port.
 #[async_trait]

@@ -15,21 +15,21 @@ use serde::de::DeserializeOwned;
 use tarpc::client::RpcError;
 use tarpc::client::stub::Stub;
 use tarpc::{ClientMessage, Request, RequestName, Response, ServerError, context};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 
 use crate::os::lock::Locked;
 
 use super::codec::{Frames, transport_of};
-use super::link::Connection;
 
 /// The connection ends after this many calls in a row that the other side does not read.
 const UNSENT_MAX: usize = 1_000;
 
 /// Clones share the connection. Calls are sent in the order of their first polls.
-pub struct Direct<Q, A>(Arc<Mutex<Option<Open<Q, A>>>>);
+pub struct Direct<S, Q, A>(Arc<Mutex<Option<Open<S, Q, A>>>>);
 
-struct Open<Q, A> {
-    frames: Frames<Connection, Response<A>, ClientMessage<Q>>,
+struct Open<S, Q, A> {
+    frames: Frames<S, Response<A>, ClientMessage<Q>>,
     last_id: u64,
     /// The calls that had to wait for the socket, since the last answer.
     unsent: usize,
@@ -39,15 +39,15 @@ struct Open<Q, A> {
     failure: Option<io::Error>,
 }
 
-impl<Q, A> Clone for Direct<Q, A> {
+impl<S, Q, A> Clone for Direct<S, Q, A> {
     fn clone(&self) -> Self {
         Direct(self.0.clone())
     }
 }
 
-impl<Q: Serialize + Unpin, A: DeserializeOwned + Unpin> Direct<Q, A> {
+impl<S: AsyncRead + AsyncWrite + Unpin, Q: Serialize + Unpin, A: DeserializeOwned + Unpin> Direct<S, Q, A> {
     /// Also returns the driver. When that ends or is dropped, the connection closes, and all calls fail.
-    pub(crate) fn new(connection: Connection, frame_bytes_max: usize) -> (Self, impl Future<Output = io::Error>) {
+    pub(crate) fn new(connection: S, frame_bytes_max: usize) -> (Self, impl Future<Output = io::Error>) {
         let frames = transport_of(connection, frame_bytes_max);
         let open = Open { frames, last_id: 0, unsent: 0, waiting: VecDeque::new(), driver: Waker::noop().clone(), failure: None };
         let stub = Direct(Arc::new(Mutex::new(Some(open))));
@@ -61,7 +61,7 @@ impl<Q: Serialize + Unpin, A: DeserializeOwned + Unpin> Direct<Q, A> {
     }
 }
 
-impl<Q: Serialize + Unpin, A: DeserializeOwned + Unpin> Open<Q, A> {
+impl<S: AsyncRead + AsyncWrite + Unpin, Q: Serialize + Unpin, A: DeserializeOwned + Unpin> Open<S, Q, A> {
     fn drive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.failure.take().map_or(Ok(()), Err)?;
         self.driver.clone_from(context.waker());
@@ -103,7 +103,7 @@ impl<Q: Serialize + Unpin, A: DeserializeOwned + Unpin> Open<Q, A> {
     }
 }
 
-impl<Q: Serialize + RequestName + Unpin, A: DeserializeOwned + Unpin> Stub for Direct<Q, A> {
+impl<S: AsyncRead + AsyncWrite + Unpin, Q: Serialize + RequestName + Unpin, A: DeserializeOwned + Unpin> Stub for Direct<S, Q, A> {
     type Req = Q;
     type Resp = A;
 

@@ -43,9 +43,9 @@ async fn echo(text: String, _witness: Witness) -> Result<String, ServerError> {
     Ok(text)
 }
 
-fn our_stub() -> (Direct<String, String>, Witness, [JoinHandle<()>; 2]) {
+fn our_stub() -> (Direct<DuplexStream, String, String>, Witness, [JoinHandle<()>; 2]) {
     let ((near, far), witness) = (duplex(PIPE_BYTES), Witness::default());
-    let ((stub, driver), held) = (Direct::new(Box::new(near), FRAME_BYTES), witness.clone());
+    let ((stub, driver), held) = (Direct::new(near, FRAME_BYTES), witness.clone());
     let calls = BaseChannel::with_defaults(serving(far, FRAME_BYTES)).execute(tarpc::server::serve(move |_, text| echo(text, held)));
     (stub, witness, [tokio::spawn(driver.map(drop)), tokio::spawn(calls.for_each_concurrent(None, |call| call))])
 }
@@ -111,7 +111,7 @@ async fn served_calls_are_limited_in_number_and_time() {
         frames.send(request(id, "never")).await.unwrap();
     }
     let refusal = timeout(SECOND, frames.next()).await.unwrap().unwrap().unwrap();
-    assert_eq!((refusal.request_id, refusal.message.unwrap_err().kind), (CALLS_MAX as u64, std::io::ErrorKind::WouldBlock));
+    assert_eq!((refusal.request_id, refusal.message.unwrap_err().detail), (CALLS_MAX as u64, "8 calls are already running".into()));
     drop(frames);
     sleep(SECOND).await;
     assert_eq!(running(&witness), CALLS_MAX, "a call outlives its caller");
@@ -128,7 +128,7 @@ async fn a_caller_that_reads_no_answers_is_not_read() {
 #[tokio::test(start_paused = true)]
 async fn abandoned_calls_to_a_frozen_node_do_not_pile_up() {
     let (near, _frozen) = duplex(PIPE_BYTES);
-    let (stub, driver) = Direct::new(Box::new(near), FRAME_BYTES);
+    let (stub, driver) = Direct::new(near, FRAME_BYTES);
     (0..2_000).for_each(|_| drop(call(&stub, "0").now_or_never()));
     assert_eq!(timeout(SECOND, driver).await.unwrap().to_string(), "the other side does not read");
 }

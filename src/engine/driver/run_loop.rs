@@ -117,13 +117,14 @@ pub fn start(
 ) -> (EngineHandle, Vec<JoinHandle<()>>) {
     let clock = Clock::default();
     let (events, from_links) = mpsc::channel(LINK_EVENTS_MAX);
+    let for_links = shared.clone();
     let links = LinkConfig {
         cluster: consensus.identity().cluster_id,
         skew_ms: config.settings.skew_ms_max,
         workers: workers.clone(),
         events,
         clock: clock.clone(),
-        shared: shared.clone(),
+        count_sessions: Arc::new(move || for_links.current().sessions_len()),
     };
     let spools = Arc::new(Connections::new(workers, shared.clone()));
     let surroundings = Surroundings { store, consensus: consensus.clone(), shared: shared.clone(), spools, peers, clock: clock.clone() };

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use crate::engine::driver::state::machine::SharedLedger;
 use crate::engine::staging::Orders;
 use crate::ledger::Session;
 use crate::model::ClusterId;
@@ -37,7 +36,7 @@ pub struct LinkConfig {
     pub workers: Arc<dyn Dial>,
     pub events: mpsc::Sender<LinkEvent>,
     pub clock: Clock,
-    pub shared: Arc<SharedLedger>,
+    pub count_sessions: Arc<dyn Fn() -> usize + Send + Sync>,
 }
 
 impl WorkerLink {
@@ -78,7 +77,7 @@ impl Carrier {
             }
             if has_failed {
                 self.client = Reconnecting::default();
-                let for_fleet = PAUSE_PER_SESSION * self.config.shared.current().sessions_len() as u32;
+                let for_fleet = PAUSE_PER_SESSION * (self.config.count_sessions)() as u32;
                 tokio::time::sleep(self.backoff.pause().max(for_fleet.min(BACKOFF_MAX))).await;
             } else {
                 self.backoff.reset();
