@@ -3,6 +3,7 @@
 //!
 //! - `opens` starts the program with the data of each release, and `surface` checks each release's list of routes, fields, commands, flags
 //!   and variables. `library` has the public names of the library.
+//! - `unfinished`: the work that a release has left open goes on.
 //! - `first` tests the upgrade from release 1, and `newer` the refusal of data from a later version.
 //! - `rolling` and `record` need the program of a release. `scripts/test-upgrade` and `scripts/add-release` run them.
 
@@ -12,6 +13,9 @@ mod api;
 #[allow(dead_code)]
 #[path = "../support/audit.rs"]
 mod audit;
+#[allow(dead_code)]
+#[path = "../faults/clock.rs"]
+mod clock;
 #[allow(dead_code)]
 #[path = "../cluster/cluster.rs"]
 mod cluster;
@@ -41,3 +45,4 @@ mod opens;
 mod record;
 mod rolling;
 mod surface;
+mod unfinished;

@@ -1,10 +1,15 @@
 //! The data of every release opens whole at the first start, and can be used.
 
+use std::process::Command;
+
 use serde_json::{Value, json};
 
 use crate::api::{Api, instant_ms};
-use crate::stored::{Standalone, Stored, check_no_error, check_whole, cluster, items, releases, use_stored_addresses};
+use crate::stored::{Standalone, Stored, check_no_error, check_whole, cluster, items, releases, run, use_stored_addresses};
 use crate::wait::{eventually, now_ms};
+
+/// Other data of release 3, with fan-outs and odd names.
+const MORE: &str = "3-057aa17-more";
 
 /// Checks that the old jobs run and can be changed, and that a new one gets a new id.
 fn check_usable(api: &Api, said: &Value) {
@@ -18,7 +23,7 @@ fn check_usable(api: &Api, said: &Value) {
     assert_eq!(api.call("PUT", "/jobs/by-name/big%20output", &[], Some(&same)).expect(200)["revision"], job["revision"]);
     assert_eq!(items(&api.get(&format!("/jobs/{}/revisions", job["id"])).expect(200))[0]["revision"], job["revision"]);
     let labelled = api.get("/jobs?label=team=ops").expect(200);
-    assert_eq!(items(&labelled).iter().map(|job| &job["id"]).collect::<Vec<_>>(), [2]);
+    assert_eq!(items(&labelled).iter().map(|job| &job["name"]).collect::<Vec<_>>(), ["Nächtlicher Bericht"]);
 
     let deleted = items(&said["runs"]).iter().find(|run| items(&said["jobs"]).iter().all(|job| job["id"] != run["job_id"])).unwrap();
     assert_eq!(api.get(&format!("/jobs/{}/runs", deleted["job_id"])).expect(200)[0]["id"], deleted["id"]);
@@ -39,7 +44,13 @@ fn check_past(api: &Api, said: &Value) {
     let first = eventually("it has fired", || new().min_by_key(|row| row.at_ms));
     assert_eq!(api.output(&first.id), *last);
     let before = json!({"from": "2020-01-01T00:00:00Z", "until": "2020-01-01T00:00:05Z", "dry_run": true}).to_string();
-    assert_eq!(api.call("POST", &format!("/jobs/{}/backfills", tick["id"]), &[], Some(&before)).json()["code"], "history_unknown");
+    let preview = api.call("POST", &format!("/jobs/{}/backfills", tick["id"]), &[], Some(&before));
+    // A release with calendars notes what it deletes, so its history is known.
+    if said.get("calendars").is_some() {
+        preview.expect(200);
+    } else {
+        assert_eq!(preview.json()["code"], "history_unknown");
+    }
 }
 
 #[test]
@@ -74,5 +85,25 @@ fn a_cluster_opens_the_data_of_every_release() {
         check_past(&cluster.api(), &said);
         cluster.controllers.values().chain(cluster.workers.values()).for_each(check_no_error);
         cluster.controllers.values_mut().chain(cluster.workers.values_mut()).for_each(|node| node.kill());
+    }
+}
+
+#[test]
+fn one_machine_opens_more_data_of_release_3() {
+    let stored = Stored::of(MORE);
+    let mut standalone = Standalone::with(&stored);
+    check_whole(&standalone.start(), &stored.said("standalone"));
+    check_no_error(&standalone.node);
+}
+
+#[test]
+fn the_backup_of_every_release_is_restored_whole() {
+    for stored in releases().into_iter().skip(2).chain([MORE.to_owned()]).map(Stored) {
+        let mut standalone = Standalone::new();
+        let mut restore = Command::new(env!("CARGO_BIN_EXE_chrono-flow"));
+        restore.arg("restore").arg(stored.backup(standalone.node.dir()));
+        run(restore.args(["--resume", "--data-dir"]).arg(standalone.node.data_dir()));
+        check_whole(&standalone.start(), &stored.said("standalone"));
+        check_no_error(&standalone.node);
     }
 }

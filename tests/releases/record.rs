@@ -6,12 +6,13 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::api::Api;
+use crate::api::{Api, Row, instant};
 use crate::node::Node;
 use crate::postgres::binaries;
-use crate::stored::{SETTINGS, Standalone, cluster, items, old_program, run, sha256, use_stored_addresses};
+use crate::stored::{BACKUP, SETTINGS, Standalone, cluster, items, old_program, run, sha256, use_stored_addresses};
 use crate::surface::Surface;
-use crate::wait::eventually;
+use crate::unfinished;
+use crate::wait::{eventually, now_ms};
 
 /// Creates jobs, history and settings. Returns the last answers of the API. The jobs will run again in tests, so they must be harmless.
 fn fill(api: &Api) -> Value {
@@ -41,13 +42,15 @@ fn fill(api: &Api) -> Value {
         let answer = api.call(method, path, &[], Some(&body.to_string()));
         assert!(answer.status < 300, "{path}: {}", answer.text);
     }
+    let unfinished = unfinished::begin(api);
     eventually("it has fired", || (api.runs_of(&tick).iter().filter(|row| row.state == "succeeded").count() >= 3).then_some(()));
     api.patch(&tick, json!({"is_enabled": false}));
-    api.wait_settled();
-    let mut said = json!({});
+    eventually("only the retry is open", || (api.open_runs().len() == 1).then_some(()));
+    let mut said = json!({"unfinished": unfinished, "at": instant(now_ms())});
     for list in ["jobs", "runs"].into_iter().chain(SETTINGS.map(|(list, _)| list)) {
         said[list] = api.get(&format!("/{list}")).expect(200);
     }
+    said["runs"].as_array_mut().unwrap().retain(|run| Row::read(run).is_final());
     let ids = items(&said["runs"]).iter().map(|run| run["id"].as_str().unwrap());
     said["output_sha256"] = Value::Object(ids.map(|id| (id.to_owned(), sha256(&api.output(id)).into())).collect());
     said
@@ -68,7 +71,17 @@ fn the_data_and_the_list_of_a_release() {
 
     let mut standalone = Standalone::new();
     standalone.node.exe = Some(program.clone());
-    write("standalone.json", fill(&standalone.start()));
+    let mut worker = standalone.prepare_worker();
+    let api = standalone.start();
+    let invited = api.call("POST", "/workers/invited/invitation", &[], Some(r#"{"labels": {"site": "b"}}"#)).expect(201);
+    worker.exe = Some(program.clone());
+    worker.env.push(("CHRONO_FLOW_INVITATION", invited["invitation"].as_str().unwrap().into()));
+    worker.add_flag("--label", "site=b");
+    worker.start();
+    unfinished::check_invited_worker(&api);
+    write("standalone.json", fill(&api));
+    run(Command::new(&program).args(["--server", &standalone.address, "backup"]).arg(folder.path().join(BACKUP)));
+    keep(&mut worker, folder.path());
     keep(&mut standalone.node, folder.path());
     let surface = Surface::of(&program, &standalone.start());
 
@@ -79,7 +92,8 @@ fn the_data_and_the_list_of_a_release() {
     cluster.wait_ready();
     let has_its_level = |view: &Value| items(&view["members"]).iter().all(|member| member["level"] == view["level"]);
     eventually("the level has risen", || cluster.view(cluster.wait_leader()).filter(has_its_level));
-    write("cluster.json", fill(&cluster.api()));
+    // A follower shows a run with all of its times only when it is recorded.
+    write("cluster.json", fill(&cluster.api_of(cluster.wait_leader())));
     cluster.workers.values_mut().chain(cluster.controllers.values_mut()).for_each(|node| keep(node, folder.path()));
     let dump = run(Command::new(binaries().join("pg_dump")).args(["--no-owner", "--no-privileges", &cluster.postgres.url()]));
     fs::write(folder.path().join("database.sql"), dump).unwrap();

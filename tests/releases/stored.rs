@@ -19,7 +19,9 @@ const KEEP_HISTORY: [&str; 2] = ["--history-days", "36500"];
 /// The addresses of the controllers in every stored cluster.
 const STORED_ADDRESSES: [&str; 3] = ["127.0.0.1:12001", "127.0.0.1:12002", "127.0.0.1:12003"];
 /// The lists of settings that a release may have, each with the field that names an item.
-pub const SETTINGS: [(&str, &str); 3] = [("folders", "path"), ("targets", "name"), ("tokens", "id")];
+pub const SETTINGS: [(&str, &str); 5] =
+    [("folders", "path"), ("targets", "name"), ("tokens", "id"), ("locks", "name"), ("calendars", "name")];
+pub const BACKUP: &str = "standalone.backup";
 /// Fields of a job that depend on the time, or are texts for people.
 const CHANGING: [&str; 3] = ["next_fire_at", "last_run", "in_words"];
 
@@ -74,7 +76,8 @@ impl Stored {
     }
 
     fn read(&self, file: &str) -> String {
-        run(self.tar().args(["--to-stdout", file]))
+        // Workers have a `cluster.json`, too.
+        run(self.tar().args(["--exclude=worker-1", "--exclude=invited", "--to-stdout", file]))
     }
 
     /// The last answers of the release's API: of `standalone`, or of `cluster`.
@@ -87,6 +90,12 @@ impl Stored {
         let _ = fs::remove_dir_all(node.data_dir());
         run(self.tar().arg("-C").arg(node.dir()).arg(&node.name));
         fs::rename(node.dir().join(&node.name), node.data_dir()).unwrap();
+    }
+
+    /// Writes the backup of the one machine into the folder. Releases 1 and 2 have none.
+    pub fn backup(&self, folder: &Path) -> PathBuf {
+        run(self.tar().arg("-C").arg(folder).arg(BACKUP));
+        folder.join(BACKUP)
     }
 
     /// Replaces the content of a database.
@@ -109,8 +118,8 @@ impl Stored {
 /// Chrono-Flow on one machine.
 pub struct Standalone {
     pub node: Node,
-    address: String,
-    _place: tempfile::TempDir,
+    pub address: String,
+    place: tempfile::TempDir,
 }
 
 impl Standalone {
@@ -119,13 +128,23 @@ impl Standalone {
         let (place, (host, port)) = (tempfile::tempdir().unwrap(), unshared_address());
         let address = format!("{host}:{port}");
         let flags = [KEEP_HISTORY, ["--http-listen", &address]].concat().into_iter().map(str::to_owned).collect();
-        Standalone { node: Node::new("standalone", &place.path().join("node"), flags), address, _place: place }
+        Standalone { node: Node::new("standalone", &place.path().join("node"), flags), address, place }
     }
 
     pub fn with(stored: &Stored) -> Standalone {
         let standalone = Standalone::new();
         stored.give(&standalone.node);
         standalone
+    }
+
+    /// Lets the server take workers, and returns one that is not started yet.
+    pub fn prepare_worker(&mut self) -> Node {
+        let (host, port) = unshared_address();
+        let address = format!("{host}:{port}");
+        self.node.add_flag("--rpc-listen", &address);
+        let (host, port) = unshared_address();
+        let flags = ["--role", "worker", "--node-id", "invited", "--controllers", &address, "--rpc-listen", &format!("{host}:{port}")];
+        Node::new("invited", &self.place.path().join("invited"), flags.map(str::to_owned).into())
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -195,6 +214,9 @@ pub fn check_same(old: &Value, new: &Value, path: &str) {
                     &format!("{path}.{name}"),
                 );
             }
+        }
+        None if !items(old).is_empty() && items(old).len() == items(new).len() => {
+            items(old).iter().zip(items(new)).for_each(|(old, new)| check_same(old, new, path));
         }
         _ => assert_eq!(old, new, "{path}"),
     }
