@@ -173,7 +173,7 @@ impl Config {
         match self {
             Config::Standalone(config) => {
                 config.http.validate()?;
-                config.engine.validate()?;
+                validate_engine(&config.engine)?;
                 config.rpc_listen.iter().try_for_each(|place| address("rpc-listen", place, 0))?;
                 config.rpc_advertise.iter().try_for_each(|place| advertised(place, "workers reach this server"))?;
                 config.execution.validate()
@@ -225,23 +225,21 @@ impl HttpConfig {
     }
 }
 
-impl EngineConfig {
-    fn validate(&self) -> Checked {
-        if let Some(url) = self.notify.public_url.as_ref().filter(|url| !is_address(url)) {
-            return Err(format!("--public-url is `{url}`; it must be the URL of the web pages, such as https://cron.example.com"));
-        }
-        // It can have a login, so the error does not repeat it.
-        if self.notify.traces_url.as_ref().is_some_and(|url| !is_address(&url.replace('@', ""))) {
-            return Err("--traces-url must be the URL of a collector, such as http://collector:4318 or https://USER:PASSWORD@HOST".into());
-        }
-        // A run must be staged well before the permit ends that allows its start (PROTOCOL C5).
-        within("lookahead-ms", self.settings.lookahead_ms.into(), 0, (limits::START_PERMIT_MS - limits::HEARTBEAT_MS).into(), " ms")?;
-        within("max-clock-skew-ms", self.settings.skew_ms_max.into(), 10, 60_000, " ms")?;
-        within("history-days", self.history_days.into(), 1, 36_500, " days")?;
-        within("history-runs", self.history_runs.into(), 1, i64::MAX.into(), "")?;
-        within("max-jobs-mib", (self.settings.jobs_bytes_max >> 20).into(), 1, 65_536, " MiB")?;
-        within("max-unrecorded", self.settings.unrecorded_max.into(), 1_000, 100_000_000, "")
+fn validate_engine(engine: &EngineConfig) -> Checked {
+    if let Some(url) = engine.notify.public_url.as_ref().filter(|url| !is_address(url)) {
+        return Err(format!("--public-url is `{url}`; it must be the URL of the web pages, such as https://cron.example.com"));
     }
+    // It can have a login, so the error does not repeat it.
+    if engine.notify.traces_url.as_ref().is_some_and(|url| !is_address(&url.replace('@', ""))) {
+        return Err("--traces-url must be the URL of a collector, such as http://collector:4318 or https://USER:PASSWORD@HOST".into());
+    }
+    // A run must be staged well before the permit ends that allows its start (PROTOCOL C5).
+    within("lookahead-ms", engine.settings.lookahead_ms.into(), 0, (limits::START_PERMIT_MS - limits::HEARTBEAT_MS).into(), " ms")?;
+    within("max-clock-skew-ms", engine.settings.skew_ms_max.into(), 10, 60_000, " ms")?;
+    within("history-days", engine.history_days.into(), 1, 36_500, " days")?;
+    within("history-runs", engine.history_runs.into(), 1, i64::MAX.into(), "")?;
+    within("max-jobs-mib", (engine.settings.jobs_bytes_max >> 20).into(), 1, 65_536, " MiB")?;
+    within("max-unrecorded", engine.settings.unrecorded_max.into(), 1_000, 100_000_000, "")
 }
 
 impl Execution {
@@ -294,7 +292,7 @@ impl ControllerConfig {
         self.http.validate()?;
         // A snapshot must fit into one message of Raft, together with the runs.
         within("max-jobs-mib", (self.engine.settings.jobs_bytes_max >> 20).into(), 1, 1_024, " MiB in a cluster")?;
-        self.engine.validate()
+        validate_engine(&self.engine)
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use indicatif::HumanBytes;
 use serde::Serialize;
 
-use crate::store::transfer::{AUDIT, Batch, JOBS, META, OUTPUT, REVISIONS, RUNS};
+use crate::model::tables::{AUDIT, Batch, JOBS, META, OUTPUT, REVISIONS, RUNS};
 
 #[derive(Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Contents {

@@ -5,7 +5,7 @@ use std::io::Read;
 use serde::{Deserialize, Serialize};
 
 use crate::model::UnixMs;
-use crate::store::transfer::{BATCH_ROWS_MAX, Batch, Cell, TABLES};
+use crate::model::tables::{BATCH_ROWS_MAX, Batch, Cell, TABLES};
 
 use super::frames::{BackupError, Chain, Frames, MAGIC};
 

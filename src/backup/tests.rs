@@ -6,7 +6,7 @@ use proptest::sample::Index;
 use proptest::test_runner::RngSeed;
 
 use crate::model::UnixMs;
-use crate::store::transfer::{Batch, Cell, OUTPUT, TABLES};
+use crate::model::tables::{Batch, Cell, OUTPUT, TABLES};
 
 use super::format::{Head, Part, Reader, Writer};
 use super::frames::{BackupError, Chain, MAGIC};

@@ -3,6 +3,7 @@
 //! - `jobs`, `runs`, `worker`: what runs, and where. `env_value`: a variable of a job. `fates`: counts of runs by their result.
 //! - `flows`: edges, fan-outs and locks. `calendars`: working days, moved and skipped fires, and backfills.
 //! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
+//! - `tables`: the rows of the database, as a backup has them.
 //! - `ids`, `time`, `limits`, `text`: the basics. `form`: checks JSON against the schema of a type. `input`: reads text from people.
 
 pub(crate) mod calendars;
@@ -17,6 +18,7 @@ pub mod limits;
 pub(crate) mod notifications;
 pub(crate) mod rights;
 pub(crate) mod runs;
+pub(crate) mod tables;
 pub mod text;
 pub mod time;
 pub mod trouble;

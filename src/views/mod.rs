@@ -1,8 +1,7 @@
 //! The JSON bodies that both the server and the client use, so that they can't disagree about a field. Pure.
 //!
-//! - `jobs`, `runs`, `cluster`, `rights`, `targets`, `calendars`: requests and responses, by noun.
+//! - `jobs`, `runs`, `cluster` with `status`, `rights`, `targets`, `calendars`: requests and responses, by noun.
 //! - `problem`: errors. `events`: followed output.
-//! - `batch`: several new jobs in one request. `shown_spec`: leaves the unused newer fields out of a job.
 //! - `summaries`: the parts of `Run`, `ClusterInfo` and other public types that the client reads.
 //! - `open`: a value of an enum that only a newer server may know. `fields`: checked names of fields. `escape`: text in URLs.
 //!
@@ -14,7 +13,6 @@
 //! - Enums of `model` refuse unknown values. So a response takes a type that contains one as a parameter, and the client puts in its
 //!   summary.
 
-pub mod batch;
 pub mod calendars;
 pub mod cluster;
 pub mod escape;
@@ -25,6 +23,6 @@ pub mod open;
 pub mod problem;
 pub mod rights;
 pub mod runs;
-pub mod shown_spec;
+pub mod status;
 pub mod summaries;
 pub mod targets;

@@ -121,3 +121,11 @@ pub struct Explanation<R = Run> {
     /// The time for a backfill that would run the skipped or missed runs. null: a backfill would run nothing.
     pub backfill: Option<BackfillOffer>,
 }
+
+/// Flows that have failed although their root has succeeded. The balance of fires does not show them.
+#[derive(Clone, Copy, Debug)]
+pub struct FailedFlows {
+    pub count: i64,
+    /// The end of the newest, and the run of its root.
+    pub newest: (UnixMs, RunId),
+}

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use crate::engine::api::{ClusterInfo, DatabaseInfo, MemberInfo};
 use crate::model::worker::WorkerRefusal;
 use crate::model::{
     AccessRule, FolderInfo, Grant, JobId, JobSpec, NodeId, Notify, Pause, Reason, Role, Run, RunId, RunState, Target, TargetKind, Trigger,
     Trouble, UnixMs, WorkerId, WorkerInfo, WorkerState,
 };
+use crate::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
 
 use super::fields::fields;
 use super::jobs::JobView;

@@ -15,10 +15,10 @@ use crate::documents::fields::size;
 use crate::documents::kinds::CALENDAR;
 use crate::documents::plan::{Action, Step};
 use crate::model::limits::BODY_BYTES_MAX;
-use crate::views::batch::{BATCH_JOBS_MAX, BatchResult, BatchResults, NewJobs};
 use crate::views::calendars::CalendarChanged;
 use crate::views::fields::field;
 use crate::views::jobs::Deleted;
+use crate::views::jobs::batch::{BATCH_JOBS_MAX, BatchResult, BatchResults, NewJobs};
 use crate::views::summaries::{JobSummary, TargetSummary};
 use crate::views::targets::TargetView;
 

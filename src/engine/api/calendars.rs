@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use crate::engine::query::calendars::edits::CalendarEffects;
 use crate::model::{
     Backfill, BackfillAction, BackfillPreview, BackfillRequest, Calendar, CalendarRevision, Job, JobId, Marks, Revision, RunId, SkipOrder,
     UnixMs,
 };
 use crate::schedule::{Agenda, JobFires};
+use crate::views::calendars::effects::CalendarEffects;
 
 use super::error::EngineError;
 use super::requester::Requester;

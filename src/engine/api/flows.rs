@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 
-use crate::engine::query::flow::FailedFlows;
 use crate::model::{Flow, JobFlow, JobId, Lock, LockInfo, RunId, UnixMs, Values};
+use crate::views::runs::FailedFlows;
 
 use super::error::EngineError;
 use super::requester::Requester;

@@ -21,13 +21,14 @@ mod runs;
 mod slot;
 mod workers;
 
-pub use crate::engine::query::calendars::edits::CalendarEffects;
-pub use crate::engine::query::flow::FailedFlows;
 pub use crate::engine::query::plan::{Peak, Plan};
 pub use crate::engine::query::search::{Coming, JobList};
+pub use crate::views::calendars::effects::CalendarEffects;
+pub use crate::views::runs::FailedFlows;
+pub use crate::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
 pub use calendars::{CalendarChange, CalendarsApi};
 pub use clock::ClockWait;
-pub use cluster::{BackupStart, ClusterInfo, DatabaseInfo, JobMeasures, Measures, MemberInfo};
+pub use cluster::{BackupStart, JobMeasures, Measures};
 pub use error::{EngineError, FlowError};
 pub use jobs::{Changed, JobChange};
 pub use notifications::{Notifications, NotificationsChange};

@@ -12,7 +12,7 @@ use crate::os::lock::Locked;
 
 use super::calendars::CalendarsApi;
 use super::clock::ClockApi;
-use super::cluster::{ClusterApi, ClusterInfo, MemberInfo};
+use super::cluster::ClusterApi;
 use super::error::EngineError;
 use super::flows::FlowsApi;
 use super::jobs::JobsApi;
@@ -20,6 +20,7 @@ use super::notifications::NotificationsApi;
 use super::rights::RightsApi;
 use super::runs::RunsApi;
 use super::workers::WorkersApi;
+use crate::views::status::{ClusterInfo, MemberInfo};
 
 /// All topics.
 pub trait EngineApi:

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use crate::ledger::{End, Group, Ledger, Member};
 use crate::model::runs::flow::flow_result;
 use crate::model::{Flow, JobId, Membership, Part, Run, RunId, RunState, Step, StepEdge, Trigger, UnixMs};
+use crate::views::runs::FailedFlows;
 
 /// The runs of a flow that are open or not recorded yet.
 pub fn live_rows(ledger: &Ledger, flow: RunId) -> Vec<Run> {
@@ -124,14 +125,6 @@ fn slowest_path(steps: &[Step]) -> Vec<u32> {
     let mut path: Vec<u32> = std::iter::successors(last, parent).map(|(_, number)| number).collect();
     path.reverse();
     path
-}
-
-/// Flows that have failed although their root has succeeded. The balance of fires does not show them.
-#[derive(Clone, Copy, Debug)]
-pub struct FailedFlows {
-    pub count: i64,
-    /// The end of the newest, and the run of its root.
-    pub newest: (UnixMs, RunId),
 }
 
 /// Counts those that have ended since then, by root.

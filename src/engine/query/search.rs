@@ -2,15 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use schemars::JsonSchema;
-use serde::Serialize;
-
 use crate::ledger::{Jobs, Ledger, PackedJob};
 use crate::model::jobs::folder::{folders_of, lies_in};
 use crate::model::limits::PAGE_BYTES_MAX;
 use crate::model::{Folder, FolderInfo, Job, JobId, UnixMs};
 use crate::schedule::JobFires;
 use crate::store::JobFilter;
+pub use crate::views::jobs::plan::Coming;
 
 /// Jobs in the order of their ids.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -19,17 +17,6 @@ pub struct JobList {
     /// Jobs on all pages that match the filter.
     pub total: u64,
     pub has_more: bool,
-}
-
-/// The next run of a job.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, JsonSchema)]
-pub struct Coming {
-    /// When it is due.
-    pub at: UnixMs,
-    /// The job.
-    pub job_id: JobId,
-    /// The name of the job.
-    pub job_name: String,
 }
 
 /// A job as users see it. If a wrong clock moved its watermark ahead, it fires again only after that instant (PROTOCOL H4).

@@ -449,25 +449,6 @@ pub(crate) fn trouble(code: &'static str, summary: &str) -> Trouble {
     Trouble { code, subject: None, since: UnixMs(0), blocks: None, summary, impact: String::new(), action: String::new() }
 }
 
-impl Trouble {
-    /// Whether no new run can start through this controller.
-    pub(crate) fn stops_runs(&self) -> bool {
-        self.blocks.is_some() || matches!(self.code, "no_worker" | "on_hold")
-    }
-    pub(crate) fn about(self, subject: impl ToString) -> Trouble {
-        Trouble { subject: Some(subject.to_string()), ..self }
-    }
-    fn blocks(self, part: &'static str) -> Trouble {
-        Trouble { blocks: Some(part), ..self }
-    }
-    pub(crate) fn means(self, impact: &str) -> Trouble {
-        Trouble { impact: impact.to_owned(), ..self }
-    }
-    pub(crate) fn advise(self, action: &str) -> Trouble {
-        Trouble { action: action.to_owned(), ..self }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

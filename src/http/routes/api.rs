@@ -22,9 +22,9 @@ use crate::model::{
     AccessRule, Announcements, AuditRecord, Backfill, BackfillPreview, BackfillRequest, Calendar, Flow, Folder, FolderInfo, JobFlow,
     JobSpec, Lock, LockInfo, Run, SkipOrder, Target, WorkerInfo, form,
 };
-use crate::views::batch::{BatchResults, NewJobs};
 use crate::views::calendars::{CalendarChanged, CalendarView, SkipRequest};
 use crate::views::cluster::{ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Resumed, Transfer};
+use crate::views::jobs::batch::{BatchResults, NewJobs};
 use crate::views::jobs::{JobView, Next, Preview};
 use crate::views::rights::{NewToken, TokenView, WhoAmI};
 use crate::views::runs::{CancelRun, Explanation, OutputSearch, ResumeFlow, StartRun};

@@ -1,5 +1,7 @@
 //! Calendars and skips. `exceptions` lists the runs that a preview shows as skipped or moved.
+//! `effects` has the runs that an edit affects.
 
+pub mod effects;
 mod exceptions;
 
 use schemars::JsonSchema;

@@ -5,25 +5,11 @@ use std::sync::Arc;
 use crate::ledger::Ledger;
 use crate::model::{CalendarRevision, Move, WhenClosed};
 use crate::schedule::{Agenda, JobFires};
+use crate::views::calendars::effects::CalendarEffects;
 
 /// The limits of each list: for one job, and for all.
 const OF_JOB_MAX: usize = 10;
 const LISTED_MAX: usize = 1_000;
-
-#[derive(Clone, Debug, Default)]
-pub struct CalendarEffects {
-    /// The revision after the change.
-    pub revision: Arc<CalendarRevision>,
-    pub is_new: bool,
-    /// The runs that are skipped, because they would move into the past.
-    pub skipped: Vec<Move>,
-    /// The runs that have moved already, and stay there although this revision would put them elsewhere.
-    pub kept: Vec<Move>,
-    /// The runs on `business_days` that are lost, repeated or no longer skipped, because the working days get other numbers.
-    pub renumbered: Vec<Move>,
-    /// Whether one of the lists is cut.
-    pub has_more: bool,
-}
 
 /// Reads every job.
 pub fn effects(ledger: &Ledger, old: Option<Arc<CalendarRevision>>, new: Arc<CalendarRevision>) -> CalendarEffects {

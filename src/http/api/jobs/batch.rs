@@ -12,7 +12,7 @@ use crate::http::message::reply::{self, Answer};
 use crate::http::message::request::Request;
 use crate::http::message::{job_json, json};
 use crate::model::JobId;
-use crate::views::batch::{BatchResult, BatchResults, NewJobs};
+use crate::views::jobs::batch::{BatchResult, BatchResults, NewJobs};
 
 pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let mut body = request.object().await?;

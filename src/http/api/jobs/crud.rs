@@ -19,8 +19,8 @@ use crate::model::text::alike::same;
 use crate::model::{Job, JobId, Misfit, Revision, Run, UnixMs, WhenClosed};
 use crate::schedule::Agenda;
 use crate::store::JobFilter;
+use crate::views::jobs::shown_spec::ShownSpec;
 use crate::views::jobs::{Deleted, JobView, agenda_warnings, warnings};
-use crate::views::shown_spec::ShownSpec;
 use crate::why::job_of;
 
 use super::sorting;

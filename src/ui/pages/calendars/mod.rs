@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use maud::{Markup, html};
 
-use crate::engine::api::CalendarEffects;
 use crate::model::limits::CALENDAR_WARNING_DAYS;
 use crate::model::{Calendar, CalendarRevision, Date, Job, JobSpec, Move, Weekday, WhenClosed};
 use crate::ui::time::Clock;
 use crate::ui::widgets::{calendar_link, icon, input, mark, name, name_at, number, prose, query_value};
+use crate::views::calendars::effects::CalendarEffects;
 
 pub use year::{YEARS, day_in_words, year_link};
 

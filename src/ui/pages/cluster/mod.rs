@@ -9,10 +9,10 @@ mod workers;
 
 use maud::{Markup, html};
 
-use crate::engine::api::{ClusterInfo, DatabaseInfo, MemberInfo};
 use crate::model::WorkerInfo;
 use crate::ui::time::Clock;
 use crate::ui::widgets::{mark, number, plural, trouble};
+use crate::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
 
 use cells::{button, version};
 

@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 
-use crate::engine::api::ClusterInfo;
 use crate::model::{WorkerInfo, WorkerState};
 use crate::ui::time::Clock;
 use crate::ui::widgets::{mark, plural, query_value};
+use crate::views::status::ClusterInfo;
 
 use super::cells::{button, version};
 use super::invite::why_not;

@@ -10,10 +10,10 @@ mod time_line;
 
 use maud::{Markup, html};
 
-use crate::engine::api::FailedFlows;
 use crate::model::{FanOut, Flow, JobFlow, JobId, JobStep, Run, RunState, Step, UnixMs};
 use crate::ui::time::{Clock, span};
 use crate::ui::widgets::{button, icon, listed, mark, name_at, number, plural, state, word};
+use crate::views::runs::FailedFlows;
 
 use picture::{HIDDEN, Node, STEPS_DRAWN, parents, picture};
 use time_line::{NOT_NEEDED, PENDING, time_line, times};

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 
-use crate::engine::api::FailedFlows;
 use crate::model::input::numbers::Unit;
 use crate::model::{JobFlow, JobId, JobSpec, JobStep};
 use crate::ui::pages::flow::{condition, spread};
 use crate::ui::widgets::{NAMES_LISTED, icon, listed, lock_link, plural};
+use crate::views::runs::FailedFlows;
 
 #[derive(Default)]
 pub struct Ties {

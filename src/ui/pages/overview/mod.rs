@@ -6,11 +6,13 @@ pub mod attention;
 
 use maud::{Markup, html};
 
-use crate::engine::api::{ClusterInfo, Coming, FailedFlows, Plan};
 use crate::model::{Backfill, JobId, Run, WorkerInfo, WorkerState};
 use crate::ui::charts::{Day, density};
 use crate::ui::time::{Clock, rough, span};
 use crate::ui::widgets::{self, button, icon, mark, name, plural};
+use crate::views::jobs::plan::{Coming, Plan};
+use crate::views::runs::FailedFlows;
+use crate::views::status::ClusterInfo;
 
 use attention::Concern;
 

@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use crate::model::JobId;
 
-use super::problem::ProblemView;
+use crate::views::problem::ProblemView;
 
 /// Maximum number of jobs in one request.
 pub const BATCH_JOBS_MAX: usize = 500;

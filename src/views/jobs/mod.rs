@@ -1,4 +1,10 @@
 //! Jobs, and their next runs.
+//!
+//! - `batch`: several new jobs in one request. `shown_spec`: leaves the unused newer fields out of a job. `plan`: coming runs.
+
+pub mod batch;
+pub mod plan;
+pub mod shown_spec;
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -10,9 +16,9 @@ use serde_json::{Value, json};
 use crate::model::{Job, JobId, JobSpec, PausedBy, Revision, Run, RunId, RunState, UnixMs, WhenClosed, form, limits};
 use crate::schedule::{self, Agenda, ClockChange, Entry};
 
+use self::shown_spec::ShownSpec;
 use super::calendars::{Exception, exceptions};
 use super::open::Open;
-use super::shown_spec::ShownSpec;
 
 /// The numbers of clock changes to describe, and to search for them.
 const CLOCK_CHANGES: usize = 2;
