@@ -2,22 +2,32 @@
 #
 # It has the profile `dist` of Cargo.toml. --build-arg LTO=off --build-arg OPT_LEVEL=1 builds faster, but the program is slower.
 
+FROM rust:1.95-bookworm AS manifests
+WORKDIR /build
+COPY Cargo.toml Cargo.lock ./
+COPY tests tests
+COPY src src
+# The workspace without its code. It changes only when a dependency does.
+RUN find src -type f ! -name Cargo.toml -delete && find src -type d -empty -delete \
+ && for crate in src src/*/; do touch "$crate/lib.rs"; done \
+ && echo 'fn main() {}' > src/main.rs
+
 FROM rust:1.95-bookworm AS build
 ARG LTO=thin
 ARG OPT_LEVEL=3
 ENV CARGO_PROFILE_DIST_LTO=$LTO CARGO_PROFILE_DIST_OPT_LEVEL=$OPT_LEVEL
 WORKDIR /build
+
 # Build the dependencies first, so that Docker rebuilds them only when they change.
-COPY Cargo.toml Cargo.lock ./
-RUN mkdir src && echo 'fn main() {}' > src/main.rs && touch src/lib.rs \
- && cargo build --profile dist --locked --bin chrono-flow \
- && rm -r src
+COPY --from=manifests /build ./
+RUN cargo build --profile dist --locked --bin chrono-flow
+
 COPY sql sql
 COPY packaging/systemd/chrono-flow.service packaging/systemd/
 COPY src src
 # The sources may have older timestamps than the layer above. Without `touch`, cargo would not rebuild them.
-RUN touch src/main.rs src/lib.rs \
- && cargo build --profile dist --locked --bin chrono-flow --config "profile.dist.package.chrono-flow.opt-level=$OPT_LEVEL" \
+RUN touch src/*.rs src/*/lib.rs \
+ && cargo build --profile dist --locked --bin chrono-flow \
  && strip target/dist/chrono-flow
 
 FROM debian:bookworm-slim

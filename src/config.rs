@@ -4,17 +4,18 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-pub use crate::agent::guardian::Setuid;
+pub use chrono_flow_agent::guardian::Setuid;
 
-use crate::agent::{AgentConfig, SPOOL_BYTES_MAX_DEFAULT};
-use crate::engine::driver::EngineConfig;
-use crate::http;
-use crate::model::form::is_private_url;
-use crate::model::{NodeId, UnixMs, WorkerId, limits};
-use crate::oidc;
-use crate::rpc::auth::credentials::CredentialFiles;
-use crate::schedule::Schedule;
-use crate::store::postgres::PostgresConfig;
+pub use crate::variables::{CLUSTER_SECRET_VARIABLE, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, INVITATION_VARIABLE};
+use chrono_flow_agent::{AgentConfig, SPOOL_BYTES_MAX_DEFAULT};
+use chrono_flow_driver::EngineConfig;
+use chrono_flow_http as http;
+use chrono_flow_http::oidc;
+use chrono_flow_model::form::is_private_url;
+use chrono_flow_model::schedule::Schedule;
+use chrono_flow_model::{NodeId, UnixMs, WorkerId, limits};
+use chrono_flow_rpc::auth::credentials::CredentialFiles;
+use chrono_flow_store::postgres::PostgresConfig;
 
 /// The range of the election timeout.
 const ELECTION_TIMEOUT_MS_MIN: u64 = 50;
@@ -24,12 +25,6 @@ const CONTROLLERS_MAX: usize = 9;
 
 /// The default of `--rpc-listen` on a worker.
 pub(crate) const WORKER_LISTEN_DEFAULT: &str = "127.0.0.1:50051";
-
-/// Secrets come from environment variables or files, never from the command line, which all users of the machine can read.
-pub const CLUSTER_SECRET_VARIABLE: &str = "CHRONO_FLOW_CLUSTER_SECRET";
-pub const INVITATION_VARIABLE: &str = "CHRONO_FLOW_INVITATION";
-pub const DATABASE_URL_VARIABLE: &str = "CHRONO_FLOW_DATABASE_URL";
-pub const DATABASE_PASSWORD_VARIABLE: &str = "CHRONO_FLOW_DATABASE_PASSWORD";
 
 /// Settings that exist only as environment variables.
 #[derive(Clone, Default)]
@@ -349,8 +344,8 @@ fn address(flag: &str, text: &str, port_min: u16) -> Checked {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::engine::core::{FATES_PER_ENTRY_MAX, Settings};
-    use crate::notify;
+    use chrono_flow_driver::notify;
+    use chrono_flow_engine::core::{FATES_PER_ENTRY_MAX, Settings};
 
     fn engine() -> EngineConfig {
         let settings = Settings {

@@ -4,14 +4,16 @@ use std::ffi::OsString;
 use std::io::Write;
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 
-use crate::agent::{guardian, http_request};
 use crate::config::{CLUSTER_SECRET_VARIABLE, Config, DATABASE_PASSWORD_VARIABLE, DATABASE_URL_VARIABLE, INVITATION_VARIABLE, Secrets};
-use crate::model::text::visible;
 use crate::node::{controller, healthcheck, reload, setup, standalone, supervisor, worker};
-use crate::os::{memory, privacy};
-use crate::{cli, client, telemetry};
+use crate::{cli, dispatch, variables};
+use chrono_flow_agent::{guardian, http_request};
+use chrono_flow_client::completion;
+use chrono_flow_model::text::visible;
+use chrono_flow_platform::os::{memory, privacy};
+use chrono_flow_platform::telemetry;
 
 pub fn main() -> ExitCode {
     // Must come first, before anything is allocated or started, because the guardian must stay small.
@@ -21,11 +23,11 @@ pub fn main() -> ExitCode {
     if std::env::args_os().nth(1).is_some_and(|arg| arg == http_request::SUBCOMMAND) {
         return http_request::run_process();
     }
-    for (name, value) in cli::mended_variables() {
+    for (name, value) in variables::mended_variables() {
         // SAFETY: the process has only one thread so far.
         unsafe { std::env::set_var(name, value) };
     }
-    match client::completion::answer() {
+    match completion::answer(cli::Cli::command) {
         Ok(false) => {}
         Ok(true) => return ExitCode::SUCCESS,
         Err(error) => {
@@ -36,7 +38,7 @@ pub fn main() -> ExitCode {
     // Must come before the flags and environment variables of a server are checked.
     if cli::client::is_asked_for(std::env::args_os().skip(1)) {
         return match cli::client::ClientCli::try_parse() {
-            Ok(cli::client::ClientCli { options, command }) => client::run(options, command),
+            Ok(cli::client::ClientCli { options, command }) => dispatch::run(options, command),
             Err(error) => refuse(&error),
         };
     }
@@ -62,7 +64,7 @@ pub fn main() -> ExitCode {
     if is_first("--version") {
         let code = tell(Ok(concat!("chrono-flow ", env!("CARGO_PKG_VERSION")).into()));
         // Programs read all of standard output as the version.
-        eprintln!("time zone data {}", crate::schedule::ZoneDataVersion::BUNDLED);
+        eprintln!("time zone data {}", chrono_flow_model::schedule::ZoneDataVersion::BUNDLED);
         return code;
     }
     if is_first("migrate") {

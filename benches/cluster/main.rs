@@ -14,17 +14,14 @@ mod engine;
 mod jobs;
 mod kills;
 mod pages;
-#[path = "../../tests/support/port.rs"]
-mod port;
-#[allow(dead_code)] // Not every target uses everything in the shared code.
-#[path = "../../tests/support/postgres.rs"]
-mod postgres;
 mod process;
 mod scale;
 #[allow(dead_code)] // Not every bench uses everything in the shared code.
 #[path = "../support/mod.rs"]
 mod support;
 mod takeover;
+
+use chrono_flow_test_support::postgres;
 
 /// The allocator of a controller, because some sections run its code in this process.
 #[global_allocator]

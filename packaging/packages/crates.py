@@ -102,7 +102,7 @@ def main():
     found = re.findall(r'name = "(.+)"\nversion = "(.+)"\nsource = ".+"\nchecksum = "(.+)"', lock)
     checksums = {(name, version): checksum for name, version, checksum in found}
     pathlib.Path(sbom_file).write_text(sbom(root, packages, links, checksums))
-    pathlib.Path(licences_file).write_text(licences([package for package in packages.values() if package is not root]))
+    pathlib.Path(licences_file).write_text(licences([package for package in packages.values() if package["source"]]))
 
 
 if __name__ == "__main__":

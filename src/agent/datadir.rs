@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::fs::{FlockOperation, flock};
 use uuid::Uuid;
 
-use crate::os::privacy;
+use chrono_flow_platform::os::privacy;
 
 const ID_FILE: &str = "worker.id";
 const ID_MAGIC: &str = "chrono-flow worker 1";

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::model::{OutputPart, RunId};
+use chrono_flow_model::{OutputPart, RunId};
 
 use super::journal;
 use super::output::buffer;
@@ -10,7 +10,7 @@ use super::output::spool::SpoolFile;
 use super::recover::Past;
 use super::runs::Record;
 
-pub use crate::model::flows::values::{are_valid as are_valid_values, parse as read_values};
+pub use chrono_flow_model::flows::values::{are_valid as are_valid_values, parse as read_values};
 
 /// Reads the frames after the header of a journal file, and combines their records. Returns the number of records.
 pub fn read_journal(bytes: &[u8]) -> usize {

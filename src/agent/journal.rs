@@ -23,7 +23,7 @@ use rustix::fs::FallocateFlags;
 use uuid::Uuid;
 
 use super::runs::Record;
-use crate::model::RunId;
+use chrono_flow_model::RunId;
 
 const MAGIC: &[u8; 8] = b"CFWJRNL\n";
 const VERSION: u32 = 1;
@@ -356,7 +356,7 @@ fn array<const N: usize>(bytes: &[u8]) -> [u8; N] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{ClusterId, SessionId};
+    use chrono_flow_model::{ClusterId, SessionId};
 
     const OWNER: Owner = Owner { data_dir: Uuid::from_u128(1), boot: Uuid::from_u128(2) };
 
@@ -468,8 +468,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut journal = Journal::begin(dir.path(), OWNER, &Replay::default()).unwrap();
         let kept = run(77);
-        let accepted =
-            |run| Record::Accepted { run, epoch: 1, origin: std::sync::Arc::new(crate::agent::origin_in_tests(&"x".repeat(255))) };
+        let accepted = |run| Record::Accepted { run, epoch: 1, origin: std::sync::Arc::new(crate::origin_in_tests(&"x".repeat(255))) };
         journal.append(&accepted(kept)).unwrap();
         for n in 0..200_000 {
             journal.append(&accepted(run(1000 + n))).unwrap();

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use rustix::process::geteuid;
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
 
-use crate::os::privacy;
+use chrono_flow_platform::os::privacy;
 
 use super::guardian::{Guardian, Setuid, Waiting};
 use super::users::{RunAs, User, Users, can_become_others};

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
-use crate::model::{ClusterId, Epoch, Origin, Outcome, Reason, RunId, RunState, SessionId, UnixMs, Values};
-use crate::testing::mutation::{self, Mutation};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{ClusterId, Epoch, Origin, Outcome, Reason, RunId, RunState, SessionId, UnixMs, Values};
 
 use super::guardian::Leftover;
 use super::output::buffer;
@@ -279,9 +279,9 @@ fn lose(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::guardian::kill_leftover;
-    use crate::agent::origin_in_tests;
-    use crate::agent::runs::Limits;
+    use crate::guardian::kill_leftover;
+    use crate::origin_in_tests;
+    use crate::runs::Limits;
     use uuid::Uuid;
 
     fn run(n: u128) -> RunId {
@@ -301,13 +301,13 @@ mod tests {
         let now = Now { boot_us: 1, wall_us: 1 };
         recover(past, is_of_other_boot, &mut runs, &mut OnThisMachine { kill: kill_leftover, spool: &mut spool }, now).unwrap();
         let claims = runs.claims();
-        let numbers = |refs: Vec<crate::rpc::services::wire::RunRef>| refs.iter().map(|of| of.run.0.as_u128()).collect();
+        let numbers = |refs: Vec<chrono_flow_rpc::services::wire::RunRef>| refs.iter().map(|of| of.run.0.as_u128()).collect();
         (numbers(claims.not_started), numbers(claims.to_report))
     }
 
     fn ended(n: u128) -> Record {
         let outcome = Outcome::unstarted(RunState::Cancelled, None, UnixMs(1));
-        let ended = Ended { outcome, output: None, ..Ended::clone(&crate::agent::ended_in_tests(n, 0)) };
+        let ended = Ended { outcome, output: None, ..Ended::clone(&crate::ended_in_tests(n, 0)) };
         Record::Ended(Arc::new(ended))
     }
 

@@ -9,8 +9,8 @@ use std::rc::Rc;
 
 use rustix::thread::{CapabilitySet, capabilities};
 
-use crate::model::JobSpec;
-use crate::model::jobs::folder::lies_in;
+use chrono_flow_model::JobSpec;
+use chrono_flow_model::jobs::folder::lies_in;
 
 /// A folder and a user for its jobs. The empty folder applies to all jobs.
 pub type RunAs = (String, String);

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::values;
+use chrono_flow_client::cli::values;
 
 #[derive(clap::ValueEnum, Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) enum LogFormat {

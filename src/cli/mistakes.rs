@@ -4,8 +4,8 @@ use std::ffi::OsString;
 
 use clap::{Command, CommandFactory};
 
-use crate::model::form;
-use crate::model::text::shell::quoted;
+use chrono_flow_model::form;
+use chrono_flow_model::text::shell::quoted;
 
 use super::commands::Cli;
 

@@ -7,15 +7,15 @@ use crate::config::{
     CLUSTER_SECRET_VARIABLE, Config, ControllerConfig, Execution, HttpConfig, HttpTls, INVITATION_VARIABLE, RpcConfig, SecretConfig,
     Secrets, Setuid, StandaloneConfig, WORKER_LISTEN_DEFAULT, WorkerConfig,
 };
-use crate::engine::core::{FATES_PER_ENTRY_MAX, Settings};
-use crate::engine::driver::EngineConfig;
-use crate::http;
-use crate::model::input::words;
-use crate::model::{NodeId, limits};
-use crate::notify;
-use crate::oidc;
-use crate::rpc::auth::credentials::CredentialFiles;
-use crate::store::postgres::PostgresConfig;
+use chrono_flow_driver::EngineConfig;
+use chrono_flow_driver::notify;
+use chrono_flow_engine::core::{FATES_PER_ENTRY_MAX, Settings};
+use chrono_flow_http as http;
+use chrono_flow_http::oidc;
+use chrono_flow_model::input::words;
+use chrono_flow_model::{NodeId, limits};
+use chrono_flow_rpc::auth::credentials::CredentialFiles;
+use chrono_flow_store::postgres::PostgresConfig;
 
 use super::flags::{DatabaseFlags, Flags, LogFormat};
 

@@ -10,14 +10,14 @@ use hyper::{HeaderMap, Method};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
-use crate::cli::client::SERVER_DEFAULT;
-use crate::model::jobs::spec::url_without_secrets;
-use crate::model::text::shell::flag;
-use crate::net::{self, Cause, Request};
-use crate::os::clock::wall_now;
-use crate::os::lock::Locked;
-use crate::views::escape::encode;
-use crate::views::runs::SEARCHED_TO_HEADER;
+use crate::cli::SERVER_DEFAULT;
+use chrono_flow_api::views::escape::encode;
+use chrono_flow_api::views::runs::SEARCHED_TO_HEADER;
+use chrono_flow_model::jobs::spec::url_without_secrets;
+use chrono_flow_model::text::shell::flag;
+use chrono_flow_platform::net::{self, Cause, Request};
+use chrono_flow_platform::os::clock::wall_now;
+use chrono_flow_platform::os::lock::Locked;
 
 use super::connection::{Connections, Response};
 use super::credentials;

@@ -3,20 +3,19 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use clap::{Command, CommandFactory};
+use clap::Command;
 use clap_complete::CompleteEnv;
 use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 use clap_complete::env::{Bash, EnvCompleter, Fish, Zsh};
 
-use crate::cli::Cli;
-use crate::cli::client::{SERVER_DEFAULT, Shell};
-use crate::model::text::alike::composed;
-use crate::model::text::is_deceptive;
-use crate::model::text::shell::is_plain;
-use crate::model::{Backfill, LockInfo};
-use crate::views::calendars::CalendarView;
-use crate::views::escape::encode;
-use crate::views::summaries::{FolderSummary, JobSummary, WorkerSummary};
+use crate::cli::{SERVER_DEFAULT, Shell};
+use chrono_flow_api::views::calendars::CalendarView;
+use chrono_flow_api::views::escape::encode;
+use chrono_flow_api::views::summaries::{FolderSummary, JobSummary, WorkerSummary};
+use chrono_flow_model::text::alike::composed;
+use chrono_flow_model::text::is_deceptive;
+use chrono_flow_model::text::shell::is_plain;
+use chrono_flow_model::{Backfill, LockInfo};
 
 use super::api::{Api, ApiResponse, Ask};
 use super::credentials;
@@ -70,8 +69,8 @@ const LISTS: &[(&str, &str, Names)] = &[
 ];
 
 /// Prints completions if a shell asks for them.
-pub fn answer() -> Result<bool, String> {
-    let complete = CompleteEnv::with_factory(|| with_names(Cli::command())).var(VARIABLE);
+pub fn answer(program: fn() -> Command) -> Result<bool, String> {
+    let complete = CompleteEnv::with_factory(|| with_names(program())).var(VARIABLE);
     complete.try_complete(std::env::args_os(), std::env::current_dir().ok().as_deref()).map_err(|error| error.to_string())
 }
 
@@ -133,14 +132,14 @@ pub fn script(screen: &Screen, shell: Shell) -> Outcome {
 }
 
 /// The manual page of the program, or one page for each command in a folder.
-pub fn man(screen: &Screen, folder: Option<&Path>) -> Outcome {
+pub fn man(screen: &Screen, program: Command, folder: Option<&Path>) -> Outcome {
     let Some(folder) = folder else {
         let mut page = Vec::new();
-        clap_mangen::Man::new(Cli::command()).render(&mut page)?;
+        clap_mangen::Man::new(program).render(&mut page)?;
         screen.raw(&page)?;
         return Ok(0);
     };
-    let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(Cli::command(), folder));
+    let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(program, folder));
     written.map_err(|error| Failure::Failed(format!("{}: {error}", folder.display())))?;
     note(format_args!("the manual pages are in {}", folder.display()));
     Ok(0)

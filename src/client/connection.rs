@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::net::{self, Cause, Client, Dialer, Proxies, Request, within};
-use crate::tls::trust::{Check, Trust};
+use chrono_flow_platform::net::{self, Cause, Client, Dialer, Proxies, Request, within};
+use chrono_flow_platform::tls::trust::{Check, Trust};
 
 use super::failure::Failure;
 use super::screen::note;

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use crate::cli::client::TOKEN_VARIABLE;
-use crate::model::form::is_private_url;
-use crate::model::input::encoding;
-use crate::model::rights::token;
-use crate::os::files;
+use crate::cli::TOKEN_VARIABLE;
+use chrono_flow_model::form::is_private_url;
+use chrono_flow_model::input::encoding;
+use chrono_flow_model::rights::token;
+use chrono_flow_platform::os::files;
 
 use super::failure::Failure;
 

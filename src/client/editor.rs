@@ -8,8 +8,8 @@ use std::process::Command;
 
 use uuid::Uuid;
 
-use crate::model::limits::FILES_BYTES_MAX;
-use crate::os::files;
+use chrono_flow_model::limits::FILES_BYTES_MAX;
+use chrono_flow_platform::os::files;
 
 use super::failure::Failure;
 use super::job_fields;

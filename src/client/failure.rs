@@ -5,9 +5,9 @@ use std::io;
 
 use serde_json::Value;
 
-use crate::model::text::{is_deceptive, visible};
-use crate::model::{JobId, On};
-use crate::views::problem::ProblemView;
+use chrono_flow_api::views::problem::ProblemView;
+use chrono_flow_model::text::{is_deceptive, visible};
+use chrono_flow_model::{JobId, On};
 
 /// How much of a schedule is shown above the marker for an error.
 const SHOWN_CHARS_MAX: usize = 1_100;
@@ -145,7 +145,7 @@ impl Problem {
     }
 
     /// An error in a schedule that was found locally.
-    pub fn of_schedule(error: &crate::schedule::ScheduleError, text: &str) -> Problem {
+    pub fn of_schedule(error: &chrono_flow_model::schedule::ScheduleError, text: &str) -> Problem {
         Problem {
             status: 422,
             code: "invalid_schedule".to_owned(),

@@ -4,14 +4,14 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
-use crate::documents::fields::carriage_return;
-use crate::model::JobSpec;
-use crate::model::form::shorten;
-use crate::model::input::encoding::{self, Text};
-use crate::model::input::tree::{Document, Documents, Place, write};
-use crate::model::jobs::spec;
-use crate::model::limits::FILES_BYTES_MAX;
-use crate::os::files::{self, name_of};
+use chrono_flow_api::documents::fields::carriage_return;
+use chrono_flow_model::JobSpec;
+use chrono_flow_model::form::shorten;
+use chrono_flow_model::input::encoding::{self, Text};
+use chrono_flow_model::input::tree::{Document, Documents, Place, write};
+use chrono_flow_model::jobs::spec;
+use chrono_flow_model::limits::FILES_BYTES_MAX;
+use chrono_flow_platform::os::files::{self, name_of};
 
 use super::failure::Failure;
 use super::screen::note;

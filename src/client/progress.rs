@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 
-use crate::model::text::{visible, without_terminal_codes};
-use crate::os::lock::Locked;
+use chrono_flow_model::text::{visible, without_terminal_codes};
+use chrono_flow_platform::os::lock::Locked;
 
 const REDRAW_EVERY: Duration = Duration::from_millis(100);
 /// A [`Watch`] shows nothing if the wait is shorter than this.

@@ -11,11 +11,11 @@ use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::cli::client::Format;
-use crate::model::UnixMs;
-use crate::model::input::tree::write;
-use crate::model::text::{visible, visible_json};
-use crate::os::clock;
+use crate::cli::Format;
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::input::tree::write;
+use chrono_flow_model::text::{visible, visible_json};
+use chrono_flow_platform::os::clock;
 
 use super::failure::Failure;
 use super::progress::{self, Progress};

@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::model::UnixMs;
-use crate::model::input::times::{self, Toward};
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::input::times::{self, Toward};
 
 use super::failure::Failure;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use crate::model::{ClusterId, NodeId};
+use chrono_flow_model::{ClusterId, NodeId};
 
 /// The shortest election timeout in ticks. raft measures time in ticks.
 pub(crate) const ELECTION_TICKS: usize = 10;

@@ -21,8 +21,8 @@ use super::node::{
 use super::status::{Member, Status};
 use super::storage::{Directory, Disk, StorageError};
 use super::transport::{Queued, Transport};
-use crate::model::NodeId;
-use crate::os::memory::give_back_memory;
+use chrono_flow_model::NodeId;
+use chrono_flow_platform::os::memory::give_back_memory;
 
 /// The reason why a node can't start.
 #[derive(Debug, thiserror::Error)]

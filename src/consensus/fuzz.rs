@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::node::frame::{self, Body};
 use super::storage::Image;
-use crate::model::ClusterId;
+use chrono_flow_model::ClusterId;
 
 /// Reads a frame from a peer, and the snapshot in it. Returns whether it was valid.
 pub fn read_frame(bytes: Vec<u8>) -> bool {

@@ -10,7 +10,7 @@ use super::members::MemberChange;
 use super::node::{Applied, Input, ProposeError, ReadAt, ReadError, RequestError};
 use super::status::Status;
 use super::storage::Identity;
-use crate::model::NodeId;
+use chrono_flow_model::NodeId;
 
 /// A running node. Clones refer to the same node. Dropping them does not stop it.
 pub struct Handle<O> {

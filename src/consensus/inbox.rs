@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use super::config::Limits;
 use super::members::MemberChange;
 use super::node::{Applied, Input, ProposeError, ReadAt, ReadError, RequestError};
-use crate::model::NodeId;
+use chrono_flow_model::NodeId;
 
 pub(super) type ProposeReply<O> = oneshot::Sender<Result<Applied<O>, ProposeError>>;
 pub(super) type ReadReply = oneshot::Sender<Result<ReadAt, ReadError>>;

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::status::MemberRole;
-use crate::model::NodeId;
+use chrono_flow_model::NodeId;
 
 /// A change of one member.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::model::NodeId;
+use chrono_flow_model::NodeId;
 
 /// The role of this node in the current term.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

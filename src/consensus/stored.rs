@@ -11,7 +11,7 @@ use super::config::Limits;
 use super::members::MemberChange;
 use super::node::TAG_COMMAND;
 use super::storage::{self, Directory, Identity, Image, Opened, StorageError};
-use crate::model::NodeId;
+use chrono_flow_model::NodeId;
 
 /// All entries of a log, also those that may not be committed.
 pub struct StoredLog {

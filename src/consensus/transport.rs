@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
 use super::status::Member;
-use crate::model::NodeId;
-use crate::os::lock::Locked;
+use chrono_flow_model::NodeId;
+use chrono_flow_platform::os::lock::Locked;
 
 /// Maximum number of frames that wait for one peer.
 const PEER_QUEUE_FRAMES_MAX: usize = 1_024;

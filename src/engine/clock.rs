@@ -15,8 +15,8 @@ use std::collections::{HashSet, VecDeque};
 
 use foldhash::HashMap;
 
-use crate::model::{NodeId, SessionId, UnixMs};
-use crate::testing::mutation::{self, Mutation};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{NodeId, SessionId, UnixMs};
 
 /// Only the newest samples of each source count.
 const SAMPLES_MAX: usize = 8;
@@ -153,7 +153,8 @@ impl ClockJudge {
         self.samples.retain(|source, _| !matches!(source, Source::Worker(id) if !is_open(*id)));
     }
 
-    pub(crate) fn forget_worker(&mut self, session: SessionId) {
+    #[doc(hidden)]
+    pub fn forget_worker(&mut self, session: SessionId) {
         self.samples.remove(&Source::Worker(session));
     }
 

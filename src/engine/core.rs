@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::ledger::{Assign, CalendarCommand, Command, Decide, Effect, Ledger, OpenRun, Skip, WaitingKind};
-use crate::model::{Epoch, Job, JobId, Move, RunId, SessionId, Trigger, UnixMs};
-use crate::schedule::{Entry, JobFires};
-use crate::testing::mutation::{self, Mutation};
+use chrono_flow_ledger::{Assign, CalendarCommand, Command, Decide, Effect, Ledger, OpenRun, Skip, WaitingKind};
+use chrono_flow_model::schedule::{Entry, JobFires};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Epoch, Job, JobId, Move, RunId, SessionId, Trigger, UnixMs};
 
 use super::gate::{self, Coming, Gate};
 pub use super::placement::MANUAL_WAIT_MS;
@@ -19,8 +19,6 @@ use super::policy::{self, Span};
 use super::staging::Staging;
 use super::timers::Timers;
 use super::timers::parsed::ParsedJobs;
-
-released_paths!(engine::core);
 
 /// Approximate limit of fates in one entry.
 pub const FATES_PER_ENTRY_MAX: usize = 10_000;
@@ -45,7 +43,7 @@ const DOUBTED_WORKERS_MAX: usize = 25;
 const MOVE_AGAIN_MS: i64 = 10_000;
 /// A new leader waits this long for workers before it reports that there are none. A resumed cluster waits as long, so that
 /// `overlap` counts the commands that still run on them (PROTOCOL A6).
-pub(crate) const WORKERS_COME_MS: i64 = 5_000;
+pub const WORKERS_COME_MS: i64 = 5_000;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Settings {
@@ -61,7 +59,8 @@ pub struct Settings {
 
 impl Settings {
     /// Every fire that another ledger can have staged by now is due up to this instant (PROTOCOL A5).
-    pub(crate) fn staged_up_to(&self, now: UnixMs) -> UnixMs {
+    #[doc(hidden)]
+    pub fn staged_up_to(&self, now: UnixMs) -> UnixMs {
         now + self.lookahead_ms + 2 * self.skew_ms_max
     }
 }
@@ -171,7 +170,8 @@ impl Core {
     }
 
     /// The part of `absorb` that a follower needs. `take_over` builds the rest.
-    pub(super) fn absorb_timers(&mut self, ledger: &Ledger, effects: &[Effect]) {
+    #[doc(hidden)]
+    pub fn absorb_timers(&mut self, ledger: &Ledger, effects: &[Effect]) {
         for effect in effects {
             if let Effect::Job(id) = *effect {
                 self.timers.refresh(ledger, id);
@@ -248,7 +248,8 @@ impl Core {
     }
 
     /// The same for each kind of work. Leaves out runs that have found no worker by `planned_at`.
-    pub(super) fn wake_times(&self, ledger: &Ledger, planned_at: UnixMs) -> impl Iterator<Item = UnixMs> {
+    #[doc(hidden)]
+    pub fn wake_times(&self, ledger: &Ledger, planned_at: UnixMs) -> impl Iterator<Item = UnixMs> {
         let ahead = self.settings.lookahead_ms;
         let timer = self.timers.earliest().filter(|_| !self.is_full(ledger)).map(|due| due - ahead);
         let ruling = self.rulings_at.first().map(|(at, _)| *at);
@@ -258,7 +259,8 @@ impl Core {
     }
 
     /// Whether `plan` may look at the workers.
-    pub(super) fn needs_fleet(&self, ledger: &Ledger, now: UnixMs, has_changes: bool) -> bool {
+    #[doc(hidden)]
+    pub fn needs_fleet(&self, ledger: &Ledger, now: UnixMs, has_changes: bool) -> bool {
         let decides = self.has_due(ledger, now) || has_changes && ledger.watermark() < self.beyond(now);
         let rules = !self.rulings.is_empty() || self.rulings_at.first().is_some_and(|(at, _)| *at <= now);
         decides || rules || self.unassigned.first().is_some_and(|(at, _)| *at <= now + self.settings.lookahead_ms) || !self.gate.is_empty()
@@ -377,12 +379,14 @@ impl Core {
         spared.into_iter().collect()
     }
 
-    pub(super) fn stuck(&self, now: UnixMs, has_started: impl Fn(RunId) -> bool) -> Vec<(SessionId, RunId)> {
+    #[doc(hidden)]
+    pub fn stuck(&self, now: UnixMs, has_started: impl Fn(RunId) -> bool) -> Vec<(SessionId, RunId)> {
         self.staging.waiting_since(now - STUCK_MS).into_iter().filter(|(_, run)| !has_started(*run)).collect()
     }
 
     /// The time from one call of `ask_back_stuck` until another run can have waited long enough.
-    pub(super) fn stuck_in_ms(&self, ledger: &Ledger, now: UnixMs) -> i64 {
+    #[doc(hidden)]
+    pub fn stuck_in_ms(&self, ledger: &Ledger, now: UnixMs) -> i64 {
         // A run that waits already needs only a free slot, which can come at any time.
         let first = if self.full_workers.is_empty() { self.staging.first_start_after(now - STUCK_MS) } else { Some(now - STUCK_MS) };
         let first = first.filter(|_| ledger.sessions_len() > 1);

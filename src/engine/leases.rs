@@ -14,18 +14,18 @@ use std::sync::{Arc, LazyLock};
 
 use foldhash::HashMap;
 
-use crate::ledger::{Closing, Command, Ledger, OpenRun, Session};
-use crate::level::LARGE_CLUSTERS;
-use crate::model::limits::{HEARTBEAT_MS, LOOKAHEAD_MS_DEFAULT, SESSION_LEASE_MS, START_PERMIT_MS};
-use crate::model::{Outcome, Reason, RunState, SessionId, UnixMs};
-use crate::testing;
-use crate::testing::mutation::{self, Mutation};
+use chrono_flow_ledger::{Closing, Command, Ledger, OpenRun, Session};
+use chrono_flow_model::level::LARGE_CLUSTERS;
+use chrono_flow_model::limits::{HEARTBEAT_MS, LOOKAHEAD_MS_DEFAULT, SESSION_LEASE_MS, START_PERMIT_MS};
+use chrono_flow_model::testing;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Outcome, Reason, RunState, SessionId, UnixMs};
 
 use super::clock::Reading;
 use super::staging::Staging;
 
 /// The kind of setting that says for how many milliseconds commands outlive a worker. Its key is the UUID of the data directory.
-pub(crate) const KEEPS_RUNS: &str = "keeps_runs";
+pub const KEEPS_RUNS: &str = "keeps_runs";
 /// A worker that has been silent for longer gets no new runs: its permit could end before they start.
 pub const FRESH_MS: i64 = 2_500;
 /// The permit must cover look-ahead and `DECIDE_SLACK_MS`.
@@ -58,7 +58,7 @@ pub const PERMIT_OVER_MS: i64 = drifted(START_PERMIT_MS);
 pub const LEASE_OVER_MS: i64 = drifted(SESSION_LEASE_MS);
 
 /// The length of a lease. A build for tests can shorten it, on all controllers alike. It still outlasts the permit (PROTOCOL C5, D1).
-pub(crate) fn lease_ms() -> i64 {
+pub fn lease_ms() -> i64 {
     static LEASE_MS: LazyLock<i64> = LazyLock::new(|| {
         let wanted = testing::variable("CHRONO_FLOW_SESSION_LEASE_MS").unwrap_or(SESSION_LEASE_MS);
         wanted.clamp(START_PERMIT_MS + HEARTBEAT_MS, SESSION_LEASE_MS)
@@ -67,7 +67,7 @@ pub(crate) fn lease_ms() -> i64 {
 }
 
 /// The number of heartbeats in a row that a worker need not send to a follower (PROTOCOL C3).
-pub(crate) fn spared_beats(ledger: &Ledger) -> u32 {
+pub fn spared_beats(ledger: &Ledger) -> u32 {
     static FORCED: LazyLock<Option<usize>> = LazyLock::new(|| testing::variable("CHRONO_FLOW_SPARED_BEATS"));
     let beats = FORCED.unwrap_or(ledger.sessions_len() / SESSIONS_PER_SPARED_BEAT).min(SPARED_BEATS_MAX);
     if ledger.level() < LARGE_CLUSTERS { 0 } else { beats as u32 }
@@ -111,7 +111,8 @@ impl Leases {
         self.heard_sparing(session, boot_ms, 0)
     }
 
-    pub(crate) fn heard_sparing(&mut self, session: SessionId, boot_ms: i64, spared_beats: u32) -> bool {
+    #[doc(hidden)]
+    pub fn heard_sparing(&mut self, session: SessionId, boot_ms: i64, spared_beats: u32) -> bool {
         let lease =
             self.sessions.entry(session).or_insert(Lease { heard_boot_ms: boot_ms, spared_ms: 0, over_boot_ms: None, is_ending: false });
         if lease.is_ending || lease.over_boot_ms.is_some() {
@@ -127,7 +128,8 @@ impl Leases {
         ledger.sessions().chain(ledger.ended_sessions()).for_each(|session| self.follow_one(ledger, session.id, boot_ms));
     }
 
-    pub(crate) fn follow_one(&mut self, ledger: &Ledger, id: SessionId, boot_ms: i64) {
+    #[doc(hidden)]
+    pub fn follow_one(&mut self, ledger: &Ledger, id: SessionId, boot_ms: i64) {
         let Some(session) = ledger.any_session(id) else {
             self.sessions.remove(&id);
             return;
@@ -142,7 +144,8 @@ impl Leases {
     }
 
     /// Like `is_fresh`, without the benefit of the doubt that a former follower gives.
-    pub(crate) fn is_surely_fresh(&self, session: SessionId, boot_ms: i64) -> bool {
+    #[doc(hidden)]
+    pub fn is_surely_fresh(&self, session: SessionId, boot_ms: i64) -> bool {
         self.lease(session).is_some_and(|lease| boot_ms - lease.heard_boot_ms <= FRESH_MS)
     }
 
@@ -207,7 +210,8 @@ impl Leases {
 
     /// The time left for a guardian to keep this run if its worker has ended (PROTOCOL D3). That can have happened at any time in the
     /// session, so the wait begins at its end.
-    pub(crate) fn kept_ms(&self, ledger: &Ledger, run: &OpenRun, boot_ms: i64) -> Option<i64> {
+    #[doc(hidden)]
+    pub fn kept_ms(&self, ledger: &Ledger, run: &OpenRun, boot_ms: i64) -> Option<i64> {
         let assigned = run.assigned.as_ref()?;
         let session = ledger.any_session(assigned.session)?;
         let keep_ms: u32 = ledger.setting(KEEPS_RUNS, &session.data_dir.to_string())?.parse().ok()?;

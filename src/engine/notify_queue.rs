@@ -9,9 +9,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::engine::clock::Reading;
-use crate::ledger::{About, Ledger, Message};
-use crate::model::{Event, JobId};
+use crate::clock::Reading;
+use chrono_flow_ledger::{About, Ledger, Message};
+use chrono_flow_model::{Event, JobId};
 
 /// How long messages about a folder are collected into one. The second limit applies shortly after an earlier message about the same
 /// folder.
@@ -112,7 +112,8 @@ fn subject(message: &Message) -> Subject<'_> {
 
 impl NotifyQueue {
     /// A queue that keeps to the rate of each kind of target.
-    pub(crate) fn paced() -> NotifyQueue {
+    #[doc(hidden)]
+    pub fn paced() -> NotifyQueue {
         NotifyQueue { is_paced: true, ..NotifyQueue::default() }
     }
 
@@ -201,17 +202,20 @@ impl NotifyQueue {
     }
 
     /// Sends nothing to a target before this time.
-    pub(crate) fn pause(&mut self, target: &str, until_boot_ms: i64) {
+    #[doc(hidden)]
+    pub fn pause(&mut self, target: &str, until_boot_ms: i64) {
         let rest = self.targets.entry(target.into()).or_default();
         rest.until_boot_ms = rest.until_boot_ms.max(until_boot_ms);
     }
 
     /// Ends the pause of a target, and forgets its failures.
-    pub(crate) fn resume(&mut self, target: &str) {
+    #[doc(hidden)]
+    pub fn resume(&mut self, target: &str) {
         self.targets.remove(target);
     }
 
-    pub(crate) fn is_failing(&self, target: &str) -> bool {
+    #[doc(hidden)]
+    pub fn is_failing(&self, target: &str) -> bool {
         self.targets.contains_key(target)
     }
 }

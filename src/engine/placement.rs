@@ -6,13 +6,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use std::sync::Arc;
 
-use crate::ledger::{Ledger, Session};
-use crate::level::{FLOWS, level_max};
-use crate::model::jobs::folder::folders_of;
-use crate::model::jobs::spec_text::level_of;
-use crate::model::rights::invitation;
-use crate::model::worker::{label_of, selects};
-use crate::model::{Job, JobId, JobSpec, Reason, SessionId, WorkerLimits, has_labels};
+use chrono_flow_ledger::{Ledger, Session};
+use chrono_flow_model::jobs::folder::folders_of;
+use chrono_flow_model::jobs::spec_text::level_of;
+use chrono_flow_model::level::{FLOWS, level_max};
+use chrono_flow_model::rights::invitation;
+use chrono_flow_model::worker::{label_of, selects};
+use chrono_flow_model::{Job, JobId, JobSpec, Reason, SessionId, WorkerLimits, has_labels};
 
 /// The longest wait of a manual run for a worker.
 pub const MANUAL_WAIT_MS: i64 = 10 * 60 * 1000;
@@ -172,7 +172,8 @@ impl Fleet {
     }
 
     /// Like `choose` or `choose_with_room`, by the ties of the job. None if its runs must pass the gate.
-    pub(super) fn choose_for(&mut self, ledger: &Ledger, job: &Job, is_late: bool) -> Option<SessionId> {
+    #[doc(hidden)]
+    pub fn choose_for(&mut self, ledger: &Ledger, job: &Job, is_late: bool) -> Option<SessionId> {
         let level = (!ledger.is_gated_job(job.id)).then(|| level_for(ledger, job.id))?;
         if self.sessions.len() > FEW_WORKERS {
             let best = self.best(&job.spec, level.max(ledger.packed_job(job.id)?.level()))?;
@@ -280,7 +281,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::model::{UnixMs, WorkerId};
+    use chrono_flow_model::{UnixMs, WorkerId};
 
     fn labels(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
@@ -362,7 +363,7 @@ mod tests {
     fn a_job_that_needs_a_newer_worker_is_never_placed_on_an_older_one() {
         let mut fleet = fleet(&[(1, 64, true, &[]), (2, 1, true, &[])]);
         fleet.sessions.get_mut(&SessionId(1)).unwrap().level = 2;
-        let newer = JobSpec { overlap: crate::model::Overlap::QueueAll, ..job("x", &[]) };
+        let newer = JobSpec { overlap: chrono_flow_model::Overlap::QueueAll, ..job("x", &[]) };
         assert!((0..3).all(|_| fleet.choose(&newer) == Some(SessionId(2))));
         fleet.sessions.remove(&SessionId(2));
         assert_eq!((fleet.choose(&newer), fleet.choose(&JobSpec::default())), (None, Some(SessionId(1))));
@@ -387,7 +388,7 @@ mod tests {
     #[test]
     fn the_index_chooses_like_a_look_at_every_worker() {
         let pairs: [&[(&str, &str)]; 5] =
-            [&[], &[("a", "1")], &[("a", "2")], &[("a", "1"), ("b", "1")], &[(crate::model::worker::NAME_LABEL, "w8")]];
+            [&[], &[("a", "1")], &[("a", "2")], &[("a", "1"), ("b", "1")], &[(chrono_flow_model::worker::NAME_LABEL, "w8")]];
         let mut fleet = fleet(&Vec::from_iter((0..60).map(|id| (id, id as u32 % 7, id % 11 != 0, pairs[id as usize % 4]))));
         for (SessionId(id), health) in &mut fleet.sessions {
             (health.answers, health.is_full, health.level) = (id % 13 != 0, id % 9 == 0, 4 + *id as u32 % 3);

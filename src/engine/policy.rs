@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use crate::ledger::{Fate, Fire, Ledger, OpenRun, Skip, Waiting, WaitingFate, WaitingKind};
-use crate::model::{BackfillState, CatchUp, Job, JobId, Overlap, Reason, RunId, Trigger, UnixMs};
-use crate::schedule::JobFires;
-use crate::testing::mutation::{self, Mutation};
+use chrono_flow_ledger::{Fate, Fire, Ledger, OpenRun, Skip, Waiting, WaitingFate, WaitingKind};
+use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{BackfillState, CatchUp, Job, JobId, Overlap, Reason, RunId, Trigger, UnixMs};
 
 use super::placement::Fleet;
 

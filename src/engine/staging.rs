@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ledger::OpenRun;
-use crate::model::{Epoch, Reason, RunId, SessionId, UnixMs};
+use chrono_flow_ledger::OpenRun;
+use chrono_flow_model::{Epoch, Reason, RunId, SessionId, UnixMs};
 
 /// Maximum number of stages in one batch of orders.
 pub const STAGES_PER_BATCH_MAX: usize = 1_000;
@@ -128,14 +128,16 @@ impl Staging {
     }
 
     /// Lets `take_touched` name this session.
-    pub(super) fn touch(&mut self, session: SessionId) {
+    #[doc(hidden)]
+    pub fn touch(&mut self, session: SessionId) {
         if self.has_orders(session) {
             self.touched.insert(session);
         }
     }
 
     /// The sessions that may have new orders since the last call.
-    pub(super) fn take_touched(&mut self) -> BTreeSet<SessionId> {
+    #[doc(hidden)]
+    pub fn take_touched(&mut self) -> BTreeSet<SessionId> {
         std::mem::take(&mut self.touched)
     }
 

@@ -1,7 +1,7 @@
 //! The time by which old data is deleted. A wrong clock can be set back, but a deletion can't be undone. So this time follows a jump
 //! forward only after a day. Pure.
 
-use crate::model::UnixMs;
+use chrono_flow_model::UnixMs;
 
 use super::clock::Reading;
 

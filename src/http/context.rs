@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use crate::model::UnixMs;
 use crate::oidc::Providers;
-use crate::ui::Clock;
+use chrono_flow_model::UnixMs;
+use chrono_flow_ui::Clock;
 
 use super::auth::caller::Caller;
 use super::auth::guard::{EngineGuard, StoreGuard};
@@ -28,7 +28,7 @@ use super::site::Site;
 const BACKUPS_MAX: usize = 2;
 
 /// Everything that a handler needs, restricted to one caller.
-pub(crate) struct Context {
+pub struct Context {
     pub store: StoreGuard,
     pub engine: EngineGuard,
     pub caller: Arc<Caller>,
@@ -44,7 +44,7 @@ impl Deref for Context {
 }
 
 /// State that all callers share.
-pub(crate) struct ServerState {
+pub struct ServerState {
     pub refreshes: Refreshes,
     pub concerns: Concerns,
     pub recent_forms: RecentForms,

@@ -1,8 +1,8 @@
 //! Entry points for the fuzz targets: readers of data from clients.
 
-use crate::model::{Job, JobSpec, UnixMs};
-use crate::schedule::{Agenda, JobFires};
-use crate::views::jobs::JobView;
+use chrono_flow_api::views::jobs::JobView;
+use chrono_flow_model::schedule::{Agenda, JobFires};
+use chrono_flow_model::{Job, JobSpec, UnixMs};
 
 use super::api::jobs::schedules;
 use super::api::lookup::history;

@@ -10,9 +10,9 @@ use hyper::StatusCode;
 use hyper::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use serde_json::Value;
 
-use crate::model::rights::{actor, token};
-use crate::model::{Rights, Token, UnixMs};
 use crate::oidc::Trouble;
+use chrono_flow_model::rights::{actor, token};
+use chrono_flow_model::{Rights, Token, UnixMs};
 
 use super::auth::caller::{Caller, SESSION_MS, unauthenticated};
 use super::auth::origin;

@@ -62,7 +62,7 @@ impl Default for Settings {
             time_zone: "UTC".into(),
             is_open: false,
             oidc: oidc::Settings::default(),
-            metrics_jobs_max: crate::model::limits::METRICS_JOBS_MAX_DEFAULT,
+            metrics_jobs_max: chrono_flow_model::limits::METRICS_JOBS_MAX_DEFAULT,
         }
     }
 }

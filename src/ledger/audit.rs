@@ -9,7 +9,7 @@ use super::maps::Tree;
 
 /// The kinds of settings.
 pub(super) const RECORD: &str = "audit";
-pub(crate) const NEWEST: &str = "audit_newest";
+pub const NEWEST: &str = "audit_newest";
 /// The key of a record is its number, with so many digits.
 pub(super) const DIGITS: usize = 20;
 

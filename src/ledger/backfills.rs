@@ -6,7 +6,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Backfill, JobId, RunId, UnixMs};
+use chrono_flow_model::{Backfill, JobId, RunId, UnixMs};
 
 use super::messages::read_map;
 use super::packed::PackedJob;

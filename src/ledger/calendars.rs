@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::de::DeserializeOwned;
 
-use crate::model::{CalendarRevision, JobId, Marks, Move, Revision, SkipOrder};
+use chrono_flow_model::{CalendarRevision, JobId, Marks, Move, Revision, SkipOrder};
 
 /// The kinds of settings: `CalendarRevision`, `Move` and `SkipOrder`.
 pub(super) const CALENDAR: &str = "calendar";
@@ -13,7 +13,7 @@ pub(super) const MOVE: &str = "moved run";
 pub(super) const SKIP: &str = "skipped run";
 
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(crate) struct Calendars {
+pub struct Calendars {
     /// No entry of either map is empty.
     pub(super) revisions: OrdMap<String, OrdMap<Revision, Arc<CalendarRevision>>>,
     pub(super) marks: OrdMap<JobId, Marks>,
@@ -21,7 +21,7 @@ pub(crate) struct Calendars {
 
 impl Calendars {
     /// Whether nothing has changed since `earlier` was cloned. It reads no entry.
-    pub(crate) fn is_same(&self, earlier: &Calendars) -> bool {
+    pub fn is_same(&self, earlier: &Calendars) -> bool {
         self.revisions.ptr_eq(&earlier.revisions) && self.marks.ptr_eq(&earlier.marks)
     }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::model::{
+use chrono_flow_model::{
     Backfill, BackfillAction, Calendar, ClusterId, ClusterTrouble, Epoch, Event, JobId, Move, Origin, Outcome, Reason, Revision, Run,
     RunId, SessionId, SkipOrder, Trigger, UnixMs, Values, WorkerId,
 };

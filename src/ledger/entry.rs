@@ -3,8 +3,8 @@
 //! New commands are new variants with a new level, and don't change the version. They are proposed only when all members can read them
 //! (`Command::Raise`). So members can be upgraded one by one, and each can go back until the level rises.
 
-use crate::level::{CALENDARS, FLOWS, level_max};
-use crate::model::jobs::folder::is_path;
+use chrono_flow_model::jobs::folder::is_path;
+use chrono_flow_model::level::{CALENDARS, FLOWS, level_max};
 
 use super::apply::invitations::{INVITATION, INVITED_WORKER};
 use super::apply::notifications::{ANNOUNCEMENTS, TARGET};

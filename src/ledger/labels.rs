@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::model::WorkerId;
+use chrono_flow_model::WorkerId;
 
 use super::state::{Ledger, Session};
 

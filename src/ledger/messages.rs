@@ -7,8 +7,8 @@ use imbl::OrdMap;
 use serde::{Deserialize, Deserializer, Serialize};
 use uuid::Uuid;
 
-use crate::model::notifications::rules::Overlaps;
-use crate::model::{ClusterTrouble, DeliveryState, Event, JobId, JobTrouble, Run, UnixMs};
+use chrono_flow_model::notifications::rules::Overlaps;
+use chrono_flow_model::{ClusterTrouble, DeliveryState, Event, JobId, JobTrouble, Run, UnixMs};
 
 /// The level from which PagerDuty and Healthchecks get messages of their own shape, and hung runs are reported. Below it, other members
 /// would get a different ledger.

@@ -8,7 +8,7 @@ use memchr::memmem::Finder;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use triomphe::ThinArc;
 
-use crate::model::{Job, JobId, JobRecord, JobSpec, OnWorkerLost, Overlap, Revision, SpecText, UnixMs};
+use chrono_flow_model::{Job, JobId, JobRecord, JobSpec, OnWorkerLost, Overlap, Revision, SpecText, UnixMs};
 
 static MARK: LazyLock<Finder> = LazyLock::new(|| Finder::new("\"level "));
 
@@ -139,7 +139,8 @@ impl PackedJob {
     }
 
     /// The level in the mark of its text.
-    pub(crate) fn level(&self) -> u32 {
+    #[doc(hidden)]
+    pub fn level(&self) -> u32 {
         if self.has(IS_MARKED) { self.text().level() } else { 1 }
     }
 
@@ -148,7 +149,8 @@ impl PackedJob {
     }
 
     /// Like `text`, without a copy.
-    pub(crate) fn spec_text(&self) -> &str {
+    #[doc(hidden)]
+    pub fn spec_text(&self) -> &str {
         self.parts().1
     }
 
@@ -180,7 +182,7 @@ impl PackedJob {
     pub fn unpack(&self) -> Job {
         let (head, text) = self.parts();
         let unreadable = || JobSpec { name: head.name.into(), is_enabled: false, ..JobSpec::default() };
-        let spec = crate::model::jobs::spec_text::read(text).unwrap_or_else(|_| unreadable());
+        let spec = chrono_flow_model::jobs::spec_text::read(text).unwrap_or_else(|_| unreadable());
         let Head { id, revision, created_at, updated_at, effective_from, .. } = head;
         Job { id, revision, created_at, updated_at, effective_from, spec }
     }

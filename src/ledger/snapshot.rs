@@ -9,10 +9,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::level::{CALENDARS, FLOWS, level_max};
-use crate::model::notifications::rules::Overlaps;
-use crate::model::{ClusterId, Epoch, JobId, JobRecord, Reason, Run, RunId, SessionId, Trigger, UnixMs};
-use crate::testing::mutation::{self, Mutation};
+use chrono_flow_model::level::{CALENDARS, FLOWS, level_max};
+use chrono_flow_model::notifications::rules::Overlaps;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{ClusterId, Epoch, JobId, JobRecord, Reason, Run, RunId, SessionId, Trigger, UnixMs};
 
 use super::maps::densely;
 use super::messages::NotificationState;
@@ -109,7 +109,8 @@ struct ImageOfLevel4 {
 
 impl Ledger {
     /// Encodes the present state later. It leaves out the largest index, or each new job would have to copy a part of that.
-    pub(crate) fn encoder(&self) -> impl FnOnce() -> Vec<u8> + use<> {
+    #[doc(hidden)]
+    pub fn encoder(&self) -> impl FnOnce() -> Vec<u8> + use<> {
         let ledger = Ledger { names: Default::default(), ..self.clone() };
         move || ledger.encode()
     }

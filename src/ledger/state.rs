@@ -9,12 +9,12 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::model::jobs::folder::folders_of;
-use crate::model::{
+use chrono_flow_model::jobs::folder::folders_of;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{
     AccessRule, ClusterId, Epoch, Folder, Job, JobId, JobRecord, PausedBy, Reason, Revision, Run, RunId, RunState, SessionId, Token,
     Trigger, UnixMs, WorkerId,
 };
-use crate::testing::mutation::{self, Mutation};
 
 use super::audit::AuditLog;
 use super::backfills::PastState;
@@ -35,7 +35,7 @@ pub const TOKEN: &str = "token";
 pub const ACCESS: &str = "access";
 
 pub type Jobs = OrdMap<JobId, PackedJob>;
-pub(crate) type SettingsMap = OrdMap<(Box<str>, Box<str>), Arc<str>>;
+pub type SettingsMap = OrdMap<(Box<str>, Box<str>), Arc<str>>;
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Ledger {
@@ -265,7 +265,8 @@ impl Ledger {
     pub fn job_count(&self) -> usize {
         self.jobs.len()
     }
-    pub(crate) fn jobs_bytes(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn jobs_bytes(&self) -> u64 {
         self.jobs_bytes
     }
     pub fn has_job(&self, id: JobId) -> bool {
@@ -293,7 +294,8 @@ impl Ledger {
         !self.settings.is_empty() && self.setting(DRAINED, &worker.0).is_some()
     }
     /// The paths of the folders with settings.
-    pub(crate) fn folder_paths(&self) -> impl Iterator<Item = &str> {
+    #[doc(hidden)]
+    pub fn folder_paths(&self) -> impl Iterator<Item = &str> {
         self.settings_of(FOLDER).map(|(path, _)| path)
     }
     /// Folders with settings, by path.
@@ -335,11 +337,13 @@ impl Ledger {
         self.settings.get(&SettingKey(kind, key))
     }
     /// All settings. As long as none has changed, it is the same map (`ptr_eq`).
-    pub(crate) fn all_settings(&self) -> &SettingsMap {
+    #[doc(hidden)]
+    pub fn all_settings(&self) -> &SettingsMap {
         &self.settings
     }
     /// All settings of a kind, by key.
-    pub(crate) fn settings_of(&self, wanted: &'static str) -> impl Iterator<Item = (&str, &Arc<str>)> {
+    #[doc(hidden)]
+    pub fn settings_of(&self, wanted: &'static str) -> impl Iterator<Item = (&str, &Arc<str>)> {
         let found = self.settings.range(SettingKey(wanted, "")..).take_while(move |((kind, _), _)| **kind == *wanted);
         found.map(|((_, key), value)| (&**key, value))
     }
@@ -411,11 +415,13 @@ impl Ledger {
         self.sessions.values().filter(|session| session.ended_at.is_none())
     }
     /// The number of open and closed sessions.
-    pub(crate) fn sessions_len(&self) -> usize {
+    #[doc(hidden)]
+    pub fn sessions_len(&self) -> usize {
         self.sessions.len()
     }
     /// The sessions that were opened, closed or forgotten since an earlier state.
-    pub(crate) fn sessions_changed_since(&self, earlier: &Ledger) -> impl Iterator<Item = SessionId> {
+    #[doc(hidden)]
+    pub fn sessions_changed_since(&self, earlier: &Ledger) -> impl Iterator<Item = SessionId> {
         earlier.sessions.diff(&self.sessions).map(|change| match change {
             DiffItem::Add(id, _) | DiffItem::Remove(id, _) | DiffItem::Update { new: (id, _), .. } => *id,
         })
@@ -476,11 +482,13 @@ impl Ledger {
     pub fn missing_outputs(&self) -> impl Iterator<Item = (RunId, &Output)> {
         self.outputs.iter().map(|(run, output)| (*run, output))
     }
-    pub(crate) fn missing_output(&self, run: RunId) -> Option<&Output> {
+    #[doc(hidden)]
+    pub fn missing_output(&self, run: RunId) -> Option<&Output> {
         self.outputs.get(&run)
     }
 
-    pub(crate) fn runs_len(&self) -> usize {
+    #[doc(hidden)]
+    pub fn runs_len(&self) -> usize {
         self.open.len() + self.waiting.len() + self.unrecorded.len()
     }
 

@@ -1,6 +1,6 @@
 //! The fields of a job that tie it to other jobs and to locks. Few jobs have any, so the ledger keeps them parsed.
 
-use crate::model::{FanOut, JobId, On};
+use chrono_flow_model::{FanOut, JobId, On};
 
 use super::packed::PackedJob;
 

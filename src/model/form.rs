@@ -140,7 +140,7 @@ pub fn takes(schema: &Value, kind: &str) -> bool {
 }
 
 /// Whether the schema accepts a text, or `{"secret": …}` instead.
-pub(crate) fn takes_secret(schema: &Value) -> bool {
+pub fn takes_secret(schema: &Value) -> bool {
     takes(schema, "string") && takes(schema, "object") && schema["properties"]["secret"].is_object()
 }
 
@@ -342,7 +342,7 @@ pub fn value_of_pair(schema: &Value, text: &str) -> Value {
 }
 
 /// A typed text, or a JSON object if the schema allows it.
-pub(crate) fn value_of_text(schema: &Value, text: &str) -> Value {
+pub fn value_of_text(schema: &Value, text: &str) -> Value {
     let is_allowed = |value: &Value| value.is_object() && check(schema, value, "").is_ok();
     let object = if takes(schema, "object") { serde_json::from_str(text).ok().filter(is_allowed) } else { None };
     object.unwrap_or_else(|| text.into())
@@ -376,7 +376,7 @@ fn cut(text: &str) -> String {
 }
 
 /// Removes fields with their default value. Keeps required fields, and the time zone, because its default depends on the server.
-pub(crate) fn shorten(fields: &mut Map<String, Value>, schema: &Value) {
+pub fn shorten(fields: &mut Map<String, Value>, schema: &Value) {
     fields.retain(|name, value| {
         let is_required = schema["required"].as_array().is_some_and(|required| required.iter().any(|field| field == name));
         let schema = &schema["properties"][name.as_str()];
@@ -397,7 +397,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::model::JobSpec;
+    use crate::JobSpec;
 
     #[test]
     fn an_address_is_a_host_and_a_port() {

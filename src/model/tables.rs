@@ -67,23 +67,23 @@ impl Table {
     }
 
     /// Whether the schema creates its only row.
-    pub(crate) fn is_single(&self) -> bool {
+    pub fn is_single(&self) -> bool {
         [META, DUE].contains(self)
     }
 
     /// The columns as a list for SQL.
-    pub(crate) fn listed(&self) -> String {
+    pub fn listed(&self) -> String {
         self.columns().map(|column| format!("\"{column}\"")).collect::<Vec<_>>().join(", ")
     }
 
-    pub(crate) fn select(&self) -> String {
+    pub fn select(&self) -> String {
         // The database numbers these rows, and deletes the oldest.
         let order = if *self == SET_ASIDE { " ORDER BY id" } else { "" };
         format!("SELECT {} FROM {}{order}", self.listed(), self.name)
     }
 
     /// Writes one row, whose values are the parameters.
-    pub(crate) fn put(&self) -> String {
+    pub fn put(&self) -> String {
         let numbered = || self.columns().zip(1..);
         if self.is_single() {
             let pairs: Vec<String> = numbered().map(|(column, number)| format!("\"{column}\" = ${number}")).collect();

@@ -26,19 +26,24 @@ pub struct Trouble {
 
 impl Trouble {
     /// Whether no new run can start through this controller.
-    pub(crate) fn stops_runs(&self) -> bool {
+    #[doc(hidden)]
+    pub fn stops_runs(&self) -> bool {
         self.blocks.is_some() || matches!(self.code, "no_worker" | "on_hold")
     }
-    pub(crate) fn about(self, subject: impl ToString) -> Trouble {
+    #[doc(hidden)]
+    pub fn about(self, subject: impl ToString) -> Trouble {
         Trouble { subject: Some(subject.to_string()), ..self }
     }
-    pub(crate) fn blocks(self, part: &'static str) -> Trouble {
+    #[doc(hidden)]
+    pub fn blocks(self, part: &'static str) -> Trouble {
         Trouble { blocks: Some(part), ..self }
     }
-    pub(crate) fn means(self, impact: &str) -> Trouble {
+    #[doc(hidden)]
+    pub fn means(self, impact: &str) -> Trouble {
         Trouble { impact: impact.to_owned(), ..self }
     }
-    pub(crate) fn advise(self, action: &str) -> Trouble {
+    #[doc(hidden)]
+    pub fn advise(self, action: &str) -> Trouble {
         Trouble { action: action.to_owned(), ..self }
     }
 }

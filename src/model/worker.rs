@@ -10,9 +10,9 @@ use super::text::shell::operand;
 use super::{ClusterId, NotInvited, UnixMs, WorkerId};
 
 /// The name of the worker inside a server without `--role`.
-pub(crate) const OWN_WORKER: &str = "standalone";
+pub const OWN_WORKER: &str = "standalone";
 /// In a `worker_selector`, this label stands for the name of each worker that has no such label.
-pub(crate) const NAME_LABEL: &str = "worker";
+pub const NAME_LABEL: &str = "worker";
 /// A reason repeats at most this much of a worker's label.
 const LABEL_CHARS_MAX: usize = 300;
 
@@ -72,7 +72,8 @@ pub struct WorkerInfo {
 
 impl WorkerInfo {
     /// A worker of which only the name is known.
-    pub(crate) fn named(id: WorkerId, state: WorkerState) -> WorkerInfo {
+    #[doc(hidden)]
+    pub fn named(id: WorkerId, state: WorkerState) -> WorkerInfo {
         WorkerInfo {
             id,
             address: String::new(),
@@ -92,12 +93,14 @@ impl WorkerInfo {
     }
 
     /// Whether it matches the `worker_selector` of the job.
-    pub(crate) fn matches(&self, job: &super::JobSpec) -> bool {
+    #[doc(hidden)]
+    pub fn matches(&self, job: &super::JobSpec) -> bool {
         selects(&job.worker_selector, &self.id, &self.labels)
     }
 
     /// Whether it has a session, and responds.
-    pub(crate) fn is_connected(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_connected(&self) -> bool {
         !matches!(self.state, WorkerState::Unreachable | WorkerState::Refused)
     }
 }
@@ -124,7 +127,8 @@ type Overrides = BTreeMap<String, Option<String>>;
 
 impl LabelChange {
     /// `is_own` tells whether the worker has started with a label. Only these need a note that they are removed.
-    pub(crate) fn applied_to(self, mut overrides: Overrides, is_own: impl Fn(&str) -> bool) -> Overrides {
+    #[doc(hidden)]
+    pub fn applied_to(self, mut overrides: Overrides, is_own: impl Fn(&str) -> bool) -> Overrides {
         overrides.retain(|name, _| !self.reset && !self.remove.contains(name));
         overrides.extend(self.remove.into_iter().filter(|name| is_own(name)).map(|name| (name, None)));
         overrides.extend(self.set.into_iter().map(|(name, value)| (name, Some(value))));
@@ -145,7 +149,7 @@ pub struct WorkerRefusal {
 
 /// A reason to refuse a worker that retrying does not remove.
 #[derive(Clone, Debug)]
-pub(crate) enum RefusalCause {
+pub enum RefusalCause {
     Invitation(NotInvited),
     NoInvitation,
     /// A label outside its invitation, as `name=value`.
@@ -221,11 +225,11 @@ impl fmt::Display for NodeVersion {
 }
 
 /// Whether a `worker_selector` chooses the worker with this name and these labels.
-pub(crate) fn selects(selector: &BTreeMap<String, String>, worker: &WorkerId, labels: &BTreeMap<String, String>) -> bool {
+pub fn selects(selector: &BTreeMap<String, String>, worker: &WorkerId, labels: &BTreeMap<String, String>) -> bool {
     selector.iter().all(|(name, value)| label_of(name, worker, labels) == Some(value))
 }
 
-pub(crate) fn label_of<'a>(name: &str, worker: &'a WorkerId, labels: &'a BTreeMap<String, String>) -> Option<&'a String> {
+pub fn label_of<'a>(name: &str, worker: &'a WorkerId, labels: &'a BTreeMap<String, String>) -> Option<&'a String> {
     labels.get(name).or((name == NAME_LABEL).then_some(&worker.0))
 }
 

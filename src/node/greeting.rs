@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::cli::client::SERVER_DEFAULT;
-use crate::model::text::shell::{flag, quoted};
+use chrono_flow_model::text::shell::{flag, quoted};
 
 /// Logs the address of the web pages. `url` is that of the API, which listens at `address`.
 pub fn pages(public_url: Option<&str>, url: &str, address: SocketAddr) {

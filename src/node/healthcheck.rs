@@ -7,10 +7,10 @@ use anyhow::{Context, Result, bail};
 use hyper::Method;
 
 use crate::config::{Config, HttpConfig, SecretConfig};
-use crate::net::{Client, Dialer, Proxies, Request, within};
 use crate::node::setup::{ApiTls, api_tls, block_on};
 use crate::node::worker::health;
-use crate::tls::trust::{Check, Trust};
+use chrono_flow_platform::net::{Client, Dialer, Proxies, Request, within};
+use chrono_flow_platform::tls::trust::{Check, Trust};
 
 /// The timeout of the request.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -18,7 +18,7 @@ use rustix::process::{Pid, Signal, getpid, kill_process};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::agent::guardian::{SUPERVISOR_NAME, has_name};
+use chrono_flow_agent::guardian::{SUPERVISOR_NAME, has_name};
 
 /// Each side waits this long for the other one, until the reload begins.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::engine::driver::EngineHandle;
-use crate::engine::query::troubles;
 use crate::node::system_zones;
-use crate::os::clock::Clock;
-use crate::os::memory::give_back_memory;
-use crate::rpc::auth::credentials::Credentials;
-use crate::tls::certificate::Shown;
+use chrono_flow_driver::EngineHandle;
+use chrono_flow_engine::query::troubles;
+use chrono_flow_platform::os::clock::Clock;
+use chrono_flow_platform::os::memory::give_back_memory;
+use chrono_flow_platform::tls::certificate::Shown;
+use chrono_flow_rpc::auth::credentials::Credentials;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// Each such look also returns free memory. An allocator does that only while it is used, so a server at rest would keep its peak.

@@ -12,16 +12,16 @@ use futures::future::{BoxFuture, pending};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::spawn_blocking;
 
-use crate::agent::Agent;
 use crate::config::{CLUSTER_SECRET_VARIABLE, HttpConfig, RpcConfig, SecretConfig};
-use crate::os::clock::Clock;
-pub use crate::os::memory::give_back_memory;
-use crate::os::privacy;
-use crate::rpc::auth::credentials::Credentials;
-use crate::rpc::auth::handshake::Name;
-use crate::rpc::auth::secret::ClusterSecret;
-use crate::tls::authority::Authority;
-use crate::tls::certificate::{ShownCertificate, Source};
+use chrono_flow_agent::Agent;
+use chrono_flow_platform::os::clock::Clock;
+pub use chrono_flow_platform::os::memory::give_back_memory;
+use chrono_flow_platform::os::privacy;
+use chrono_flow_platform::tls::authority::Authority;
+use chrono_flow_platform::tls::certificate::{ShownCertificate, Source};
+use chrono_flow_rpc::auth::credentials::Credentials;
+use chrono_flow_rpc::auth::handshake::Name;
+use chrono_flow_rpc::auth::secret::ClusterSecret;
 
 /// How long the parts of a process may take to stop.
 pub const STOP_WAIT: Duration = Duration::from_secs(10);

@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, WaitOptions, getpid, getppid, kill_process, wait};
 
-use crate::agent::guardian::{SUPERVISOR_NAME, has_name};
-use crate::os::privacy;
+use chrono_flow_agent::guardian::{SUPERVISOR_NAME, has_name};
+use chrono_flow_platform::os::privacy;
 
 use super::reload::{Environment, Reload};
 

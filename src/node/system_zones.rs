@@ -5,8 +5,8 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::engine::driver::EngineHandle;
-use crate::schedule::ZoneDataVersion;
+use chrono_flow_driver::EngineHandle;
+use chrono_flow_model::schedule::ZoneDataVersion;
 
 const DIR_DEFAULT: &str = "/usr/share/zoneinfo";
 /// The first line of these files has the version.

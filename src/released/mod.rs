@@ -1,15 +1,8 @@
-//! Keeps the public interface of earlier releases. Nothing else in the library uses it.
+//! The public interface of the library, as releases have it. The program does not use it.
 //!
-//! - `paths`: the public names of items that have moved.
-//! - `engine` and `store`: the traits `Engine` and `Store`. `bridge` connects them with the traits of the library.
-//! - `services`: hands both to the HTTP server.
-//! - `rpc`: stand-ins for plain text between nodes with a secret.
+//! - `paths`: every public name, and the crate that has it. `functions`: those that no crate has.
+//!
+//! Rust keeps a method in the crate of its type. So `store`, `engine`, `http` and `rpc` each have a module `released`, too.
 
-#[macro_use]
-mod paths;
-
-mod bridge;
-pub mod engine;
-pub mod rpc;
-pub mod services;
-pub mod store;
+mod functions;
+pub mod paths;

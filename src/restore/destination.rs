@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use crate::backup::{NewFile, SECRET_FILE, UNFINISHED_FILE};
 use crate::node::setup::{block_on, take_data_dir};
-use crate::os::privacy;
-use crate::rpc::auth::secret::ClusterSecret;
-use crate::store::postgres::PostgresConfig;
-use crate::store::postgres::transfer::PostgresLoad;
-use crate::store::sqlite::transfer::SqliteLoad;
-use crate::store::transfer::Load;
+use chrono_flow_api::backup::{NewFile, SECRET_FILE, UNFINISHED_FILE};
+use chrono_flow_platform::os::privacy;
+use chrono_flow_rpc::auth::secret::ClusterSecret;
+use chrono_flow_store::postgres::PostgresConfig;
+use chrono_flow_store::postgres::transfer::PostgresLoad;
+use chrono_flow_store::sqlite::transfer::SqliteLoad;
+use chrono_flow_store::transfer::Load;
 
 /// A directory counts as empty if all its names begin with one of these. A new volume, our systemd unit or an interrupted restore has them.
 const NOT_DATA: [&str; 5] = ["lost+found", "home", "LOCK", SECRET_FILE, UNFINISHED_FILE];

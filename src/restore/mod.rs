@@ -1,5 +1,6 @@
 //! Fills an empty data directory or database from a backup. It needs no server.
 //!
+//! - `command` talks to the user.
 //! - `verified` reads the file twice: first to check all of it, then to write it.
 //! - `destination` checks that the place is empty, and writes the secret.
 //!
@@ -7,6 +8,7 @@
 //! - Nothing is written before the whole file and the place are checked.
 //! - All rows appear at once, together with the hold. An interrupted restore can be repeated.
 
+pub mod command;
 mod destination;
 mod verified;
 

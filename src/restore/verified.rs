@@ -5,13 +5,13 @@ use std::io::Read;
 use anyhow::{Context, Result, ensure};
 use uuid::Uuid;
 
-use crate::backup::{Contents, Head, Reader};
-use crate::engine::query::credentials::{self, Credentials};
 use crate::node::setup::block_on;
-use crate::rpc::auth::secret::ClusterSecret;
-use crate::store::SettingRow;
-use crate::store::seal::Keys;
-use crate::store::transfer::{Batch, Cell, RESTORED, RUNS, SETTINGS};
+use chrono_flow_api::backup::{Contents, Head, Reader};
+use chrono_flow_engine::query::credentials::{self, Credentials};
+use chrono_flow_rpc::auth::secret::ClusterSecret;
+use chrono_flow_store::SettingRow;
+use chrono_flow_store::seal::Keys;
+use chrono_flow_store::transfer::{Batch, Cell, RESTORED, RUNS, SETTINGS};
 
 use super::destination::Destination;
 

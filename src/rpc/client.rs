@@ -43,11 +43,13 @@ impl<C: Clone> Connected<C> {
         answer
     }
 
-    pub(crate) fn close(&self) {
+    #[doc(hidden)]
+    pub fn close(&self) {
         self.closed.cancel();
     }
 
-    pub(crate) fn is_closed(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_closed(&self) -> bool {
         self.closed.is_cancelled()
     }
 

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use tokio::io::{AsyncRead, AsyncWrite};
 use uuid::Uuid;
 
-use crate::model::WorkerId;
+use chrono_flow_model::WorkerId;
 
 use super::client::Connected;
 use super::services::wire::{WorkerClient, WorkerRequest, WorkerResponse};
@@ -15,7 +15,7 @@ use super::stub::Direct;
 
 /// The first and the longest pause between connection attempts.
 const BACKOFF_FIRST: Duration = Duration::from_millis(20);
-pub(crate) const BACKOFF_MAX: Duration = Duration::from_millis(500);
+pub const BACKOFF_MAX: Duration = Duration::from_millis(500);
 /// If a connection lasted this long, the next attempt follows after the first pause.
 const GOOD_CONNECTION: Duration = Duration::from_secs(1);
 

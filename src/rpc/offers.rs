@@ -16,9 +16,9 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::model::WorkerId;
-use crate::model::limits::START_PERMIT_MS;
-use crate::os::clock::Clock;
+use chrono_flow_model::WorkerId;
+use chrono_flow_model::limits::START_PERMIT_MS;
+use chrono_flow_platform::os::clock::Clock;
 
 use super::client::Connected;
 use super::link::{Connection, Dial, Purpose, ToWorker};

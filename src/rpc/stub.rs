@@ -18,7 +18,7 @@ use tarpc::{ClientMessage, Request, RequestName, Response, ServerError, context}
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 
-use crate::os::lock::Locked;
+use chrono_flow_platform::os::lock::Locked;
 
 use super::codec::{Frames, transport_of};
 
@@ -47,7 +47,7 @@ impl<S, Q, A> Clone for Direct<S, Q, A> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin, Q: Serialize + Unpin, A: DeserializeOwned + Unpin> Direct<S, Q, A> {
     /// Also returns the driver. When that ends or is dropped, the connection closes, and all calls fail.
-    pub(crate) fn new(connection: S, frame_bytes_max: usize) -> (Self, impl Future<Output = io::Error>) {
+    pub fn new(connection: S, frame_bytes_max: usize) -> (Self, impl Future<Output = io::Error>) {
         let frames = transport_of(connection, frame_bytes_max);
         let open = Open { frames, last_id: 0, unsent: 0, waiting: VecDeque::new(), driver: Waker::noop().clone(), failure: None };
         let stub = Direct(Arc::new(Mutex::new(Some(open))));

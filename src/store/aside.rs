@@ -5,7 +5,7 @@ use std::fmt::Display;
 use serde::Serialize;
 
 use super::SetAside;
-use crate::model::{JobRecord, Run, RunId};
+use chrono_flow_model::{JobRecord, Run, RunId};
 
 /// How many of these rows are kept. The oldest are deleted first.
 pub(super) const ROWS_MAX: u32 = 10_000;

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 
-use crate::model::ClusterId;
+use chrono_flow_model::ClusterId;
 
 use super::error::Result;
 

@@ -6,8 +6,8 @@ use std::sync::Mutex;
 use serde_json::{Map, Value};
 
 use super::{OutputRecord, Result, StoreError, StoredOutput};
-use crate::model::{AuditRecord, JobId, JobRecord, Membership, OutputPart, RunId, SpecText};
-use crate::os::lock::Locked;
+use chrono_flow_model::{AuditRecord, JobId, JobRecord, Membership, OutputPart, RunId, SpecText};
+use chrono_flow_platform::os::lock::Locked;
 
 /// The maximum size of an encoded page of output. Pages have about 1 MiB.
 pub(super) const PAGE_BYTES_MAX: usize = 8 * 1024 * 1024;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::RunRecord;
 use super::codec::decode_flow;
-use crate::model::{Fates, Membership, RunState, Scope};
+use chrono_flow_model::{Fates, Membership, RunState, Scope};
 
 /// A row that a newer one has replaced.
 pub(super) struct Replaced {

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::jobs::folder::lies_in;
-use crate::model::text::alike::{folded, same};
-use crate::model::{JobId, JobSpec, Run, RunId, RunState, UnixMs};
+use chrono_flow_model::jobs::folder::lies_in;
+use chrono_flow_model::text::alike::{folded, same};
+use chrono_flow_model::{JobId, JobSpec, Run, RunId, RunState, UnixMs};
 
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct JobFilter {
@@ -26,7 +26,8 @@ impl JobFilter {
     }
 
     /// Like `accepts`, for many jobs.
-    pub(crate) fn matcher(&self) -> impl Fn(&str, bool) -> bool {
+    #[doc(hidden)]
+    pub fn matcher(&self) -> impl Fn(&str, bool) -> bool {
         let text = self.name.as_deref().map(folded);
         move |name, is_enabled| {
             self.within.as_ref().is_none_or(|folders| folders.iter().any(|folder| lies_in(name, folder)))
@@ -37,7 +38,8 @@ impl JobFilter {
     }
 
     /// Parses `name` or `name=value`.
-    pub(crate) fn label(text: &str) -> (String, Option<String>) {
+    #[doc(hidden)]
+    pub fn label(text: &str) -> (String, Option<String>) {
         text.split_once('=').map_or((text.to_owned(), None), |(name, value)| (name.to_owned(), Some(value.to_owned())))
     }
 

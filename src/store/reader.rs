@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 
-use crate::model::{AuditRecord, Fates, JobId, JobRecord, OutputPart, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+use chrono_flow_model::{AuditRecord, Fates, JobId, JobRecord, OutputPart, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 
 use super::error::Result;
 use super::filter::{JobFilter, RunCursor, RunFilter};

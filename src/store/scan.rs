@@ -8,8 +8,8 @@ use std::collections::BinaryHeap;
 
 use uuid::Uuid;
 
-use crate::model::text::alike::same;
-use crate::model::{JobId, Run, RunId, Trigger};
+use chrono_flow_model::text::alike::same;
+use chrono_flow_model::{JobId, Run, RunId, Trigger};
 
 use super::filter::{RunCursor, RunFilter};
 
@@ -137,7 +137,7 @@ fn between(low: RunCursor, high: RunCursor) -> RunCursor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{RunState, UnixMs};
+    use chrono_flow_model::{RunState, UnixMs};
 
     /// Job 1 has most runs, and five runs share each instant.
     fn history() -> Vec<Run> {

@@ -14,7 +14,7 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::testing::mutation::{self, Mutation};
+use chrono_flow_model::testing::mutation::{self, Mutation};
 
 use super::settings::{SettingRow, SettingsChange};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::UnixMs;
+use chrono_flow_model::UnixMs;
 
 /// One setting, or the seal of a set. A row never changes: a new value is a new row.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -3,12 +3,16 @@
 use async_trait::async_trait;
 use tokio::sync::mpsc;
 
-pub use crate::model::tables::*;
+pub use chrono_flow_model::tables::*;
 
 use super::error::{Result, StoreError};
 
 /// A batch is sent as soon as it has this many bytes.
 const BATCH_BYTES: usize = 256 * 1024;
+
+/// A cell for the drivers of the databases.
+#[derive(Debug)]
+pub(crate) struct SqlCell(pub Cell);
 
 /// Takes all rows of a database, and passes them on in batches. It waits for the receiver, so its memory is constant.
 pub struct Dump {

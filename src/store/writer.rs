@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 
-use crate::model::{AuditRecord, JobId, JobRecord, OutputPart, Revision, Run, RunId, Scope, Unexplained, UnixMs};
+use chrono_flow_model::{AuditRecord, JobId, JobRecord, OutputPart, Revision, Run, RunId, Scope, Unexplained, UnixMs};
 
 use super::binding::ClusterBinding;
 use super::error::Result;

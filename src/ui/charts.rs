@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
-use crate::model::fates::{start_of, step_of};
-use crate::model::{Fates, Run, RunState, UnixMs};
+use chrono_flow_model::fates::{start_of, step_of};
+use chrono_flow_model::{Fates, Run, RunState, UnixMs};
 
 use super::time::Clock;
 use super::widgets::{note, number, plural, prose, word};

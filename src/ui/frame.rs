@@ -2,7 +2,7 @@
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use crate::model::{Role, UnixMs};
+use chrono_flow_model::{Role, UnixMs};
 
 use super::harmless::harmless;
 use super::time::Clock;

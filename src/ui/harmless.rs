@@ -4,7 +4,7 @@
 
 use std::fmt::Write;
 
-use crate::model::text::deceives_after;
+use chrono_flow_model::text::deceives_after;
 
 /// Shows these characters as escapes, such as `\u{202e}`. In attributes and in the fields of forms, they keep their value.
 pub fn harmless(page: String) -> String {

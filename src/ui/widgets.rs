@@ -4,9 +4,9 @@ use linkify::{LinkFinder, LinkKind};
 use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::model::runs::ending::is_of_request;
-use crate::model::{Fates, Reason, Run, RunState, Trouble};
-use crate::schedule::foreign_warning;
+use chrono_flow_model::runs::ending::is_of_request;
+use chrono_flow_model::schedule::foreign_warning;
+use chrono_flow_model::{Fates, Reason, Run, RunState, Trouble};
 
 use super::time::Clock;
 
@@ -140,7 +140,7 @@ pub fn name(id: impl std::fmt::Display, name: &str) -> Markup {
 }
 
 pub fn name_at(link: &str, name: &str) -> Markup {
-    let (folder, own) = crate::model::jobs::folder::split(name);
+    let (folder, own) = chrono_flow_model::jobs::folder::split(name);
     html! { a.name href=(link) { @if !folder.is_empty() { span { bdi { (folder) } "/" } } b { bdi { (own) } } } }
 }
 

@@ -6,8 +6,8 @@
 use async_trait::async_trait;
 use refinery::Migration;
 
-use crate::model::{ClusterId, NodeId, SpecText, UnixMs};
-use crate::store::{Result, StoreError};
+use chrono_flow_model::{ClusterId, NodeId, SpecText, UnixMs};
+use chrono_flow_store::{Result, StoreError};
 
 /// How many specifications of jobs are converted at a time.
 pub const JOBS_MAX: i64 = 1_000;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::model::{CatchUp, ClusterId, Epoch, JobId, OnWorkerLost, Outcome, OutputPart, Overlap, Reason, Retry, Revision};
-use crate::model::{RunId, RunState, SessionId, Trigger, UnixMs, WorkerId};
+use chrono_flow_model::{CatchUp, ClusterId, Epoch, JobId, OnWorkerLost, Outcome, OutputPart, Overlap, Reason, Retry, Revision};
+use chrono_flow_model::{RunId, RunState, SessionId, Trigger, UnixMs, WorkerId};
 
 /// The first byte of a log entry, and of a snapshot. Later releases have higher ones.
 pub const ENTRY_VERSION: u8 = 4;

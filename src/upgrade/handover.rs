@@ -9,8 +9,8 @@ use super::database::{Database, Facts};
 use super::formats;
 use super::ledger::Remains;
 use super::replay::KEY_KEPT_MS;
-use crate::model::{NodeId, Outcome, Reason, Run, RunState, UnixMs};
-use crate::store::RunRecord;
+use chrono_flow_model::{NodeId, Outcome, Reason, Run, RunState, UnixMs};
+use chrono_flow_store::RunRecord;
 
 const NOT_STARTED: &str = "it had not started when release 1 was stopped for an upgrade";
 const NO_RESULT: &str = "release 1 was stopped for an upgrade before it had the result. The worker's folder `release-1` may have it";

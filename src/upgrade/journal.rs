@@ -10,8 +10,9 @@ use anyhow::{Context, Result, ensure};
 
 use super::aside::Aside;
 use super::formats::{Ended, Record, decode};
-use crate::agent::read_spooled;
-use crate::model::{OutputPart, RunId, limits};
+use chrono_flow_agent::read_spooled;
+use chrono_flow_model::failpoint;
+use chrono_flow_model::{OutputPart, RunId, limits};
 
 /// The folder of the worker in a data directory.
 const WORKER: &str = "worker";

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::formats::{Image, Job, Run};
-use crate::model::{ClusterId, Epoch, JobId, Outcome, Reason, Revision, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId};
+use chrono_flow_model::{ClusterId, Epoch, JobId, Outcome, Reason, Revision, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId};
 
 /// Release 1 remembers all decided fires for at least this long before its watermark.
 const REMEMBERED_MS: i64 = 60_000;

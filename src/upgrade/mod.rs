@@ -40,10 +40,11 @@ pub use self::journal::set_journal_aside;
 pub use self::postgres::Postgres;
 pub use self::sqlite::Sqlite;
 
-use crate::consensus::StoredLog;
-use crate::ledger::Begin;
-use crate::model::{ClusterId, NodeId, RunId, UnixMs};
-use crate::store::{HistoryWriter, RecordBatch, RunRecord, Step, StoreError};
+use chrono_flow_consensus::StoredLog;
+use chrono_flow_ledger::Begin;
+use chrono_flow_model::failpoint;
+use chrono_flow_model::{ClusterId, NodeId, RunId, UnixMs};
+use chrono_flow_store::{HistoryWriter, RecordBatch, RunRecord, Step, StoreError};
 
 /// The folder of the log in a data directory.
 const LOG: &str = "raft";
@@ -122,7 +123,7 @@ pub fn owes_report(data_dir: &Path) -> bool {
 /// these `members`. Does nothing if the database is not from release 1.
 pub async fn carry_over(data_dir: &Path, members: &BTreeSet<NodeId>, database: &dyn Database, store: &dyn HistoryWriter) -> Result<()> {
     let Some(handover) = Handover::read(database).await? else { return Ok(()) };
-    let now = crate::os::clock::wall_now();
+    let now = chrono_flow_platform::os::clock::wall_now();
     let rows = handover.rows(now)?;
     if handover.is_open() {
         write(store, &rows).await?;

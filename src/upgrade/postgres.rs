@@ -7,9 +7,10 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Error};
 
 use super::database::{Database, Facts, JOBS_MAX, checksum, stored_form};
-use crate::model::{ClusterId, NodeId, UnixMs};
-use crate::store::Result;
-use crate::store::postgres::PostgresStore;
+use chrono_flow_model::failpoint;
+use chrono_flow_model::{ClusterId, NodeId, UnixMs};
+use chrono_flow_store::Result;
+use chrono_flow_store::postgres::PostgresStore;
 
 const SCHEMA: &str = include_str!("../../sql/postgres/migrations/V1__jobs_and_history.sql");
 const LOGS: &str = "CREATE TABLE IF NOT EXISTS release_1_logs (node BIGINT PRIMARY KEY, result TEXT NOT NULL)";

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::formats::{Change, Decide, ENTRY_VERSION, Fate, Job, OpenSession, Run, SNAPSHOT_VERSION, Then, WaitingFate, decode};
 use super::ledger::{Ledger, Open, Remains, Session, launch_id};
-use crate::model::{ClusterId, Epoch, JobId, OnWorkerLost, Outcome, Overlap, Reason, RunId, RunState, SessionId, Trigger, UnixMs};
+use chrono_flow_model::{ClusterId, Epoch, JobId, OnWorkerLost, Outcome, Overlap, Reason, RunId, RunState, SessionId, Trigger, UnixMs};
 
 /// How often release 1 repeats a run that was lost with its worker.
 const LOSSES_MAX: u32 = 100;

@@ -8,8 +8,9 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension, Transaction, Transactio
 use uuid::Uuid;
 
 use super::database::{Database, Facts, JOBS_MAX, checksum, stored_form};
-use crate::model::{ClusterId, NodeId, UnixMs};
-use crate::store::{Result, StoreError};
+use chrono_flow_model::failpoint;
+use chrono_flow_model::{ClusterId, NodeId, UnixMs};
+use chrono_flow_store::{Result, StoreError};
 
 const SCHEMA: &str = include_str!("../../sql/sqlite/migrations/V1__jobs_and_history.sql");
 const LOGS: &str = "CREATE TABLE IF NOT EXISTS release_1_logs (node INTEGER PRIMARY KEY, result TEXT NOT NULL) STRICT";

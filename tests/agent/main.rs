@@ -1,7 +1,5 @@
 //! Tests of the agent with real processes and the real guardian. The leader is simulated.
 
-#[path = "../support/dead_disk.rs"]
-mod dead_disk;
 mod flows;
 mod guardian;
 mod leader;
@@ -14,3 +12,5 @@ mod report_frame;
 mod restart;
 mod sessions;
 mod support;
+
+use chrono_flow_test_support::dead_disk;

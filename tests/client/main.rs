@@ -1,26 +1,8 @@
 //! Tests of the client commands with the real program and the real server.
 
-#[allow(dead_code, reason = "shared with the tests of the server")]
-#[path = "../support/api.rs"]
-mod api;
-#[path = "../support/examples.rs"]
-mod examples;
-#[allow(dead_code, reason = "shared with the tests of the server")]
-#[path = "../support/inbox.rs"]
-mod inbox;
-#[path = "../support/port.rs"]
-mod port;
-#[path = "../support/reverse_proxy.rs"]
-mod reverse_proxy;
-#[allow(dead_code, unused_imports, reason = "shared with the tests of the server")]
-#[path = "../standalone/server.rs"]
-mod server;
 mod shell;
 mod simulated;
 mod teams;
-#[allow(dead_code, reason = "shared with the tests of the server")]
-#[path = "../support/wait.rs"]
-mod wait;
 
 mod admin_forms;
 mod admin_pages;
@@ -67,3 +49,5 @@ mod units;
 mod usage;
 mod values;
 mod versions;
+
+use chrono_flow_test_support::{api, examples, inbox, reverse_proxy, server, wait};

@@ -1,12 +1,10 @@
 //! A restart of a worker keeps its runs.
 
-#[path = "../support/long_run.rs"]
-mod long_run;
-
 use serde_json::json;
 
 use crate::cluster::{Cluster, Options};
 use crate::wait::{eventually, now_ms, wait_until_ms};
+use chrono_flow_test_support::long_run;
 
 use long_run::{COUNTS, LongRun};
 

@@ -6,42 +6,7 @@
 //!   witness, and with the history of every controller. No test relies on the program's own judgement.
 //! - `storm` has random faults. It prints its seed.
 
-#[allow(dead_code)] // Not every target uses everything in the shared code.
-#[path = "../support/api.rs"]
-mod api;
-#[allow(dead_code)]
-#[path = "../support/audit.rs"]
-mod audit;
-#[path = "../support/backups.rs"]
-mod backups;
-#[allow(dead_code)]
-#[path = "../browser/browser.rs"]
-mod browser;
-mod cluster;
-#[path = "../support/examples.rs"]
-mod examples;
-#[allow(dead_code)]
-#[path = "../support/inbox.rs"]
-mod inbox;
-#[allow(dead_code)] // Not every target uses everything in the shared code.
-mod node;
 mod pages;
-#[path = "../support/port.rs"]
-mod port;
-#[allow(dead_code)]
-#[path = "../support/postgres.rs"]
-mod postgres;
-#[allow(dead_code)]
-#[path = "../support/provider.rs"]
-mod provider;
-#[path = "../support/random.rs"]
-mod random;
-#[path = "../support/wait.rs"]
-mod wait;
-#[allow(dead_code)]
-#[path = "../support/witness.rs"]
-mod witness;
-mod work;
 
 mod backfills;
 mod by_hand;
@@ -67,3 +32,7 @@ mod sign_in;
 mod storm;
 mod target_troubles;
 mod workers;
+
+use chrono_flow_test_support::{
+    api, audit, backups, browser, cluster, examples, inbox, node, postgres, provider, random, wait, witness, work,
+};

@@ -10,6 +10,7 @@ use crate::api::Api;
 use crate::shell::{Shell, docker, try_run};
 use crate::wait::eventually;
 use crate::witness::Witness;
+use crate::work::Site;
 
 /// The files that a start needs.
 const NEEDED: &[&str] = &["compose.yaml", "packaging", "scripts"];
@@ -147,6 +148,24 @@ impl Cluster {
 
     fn end(&mut self) -> Result<String, String> {
         self.shell.run("docker compose --profile more-workers down -v --remove-orphans -t 2")
+    }
+}
+
+impl Site for Cluster {
+    fn witness(&self) -> &Witness {
+        &self.witness
+    }
+    fn api(&self) -> Api {
+        Cluster::api(self)
+    }
+    fn apis(&self) -> Vec<Api> {
+        self.up().into_iter().map(|id| self.api_of(id)).collect()
+    }
+    fn worker_logs(&self) -> Vec<String> {
+        self.workers.values().flat_map(|worker| worker.log()).collect()
+    }
+    fn check_one_leader_a_term(&self) {
+        Cluster::check_one_leader_a_term(self);
     }
 }
 

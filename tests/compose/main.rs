@@ -10,27 +10,10 @@
 //! If no registry of images can be reached, `base-images` creates replacements for the three base images. These tests need the names and
 //! ports of compose.yaml, so only one can run at a time.
 
-#[allow(dead_code)] // Not every target uses everything in the shared code.
-#[path = "../support/api.rs"]
-mod api;
-#[allow(dead_code)]
-#[path = "../support/audit.rs"]
-mod audit;
-#[allow(dead_code)]
-#[path = "../support/examples.rs"]
-mod examples;
-#[allow(dead_code)]
-#[path = "../support/wait.rs"]
-mod wait;
-#[allow(dead_code)]
-#[path = "../support/witness.rs"]
-mod witness;
-#[allow(dead_code)]
-#[path = "../cluster/work.rs"]
-mod work;
-
 mod cluster;
 mod faults;
 mod one_container;
 mod shell;
 mod walk;
+
+use chrono_flow_test_support::{api, examples, wait, witness, work};

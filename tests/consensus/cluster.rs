@@ -1,6 +1,6 @@
 //! Tests of groups with several members: known traps of Raft and raft-rs.
 
-use chrono_flow::consensus::{Failure, MemberChange, MemberRole, ProposeError, ReadError, RequestError, Role};
+use chrono_flow_consensus::{Failure, MemberChange, MemberRole, ProposeError, ReadError, RequestError, Role};
 
 use crate::disk::Loss;
 use crate::sim::{Sim, config};

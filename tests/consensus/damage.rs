@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use chrono_flow::consensus::{Core, Directory, Disk, Failure, Input, NoPeers, NodeConfig, StartError, StorageError, Work, describe, start};
-use chrono_flow::model::ClusterId;
+use chrono_flow_consensus::{Core, Directory, Disk, Failure, Input, NoPeers, NodeConfig, StartError, StorageError, Work, describe, start};
+use chrono_flow_model::ClusterId;
 use redb::{ReadableDatabase, ReadableTable, TableDefinition};
 use tempfile::TempDir;
 use uuid::Uuid;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use chrono_flow::consensus::{
+use chrono_flow_consensus::{
     Applied, Handle, NoPeers, NodeConfig, PeerQueues, ProposeError, ReadError, RequestError, StateMachine, Status, start, start_on,
 };
 use tempfile::TempDir;

@@ -5,11 +5,9 @@
 
 mod cluster;
 mod damage;
-mod disk;
 mod driver;
-mod machine;
-#[path = "../support/random.rs"]
-mod random;
 mod recovery;
 mod sim;
 mod storms;
+
+use chrono_flow_test_support::{disk, machine, random};

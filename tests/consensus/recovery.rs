@@ -1,6 +1,6 @@
 //! Tests of a single member whose power fails.
 
-use chrono_flow::consensus::{Core, Failure, Input, StorageError};
+use chrono_flow_consensus::{Core, Failure, Input, StorageError};
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 use uuid::Uuid;
@@ -187,7 +187,7 @@ fn a_full_disk_stops_the_node_with_a_clear_error_and_loses_nothing() {
     assert!(text.contains("log.redb") && text.contains("the disk is full") && text.contains("start again"), "{text}");
     assert!(yielded.proposals.is_empty(), "nothing was acknowledged");
     let _ = core.close(&mut yielded);
-    assert_eq!(yielded.proposals, [(10, Err(chrono_flow::consensus::ProposeError::Unknown))]);
+    assert_eq!(yielded.proposals, [(10, Err(chrono_flow_consensus::ProposeError::Unknown))]);
     drop(core);
     disk.set_broken(None);
     let core = leader(&disk, 2);

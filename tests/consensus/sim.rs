@@ -8,11 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use chrono_flow::consensus::{
+use chrono_flow_consensus::{
     Applied, Core, Effects, Failure, Input, Limits, MemberChange, NodeConfig, ProposeError, ReadAt, ReadError, RequestError, Role, Status,
     Token, Work,
 };
-use chrono_flow::model::{ClusterId, NodeId};
+use chrono_flow_model::{ClusterId, NodeId};
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 use uuid::Uuid;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use chrono_flow::ledger::{CalendarCommand, Command, Reply, Request};
-use chrono_flow::model::limits::DAY_MS;
-use chrono_flow::model::{Calendar, Date, JobId, JobSpec, Reason, Run, RunId, RunState, Trigger, UnixMs, WhenClosed};
-use chrono_flow::schedule::JobFires;
+use chrono_flow_ledger::{CalendarCommand, Command, Reply, Request};
+use chrono_flow_model::limits::DAY_MS;
+use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::{Calendar, Date, JobId, JobSpec, Reason, Run, RunId, RunState, Trigger, UnixMs, WhenClosed};
 use serde_json::{from_value, json};
 use uuid::Uuid;
 

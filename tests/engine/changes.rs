@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use chrono_flow::ledger::{Change, Command, Decide, Definition, Reply, Request, Skip, Write};
-use chrono_flow::model::{JobId, JobSpec, Reason, RunState, UnixMs};
+use chrono_flow_ledger::{Change, Command, Decide, Definition, Reply, Request, Skip, Write};
+use chrono_flow_model::{JobId, JobSpec, Reason, RunState, UnixMs};
 use uuid::Uuid;
 
 use super::world::{DAY, Habit, World};

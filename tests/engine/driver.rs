@@ -7,24 +7,26 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use chrono_flow::clock::Moment;
-use chrono_flow::consensus::{self, NoPeers, NodeConfig};
-use chrono_flow::engine::api::{Asker, Engine, EngineError, JobChange};
-use chrono_flow::engine::core::{FATES_PER_ENTRY_MAX, Settings};
-use chrono_flow::engine::driver::{self, EngineConfig, EngineHandle, Machine, SharedLedger};
-use chrono_flow::ledger::{Closing, Command, Lane, OpenRun, Reply, Request, encode_entry};
-use chrono_flow::model::{
+use chrono_flow_consensus::{self as consensus, NoPeers, NodeConfig};
+use chrono_flow_driver::{self as driver, EngineConfig, EngineHandle, Machine, SharedLedger};
+use chrono_flow_engine::api::{EngineError, JobChange, Requester as Asker};
+use chrono_flow_engine::core::{FATES_PER_ENTRY_MAX, Settings};
+use chrono_flow_engine::released::Engine;
+use chrono_flow_ledger::{Closing, Command, Lane, OpenRun, Reply, Request, encode_entry};
+use chrono_flow_model::{
     CatchUp, JobId, JobSpec, Outcome, OutputPart, Overlap, Reason, Run, RunId, RunState, SessionId, Stream, UnixMs, WorkerId, WorkerState,
 };
-use chrono_flow::rpc::codec;
-use chrono_flow::rpc::link::{Connection, Dial};
-use chrono_flow::rpc::wire::{
+use chrono_flow_platform::os::clock::Moment;
+use chrono_flow_platform::os::shutdown::Shutdown;
+use chrono_flow_rpc::codec;
+use chrono_flow_rpc::link::{Connection, Dial};
+use chrono_flow_rpc::services::wire::{
     Cancel, FRAME_BYTES_MAX, HeldRun, OpenSession, Order, OutputPage, PROTOCOL_VERSION, ReadOutput, Refusal, RevokeAck, RunRef, Stage,
     StageAck, StageResult, Worker, WorkerHealth,
 };
-use chrono_flow::shutdown::Shutdown;
-use chrono_flow::store::sqlite::SqliteStore;
-use chrono_flow::store::{RecordBatch, Retention, RunFilter, RunRecord, Step, Store};
+use chrono_flow_store::released::Store;
+use chrono_flow_store::sqlite::SqliteStore;
+use chrono_flow_store::{RecordBatch, Retention, RunFilter, RunRecord, Step};
 use futures::{FutureExt, StreamExt};
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};

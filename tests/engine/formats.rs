@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use chrono_flow::ledger::{
-    ANNOUNCEMENTS, Audit, Begin, Change, Command, Decide, Definition, EntryError, FOLDER, Fate, Fire, FlowCommand, Forgive, Import,
-    Imported, Lane, Ledger, Request, Skip, Stranger, TARGET, Tell, WaitingFate, Write, decode_entry, encode_entry,
+use chrono_flow_ledger::{
+    ANNOUNCEMENTS, Audit, Begin, Change, Command, Decide, Definition, EntryError, FOLDER, Fate, Fire, FlowCommand, ForeignRun as Stranger,
+    Forgive, Import, Imported, Lane, Ledger, NotificationUpdate as Tell, Request, Skip, TARGET, WaitingFate, Write, decode_entry,
+    encode_entry,
 };
-use chrono_flow::model::{
+use chrono_flow_model::{
     ClusterTrouble, Event, FanOut, JobId, JobSpec, OnWorkerLost, Origin, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId,
 };
 use uuid::Uuid;
@@ -20,7 +21,7 @@ fn hex(bytes: &[u8]) -> String {
 
 /// Compares with the frozen bytes. `UPDATE_GOLDENFILES=1` writes new files.
 fn assert_frozen(bytes: &[u8], name: &str) {
-    let path = format!("{}/tests/engine/{name}.hex", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/../../tests/engine/{name}.hex", env!("CARGO_MANIFEST_DIR"));
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() && !std::path::Path::new(&path).exists() {
         std::fs::write(&path, hex(bytes) + "\n").unwrap();
     }
@@ -211,7 +212,7 @@ fn a_snapshot_has_the_whole_state_and_its_format_does_not_change() {
     let mut world = World::new(DAY);
     world.worker_up("w", BTreeMap::new());
     let mut spec = JobSpec::new("a", "*/2 * * * * *", "c");
-    spec.overlap = chrono_flow::model::Overlap::QueueOne;
+    spec.overlap = chrono_flow_model::Overlap::QueueOne;
     world.records_automatically = false;
     let id = world.create(spec, Habit { lasts_ms: 3_000, succeeds: false });
     world.run_to(DAY + 5_000);

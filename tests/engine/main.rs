@@ -1,11 +1,6 @@
 //! Tests of ledger and engine in virtual time: transcripts (scripts/*), and random histories that are compared with the schedules.
 //! `UPDATE_GOLDENFILES=1` updates the transcripts. Then read the diff.
 
-#[path = "../support/random.rs"]
-mod support;
-
-#[path = "../fuzz/calendars.rs"]
-mod calendar_seed;
 mod calendars;
 mod changes;
 mod driver;
@@ -17,3 +12,5 @@ mod script;
 mod sessions;
 mod workers;
 mod world;
+
+use chrono_flow_test_support::{calendar_seed, random as support};

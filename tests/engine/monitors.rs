@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use chrono_flow::ledger::{ANNOUNCEMENTS, About, Command, FOLDER, Ledger, NotificationUpdate, Request, TARGET};
-use chrono_flow::model::{ClusterTrouble, JobId, JobSpec, Overlap, Reason};
-use chrono_flow::notify::{Background, letter};
+use chrono_flow_driver::notify::{Background, letter};
+use chrono_flow_ledger::{ANNOUNCEMENTS, About, Command, FOLDER, Ledger, NotificationUpdate, Request, TARGET};
+use chrono_flow_model::{ClusterTrouble, JobId, JobSpec, Overlap, Reason};
 use serde_json::{Value, json};
 use uuid::Uuid;
 

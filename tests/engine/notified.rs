@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use chrono_flow::engine::clock::Reading;
-use chrono_flow::engine::desk::{Desk, Next, Outcome};
-use chrono_flow::ledger::{ANNOUNCEMENTS, About, Command, FOLDER, Ledger, Request, TARGET, Tell};
-use chrono_flow::model::{Announcements, ClusterTrouble, EnvValue, Event, Folder, JobId, JobSpec, Notify, Target, TargetKind};
+use chrono_flow_engine::clock::Reading;
+use chrono_flow_engine::notify_queue::{Next, NotifyQueue as Desk, Outcome};
+use chrono_flow_ledger::{ANNOUNCEMENTS, About, Command, FOLDER, Ledger, NotificationUpdate as Tell, Request, TARGET};
+use chrono_flow_model::{Announcements, ClusterTrouble, EnvValue, Event, Folder, JobId, JobSpec, Notify, Target, TargetKind};
 use uuid::Uuid;
 
 use super::world::{DAY, Habit, World};
@@ -80,7 +80,7 @@ fn a_retried_run_is_notified_only_after_its_last_attempt() {
 #[test]
 fn missed_runs_are_reported_in_one_message() {
     let mut world = world();
-    let spec = JobSpec { catch_up: chrono_flow::model::CatchUp::None, ..job("a", to_ops()) };
+    let spec = JobSpec { catch_up: chrono_flow_model::CatchUp::None, ..job("a", to_ops()) };
     world.create(spec, GOOD);
     world.run_to(DAY + 5_000);
     world.nobody_leads(600_000);

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow::ledger::{Command, Request};
-use chrono_flow::model::{CatchUp, Job, JobId, JobSpec, OnWorkerLost, Overlap, Reason, Retry, Trigger, UnixMs};
-use chrono_flow::schedule::JobFires;
+use chrono_flow_ledger::{Command, Request};
+use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::{CatchUp, Job, JobId, JobSpec, OnWorkerLost, Overlap, Reason, Retry, Trigger, UnixMs};
 
 use super::world::{DAY, Habit, World, clock};
 use crate::support::{OnPanic, Random, seeds};
@@ -158,7 +158,7 @@ impl History {
 
     fn trigger(&mut self) {
         let Some(job) = self.some_job() else { return };
-        let run = chrono_flow::model::RunId::at(self.world.now, u128::from(self.random.next()));
+        let run = chrono_flow_model::RunId::at(self.world.now, u128::from(self.random.next()));
         let request = Request { id: run.0, is_named: false };
         self.world.apply(vec![Command::Trigger { at: self.world.now, request, job, run, session: None }]);
     }

@@ -2,8 +2,8 @@
 
 use std::error::Error;
 
-use chrono_flow::ledger::{Assign, Command as Entry, FOLDER, Forgive, Reply, Request};
-use chrono_flow::model::{CatchUp, Folder, JobId, JobSpec, OnWorkerLost, Overlap, Pause, Reason, Retry, RunId, SessionId};
+use chrono_flow_ledger::{Assign, Command as Entry, FOLDER, Forgive, Reply, Request};
+use chrono_flow_model::{CatchUp, Folder, JobId, JobSpec, OnWorkerLost, Overlap, Pause, Reason, Retry, RunId, SessionId};
 use goldenscript::{Command, Runner};
 use uuid::Uuid;
 
@@ -192,7 +192,7 @@ impl Runner for Script {
                 other => return Err(format!("revokes {other}?").into()),
             },
             "stale_decide" => {
-                let decide = chrono_flow::ledger::Decide { at: self.world.now, to: self.world.ledger.watermark(), ..Default::default() };
+                let decide = chrono_flow_ledger::Decide { at: self.world.now, to: self.world.ledger.watermark(), ..Default::default() };
                 let replies = self.world.apply(vec![Entry::Decide(decide)]);
                 self.world.diary.push(format!("         answer {replies:?}"));
             }
@@ -215,7 +215,7 @@ fn play(path: &std::path::Path) {
 
 #[test]
 fn transcripts_do_not_change() {
-    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/engine/scripts");
+    let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/engine/scripts");
     let mut paths: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     assert!(paths.len() >= 8, "the transcripts are missing");

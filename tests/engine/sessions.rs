@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use chrono_flow::engine::staging::Staging;
-use chrono_flow::ledger::{Closing, Command, OpenRun, Reply, Request, Stranger};
-use chrono_flow::model::{
+use chrono_flow_engine::staging::Staging;
+use chrono_flow_ledger::{Closing, Command, ForeignRun as Stranger, OpenRun, Reply, Request};
+use chrono_flow_model::{
     Epoch, JobSpec, OnWorkerLost, Origin, Outcome, Overlap, Reason, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId,
 };
 use uuid::Uuid;

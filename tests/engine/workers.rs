@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow::engine::staging::Orders;
-use chrono_flow::ledger::{Closing, Command, OpenRun, Reply};
-use chrono_flow::model::limits::{SESSION_LEASE_MS, START_PERMIT_MS};
-use chrono_flow::model::{Epoch, Job, OnWorkerLost, Outcome, Overlap, Reason, RunId, RunState, SessionId, UnixMs, WorkerId};
+use chrono_flow_engine::staging::Orders;
+use chrono_flow_ledger::{Closing, Command, OpenRun, Reply};
+use chrono_flow_model::limits::{SESSION_LEASE_MS, START_PERMIT_MS};
+use chrono_flow_model::{Epoch, Job, OnWorkerLost, Outcome, Overlap, Reason, RunId, RunState, SessionId, UnixMs, WorkerId};
 use uuid::Uuid;
 
 use super::world::{World, name};

@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use chrono_flow::engine::clock::Reading;
-use chrono_flow::engine::core::{Core, FATES_PER_ENTRY_MAX, Settings};
-use chrono_flow::engine::leases::Leases;
-use chrono_flow::engine::placement::{Fleet, Health};
-use chrono_flow::ledger::{
+use chrono_flow_engine::clock::Reading;
+use chrono_flow_engine::core::{Core, FATES_PER_ENTRY_MAX, Settings};
+use chrono_flow_engine::leases::Leases;
+use chrono_flow_engine::placement::{Fleet, Health};
+use chrono_flow_ledger::{
     Begin, Change, Command, Definition, Effect, Import, Lane, Ledger, Reply, Request, Write, Written, decode_entry, encode_entry,
 };
-use chrono_flow::model::{ClusterId, Epoch, Job, JobId, JobSpec, Overlap, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{ClusterId, Epoch, Job, JobId, JobSpec, Overlap, Run, RunId, RunState, Trigger, UnixMs};
 use uuid::Uuid;
 
 use super::workers::Worker;
@@ -200,13 +200,13 @@ impl World {
     }
 
     pub fn fleet(&self) -> Fleet {
-        let health = |session: &std::sync::Arc<chrono_flow::ledger::Session>| {
+        let health = |session: &std::sync::Arc<chrono_flow_ledger::Session>| {
             let takes_work = self.leases.is_fresh(session.id, self.now.0);
             (
                 session.id,
                 Health {
                     session: session.clone(),
-                    level: chrono_flow::level::level_max(),
+                    level: chrono_flow_model::level::level_max(),
                     limits: None,
                     takes_work,
                     answers: true,
@@ -226,7 +226,7 @@ impl World {
             self.settle();
             let engine = self.core.wake_at(&self.ledger).filter(|_| self.has_leader);
             // The leader periodically checks for silent workers.
-            let holds = |session: &std::sync::Arc<chrono_flow::ledger::Session>| self.core.staging.outstanding(session.id) > 0;
+            let holds = |session: &std::sync::Arc<chrono_flow_ledger::Session>| self.core.staging.outstanding(session.id) > 0;
             let is_silent = self.ledger.sessions().any(|session| !self.is_heard(session.id));
             let is_silent = is_silent || self.ledger.ended_sessions().any(holds);
             let look = (is_silent && self.has_leader).then_some(self.now + LOOK_MS);
@@ -290,7 +290,7 @@ impl World {
 
     fn check(&self) {
         let mut open_jobs = BTreeSet::new();
-        let is_known = |run: &std::sync::Arc<chrono_flow::ledger::OpenRun>| {
+        let is_known = |run: &std::sync::Arc<chrono_flow_ledger::OpenRun>| {
             run.assigned.as_ref().is_none_or(|assigned| self.ledger.any_session(assigned.session).is_some())
         };
         assert!(self.ledger.open_runs().all(is_known), "a session was forgotten while a run refers to it");

@@ -1,13 +1,10 @@
 //! Runs the fuzz targets without a fuzzer: the corpus in the repository, and a limited number of random changes of it. `scripts/fuzz` runs
 //! the same targets with libFuzzer, and adds its findings to the corpus.
 
-mod calendars;
 mod flows;
 mod memory;
 mod mutate;
 mod seeds;
-#[path = "../support/random.rs"]
-mod support;
 #[path = "../../fuzz/src/lib.rs"]
 mod targets;
 mod texts;
@@ -19,6 +16,8 @@ use memory::Counted;
 use mutate::Mutator;
 use support::{OnPanic, Random, seeds};
 use targets::{TARGETS, Target};
+
+use chrono_flow_test_support::{calendar_seed as calendars, random as support};
 
 /// Maximum size of an input.
 const INPUT_BYTES_MAX: usize = 4_096;

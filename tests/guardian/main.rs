@@ -1,7 +1,5 @@
 //! Tests of the guardian as a real process, through the agent's client. Every test has its own guardian and directory.
 
-#[path = "../support/dead_disk.rs"]
-mod dead_disk;
 mod descendants;
 mod ends;
 mod fence;
@@ -13,3 +11,5 @@ mod starts;
 mod support;
 mod usage;
 mod users;
+
+use chrono_flow_test_support::dead_disk;

@@ -19,14 +19,9 @@ mod output;
 mod overview;
 mod pages;
 mod prefix;
-#[path = "../support/provider.rs"]
-mod provider;
-#[path = "../support/random.rs"]
-mod random;
 mod requests;
 mod runs;
 mod server;
 mod store;
-#[allow(dead_code, reason = "shared with the tests of the whole program")]
-#[path = "../support/wait.rs"]
-mod wait;
+
+use chrono_flow_test_support::{provider, random, wait};

@@ -7,8 +7,6 @@ mod handshake;
 mod heartbeat;
 mod hostile;
 mod listener;
-#[path = "../consensus/machine.rs"]
-mod machine;
 mod peers;
 mod plain;
 mod process;
@@ -16,3 +14,5 @@ mod proxy;
 mod pulse;
 mod support;
 mod tls;
+
+use chrono_flow_test_support::machine;

@@ -1,7 +1,7 @@
 //! Compares the descriptions of clock changes with the fires around them. The same expression in UTC shows the scheduled times.
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::Schedule;
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::Schedule;
 
 use crate::random::{Random, cases, seed};
 use crate::{at, parse};

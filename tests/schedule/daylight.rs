@@ -3,7 +3,7 @@
 //! Interval jobs (the hour field begins with a star, or has all 24 hours) fire whenever the clock shows a matching time. Wall-clock jobs
 //! fire once for each scheduled time: after the gap if it is skipped, and at the first occurrence if it happens twice.
 
-use chrono_flow::model::UnixMs;
+use chrono_flow_model::UnixMs;
 
 use crate::{at, fires, parse};
 

@@ -1,7 +1,7 @@
 //! Tests of the syntax: each form is compared with a simpler expression, or with the expected fires.
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::{Schedule, seed};
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::{Schedule, seed};
 
 use crate::{at, fires, parse};
 

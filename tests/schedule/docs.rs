@@ -1,7 +1,7 @@
 //! Tests that the examples in docs/schedules.md are valid, and that its statements about daylight-saving time are right.
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::Schedule;
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::Schedule;
 
 use crate::{at, parse};
 

@@ -1,7 +1,7 @@
 //! Tests of error messages: each names the part, the column, the wrong text, and what is allowed.
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::Schedule;
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::Schedule;
 
 use crate::parse;
 

@@ -1,7 +1,7 @@
 //! Tests of `@every`: anchor + k · period.
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::Schedule;
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::Schedule;
 
 use crate::{at, fires};
 

@@ -1,7 +1,7 @@
 //! Tests of the warnings and translations for schedules of AWS EventBridge and Quartz.
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::{Schedule, foreign_warning};
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::{Schedule, foreign_warning};
 use jiff::civil::{Date, date};
 
 use crate::parse;

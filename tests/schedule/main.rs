@@ -15,8 +15,8 @@ mod random;
 mod unions;
 mod words;
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::{Schedule, ScheduleError};
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::{Schedule, ScheduleError};
 
 /// A schedule without `H` and `@every`, which needs neither a seed nor an anchor.
 fn parse(text: &str, zone: &str) -> Result<Schedule, ScheduleError> {

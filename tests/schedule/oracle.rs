@@ -7,7 +7,7 @@
 use std::fmt::Write;
 
 use chrono::{NaiveDateTime, TimeDelta};
-use chrono_flow::model::UnixMs;
+use chrono_flow_model::UnixMs;
 use croner::Cron;
 use croner::parser::{CronParser, Seconds};
 use jiff::tz::{AmbiguousOffset, TimeZone, TimeZoneDatabase};

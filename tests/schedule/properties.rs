@@ -1,7 +1,7 @@
 //! Properties of all texts and instants: there is no panic and no endless loop, fires only move forward, and all functions agree on them.
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::{Schedule, seed as name_seed};
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::{Schedule, seed as name_seed};
 use jiff::Timestamp;
 use jiff::tz::TimeZoneDatabase;
 use proptest::prelude::*;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use chrono_flow::model::{Job, JobSpec, SpecText, UnixMs};
-use chrono_flow::schedule::{JobFires, Schedule, ScheduleCache, foreign_warning, in_words};
+use chrono_flow_model::schedule::{JobFires, Schedule, ScheduleCache, foreign_warning, in_words};
+use chrono_flow_model::{Job, JobSpec, SpecText, UnixMs};
 
 use crate::calendar::{DAY_MS, HOUR_MS, PLACES, job};
 use crate::random::{Random, cases, seed};

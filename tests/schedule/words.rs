@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use chrono_flow::model::UnixMs;
-use chrono_flow::schedule::in_words;
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::schedule::in_words;
 
 use crate::random::{Random, cases, seed};
 use crate::{at, fires, parse};

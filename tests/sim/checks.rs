@@ -1,7 +1,7 @@
 //! The checks of the simulation: those of workers at each step, and the final ones after all faults.
 
-use chrono_flow::agent::runs::{Ended, Launch};
-use chrono_flow::model::JobId;
+use chrono_flow_agent::runs::{Ended, Launch};
+use chrono_flow_model::JobId;
 
 use crate::calendars;
 use crate::flows::Counts;

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use chrono_flow::clock::{Clock, Moment};
-use chrono_flow::model::UnixMs;
+use chrono_flow_model::UnixMs;
+use chrono_flow_platform::os::clock::{Clock, Moment};
 
 /// 2026-01-01T00:00:00Z
 pub const DAY: UnixMs = UnixMs(1_767_225_600_000);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use chrono_flow::model::NodeId;
+use chrono_flow_model::NodeId;
 
 use crate::disk::Loss;
 use crate::mending::Mend;

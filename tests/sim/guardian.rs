@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use chrono_flow::agent::runs::{Ending, Exit, Launch, Token};
-use chrono_flow::model::Epoch;
+use chrono_flow_agent::runs::{Ending, Exit, Launch, Token};
+use chrono_flow_model::Epoch;
 
 use crate::random::Random;
 

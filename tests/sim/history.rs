@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow::ledger::{Change, Command, Definition, Imported, Reply, Written};
-use chrono_flow::model::{Job, JobId, Run, RunId, RunState, Trigger, UnixMs};
-use chrono_flow::schedule::JobFires;
+use chrono_flow_ledger::{Change, Command, Definition, Imported, Reply, Written};
+use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::{Job, JobId, Run, RunId, RunState, Trigger, UnixMs};
 
 use crate::calendars::is_dated;
 use crate::clocks::DAY;

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use chrono_flow::engine::clock::Reading;
-use chrono_flow::engine::driver::{CallResult, Delivery, LinkEvent, OrderBatch};
-use chrono_flow::engine::staging::Orders;
-use chrono_flow::ledger::Ledger;
-use chrono_flow::model::SessionId;
-use chrono_flow::rpc::link::Backoff;
+use chrono_flow_driver::{CallResult, Delivery, LinkEvent, OrderBatch};
+use chrono_flow_engine::clock::Reading;
+use chrono_flow_engine::staging::Orders;
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::SessionId;
+use chrono_flow_rpc::link::Backoff;
 
 use crate::network::{Message, Place};
 

@@ -4,12 +4,6 @@
 //!
 //! CHRONO_FLOW_SEED repeats a failing seed, CHRONO_FLOW_TRACE=1 prints its steps, and CHRONO_FLOW_SHRINK=1 removes unnecessary faults.
 
-#[path = "../consensus/disk.rs"]
-#[allow(dead_code)]
-mod disk;
-#[path = "../support/random.rs"]
-mod random;
-
 #[macro_use]
 mod violation;
 
@@ -38,3 +32,5 @@ mod witness;
 mod worker;
 mod worker_link;
 mod worker_tasks;
+
+use chrono_flow_test_support::{disk, random};

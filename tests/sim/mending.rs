@@ -1,8 +1,8 @@
 //! The end of faults: each at its own time, or all at once.
 
-use chrono_flow::model::{JobId, JobSpec, NodeId};
-use chrono_flow::rpc::peer::MembersWish;
-use chrono_flow::store::{ChangeRecord, Step};
+use chrono_flow_model::{JobId, JobSpec, NodeId};
+use chrono_flow_rpc::services::peer::MembersWish;
+use chrono_flow_store::{ChangeRecord, Step};
 
 use crate::network::{FAIR, Place};
 use crate::sim::{RIVAL, Sim};

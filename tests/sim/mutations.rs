@@ -4,7 +4,7 @@
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use chrono_flow::mutation::{Mutation, switch};
+use chrono_flow_model::testing::mutation::{Mutation, switch};
 
 use crate::faults::Trouble;
 use crate::suite::live_with;
@@ -46,7 +46,7 @@ fn after_a_forgiven_clock_each_fire_has_one_new_fate() {
 
 #[test]
 fn every_mutation_is_caught() {
-    let source = include_str!("../../src/testing/mutation.rs");
+    let source = include_str!("../../src/model/testing/mutation.rs");
     let all = source.split("pub enum Mutation {").nth(1).and_then(|rest| rest.split("\n}").next()).expect("the list");
     let names =
         all.lines().map(str::trim).filter(|line| !line.starts_with("//") && !line.is_empty()).map(|line| line.trim_end_matches(','));

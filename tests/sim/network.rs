@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow::engine::driver::{Call, CallResult};
-use chrono_flow::model::{NodeId, SessionId};
-use chrono_flow::rpc::peer::{MembersWish, Proposed, Pulse};
-use chrono_flow::rpc::wire::{
+use chrono_flow_driver::{Call, CallResult};
+use chrono_flow_model::{NodeId, SessionId};
+use chrono_flow_rpc::services::peer::{MembersWish, Proposed, Pulse};
+use chrono_flow_rpc::services::wire::{
     CloseSession, Grant, Heartbeat, OpenSession, OutputPage, ReadOutput, Refusal, Report, ReportAck, SessionOpened,
 };
 

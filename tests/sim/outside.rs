@@ -6,13 +6,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use chrono_flow::consensus::{Member, Queued, Transport};
-use chrono_flow::engine::driver::{Peers, Spools};
-use chrono_flow::ledger::Session;
-use chrono_flow::model::NodeId;
-use chrono_flow::rpc::peer::{MembersWish, Proposed, Pulse};
-use chrono_flow::rpc::secret::ClusterSecret;
-use chrono_flow::rpc::wire::{OutputPage, ReadOutput, Refusal};
+use chrono_flow_consensus::{Member, Queued, Transport};
+use chrono_flow_driver::{Peers, Spools};
+use chrono_flow_ledger::Session;
+use chrono_flow_model::NodeId;
+use chrono_flow_rpc::auth::secret::ClusterSecret;
+use chrono_flow_rpc::services::peer::{MembersWish, Proposed, Pulse};
+use chrono_flow_rpc::services::wire::{OutputPage, ReadOutput, Refusal};
 use tokio::sync::oneshot;
 
 use crate::network::{Message, PeerAsk, PeerTold, Place};

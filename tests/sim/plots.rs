@@ -1,11 +1,11 @@
 //! Faults in several steps. Each leads to a situation in which only one rule of the protocol prevents the failure. They occur only if a
 //! test asks for them.
 
-use chrono_flow::engine::api::JobChange;
-use chrono_flow::ledger::{Change, Command, decode_entry};
-use chrono_flow::model::{JobId, JobRecord, JobSpec, NodeId, Overlap};
-use chrono_flow::rpc::peer::MembersWish;
-use chrono_flow::store::{ChangeRecord, Step};
+use chrono_flow_engine::api::JobChange;
+use chrono_flow_ledger::{Change, Command, decode_entry};
+use chrono_flow_model::{JobId, JobRecord, JobSpec, NodeId, Overlap};
+use chrono_flow_rpc::services::peer::MembersWish;
+use chrono_flow_store::{ChangeRecord, Step};
 
 use crate::controller::Seen;
 use crate::disk::Loss;

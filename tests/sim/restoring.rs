@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chrono_flow::engine::api::{Asker, Engine};
-use chrono_flow::ledger::Ledger;
-use chrono_flow::model::{Reason, Token, Trigger, UnixMs};
-use chrono_flow::rpc::secret::ClusterSecret;
-use chrono_flow::store::{RestoreMark, SettingRow};
+use chrono_flow_engine::api::Requester as Asker;
+use chrono_flow_engine::released::Engine;
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::{Reason, Token, Trigger, UnixMs};
+use chrono_flow_rpc::auth::secret::ClusterSecret;
+use chrono_flow_store::{RestoreMark, SettingRow};
 
 use crate::checks::Outcome;
 use crate::clocks::DAY;

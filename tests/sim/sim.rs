@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use chrono_flow::consensus::Failure;
-use chrono_flow::model::{JobId, NodeId, RunId};
-use chrono_flow::rpc::secret::ClusterSecret;
+use chrono_flow_consensus::Failure;
+use chrono_flow_model::{JobId, NodeId, RunId};
+use chrono_flow_rpc::auth::secret::ClusterSecret;
 
 use crate::calendars;
 use crate::clocks::NodeClock;

@@ -6,14 +6,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use chrono_flow::model::{
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{
     AuditRecord, ClusterId, Fates, JobId, JobRecord, NodeId, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs,
 };
-use chrono_flow::mutation::{self, Mutation};
-use chrono_flow::rpc::secret::ClusterSecret;
-use chrono_flow::store::{
-    ChangeRecord, JobFilter, JobPage, OutputRecord, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter,
-    SettingsChange, Standing, Step, Store, StoreError, StoredOutput, StoredSettings,
+use chrono_flow_rpc::auth::secret::ClusterSecret;
+use chrono_flow_store::released::Store;
+use chrono_flow_store::{
+    ChangeRecord, Claim as Standing, JobFilter, JobPage, OutputRecord, PastPage, RecordBatch, Recorded, Result, Retention, RunCursor,
+    RunFilter, SettingsChange, Step, StoreError, StoredOutput, StoredSettings,
 };
 
 use crate::random::Random;

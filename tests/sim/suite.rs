@@ -1,8 +1,9 @@
 //! Runs histories with fixed seeds, and checks that the same seed gives the same history.
 
-use chrono_flow::engine::api::{Engine, JobChange};
-use chrono_flow::model::{JobSpec, Overlap, WorkerState};
-use chrono_flow::rpc::peer::MembersWish;
+use chrono_flow_engine::api::JobChange;
+use chrono_flow_engine::released::Engine;
+use chrono_flow_model::{JobSpec, Overlap, WorkerState};
+use chrono_flow_rpc::services::peer::MembersWish;
 use uuid::Uuid;
 
 use crate::checks::{Aftermath, Outcome};

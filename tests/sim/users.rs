@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use chrono_flow::engine::api::{Asker, Engine, JobChange, NotificationsChange};
-use chrono_flow::engine::driver::EngineHandle;
-use chrono_flow::model::{
+use chrono_flow_driver::EngineHandle;
+use chrono_flow_engine::api::{JobChange, NotificationsChange, Requester as Asker};
+use chrono_flow_engine::released::Engine;
+use chrono_flow_model::{
     CatchUp, Folder, Job, JobId, JobSpec, NodeId, Notify, OnWorkerLost, Overlap, Pause, Retry, Revision, RunId, RunState, Target,
 };
-use chrono_flow::rpc::peer::MembersWish;
+use chrono_flow_rpc::services::peer::MembersWish;
 
 use crate::calendars::is_dated;
 use crate::clocks::DAY;

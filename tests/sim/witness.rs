@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chrono_flow::ledger::{Command, Effect, Ledger, OpenRun, Reply, Write, decode_entry};
-use chrono_flow::model::{Epoch, JobId, NodeId, Overlap, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId};
+use chrono_flow_ledger::{Command, Effect, Ledger, OpenRun, Reply, Write, decode_entry};
+use chrono_flow_model::{Epoch, JobId, NodeId, Overlap, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, WorkerId};
 use uuid::Uuid;
 
 use crate::calendars;

@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use anyhow::Result;
-use chrono_flow::agent::calls::Caller;
-use chrono_flow::agent::guardian::Leftover;
-use chrono_flow::agent::recover::{Past, Remains, recover};
-use chrono_flow::agent::runs::{Action, Captured, Ended, Launch, Limits, Now, OutputPlace, Record, Runs, SpawnFailure, Token};
-use chrono_flow::agent::{AgentRequest, PendingReply, SessionRequest};
-use chrono_flow::engine::driver::{Call, CallResult};
-use chrono_flow::model::{Epoch, NodeId, OutputPart, RunId, Stream, Values, WorkerId};
-use chrono_flow::rpc::wire;
+use chrono_flow_agent::cluster::calls::Caller;
+use chrono_flow_agent::guardian::Leftover;
+use chrono_flow_agent::recover::{Past, Remains, recover};
+use chrono_flow_agent::runs::{Action, Captured, Ended, Launch, Limits, Now, OutputPlace, Record, Runs, SpawnFailure, Token};
+use chrono_flow_agent::{AgentRequest, PendingReply, SessionRequest};
+use chrono_flow_driver::{Call, CallResult};
+use chrono_flow_model::{Epoch, NodeId, OutputPart, RunId, Stream, Values, WorkerId};
+use chrono_flow_rpc::services::wire;
 use uuid::Uuid;
 
 use crate::clocks::NodeClock;

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use chrono_flow::agent::calls::{CLOSE_DEADLINE, HEARTBEAT_DEADLINE, OPEN_DEADLINE, REPORT_DEADLINE};
-use chrono_flow::agent::links::{Link, Missed};
-use chrono_flow::rpc::wire::{CloseSession, Grant, Heartbeat, OpenSession, Report, ReportAck, SessionOpened};
+use chrono_flow_agent::cluster::calls::{CLOSE_DEADLINE, HEARTBEAT_DEADLINE, OPEN_DEADLINE, REPORT_DEADLINE};
+use chrono_flow_agent::cluster::links::{Link, Missed};
+use chrono_flow_rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, Report, ReportAck, SessionOpened};
 use tarpc::client::RpcError;
 use tokio::sync::{Notify, oneshot};
 

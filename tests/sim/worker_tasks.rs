@@ -4,11 +4,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use chrono_flow::agent::calls::Caller;
-use chrono_flow::agent::links::Links;
-use chrono_flow::agent::runs::{Now, Runs};
-use chrono_flow::agent::{AgentContext, AgentRequest, AgentStatus, ReportQueue, tasks};
-use chrono_flow::model::NodeId;
+use chrono_flow_agent::cluster::calls::Caller;
+use chrono_flow_agent::cluster::links::Links;
+use chrono_flow_agent::cluster::tasks;
+use chrono_flow_agent::runs::{Now, Runs};
+use chrono_flow_agent::{AgentContext, AgentRequest, AgentStatus, ReportQueue};
+use chrono_flow_model::NodeId;
 use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 

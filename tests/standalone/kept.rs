@@ -1,8 +1,5 @@
 //! A restart keeps the runs.
 
-#[path = "../support/long_run.rs"]
-mod long_run;
-
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
@@ -11,6 +8,7 @@ use serde_json::json;
 
 use crate::api::{Api, instant_ms};
 use crate::server::{Place, Server, eventually, now_ms};
+use chrono_flow_test_support::long_run;
 
 use long_run::{COUNTS, LongRun, is_alive};
 

@@ -4,28 +4,7 @@
 //! - `witness` is a file to which jobs write when they run. `audit` compares it with the schedule, which the tests calculate themselves,
 //!   and with the history. No test relies on the program's own judgement.
 
-#[allow(dead_code)] // Not every target uses everything in the shared code.
-#[path = "../support/api.rs"]
-mod api;
-#[allow(dead_code)]
-#[path = "../support/audit.rs"]
-mod audit;
-#[path = "../support/backups.rs"]
-mod backups;
 mod caller;
-#[allow(dead_code)]
-#[path = "../support/inbox.rs"]
-mod inbox;
-#[path = "../support/port.rs"]
-mod port;
-#[path = "../support/random.rs"]
-mod random;
-mod server;
-#[path = "../support/wait.rs"]
-mod wait;
-#[allow(dead_code)]
-#[path = "../support/witness.rs"]
-mod witness;
 
 mod backup;
 mod balance;
@@ -43,6 +22,7 @@ mod fleet;
 mod flow_api;
 mod flow_told;
 mod isolation;
+mod judge;
 mod kept;
 mod like_curl;
 mod logs;
@@ -71,3 +51,5 @@ mod values;
 mod volumes;
 mod workload;
 mod zone_data;
+
+use chrono_flow_test_support::{api, audit, backups, inbox, port, random, server, wait, witness};

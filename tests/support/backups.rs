@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::wait::PATIENCE;
 
 /// Never replace this file. It stands for the backups that users have.
-pub const FORMAT_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/format-1.backup");
+pub const FORMAT_1: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/format-1.backup");
 
 pub struct Admin {
     dir: PathBuf,
@@ -23,7 +23,7 @@ impl Admin {
     /// The program with the arguments in `line`, after the shell has run `before`.
     pub fn command(&self, before: &str, line: &str) -> Command {
         let mut command = Command::new("/bin/sh");
-        command.args(["-c", &format!("{before}\nexec \"$0\" {line}"), env!("CARGO_BIN_EXE_chrono-flow")]).current_dir(&self.dir);
+        command.args(["-c", &format!("{before}\nexec \"$0\" {line}")]).arg(crate::program()).current_dir(&self.dir);
         command.env_clear().env("CHRONO_FLOW_SERVER", &self.server).stdin(Stdio::null()).stdout(Stdio::piped());
         command
     }

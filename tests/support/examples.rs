@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 /// The code blocks in this language, without their indentation. `page` is a path in the repository.
 pub fn blocks(page: &str, language: &str) -> Vec<String> {
-    let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(page)).expect("the page exists");
+    let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(page)).expect("the page exists");
     let fence = format!("```{language}\n");
     let block = |rest: &str| {
         let (code, _) = rest.split_once("```").expect("the block ends");
@@ -23,7 +23,7 @@ pub fn example(page: &str, part: &str) -> String {
 /// Runs a script in `dir`, with the tested program in `PATH`. Each command must succeed. Returns the output.
 #[track_caller]
 pub fn bash(dir: &Path, script: &str) -> String {
-    let programs = Path::new(env!("CARGO_BIN_EXE_chrono-flow")).parent().expect("a folder");
+    let programs = crate::program().parent().expect("a folder");
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").expect("PATH is set"));
     let mut command = Command::new("bash");
     command.args(["-euxo", "pipefail", "-c", script]).current_dir(dir).stdin(Stdio::null());

@@ -20,8 +20,7 @@ use tokio::net::TcpSocket;
 
 use crate::port::reserve_port;
 
-#[path = "netns.rs"]
-pub mod netns;
+pub use crate::netns;
 
 /// The superuser for the tests.
 pub const USER: &str = "chrono";
@@ -353,7 +352,7 @@ fn copy(from: &Path, to: &Path) {
 fn template() -> PathBuf {
     let version = Command::new(binaries().join("postgres")).arg("--version").output().unwrap();
     let version: String = String::from_utf8_lossy(&version.stdout).chars().filter(char::is_ascii_alphanumeric).collect();
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let folder = &crate::program().with_file_name("../tmp");
     fs::create_dir_all(folder).unwrap();
     let ready = folder.join(format!("postgres-template-2-{version}"));
     let lock = fs::File::create(folder.join("postgres-template.lock")).unwrap();

@@ -5,6 +5,7 @@ pub struct Random(pub u64);
 
 #[allow(dead_code)] // Not every test uses all functions.
 impl Random {
+    #[allow(clippy::should_implement_trait, reason = "it never ends")]
     pub fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.0;

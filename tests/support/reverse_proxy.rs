@@ -99,7 +99,7 @@ impl ReverseProxy {
         // Only Traefik cares about the name of the file.
         fs::write(self.dir.path().join("proxy.yaml"), configuration).unwrap();
         let log = fs::File::create(self.dir.path().join("log")).unwrap();
-        let path = format!("{}:/usr/sbin:{}/target/tools/bin", std::env::var("PATH").unwrap(), env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}:/usr/sbin:{}/../../target/tools/bin", std::env::var("PATH").unwrap(), env!("CARGO_MANIFEST_DIR"));
         let mut command = Command::new(name);
         command.args(arguments.split(' ')).current_dir(&self.dir).env_clear().env("PATH", path).env("HOME", self.dir.path());
         let process = command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn();

@@ -72,7 +72,7 @@ fn documents_for_maintainers_name_what_is_there() {
         let paths = quoted(&text).into_iter().filter(is_path).filter(|path| !is_there(path));
         missing.extend(paths.map(|path| format!("{name} names `{path}`, which is not there")));
     }
-    let (architecture, mutations) = (document("ARCHITECTURE.md"), document("src/testing/mutation.rs"));
+    let (architecture, mutations) = (document("ARCHITECTURE.md"), document("src/model/testing/mutation.rs"));
     let variants = mutations.lines().filter_map(|line| line.strip_prefix("    ")?.strip_suffix(','));
     for variant in variants.filter(|variant| variant.chars().all(char::is_alphanumeric)) {
         if !quoted(&architecture).contains(&variant) {
@@ -113,6 +113,9 @@ fn docker_gets_every_file_that_the_program_includes() {
     let (dockerfile, ignored) = (document("Dockerfile"), document(".dockerignore"));
     let copied = dockerfile.lines().filter_map(|line| line.strip_prefix("COPY ")?.split(' ').next());
     let copied: Vec<&str> = copied.filter(|name| ignored.lines().any(|line| line.strip_prefix('!') == Some(name))).collect();
+    for (manifest, _) in files("tests", "toml") {
+        assert!(ignored.contains(&format!("!{manifest}\n")), "add {manifest} to .dockerignore");
+    }
     for Source { path, product, .. } in sources("src") {
         for call in product.windows(4).filter(|call| matches!(call[0].text, "include_str" | "include_bytes")) {
             let included = root().join(&path).with_file_name(call[3].text.trim_matches('"'));

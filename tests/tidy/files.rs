@@ -22,7 +22,7 @@ impl Source {
         Source { path, text, tokens, product }
     }
 
-    /// The module of a file in `src`, such as `["engine", "driver"]`.
+    /// The module of a file in `src`, such as `["engine", "gate"]`. An inner crate counts as a module.
     pub fn module(&self) -> Vec<&str> {
         let parts = self.path.trim_end_matches(".rs").split('/').skip(1);
         parts.filter(|part| !matches!(*part, "mod" | "lib")).collect()
@@ -39,7 +39,7 @@ pub fn is_unit_test(path: &str) -> bool {
 }
 
 pub fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap().to_owned()
 }
 
 pub fn document(path: &str) -> String {

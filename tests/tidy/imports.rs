@@ -72,11 +72,17 @@ impl<'a> Modules<'a> {
     /// The module that a path in `module` leads to, and the rest of the path. No module means another crate, or a local name.
     fn resolve(&self, module: &[&'a str], path: &[&'a str], hops: usize) -> (Option<Names<'a>>, Names<'a>) {
         match path[0] {
-            "crate" | "chrono_flow" => self.descend(&[], &path[1..], hops),
+            "crate" => self.descend(self.crate_of(module), &path[1..], hops),
+            "chrono_flow" => self.descend(&[], &path[1..], hops),
+            first if let Some(inner) = first.strip_prefix("chrono_flow_") => self.descend(&[inner], &path[1..], hops),
             "self" | "super" => self.descend(module, path, hops),
             first if path.len() > 1 && self.0.contains_key(&[module, &[first]].concat()) => self.descend(module, path, hops),
             _ => self.follow_use(module, path, hops).unwrap_or_else(|| (None, path.to_vec())),
         }
+    }
+
+    fn crate_of<'m>(&self, module: &'m [&'a str]) -> &'m [&'a str] {
+        module.get(..1).filter(|top| self.0.get(*top).is_some_and(|(source, _)| source.path.ends_with("/lib.rs"))).unwrap_or_default()
     }
 
     fn descend(&self, module: &[&'a str], path: &[&'a str], hops: usize) -> (Option<Names<'a>>, Names<'a>) {
@@ -115,11 +121,6 @@ impl<'a> Modules<'a> {
 pub fn declares(source: &Source, name: &str) -> bool {
     let is_keyword = |token: &Token| ["struct", "enum", "trait", "type", "fn", "const", "static", "mod"].contains(&token.text);
     source.product.windows(2).any(|pair| pair[1].text == name && is_keyword(&pair[0]))
-}
-
-/// Whether a `use` in a file defines this name.
-pub fn uses(source: &Source, name: &str) -> bool {
-    paths(&source.product).iter().any(|path| path.name == Some(name))
 }
 
 /// All paths in a file, with groups such as `a::{b, c}` taken apart.

@@ -3,7 +3,6 @@
 use crate::assert_none;
 use crate::files::{Source, sources};
 use crate::imports::{self, Import, library};
-use crate::layout::{part_of, parts};
 use crate::tokens::{self, Token};
 
 /// Parts of paths that lead to clocks, randomness and IO.
@@ -46,22 +45,21 @@ fn all_sources() -> impl Iterator<Item = Source> {
     ["src", "tests", "benches"].into_iter().flat_map(sources)
 }
 
-/// The files that are called "Pure": by their header, by that of a module above them, or by their row in `src/lib.rs`.
+/// The parts of pure crates that are not pure. The headers of the crates say so.
+const NOT_PURE: [&str; 2] = ["src/model/testing/", "src/engine/api/"];
+
+/// The files that are called "Pure": by their header, or by that of a module above them.
 fn pure_files(sources: &[Source]) -> Vec<&str> {
     let says_pure = |text: &str| ["Pure.", "Pure:", "Pure,"].iter().any(|word| text.contains(word));
-    let parts = parts(sources);
-    let by_header: Vec<_> = sources.iter().filter(|source| says_pure(&source.header())).map(Source::module).collect();
-    let is_pure = |source: &&Source| {
-        by_header.iter().any(|module| !module.is_empty() && source.module().starts_with(module))
-            || part_of(&parts, source).is_some_and(|row| says_pure(&parts[row].description))
-    };
-    sources.iter().filter(is_pure).map(|source| source.path.as_str()).collect()
+    let modules: Vec<_> = sources.iter().filter(|source| says_pure(&source.header())).map(Source::module).collect();
+    let inside = sources.iter().filter(|source| modules.iter().any(|module| source.module().starts_with(module)));
+    inside.map(|source| source.path.as_str()).filter(|path| !NOT_PURE.iter().any(|folder| path.starts_with(folder))).collect()
 }
 
 fn impurities(sources: &[Source]) -> Vec<String> {
     let pure = pure_files(sources);
     let is_impure = |import: &Import| match import.to {
-        Some(to) => ["src/os/", "src/tls/", "src/telemetry/"].iter().any(|folder| to.path.starts_with(folder)),
+        Some(to) => ["os", "tls", "telemetry"].iter().any(|folder| to.path.starts_with(&format!("src/platform/{folder}/"))),
         None => IMPURE.iter().any(|impure| format!("::{}::", import.item).contains(&format!("::{impure}::"))),
     };
     let found = imports::of(sources).into_iter().filter(|import| pure.contains(&&*import.from.path) && is_impure(import));
@@ -72,7 +70,7 @@ fn impurities(sources: &[Source]) -> Vec<String> {
 fn pure_modules_touch_no_clock_no_randomness_and_no_io() {
     let sources = sources("src");
     let pure = pure_files(&sources);
-    for path in ["src/model/mod.rs", "src/ledger/mod.rs", "src/schedule/mod.rs", "src/engine/core.rs", "src/agent/runs/mod.rs"] {
+    for path in ["src/model/lib.rs", "src/ledger/lib.rs", "src/model/schedule/mod.rs", "src/engine/core.rs", "src/agent/runs/mod.rs"] {
         assert!(pure.contains(&path), "the simulation needs {path} to be pure");
     }
     assert_none(impurities(&sources));
@@ -81,16 +79,17 @@ fn pure_modules_touch_no_clock_no_randomness_and_no_io() {
 #[test]
 fn io_in_a_pure_module_is_found() {
     let found = impurities(&library(&[
-        ("lib.rs", "//! | `a` | Pure. | |"),
-        ("a.rs", "#[cfg(test)]\nuse tokio::spawn;\nuse std::{fmt, fs};"),
+        ("lib.rs", ""),
+        ("a.rs", "//! Pure.\n#[cfg(test)] use tokio::spawn;\nuse std::{fmt, fs};"),
         ("b/mod.rs", "//! Pure: it only counts."),
-        ("b/x.rs", "use crate::os; use jiff::Timestamp as T; fn f() { os::clock::now(); T::now(); }"),
-        ("os/mod.rs", "use std::fs;"),
-        ("os/clock.rs", ""),
+        ("b/x.rs", "use chrono_flow_platform::os; use jiff::Timestamp as T; fn f() { os::clock::now(); T::now(); }"),
+        ("platform/lib.rs", ""),
+        ("platform/os/mod.rs", "use std::fs;"),
+        ("platform/os/clock.rs", ""),
     ]));
     let expected = [
         "src/a.rs:3: uses `std::fs` in a pure module",
-        "src/b/x.rs:1: uses `now` from src/os/clock.rs in a pure module",
+        "src/b/x.rs:1: uses `now` from src/platform/os/clock.rs in a pure module",
         "src/b/x.rs:1: uses `jiff::Timestamp::now` in a pure module",
     ];
     assert_eq!(found, expected);
@@ -110,9 +109,10 @@ fn banned_code_stays_out_and_a_panic_needs_a_proof() {
 #[test]
 fn only_the_hooks_know_whether_a_build_is_for_tests() {
     let mut wrong = Vec::new();
-    for Source { path, tokens, .. } in all_sources().filter(|source| !source.path.starts_with("src/testing/")) {
+    for Source { path, tokens, .. } in all_sources().filter(|source| !source.path.starts_with("src/model/testing/")) {
         for code in ["debug_assertions", "feature = \"testing\""] {
-            wrong.extend(tokens::find(&tokens, code).iter().map(|line| format!("{path}:{line}: `{code}`: use a hook of src/testing")));
+            wrong
+                .extend(tokens::find(&tokens, code).iter().map(|line| format!("{path}:{line}: `{code}`: use a hook of src/model/testing")));
         }
     }
     assert_none(wrong);

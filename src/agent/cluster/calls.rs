@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use crate::agent::runs::{Claims, Granted};
-use crate::level::level_max;
-use crate::model::limits::HEARTBEAT_MS;
-use crate::model::worker::NodeVersion;
-use crate::model::{SessionId, UnixMs, WorkerId};
-use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Report, RunReport};
+use crate::runs::{Claims, Granted};
+use chrono_flow_model::level::level_max;
+use chrono_flow_model::limits::HEARTBEAT_MS;
+use chrono_flow_model::worker::NodeVersion;
+use chrono_flow_model::{SessionId, UnixMs, WorkerId};
+use chrono_flow_rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Report, RunReport};
 
 use super::requests::AgentStatus;
 

@@ -4,10 +4,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::agent::runs::Ended;
-use crate::model::RunId;
-use crate::model::flows::values;
-use crate::rpc::services::wire::{RunEvent, RunReport};
+use crate::runs::Ended;
+use chrono_flow_model::RunId;
+use chrono_flow_model::flows::values;
+use chrono_flow_rpc::services::wire::{RunEvent, RunReport};
 
 /// Maximum size of output in one report: half a frame.
 const REPORT_BATCH_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -82,8 +82,8 @@ pub fn reports(batch: &[Arc<Ended>]) -> Vec<RunReport> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::ended_in_tests;
-    use crate::rpc::services::wire::REPORT_BATCH_RUNS_MAX;
+    use crate::ended_in_tests;
+    use chrono_flow_rpc::services::wire::REPORT_BATCH_RUNS_MAX;
 
     fn ends(count: u128, bytes: usize) -> Ends {
         Ends((0..count).map(|n| ended_in_tests(n, bytes)).collect())

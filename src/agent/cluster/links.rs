@@ -9,8 +9,8 @@ use tarpc::client::RpcError;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::os::lock::RwLocked;
-use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, Layout, OpenSession, Refusal, Report, ReportAck, SessionOpened};
+use chrono_flow_platform::os::lock::RwLocked;
+use chrono_flow_rpc::services::wire::{CloseSession, Grant, Heartbeat, Layout, OpenSession, Refusal, Report, ReportAck, SessionOpened};
 
 /// Maximum number of controllers to connect to, and of all links, with the retired ones.
 const ACTIVE_MAX: usize = 32;
@@ -115,13 +115,15 @@ impl Links {
         }
     }
 
-    pub(crate) fn layout(&self) -> watch::Receiver<Layout> {
+    #[doc(hidden)]
+    pub fn layout(&self) -> watch::Receiver<Layout> {
         self.layout.subscribe()
     }
 
     /// The members, and the other known addresses, because this worker may reach the members only there. A silent one is left out when
     /// all members answer at their own addresses. None if no leader has named the members.
-    pub(crate) fn useful_addresses(&self, members: &[String]) -> Option<Vec<String>> {
+    #[doc(hidden)]
+    pub fn useful_addresses(&self, members: &[String]) -> Option<Vec<String>> {
         let all = self.read();
         let answers = |address: &String| all.iter().any(|link| link.address() == address && link.is_connected().now_or_never().is_some());
         let known = all.iter().filter(|link| !link.is_retired()).map(|link| link.address().to_owned());
@@ -130,7 +132,8 @@ impl Links {
     }
 
     /// Connects to these controllers from now on, and to no other.
-    pub(crate) fn use_only(&self, addresses: &[String]) {
+    #[doc(hidden)]
+    pub fn use_only(&self, addresses: &[String]) {
         self.read().iter().for_each(|link| link.set_retired(!addresses.iter().any(|address| address == link.address())));
         addresses.iter().cloned().for_each(|address| self.add(address));
     }

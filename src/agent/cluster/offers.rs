@@ -7,8 +7,8 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::rpc::link::{Backoff, Dial, Purpose};
-use crate::rpc::offers::{SILENCE_MAX, SPARE_SILENCE_MAX, begin, is_watched};
+use chrono_flow_rpc::link::{Backoff, Dial, Purpose};
+use chrono_flow_rpc::offers::{SILENCE_MAX, SPARE_SILENCE_MAX, begin, is_watched};
 
 use super::service::Server;
 use super::session::AgentContext;
@@ -18,7 +18,7 @@ const QUICK_ATTEMPTS: u32 = 10;
 const SLOW_PAUSE: Duration = Duration::from_secs(3);
 
 /// Makes offers to all controllers, including those that are added later. Never returns.
-pub(crate) async fn run(shared: Arc<AgentContext>, dial: Arc<dyn Dial>, purpose: Purpose, server: Server) {
+pub async fn run(shared: Arc<AgentContext>, dial: Arc<dyn Dial>, purpose: Purpose, server: Server) {
     let (mut count, mut tasks) = (shared.links.count(), JoinSet::new());
     while count.wait_for(|count| *count > tasks.len()).await.is_ok() {
         tasks.spawn(keep_open(shared.clone(), tasks.len(), dial.clone(), purpose, server.clone()));

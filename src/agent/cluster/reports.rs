@@ -10,11 +10,12 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::agent::runs::Ended;
-use crate::model::{Epoch, RunId, SessionId, UnixMs};
-use crate::os::lock::Locked;
-use crate::rpc::link::Backoff;
-use crate::rpc::services::wire::{REPORT_BATCH_RUNS_MAX, Refusal, Report, ReportAck, RunEvent, RunReport};
+use crate::runs::Ended;
+use chrono_flow_model::failpoint;
+use chrono_flow_model::{Epoch, RunId, SessionId, UnixMs};
+use chrono_flow_platform::os::lock::Locked;
+use chrono_flow_rpc::link::Backoff;
+use chrono_flow_rpc::services::wire::{REPORT_BATCH_RUNS_MAX, Refusal, Report, ReportAck, RunEvent, RunReport};
 
 use super::ends::{Ends, reports};
 use super::links::{Links, Missed};
@@ -256,7 +257,7 @@ async fn send(links: &Links, shared: &AgentContext, session: SessionId, ended: &
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::ended_in_tests;
+    use crate::ended_in_tests;
     use uuid::Uuid;
 
     fn run(n: u128) -> RunId {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use tokio::sync::{oneshot, watch};
 
-use crate::agent::runs::{Claims, Counts, Granted, Now, Runs};
-use crate::model::{ClusterId, RunId, SessionId};
-use crate::rpc::services::wire::{Cancel, HeldRun, Order, OutputPage, ReadOutput, Refusal, RevokeAck, RunRef, Stage, StageAck};
+use crate::runs::{Claims, Counts, Granted, Now, Runs};
+use chrono_flow_model::{ClusterId, RunId, SessionId};
+use chrono_flow_rpc::services::wire::{Cancel, HeldRun, Order, OutputPage, ReadOutput, Refusal, RevokeAck, RunRef, Stage, StageAck};
 
 /// Receives the reply to a request.
 pub type Reply<T> = oneshot::Sender<T>;

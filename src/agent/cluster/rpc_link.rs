@@ -10,10 +10,10 @@ use tarpc::context::Context;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::rpc::client::Connected;
-use crate::rpc::link::{Backoff, Connection, Dial};
-use crate::rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, Refusal, Report, ReportAck, SessionOpened};
-use crate::rpc::{ControllerClient, codec};
+use chrono_flow_rpc::client::Connected;
+use chrono_flow_rpc::link::{Backoff, Connection, Dial};
+use chrono_flow_rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, Refusal, Report, ReportAck, SessionOpened};
+use chrono_flow_rpc::{ControllerClient, codec};
 
 use super::calls::{CLOSE_DEADLINE, HEARTBEAT_DEADLINE, OPEN_DEADLINE, REPORT_DEADLINE};
 use super::links::{Link, Missed};

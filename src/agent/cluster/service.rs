@@ -12,13 +12,13 @@ use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::agent::output::buffer;
-use crate::rpc::link::Io;
-use crate::rpc::services::wire::{
+use crate::output::buffer;
+use chrono_flow_rpc::link::Io;
+use chrono_flow_rpc::services::wire::{
     Cancel, FRAME_BYTES_MAX, HeldRun, OUTPUT_PAGE_BYTES_MAX, Order, OutputPage, ReadOutput, Refusal, RevokeAck, RunRef, Stage, StageAck,
     WorkerHealth,
 };
-use crate::rpc::{Worker, codec};
+use chrono_flow_rpc::{Worker, codec};
 
 use super::requests::{AgentRequest, AgentStatus, OutputSource, Reply};
 
@@ -33,7 +33,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 /// Serves the connections over which controllers call this worker.
 #[derive(Clone)]
-pub(crate) struct Server {
+pub struct Server {
     requests: mpsc::Sender<AgentRequest>,
     status: watch::Receiver<AgentStatus>,
     shutdown: CancellationToken,

@@ -10,11 +10,11 @@ use futures::FutureExt as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::agent::runs::Now;
-use crate::model::limits::HEARTBEAT_MS;
-use crate::model::{RunId, SessionId};
-use crate::rpc::link::Backoff;
-use crate::rpc::services::wire::{Heartbeat, Refusal, Report, RunReport, SessionOpened};
+use crate::runs::Now;
+use chrono_flow_model::limits::HEARTBEAT_MS;
+use chrono_flow_model::{RunId, SessionId};
+use chrono_flow_rpc::link::Backoff;
+use chrono_flow_rpc::services::wire::{Heartbeat, Refusal, Report, RunReport, SessionOpened};
 
 use super::calls::{Caller, LEAVE_PATIENCE, granted, until_shared_beat};
 use super::links::{Links, Missed};
@@ -65,7 +65,8 @@ impl AgentContext {
         self.caller.heartbeat(&self.status.borrow(), session, (self.clock)().wall())
     }
 
-    pub(crate) fn report(&self, session: SessionId, runs: Vec<RunReport>) -> Option<Report> {
+    #[doc(hidden)]
+    pub fn report(&self, session: SessionId, runs: Vec<RunReport>) -> Option<Report> {
         self.caller.report(&self.status.borrow(), session, runs)
     }
 
@@ -83,7 +84,8 @@ impl AgentContext {
     }
 
     /// Returns false if the driver has ended.
-    pub(crate) async fn request(&self, request: SessionRequest) -> bool {
+    #[doc(hidden)]
+    pub async fn request(&self, request: SessionRequest) -> bool {
         self.requests.send(AgentRequest::Session(request)).await.is_ok()
     }
 
@@ -100,7 +102,7 @@ impl AgentContext {
 }
 
 /// Opens a session whenever there is none.
-pub(crate) async fn run(shared: Arc<AgentContext>) {
+pub async fn run(shared: Arc<AgentContext>) {
     loop {
         if !open(&shared).await {
             return;

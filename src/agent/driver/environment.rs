@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::agent::http_request;
-use crate::agent::runs::Launch;
-use crate::agent::users::User;
-use crate::model::{EnvValue, JobSpec, WorkerId};
+use crate::http_request;
+use crate::runs::Launch;
+use crate::users::User;
+use chrono_flow_model::{EnvValue, JobSpec, WorkerId};
 
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -68,8 +68,8 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::agent::origin_in_tests;
-    use crate::model::RunId;
+    use crate::origin_in_tests;
+    use chrono_flow_model::RunId;
 
     #[test]
     fn a_parameter_never_replaces_a_secret() {

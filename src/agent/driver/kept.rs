@@ -6,13 +6,13 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use futures::StreamExt;
 
-use crate::agent::guardian::{Inherited, KeptOrder};
-use crate::agent::http_request;
-use crate::agent::output::buffer::Output;
-use crate::agent::output::joblog::Lines;
-use crate::agent::output::mask::Mask;
-use crate::agent::runs::{KeptEvent, Launch, OutputPlace, Token};
-use crate::model::RunId;
+use crate::guardian::{Inherited, KeptOrder};
+use crate::http_request;
+use crate::output::buffer::Output;
+use crate::output::joblog::Lines;
+use crate::output::mask::Mask;
+use crate::runs::{KeptEvent, Launch, OutputPlace, Token};
+use chrono_flow_model::RunId;
 
 use super::live::LiveRun;
 use super::{Driver, timer};

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::agent::http_request::Report;
-use crate::agent::output::buffer::Output;
-use crate::agent::output::joblog::{JobLog, Lines};
-use crate::agent::output::mask::Mask;
-use crate::agent::output::spool::Spool;
-use crate::agent::runs::{Captured, Ended, Launch};
-use crate::model::runs::ending::is_of_request;
-use crate::model::{RunState, Stream};
+use crate::http_request::Report;
+use crate::output::buffer::Output;
+use crate::output::joblog::{JobLog, Lines};
+use crate::output::mask::Mask;
+use crate::output::spool::Spool;
+use crate::runs::{Captured, Ended, Launch};
+use chrono_flow_model::runs::ending::is_of_request;
+use chrono_flow_model::{RunState, Stream};
 
 /// The driver's data about a run that is starting or running.
 pub struct LiveRun {
@@ -119,8 +119,8 @@ pub fn end_line(ended: &Ended) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::ended_in_tests;
-    use crate::model::{Outcome, Reason, UnixMs};
+    use crate::ended_in_tests;
+    use chrono_flow_model::{Outcome, Reason, UnixMs};
 
     #[test]
     fn the_end_of_a_run_is_logged_as_one_line_with_its_result() {

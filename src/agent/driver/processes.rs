@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
 
-use crate::agent::guardian::{self, Notice};
-use crate::agent::http_request;
-use crate::agent::output::buffer::Output;
-use crate::agent::output::joblog::Lines;
-use crate::agent::output::mask::{self, Mask};
-use crate::agent::runs::{Hang, Launch, Now, SpawnFailure, Token};
-use crate::model::JobSpec;
-use crate::os::secrets;
+use crate::guardian::{self, Notice};
+use crate::http_request;
+use crate::output::buffer::Output;
+use crate::output::joblog::Lines;
+use crate::output::mask::{self, Mask};
+use crate::runs::{Hang, Launch, Now, SpawnFailure, Token};
+use chrono_flow_model::JobSpec;
+use chrono_flow_model::failpoint;
+use chrono_flow_platform::os::secrets;
 
 use super::live::LiveRun;
 use super::{Driver, boot_ms, timer};

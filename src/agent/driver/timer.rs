@@ -6,8 +6,8 @@ use std::os::fd::OwnedFd;
 use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime};
 use tokio::io::unix::AsyncFd;
 
-use crate::agent::runs::Now;
-use crate::os::{clock, readiness};
+use crate::runs::Now;
+use chrono_flow_platform::os::{clock, readiness};
 
 const MICROS_PER_SEC: i64 = 1_000_000;
 
@@ -65,7 +65,7 @@ impl Alarm {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::os::clock::boottime_us;
+    use chrono_flow_platform::os::clock::boottime_us;
 
     #[tokio::test]
     async fn the_alarm_rings_at_its_time_and_not_before_and_can_be_moved() {

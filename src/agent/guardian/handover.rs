@@ -10,10 +10,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::agent::output::buffer::Suspended;
-use crate::agent::output::mask::MaskState;
-use crate::agent::runs::{Ending, KeptEvent, KeptJob};
-use crate::model::{OutputPart, RunId};
+use crate::output::buffer::Suspended;
+use crate::output::mask::MaskState;
+use crate::runs::{Ending, KeptEvent, KeptJob};
+use chrono_flow_model::{OutputPart, RunId};
 
 pub(super) const VERSION: u32 = 1;
 
@@ -32,7 +32,7 @@ pub(super) enum KeptReport {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(in crate::agent) struct KeptRun {
+pub(crate) struct KeptRun {
     pub run: RunId,
     pub job: KeptJob,
     /// The texts to mask, as they were at the start. Their files may have changed since.
@@ -45,7 +45,7 @@ pub(in crate::agent) struct KeptRun {
 
 /// From a worker to the guardian.
 #[derive(Serialize, Deserialize, Debug, Clone)]
-pub(in crate::agent) enum KeptOrder {
+pub(crate) enum KeptOrder {
     /// The worker has everything, and reads the pipes from now on. A shorter `keep_ms` counts at once.
     Take {
         keep_ms: u64,
@@ -79,8 +79,8 @@ pub(in crate::agent) enum KeptOrder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::runs::{Exit, Limit};
-    use crate::model::{Reason, Stream, UnixMs, Usage};
+    use crate::runs::{Exit, Limit};
+    use chrono_flow_model::{Reason, Stream, UnixMs, Usage};
 
     #[track_caller]
     fn frozen(message: impl Serialize, bytes: &str) {

@@ -11,14 +11,14 @@ use std::os::fd::OwnedFd;
 
 use rustix::io::Errno;
 
-use crate::agent::output::backlog::Backlog;
-use crate::agent::output::buffer::Suspended;
-use crate::agent::output::mask::{Mask, MaskState};
-use crate::agent::output::spool::BATCH_BYTES;
-use crate::agent::runs::{Ending, KeptEvent, KeptJob};
-use crate::model::flows::member::FLOW_ID_VARIABLE;
-use crate::model::{OutputPart, RunId, Stream};
-use crate::os::clock::Moment;
+use crate::output::backlog::Backlog;
+use crate::output::buffer::Suspended;
+use crate::output::mask::{Mask, MaskState};
+use crate::output::spool::BATCH_BYTES;
+use crate::runs::{Ending, KeptEvent, KeptJob};
+use chrono_flow_model::flows::member::FLOW_ID_VARIABLE;
+use chrono_flow_model::{OutputPart, RunId, Stream};
+use chrono_flow_platform::os::clock::Moment;
 
 use super::frames::{self, Outbox};
 use super::handover::{KeptReport, KeptRun};

@@ -4,10 +4,10 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
-use crate::agent::runs::Exit;
-pub use crate::agent::runs::Limit;
-use crate::model::{JobSpec, RunId, Usage, Values};
-use crate::os::clock::Moment;
+use crate::runs::Exit;
+pub use crate::runs::Limit;
+use chrono_flow_model::{JobSpec, RunId, Usage, Values};
+use chrono_flow_platform::os::clock::Moment;
 
 use super::descendants::leftover::Leftover;
 use super::handover::KeptOrder;

@@ -53,7 +53,7 @@ pub(super) use client::predecessors::{Inherited, Predecessors};
 pub(super) use descendants::leftover::Leftovers;
 pub use descendants::leftover::{Leftover, kill_leftover};
 pub use descendants::proc_table::Named;
-pub(crate) use descendants::proc_table::has_name;
+pub use descendants::proc_table::has_name;
 pub(super) use handover::KeptOrder;
 pub use messages::{End, Enforced, Hang, Limit};
 pub use process::run_process;
@@ -92,7 +92,7 @@ const SAME_UMASK: &str = "-";
 /// The name in `ps` and `top`. Linux keeps 15 bytes.
 const PROCESS_NAME: &std::ffi::CStr = c"chrono-guardian";
 /// The parent of a server under our systemd units.
-pub(crate) const SUPERVISOR_NAME: &std::ffi::CStr = c"chrono-super";
+pub const SUPERVISOR_NAME: &std::ffi::CStr = c"chrono-super";
 const KEEPER_NAME: &std::ffi::CStr = c"chrono-keeper";
 
 /// The file that a guardian locks in its data directory. It contains the process id, for people. When the guardian ends, it adds

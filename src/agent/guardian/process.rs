@@ -13,8 +13,8 @@ use rustix::fs::{FlockOperation, Mode, flock};
 use rustix::io::Errno;
 use rustix::time::{Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create, timerfd_settime};
 
-use crate::agent::users::{RunAs, Users};
-use crate::os::privacy;
+use crate::users::{RunAs, Users};
+use chrono_flow_platform::os::privacy;
 
 use super::descendants::fence;
 use super::descendants::leftover::Leftovers;

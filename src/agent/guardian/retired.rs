@@ -11,8 +11,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::net::{SocketFlags, accept_with};
 
-use crate::agent::runs::Ending;
-use crate::os::clock::boottime_ms;
+use crate::runs::Ending;
+use chrono_flow_platform::os::clock::boottime_ms;
 
 use super::frames::{Inbox, Outbox, Received, breach};
 use super::handover::{KeptOrder, KeptReport, VERSION};

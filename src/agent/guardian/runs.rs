@@ -13,7 +13,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use rustix::process::{Pid, getpid};
 
-use crate::model::Usage;
+use chrono_flow_model::Usage;
 
 use super::descendants::fence::{self, ROUND_PAUSE_MS, UNKILLABLE_AFTER};
 use super::descendants::proc_table::{self, Descendants, Process, names};

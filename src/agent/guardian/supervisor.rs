@@ -8,10 +8,10 @@ use std::os::fd::{AsRawFd, OwnedFd};
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::agent::runs::Ending;
-use crate::agent::users::Users;
-use crate::model::{Usage, Values};
-use crate::os::clock::{Moment, boottime_ms};
+use crate::runs::Ending;
+use crate::users::Users;
+use chrono_flow_model::{Usage, Values};
+use chrono_flow_platform::os::clock::{Moment, boottime_ms};
 
 use super::descendants::leftover::{Leftover, Leftovers};
 use super::frames::{self, Outbox, breach};
@@ -225,7 +225,7 @@ impl Supervisor {
         let group = self.cgroups.as_mut().map_or(Ok(None), |cgroups| cgroups.group(token, job));
         let group = group.map_err(|error| failure(error, "the limits of the run"))?;
         // Without a control group, limits at least the memory of each process.
-        let reserved_bytes = if job.http.is_some() { crate::os::memory::RESERVED_BYTES } else { 0 };
+        let reserved_bytes = if job.http.is_some() { chrono_flow_platform::os::memory::RESERVED_BYTES } else { 0 };
         let data_max_bytes = job.memory_max_bytes.filter(|_| !self.enforced().memory).map(|bytes| bytes.saturating_add(reserved_bytes));
         let limits = Limits { entrance: group.as_ref().map(|group| &group.entrance), data_max_bytes };
         let keeper = self.starts.start(token, command, output, &limits, deadline_boot_ms, |plan| self.keepers.order(plan));

@@ -11,8 +11,8 @@ use anyhow::{Context, Result, bail};
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{HttpRequest, Method, RequestPart};
-use crate::net::{Client, Dialer, Proxies, Request, Response};
+use chrono_flow_model::{HttpRequest, Method, RequestPart};
+use chrono_flow_platform::net::{Client, Dialer, Proxies, Request, Response};
 
 use super::redirect::Redirects;
 use super::{report, secrets};

@@ -5,7 +5,7 @@ use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, H
 use hyper::{Method, StatusCode};
 use url::Position;
 
-use crate::net::{Address, Cause, Failure, Request};
+use chrono_flow_platform::net::{Address, Cause, Failure, Request};
 
 /// Follows the redirects of one request.
 pub(super) struct Redirects {

@@ -1,7 +1,7 @@
 //! The reason why a request has failed. It is the last line that the process writes to standard error, and becomes the error of the run.
 //! Pure.
 
-use crate::model::runs::ending::is_of_request;
+use chrono_flow_model::runs::ending::is_of_request;
 
 /// A longer line is cut.
 const LINE_BYTES_MAX: usize = 500;
@@ -27,7 +27,8 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    pub(crate) fn push(&mut self, bytes: &[u8]) {
+    #[doc(hidden)]
+    pub fn push(&mut self, bytes: &[u8]) {
         for byte in bytes {
             if std::mem::replace(&mut self.is_complete, *byte == b'\n') {
                 self.line.clear();
@@ -38,7 +39,8 @@ impl Report {
         }
     }
 
-    pub(crate) fn error(self) -> Option<String> {
+    #[doc(hidden)]
+    pub fn error(self) -> Option<String> {
         Some(String::from_utf8_lossy(&self.line).into_owned()).filter(|line| is_of_request(Some(line)))
     }
 }

@@ -2,9 +2,9 @@
 
 use percent_encoding::percent_decode_str;
 
-use crate::model::input::encoding::trim;
-use crate::model::{EnvValue, HttpRequest, RequestPart};
-use crate::net::Address;
+use chrono_flow_model::input::encoding::trim;
+use chrono_flow_model::{EnvValue, HttpRequest, RequestPart};
+use chrono_flow_platform::net::Address;
 
 /// A shorter part of a URL or header is not masked, because it would be found in other text.
 const PART_BYTES_MIN: usize = 6;
@@ -21,7 +21,7 @@ fn variable(index: usize) -> String {
 }
 
 /// The variables for the secrets of a request.
-pub(crate) fn variables(request: &HttpRequest) -> impl Iterator<Item = (String, EnvValue)> {
+pub fn variables(request: &HttpRequest) -> impl Iterator<Item = (String, EnvValue)> {
     request.secrets.values().enumerate().map(|(index, name)| (variable(index), EnvValue::Secret(name.clone())))
 }
 
@@ -36,7 +36,7 @@ pub(super) fn filled(request: &HttpRequest, read: impl Fn(&str) -> Option<String
 }
 
 /// The texts to mask in the output, because many servers repeat parts of a request: its credentials, and the parts of secrets.
-pub(crate) fn credentials(request: &HttpRequest, env: &[(String, String)]) -> Vec<String> {
+pub fn credentials(request: &HttpRequest, env: &[(String, String)]) -> Vec<String> {
     let request = filled(request, |wanted| env.iter().find(|(name, _)| name == wanted).map(|(_, text)| text.clone()));
     let last_word = |text: &str| text.rsplit(' ').next().unwrap_or_default().to_owned();
     let is_secret = |name: &&String| is_credential(name) || request.secrets.contains_key(&RequestPart::Header((*name).clone()));

@@ -3,7 +3,7 @@
 //! It keeps its own beginning and its own end, each as long as that of a whole output. So it has every byte that the run keeps, however
 //! much the command has printed before.
 
-use crate::model::Stream;
+use chrono_flow_model::Stream;
 
 use super::spool::{BATCH_BYTES, Batch, Keep};
 

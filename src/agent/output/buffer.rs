@@ -11,9 +11,9 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-use crate::agent::runs::Captured;
-use crate::model::{OutputPart, RunId, Stream};
-use crate::rpc::services::wire::{INLINE_OUTPUT_BYTES_MAX, OutputPage};
+use crate::runs::Captured;
+use chrono_flow_model::{OutputPart, RunId, Stream};
+use chrono_flow_rpc::services::wire::{INLINE_OUTPUT_BYTES_MAX, OutputPage};
 
 use super::spool::{BATCH_BYTES, Batch, Keep, PageReader, Spool, SpoolFile};
 
@@ -242,7 +242,7 @@ pub fn recover(spool: &mut Spool, run: RunId) -> Captured {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::output::spool;
+    use crate::output::spool;
     use uuid::Uuid;
 
     const RUN: RunId = RunId(Uuid::from_u128(5));
@@ -315,7 +315,7 @@ mod tests {
             let (attended, away) = (lengths[case / 3], lengths[case % 3]);
             for _ in 0..2 {
                 push(&mut output, &mut spool, [attended]);
-                let mut backlog = crate::agent::output::backlog::Backlog::new(bytes_max);
+                let mut backlog = crate::output::backlog::Backlog::new(bytes_max);
                 backlog.push(Stream::Stdout, &(output.total..).take(away).map(byte).collect::<Vec<_>>());
                 let parts: Vec<_> =
                     backlog.segments().map(|(offset, stream, bytes)| OutputPart { offset, stream, bytes: bytes.into() }).collect();

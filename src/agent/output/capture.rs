@@ -13,9 +13,9 @@ use rustix::fs::{Mode, fchmod};
 use rustix::pipe::{PipeFlags, pipe_with};
 use tokio::io::unix::AsyncFd;
 
-use crate::agent::runs::Token;
-use crate::model::Stream;
-use crate::os::readiness;
+use crate::runs::Token;
+use chrono_flow_model::Stream;
+use chrono_flow_platform::os::readiness;
 
 /// The size of one read: a full pipe.
 const READ_BYTES: usize = 64 * 1024;

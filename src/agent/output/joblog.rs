@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use log::Level;
 
-use crate::model::{RunId, Stream};
+use chrono_flow_model::{RunId, Stream};
 
 /// The log target of output lines.
 pub const OUTPUT_TARGET: &str = "job";

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::Stream;
+use chrono_flow_model::Stream;
 
 const MASK: &[u8] = b"***";
 /// If a secret has several lines, such as a key, each line of at least this length is masked separately, too.

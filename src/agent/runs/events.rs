@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{ClusterId, Epoch, JobSpec, Origin, Outcome, OutputPart, Reason, RunId, RunState, SessionId, UnixMs, Usage, Values};
+use chrono_flow_model::{
+    ClusterId, Epoch, JobSpec, Origin, Outcome, OutputPart, Reason, RunId, RunState, SessionId, UnixMs, Usage, Values,
+};
 
 /// The current time on both clocks of this machine, in microseconds: BOOTTIME for measuring, wall clock for people.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -67,7 +69,8 @@ pub enum Limit {
 }
 
 impl Limit {
-    pub(crate) fn error(self) -> &'static str {
+    #[doc(hidden)]
+    pub fn error(self) -> &'static str {
         match self {
             Limit::Memory => "it exceeded `memory_max_bytes`",
             Limit::Processes => "it exceeded `processes_max`",

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::model::flows::member::{FLOW_ID_VARIABLE, SHARD_VARIABLE};
-use crate::model::flows::values;
-use crate::model::{RunId, Trigger, Values};
+use chrono_flow_model::flows::member::{FLOW_ID_VARIABLE, SHARD_VARIABLE};
+use chrono_flow_model::flows::values;
+use chrono_flow_model::{RunId, Trigger, Values};
 
 use super::{Ended, Launch, Live, Phase, Record, Runs, Token};
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Epoch, JobSpec, Origin, RunId, UnixMs, Usage, Values};
-use crate::testing::mutation::{self, Mutation};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Epoch, JobSpec, Origin, RunId, UnixMs, Usage, Values};
 
 use super::{Ending, Exit, Held, Launch, Limit, Live, Now, Phase, Record, Runs, Token, Waiting, accepted};
 

@@ -34,8 +34,8 @@ mod tombstones;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::model::{ClusterId, Epoch, OutputPart, RunId, SessionId, UnixMs, Usage, Values};
-use crate::rpc::services::wire::{HeldPhase, HeldRun};
+use chrono_flow_model::{ClusterId, Epoch, OutputPart, RunId, SessionId, UnixMs, Usage, Values};
+use chrono_flow_rpc::services::wire::{HeldPhase, HeldRun};
 
 pub use events::{Action, Captured, Ended, Ending, Exit, Granted, Hang, Launch, Limit, Now, Record, SpawnFailure, Token};
 pub use kept::{KeptEvent, KeptJob};
@@ -391,7 +391,7 @@ impl Waiting {
 
 impl Ended {
     /// The end of a run that never started.
-    fn unstarted(epoch: Epoch, launch: &Launch, outcome: crate::model::Outcome, is_awaited: bool) -> Ended {
+    fn unstarted(epoch: Epoch, launch: &Launch, outcome: chrono_flow_model::Outcome, is_awaited: bool) -> Ended {
         Ended {
             run: launch.run,
             epoch,
@@ -402,7 +402,7 @@ impl Ended {
             usage: None,
             values: Values::new(),
             is_awaited,
-            is_blocking: launch.spec.overlap != crate::model::Overlap::Allow,
+            is_blocking: launch.spec.overlap != chrono_flow_model::Overlap::Allow,
         }
     }
 }

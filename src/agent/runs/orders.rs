@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::model::limits::{MAX_OUTPUT_BYTES_MAX, NAME_CHARS_MAX};
-use crate::model::{Epoch, JobSpec, Outcome, Reason, RunId, RunState};
-use crate::rpc::services::wire::{Cancel, Order, Refusal, RevokeAck, RunRef, Stage, StageAck, StageResult};
-use crate::testing::mutation::{self, Mutation};
+use chrono_flow_model::limits::{MAX_OUTPUT_BYTES_MAX, NAME_CHARS_MAX};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Epoch, JobSpec, Outcome, Reason, RunId, RunState};
+use chrono_flow_rpc::services::wire::{Cancel, Order, Refusal, RevokeAck, RunRef, Stage, StageAck, StageResult};
 
 use super::{Action, Drain, Ended, Ending, Grave, Held, Launch, Now, Phase, Record, Runs, Waiting, accepted};
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::model::{Outcome, RunId, RunState, UnixMs, Usage, Values};
-use crate::testing::mutation::{self, Mutation};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Outcome, RunId, RunState, UnixMs, Usage, Values};
 
 use super::{
     Action, Captured, Drain, Ended, Ending, Exit, Grave, Hang, Held, LINGER_US, Live, Now, Phase, Process, Record, Remains, Runs,
@@ -225,7 +225,7 @@ impl Runs {
         }
     }
 
-    pub(super) fn live(&mut self, token: Token) -> Option<(RunId, crate::model::Epoch, &mut Live)> {
+    pub(super) fn live(&mut self, token: Token) -> Option<(RunId, chrono_flow_model::Epoch, &mut Live)> {
         let run = *self.tokens.get(&token)?;
         match self.held.get_mut(&run) {
             Some(Held { epoch, phase: Phase::Live(live) }) if live.token == token => Some((run, *epoch, live)),
@@ -282,7 +282,7 @@ impl Runs {
             spooled_bytes: captured.spooled_bytes,
             usage,
             values,
-            is_blocking: launch.spec.overlap != crate::model::Overlap::Allow,
+            is_blocking: launch.spec.overlap != chrono_flow_model::Overlap::Allow,
             is_awaited: self.is_awaited(&launch),
         }));
     }

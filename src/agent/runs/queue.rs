@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Token;
-use crate::model::RunId;
+use chrono_flow_model::RunId;
 
 /// Runs that are due start by priority, and then by time. But a shard lets one other run of its priority follow, so that a large
 /// fan-out does not hold up other jobs.

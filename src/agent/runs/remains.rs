@@ -1,6 +1,6 @@
 //! Processes that keep a run open: those that outlive its main process, and those that can't be killed.
 
-use crate::model::UnixMs;
+use chrono_flow_model::UnixMs;
 
 use super::events::Now;
 

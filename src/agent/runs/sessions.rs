@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::model::limits::SESSION_LEASE_MS;
-use crate::model::{ClusterId, Epoch, Origin, RunId, SessionId};
-use crate::rpc::services::wire::{Keeping, Refusal, RunRef};
-use crate::testing::mutation::{self, Mutation};
+use chrono_flow_model::limits::SESSION_LEASE_MS;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{ClusterId, Epoch, Origin, RunId, SessionId};
+use chrono_flow_rpc::services::wire::{Keeping, Refusal, RunRef};
 
 use super::{Action, Ended, Ending, Granted, Held, Now, Phase, Record, Runs};
 

@@ -5,9 +5,9 @@ mod remains;
 
 use uuid::Uuid;
 
-use crate::agent::origin_in_tests;
-use crate::model::{JobSpec, Reason, SpecText};
-use crate::rpc::services::wire::{Cancel, Order, Refusal, RunRef, Stage, StageResult};
+use crate::origin_in_tests;
+use chrono_flow_model::{JobSpec, Reason, SpecText};
+use chrono_flow_rpc::services::wire::{Cancel, Order, Refusal, RunRef, Stage, StageResult};
 
 use super::*;
 
@@ -108,7 +108,7 @@ fn accept(runs: &mut Runs, now: Now, stages: Vec<Stage>) {
 }
 
 fn captured() -> Captured {
-    let part = OutputPart { offset: 0, stream: crate::model::Stream::Stdout, bytes: b"out".to_vec() };
+    let part = OutputPart { offset: 0, stream: chrono_flow_model::Stream::Stdout, bytes: b"out".to_vec() };
     Captured { bytes: 3, inline: Some(vec![part]), ..Captured::default() }
 }
 

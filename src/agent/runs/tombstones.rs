@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::model::{Epoch, RunId};
+use chrono_flow_model::{Epoch, RunId};
 
 /// Maximum number of tombstones (about 30 MB).
 const TOMBSTONES_MAX: usize = 262_144;

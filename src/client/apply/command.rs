@@ -4,17 +4,17 @@ use std::io::IsTerminal;
 
 use serde_json::{Value, json};
 
-use crate::cli::client::{Apply, Format};
-use crate::client::api::Api;
-use crate::client::failure::{Failure, Outcome};
-use crate::client::progress::Progress;
-use crate::client::screen::{Screen, note};
-use crate::documents::existing::hide_known_secrets;
-use crate::documents::kinds::World;
-use crate::documents::plan::{Action, Changes, Step};
-use crate::documents::ties;
-use crate::documents::turns::{self, Obstacles};
-use crate::model::input::tree::Documents;
+use crate::api::Api;
+use crate::cli::{Apply, Format};
+use crate::failure::{Failure, Outcome};
+use crate::progress::Progress;
+use crate::screen::{Screen, note};
+use chrono_flow_api::documents::existing::hide_known_secrets;
+use chrono_flow_api::documents::kinds::World;
+use chrono_flow_api::documents::plan::{Action, Changes, Step};
+use chrono_flow_api::documents::ties;
+use chrono_flow_api::documents::turns::{self, Obstacles};
+use chrono_flow_model::input::tree::Documents;
 
 use super::existing::{add_effects, compare, default_time_zone, look_up, rehearsal, sees_secrets};
 use super::files;

@@ -1,10 +1,10 @@
 //! `chrono-flow export`: prints everything that `apply` can create.
 
-use crate::cli::client::Format;
-use crate::client::api::Api;
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, note};
-use crate::documents::export::{Export, Exported};
+use crate::api::Api;
+use crate::cli::Format;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, note};
+use chrono_flow_api::documents::export::{Export, Exported};
 
 use super::existing::{list, sees_secrets};
 

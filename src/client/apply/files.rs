@@ -5,11 +5,11 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::client::failure::Failure;
-use crate::client::job_fields::text_of;
-use crate::model::input::tree::{Document, Documents, Place};
-use crate::model::limits::{FILES_BYTES_MAX, SMALL_FILE_BYTES_MAX};
-use crate::os::files::{self, name_of};
+use crate::failure::Failure;
+use crate::job_fields::text_of;
+use chrono_flow_model::input::tree::{Document, Documents, Place};
+use chrono_flow_model::limits::{FILES_BYTES_MAX, SMALL_FILE_BYTES_MAX};
+use chrono_flow_platform::os::files::{self, name_of};
 
 /// The extensions of the files that are read in a folder.
 const ENDINGS: &[&str] = &["yaml", "yml", "json"];

@@ -1,4 +1,4 @@
-//! `chrono-flow apply` and `chrono-flow export`: the IO around `crate::documents`.
+//! `chrono-flow apply` and `chrono-flow export`: the IO around `chrono_flow_api::documents`.
 //!
 //! - `command` and `export` are the two commands.
 //! - `files` reads the documents, and `existing` the objects on the server. `send` sends the steps. `report` limits the messages.

@@ -1,6 +1,6 @@
 //! Limits the messages about many documents to what a person can read.
 
-use crate::client::screen::note;
+use crate::screen::note;
 
 /// The most messages of one kind that are shown.
 const MESSAGES_MAX: usize = 20;

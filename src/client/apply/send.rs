@@ -6,21 +6,21 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Map, Value, json};
 
-use crate::client::api::{Api, Ask};
-use crate::client::failure::{Failure, Problem};
-use crate::client::many;
-use crate::client::screen::{note, warn};
-use crate::documents::calendars::effects;
-use crate::documents::fields::size;
-use crate::documents::kinds::CALENDAR;
-use crate::documents::plan::{Action, Step};
-use crate::model::limits::BODY_BYTES_MAX;
-use crate::views::calendars::CalendarChanged;
-use crate::views::fields::field;
-use crate::views::jobs::Deleted;
-use crate::views::jobs::batch::{BATCH_JOBS_MAX, BatchResult, BatchResults, NewJobs};
-use crate::views::summaries::{JobSummary, TargetSummary};
-use crate::views::targets::TargetView;
+use crate::api::{Api, Ask};
+use crate::failure::{Failure, Problem};
+use crate::many;
+use crate::screen::{note, warn};
+use chrono_flow_api::documents::calendars::effects;
+use chrono_flow_api::documents::fields::size;
+use chrono_flow_api::documents::kinds::CALENDAR;
+use chrono_flow_api::documents::plan::{Action, Step};
+use chrono_flow_api::views::calendars::CalendarChanged;
+use chrono_flow_api::views::fields::field;
+use chrono_flow_api::views::jobs::Deleted;
+use chrono_flow_api::views::jobs::batch::{BATCH_JOBS_MAX, BatchResult, BatchResults, NewJobs};
+use chrono_flow_api::views::summaries::{JobSummary, TargetSummary};
+use chrono_flow_api::views::targets::TargetView;
+use chrono_flow_model::limits::BODY_BYTES_MAX;
 
 /// The largest batch, as its JSON plus its `size`. That keeps it below the server's limits for bytes and for values.
 const BATCH_BYTES_MAX: usize = BODY_BYTES_MAX / 2 - 1_024;

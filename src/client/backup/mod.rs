@@ -1,5 +1,4 @@
-//! The commands for backups: `save` fetches one from a server, and `restore` needs no server. `summary` describes one for both.
+//! `save` fetches a backup from a server. `summary` describes one, also for `chrono-flow restore`.
 
-pub mod restore;
 pub mod save;
-mod summary;
+pub mod summary;

@@ -7,13 +7,13 @@ use std::path::Path;
 
 use indicatif::HumanBytes;
 
-use crate::backup::{BackupError, Contents, Head, MAGIC, NewFile, Reader};
-use crate::cli::client::Backup;
-use crate::client::api::{Api, Ask};
-use crate::client::failure::{Failure, Outcome};
-use crate::client::progress::Progress;
-use crate::client::screen::Screen;
-use crate::os::privacy;
+use crate::api::{Api, Ask};
+use crate::cli::Backup;
+use crate::failure::{Failure, Outcome};
+use crate::progress::Progress;
+use crate::screen::Screen;
+use chrono_flow_api::backup::{BackupError, Contents, Head, MAGIC, NewFile, Reader};
+use chrono_flow_platform::os::privacy;
 
 use super::summary;
 

@@ -3,9 +3,9 @@
 use indicatif::HumanBytes;
 use serde_json::{Value, json};
 
-use crate::backup::{Contents, Head};
-use crate::client::failure::Failure;
-use crate::client::screen::Screen;
+use crate::failure::Failure;
+use crate::screen::Screen;
+use chrono_flow_api::backup::{Contents, Head};
 
 /// Without the secret.
 pub fn json(head: &Head, contents: &Contents) -> Value {

@@ -2,16 +2,16 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::cli::client::AccessCommand;
-use crate::client::api::{Api, Ask};
-use crate::client::failure::{Failure, Outcome};
-use crate::client::job_fields;
-use crate::client::screen::{Screen, listed, or_empty};
-use crate::model::AccessRule;
-use crate::model::input::pairs;
-use crate::views::escape::encode;
-use crate::views::fields::{field, fields};
-use crate::views::summaries::AccessRuleSummary;
+use crate::api::{Api, Ask};
+use crate::cli::AccessCommand;
+use crate::failure::{Failure, Outcome};
+use crate::job_fields;
+use crate::screen::{Screen, listed, or_empty};
+use chrono_flow_api::views::escape::encode;
+use chrono_flow_api::views::fields::{field, fields};
+use chrono_flow_api::views::summaries::AccessRuleSummary;
+use chrono_flow_model::AccessRule;
+use chrono_flow_model::input::pairs;
 
 use super::tokens;
 

@@ -1,10 +1,10 @@
 //! `chrono-flow audit …`
 
-use crate::cli::client::AuditCommand;
-use crate::client::api::Api;
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::Screen;
-use crate::model::AuditRecord;
+use crate::api::Api;
+use crate::cli::AuditCommand;
+use crate::failure::{Failure, Outcome};
+use crate::screen::Screen;
+use chrono_flow_model::AuditRecord;
 
 const NEWEST: &str = "x-chrono-flow-audit-newest";
 

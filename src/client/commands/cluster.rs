@@ -8,13 +8,13 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::cli::client::{ClusterCommand, Format};
-use crate::client::api::{Api, ApiResponse, Ask};
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, Waiting, note, or_empty};
-use crate::model::text::shell::operand;
-use crate::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Resumed, Transfer};
-use crate::views::summaries::{ClusterSummary, DatabaseSummary, MemberSummary, RunSummary, TroubleSummary};
+use crate::api::{Api, ApiResponse, Ask};
+use crate::cli::{ClusterCommand, Format};
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, Waiting, note, or_empty};
+use chrono_flow_api::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Resumed, Transfer};
+use chrono_flow_api::views::summaries::{ClusterSummary, DatabaseSummary, MemberSummary, RunSummary, TroubleSummary};
+use chrono_flow_model::text::shell::operand;
 
 /// The pause between checks of a new member, and between repeated requests.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);

@@ -3,15 +3,15 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::client::api::{Api, Ask};
-use crate::client::failure::Failure;
-use crate::client::screen::{Waiting, listed};
-use crate::client::{progress, times};
-use crate::model::WorkerState;
-use crate::model::text::alike::meant;
-use crate::model::text::shell::operand;
-use crate::os::clock::wall_now;
-use crate::views::summaries::{RunSummary, WorkerSummary};
+use crate::api::{Api, Ask};
+use crate::failure::Failure;
+use crate::screen::{Waiting, listed};
+use crate::{progress, times};
+use chrono_flow_api::views::summaries::{RunSummary, WorkerSummary};
+use chrono_flow_model::WorkerState;
+use chrono_flow_model::text::alike::meant;
+use chrono_flow_model::text::shell::operand;
+use chrono_flow_platform::os::clock::wall_now;
 
 /// The pause between checks of the worker.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);

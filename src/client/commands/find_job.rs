@@ -1,11 +1,11 @@
 //! Finds a job by its id or its name.
 
-use crate::client::api::{Api, ApiResponse, Ask};
-use crate::client::failure::Failure;
-use crate::model::form;
-use crate::model::text::shell::operand;
-use crate::views::escape::encode;
-use crate::views::summaries::{FolderSummary, JobSummary};
+use crate::api::{Api, ApiResponse, Ask};
+use crate::failure::Failure;
+use chrono_flow_api::views::escape::encode;
+use chrono_flow_api::views::summaries::{FolderSummary, JobSummary};
+use chrono_flow_model::form;
+use chrono_flow_model::text::shell::operand;
 
 /// How many jobs are compared with a name that was not found.
 const COMPARED_JOBS_MAX: u32 = 1_000;

@@ -2,16 +2,16 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::cli::client::FolderCommand;
-use crate::client::api::{Api, Ask};
-use crate::client::failure::Outcome;
-use crate::client::screen::{Screen, or_empty, warn};
-use crate::client::times;
-use crate::model::text::shell::operand;
-use crate::model::{Folder, Notify, Pause, form};
-use crate::views::escape::encode;
-use crate::views::fields::field;
-use crate::views::summaries::FolderSummary;
+use crate::api::{Api, Ask};
+use crate::cli::FolderCommand;
+use crate::failure::Outcome;
+use crate::screen::{Screen, or_empty, warn};
+use crate::times;
+use chrono_flow_api::views::escape::encode;
+use chrono_flow_api::views::fields::field;
+use chrono_flow_api::views::summaries::FolderSummary;
+use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::{Folder, Notify, Pause, form};
 
 use super::targets;
 

@@ -3,15 +3,15 @@
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::cli::client::{Format, LockCommand};
-use crate::client::api::{Api, Ask};
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, or_empty};
-use crate::documents::fields::some_of;
-use crate::model::{Lock, LockUser, Per};
-use crate::views::escape::encode;
-use crate::views::fields::field;
-use crate::views::open::Open;
+use crate::api::{Api, Ask};
+use crate::cli::{Format, LockCommand};
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, or_empty};
+use chrono_flow_api::documents::fields::some_of;
+use chrono_flow_api::views::escape::encode;
+use chrono_flow_api::views::fields::field;
+use chrono_flow_api::views::open::Open;
+use chrono_flow_model::{Lock, LockUser, Per};
 
 /// A `LockInfo`, perhaps of a newer server.
 #[derive(Deserialize)]

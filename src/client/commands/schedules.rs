@@ -2,16 +2,16 @@
 
 use serde_json::json;
 
-use crate::cli::client::{Format, ScheduleCommand};
-use crate::client::api::Api;
-use crate::client::failure::{Failure, Outcome, Problem};
-use crate::client::screen::{Screen, warn};
-use crate::client::times;
-use crate::model::{CalendarRevision, Job, JobId, JobSpec, Marks, UnixMs, limits};
-use crate::schedule::{self, Agenda, JobFires, Part, Schedule};
-use crate::views::calendars::{CalendarView, Exception};
-use crate::views::fields::fields;
-use crate::views::jobs::Next;
+use crate::api::Api;
+use crate::cli::{Format, ScheduleCommand};
+use crate::failure::{Failure, Outcome, Problem};
+use crate::screen::{Screen, warn};
+use crate::times;
+use chrono_flow_api::views::calendars::{CalendarView, Exception};
+use chrono_flow_api::views::fields::fields;
+use chrono_flow_api::views::jobs::Next;
+use chrono_flow_model::schedule::{self, Agenda, JobFires, Part, Schedule};
+use chrono_flow_model::{CalendarRevision, Job, JobId, JobSpec, Marks, UnixMs, limits};
 
 use super::calendars;
 

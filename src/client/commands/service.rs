@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use rustix::process::geteuid;
 
-use crate::cli::client::ServiceCommand;
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, note};
-use crate::model::text::shell::quoted;
+use crate::cli::ServiceCommand;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, note};
+use chrono_flow_model::text::shell::quoted;
 
 const SERVICE: &str = "chrono-flow";
 const UNIT: &str = include_str!("../../../packaging/systemd/chrono-flow.service");

@@ -5,19 +5,19 @@ use std::path::Path;
 use jiff::Zoned;
 use serde_json::{Map, Value, json};
 
-use crate::cli::client::TargetCommand;
-use crate::client::api::{Api, Ask};
-use crate::client::failure::{Failure, Outcome};
-use crate::client::job_fields;
-use crate::client::screen::{Screen, note};
-use crate::model::input::fields::normalize;
-use crate::model::input::{pairs, words};
-use crate::model::text::shell::operand;
-use crate::model::{DeliveryState, Target, form};
-use crate::os::files;
-use crate::views::escape::encode;
-use crate::views::summaries::TargetSummary;
-use crate::views::targets::TargetView;
+use crate::api::{Api, Ask};
+use crate::cli::TargetCommand;
+use crate::failure::{Failure, Outcome};
+use crate::job_fields;
+use crate::screen::{Screen, note};
+use chrono_flow_api::views::escape::encode;
+use chrono_flow_api::views::summaries::TargetSummary;
+use chrono_flow_api::views::targets::TargetView;
+use chrono_flow_model::input::fields::normalize;
+use chrono_flow_model::input::{pairs, words};
+use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::{DeliveryState, Target, form};
+use chrono_flow_platform::os::files;
 
 pub fn run(api: &Api, screen: &Screen, command: TargetCommand) -> Outcome {
     match command {

@@ -2,16 +2,16 @@
 
 use serde_json::json;
 
-use crate::cli::client::TokenCommand;
-use crate::client::api::{Api, Ask};
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, listed, note, or_empty};
-use crate::client::times;
-use crate::model::text::alike::meant;
-use crate::model::{Grant, Role};
-use crate::views::escape::encode;
-use crate::views::rights::{NewToken, TokenView, WhoAmI};
-use crate::views::summaries::GrantSummary;
+use crate::api::{Api, Ask};
+use crate::cli::TokenCommand;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, listed, note, or_empty};
+use crate::times;
+use chrono_flow_api::views::escape::encode;
+use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
+use chrono_flow_api::views::summaries::GrantSummary;
+use chrono_flow_model::text::alike::meant;
+use chrono_flow_model::{Grant, Role};
 
 type Token = TokenView<GrantSummary>;
 

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use crate::cli::client::WorkerCommand;
-use crate::client::api::{Api, Ask};
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, listed, note, pairs, warn};
-use crate::client::times;
-use crate::model::WorkerState;
-use crate::model::rights::invitation;
-use crate::model::worker::LabelChange;
-use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
-use crate::views::escape::encode;
-use crate::views::summaries::WorkerSummary;
+use crate::api::{Api, Ask};
+use crate::cli::WorkerCommand;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, listed, note, pairs, warn};
+use crate::times;
+use chrono_flow_api::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
+use chrono_flow_api::views::escape::encode;
+use chrono_flow_api::views::summaries::WorkerSummary;
+use chrono_flow_model::WorkerState;
+use chrono_flow_model::rights::invitation;
+use chrono_flow_model::worker::LabelChange;
 
 use super::drain::wait_until_idle;
 

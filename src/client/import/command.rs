@@ -2,11 +2,11 @@
 
 use jiff::tz::TimeZone;
 
-use crate::cli::client::ImportCommand;
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::Screen;
-use crate::documents::import::{Import, Importer, is_read_by_cron};
-use crate::schedule::Schedule;
+use crate::cli::ImportCommand;
+use crate::failure::{Failure, Outcome};
+use crate::screen::Screen;
+use chrono_flow_api::documents::import::{Import, Importer, is_read_by_cron};
+use chrono_flow_model::schedule::Schedule;
 
 use super::input::{Input, Wanted};
 use super::output::print;

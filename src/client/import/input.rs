@@ -4,11 +4,11 @@ use std::collections::HashSet;
 use std::io::{self, ErrorKind, IsTerminal};
 use std::path::{Component, Path, PathBuf};
 
-use crate::client::failure::Failure;
-use crate::documents::import::{Disk, Import, Source};
-use crate::model::input::encoding;
-use crate::model::limits::FILES_BYTES_MAX;
-use crate::os::files::{self, name_of};
+use crate::failure::Failure;
+use chrono_flow_api::documents::import::{Disk, Import, Source};
+use chrono_flow_model::input::encoding;
+use chrono_flow_model::limits::FILES_BYTES_MAX;
+use chrono_flow_platform::os::files::{self, name_of};
 
 /// The files of a folder that an importer reads.
 pub struct Wanted {

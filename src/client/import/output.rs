@@ -1,11 +1,11 @@
 //! Prints the result: documents on standard output, and everything that can't be converted on standard error.
 
-use crate::cli::client::Format;
-use crate::client::apply::Screenful;
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, note};
-use crate::documents::fields::{MESSAGE_CHARS_MAX, cut};
-use crate::documents::import::{Import, Output, Syntax, WARNINGS_MAX, convert};
+use crate::apply::Screenful;
+use crate::cli::Format;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, note};
+use chrono_flow_api::documents::fields::{MESSAGE_CHARS_MAX, cut};
+use chrono_flow_api::documents::import::{Import, Output, Syntax, WARNINGS_MAX, convert};
 
 pub fn print(screen: &Screen, import: Import, folder: Option<&str>) -> Outcome {
     let output = convert(import, folder, if screen.format == Format::Json { Syntax::Json } else { Syntax::Yaml }, screen.now);

@@ -6,13 +6,13 @@ use raft::eraftpb::{Message, MessageType};
 use raft::{Config, RawNode, ReadOnlyOption, StateRole};
 use uuid::Uuid;
 
-use crate::consensus::config::{ELECTION_TICKS, HEARTBEAT_TICKS, Limits, NodeConfig};
-use crate::consensus::members::Membership;
-use crate::consensus::raft_log;
-use crate::consensus::status::Status;
-use crate::consensus::storage::{self, Disk, Identity, Image, Mark, Recovered, Store};
-use crate::model::NodeId;
-use crate::testing::mutation::{self, Mutation};
+use crate::config::{ELECTION_TICKS, HEARTBEAT_TICKS, Limits, NodeConfig};
+use crate::members::Membership;
+use crate::raft_log;
+use crate::status::Status;
+use crate::storage::{self, Disk, Identity, Image, Mark, Recovered, Store};
+use chrono_flow_model::NodeId;
+use chrono_flow_model::testing::mutation::{self, Mutation};
 
 use super::election::Election;
 use super::frame::{self, Body};

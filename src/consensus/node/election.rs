@@ -3,7 +3,7 @@
 
 use raft::{Raft, StateRole, Storage};
 
-use crate::consensus::config::ELECTION_TICKS;
+use crate::config::ELECTION_TICKS;
 
 pub struct Election {
     seed: u64,

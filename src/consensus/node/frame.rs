@@ -10,8 +10,8 @@ use protobuf::Message as _;
 use raft::eraftpb::Message;
 use uuid::Uuid;
 
-use crate::consensus::storage::Identity;
-use crate::model::{ClusterId, NodeId};
+use crate::storage::Identity;
+use chrono_flow_model::{ClusterId, NodeId};
 
 const VERSION: u8 = 1;
 const KIND_RAFT: u8 = 1;

@@ -25,7 +25,7 @@ pub use self::token::Token;
 use super::members::MemberChange;
 use super::status::Status;
 use super::storage::StorageError;
-use crate::model::NodeId;
+use chrono_flow_model::NodeId;
 
 /// The state machine that the log drives. The same commands at the same indexes must give the same state on every member.
 pub trait StateMachine: Send + 'static {

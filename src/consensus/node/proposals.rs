@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::token::Token;
-use crate::model::NodeId;
+use chrono_flow_model::NodeId;
 
 /// The outcome of a command that was committed and applied here.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use super::token::Token;
-use crate::model::NodeId;
+use chrono_flow_model::NodeId;
 
 /// A confirmed read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

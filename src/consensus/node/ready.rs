@@ -8,9 +8,10 @@ use uuid::Uuid;
 use super::core::{Core, READY_ROUNDS_MAX, Settled, TAG_BIND, TAG_COMMAND, restore};
 use super::proposals::{Applied, Fate, ProposeError};
 use super::{Effects, Failure, RequestError, StateMachine, frame};
-use crate::consensus::members::MemberChange;
-use crate::consensus::storage::{Disk, Image, Mark};
-use crate::model::NodeId;
+use crate::members::MemberChange;
+use crate::storage::{Disk, Image, Mark};
+use chrono_flow_model::NodeId;
+use chrono_flow_model::failpoint;
 
 impl<S: StateMachine, D: Disk> Core<S, D> {
     pub(super) fn ready_rounds(&mut self, fx: &mut dyn Effects<S::Outcome>) -> Result<(), Failure> {

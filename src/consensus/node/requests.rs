@@ -6,10 +6,10 @@ use super::core::{Core, PendingChange, PendingTransfer, Settled, TAG_COMMAND};
 use super::proposals::ProposeError;
 use super::reads::{ReadError, ReadRequest};
 use super::{Effects, RequestError, StateMachine, Token};
-use crate::consensus::config::HEARTBEAT_TICKS;
-use crate::consensus::members::MemberChange;
-use crate::consensus::storage::Disk;
-use crate::model::NodeId;
+use crate::config::HEARTBEAT_TICKS;
+use crate::members::MemberChange;
+use crate::storage::Disk;
+use chrono_flow_model::NodeId;
 
 impl<S: StateMachine, D: Disk> Core<S, D> {
     /// Appends the accepted proposals as one batch.

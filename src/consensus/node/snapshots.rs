@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::consensus::config::Limits;
-use crate::consensus::members::Membership;
-use crate::consensus::storage::{Disk, Image, Mark, StorageError};
-use crate::model::{ClusterId, NodeId};
+use crate::config::Limits;
+use crate::members::Membership;
+use crate::storage::{Disk, Image, Mark, StorageError};
+use chrono_flow_model::{ClusterId, NodeId};
 
 /// The limit of entries holds for each such part of the last one.
 const USUAL_BYTES_MAX: u64 = 128 << 20;

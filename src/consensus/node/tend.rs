@@ -2,11 +2,11 @@
 
 use raft::{ProgressState, SnapshotStatus, StateRole};
 
-use crate::consensus::members::MemberRecord;
-use crate::consensus::status::{Member, Role, Status};
-use crate::consensus::storage::Disk;
-use crate::model::NodeId;
-use crate::testing::mutation::{self, Mutation};
+use crate::members::MemberRecord;
+use crate::status::{Member, Role, Status};
+use crate::storage::Disk;
+use chrono_flow_model::NodeId;
+use chrono_flow_model::testing::mutation::{self, Mutation};
 
 use super::core::{Core, Settled, TAG_BIND};
 use super::proposals::ProposeError;

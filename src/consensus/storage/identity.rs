@@ -5,7 +5,7 @@ use uuid::Uuid;
 
 use super::disk::Disk;
 use super::error::StorageError;
-use crate::model::{ClusterId, NodeId};
+use chrono_flow_model::{ClusterId, NodeId};
 
 pub const IDENTITY_FILE: &str = "identity";
 /// The format of the whole directory: log, snapshots and this file.

@@ -14,9 +14,10 @@ use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, Sto
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::consensus::members::Membership;
-use crate::model::{ClusterId, NodeId};
-use crate::telemetry::metrics;
+use crate::members::Membership;
+use chrono_flow_model::failpoint;
+use chrono_flow_model::{ClusterId, NodeId};
+use chrono_flow_platform::telemetry::metrics;
 
 use super::disk::{Disk, LOG_FILE};
 use super::error::StorageError;

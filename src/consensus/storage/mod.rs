@@ -42,7 +42,7 @@ use self::cache::EntryCache;
 pub(crate) use self::log::Opened;
 use self::log::{Log, LogState};
 use super::config::Limits;
-use crate::model::NodeId;
+use chrono_flow_model::NodeId;
 
 /// Maximum number of entries that one turn removes.
 const TRIMMED_MAX: u64 = 256;

@@ -11,8 +11,8 @@ use super::error::StorageError;
 use super::identity::{IDENTITY_FILE, Identity};
 use super::log::{Log, LogState, Opened};
 use super::snapshot::{Image, Mark};
-use crate::consensus::config::NodeConfig;
-use crate::consensus::members::Membership;
+use crate::config::NodeConfig;
+use crate::members::Membership;
 
 /// On every founder, the founding counts as entry 1 of term 1. A member that joins later has entry 0. So it first gets a snapshot, which
 /// contains the members. It can't learn them in another way.

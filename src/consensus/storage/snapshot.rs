@@ -13,8 +13,8 @@ use uuid::Uuid;
 
 use super::disk::Disk;
 use super::error::StorageError;
-use crate::consensus::members::Membership;
-use crate::model::ClusterId;
+use crate::members::Membership;
+use chrono_flow_model::ClusterId;
 
 const MAGIC: &[u8; 8] = b"CHRFSNAP";
 const VERSION: u32 = 1;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use crate::model::{
+use chrono_flow_api::views::calendars::effects::CalendarEffects;
+use chrono_flow_model::schedule::{Agenda, JobFires};
+use chrono_flow_model::{
     Backfill, BackfillAction, BackfillPreview, BackfillRequest, Calendar, CalendarRevision, Job, JobId, Marks, Revision, RunId, SkipOrder,
     UnixMs,
 };
-use crate::schedule::{Agenda, JobFires};
-use crate::views::calendars::effects::CalendarEffects;
 
 use super::error::EngineError;
 use super::requester::Requester;

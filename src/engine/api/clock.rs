@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 
-use crate::model::UnixMs;
+use chrono_flow_model::UnixMs;
 
 use super::error::EngineError;
 use super::requester::Requester;

@@ -2,9 +2,9 @@
 
 use async_trait::async_trait;
 
-use crate::engine::query::troubles::Queue;
-use crate::model::{Backfill, JobId, LockInfo, NodeId, UnixMs};
-use crate::views::status::ClusterInfo;
+use crate::query::troubles::Queue;
+use chrono_flow_api::views::status::ClusterInfo;
+use chrono_flow_model::{Backfill, JobId, LockInfo, NodeId, UnixMs};
 
 use super::error::EngineError;
 use super::requester::Requester;

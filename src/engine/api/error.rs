@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use crate::engine::query::recorded::listed;
-use crate::model::jobs::namer::Namers;
-use crate::model::{JobId, Revision};
-use crate::store::StoreError;
+use crate::query::recorded::listed;
+use chrono_flow_model::jobs::namer::Namers;
+use chrono_flow_model::{JobId, Revision};
+use chrono_flow_store::StoreError;
 
 /// Why the engine refuses a request.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -58,23 +58,28 @@ pub struct FlowError {
 }
 
 impl FlowError {
-    pub(crate) fn new(code: &'static str, cause: impl Into<String>, advice: &'static str) -> FlowError {
+    #[doc(hidden)]
+    pub fn new(code: &'static str, cause: impl Into<String>, advice: &'static str) -> FlowError {
         FlowError { code, cause: cause.into(), advice, ..FlowError::default() }
     }
 
-    pub(crate) fn at(self, field: impl Into<String>) -> FlowError {
+    #[doc(hidden)]
+    pub fn at(self, field: impl Into<String>) -> FlowError {
         FlowError { field: Some(field.into()), ..self }
     }
 
-    pub(crate) fn about(self, jobs: Vec<String>) -> FlowError {
+    #[doc(hidden)]
+    pub fn about(self, jobs: Vec<String>) -> FlowError {
         FlowError { jobs, ..self }
     }
 
-    pub(crate) fn no_flow() -> FlowError {
+    #[doc(hidden)]
+    pub fn no_flow() -> FlowError {
         FlowError::new("no_flow", "this run belongs to no flow and no fan-out", "A manual run starts later steps only with `flow`")
     }
 
-    pub(crate) fn no_such_backfill() -> FlowError {
+    #[doc(hidden)]
+    pub fn no_such_backfill() -> FlowError {
         FlowError::new(
             "no_such_backfill",
             "there is no such backfill",
@@ -82,7 +87,8 @@ impl FlowError {
         )
     }
 
-    pub(crate) fn no_such_step() -> FlowError {
+    #[doc(hidden)]
+    pub fn no_such_step() -> FlowError {
         FlowError::new("no_such_step", "the job in `from` is not a step of this flow", "Give the current name of a step").at("from")
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 
-use crate::model::{Flow, JobFlow, JobId, Lock, LockInfo, RunId, UnixMs, Values};
-use crate::views::runs::FailedFlows;
+use chrono_flow_api::views::runs::FailedFlows;
+use chrono_flow_model::{Flow, JobFlow, JobId, Lock, LockInfo, RunId, UnixMs, Values};
 
 use super::error::EngineError;
 use super::requester::Requester;

@@ -2,14 +2,14 @@
 
 use async_trait::async_trait;
 
-use crate::engine::query::plan::Plan;
-use crate::engine::query::search::{Coming, JobList};
-use crate::engine::query::sorted::{SortedJobs, Sorting};
-use crate::engine::query::spellings::Spellings;
-use crate::model::limits::PAGE_ROWS_MAX;
-use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, Rule, UnixMs};
-use crate::schedule::JobFires;
-use crate::store::JobFilter;
+use crate::query::plan::Plan;
+use crate::query::search::{Coming, JobList};
+use crate::query::sorted::{SortedJobs, Sorting};
+use crate::query::spellings::Spellings;
+use chrono_flow_model::limits::PAGE_ROWS_MAX;
+use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, Rule, UnixMs};
+use chrono_flow_store::JobFilter;
 
 use super::error::EngineError;
 use super::requester::Requester;

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 
-use crate::model::{Announcements, DeliveryState, Target};
+use chrono_flow_model::{Announcements, DeliveryState, Target};
 
 use super::error::EngineError;
 use super::requester::Requester;

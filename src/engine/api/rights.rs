@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 
-use crate::model::{AccessRule, AuditRecord, Token};
+use chrono_flow_model::{AccessRule, AuditRecord, Token};
 
 use super::error::EngineError;
 use super::requester::Requester;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use crate::model::{JobId, OutputPart, Run, RunId};
-use crate::store::{RunCursor, RunFilter};
+use chrono_flow_model::{JobId, OutputPart, Run, RunId};
+use chrono_flow_store::{RunCursor, RunFilter};
 
 use super::error::EngineError;
 use super::requester::Requester;

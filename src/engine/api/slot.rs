@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use uuid::Uuid;
 
-use crate::engine::query::troubles::{Facts, troubles};
-use crate::model::{ClusterId, NodeId};
-use crate::os::clock::wall_now;
-use crate::os::lock::Locked;
+use crate::query::troubles::{Facts, troubles};
+use chrono_flow_model::{ClusterId, NodeId};
+use chrono_flow_platform::os::clock::wall_now;
+use chrono_flow_platform::os::lock::Locked;
 
 use super::calendars::CalendarsApi;
 use super::clock::ClockApi;
@@ -20,7 +20,7 @@ use super::notifications::NotificationsApi;
 use super::rights::RightsApi;
 use super::runs::RunsApi;
 use super::workers::WorkersApi;
-use crate::views::status::{ClusterInfo, MemberInfo};
+use chrono_flow_api::views::status::{ClusterInfo, MemberInfo};
 
 /// All topics.
 pub trait EngineApi:
@@ -49,6 +49,7 @@ impl EngineSlot {
             level: None,
             time_zone_data: None,
             version: None,
+            git_commit: None,
         };
         EngineSlot { members: members.into_iter().map(member).collect(), ..EngineSlot::default() }
     }

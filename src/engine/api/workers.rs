@@ -2,8 +2,8 @@
 
 use async_trait::async_trait;
 
-use crate::model::worker::LabelChange;
-use crate::model::{Invitation, WorkerId, WorkerInfo};
+use chrono_flow_model::worker::LabelChange;
+use chrono_flow_model::{Invitation, WorkerId, WorkerInfo};
 
 use super::error::EngineError;
 use super::requester::Requester;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::engine::placement::Fleet;
-use crate::engine::staging::Staging;
-use crate::engine::timers::{self, Timers};
-use crate::ledger::{Ledger, OpenRun, Session};
-use crate::model::{JobId, RunId, SessionId, UnixMs};
+use crate::placement::Fleet;
+use crate::staging::Staging;
+use crate::timers::{self, Timers};
+use chrono_flow_ledger::{Ledger, OpenRun, Session};
+use chrono_flow_model::{JobId, RunId, SessionId, UnixMs};
 
 use super::places::Places;
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
-use crate::engine::placement::{Fleet, Health, MANUAL_WAIT_MS};
-use crate::ledger::{Command, FlowCommand, Ledger, OpenRun};
-use crate::level::{CALENDARS, FLOWS};
-use crate::model::{CatchUp, JobId, JobSpec, Overlap, Per, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId};
-use crate::testing::mutation::{self, Mutation};
+use crate::placement::{Fleet, Health, MANUAL_WAIT_MS};
+use chrono_flow_ledger::{Command, FlowCommand, Ledger, OpenRun};
+use chrono_flow_model::level::{CALENDARS, FLOWS};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{CatchUp, JobId, JobSpec, Overlap, Per, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId};
 
 use super::gaps::{Coming, fire_in_the_way, holds_up_fire, is_behind_backfill, is_patient, last_places, slot_limits};
 use super::places::{Places, rank};

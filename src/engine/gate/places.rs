@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ledger::{Ledger, OpenRun};
-use crate::model::{Lock, Per, RunId, UnixMs, WorkerId};
+use chrono_flow_ledger::{Ledger, OpenRun};
+use chrono_flow_model::{Lock, Per, RunId, UnixMs, WorkerId};
 
 /// The one order of all queues. Backfills come last (PROTOCOL J5).
 pub fn rank(ledger: &Ledger, run: &OpenRun) -> (bool, Reverse<i32>, UnixMs, Option<u32>, RunId) {

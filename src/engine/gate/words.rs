@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ledger::{Ledger, OpenRun};
-use crate::model::{Lock, LockInfo, LockUser, Per, RunId, UnixMs};
+use chrono_flow_ledger::{Ledger, OpenRun};
+use chrono_flow_model::{Lock, LockInfo, LockUser, Per, RunId, UnixMs};
 
 use super::gaps::{fire_in_the_way, last_places};
 use super::places::{Places, rank};

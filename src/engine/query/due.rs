@@ -4,13 +4,13 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::engine::timers::CACHED_MAX;
-use crate::engine::timers::queue::JobQueue;
-use crate::ledger::{Jobs, Ledger, PackedJob};
-use crate::model::fates::{start_of, step_of};
-use crate::model::{Job, JobId, JobRecord, Move, Run, Scope, Trigger, UnixMs, WhenClosed};
-use crate::schedule::{Agenda, Entry, JobFires, ScheduleCache};
-use crate::store::PastRevision;
+use crate::timers::CACHED_MAX;
+use crate::timers::queue::JobQueue;
+use chrono_flow_ledger::{Jobs, Ledger, PackedJob};
+use chrono_flow_model::fates::{start_of, step_of};
+use chrono_flow_model::schedule::{Agenda, Entry, JobFires, ScheduleCache};
+use chrono_flow_model::{Job, JobId, JobRecord, Move, Run, Scope, Trigger, UnixMs, WhenClosed};
+use chrono_flow_store::PastRevision;
 
 /// Over how many five-minute steps one row of skipped runs can spread: about a year.
 const STEPS_MAX: i32 = 100_000;
@@ -22,7 +22,7 @@ pub fn count(ledger: &Ledger, past: &[PastRevision], from: UnixMs, to: UnixMs) -
 }
 
 /// The share of these revisions in `count`.
-pub(crate) fn count_past(ledger: &Ledger, past: &[PastRevision], from: UnixMs, to: UnixMs) -> Vec<(Scope, i32, u64)> {
+pub fn count_past(ledger: &Ledger, past: &[PastRevision], from: UnixMs, to: UnixMs) -> Vec<(Scope, i32, u64)> {
     count_among(ledger, std::iter::empty(), past, Vec::new(), from, to)
 }
 
@@ -32,7 +32,7 @@ fn landed(ledger: &Ledger, from: UnixMs, to: UnixMs) -> Vec<Arc<Move>> {
 
 /// Spares `count` the jobs without a fire. It shares nothing with the timers of the decisions.
 #[derive(Default)]
-pub(crate) struct DueIndex {
+pub struct DueIndex {
     of: Jobs,
     /// The first fire of each job after `after`.
     next: JobQueue,
@@ -41,7 +41,7 @@ pub(crate) struct DueIndex {
 
 impl DueIndex {
     /// The share of the current revisions in `count`.
-    pub(crate) fn count(&mut self, ledger: &Ledger, from: UnixMs, to: UnixMs) -> Vec<(Scope, i32, u64)> {
+    pub fn count(&mut self, ledger: &Ledger, from: UnixMs, to: UnixMs) -> Vec<(Scope, i32, u64)> {
         if self.after > Some(from) {
             *self = DueIndex::default();
         }
@@ -65,7 +65,7 @@ impl DueIndex {
     }
 
     /// Whether no job has changed since the last count, and none has a fire from its beginning up to `to`.
-    pub(crate) fn is_quiet(&self, ledger: &Ledger, to: UnixMs) -> bool {
+    pub fn is_quiet(&self, ledger: &Ledger, to: UnixMs) -> bool {
         self.after.is_some() && self.of.ptr_eq(ledger.all_jobs()) && self.next.earliest().is_none_or(|next| next > to)
     }
 }
@@ -190,9 +190,9 @@ pub fn without_row(instants: &[UnixMs], rows: &[Run]) -> Vec<UnixMs> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{Begin, Command, Definition, Import, Imported};
-    use crate::model::fates::STEP_MS;
-    use crate::model::{ClusterId, JobSpec, RunId, RunState, SpecText};
+    use chrono_flow_ledger::{Begin, Command, Definition, Import, Imported};
+    use chrono_flow_model::fates::STEP_MS;
+    use chrono_flow_model::{ClusterId, JobSpec, RunId, RunState, SpecText};
 
     const MINUTE: i64 = 60_000;
 

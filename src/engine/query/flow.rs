@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use crate::ledger::{End, Group, Ledger, Member};
-use crate::model::runs::flow::flow_result;
-use crate::model::{Flow, JobId, Membership, Part, Run, RunId, RunState, Step, StepEdge, Trigger, UnixMs};
-use crate::views::runs::FailedFlows;
+use chrono_flow_api::views::runs::FailedFlows;
+use chrono_flow_ledger::{End, Group, Ledger, Member};
+use chrono_flow_model::runs::flow::flow_result;
+use chrono_flow_model::{Flow, JobId, Membership, Part, Run, RunId, RunState, Step, StepEdge, Trigger, UnixMs};
 
 /// The runs of a flow that are open or not recorded yet.
 pub fn live_rows(ledger: &Ledger, flow: RunId) -> Vec<Run> {

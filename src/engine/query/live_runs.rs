@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
-use crate::ledger::Ledger;
-use crate::model::{JobId, Run, RunId, RunState, UnixMs};
-use crate::store::{RunCursor, RunFilter};
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::{JobId, Run, RunId, RunState, UnixMs};
+use chrono_flow_store::{RunCursor, RunFilter};
 
 /// Matching runs after the cursor `after`, newest first. Ignores the state of open runs, because their workers know it better. Returns at
 /// most `limit` ended runs.

@@ -8,20 +8,20 @@
 //! - `recorded`: the settings that go into the database. `flow`: a run of a flow, and the ancestors of a step.
 //! - `calendars`: the effects of their edits, and backfills.
 
-pub(crate) mod calendars;
+pub mod calendars;
 pub mod due;
-pub(crate) mod flow;
+pub mod flow;
 pub mod live_runs;
 pub mod namers;
 pub mod plan;
-pub(crate) mod recorded;
-pub(crate) mod refusals;
+pub mod recorded;
+pub mod refusals;
 pub mod search;
-pub(crate) mod sorted;
-pub(crate) mod spellings;
-pub(crate) mod target_health;
-pub(crate) mod time_zones;
+pub mod sorted;
+pub mod spellings;
+pub mod target_health;
+pub mod time_zones;
 pub mod troubles;
 pub mod upcoming;
 
-pub(crate) use recorded::credentials;
+pub use recorded::credentials;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ledger::{Jobs, Ledger};
-use crate::model::JobId;
-use crate::model::jobs::namer::{Namer, Namers};
+use chrono_flow_ledger::{Jobs, Ledger};
+use chrono_flow_model::JobId;
+use chrono_flow_model::jobs::namer::{Namer, Namers};
 
 /// The jobs that name each target.
 #[derive(Default)]

@@ -3,13 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
-use crate::engine::query::search::as_it_fires;
-use crate::ledger::{Ledger, PackedJob};
-use crate::model::jobs::folder::folders_of;
-use crate::model::rights::invitation;
-use crate::model::{Job, JobId, Overlap, UnixMs, WorkerInfo, WorkerState};
-use crate::schedule::JobFires;
-pub use crate::views::jobs::plan::{Peak, Plan, Shortage, Spread};
+use crate::query::search::as_it_fires;
+pub use chrono_flow_api::views::jobs::plan::{Peak, Plan, Shortage, Spread};
+use chrono_flow_ledger::{Ledger, PackedJob};
+use chrono_flow_model::jobs::folder::folders_of;
+use chrono_flow_model::rights::invitation;
+use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::{Job, JobId, Overlap, UnixMs, WorkerInfo, WorkerState};
 
 const MINUTE_MS: i64 = 60_000;
 const MINUTES: usize = 1_440;
@@ -197,7 +197,7 @@ fn peak(ledger: &Ledger, load: &Load, now: UnixMs, place: usize, at: UnixMs) -> 
 fn with_hash(schedule: &str) -> Option<String> {
     let fields: Vec<&str> = schedule.split_whitespace().collect();
     match fields[..] {
-        _ if crate::model::jobs::spec_text::has_separators(schedule) => None,
+        _ if chrono_flow_model::jobs::spec_text::has_separators(schedule) => None,
         ["@daily" | "@midnight"] => Some("H 0 * * *".to_owned()),
         ["@hourly"] => Some("H * * * *".to_owned()),
         [minute, ref rest @ ..] if rest.len() == 4 && minute.parse::<u8>().is_ok() => Some(format!("H {}", rest.join(" "))),
@@ -208,8 +208,8 @@ fn with_hash(schedule: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{Begin, Command, Definition, Import, Imported};
-    use crate::model::{ClusterId, JobSpec, WorkerId};
+    use chrono_flow_ledger::{Begin, Command, Definition, Import, Imported};
+    use chrono_flow_model::{ClusterId, JobSpec, WorkerId};
 
     const HOUR: usize = 60;
 

@@ -7,17 +7,17 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ledger::Ledger;
-use crate::model::worker::{RefusalCause, WorkerRefusal};
-use crate::model::{UnixMs, WorkerId};
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::worker::{RefusalCause, WorkerRefusal};
+use chrono_flow_model::{UnixMs, WorkerId};
 
 /// The kind of settings for [`Record`], by the name of the worker.
-pub(crate) const REFUSED: &str = "refused worker";
+pub const REFUSED: &str = "refused worker";
 /// The kind of the setting with the hashes of the latest revoked invitations. A worker that shows one of them is no stranger.
-pub(crate) const REVOKED: &str = "revoked invitations";
+pub const REVOKED: &str = "revoked invitations";
 const REVOKED_MAX: usize = 100;
 /// Maximum number of refused workers, in all and for one invitation. The holder of an invitation can claim any name.
-pub(crate) const REFUSED_MAX: usize = 100;
+pub const REFUSED_MAX: usize = 100;
 const OF_INVITATION_MAX: usize = 10;
 /// A refusal is shown for this long after the last attempt.
 const SHOWN_MS: u64 = 300_000;
@@ -25,10 +25,10 @@ const SHOWN_MS: u64 = 300_000;
 const RENEW_MS: u64 = 30_000;
 const CHANGE_MS: u64 = 500;
 
-pub(crate) type Records = BTreeMap<WorkerId, Record>;
+pub type Records = BTreeMap<WorkerId, Record>;
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub(crate) struct Record {
+pub struct Record {
     pub refusal: WorkerRefusal,
     /// The index of the ledger at the refusal. A session with a higher id has ended it.
     index: u64,
@@ -72,13 +72,13 @@ fn read(ledger: &Ledger, worker: &WorkerId, text: &str, now: UnixMs) -> Option<R
 }
 
 /// The refusals that are not over.
-pub(crate) fn current(ledger: &Ledger, now: UnixMs) -> Records {
+pub fn current(ledger: &Ledger, now: UnixMs) -> Records {
     let stored = ledger.settings_of(REFUSED).map(|(name, text)| (WorkerId(name.to_owned()), text));
     stored.filter_map(|(worker, text)| read(ledger, &worker, text, now).map(|record| (worker, record))).collect()
 }
 
 /// The settings to write for new refusals. None deletes one that is over, which only the leader does.
-pub(crate) fn changes(ledger: &Ledger, new: Records, is_leader: bool, now: UnixMs) -> BTreeMap<WorkerId, Option<Record>> {
+pub fn changes(ledger: &Ledger, new: Records, is_leader: bool, now: UnixMs) -> BTreeMap<WorkerId, Option<Record>> {
     let mut records = current(ledger, now);
     let stored = ledger.settings_of(REFUSED).map(|(name, _)| WorkerId(name.to_owned()));
     let mut changes: BTreeMap<_, _> = stored.filter(|worker| is_leader && !records.contains_key(worker)).map(|over| (over, None)).collect();
@@ -92,12 +92,12 @@ pub(crate) fn changes(ledger: &Ledger, new: Records, is_leader: bool, now: UnixM
 }
 
 /// Whether this cluster has created the invitation.
-pub(crate) fn knows_invitation(ledger: &Ledger, hash: &str) -> bool {
+pub fn knows_invitation(ledger: &Ledger, hash: &str) -> bool {
     ledger.invitation(hash).is_some() || revoked(ledger).any(|revoked| revoked == hash)
 }
 
 /// The new value of [`REVOKED`].
-pub(crate) fn with_revoked<'a>(ledger: &'a Ledger, hashes: &[&'a str]) -> String {
+pub fn with_revoked<'a>(ledger: &'a Ledger, hashes: &[&'a str]) -> String {
     hashes.iter().copied().chain(revoked(ledger)).take(REVOKED_MAX).collect::<Vec<_>>().join(" ")
 }
 
@@ -110,7 +110,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::ledger::{Command, Request};
+    use chrono_flow_ledger::{Command, Request};
 
     fn attempt(ledger: &Ledger, name: &str, invitation: Option<&str>, at_ms: i64) -> (WorkerId, Record) {
         let worker = WorkerId(name.into());

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ledger::{Jobs, Ledger, PackedJob};
-use crate::model::jobs::folder::{folders_of, lies_in};
-use crate::model::limits::PAGE_BYTES_MAX;
-use crate::model::{Folder, FolderInfo, Job, JobId, UnixMs};
-use crate::schedule::JobFires;
-use crate::store::JobFilter;
-pub use crate::views::jobs::plan::Coming;
+pub use chrono_flow_api::views::jobs::plan::Coming;
+use chrono_flow_ledger::{Jobs, Ledger, PackedJob};
+use chrono_flow_model::jobs::folder::{folders_of, lies_in};
+use chrono_flow_model::limits::PAGE_BYTES_MAX;
+use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::{Folder, FolderInfo, Job, JobId, UnixMs};
+use chrono_flow_store::JobFilter;
 
 /// Jobs in the order of their ids.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -129,8 +129,8 @@ pub fn folders(ledger: &Ledger, counted: &FolderCounts) -> Vec<FolderInfo> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{Begin, Command, Definition, Import, Imported, Request};
-    use crate::model::{ClusterId, JobSpec, Pause};
+    use chrono_flow_ledger::{Begin, Command, Definition, Import, Imported, Request};
+    use chrono_flow_model::{ClusterId, JobSpec, Pause};
 
     /// Ten jobs whose names begin with `prefix`. Every second one is enabled.
     fn ledger(prefix: &str) -> Ledger {

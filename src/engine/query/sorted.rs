@@ -4,12 +4,12 @@ use std::cell::{Cell, OnceCell};
 use std::collections::{BTreeMap, HashSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
-use crate::ledger::{Jobs, Ledger, PackedJob};
-use crate::model::jobs::order::{JobOrder, Place, SortBy, name_key};
-use crate::model::limits::PAGE_BYTES_MAX;
-use crate::model::text::alike::same;
-use crate::model::{Job, JobId, UnixMs};
-use crate::store::JobFilter;
+use chrono_flow_ledger::{Jobs, Ledger, PackedJob};
+use chrono_flow_model::jobs::order::{JobOrder, Place, SortBy, name_key};
+use chrono_flow_model::limits::PAGE_BYTES_MAX;
+use chrono_flow_model::text::alike::same;
+use chrono_flow_model::{Job, JobId, UnixMs};
+use chrono_flow_store::JobFilter;
 
 use super::search;
 use super::upcoming::HeldUp;

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use crate::ledger::{Jobs, Ledger};
-use crate::model::jobs::folder::{folders_of, split};
-use crate::model::text::alike::{composed, meant, same};
+use chrono_flow_ledger::{Jobs, Ledger};
+use chrono_flow_model::jobs::folder::{folders_of, split};
+use chrono_flow_model::text::alike::{composed, meant, same};
 
 /// The stored names that look like a typed name or one of its folders.
 #[derive(Default, Debug)]

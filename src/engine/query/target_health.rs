@@ -2,17 +2,17 @@
 //!
 //! A trouble does not say why a target fails, because only admins may see that.
 
-use crate::ledger::Ledger;
-use crate::model::notifications::health::{Condition, HEALTH, HEARTBEAT, Health, TARGET_FAILING};
-use crate::model::text::shell::operand;
-use crate::model::{DeliveryState, Target, Trouble, UnixMs};
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::notifications::health::{Condition, HEALTH, HEARTBEAT, Health, TARGET_FAILING};
+use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::{DeliveryState, Target, Trouble, UnixMs};
 
-pub(crate) fn health(ledger: &Ledger, target: &str) -> Option<Health> {
+pub fn health(ledger: &Ledger, target: &str) -> Option<Health> {
     serde_json::from_str(ledger.setting(HEALTH, target)?).ok()
 }
 
 /// The health of a `job` target, which needs no test. None for other kinds.
-pub(crate) fn of_job(ledger: &Ledger, target: &Target, now: UnixMs) -> Option<Health> {
+pub fn of_job(ledger: &Ledger, target: &Target, now: UnixMs) -> Option<Health> {
     let job = target.job.as_deref()?;
     Some(match ledger.job_named(job) {
         Some(_) => Health::new(Condition::Works, now, None),
@@ -21,7 +21,7 @@ pub(crate) fn of_job(ledger: &Ledger, target: &Target, now: UnixMs) -> Option<He
 }
 
 /// The state of a target, as the API shows it.
-pub(crate) fn state(ledger: &Ledger, target: &str) -> DeliveryState {
+pub fn state(ledger: &Ledger, target: &str) -> DeliveryState {
     let health = health(ledger, target);
     let mut state = of_queue(ledger, target, health.as_ref());
     if let Some(Health { condition, since, why, .. }) = health {
@@ -40,7 +40,7 @@ fn of_queue(ledger: &Ledger, target: &str, health: Option<&Health>) -> DeliveryS
     if is_outdated { DeliveryState { failing_since: None, trouble: None, ..state } } else { state }
 }
 
-pub(crate) fn troubles(ledger: &Ledger, now: UnixMs) -> Vec<Trouble> {
+pub fn troubles(ledger: &Ledger, now: UnixMs) -> Vec<Trouble> {
     let mut found = Vec::new();
     for (name, _) in ledger.targets() {
         let health = health(ledger, name);

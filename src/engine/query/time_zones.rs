@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ledger::Ledger;
-use crate::model::{JobId, UnixMs};
-use crate::schedule::{OtherRules, Schedule, ZoneDataVersion, seed};
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::schedule::{OtherRules, Schedule, ZoneDataVersion, seed};
+use chrono_flow_model::{JobId, UnixMs};
 
 /// The check looks 90 days ahead, which is time enough for an upgrade.
 const AHEAD_MS: i64 = 90 * 86_400_000;

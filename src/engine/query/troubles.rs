@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::model::text::shell::operand;
-use crate::model::{NodeId, RunId, Trouble, UnixMs, WorkerId, WorkerInfo, WorkerState};
-use crate::schedule::ZoneDataVersion;
+use chrono_flow_model::schedule::ZoneDataVersion;
+use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::{NodeId, RunId, Trouble, UnixMs, WorkerId, WorkerInfo, WorkerState};
 
 use super::time_zones::NewerZones;
 
@@ -442,7 +442,7 @@ fn unreached(target: &str, why: &str) -> Trouble {
 // ---- texts
 
 /// Creates a trouble. Makes a sentence of its summary.
-pub(crate) fn trouble(code: &'static str, summary: &str) -> Trouble {
+pub fn trouble(code: &'static str, summary: &str) -> Trouble {
     let mut letters = summary.trim_end_matches('.').chars();
     let first = letters.next().map(|first| first.to_uppercase().to_string()).unwrap_or_default();
     let summary = format!("{first}{}.", letters.as_str());

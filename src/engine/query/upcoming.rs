@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::ledger::{Calendars, Floor, Jobs, Ledger};
-use crate::model::{JobId, Pause, UnixMs};
+use chrono_flow_ledger::{Calendars, Floor, Jobs, Ledger};
+use chrono_flow_model::{JobId, Pause, UnixMs};
 
 use super::search::{self, Coming};
 
@@ -91,8 +91,8 @@ impl Upcoming {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{Begin, Change, Command, Definition, Import, Request, Write};
-    use crate::model::{ClusterId, Folder, JobSpec};
+    use chrono_flow_ledger::{Begin, Change, Command, Definition, Import, Request, Write};
+    use chrono_flow_model::{ClusterId, Folder, JobSpec};
 
     const MINUTE: i64 = 60_000;
 

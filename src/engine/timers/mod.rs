@@ -9,9 +9,9 @@ pub(crate) mod queue;
 
 use std::collections::BTreeMap;
 
-use crate::ledger::{Ledger, PackedJob};
-use crate::model::{Job, JobId, UnixMs, WhenClosed};
-use crate::schedule::{Agenda, JobFires, ScheduleCache};
+use chrono_flow_ledger::{Ledger, PackedJob};
+use chrono_flow_model::schedule::{Agenda, JobFires, ScheduleCache};
+use chrono_flow_model::{Job, JobId, UnixMs, WhenClosed};
 
 use queue::JobQueue;
 
@@ -104,7 +104,7 @@ fn timer(job: &PackedJob, ledger: &Ledger, cache: &mut ScheduleCache) -> Option<
 }
 
 /// A paused job has only the fires that have moved before its pause.
-pub(crate) fn agenda(ledger: &Ledger, job: &Job) -> Agenda {
+pub fn agenda(ledger: &Ledger, job: &Job) -> Agenda {
     ledger.agenda(job, fires(job).unwrap_or_else(JobFires::never))
 }
 
@@ -127,8 +127,8 @@ fn fires_with(job: &Job, cache: &mut ScheduleCache) -> Option<JobFires> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{Begin, Change, Command, Decide, Definition, Effect, Import, Imported, Request, Write};
-    use crate::model::SpecText;
+    use chrono_flow_ledger::{Begin, Change, Command, Decide, Definition, Effect, Import, Imported, Request, Write};
+    use chrono_flow_model::SpecText;
 
     #[test]
     fn jobs_with_the_same_schedule_keep_their_own_zone_name_and_start() {

@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::ledger::Ledger;
-use crate::model::{Job, JobId};
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::{Job, JobId};
 
 use super::{FREQUENT_MAX, Timers};
 

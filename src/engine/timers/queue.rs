@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use crate::model::{JobId, UnixMs};
+use chrono_flow_model::{JobId, UnixMs};
 
 /// A page has the ids that differ in these last bits.
 const BITS: u32 = 6;

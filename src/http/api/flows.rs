@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::engine::api::{EngineError, FlowError};
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::LockInfo;
-use crate::views::fields::fields;
-use crate::views::runs::ResumeFlow;
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::fields::fields;
+use chrono_flow_api::views::runs::ResumeFlow;
+use chrono_flow_engine::api::{EngineError, FlowError};
+use chrono_flow_model::LockInfo;
 
 use super::lookup;
 

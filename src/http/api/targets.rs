@@ -5,17 +5,17 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use rustix::rand::{GetRandomFlags, getrandom};
 
-use crate::documents::settings;
-use crate::engine::api::{EngineError, NotificationsChange};
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::folder_path;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::notifications::target;
-use crate::model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind};
-use crate::views::targets::{CompareSecrets, SameSecrets, TargetView};
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::query::folder_path;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::documents::settings;
+use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
+use chrono_flow_engine::api::{EngineError, NotificationsChange};
+use chrono_flow_model::notifications::target;
+use chrono_flow_model::{Announcements, DeliveryState, EnvValue, Misfit, Target, TargetKind};
 
 /// All targets, by name.
 pub fn views(context: &Context) -> Vec<TargetView> {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE};
 
-use crate::engine::api::Requester;
-use crate::http::message::problem::Problem;
-use crate::model::rights::actor;
-use crate::model::rights::identity::host;
-use crate::model::{Grant, Identity, Rights, Role, UnixMs};
+use crate::message::problem::Problem;
+use chrono_flow_engine::api::Requester;
+use chrono_flow_model::rights::actor;
+use chrono_flow_model::rights::identity::host;
+use chrono_flow_model::{Grant, Identity, Rights, Role, UnixMs};
 
 /// How long a browser stays signed in.
 pub const SESSION_MS: i64 = 12 * 3_600_000;

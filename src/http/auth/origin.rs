@@ -15,9 +15,9 @@ use hyper::StatusCode;
 use hyper::header::{HOST, HeaderMap, HeaderName, ORIGIN};
 use warp::host::Authority;
 
-use crate::http::message::problem::Problem;
-use crate::http::site::Site;
-use crate::model::text::shell::quoted;
+use crate::message::problem::Problem;
+use crate::site::Site;
+use chrono_flow_model::text::shell::quoted;
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 /// An error cuts a longer header.

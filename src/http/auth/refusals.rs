@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use log::warn;
 
-use crate::os::lock::Locked;
+use chrono_flow_platform::os::lock::Locked;
 
 const WHILE: Duration = Duration::from_secs(10);
 const TOLD_MAX: u32 = 20;

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use crate::model::{JobId, Run, RunId, RunState};
-use crate::os::lock::Locked;
-use crate::ui::pages::overview::attention::Concern;
+use chrono_flow_model::{JobId, Run, RunId, RunState};
+use chrono_flow_platform::os::lock::Locked;
+use chrono_flow_ui::pages::overview::attention::Concern;
 
 /// An older run that ends late changes the count of an entry, but not its key.
 const AGE_MAX: Duration = Duration::from_secs(600);

@@ -6,11 +6,11 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{self, BoxFuture};
 
-use crate::http::auth::caller::Caller;
-use crate::http::message::buffered::Buffered;
-use crate::http::message::form::Form;
-use crate::http::message::problem::Problem;
-use crate::os::lock::Locked;
+use crate::auth::caller::Caller;
+use crate::message::buffered::Buffered;
+use crate::message::form::Form;
+use crate::message::problem::Problem;
+use chrono_flow_platform::os::lock::Locked;
 
 /// If a browser sends the same form again within this time after the response, that is the second half of a double click.
 const REPEATED_MS_MAX: u64 = 1_000;

@@ -11,11 +11,11 @@ use maud::Markup;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
-use crate::http::message::problem::Problem;
-use crate::http::message::query::Query;
-use crate::http::message::request::Request;
-use crate::model::Rights;
-use crate::os::lock::Locked;
+use crate::message::problem::Problem;
+use crate::message::query::Query;
+use crate::message::request::Request;
+use chrono_flow_model::Rights;
+use chrono_flow_platform::os::lock::Locked;
 
 /// Tabs share content for this long.
 const AGE_MAX: Duration = Duration::from_secs(1);

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep_until;
 
-use crate::os::lock::Locked;
+use chrono_flow_platform::os::lock::Locked;
 
 pub struct Activity {
     state: Mutex<State>,

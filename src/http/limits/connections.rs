@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::os::lock::Locked;
+use chrono_flow_platform::os::lock::Locked;
 
 use super::activity::Activity;
 

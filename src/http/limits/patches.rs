@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::sync::{self, OwnedMutexGuard};
 
-use crate::model::JobId;
-use crate::os::lock::Locked;
+use chrono_flow_model::JobId;
+use chrono_flow_platform::os::lock::Locked;
 
 /// After this time, a patch goes ahead without its turn.
 const TURN_WAIT: Duration = Duration::from_secs(2);

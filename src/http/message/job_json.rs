@@ -5,12 +5,12 @@ use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::model::input::{fields, times};
-use crate::model::jobs::rules;
-use crate::model::jobs::spec_text::{default_of, given_fields};
-use crate::model::{Job, JobSpec, UnixMs, form};
-use crate::schedule::{self, Schedule};
-use crate::views::jobs::JobView;
+use chrono_flow_api::views::jobs::JobView;
+use chrono_flow_model::input::{fields, times};
+use chrono_flow_model::jobs::rules;
+use chrono_flow_model::jobs::spec_text::{default_of, given_fields};
+use chrono_flow_model::schedule::{self, Schedule};
+use chrono_flow_model::{Job, JobSpec, UnixMs, form};
 
 use super::problem::Problem;
 
@@ -135,8 +135,8 @@ fn check_read_only(name: &str, value: &Value, current: Option<&Job>) -> Result<(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::jobs::spec;
-    use crate::model::{CatchUp, JobId, Overlap, Retry, limits};
+    use chrono_flow_model::jobs::spec;
+    use chrono_flow_model::{CatchUp, JobId, Overlap, Retry, limits};
 
     const NOW: UnixMs = UnixMs::from_secs(1_790_000_000);
 

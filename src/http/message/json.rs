@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
-use crate::model::form;
-use crate::model::input::{encoding, fields, tree};
+use chrono_flow_model::form;
+use chrono_flow_model::input::{encoding, fields, tree};
 
 use super::problem::Problem;
 

@@ -5,11 +5,11 @@ use hyper::header::{ALLOW, HeaderName, HeaderValue, RETRY_AFTER};
 use log::error;
 use serde_json::json;
 
-use crate::engine::api::EngineError;
-use crate::model::Misfit;
-use crate::schedule::ScheduleError;
-use crate::store::StoreError;
-use crate::views::problem::{Members, ProblemView};
+use chrono_flow_api::views::problem::{Members, ProblemView};
+use chrono_flow_engine::api::EngineError;
+use chrono_flow_model::Misfit;
+use chrono_flow_model::schedule::ScheduleError;
+use chrono_flow_store::StoreError;
 
 /// After how many seconds a client may retry if there is no leader, or if a limit is reached.
 const RETRY_SOON_S: u32 = 1;
@@ -208,8 +208,8 @@ impl From<ScheduleError> for Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::message::reply;
-    use crate::model::JobId;
+    use crate::message::reply;
+    use chrono_flow_model::JobId;
 
     fn outcome(problem: Problem) -> (u16, &'static str, bool) {
         let response = reply::problem(problem.clone());

@@ -5,12 +5,12 @@ use std::str::FromStr;
 use jiff::Zoned;
 use percent_encoding::percent_decode_str;
 
-use crate::model::input::numbers::Unit;
-use crate::model::input::times::{self, Toward};
-use crate::model::input::words;
-use crate::model::jobs::folder;
-use crate::model::{UnixMs, limits};
-use crate::views::escape::encode;
+use chrono_flow_api::views::escape::encode;
+use chrono_flow_model::input::numbers::Unit;
+use chrono_flow_model::input::times::{self, Toward};
+use chrono_flow_model::input::words;
+use chrono_flow_model::jobs::folder;
+use chrono_flow_model::{UnixMs, limits};
 
 use super::problem::Problem;
 

@@ -10,9 +10,9 @@ use hyper::header::{ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPE
 use serde_json::{Map, Value};
 use tokio::time::{Instant, timeout_at};
 
-use crate::http::limits::budget::Share;
-use crate::model::input::words;
-use crate::model::{JobId, Revision, RunId, form, limits};
+use crate::limits::budget::Share;
+use chrono_flow_model::input::words;
+use chrono_flow_model::{JobId, Revision, RunId, form, limits};
 
 use super::form::Form;
 use super::json;
@@ -251,7 +251,7 @@ pub fn check_match(tags: Option<&Tags>, current: Option<Revision>) -> Result<(),
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::limits::budget::Budget;
+    use crate::limits::budget::Budget;
 
     fn request(headers: &[(&str, &str)], body: &[&str]) -> Request {
         let mut map = HeaderMap::new();

@@ -3,8 +3,8 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::model::{OutputPart, Stream};
-use crate::views::events;
+use chrono_flow_api::views::events;
+use chrono_flow_model::{OutputPart, Stream};
 
 /// After how many milliseconds a client reconnects.
 pub const RECONNECT: &str = "retry: 1000\n\n";

@@ -6,11 +6,11 @@ use hyper::StatusCode;
 use hyper::header::CACHE_CONTROL;
 use sha2::{Digest, Sha256};
 
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::ui;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_ui as ui;
 
 /// Changes with the content of any asset.
 pub static VERSION: LazyLock<String> = LazyLock::new(|| hash(&ui::ASSETS.map(|(_, text)| text).concat()));

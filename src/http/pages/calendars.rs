@@ -5,17 +5,17 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
-use crate::engine::api::{CalendarChange, CalendarEffects, EngineError};
-use crate::http::context::Context;
-use crate::http::message::form::Form;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, decode, not_allowed};
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::{Calendar, CalendarRevision, Date, Window};
-use crate::ui::pages::calendars::{CalendarPage, YEARS, calendar, calendars, day_in_words, question, week_in_words, year_link};
-use crate::ui::{self, Question, calendar_link};
+use crate::context::Context;
+use crate::message::form::Form;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::query::{Query, decode, not_allowed};
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineError};
+use chrono_flow_model::{Calendar, CalendarRevision, Date, Window};
+use chrono_flow_ui::pages::calendars::{CalendarPage, YEARS, calendar, calendars, day_in_words, question, week_in_words, year_link};
+use chrono_flow_ui::{self as ui, Question, calendar_link};
 
 use super::visit::Visit;
 

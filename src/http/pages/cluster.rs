@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use serde_json::{Map, json};
 
-use crate::http::api::cluster::{clock, invitations, worker};
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::input::words;
-use crate::model::{NodeId, WorkerId};
-use crate::ui::pages::cluster::invite::{InvitePage, invite};
-use crate::ui::{self, Question};
-use crate::views::cluster::{NewInvitation, NewMember};
+use crate::api::cluster::{clock, invitations, worker};
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::cluster::{NewInvitation, NewMember};
+use chrono_flow_model::input::words;
+use chrono_flow_model::{NodeId, WorkerId};
+use chrono_flow_ui::pages::cluster::invite::{InvitePage, invite};
+use chrono_flow_ui::{self as ui, Question};
 
 use super::pairs::named_values;
 use super::visit::Visit;

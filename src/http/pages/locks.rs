@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::engine::api::EngineError;
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::LockInfo;
-use crate::ui::lock_link;
-use crate::ui::pages::locks::{ROWS_SHOWN, lock, locks};
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_engine::api::EngineError;
+use chrono_flow_model::LockInfo;
+use chrono_flow_ui::lock_link;
+use chrono_flow_ui::pages::locks::{ROWS_SHOWN, lock, locks};
 
 use super::visit::Visit;
 

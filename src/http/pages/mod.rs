@@ -1,4 +1,4 @@
-//! The handlers of the pages at `/ui/`: they fetch the data, and act on forms. `crate::ui` creates the HTML.
+//! The handlers of the pages at `/ui/`: they fetch the data, and act on forms. `chrono_flow_ui` creates the HTML.
 //!
 //! - `overview`, `jobs`, `runs`, `run`, `locks`, `calendars`, `plan`, `why`, `cluster`, `targets` and `rights`: the pages with these names.
 //! - `files`: importing and exporting.

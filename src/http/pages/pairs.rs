@@ -2,9 +2,9 @@
 
 use serde_json::{Map, Value};
 
-use crate::http::message::form::Form;
-use crate::model::Misfit;
-use crate::model::input::{pairs, words};
+use crate::message::form::Form;
+use chrono_flow_model::Misfit;
+use chrono_flow_model::input::{pairs, words};
 
 pub fn named_values(form: &Form, field: &str) -> Result<Map<String, Value>, Misfit> {
     let mut values = Map::new();

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::http::context::Context;
-use crate::http::message::reply::Answer;
-use crate::http::message::request::Request;
-use crate::ui;
+use crate::context::Context;
+use crate::message::reply::Answer;
+use crate::message::request::Request;
+use chrono_flow_ui as ui;
 
 use super::visit::Visit;
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use hyper::header::HeaderMap;
 use warp::reply::Response;
 
-use crate::http::context::Context;
-use crate::http::message::cookies::{self, Cookie};
-use crate::http::message::form::Form;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::ui::Clock;
+use crate::context::Context;
+use crate::message::cookies::{self, Cookie};
+use crate::message::form::Form;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_ui::Clock;
 
 /// With this choice, pages about one job use its zone. Other pages use the zone of the browser.
 pub const ZONE_OF_JOB: &str = "job";

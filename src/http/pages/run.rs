@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::http::api::lookup::{self, history};
-use crate::http::api::runs::output::Reader;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, not_allowed};
-use crate::http::message::reply::Answer;
-use crate::http::message::request::Request;
-use crate::model::{BackfillRequest, JobRecord, Only, Overlap, Run, RunId, RunState};
-use crate::store::RunFilter;
-use crate::ui::{self, Goal, Place, RunPage, Search, Sheet};
+use crate::api::lookup::{self, history};
+use crate::api::runs::output::Reader;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::{Query, not_allowed};
+use crate::message::reply::Answer;
+use crate::message::request::Request;
+use chrono_flow_model::{BackfillRequest, JobRecord, Only, Overlap, Run, RunId, RunState};
+use chrono_flow_store::RunFilter;
+use chrono_flow_ui::{self as ui, Goal, Place, RunPage, Search, Sheet};
 
 use super::visit::Visit;
 

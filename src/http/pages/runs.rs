@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use maud::Markup;
 
-use crate::http::api::lookup::history::{self, Cursor};
-use crate::http::api::runs::search::OutputQuery;
-use crate::http::api::runs::selection;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, not_allowed};
-use crate::http::message::reply::Answer;
-use crate::http::message::request::Request;
-use crate::model::{JobId, Run, RunId, RunState};
-use crate::store::{JobFilter, RunSelection};
-use crate::ui::pages::overview::attention::BAD;
-use crate::ui::pages::runs::{Choices, Filters};
-use crate::ui::{self, RunsPage};
+use crate::api::lookup::history::{self, Cursor};
+use crate::api::runs::search::OutputQuery;
+use crate::api::runs::selection;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::{Query, not_allowed};
+use crate::message::reply::Answer;
+use crate::message::request::Request;
+use chrono_flow_model::{JobId, Run, RunId, RunState};
+use chrono_flow_store::{JobFilter, RunSelection};
+use chrono_flow_ui::pages::overview::attention::BAD;
+use chrono_flow_ui::pages::runs::{Choices, Filters};
+use chrono_flow_ui::{self as ui, RunsPage};
 
 use super::visit::Visit;
 

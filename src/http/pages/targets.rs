@@ -6,18 +6,18 @@ use hyper::StatusCode;
 use hyper::header::HeaderMap;
 use serde_json::{Map, Value, json};
 
-use crate::engine::api::{EngineError, NotificationsChange};
-use crate::http::api::targets;
-use crate::http::context::Context;
-use crate::http::message::form::Form;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::input::words;
-use crate::model::{Announcements, Misfit, Target, TargetKind};
-use crate::ui::pages::targets::usual_events;
-use crate::ui::{self, Question, TargetsPage};
+use crate::api::targets;
+use crate::context::Context;
+use crate::message::form::Form;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_engine::api::{EngineError, NotificationsChange};
+use chrono_flow_model::input::words;
+use chrono_flow_model::{Announcements, Misfit, Target, TargetKind};
+use chrono_flow_ui::pages::targets::usual_events;
+use chrono_flow_ui::{self as ui, Question, TargetsPage};
 
 use super::visit::Visit;
 

@@ -7,15 +7,15 @@ use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, ETAG, HeaderMap, HeaderName, IF_NONE_MATCH};
 use maud::Markup;
 
-use crate::http::api::lookup::history;
-use crate::http::cache::refreshes::Key;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::{Job, JobId, JobSpec, Role, Run, Scope, UnixMs};
-use crate::store::{RunCursor, RunFilter, StoreError};
-use crate::ui::{self, Clock, Day, Frame, SignIn, last_day};
+use crate::api::lookup::history;
+use crate::cache::refreshes::Key;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_model::{Job, JobId, JobSpec, Role, Run, Scope, UnixMs};
+use chrono_flow_store::{RunCursor, RunFilter, StoreError};
+use chrono_flow_ui::{self as ui, Clock, Day, Frame, SignIn, last_day};
 
 use super::assets::{VERSION, hash};
 use super::preferences::{self, ZONE_OF_JOB};

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use maud::Markup;
 
-use crate::http::api::jobs::why;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::{self, Query};
-use crate::http::message::reply::Answer;
-use crate::http::message::request::Request;
-use crate::model::{JobId, RunState};
-use crate::store::{JobFilter, RunFilter};
-use crate::ui;
-use crate::ui::pages::why::{WhyPage, page};
+use crate::api::jobs::why;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::{self, Query};
+use crate::message::reply::Answer;
+use crate::message::request::Request;
+use chrono_flow_model::{JobId, RunState};
+use chrono_flow_store::{JobFilter, RunFilter};
+use chrono_flow_ui as ui;
+use chrono_flow_ui::pages::why::{WhyPage, page};
 
 use super::visit::Visit;
 

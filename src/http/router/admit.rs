@@ -5,14 +5,14 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
 
-use crate::http::api::lookup;
-use crate::http::auth::caller::Caller;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::Query;
-use crate::http::message::request::{BodyStream, Request};
-use crate::http::routes::route::Route;
-use crate::model::JobId;
+use crate::api::lookup;
+use crate::auth::caller::Caller;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::Query;
+use crate::message::request::{BodyStream, Request};
+use crate::routes::route::Route;
+use chrono_flow_model::JobId;
 
 /// Checks that the caller may use the route. Returns the context for this caller, and the query. Changes a name in the path to its
 /// stored spelling.

@@ -9,9 +9,9 @@ use hyper::Method;
 use warp::reply::Response;
 use warp::{Filter, Rejection, Reply};
 
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::reply;
 
 use super::dispatch::{Incoming, answer};
 

@@ -8,14 +8,14 @@ use futures::future::BoxFuture;
 use hyper::body::Body;
 use tokio::time::timeout;
 
-use crate::http::api::runs::output;
-use crate::http::context::Context;
-use crate::http::limits::budget::Share;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::Query;
-use crate::http::message::reply::Answer;
-use crate::http::routes::route::Route;
-use crate::model::limits;
+use crate::api::runs::output;
+use crate::context::Context;
+use crate::limits::budget::Share;
+use crate::message::problem::Problem;
+use crate::message::query::Query;
+use crate::message::reply::Answer;
+use crate::routes::route::Route;
+use chrono_flow_model::limits;
 
 use super::revocation::until_revoked;
 

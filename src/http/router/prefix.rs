@@ -7,12 +7,12 @@ use bytes::Bytes;
 use hyper::header::{CONTENT_TYPE, COOKIE, HeaderMap, HeaderName, HeaderValue, LINK, LOCATION, REFRESH, SET_COOKIE};
 use warp::reply::Response;
 
-use crate::http::message::buffered::Buffered;
-use crate::http::pages::assets::hash;
-use crate::http::pages::preferences::BROWSER_ZONE_COOKIE;
-use crate::http::routes::find::{self, is_route};
-use crate::http::site::Site;
-use crate::ui;
+use crate::message::buffered::Buffered;
+use crate::pages::assets::hash;
+use crate::pages::preferences::BROWSER_ZONE_COOKIE;
+use crate::routes::find::{self, is_route};
+use crate::site::Site;
+use chrono_flow_ui as ui;
 
 /// The headers that have an address, and the text before it.
 const ADDRESSES: [(HeaderName, &str); 3] = [(LOCATION, ""), (LINK, "<"), (REFRESH, "0;url=")];

@@ -13,9 +13,9 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 use warp::reply::Response;
 
-use crate::http::context::Context;
-use crate::http::identify;
-use crate::http::message::reply;
+use crate::context::Context;
+use crate::identify;
+use crate::message::reply;
 
 /// How often to check. A stream must end within a second.
 const LOOK: Duration = Duration::from_millis(250);

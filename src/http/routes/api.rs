@@ -5,30 +5,32 @@ use std::sync::{Arc, LazyLock};
 use hyper::StatusCode;
 use serde_json::{Value, json};
 
-use crate::engine::api::{ClusterInfo, Coming, Plan};
-use crate::http::api::calendars::{self, backfills, skips};
-use crate::http::api::cluster::{self, backup, clock, health, invitations, metrics};
-use crate::http::api::jobs::revisions::{self, RevisionView};
-use crate::http::api::jobs::{self, batch, folders, plan, schedules, why};
-use crate::http::api::rights::{access, audit, tokens};
-use crate::http::api::runs::fates::{self, FatesView};
-use crate::http::api::runs::{self, output, search};
-use crate::http::api::{flows, targets};
-use crate::http::context::Context;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::worker::LabelChange;
-use crate::model::{
+use crate::api::calendars::{self, backfills, skips};
+use crate::api::cluster::{self, backup, clock, health, invitations, metrics};
+use crate::api::jobs::revisions::{self, RevisionView};
+use crate::api::jobs::{self, batch, folders, plan, schedules, why};
+use crate::api::rights::{access, audit, tokens};
+use crate::api::runs::fates::{self, FatesView};
+use crate::api::runs::{self, output, search};
+use crate::api::{flows, targets};
+use crate::context::Context;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::calendars::{CalendarChanged, CalendarView, SkipRequest};
+use chrono_flow_api::views::cluster::{
+    ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Resumed, Transfer,
+};
+use chrono_flow_api::views::jobs::batch::{BatchResults, NewJobs};
+use chrono_flow_api::views::jobs::{JobView, Next, Preview};
+use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
+use chrono_flow_api::views::runs::{CancelRun, Explanation, OutputSearch, ResumeFlow, StartRun};
+use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
+use chrono_flow_engine::api::{ClusterInfo, Coming, Plan};
+use chrono_flow_model::worker::LabelChange;
+use chrono_flow_model::{
     AccessRule, Announcements, AuditRecord, Backfill, BackfillPreview, BackfillRequest, Calendar, Flow, Folder, FolderInfo, JobFlow,
     JobSpec, Lock, LockInfo, Run, SkipOrder, Target, WorkerInfo, form,
 };
-use crate::views::calendars::{CalendarChanged, CalendarView, SkipRequest};
-use crate::views::cluster::{ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Resumed, Transfer};
-use crate::views::jobs::batch::{BatchResults, NewJobs};
-use crate::views::jobs::{JobView, Next, Preview};
-use crate::views::rights::{NewToken, TokenView, WhoAmI};
-use crate::views::runs::{CancelRun, Explanation, OutputSearch, ResumeFlow, StartRun};
-use crate::views::targets::{CompareSecrets, SameSecrets, TargetView};
 
 use super::openapi;
 use super::route::{ADMIN, ANYONE, Content, EDITOR, OPERATOR, Route, VIEWER, by, route};

@@ -2,8 +2,8 @@
 //!
 //! With a table, a wrong path gets 404, and a wrong method gets 405 with `Allow`. A chain of warp's filters can't do that exactly.
 
-use crate::http::message::problem::Problem;
-use crate::http::message::query;
+use crate::message::problem::Problem;
+use crate::message::query;
 
 use super::api::ROUTES;
 use super::pages::PAGES;
@@ -83,7 +83,7 @@ fn matched<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::message::reply;
+    use crate::message::reply;
 
     fn found(method: &str, path: &str) -> Result<(&'static str, Vec<String>), (u16, String)> {
         match find(method, path) {

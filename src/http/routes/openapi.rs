@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::model::{RunState, Trigger, limits};
-use crate::ui::output::TEXT_CHARS_MAX;
+use chrono_flow_model::{RunState, Trigger, limits};
+use chrono_flow_ui::output::TEXT_CHARS_MAX;
 
 use super::route::{Content, Route};
 
@@ -246,42 +246,40 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
-    use crate::cli::client::{ClientCli, ClientCommand, JobCommand};
-    use crate::http::message::job_json::{self, Reading};
-    use crate::http::routes::api::ROUTES;
-    use crate::model::{Job, JobId, SpecText, UnixMs};
-    use crate::views::jobs::JobView;
+    use crate::message::job_json::{self, Reading};
+    use crate::routes::api::ROUTES;
+    use chrono_flow_api::views::jobs::JobView;
+    use chrono_flow_model::limits::JITTER_S_MAX;
+    use chrono_flow_model::{Job, JobId, JobSpec, SpecText, UnixMs};
 
-    /// `JobSpec::probe_count` exists only in tests. It represents a new field.
+    /// No code of the server names this field, so it stands for a new one.
     #[test]
     fn a_new_field_of_a_job_shows_up_everywhere() {
-        const NAME: &str = "probe_count";
+        const NAME: &str = "jitter_s";
         let reading = Reading { now: UnixMs(0), time_zone: "UTC" };
         let read = |value: Value| {
             let job = json!({"name": "n", "command": "c", NAME: value});
             job_json::parse(job.as_object().unwrap(), None, reading)
         };
         let spec = read(json!(7)).unwrap();
-        assert_eq!(spec.probe_count, 7);
-        assert_eq!(read(json!(10)).unwrap_err().detail, "`probe_count`: found the number `10`; allowed: a whole number from 0 to 9");
-        let misspelt = json!({"name": "n", "command": "c", "probe_cuont": 1});
+        assert_eq!(spec.jitter_s, 7);
+        assert!(read(json!(-1)).unwrap_err().detail.starts_with("`jitter_s`: found the number `-1`; allowed: a whole number from 0 to "));
+        let misspelt = json!({"name": "n", "command": "c", "jiter_s": 1});
         let problem = job_json::parse(misspelt.as_object().unwrap(), None, reading).unwrap_err();
         assert_eq!(problem.members.suggestion.as_deref(), Some(NAME));
 
         let text = SpecText::of(&spec).unwrap();
-        assert!(text.as_str().contains("\"probe_count\":7") && text.read().unwrap() == spec, "stored and sent to workers: {text:?}");
+        assert!(text.as_str().contains("\"jitter_s\":7") && text.read().unwrap() == spec, "stored and sent to workers: {text:?}");
         let job = Job { id: JobId(1), revision: 1, created_at: UnixMs(0), updated_at: UnixMs(0), effective_from: UnixMs(0), spec };
         assert_eq!(serde_json::to_value(JobView::new(&job, None, None, UnixMs(0), None)).unwrap()[NAME], 7);
 
         let document = document(ROUTES);
         let body = &document["paths"]["/jobs"]["post"]["requestBody"]["content"]["application/json"]["schema"];
-        assert_eq!((&body["properties"][NAME]["maximum"], &body["properties"][NAME]["default"]), (&json!(9), &json!(0)));
-        let line = ["chrono-flow", "job", "create", "n", "--probe-count", "7"];
-        let ClientCommand::Job(JobCommand::Create { fields, .. }) = ClientCli::try_parse_from(line).unwrap().command else { panic!() };
-        assert_eq!(Value::Object(fields.0), json!({NAME: 7}));
+        assert_eq!((&body["properties"][NAME]["maximum"], &body["properties"][NAME]["default"]), (&json!(JITTER_S_MAX), &json!(0)));
+        for name in JobSpec::schema()["properties"].as_object().unwrap().keys() {
+            assert!(body["properties"][name]["description"].is_string(), "{name}");
+        }
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! The table of the pages at `/ui/`, and of their forms.
 
-use crate::http::message::query;
-use crate::http::pages::files::{export, import};
-use crate::http::pages::jobs::{backfill, buttons, confirm, edit, folder, job, list, start};
-use crate::http::pages::rights::{access, audit, sign_in, tokens};
-use crate::http::pages::{assets, calendars, cluster, locks, overview, plan, preferences, run, runs, targets, why};
-use crate::model::Role;
+use crate::message::query;
+use crate::pages::files::{export, import};
+use crate::pages::jobs::{backfill, buttons, confirm, edit, folder, job, list, start};
+use crate::pages::rights::{access, audit, sign_in, tokens};
+use crate::pages::{assets, calendars, cluster, locks, overview, plan, preferences, run, runs, targets, why};
+use chrono_flow_model::Role;
 
 use super::route::{ADMIN, ANYONE, EDITOR, Handler, OPERATOR, Route, VIEWER, by, route};
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use serde_json::Value;
 
-use crate::http::context::Context;
-use crate::http::message::reply::Answer;
-use crate::http::message::request::Request;
-use crate::model::Role;
+use crate::context::Context;
+use crate::message::reply::Answer;
+use crate::message::request::Request;
+use chrono_flow_model::Role;
 
 pub type Handler = fn(Arc<Context>, Request) -> BoxFuture<'static, Answer>;
 /// Creates the schema of a body.

@@ -23,20 +23,20 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use warp::reply::Response;
 
-use crate::engine::api::EngineSlot;
-use crate::http::api::cluster::health;
-use crate::http::auth::guard::EngineGuard;
-use crate::http::auth::peer::Peer;
-use crate::http::context::Context;
-use crate::http::limits::activity::Activity;
-use crate::http::limits::connections::{Place, Places};
-use crate::http::message::problem::Problem;
-use crate::http::message::reply;
-use crate::http::router::{self, prefix};
-use crate::http::settings::Settings;
-use crate::http::site::Site;
-use crate::store::HistoryReader;
-use crate::tls::certificate::ShownCertificate;
+use crate::api::cluster::health;
+use crate::auth::guard::EngineGuard;
+use crate::auth::peer::Peer;
+use crate::context::Context;
+use crate::limits::activity::Activity;
+use crate::limits::connections::{Place, Places};
+use crate::message::problem::Problem;
+use crate::message::reply;
+use crate::router::{self, prefix};
+use crate::settings::Settings;
+use crate::site::Site;
+use chrono_flow_engine::api::EngineSlot;
+use chrono_flow_platform::tls::certificate::ShownCertificate;
+use chrono_flow_store::HistoryReader;
 
 use super::bodies::{self, RequestBody};
 use super::tls;
@@ -108,7 +108,8 @@ impl Server {
     }
 
     /// Serves until `shutdown` is ready. Then waits for responses in progress, up to a limit.
-    pub(crate) async fn serve(self, engine: Arc<EngineSlot>, store: Arc<dyn HistoryReader>, shutdown: impl Future<Output = ()>) {
+    #[doc(hidden)]
+    pub async fn serve(self, engine: Arc<EngineSlot>, store: Arc<dyn HistoryReader>, shutdown: impl Future<Output = ()>) {
         let stopping = CancellationToken::new();
         let guard = EngineGuard::new(engine, store);
         let context = Arc::new(Context::new(guard, self.settings, self.site, self.local_addr.ip().is_loopback(), stopping.clone()));

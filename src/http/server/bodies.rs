@@ -13,7 +13,7 @@ use hyper::http::Extensions;
 use tokio::runtime::Handle;
 use tokio::time::timeout_at;
 
-use crate::http::limits::activity::{Activity, Arriving, Busy, Untaken};
+use crate::limits::activity::{Activity, Arriving, Busy, Untaken};
 
 /// How much of an unread request body is read and dropped.
 const UNWANTED_BYTES_MAX: usize = 64 * 1024 * 1024;

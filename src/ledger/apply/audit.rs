@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use crate::ledger::audit::{DIGITS, NEWEST, RECORD};
-use crate::ledger::command::{Audit, Change, Command, FlowCommand, Reply};
-use crate::ledger::maps::SettingKey;
-use crate::ledger::packed::PackedJob;
-use crate::ledger::state::{Ledger, RequestResult, setting_bytes};
-use crate::model::AuditRecord;
-use crate::model::rights::audit;
+use crate::audit::{DIGITS, NEWEST, RECORD};
+use crate::command::{Audit, Change, Command, FlowCommand, Reply};
+use crate::maps::SettingKey;
+use crate::packed::PackedJob;
+use crate::state::{Ledger, RequestResult, setting_bytes};
+use chrono_flow_model::AuditRecord;
+use chrono_flow_model::rights::audit;
 
 use super::notifications::TARGET;
 
@@ -101,7 +101,7 @@ impl Ledger {
     }
 
     /// Like `keep`, without the index of the calendars. Returns the old text.
-    pub(in crate::ledger) fn store(&mut self, kind: &str, key: &str, new: Option<Arc<str>>) -> Option<Arc<str>> {
+    pub(crate) fn store(&mut self, kind: &str, key: &str, new: Option<Arc<str>>) -> Option<Arc<str>> {
         if let Some(number) = Some(key).filter(|key| kind == RECORD && key.len() == DIGITS).and_then(|key| key.parse().ok()) {
             return self.store_record(number, new);
         }
@@ -133,8 +133,8 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::Request;
-    use crate::model::UnixMs;
+    use crate::Request;
+    use chrono_flow_model::UnixMs;
 
     #[test]
     fn records_and_targets_survive_a_snapshot_and_only_targets_change_the_settings() {

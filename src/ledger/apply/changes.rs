@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::ledger::command::{Change, Effect, Reply, Request, Unfit, Write, Written};
-use crate::ledger::packed::{Definition, Head, PackedJob};
-use crate::ledger::state::{FOLDER, Ledger, OpenRun, RequestResult, Waiting, change_bytes, name_hash, setting_bytes};
-use crate::ledger::ties::LOCK;
-use crate::level::LARGE_CLUSTERS;
-use crate::model::jobs::folder::lies_in;
-use crate::model::{Folder, JobId, JobRecord, Outcome, Overlap, Reason, RunId, RunState, SpecText, Trigger, UnixMs, limits};
-use crate::testing::mutation::{self, Mutation};
+use crate::command::{Change, Effect, Reply, Request, Unfit, Write, Written};
+use crate::packed::{Definition, Head, PackedJob};
+use crate::state::{FOLDER, Ledger, OpenRun, RequestResult, Waiting, change_bytes, name_hash, setting_bytes};
+use crate::ties::LOCK;
+use chrono_flow_model::jobs::folder::lies_in;
+use chrono_flow_model::level::LARGE_CLUSTERS;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Folder, JobId, JobRecord, Outcome, Overlap, Reason, RunId, RunState, SpecText, Trigger, UnixMs, limits};
 
 use super::turn::Turn;
 

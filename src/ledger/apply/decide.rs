@@ -1,9 +1,9 @@
 //! Applies decisions: the fates of fires (PROTOCOL B2, B4, B7, B9), and of waiting fires.
 
-use crate::ledger::command::{Decide, Effect, Fate, Fire, Reply, Skip, WaitingFate};
-use crate::ledger::state::{Floor, Ledger, OpenRun, PartialDecision, Waiting, WaitingKind};
-use crate::model::{JobId, Run, RunId, RunState, Trigger, UnixMs};
-use crate::testing::mutation::{self, Mutation};
+use crate::command::{Decide, Effect, Fate, Fire, Reply, Skip, WaitingFate};
+use crate::state::{Floor, Ledger, OpenRun, PartialDecision, Waiting, WaitingKind};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{JobId, Run, RunId, RunState, Trigger, UnixMs};
 
 use super::turn::Turn;
 
@@ -106,7 +106,7 @@ impl Ledger {
         match fate {
             WaitingFate::Launch { .. } | WaitingFate::CatchUp { .. } | WaitingFate::Delay { .. } => {
                 let overlap = self.jobs.get(&waiting.job).map(|job| job.head().overlap);
-                if self.has_open(waiting.job) && overlap != Some(crate::model::Overlap::Allow) {
+                if self.has_open(waiting.job) && overlap != Some(chrono_flow_model::Overlap::Allow) {
                     return;
                 }
                 let is_late = matches!(fate, WaitingFate::CatchUp { .. }) && waiting.trigger == Trigger::Schedule;

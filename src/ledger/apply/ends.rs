@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::ledger::command::{Closing, Effect, Reply, Request};
-use crate::ledger::groups::GroupId;
-use crate::ledger::packed::PackedJob;
-use crate::ledger::state::{Ledger, OpenRun, RequestResult};
-use crate::model::{Backfill, Epoch, JobId, JobSpec, Outcome, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
-use crate::testing::mutation::{self, Mutation};
+use crate::command::{Closing, Effect, Reply, Request};
+use crate::groups::GroupId;
+use crate::packed::PackedJob;
+use crate::state::{Ledger, OpenRun, RequestResult};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Backfill, Epoch, JobId, JobSpec, Outcome, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
 
 use super::retry_id;
 use super::turn::Turn;

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use imbl::OrdSet;
 
-use crate::ledger::command::{Effect, Forgive, Reply};
-use crate::ledger::packed::{Head, PackedJob};
-use crate::ledger::state::{Forgiven, Ledger, OpenRun, RequestResult, Waiting};
-use crate::model::{ClusterId, JobId, Outcome, Reason, RunId, RunState, Trigger, UnixMs};
-use crate::testing::mutation::{self, Mutation};
+use crate::command::{Effect, Forgive, Reply};
+use crate::packed::{Head, PackedJob};
+use crate::state::{Forgiven, Ledger, OpenRun, RequestResult, Waiting};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{ClusterId, JobId, Outcome, Reason, RunId, RunState, Trigger, UnixMs};
 
 use super::turn::Turn;
 

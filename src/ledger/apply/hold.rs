@@ -2,22 +2,23 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ledger::command::Reply;
-use crate::ledger::state::Ledger;
-use crate::model::{JobId, Reason, Run, UnixMs};
+use crate::command::Reply;
+use crate::state::Ledger;
+use chrono_flow_model::{JobId, Reason, Run, UnixMs};
 
 /// The kind of the setting with [`Restored`].
-pub(crate) const RESTORED: &str = "restored";
+pub const RESTORED: &str = "restored";
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Restored {
+pub struct Restored {
     pub backup_at: UnixMs,
     /// Jobs fire after this instant. None while on hold.
     pub resumed_after: Option<UnixMs>,
 }
 
 impl Ledger {
-    pub(crate) fn restored(&self) -> Option<Restored> {
+    #[doc(hidden)]
+    pub fn restored(&self) -> Option<Restored> {
         if self.settings.is_empty() {
             return None;
         }
@@ -30,12 +31,14 @@ impl Ledger {
     }
 
     /// The end of the unknown time, as long as some of its fires have no fate.
-    pub(crate) fn unknown_until(&self) -> Option<UnixMs> {
+    #[doc(hidden)]
+    pub fn unknown_until(&self) -> Option<UnixMs> {
         Some(self.restored()?.resumed_after.unwrap_or(UnixMs::MAX)).filter(|until| self.watermark < *until)
     }
 
     /// The row for a fire whose run had not ended at the backup. None if the fire is after the unknown time.
-    pub(crate) fn unknown_row(&self, job: JobId, scheduled_at: UnixMs, at: UnixMs) -> Option<Run> {
+    #[doc(hidden)]
+    pub fn unknown_row(&self, job: JobId, scheduled_at: UnixMs, at: UnixMs) -> Option<Run> {
         (scheduled_at <= self.restored()?.resumed_after?).then(|| self.skipped_row(job, scheduled_at, Reason::Unknown, at))
     }
 

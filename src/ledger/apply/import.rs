@@ -4,22 +4,22 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ledger::audit;
-use crate::ledger::command::{Import, Imported, Reply};
-use crate::ledger::maps::densely;
-use crate::ledger::packed::{Head, PackedJob};
-use crate::ledger::state::Ledger;
-use crate::model::JobId;
-use crate::testing::mutation::{self, Mutation};
+use crate::audit;
+use crate::command::{Import, Imported, Reply};
+use crate::maps::densely;
+use crate::packed::{Head, PackedJob};
+use crate::state::Ledger;
+use chrono_flow_model::JobId;
+use chrono_flow_model::testing::mutation::{self, Mutation};
 
 use super::hold;
 use super::turn::Turn;
 
 /// The kind of the setting with the [`SettingsOrigin`]. It is imported last.
-pub(crate) const SETTINGS_ORIGIN: &str = "settings origin";
+pub const SETTINGS_ORIGIN: &str = "settings origin";
 
 #[derive(Serialize, Deserialize)]
-pub(crate) struct SettingsOrigin {
+pub struct SettingsOrigin {
     /// The ledger that had the imported settings.
     pub ledger: Option<u64>,
     /// The kinds and keys of settings that it had, and the database has lost.
@@ -28,14 +28,17 @@ pub(crate) struct SettingsOrigin {
 
 impl Ledger {
     /// The kinds of settings that describe this ledger, and that the next one must not get.
-    pub(crate) const OWN_KINDS: [&str; 4] = [audit::RECORD, audit::NEWEST, hold::RESTORED, SETTINGS_ORIGIN];
+    #[doc(hidden)]
+    pub const OWN_KINDS: [&str; 4] = [audit::RECORD, audit::NEWEST, hold::RESTORED, SETTINGS_ORIGIN];
 
-    pub(crate) fn settings_origin(&self) -> Option<SettingsOrigin> {
+    #[doc(hidden)]
+    pub fn settings_origin(&self) -> Option<SettingsOrigin> {
         serde_json::from_str(self.setting(SETTINGS_ORIGIN, "")?).ok()
     }
 
     /// Whether the import of settings is over.
-    pub(crate) fn has_its_settings(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_its_settings(&self) -> bool {
         self.has_begun || self.setting(SETTINGS_ORIGIN, "").is_some()
     }
 
@@ -95,8 +98,8 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{Command, Definition};
-    use crate::model::{JobSpec, UnixMs};
+    use crate::{Command, Definition};
+    use chrono_flow_model::{JobSpec, UnixMs};
 
     #[test]
     fn of_jobs_with_the_same_name_the_first_is_imported() {

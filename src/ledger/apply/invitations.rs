@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::ledger::command::Reply;
-use crate::ledger::state::Ledger;
-use crate::model::{Invitation, InvitedWorker, NotInvited, UnixMs, WorkerId};
+use crate::command::Reply;
+use crate::state::Ledger;
+use chrono_flow_model::{Invitation, InvitedWorker, NotInvited, UnixMs, WorkerId};
 
 /// The kind of settings for invitations: `model::Invitation`, by the hash of the secret.
 pub const INVITATION: &str = "invitation";
@@ -86,7 +86,7 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::WorkerLimits;
+    use chrono_flow_model::WorkerLimits;
 
     #[test]
     fn an_invitation_lists_the_workers_that_joined_by_it_and_were_not_revoked() {

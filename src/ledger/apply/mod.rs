@@ -26,8 +26,8 @@ mod turn;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::level::CALENDARS;
-use crate::model::{ClusterId, JobId, Outcome, Overlap, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
+use chrono_flow_model::level::CALENDARS;
+use chrono_flow_model::{ClusterId, JobId, Outcome, Overlap, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
 
 use super::command::{Command, Effect, Lane, Reply};
 use super::groups::GroupId;

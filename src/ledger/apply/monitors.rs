@@ -6,10 +6,10 @@
 
 use std::sync::Arc;
 
-use crate::ledger::messages::{About, MONITORS_LEVEL, Message};
-use crate::ledger::state::{FOLDER, Ledger};
-use crate::model::jobs::folder::lies_in;
-use crate::model::{ClusterTrouble, Event, JobId, Reason, Run, TargetKind, UnixMs};
+use crate::messages::{About, MONITORS_LEVEL, Message};
+use crate::state::{FOLDER, Ledger};
+use chrono_flow_model::jobs::folder::lies_in;
+use chrono_flow_model::{ClusterTrouble, Event, JobId, Reason, Run, TargetKind, UnixMs};
 
 use super::notifications::{ALL, ANNOUNCEMENTS, TARGET};
 

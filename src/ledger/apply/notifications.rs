@@ -12,14 +12,14 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::ledger::command::{NotificationUpdate, Reply};
-use crate::ledger::messages::{About, MONITORS_LEVEL, Message};
-use crate::ledger::packed::PackedJob;
-use crate::ledger::state::{FOLDER, Ledger};
-use crate::model::jobs::folder::folders_of;
-use crate::model::notifications::rules::Overlaps;
-use crate::model::notifications::target::LIMITS_LEVEL;
-use crate::model::{
+use crate::command::{NotificationUpdate, Reply};
+use crate::messages::{About, MONITORS_LEVEL, Message};
+use crate::packed::PackedJob;
+use crate::state::{FOLDER, Ledger};
+use chrono_flow_model::jobs::folder::folders_of;
+use chrono_flow_model::notifications::rules::Overlaps;
+use chrono_flow_model::notifications::target::LIMITS_LEVEL;
+use chrono_flow_model::{
     Announcements, ClusterTrouble, DeliveryState, Event, JobId, JobTrouble, Notify, Rule, Run, RunId, RunState, Target, TargetKind, UnixMs,
 };
 
@@ -261,7 +261,7 @@ impl Ledger {
             }
             for target in self.announcements().cluster_to {
                 // A target can't be told that it fails. Below this level, other members would get a different ledger.
-                if self.level() >= 4 && crate::model::notifications::health::is_failure_of(&trouble.code, &target) {
+                if self.level() >= 4 && chrono_flow_model::notifications::health::is_failure_of(&trouble.code, &target) {
                     continue;
                 }
                 self.add(target, at, About::Cluster { trouble: trouble.clone(), is_over }, false);
@@ -317,5 +317,5 @@ impl Ledger {
 }
 
 fn notify_of(folder: &str) -> Notify {
-    serde_json::from_str::<crate::model::Folder>(folder).unwrap_or_default().notify
+    serde_json::from_str::<chrono_flow_model::Folder>(folder).unwrap_or_default().notify
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::ledger::command::Reply;
-use crate::ledger::state::Ledger;
-use crate::model::{Run, RunId};
+use crate::command::Reply;
+use crate::state::Ledger;
+use chrono_flow_model::{Run, RunId};
 
 type Parameters = BTreeMap<String, String>;
 

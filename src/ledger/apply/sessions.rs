@@ -3,12 +3,12 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crate::ledger::command::{Assign, Command, Effect, ForeignRun, Reply};
-use crate::ledger::labels::WORKER_LABELS;
-use crate::ledger::packed::{Head, PackedJob};
-use crate::ledger::state::{Assignment, DRAINED, Ledger, OpenRun, Session};
-use crate::model::{JobSpec, OnWorkerLost, Origin, Outcome, Reason, RunId, RunState, SessionId, SpecText, Trigger, UnixMs, WorkerId};
-use crate::testing::mutation::{self, Mutation};
+use crate::command::{Assign, Command, Effect, ForeignRun, Reply};
+use crate::labels::WORKER_LABELS;
+use crate::packed::{Head, PackedJob};
+use crate::state::{Assignment, DRAINED, Ledger, OpenRun, Session};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{JobSpec, OnWorkerLost, Origin, Outcome, Reason, RunId, RunState, SessionId, SpecText, Trigger, UnixMs, WorkerId};
 
 use super::invitations::INVITED_WORKER;
 use super::turn::Turn;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::ledger::command::Effect;
-use crate::ledger::groups::GroupId;
-use crate::model::{Epoch, RunId, UnixMs, Values};
+use crate::command::Effect;
+use crate::groups::GroupId;
+use chrono_flow_model::{Epoch, RunId, UnixMs, Values};
 
 /// The position of a command in the log, and the effects so far.
-pub(in crate::ledger) struct Turn<'a> {
+pub(crate) struct Turn<'a> {
     pub index: u64,
     /// Counts the rows that this entry creates for the database.
     row: u32,

@@ -237,7 +237,7 @@ fn join_small<K: Ord + Copy, V: Clone>(children: &mut Vec<Child<K, V>>, place: u
 }
 
 /// The items with keys in a range. Both ends take one leaf at a time out of that range.
-pub(crate) struct Range<'a, K, V> {
+pub struct Range<'a, K, V> {
     root: &'a Node<K, V>,
     from: Bound<K>,
     to: Bound<K>,

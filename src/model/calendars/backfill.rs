@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::model::{JobId, RunId, UnixMs, limits};
+use crate::{JobId, RunId, UnixMs, limits};
 
 /// The instants that a backfill runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -6,7 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::model::{Misfit, Revision, UnixMs, limits};
+use crate::{Misfit, Revision, UnixMs, limits};
 
 use super::date::{Date, Weekday};
 

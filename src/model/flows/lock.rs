@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::model::{JobId, RunId, UnixMs, WorkerId, limits};
+use crate::{JobId, RunId, UnixMs, WorkerId, limits};
 
 /// The settings of a lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{RunId, UnixMs, WorkerId};
+use crate::{RunId, UnixMs, WorkerId};
 
 use super::fields::On;
 

@@ -2,8 +2,8 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 
-use crate::model::input::encoding;
-use crate::model::limits::VALUES_BYTES_MAX;
+use crate::input::encoding;
+use crate::limits::VALUES_BYTES_MAX;
 
 use super::member::Values;
 

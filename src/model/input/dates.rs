@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use jiff::civil;
 
-use crate::model::{Date, Weekday};
+use crate::{Date, Weekday};
 
 use super::encoding::trim;
 use super::times::{MONTHS, WEEKDAYS};

@@ -5,7 +5,7 @@ use jiff::Zoned;
 use jiff::tz::TimeZone;
 use serde_json::{Map, Value};
 
-use crate::model::{Misfit, UnixMs, form};
+use crate::{Misfit, UnixMs, form};
 
 use super::encoding::trim;
 use super::numbers::{self, Unit};
@@ -28,7 +28,7 @@ pub fn normalize(schema: &Value, fields: &mut Map<String, Value>, now: &Zoned) -
 }
 
 /// The present in the zone in which the times of this document are read.
-pub(crate) fn in_zone_of(fields: &Map<String, Value>, now: &Zoned) -> Zoned {
+pub fn in_zone_of(fields: &Map<String, Value>, now: &Zoned) -> Zoned {
     let text = |name: &str| fields.get(name).and_then(Value::as_str);
     let of_schedule = text("schedule").and_then(|schedule| schedule.split_whitespace().next()?.split_once("TZ=")).map(|(_, zone)| zone);
     let zone = text("time_zone").or(of_schedule).and_then(|zone| TimeZone::get(trim(zone)).ok());
@@ -36,13 +36,13 @@ pub(crate) fn in_zone_of(fields: &Map<String, Value>, now: &Zoned) -> Zoned {
 }
 
 /// Converts the value of the field with this name. A value that is refused stays as it is.
-pub(crate) fn normalized(schema: &Value, name: &str, value: &Value, now: &Zoned) -> Value {
+pub fn normalized(schema: &Value, name: &str, value: &Value, now: &Zoned) -> Value {
     let mut read = value.clone();
     Reader { now: now.clone(), relative: Vec::new() }.value(schema, name, &mut read, name).map_or_else(|_| value.clone(), |()| read)
 }
 
 /// Converts and checks all values, and does not stop at an error. Removes the wrong values, and returns their errors.
-pub(crate) fn sift(schema: &Value, fields: &mut Map<String, Value>, now: &Zoned) -> Vec<Misfit> {
+pub fn sift(schema: &Value, fields: &mut Map<String, Value>, now: &Zoned) -> Vec<Misfit> {
     let mut found = Vec::new();
     Reader { now: in_zone_of(fields, now), relative: Vec::new() }.sift(schema, fields, "", &mut found);
     found
@@ -181,7 +181,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::model::JobSpec;
+    use crate::JobSpec;
 
     fn normal(mut job: Value) -> Result<Value, String> {
         let now = times::present("2026-12-17T15:00:00Z".parse().unwrap(), TimeZone::UTC);

@@ -49,7 +49,7 @@ impl Unit {
     }
 
     /// A number of this unit for people, such as `1 h 30 min` or `512 MiB`. [`Unit::read`] returns exactly this number for it.
-    pub(crate) fn show(self, number: i64) -> String {
+    pub fn show(self, number: i64) -> String {
         let shown = match self {
             Unit::Count => None,
             Unit::Milliseconds => show_duration(number),

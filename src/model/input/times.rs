@@ -6,7 +6,7 @@ use jiff::civil::{Date, Time};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ToSpan, Zoned};
 
-use crate::model::UnixMs;
+use crate::UnixMs;
 
 use super::numbers::duration_ms;
 

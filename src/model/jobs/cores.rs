@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::model::limits::{CORES_MAX, CORES_MIN};
+use crate::limits::{CORES_MAX, CORES_MIN};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Cores {

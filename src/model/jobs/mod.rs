@@ -13,6 +13,6 @@ pub mod order;
 mod request;
 pub mod revision;
 pub mod rules;
-pub(crate) mod sparse;
+pub mod sparse;
 pub mod spec;
 pub mod spec_text;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::model::{DeliveryState, Target};
+use crate::{DeliveryState, Target};
 
 use super::folder::lies_in;
 

@@ -7,9 +7,9 @@ use std::str::FromStr;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
-use crate::model::input::words;
-use crate::model::text::alike::folded;
-use crate::model::{JobId, UnixMs};
+use crate::input::words;
+use crate::text::alike::folded;
+use crate::{JobId, UnixMs};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum SortBy {

@@ -6,7 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::model::{EnvValue, limits};
+use crate::{EnvValue, limits};
 
 /// The placeholder for a secret.
 pub(super) const HIDDEN: &str = "***";
@@ -115,7 +115,8 @@ impl JsonSchema for HttpRequest {
 }
 
 impl HttpRequest {
-    pub(crate) fn set(&mut self, part: RequestPart, text: String) {
+    #[doc(hidden)]
+    pub fn set(&mut self, part: RequestPart, text: String) {
         match part {
             RequestPart::Url => self.url = text.into(),
             RequestPart::Header(name) => drop(self.headers.insert(name, text)),
@@ -123,12 +124,14 @@ impl HttpRequest {
         }
     }
 
-    pub(crate) fn has_body(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_body(&self) -> bool {
         self.body.is_some() || self.secrets.contains_key(&RequestPart::Body)
     }
 
     /// A warning for each text that looks like the name of a secret, but is sent as it is.
-    pub(crate) fn warnings(&self) -> Vec<String> {
+    #[doc(hidden)]
+    pub fn warnings(&self) -> Vec<String> {
         let squeezed = |text: &str| text.replace([' ', '"', '\''], "");
         let headers = self.headers.iter().filter(|(_, value)| squeezed(value).contains("{secret:"));
         let headers = headers.map(|(name, _)| {
@@ -146,7 +149,8 @@ impl HttpRequest {
     }
 
     /// The URL for everybody who can see the job.
-    pub(crate) fn public_url(&self) -> String {
+    #[doc(hidden)]
+    pub fn public_url(&self) -> String {
         self.secrets.get(&RequestPart::Url).map_or_else(|| url_without_secrets(&self.url), |name| json!({"secret": name}).to_string())
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{JobId, Revision, UnixMs};
+use crate::{JobId, Revision, UnixMs};
 
 use super::spec::JobSpec;
 use super::spec_text::SpecText;

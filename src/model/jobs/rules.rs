@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use crate::model::{Action, JobSpec, Method, Misfit, Retry, UnixMs, WhenClosed};
+use crate::{Action, JobSpec, Method, Misfit, Retry, UnixMs, WhenClosed};
 
 /// In each of these groups, a job can have only one field. If a patch sets one of them, the others are removed.
 const ALTERNATIVES: &[&[&str]] = &[&["command", "exec", "http"], &["schedule", "at", "after"]];
@@ -17,12 +17,7 @@ pub fn check(spec: &mut JobSpec, given: &Map<String, Value>, old: Option<&JobSpe
 }
 
 /// An error for each rule that the job breaks.
-pub(crate) fn broken(
-    spec: &JobSpec,
-    given: &Map<String, Value>,
-    old: Option<&JobSpec>,
-    now: UnixMs,
-) -> impl Iterator<Item = Misfit> + use<> {
+pub fn broken(spec: &JobSpec, given: &Map<String, Value>, old: Option<&JobSpec>, now: UnixMs) -> impl Iterator<Item = Misfit> + use<> {
     let retry = settled(spec.retry, given.get("retry")).map(drop);
     let ties = [check_step(spec), check_names(spec), check_fan_out(spec), check_days(spec)];
     [check_action(spec), check_parameters(spec, old), check_span(spec), check_at(spec, old, now), retry]

@@ -5,11 +5,7 @@ use serde::ser::{Error, Impossible, Serialize, SerializeStruct, Serializer};
 use super::spec::JobSpec;
 
 /// `default` gets the position of a field. If it returns the JSON of the field, that field is left out.
-pub(crate) fn serialize<S: Serializer>(
-    spec: &JobSpec,
-    default: impl Fn(usize) -> Option<&'static str>,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
+pub fn serialize<S: Serializer>(spec: &JobSpec, default: impl Fn(usize) -> Option<&'static str>, serializer: S) -> Result<S::Ok, S::Error> {
     spec.serialize(Filter { inner: serializer, default, place: 0, json: Vec::new() })
 }
 

@@ -10,7 +10,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::model::{Cores, Edge, EnvValue, FanOut, Need, Notify, UnixMs, WhenClosed, form, limits};
+use crate::{Cores, Edge, EnvValue, FanOut, Need, Notify, UnixMs, WhenClosed, form, limits};
 
 use super::request::HIDDEN;
 pub use super::request::{HttpRequest, Method, RequestPart, url_without_secrets};
@@ -224,10 +224,6 @@ pub struct JobSpec {
     pub jitter_s: u32,
     /// Notifications if the job fails, does not run, or takes too long.
     pub notify: Notify,
-    /// How many probes there are. Only in test builds: a new field needs no other edit.
-    #[cfg(test)]
-    #[schemars(range(min = 0, max = 9))]
-    pub probe_count: u32,
     /// How many bytes of output are kept of a run. Of longer output, half comes from the beginning and half from the end.
     #[schemars(range(min = 0, max = limits::MAX_OUTPUT_BYTES_MAX))]
     pub max_output_bytes: u32,
@@ -281,8 +277,6 @@ impl Default for JobSpec {
             ends_at: None,
             jitter_s: 0,
             notify: Notify::default(),
-            #[cfg(test)]
-            probe_count: 0,
             max_output_bytes: limits::MAX_OUTPUT_BYTES_DEFAULT,
         }
     }

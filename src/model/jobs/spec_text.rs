@@ -14,7 +14,7 @@ use std::sync::{Arc, LazyLock};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::model::{EnvValue, JobId, JobSpec, Overlap};
+use crate::{EnvValue, JobId, JobSpec, Overlap};
 
 use super::sparse;
 
@@ -53,7 +53,7 @@ fn level(spec: &JobSpec, fields: &Map<String, Value>) -> u32 {
 }
 
 /// Whether `;` or line breaks separate expressions in a schedule. If all its words fit into one expression, a line break is a blank.
-pub(crate) fn has_separators(schedule: &str) -> bool {
+pub fn has_separators(schedule: &str) -> bool {
     let is_one = || match &schedule.split_ascii_whitespace().skip_while(|word| word.contains('=')).collect::<Vec<_>>()[..] {
         [_] => true,
         [every, _] if every.eq_ignore_ascii_case("@every") => true,
@@ -72,21 +72,21 @@ fn level_of_field(name: &str) -> u32 {
 }
 
 /// The original default of the field at this position, if it belongs to a higher level than this.
-pub(crate) fn default_above(level: u32, place: usize) -> Option<&'static str> {
+pub fn default_above(level: u32, place: usize) -> Option<&'static str> {
     FIELDS.get(place).filter(|(its, _)| *its > level).map(|(_, default)| default.as_str())
 }
 
-pub(crate) fn default_of(name: &str) -> Option<&'static Value> {
+pub fn default_of(name: &str) -> Option<&'static Value> {
     ORIGINAL.get(name)
 }
 
 /// The fields that differ from their original defaults.
-pub(crate) fn given_fields(spec: &JobSpec) -> Result<Map<String, Value>, serde_json::Error> {
+pub fn given_fields(spec: &JobSpec) -> Result<Map<String, Value>, serde_json::Error> {
     object(sparse::serialize(spec, |place| default_above(0, place), serde_json::value::Serializer)?)
 }
 
 /// The level that a worker needs to run this job.
-pub(crate) fn level_of(spec: &JobSpec) -> u32 {
+pub fn level_of(spec: &JobSpec) -> u32 {
     level(spec, &given_fields(spec).unwrap_or_default())
 }
 
@@ -151,7 +151,8 @@ impl SpecText {
         marked(&self.0).unwrap_or(u32::MAX)
     }
 
-    pub(crate) fn links(&self) -> BTreeMap<Box<str>, JobId> {
+    #[doc(hidden)]
+    pub fn links(&self) -> BTreeMap<Box<str>, JobId> {
         #[derive(Deserialize)]
         struct Linked {
             links: BTreeMap<Box<str>, JobId>,
@@ -159,7 +160,8 @@ impl SpecText {
         serde_json::from_str::<Linked>(&self.0).map(|linked| linked.links).unwrap_or_default()
     }
 
-    pub(crate) fn with_links(&self, links: &BTreeMap<Box<str>, JobId>) -> SpecText {
+    #[doc(hidden)]
+    pub fn with_links(&self, links: &BTreeMap<Box<str>, JobId>) -> SpecText {
         let Some(mut fields) = serde_json::from_str::<Map<String, Value>>(&self.0).ok().filter(|_| !links.is_empty()) else {
             return self.clone();
         };
@@ -211,7 +213,7 @@ impl<'de> Deserialize<'de> for SpecText {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::UnixMs;
+    use crate::UnixMs;
 
     #[test]
     fn the_text_omits_fields_with_their_original_default() {
@@ -229,7 +231,7 @@ mod tests {
     #[test]
     fn the_original_defaults_are_frozen() {
         let mut frozen = FROZEN.clone();
-        for (name, value) in ORIGINAL.iter().filter(|(name, _)| *name != "probe_count") {
+        for (name, value) in ORIGINAL.iter() {
             match frozen.values().find_map(|fields| fields.get(name)) {
                 Some(known) => assert_eq!(known, value, "the default of `{name}` has changed: so would jobs that exist"),
                 None => drop(frozen.last_entry().unwrap().get_mut().insert(name.clone(), value.clone())),
@@ -238,7 +240,7 @@ mod tests {
         frozen.values_mut().for_each(Map::sort_keys);
         let text = serde_json::to_string_pretty(&frozen).unwrap() + "\n";
         if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
-            std::fs::write(concat!(env!("CARGO_MANIFEST_DIR"), "/src/model/jobs/original_defaults.json"), &text).unwrap();
+            std::fs::write(concat!(env!("CARGO_MANIFEST_DIR"), "/jobs/original_defaults.json"), &text).unwrap();
         } else {
             assert_eq!(text, include_str!("original_defaults.json"), "new fields are frozen by UPDATE_GOLDENFILES=1");
         }

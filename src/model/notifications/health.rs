@@ -4,20 +4,20 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::UnixMs;
+use crate::UnixMs;
 
 /// The kind of settings for [`Health`], by the name of the target.
-pub(crate) const HEALTH: &str = "target health";
+pub const HEALTH: &str = "target health";
 /// The key for `heartbeat_url`. No target has this name.
-pub(crate) const HEARTBEAT: &str = "";
+pub const HEARTBEAT: &str = "";
 /// The code of the trouble of a target that accepts no messages.
-pub(crate) const TARGET_FAILING: &str = "target_failing";
+pub const TARGET_FAILING: &str = "target_failing";
 /// How long later messages don't hide a dropped one. `cluster_to` and Prometheus report only troubles that last for minutes.
 const DROPPED_SHOWN_MS: i64 = 600_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Condition {
+pub enum Condition {
     Works,
     /// It has accepted nothing at its current address.
     Untested,
@@ -32,22 +32,28 @@ pub(crate) enum Condition {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Health {
-    pub(crate) condition: Condition,
-    pub(crate) since: UnixMs,
+pub struct Health {
+    #[doc(hidden)]
+    pub condition: Condition,
+    #[doc(hidden)]
+    pub since: UnixMs,
     /// What is wrong. Only admins see it.
-    pub(crate) why: Option<Box<str>>,
+    #[doc(hidden)]
+    pub why: Option<Box<str>>,
     /// The target has accepted a test, so the leader ends its pause.
-    pub(crate) is_tested: bool,
+    #[doc(hidden)]
+    pub is_tested: bool,
 }
 
 impl Health {
-    pub(crate) fn new(condition: Condition, since: UnixMs, why: Option<String>) -> Health {
+    #[doc(hidden)]
+    pub fn new(condition: Condition, since: UnixMs, why: Option<String>) -> Health {
         Health { condition, since, why: why.map(Into::into), is_tested: false }
     }
 
     /// Whether this is news that must be stored. A target without a record works.
-    pub(crate) fn replaces(&self, old: Option<&Health>) -> bool {
+    #[doc(hidden)]
+    pub fn replaces(&self, old: Option<&Health>) -> bool {
         let Some(old) = old else { return self.condition != Condition::Works };
         match (old.condition, self.condition) {
             (_, Condition::Dropped) => true,
@@ -58,7 +64,7 @@ impl Health {
 }
 
 /// Whether a trouble, given as its code and subject, says that this target accepts no messages.
-pub(crate) fn is_failure_of(trouble: &str, target: &str) -> bool {
+pub fn is_failure_of(trouble: &str, target: &str) -> bool {
     trouble.split_once(' ') == Some((TARGET_FAILING, target))
 }
 

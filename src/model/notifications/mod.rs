@@ -2,6 +2,6 @@
 //!
 //! - `rules`: the events that a job reports. `target`: where messages go. `health`: whether they arrive.
 
-pub(crate) mod health;
+pub mod health;
 pub mod rules;
 pub mod target;

@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::model::runs::ending;
-use crate::model::{Reason, Run, RunId, RunState, Trigger, UnixMs, limits};
+use crate::runs::ending;
+use crate::{Reason, Run, RunId, RunState, Trigger, UnixMs, limits};
 
 /// A run hangs if this many fires in a row were skipped because of it, and it was due this long ago. Less is an ordinary overlap.
 const HUNG_SKIPS_MIN: u64 = 2;
@@ -156,7 +156,8 @@ impl JobTrouble {
     }
 
     /// Like `ended`. A run that has hung is no recovery from that, so a job that always hangs is reported only once.
-    pub(crate) fn ended_after(&mut self, run: &Run, rule: &Rule, has_hung: bool) -> Vec<Event> {
+    #[doc(hidden)]
+    pub fn ended_after(&mut self, run: &Run, rule: &Rule, has_hung: bool) -> Vec<Event> {
         let end = run.finished_at.unwrap_or(run.scheduled_at);
         match run.state {
             RunState::Failed | RunState::TimedOut | RunState::Lost => {
@@ -189,7 +190,8 @@ impl JobTrouble {
     }
 
     /// Lets each problem be reported again, for targets that don't know it. The recovery is still reported.
-    pub(crate) fn tell_again(&mut self) {
+    #[doc(hidden)]
+    pub fn tell_again(&mut self) {
         self.told = vec![Event::Recovery];
     }
 
@@ -200,7 +202,7 @@ impl JobTrouble {
 
 /// The fires of a job that were skipped because of one open run and its retries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(crate) struct Overlaps {
+pub struct Overlaps {
     /// When the open run was due.
     pub due: UnixMs,
     pub count: u64,
@@ -232,7 +234,7 @@ pub struct ClusterTrouble {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::JobId;
+    use crate::JobId;
 
     const DUE: UnixMs = UnixMs(1_790_000_000_000);
 

@@ -8,7 +8,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::model::{EnvValue, Misfit, Notify, UnixMs, limits};
+use crate::{EnvValue, Misfit, Notify, UnixMs, limits};
 
 /// The prefix of a webhook's key in Standard Webhooks.
 const KEY_PREFIX: &str = "whsec_";
@@ -153,7 +153,8 @@ impl TargetKind {
     }
 
     /// The pause between two messages, if this kind takes only one at a time.
-    pub(crate) fn pace(self) -> Option<Duration> {
+    #[doc(hidden)]
+    pub fn pace(self) -> Option<Duration> {
         match self {
             // Slack allows one message a second.
             TargetKind::Slack => Some(Duration::from_secs(1)),
@@ -166,7 +167,8 @@ impl TargetKind {
     }
 
     /// Whether a target of this kind can have this one of the fields that depend on the kind.
-    pub(crate) fn takes(self, field: &str) -> bool {
+    #[doc(hidden)]
+    pub fn takes(self, field: &str) -> bool {
         let (needed, allowed) = self.fields();
         needed.contains(&field) || allowed.contains(&field)
     }
@@ -296,7 +298,7 @@ fn reveal(secret: &mut Option<EnvValue>, known: Option<&EnvValue>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::form;
+    use crate::form;
 
     fn read(value: Value) -> Result<Target, Misfit> {
         form::check(&form::schema_of::<Target>(), &value, "")?;

@@ -3,8 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::jobs::folder::lies_in;
-use crate::model::limits;
+use crate::jobs::folder::lies_in;
+use crate::limits;
 
 /// A role. Each role includes the ones before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, JsonSchema)]

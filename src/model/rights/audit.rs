@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::model::{Revision, RunId, SpecText, UnixMs};
+use crate::{Revision, RunId, SpecText, UnixMs};
 
 /// How many changed fields one record names.
 const CHANGED_MAX: usize = 100;
@@ -51,7 +51,8 @@ impl AuditRecord {
     }
 
     /// Sets the hash. Returns the record as JSON.
-    pub(crate) fn seal(&mut self) -> String {
+    #[doc(hidden)]
+    pub fn seal(&mut self) -> String {
         const AFTER_HASH: &str = "\"}";
         let (mut text, mut hash) = (Vec::with_capacity(512), vec![0; 2 * SHA256.output_len()]);
         self.hash = Box::default();
@@ -83,7 +84,7 @@ pub fn changed(old: Option<&SpecText>, new: Option<&SpecText>) -> Vec<Box<str>> 
 
 type Fields = BTreeMap<String, Value>;
 
-pub(crate) fn changed_fields(old: Option<&str>, new: Option<&str>) -> Vec<Box<str>> {
+pub fn changed_fields(old: Option<&str>, new: Option<&str>) -> Vec<Box<str>> {
     let [old, new] = [old, new].map(|text| text.and_then(|text| serde_json::from_str::<Fields>(text).ok()).unwrap_or_default());
     let mut names = Vec::new();
     for name in differing(&old, &new) {
@@ -111,7 +112,7 @@ fn differing<'a>(old: &'a Fields, new: &'a Fields) -> Vec<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::JobSpec;
+    use crate::JobSpec;
 
     #[test]
     fn a_modified_record_fails_its_hash_check() {

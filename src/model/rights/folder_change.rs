@@ -2,7 +2,7 @@
 //!
 //! The object of such a record is `bank // paused until 2027-01-04T08:00:00Z: it is closed`, or `bank // not paused`.
 
-use crate::model::{AuditRecord, Pause};
+use crate::{AuditRecord, Pause};
 
 /// The action of the records.
 pub const ACTION: &str = "set_folder";
@@ -62,7 +62,7 @@ fn read_pause(text: &str) -> Option<Pause> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::UnixMs;
+    use crate::UnixMs;
 
     fn record(object: &str) -> AuditRecord {
         AuditRecord { action: ACTION.into(), object: object.into(), ..AuditRecord::default() }

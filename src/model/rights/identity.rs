@@ -6,7 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::model::{Grant, limits};
+use crate::{Grant, limits};
 
 /// The data of a checked ID token.
 #[derive(Clone, PartialEq, Debug)]
@@ -48,25 +48,29 @@ impl Identity {
     }
 
     /// Whether the email address counts, although Entra ID has not said whether it is verified.
-    pub(crate) fn has_unproven_email(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_unproven_email(&self) -> bool {
         self.is_of_entra() && self.email().is_some() && !self.claims.contains_key("xms_edov")
     }
 
     /// Whether the provider has left out the groups. Entra ID does that above 200 (OpenID Connect Core 1.0, section 5.6.2).
-    pub(crate) fn has_too_many_groups(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_too_many_groups(&self) -> bool {
         let is_elsewhere = self.claims.get("_claim_names").is_some_and(|names| names.get(&*self.groups_claim).is_some());
         self.groups().is_empty() && (is_elsewhere || &*self.groups_claim == "groups" && self.claims.contains_key("hasgroups"))
     }
 
     /// Whether to ask the provider for more claims. Entra ID could only add an email address that nobody has verified.
-    pub(crate) fn may_have_more_claims(&self) -> bool {
+    #[doc(hidden)]
+    pub fn may_have_more_claims(&self) -> bool {
         !self.is_of_entra()
             && (find(&self.claims, &self.groups_claim).is_none()
                 || ["email", "email_verified"].iter().any(|name| !self.claims.contains_key(*name)))
     }
 
     /// Sentences about missing claims, for a person to whom no rule applies.
-    pub(crate) fn gaps(&self) -> Vec<String> {
+    #[doc(hidden)]
+    pub fn gaps(&self) -> Vec<String> {
         let (claim, id) = (&self.groups_claim, self.text("sub").unwrap_or_default());
         let groups = match find(&self.claims, claim) {
             _ if self.has_too_many_groups() => Some(
@@ -206,7 +210,7 @@ pub fn granted(rules: &[AccessRule], who: &Identity) -> Vec<Grant> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Role;
+    use crate::Role;
 
     fn who(claims: Value) -> Identity {
         let Value::Object(claims) = claims else { panic!("no object") };

@@ -13,8 +13,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 
-use crate::model::jobs::folder::lies_in;
-use crate::model::{UnixMs, WorkerId};
+use crate::jobs::folder::lies_in;
+use crate::{UnixMs, WorkerId};
 
 use super::token::{self, DIGITS, check, digits};
 

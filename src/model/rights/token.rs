@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::model::{Grant, UnixMs};
+use crate::{Grant, UnixMs};
 
 pub const PREFIX: &str = "cflow_";
 pub(crate) const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
@@ -109,7 +109,7 @@ pub fn hash(secret: &str) -> String {
     hex::encode(Sha256::digest(secret))
 }
 
-pub(crate) fn check(named: &str) -> String {
+pub fn check(named: &str) -> String {
     digits(&crc32fast::hash(named.as_bytes()).to_be_bytes(), CHECK_CHARS)
 }
 

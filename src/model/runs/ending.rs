@@ -1,6 +1,6 @@
 //! Describes in a sentence how a run ended, for explanations and notifications. Pure.
 
-use crate::model::{Reason, Run, RunState, Trigger, UnixMs};
+use crate::{Reason, Run, RunState, Trigger, UnixMs};
 
 pub fn sentence(run: &Run) -> String {
     let took = match (run.started_at, run.finished_at) {
@@ -42,17 +42,17 @@ pub fn sentence(run: &Run) -> String {
 }
 
 /// When the turn of a member came. None for a run that only its own due time has started.
-pub(crate) fn released_at(run: &Run) -> Option<UnixMs> {
+pub fn released_at(run: &Run) -> Option<UnixMs> {
     run.flow.as_ref().filter(|place| place.step > 0 || place.part.is_some() || place.resumes > 0).map(|place| place.released_at)
 }
 
 /// Whether a run was skipped although nobody wanted that.
-pub(crate) fn is_missed(run: &Run) -> bool {
+pub fn is_missed(run: &Run) -> bool {
     run.state == RunState::Skipped && matches!(run.reason, Some(Reason::Missed | Reason::NoWorker | Reason::Lock | Reason::Needs))
 }
 
 /// Whether the error of a run is that of an HTTP request. Then its exit code is only for programs, and people see the error instead.
-pub(crate) fn is_of_request(error: Option<&str>) -> bool {
+pub fn is_of_request(error: Option<&str>) -> bool {
     error.is_some_and(|error| error.starts_with("HTTP "))
 }
 

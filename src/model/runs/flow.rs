@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{FanOut, JobId, On, Reason, Run, RunId, RunState, StepEdge, UnixMs, WorkerId};
+use crate::{FanOut, JobId, On, Reason, Run, RunId, RunState, StepEdge, UnixMs, WorkerId};
 
 /// The jobs that edges connect with a job.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::text::without_terminal_codes;
+use crate::text::without_terminal_codes;
 
 /// The output stream of a part.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
@@ -46,7 +46,7 @@ pub fn render(text: &mut Vec<u8>, mut expected: u64, parts: &[OutputPart], strea
 }
 
 /// The last line with text, as a terminal shows it.
-pub(crate) fn last_line(output: &[u8]) -> Option<String> {
+pub fn last_line(output: &[u8]) -> Option<String> {
     let text = without_terminal_codes(&String::from_utf8_lossy(output));
     text.lines().rev().map(str::trim).find(|line| !line.is_empty()).map(str::to_owned)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::model::{JobId, Membership, Revision, RunId, UnixMs, WorkerId};
+use crate::{JobId, Membership, Revision, RunId, UnixMs, WorkerId};
 
 /// The state of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema)]
@@ -58,7 +58,8 @@ impl RunState {
     }
 
     /// The rest of a sentence that begins with a run or its job.
-    pub(crate) fn in_the_past(self) -> String {
+    #[doc(hidden)]
+    pub fn in_the_past(self) -> String {
         match self {
             RunState::Succeeded | RunState::Failed => self.name().into(),
             RunState::TimedOut => "timed out".into(),
@@ -399,7 +400,8 @@ pub struct Run {
 
 impl Run {
     /// A first attempt, without further data.
-    pub(crate) fn blank(id: RunId, job_id: JobId, trigger: Trigger, scheduled_at: UnixMs, state: RunState) -> Run {
+    #[doc(hidden)]
+    pub fn blank(id: RunId, job_id: JobId, trigger: Trigger, scheduled_at: UnixMs, state: RunState) -> Run {
         Run {
             id,
             job_id,

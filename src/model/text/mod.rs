@@ -2,8 +2,8 @@
 //!
 //! - `alike` compares and searches text as people read it. `shell` quotes it for a shell.
 
-pub(crate) mod alike;
-pub(crate) mod shell;
+pub mod alike;
+pub mod shell;
 
 use std::borrow::Cow;
 
@@ -49,14 +49,14 @@ pub fn visible(text: &str) -> Cow<'_, str> {
 }
 
 /// Like [`is_deceptive`], for long text such as output. It may have lines, and the joiners that emoji and Persian need.
-pub(crate) fn deceives_after(previous: Option<char>, c: char) -> bool {
+pub fn deceives_after(previous: Option<char>, c: char) -> bool {
     let is_joining =
         matches!(c, '\u{200c}' | '\u{200d}') && previous.is_some_and(|previous| !previous.is_ascii() && !is_deceptive(previous));
     c != '\n' && is_deceptive(c) && !is_joining
 }
 
 /// Output as a terminal would show it, without colours and other control sequences (ECMA-48). Escapes the other deceptive characters.
-pub(crate) fn without_terminal_codes(text: &str) -> String {
+pub fn without_terminal_codes(text: &str) -> String {
     // No sequence continues in the next line, so output can't hide the lines after it.
     text.lines().map(line_without_codes).collect::<Vec<_>>().join("\n")
 }
@@ -94,7 +94,7 @@ fn after_sequence(text: &str) -> &str {
 }
 
 /// Escapes the deceptive characters in a JSON text. It has the same value afterwards.
-pub(crate) fn visible_json(json: &str) -> Cow<'_, str> {
+pub fn visible_json(json: &str) -> Cow<'_, str> {
     escaped(json, |c| c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect())
 }
 

@@ -6,13 +6,13 @@ use futures::StreamExt;
 use tarpc::context::Context;
 use tarpc::server::{BaseChannel, Channel};
 
-use crate::engine::driver::EngineHandle;
-use crate::model::WorkerId;
-use crate::rpc::auth::credentials::{Credentials, key_text};
-use crate::rpc::codec::serving;
-use crate::rpc::link::Connection;
-use crate::rpc::services::admission::{ADMISSION_BYTES_MAX, Admission, Admitted, Certify};
-use crate::rpc::services::wire::Refusal;
+use chrono_flow_driver::EngineHandle;
+use chrono_flow_model::WorkerId;
+use chrono_flow_rpc::auth::credentials::{Credentials, key_text};
+use chrono_flow_rpc::codec::serving;
+use chrono_flow_rpc::link::Connection;
+use chrono_flow_rpc::services::admission::{ADMISSION_BYTES_MAX, Admission, Admitted, Certify};
+use chrono_flow_rpc::services::wire::Refusal;
 
 #[derive(Clone)]
 pub struct AdmissionService {

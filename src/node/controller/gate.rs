@@ -7,17 +7,17 @@ use std::time::Duration;
 use async_trait::async_trait;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::consensus::Handle;
-use crate::engine::driver::{EngineHandle, Peers};
-use crate::ledger::Reply;
-use crate::model::NodeId;
-use crate::peers::{CallError, PeerCalls, PeerRequests, PeerServer};
-use crate::rpc::auth::credentials::{Caller, Credentials};
-use crate::rpc::auth::handshake::Service;
-use crate::rpc::auth::secret::ClusterSecret;
-use crate::rpc::link::Connection;
-use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
-use crate::rpc::services::wire::Refusal;
+use chrono_flow_consensus::Handle;
+use chrono_flow_consensus::peers::{CallError, PeerCalls, PeerRequests, PeerServer};
+use chrono_flow_driver::{EngineHandle, Peers};
+use chrono_flow_ledger::Reply;
+use chrono_flow_model::NodeId;
+use chrono_flow_rpc::auth::credentials::{Caller, Credentials};
+use chrono_flow_rpc::auth::handshake::Service;
+use chrono_flow_rpc::auth::secret::ClusterSecret;
+use chrono_flow_rpc::link::Connection;
+use chrono_flow_rpc::services::peer::{MembersWish, Proposed, Pulse};
+use chrono_flow_rpc::services::wire::Refusal;
 
 use super::workers::WorkerGate;
 
@@ -35,7 +35,7 @@ pub struct Gate {
 
 impl Gate {
     pub fn start() -> io::Result<Gate> {
-        Ok(Gate { thread: crate::peers::thread::start()?, peers: PeerServer::default(), workers: OnceLock::new() })
+        Ok(Gate { thread: chrono_flow_consensus::peers::thread::start()?, peers: PeerServer::default(), workers: OnceLock::new() })
     }
 
     /// Passes connections on from now on.

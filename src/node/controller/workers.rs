@@ -6,11 +6,11 @@ use std::time::Duration;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Instant, sleep};
 
-use crate::engine::driver::EngineHandle;
-use crate::rpc::auth::credentials::{Caller, Credentials};
-use crate::rpc::auth::handshake::{Name, Service};
-use crate::rpc::link::{Connection, Purpose};
-use crate::rpc::offers::{Offers, SILENCE_MAX};
+use chrono_flow_driver::EngineHandle;
+use chrono_flow_rpc::auth::credentials::{Caller, Credentials};
+use chrono_flow_rpc::auth::handshake::{Name, Service};
+use chrono_flow_rpc::link::{Connection, Purpose};
+use chrono_flow_rpc::offers::{Offers, SILENCE_MAX};
 
 use super::admission::AdmissionService;
 

@@ -7,20 +7,20 @@ use anyhow::{Context, Result};
 use async_trait::async_trait;
 use tokio::sync::watch;
 
-use crate::agent::Agent;
 use crate::config::StandaloneConfig;
-use crate::engine::driver::{EngineHandle, NobodyElse, Peers};
-use crate::model::worker::{OWN_WORKER, RefusalCause};
-use crate::model::{ClusterId, NodeId, WorkerId};
 use crate::node::controller::workers::WorkerGate;
 use crate::node::setup::host_name;
-use crate::rpc::auth::credentials::{Caller, Credentials};
-use crate::rpc::auth::handshake::{Name, Service};
-use crate::rpc::auth::secret::ClusterSecret;
-use crate::rpc::link::{Connection, Dial};
-use crate::rpc::services::peer::{MembersWish, Proposed, Pulse};
-use crate::rpc::services::wire::Refusal;
-use crate::rpc::tcp::listen::Listener;
+use chrono_flow_agent::Agent;
+use chrono_flow_driver::{EngineHandle, NobodyElse, Peers};
+use chrono_flow_model::worker::{OWN_WORKER, RefusalCause};
+use chrono_flow_model::{ClusterId, NodeId, WorkerId};
+use chrono_flow_rpc::auth::credentials::{Caller, Credentials};
+use chrono_flow_rpc::auth::handshake::{Name, Service};
+use chrono_flow_rpc::auth::secret::ClusterSecret;
+use chrono_flow_rpc::link::{Connection, Dial};
+use chrono_flow_rpc::services::peer::{MembersWish, Proposed, Pulse};
+use chrono_flow_rpc::services::wire::Refusal;
+use chrono_flow_rpc::tcp::listen::Listener;
 
 const SERVICES: &[Service] = &[Service::Controller, Service::Join, Service::Orders, Service::Output];
 /// The size of the buffer for a connection in this process.

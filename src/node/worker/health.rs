@@ -13,8 +13,8 @@ use sha2::{Digest, Sha256};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::watch;
 
-use crate::agent::AgentStatus;
 use crate::config::WorkerConfig;
+use chrono_flow_agent::AgentStatus;
 
 const READY: &str = "ready";
 const ANSWER_BYTES_MAX: u64 = 4_096;

@@ -19,19 +19,19 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::config::{INVITATION_VARIABLE, SecretConfig, WorkerConfig};
-use crate::model::input::encoding;
-use crate::model::rights::invitation::{self, Directions};
-use crate::model::{ClusterId, WorkerId};
 use crate::node::setup::host_name;
-use crate::os::files;
-use crate::os::privacy;
-use crate::rpc::auth::credentials::Credentials;
-use crate::rpc::auth::handshake::{HandshakeError, Service};
-use crate::rpc::codec::transport_of;
-use crate::rpc::services::admission::{ADMISSION_BYTES_MAX, AdmissionClient, Admitted, Certify};
-use crate::rpc::services::wire::Refusal;
-use crate::rpc::tcp::dial::TcpDial;
-use crate::tls::authority::{Certified, NodeKey, new_node_key};
+use chrono_flow_model::input::encoding;
+use chrono_flow_model::rights::invitation::{self, Directions};
+use chrono_flow_model::{ClusterId, WorkerId};
+use chrono_flow_platform::os::files;
+use chrono_flow_platform::os::privacy;
+use chrono_flow_platform::tls::authority::{Certified, NodeKey, new_node_key};
+use chrono_flow_rpc::auth::credentials::Credentials;
+use chrono_flow_rpc::auth::handshake::{HandshakeError, Service};
+use chrono_flow_rpc::codec::transport_of;
+use chrono_flow_rpc::services::admission::{ADMISSION_BYTES_MAX, AdmissionClient, Admitted, Certify};
+use chrono_flow_rpc::services::wire::Refusal;
+use chrono_flow_rpc::tcp::dial::TcpDial;
 
 use super::learnt::Learnt;
 

@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-use crate::agent::AgentContext;
-use crate::model::ClusterId;
-use crate::os::privacy;
+use chrono_flow_agent::AgentContext;
+use chrono_flow_model::ClusterId;
+use chrono_flow_platform::os::privacy;
 
 const FILE: &str = "cluster.json";
 /// A removed controller is forgotten at the first check after it has stopped.

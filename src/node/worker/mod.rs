@@ -20,12 +20,12 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 
-use crate::agent::guardian::Waiting;
-use crate::agent::{self, Agent};
 use crate::config::{Execution, WorkerConfig};
 use crate::node::setup::{STOP_WAIT, Signals, block_on, take_data_dir};
 use crate::node::supervisor;
 use crate::upgrade;
+use chrono_flow_agent::guardian::Waiting;
+use chrono_flow_agent::{self as agent, Agent};
 
 use network::Network;
 

@@ -7,17 +7,17 @@ use anyhow::{Result, ensure};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::agent::{Agent, AgentConfig, AgentStatus};
 use crate::config::{INVITATION_VARIABLE, WORKER_LISTEN_DEFAULT, WorkerConfig};
-use crate::level;
-use crate::model::{ClusterId, WorkerId};
 use crate::node::setup::{cluster_secret, credentials, host_name};
-use crate::rpc::auth::credentials::{Caller, Credentials};
-use crate::rpc::auth::handshake::{Name, Service};
-use crate::rpc::link::Dial;
-use crate::rpc::link::Purpose;
-use crate::rpc::tcp::dial::TcpDial;
-use crate::rpc::tcp::listen::Listener;
+use chrono_flow_agent::{Agent, AgentConfig, AgentStatus};
+use chrono_flow_model::level;
+use chrono_flow_model::{ClusterId, WorkerId};
+use chrono_flow_rpc::auth::credentials::{Caller, Credentials};
+use chrono_flow_rpc::auth::handshake::{Name, Service};
+use chrono_flow_rpc::link::Dial;
+use chrono_flow_rpc::link::Purpose;
+use chrono_flow_rpc::tcp::dial::TcpDial;
+use chrono_flow_rpc::tcp::listen::Listener;
 
 use super::identity::Membership;
 use super::learnt::Learnt;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use crate::os::lock::Locked;
+use chrono_flow_platform::os::lock::Locked;
 
 use super::handshake::Name;
 
@@ -21,7 +21,8 @@ pub struct Call {
 
 impl Callers {
     /// Returns also how many connections this caller has, with either secret.
-    pub(crate) fn enter(self: &Arc<Callers>, name: &Name, has_old_secret: bool) -> (Call, usize) {
+    #[doc(hidden)]
+    pub fn enter(self: &Arc<Callers>, name: &Name, has_old_secret: bool) -> (Call, usize) {
         let key = (name.to_string(), has_old_secret);
         let mut callers = self.lock();
         *callers.entry(key.clone()).or_default() += 1;

@@ -16,11 +16,11 @@ use tokio_rustls::rustls::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::model::WorkerId;
-use crate::rpc::link::Connection;
-use crate::tls::authority::{Authority, Certified, NodeKey, anchor_of_nodes};
-use crate::tls::certificate::Shown;
-use crate::tls::provider;
+use crate::link::Connection;
+use chrono_flow_model::WorkerId;
+use chrono_flow_platform::tls::authority::{Authority, Certified, NodeKey, anchor_of_nodes};
+use chrono_flow_platform::tls::certificate::Shown;
+use chrono_flow_platform::tls::provider;
 
 use super::ended::Ended;
 use super::handshake::{self, HandshakeError, Hello, Name, Service};

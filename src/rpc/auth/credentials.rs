@@ -19,15 +19,15 @@ use serde_bytes::ByteBuf;
 use tokio::net::TcpStream;
 use tokio::sync::{broadcast, watch};
 
-use crate::model::worker::RefusalCause;
-use crate::model::{ClusterId, UnixMs, WorkerId};
-use crate::os::lock::RwLocked;
-use crate::os::movable::Movable;
-use crate::rpc::link::Connection;
-use crate::rpc::services::admission::{Admitted, life};
-use crate::tls::authorities;
-use crate::tls::authority::{Certified, NodeKey};
-use crate::tls::certificate::{ShownCertificate, Source};
+use crate::link::Connection;
+use crate::services::admission::{Admitted, life};
+use chrono_flow_model::worker::RefusalCause;
+use chrono_flow_model::{ClusterId, UnixMs, WorkerId};
+use chrono_flow_platform::os::lock::RwLocked;
+use chrono_flow_platform::os::movable::Movable;
+use chrono_flow_platform::tls::authorities;
+use chrono_flow_platform::tls::authority::{Certified, NodeKey};
+use chrono_flow_platform::tls::certificate::{ShownCertificate, Source};
 
 use super::callers::Callers;
 use super::certificates::{Authorities, Origin, Tls, key_in, key_uri, uri, uris, uris_of, worker_in};
@@ -48,7 +48,8 @@ pub struct Credentials {
     /// The open connections from other nodes.
     pub callers: Arc<Callers>,
     /// The workers that have a valid certificate, but fail in the handshake.
-    pub(crate) refused: broadcast::Sender<(WorkerId, RefusalCause)>,
+    #[doc(hidden)]
+    pub refused: broadcast::Sender<(WorkerId, RefusalCause)>,
     /// Changes when this node trusts other authorities than before. All connections then start again.
     trust: watch::Sender<()>,
 }
@@ -136,7 +137,8 @@ impl Credentials {
     }
 
     /// The cluster secret in its current state, if the certificate of this node comes from it.
-    pub(crate) fn secret(&self) -> Option<Arc<ClusterSecret>> {
+    #[doc(hidden)]
+    pub fn secret(&self) -> Option<Arc<ClusterSecret>> {
         self.proof().secret.clone()
     }
 
@@ -169,7 +171,8 @@ impl Credentials {
     }
 
     /// The handshake of the caller. `reach` opens a connection. `whom` is the only accepted node.
-    pub(crate) async fn dial<F>(&self, reach: impl Fn() -> F, hello: &Hello, whom: Option<&Name>) -> Result<Connection, HandshakeError>
+    #[doc(hidden)]
+    pub async fn dial<F>(&self, reach: impl Fn() -> F, hello: &Hello, whom: Option<&Name>) -> Result<Connection, HandshakeError>
     where
         F: Future<Output = io::Result<TcpStream>>,
     {

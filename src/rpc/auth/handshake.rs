@@ -25,8 +25,8 @@ use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use crate::model::{ClusterId, NodeId, WorkerId};
-use crate::rpc::services::wire::PROTOCOL_VERSION;
+use crate::services::wire::PROTOCOL_VERSION;
+use chrono_flow_model::{ClusterId, NodeId, WorkerId};
 
 /// The timeout of the handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

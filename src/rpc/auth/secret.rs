@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use crate::model::input::encoding;
+use chrono_flow_model::input::encoding;
 
 /// The minimum length. A shorter secret could be guessed from one recorded handshake.
 pub const SECRET_BYTES_MIN: usize = 16;
@@ -46,12 +46,14 @@ impl ClusterSecret {
     }
 
     /// The secret in the content of a file.
-    pub(crate) fn from_file_bytes(bytes: &[u8], place: &str) -> Result<ClusterSecret, SecretError> {
+    #[doc(hidden)]
+    pub fn from_file_bytes(bytes: &[u8], place: &str) -> Result<ClusterSecret, SecretError> {
         ClusterSecret::parse(bytes.strip_suffix(b"\r\n").or_else(|| bytes.strip_suffix(b"\n")).unwrap_or(bytes), place)
     }
 
     /// The content of a file with this secret.
-    pub(crate) fn to_file_bytes(&self) -> Vec<u8> {
+    #[doc(hidden)]
+    pub fn to_file_bytes(&self) -> Vec<u8> {
         // The reader takes one carriage return for a part of the line end.
         let line = |secret: &Vec<u8>| if secret.ends_with(b"\r") { [secret, &b"\r"[..]].concat() } else { secret.clone() };
         let mut bytes = [&self.current].into_iter().chain(&self.old).map(line).collect::<Vec<_>>().join(OLD);
@@ -78,7 +80,8 @@ impl ClusterSecret {
     }
 
     /// What an editor has probably added to the secret. It counts for the key, so that a cluster that has it on all nodes keeps working.
-    pub(crate) fn oddity(&self) -> Option<&'static str> {
+    #[doc(hidden)]
+    pub fn oddity(&self) -> Option<&'static str> {
         let bytes = self.bytes();
         let text = encoding::value(bytes).ok()?;
         match () {
@@ -91,12 +94,14 @@ impl ClusterSecret {
     }
 
     /// The secret that this node uses.
-    pub(crate) fn bytes(&self) -> &[u8] {
+    #[doc(hidden)]
+    pub fn bytes(&self) -> &[u8] {
         &self.current
     }
 
     /// The old secret, which other nodes may still use.
-    pub(crate) fn old(&self) -> Option<&[u8]> {
+    #[doc(hidden)]
+    pub fn old(&self) -> Option<&[u8]> {
         self.old.as_deref()
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::tls::authority::NodeKey;
+use chrono_flow_platform::tls::authority::NodeKey;
 
 use super::wire::{Refusal, if_present};
 
@@ -47,5 +47,5 @@ pub struct Admitted {
 
 /// Tests can set a shorter time, to check the renewal.
 pub(crate) fn life() -> Duration {
-    crate::testing::variable("CHRONO_FLOW_CERTIFICATE_LIFE_MS").map_or(LIFE, Duration::from_millis)
+    chrono_flow_model::testing::variable("CHRONO_FLOW_CERTIFICATE_LIFE_MS").map_or(LIFE, Duration::from_millis)
 }

@@ -5,10 +5,10 @@ use serde_bytes::ByteBuf;
 use uuid::Uuid;
 
 use super::wire::{Refusal, if_present};
-use crate::level::level_max;
-use crate::model::worker::NodeVersion;
-use crate::model::{ClusterId, NodeId, UnixMs};
-use crate::schedule::ZoneDataVersion;
+use chrono_flow_model::level::level_max;
+use chrono_flow_model::schedule::ZoneDataVersion;
+use chrono_flow_model::worker::NodeVersion;
+use chrono_flow_model::{ClusterId, NodeId, UnixMs};
 
 /// Maximum size of a chunk of a snapshot.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 1024 * 1024;

@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::model::worker::NodeVersion;
-use crate::model::{ClusterId, Epoch, NodeId, Origin, Outcome, OutputPart, RunId, SessionId, SpecText, UnixMs, Usage, Values, WorkerId};
+use chrono_flow_model::worker::NodeVersion;
+use chrono_flow_model::{
+    ClusterId, Epoch, NodeId, Origin, Outcome, OutputPart, RunId, SessionId, SpecText, UnixMs, Usage, Values, WorkerId,
+};
 
 /// The version of these messages. The handshake refuses nodes with another version.
 pub const PROTOCOL_VERSION: u32 = 2;
@@ -160,7 +162,7 @@ pub struct RevokeAck {
 pub struct Cancel {
     pub run: RunId,
     pub epoch: Epoch,
-    pub reason: crate::model::Reason,
+    pub reason: chrono_flow_model::Reason,
 }
 
 /// A run, as a session knows it.

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use crate::os::lock::Locked;
+use chrono_flow_platform::os::lock::Locked;
 
 /// The same warning is repeated after this time.
 const AGAIN_AFTER: Duration = Duration::from_secs(60);

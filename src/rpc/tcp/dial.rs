@@ -10,10 +10,10 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::model::{ClusterId, WorkerId};
-use crate::rpc::auth::credentials::Credentials;
-use crate::rpc::auth::handshake::{Hello, Name, Service};
-use crate::rpc::link::{Connection, Dial};
+use crate::auth::credentials::Credentials;
+use crate::auth::handshake::{Hello, Name, Service};
+use crate::link::{Connection, Dial};
+use chrono_flow_model::{ClusterId, WorkerId};
 
 use super::complaints::Complaints;
 use super::socket;

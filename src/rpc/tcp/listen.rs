@@ -10,11 +10,11 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::model::ClusterId;
-use crate::rpc::auth::callers::Call;
-use crate::rpc::auth::credentials::{Accepted, Caller, Credentials};
-use crate::rpc::auth::handshake::{HandshakeError, Service};
-use crate::rpc::link::Connection;
+use crate::auth::callers::Call;
+use crate::auth::credentials::{Accepted, Caller, Credentials};
+use crate::auth::handshake::{HandshakeError, Service};
+use crate::link::Connection;
+use chrono_flow_model::ClusterId;
 
 use super::complaints::Complaints;
 use super::socket;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::oneshot;
 
-use crate::os::lock::Locked;
+use chrono_flow_platform::os::lock::Locked;
 
 /// The origin of a caller: an IPv4 address, or an IPv6 network of 64 bits, because one machine can have all addresses in it.
 type Origin = u128;

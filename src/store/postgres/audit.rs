@@ -4,9 +4,9 @@ use std::borrow::Cow;
 
 use uuid::Uuid;
 
-use crate::model::{AuditRecord, RunId, UnixMs};
-use crate::store::position::{signed, unsigned};
-use crate::store::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, codec};
+use crate::position::{signed, unsigned};
+use crate::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, codec};
+use chrono_flow_model::{AuditRecord, RunId, UnixMs};
 
 use super::connection::connect::Session;
 use super::connection::error::Outcome;

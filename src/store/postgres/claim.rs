@@ -3,9 +3,9 @@
 use tokio_postgres::Client;
 use uuid::Uuid;
 
-use crate::model::ClusterId;
-use crate::store::position::{LOST, Position, signed};
-use crate::store::{Claim, Step, StoreError};
+use crate::position::{LOST, Position, signed};
+use crate::{Claim, Step, StoreError};
+use chrono_flow_model::ClusterId;
 
 use super::connection::connect::Session;
 use super::connection::error::Outcome;

@@ -20,8 +20,8 @@ use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 use uuid::Uuid;
 
-use crate::model::{RunId, UnixMs};
-use crate::store::StoreError;
+use crate::StoreError;
+use chrono_flow_model::{RunId, UnixMs};
 
 use super::connection::connect::Session;
 use super::connection::error::{Fault, Outcome};

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use serde_json::{Value as Json, json};
 use tokio_postgres::{Client, Row};
 
-use crate::model::{JobId, JobRecord, Revision, SpecText, UnixMs};
-use crate::store::aside::Aside;
-use crate::store::codec::{legible, listed, note_unreadable, reason};
-use crate::store::position::{LOST, Position, signed, unsigned};
-use crate::store::{ChangeRecord, JobFilter, JobPage, Recorded, Step, StoreError};
+use crate::aside::Aside;
+use crate::codec::{legible, listed, note_unreadable, reason};
+use crate::position::{LOST, Position, signed, unsigned};
+use crate::{ChangeRecord, JobFilter, JobPage, Recorded, Step, StoreError};
+use chrono_flow_model::{JobId, JobRecord, Revision, SpecText, UnixMs};
 
 use super::claim::Lane;
 use super::connection::connect::Session;

@@ -26,7 +26,7 @@ mod schema;
 mod settings;
 mod sift;
 mod sql;
-pub(crate) mod transfer;
+pub mod transfer;
 
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,7 +44,7 @@ use self::connection::error::{Fault, Outcome};
 use self::connection::hosts::Connector;
 use self::sql::sql;
 
-use crate::model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+use chrono_flow_model::{AuditRecord, ClusterId, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
 
 use super::{
     ChangeRecord, Claim, ClusterBinding, HistoryReader, HistoryWriter, JobFilter, JobPage, PastPage, RecordBatch, Recorded, Result,
@@ -117,7 +117,8 @@ impl PostgresStore {
     }
 
     /// Begins a transaction that does not check or update the schema first.
-    pub(crate) async fn change_schema(&self) -> Result<schema::SchemaChange> {
+    #[doc(hidden)]
+    pub async fn change_schema(&self) -> Result<schema::SchemaChange> {
         Ok(schema::SchemaChange::begin(&self.connector).await?)
     }
 

@@ -2,10 +2,10 @@
 
 use tokio_postgres::Client;
 
-use crate::model::RunId;
-use crate::store::StoredOutput;
-use crate::store::codec::OutputReader;
-use crate::store::position::signed;
+use crate::StoredOutput;
+use crate::codec::OutputReader;
+use crate::position::signed;
+use chrono_flow_model::RunId;
 
 use super::connection::connect::Session;
 use super::connection::error::Outcome;

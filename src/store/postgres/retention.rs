@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use crate::model::{RunId, RunState, UnixMs};
-use crate::store::Retention;
-use crate::store::position::unsigned;
+use crate::Retention;
+use crate::position::unsigned;
+use chrono_flow_model::{RunId, RunState, UnixMs};
 
 use super::connection::connect::Session;
 use super::connection::error::Outcome;

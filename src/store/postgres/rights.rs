@@ -1,6 +1,6 @@
 //! Explains a refusal of the server: finds the rights that the user lacks, and writes the SQL that grants them.
 
-use crate::store::StoreError;
+use crate::StoreError;
 
 use super::connection::connect::BEGIN;
 use super::connection::error::{Fault, Outcome};

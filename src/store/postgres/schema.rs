@@ -8,7 +8,7 @@ use refinery::Migration;
 use tokio_postgres::Client;
 use tokio_postgres::error::SqlState;
 
-use crate::store::{Result, StoreError};
+use crate::{Result, StoreError};
 
 use super::connection::connect::{BEGIN, Connection};
 use super::connection::error::{Fault, Outcome, describe};
@@ -81,7 +81,7 @@ async fn lock(client: &Client) -> Outcome<()> {
 }
 
 /// A transaction with the lock of the migrations, on a separate connection and in whatever schema. Dropping it rolls it back.
-pub(crate) struct SchemaChange {
+pub struct SchemaChange {
     client: Connection,
     connector: Arc<Connector>,
 }
@@ -95,7 +95,7 @@ impl SchemaChange {
     }
 
     /// Commits if the work has succeeded.
-    pub(crate) async fn finish<T>(self, work: std::result::Result<T, tokio_postgres::Error>) -> Result<T> {
+    pub async fn finish<T>(self, work: std::result::Result<T, tokio_postgres::Error>) -> Result<T> {
         let fault = match work {
             Ok(done) => return Ok(self.client.batch_execute("COMMIT").await.map(|()| done).map_err(Fault::from)?),
             Err(error) => Fault::from(error),
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn every_migration_in_the_folder_is_known_to_the_program() {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/sql/postgres/migrations");
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sql/postgres/migrations");
         let mut files: Vec<String> =
             std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
         files.sort_by_key(|name| Migration::unapplied(name.trim_end_matches(".sql"), "").unwrap().version());

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::UnixMs;
-use crate::store::position::LOST;
-use crate::store::{RestoreMark, SettingRow, SettingsChange, StoredSettings};
+use crate::position::LOST;
+use crate::{RestoreMark, SettingRow, SettingsChange, StoredSettings};
+use chrono_flow_model::UnixMs;
 
 use super::claim::Lane;
 use super::connection::connect::Session;

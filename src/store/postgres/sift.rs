@@ -4,7 +4,7 @@ use std::future::Future;
 
 use tokio_postgres::Client;
 
-use crate::store::aside::{self, Aside};
+use crate::aside::{self, Aside};
 
 use super::connection::error::{Fault, Outcome};
 use super::connection::statement::execute;

@@ -3,7 +3,7 @@
 /// The text of a query, by the name of its file.
 macro_rules! sql {
     ($name:literal) => {
-        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/sql/postgres/queries/", $name, ".sql"))
+        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../sql/postgres/queries/", $name, ".sql"))
     };
 }
 pub(super) use sql;

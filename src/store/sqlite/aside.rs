@@ -2,8 +2,8 @@
 
 use rusqlite::{Connection, params};
 
-use crate::store::aside::{self, Aside};
-use crate::store::{Result, StoreError};
+use crate::aside::{self, Aside};
+use crate::{Result, StoreError};
 
 use super::sql::sql;
 

@@ -3,9 +3,9 @@
 use rusqlite::{Connection, Rows, params};
 
 use super::sql::sql;
-use crate::model::{AuditRecord, RunId, UnixMs};
-use crate::store::position::{signed, unsigned};
-use crate::store::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, Result, codec};
+use crate::position::{signed, unsigned};
+use crate::{AUDIT_OF_FOLDER_MAX, AUDIT_OF_RUN_MAX, Result, codec};
+use chrono_flow_model::{AuditRecord, RunId, UnixMs};
 
 pub(super) fn record(connection: &Connection, records: &[AuditRecord]) -> Result<()> {
     let mut put = connection.prepare_cached(sql!("audit_put"))?;

@@ -7,9 +7,9 @@ use rusqlite::{Connection, OptionalExtension, Row, params};
 use uuid::Uuid;
 
 use super::sql::sql;
-use crate::model::ClusterId;
-use crate::store::position::{LOST, Position, signed};
-use crate::store::{Claim, Result, StoreError};
+use crate::position::{LOST, Position, signed};
+use crate::{Claim, Result, StoreError};
+use chrono_flow_model::ClusterId;
 
 /// The positions of the two lanes.
 pub(super) struct Lanes {

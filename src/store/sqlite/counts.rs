@@ -4,12 +4,12 @@ use rusqlite::{Connection, Row, params};
 
 use super::jobs::read;
 use super::sql::sql;
-use crate::model::fates::{start_of, step_of};
-use crate::model::{Fates, JobId, Revision, RunState, Scope, Unexplained, UnixMs};
-use crate::store::codec::note_unreadable;
-use crate::store::counts::Counts;
-use crate::store::position::{signed, unsigned};
-use crate::store::{PastPage, PastRevision, Result};
+use crate::codec::note_unreadable;
+use crate::counts::Counts;
+use crate::position::{signed, unsigned};
+use crate::{PastPage, PastRevision, Result};
+use chrono_flow_model::fates::{start_of, step_of};
+use chrono_flow_model::{Fates, JobId, Revision, RunState, Scope, Unexplained, UnixMs};
 
 /// How many counts one call of `prune` removes.
 const PRUNED_MAX: u32 = 10_000;

@@ -2,7 +2,7 @@
 
 use rusqlite::ErrorCode::*;
 
-use crate::store::StoreError;
+use crate::StoreError;
 
 impl From<rusqlite::Error> for StoreError {
     fn from(error: rusqlite::Error) -> StoreError {

@@ -3,11 +3,11 @@
 use rusqlite::{CachedStatement, Connection, Row, params};
 use serde_json::Value;
 
-use crate::model::{JobId, JobRecord, Revision, SpecText, UnixMs};
-use crate::store::aside::Aside;
-use crate::store::codec::{legible, listed, note_unreadable, reason};
-use crate::store::position::{signed, unsigned};
-use crate::store::{ChangeRecord, JobFilter, JobPage, Recorded, Result, Step, StoreError};
+use crate::aside::Aside;
+use crate::codec::{legible, listed, note_unreadable, reason};
+use crate::position::{signed, unsigned};
+use crate::{ChangeRecord, JobFilter, JobPage, Recorded, Result, Step, StoreError};
+use chrono_flow_model::{JobId, JobRecord, Revision, SpecText, UnixMs};
 
 use super::aside::{ensure_transaction, set_aside};
 use super::claim;

@@ -14,7 +14,7 @@ use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags, OptionalExtension};
 
 use super::error::is_damage;
-use crate::store::{Result, StoreError};
+use crate::{Result, StoreError};
 
 /// "CrFl": the application id of databases of Chrono-Flow.
 const APPLICATION_ID: i32 = 0x4372_466C;
@@ -229,7 +229,7 @@ mod tests {
 
     #[test]
     fn every_migration_in_the_folder_is_known_to_the_program() {
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/sql/sqlite/migrations");
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sql/sqlite/migrations");
         let mut files: Vec<String> =
             std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
         files.sort_by_key(|name| Migration::unapplied(name.trim_end_matches(".sql"), "").unwrap().version());

@@ -4,10 +4,10 @@ use rusqlite::{Connection, params};
 
 use super::error::RowError;
 use super::sql::sql;
-use crate::model::RunId;
-use crate::store::codec::{OutputReader, encode_page};
-use crate::store::position::signed;
-use crate::store::{OutputRecord, Result, StoreError, StoredOutput};
+use crate::codec::{OutputReader, encode_page};
+use crate::position::signed;
+use crate::{OutputRecord, Result, StoreError, StoredOutput};
+use chrono_flow_model::RunId;
 
 pub(super) fn write(connection: &Connection, page: &OutputRecord) -> std::result::Result<(), RowError> {
     let offset = i64::try_from(page.offset).map_err(|_| RowError::Row(format!("offset {} is too large for its column", page.offset)))?;

@@ -15,8 +15,8 @@ use rusqlite::Connection;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
-use crate::os::lock::Locked;
-use crate::store::{Result, StoreError};
+use crate::{Result, StoreError};
+use chrono_flow_platform::os::lock::Locked;
 
 /// Maximum number of tasks in a queue.
 const QUEUE_TASKS_MAX: usize = 1024;

@@ -7,13 +7,13 @@
 use rusqlite::{CachedStatement, Connection, Row, params};
 use uuid::Uuid;
 
-use crate::model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
-use crate::store::aside::Aside;
-use crate::store::codec::{decode_flow, decode_parameters, encode_figure, encode_flow, encode_parameters};
-use crate::store::counts::{Counts, Replaced};
-use crate::store::position::{signed, unsigned};
-use crate::store::reader::FLOW_RUNS_MAX;
-use crate::store::{RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, RunRecord, Step, StoreError};
+use crate::aside::Aside;
+use crate::codec::{decode_flow, decode_parameters, encode_figure, encode_flow, encode_parameters};
+use crate::counts::{Counts, Replaced};
+use crate::position::{signed, unsigned};
+use crate::reader::FLOW_RUNS_MAX;
+use crate::{RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, RunRecord, Step, StoreError};
+use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 
 use super::aside::set_aside;
 use super::error::RowError;

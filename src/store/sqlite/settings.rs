@@ -6,8 +6,8 @@ use rusqlite::{Connection, OptionalExtension, Row, params};
 
 use super::claim::lanes_for;
 use super::sql::sql;
-use crate::model::UnixMs;
-use crate::store::{RestoreMark, Result, SettingRow, SettingsChange, StoredSettings};
+use crate::{RestoreMark, Result, SettingRow, SettingsChange, StoredSettings};
+use chrono_flow_model::UnixMs;
 
 pub(super) fn read(connection: &Connection) -> Result<StoredSettings> {
     let row = |row: &Row<'_>| Ok(SettingRow { id: row.get(0)?, kind: row.get(1)?, name: row.get(2)?, sealed: row.get(3)? });

@@ -9,8 +9,8 @@ use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ToSqlOutput, ValueRe
 use rusqlite::{Connection, ToSql, params_from_iter};
 use tokio::sync::oneshot;
 
-use crate::store::transfer::{Batch, Cell, Dump, Load};
-use crate::store::{Result, StoreError};
+use crate::transfer::{Batch, Cell, Dump, Load, SqlCell};
+use crate::{Result, StoreError};
 
 use super::open;
 
@@ -38,7 +38,7 @@ async fn read_all(path: &Path, mut dump: Dump) -> Result<()> {
     for table in dump.tables() {
         let mut statement = connection.prepare(&table.select())?;
         let width = statement.column_count();
-        for row in statement.query_map([], |row| (0..width).map(|at| row.get(at)).collect())? {
+        for row in statement.query_map([], |row| (0..width).map(|at| row.get(at).map(|SqlCell(cell)| cell)).collect())? {
             dump.add(table, row?).await?;
         }
         dump.flush(table).await?;
@@ -47,7 +47,7 @@ async fn read_all(path: &Path, mut dump: Dump) -> Result<()> {
 }
 
 /// A database under a temporary name, which gets its real name when it is whole. Its calls block.
-pub(crate) struct SqliteLoad {
+pub struct SqliteLoad {
     connection: Connection,
     unfinished: PathBuf,
     path: PathBuf,
@@ -55,7 +55,7 @@ pub(crate) struct SqliteLoad {
 
 impl SqliteLoad {
     /// `unfinished` must be missing or empty.
-    pub(crate) fn begin(unfinished: PathBuf, path: PathBuf) -> Result<SqliteLoad> {
+    pub fn begin(unfinished: PathBuf, path: PathBuf) -> Result<SqliteLoad> {
         let connection = open::writer(&unfinished)?;
         // Nobody opens the file after a crash, so it needs no journal.
         connection.query_row("PRAGMA journal_mode = OFF", [], |_| Ok(()))?;
@@ -68,7 +68,7 @@ impl SqliteLoad {
 impl Load for SqliteLoad {
     async fn add(&mut self, batch: Batch) -> Result<()> {
         let mut statement = self.connection.prepare_cached(&batch.table.put())?;
-        Ok(batch.rows.iter().try_for_each(|row| statement.execute(params_from_iter(row)).map(drop))?)
+        Ok(batch.rows.into_iter().try_for_each(|row| statement.execute(params_from_iter(row.into_iter().map(SqlCell))).map(drop))?)
     }
 
     async fn commit(self: Box<Self>) -> Result<()> {
@@ -84,21 +84,22 @@ impl Load for SqliteLoad {
     }
 }
 
-impl FromSql for Cell {
-    fn column_result(value: ValueRef<'_>) -> FromSqlResult<Cell> {
-        match value {
+impl FromSql for SqlCell {
+    fn column_result(value: ValueRef<'_>) -> FromSqlResult<SqlCell> {
+        let cell = match value {
             ValueRef::Null => Ok(Cell::Null),
             ValueRef::Integer(number) => Ok(Cell::Integer(number)),
             ValueRef::Text(_) => String::column_result(value).map(Cell::Text),
             ValueRef::Blob(bytes) => Ok(Cell::Bytes(bytes.to_vec())),
             ValueRef::Real(_) => Err(FromSqlError::InvalidType),
-        }
+        };
+        cell.map(SqlCell)
     }
 }
 
-impl ToSql for Cell {
+impl ToSql for SqlCell {
     fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::Borrowed(match self {
+        Ok(ToSqlOutput::Borrowed(match &self.0 {
             Cell::Null => ValueRef::Null,
             Cell::Integer(number) => ValueRef::Integer(*number),
             Cell::Text(text) => ValueRef::Text(text.as_bytes()),

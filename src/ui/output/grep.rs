@@ -1,7 +1,7 @@
 //! Finds all lines with a text in an output, and holds the findings of many outputs.
 
-use crate::model::text::alike::folded;
-use crate::model::{OutputPart, Run, Stream, UnixMs};
+use chrono_flow_model::text::alike::folded;
+use chrono_flow_model::{OutputPart, Run, Stream, UnixMs};
 
 use super::lines::{Content, Lines, Place, Row};
 

@@ -5,9 +5,9 @@ use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
 
-use crate::model::text::alike::{folded, places};
-use crate::model::{OutputPart, Stream};
-use crate::ui::ansi::{Style, paint};
+use crate::ansi::{Style, paint};
+use chrono_flow_model::text::alike::{folded, places};
+use chrono_flow_model::{OutputPart, Stream};
 
 /// A longer line is split into several rows.
 pub(super) const LINE_BYTES_MAX: usize = 16 * 1024;

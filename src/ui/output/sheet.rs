@@ -7,10 +7,10 @@ use std::collections::VecDeque;
 
 use maud::{Markup, html};
 
-use crate::model::text::alike::folded;
-use crate::model::{OutputPart, Stream};
-use crate::ui::ansi::Style;
-use crate::ui::widgets::plural;
+use crate::ansi::Style;
+use crate::widgets::plural;
+use chrono_flow_model::text::alike::folded;
+use chrono_flow_model::{OutputPart, Stream};
 
 use super::lines::{Content, Lines, Place, Row};
 

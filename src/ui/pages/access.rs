@@ -2,11 +2,11 @@
 
 use maud::{Markup, html};
 
-use crate::model::rights::identity::host;
-use crate::model::rights::token;
-use crate::model::{AccessRule, Grant, Rights, Role, Token, UnixMs};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{copyable, icon, input, plural, prose, select};
+use crate::time::Clock;
+use crate::widgets::{copyable, icon, input, plural, prose, select};
+use chrono_flow_model::rights::identity::host;
+use chrono_flow_model::rights::token;
+use chrono_flow_model::{AccessRule, Grant, Rights, Role, Token, UnixMs};
 
 /// A choice in the list `kind` of a form, with the label and the hint of a field for that choice.
 pub(super) type Wording = (&'static str, &'static str, &'static str);

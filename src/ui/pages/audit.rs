@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::{AuditRecord, UnixMs};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{calendar_link, icon, number, plural, prose, query_value, with_local_times};
+use crate::time::Clock;
+use crate::widgets::{calendar_link, icon, number, plural, prose, query_value, with_local_times};
+use chrono_flow_model::{AuditRecord, UnixMs};
 
 /// The actions, each with its words before the object.
 const ACTIONS: &[(&str, &str)] = &[
@@ -53,7 +53,7 @@ const ACTIONS: &[(&str, &str)] = &[
 
 /// The filters, as the user has typed them.
 #[derive(Clone, Copy, Default, PartialEq)]
-pub(crate) struct Filters<'a> {
+pub struct Filters<'a> {
     pub who: &'a str,
     pub action: &'a str,
     pub object: &'a str,
@@ -62,7 +62,7 @@ pub(crate) struct Filters<'a> {
 }
 
 #[derive(Default)]
-pub(crate) struct AuditPage<'a> {
+pub struct AuditPage<'a> {
     pub records: &'a [AuditRecord],
     pub is_from_ledger: bool,
     pub filters: Filters<'a>,
@@ -79,7 +79,7 @@ pub fn audit(records: &[AuditRecord], is_from_ledger: bool, clock: &Clock) -> Ma
     page(&AuditPage { records, is_from_ledger, ..AuditPage::default() }, clock)
 }
 
-pub(crate) fn page(page: &AuditPage, clock: &Clock) -> Markup {
+pub fn page(page: &AuditPage, clock: &Clock) -> Markup {
     let is_filtered = page.filters != Filters::default();
     html! {
         main #main {

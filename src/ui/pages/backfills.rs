@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::{Backfill, BackfillRequest, BackfillState, JobId, Only, RunId, UnixMs};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{button, icon, mark, name, number, prose};
+use crate::time::Clock;
+use crate::widgets::{button, icon, mark, name, number, prose};
+use chrono_flow_model::{Backfill, BackfillRequest, BackfillState, JobId, Only, RunId, UnixMs};
 
 /// The values of `only` with their words, in the order of [`Only`].
 pub const ONLY: [(&str, &str); 3] = [("missing", "Missing runs"), ("failed", "Failed runs"), ("all", "All runs")];

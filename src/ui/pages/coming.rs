@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::{JobId, UnixMs};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{mark, number, prose};
+use crate::time::Clock;
+use crate::widgets::{mark, number, prose};
+use chrono_flow_model::{JobId, UnixMs};
 
 /// A list has this many skips and moves by the calendar.
 const EXCEPTIONS_SHOWN: usize = 10;

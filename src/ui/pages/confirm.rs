@@ -3,7 +3,7 @@
 
 use maud::{Markup, html};
 
-use crate::ui::widgets::prose;
+use crate::widgets::prose;
 
 pub struct Question<'a> {
     pub title: &'a str,

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
-use crate::model::jobs::folder::{folders_of, lies_in};
-use crate::model::jobs::order::{JobOrder, SortBy, name_key};
-use crate::model::{FolderInfo, Job, Run, UnixMs};
-use crate::ui::charts::{Day, Hours, strip};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{button, icon, mark, name, number, plural, prose, query_value, state};
+use crate::charts::{Day, Hours, strip};
+use crate::time::Clock;
+use crate::widgets::{button, icon, mark, name, number, plural, prose, query_value, state};
+use chrono_flow_model::jobs::folder::{folders_of, lies_in};
+use chrono_flow_model::jobs::order::{JobOrder, SortBy, name_key};
+use chrono_flow_model::{FolderInfo, Job, Run, UnixMs};
 
 use super::job::{in_short, schedule};
 

@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::{Job, LockInfo, LockUser, Per};
-use crate::ui::time::{Clock, span};
-use crate::ui::widgets::{input, listed, lock_link, mark, name, name_at, number, plural, select};
+use crate::time::{Clock, span};
+use crate::widgets::{input, listed, lock_link, mark, name, name_at, number, plural, select};
+use chrono_flow_model::{Job, LockInfo, LockUser, Per};
 
 /// A page lists this many holders, waiting runs and jobs.
 pub const ROWS_SHOWN: usize = 100;

@@ -4,10 +4,10 @@ use std::ops::Range;
 
 use maud::{Markup, html};
 
-use crate::model::UnixMs;
-use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, number, plural, query_value};
-use crate::views::jobs::plan::{Peak, Plan};
+use crate::time::Clock;
+use crate::widgets::{icon, number, plural, query_value};
+use chrono_flow_api::views::jobs::plan::{Peak, Plan};
+use chrono_flow_model::UnixMs;
 
 const MINUTE_MS: i64 = 60_000;
 /// A column for each minute would be narrower than a pixel.

@@ -2,13 +2,13 @@
 
 use maud::{Markup, html};
 
-use crate::model::jobs::spec::{HttpRequest, RequestPart, url_without_secrets};
-use crate::model::runs::ending::size;
-use crate::model::text::shell::quoted;
-use crate::model::{AuditRecord, Flow, Job, JobSpec, Only, Run, RunState, Step, Trigger, UnixMs};
-use crate::ui::output::{Sheet, lines};
-use crate::ui::time::{Clock, span};
-use crate::ui::widgets::{button, icon, lock_link, look, note, prose, result, word};
+use crate::output::{Sheet, lines};
+use crate::time::{Clock, span};
+use crate::widgets::{button, icon, lock_link, look, note, prose, result, word};
+use chrono_flow_model::jobs::spec::{HttpRequest, RequestPart, url_without_secrets};
+use chrono_flow_model::runs::ending::size;
+use chrono_flow_model::text::shell::quoted;
+use chrono_flow_model::{AuditRecord, Flow, Job, JobSpec, Only, Run, RunState, Step, Trigger, UnixMs};
 
 use super::runs::{attempts, place, turn};
 use super::{backfills, flow};

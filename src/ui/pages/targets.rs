@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 
-use crate::model::notifications::target::HIDDEN;
-use crate::model::{Announcements, DeliveryState, EnvValue, Event, Notify, Target, TargetKind, limits};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, input, mark, plural, prose, query_value, select};
+use crate::time::Clock;
+use crate::widgets::{icon, input, mark, plural, prose, query_value, select};
+use chrono_flow_model::notifications::target::HIDDEN;
+use chrono_flow_model::{Announcements, DeliveryState, EnvValue, Event, Notify, Target, TargetKind, limits};
 
 use super::access::{Wording, field_of_kinds, shown_once};
 
@@ -179,9 +179,9 @@ fn everything(page: &TargetsPage) -> Markup {
 }
 
 /// The events of a rule that names none.
-pub(crate) fn usual_events(notify: &Notify) -> Vec<Event> {
+pub fn usual_events(notify: &Notify) -> Vec<Event> {
     let usual = Notify { to: Some(vec!["any".into()]), on: None, ..notify.clone() };
-    crate::model::Rule::of(&[(None, usual)]).map(|rule| rule.on).unwrap_or_default()
+    chrono_flow_model::Rule::of(&[(None, usual)]).map(|rule| rule.on).unwrap_or_default()
 }
 
 /// A list of targets. A chosen one that is no longer available stays in it, so that saving does not drop it in silence.

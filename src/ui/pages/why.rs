@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::{JobId, Only, Run, UnixMs};
-use crate::ui::time::{Clock, span};
-use crate::ui::widgets::{icon, note, prose, query_value, with_local_times};
+use crate::time::{Clock, span};
+use crate::widgets::{icon, note, prose, query_value, with_local_times};
+use chrono_flow_model::{JobId, Only, Run, UnixMs};
 
 use super::backfills;
 
@@ -18,7 +18,7 @@ pub struct Explained<'a> {
 }
 
 #[derive(Default)]
-pub(crate) struct WhyPage<'a> {
+pub struct WhyPage<'a> {
     /// These two are the question.
     pub job: &'a str,
     pub at: &'a str,
@@ -39,7 +39,7 @@ pub fn why(job: &str, at: &str, told: Option<&Explained>, trouble: Option<&str>,
     page(&WhyPage { job, at, told, trouble, ..WhyPage::default() }, clock)
 }
 
-pub(crate) fn page(page: &WhyPage, clock: &Clock) -> Markup {
+pub fn page(page: &WhyPage, clock: &Clock) -> Markup {
     html! {
         main #main.prose {
             form.ask role="search" action="/ui/why" {

@@ -9,8 +9,8 @@ mod words;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chrono_flow::model::{Calendar, CalendarRevision, Date, Job, JobId, JobSpec, Marks, Reason, UnixMs, Weekday, WhenClosed, Window};
-use chrono_flow::schedule::{Agenda, Entry, JobFires};
+use chrono_flow_model::schedule::{Agenda, Entry, JobFires};
+use chrono_flow_model::{Calendar, CalendarRevision, Date, Job, JobId, JobSpec, Marks, Reason, UnixMs, Weekday, WhenClosed, Window};
 
 use crate::at;
 use crate::random::{Random, seed};

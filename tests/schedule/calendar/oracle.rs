@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::process::Command;
 
-use chrono_flow::model::{Reason, UnixMs};
+use chrono_flow_model::{Reason, UnixMs};
 
 use super::{Case, DAY_MS, History};
 use crate::random::{Random, cases, seed};
@@ -15,7 +15,7 @@ fn fates_agree_with_the_business_days_of_numpy() {
     let all: Vec<Case> = (0..cases(2_000)).map(|_| Case::random(&mut random)).collect();
     let input = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&input, all.iter().map(|case| format!("{}\n", case.json())).collect::<String>()).unwrap();
-    let mut python = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/target/python/bin/python"));
+    let mut python = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/python/bin/python"));
     let output = python.args(["-c", include_str!("oracle.py")]).stdin(input.reopen().unwrap()).output();
     let output = output.expect("Python is missing: run scripts/install-test-tools");
     let lines = String::from_utf8(output.stdout).unwrap();

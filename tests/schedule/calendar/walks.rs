@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use chrono_flow::model::limits::MOVES_WAITING_MAX;
-use chrono_flow::model::{Marks, Reason, SkipOrder, UnixMs, WhenClosed, Window};
+use chrono_flow_model::limits::MOVES_WAITING_MAX;
+use chrono_flow_model::{Marks, Reason, SkipOrder, UnixMs, WhenClosed, Window};
 
 use super::{Case, DAY_MS, HOUR_MS, History, WHEN_CLOSED};
 use crate::at;

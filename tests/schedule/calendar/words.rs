@@ -1,8 +1,8 @@
 //! The sentences about calendars.
 
-use chrono_flow::model::WhenClosed::{Next, Previous, Skip};
-use chrono_flow::model::{Marks, Window};
-use chrono_flow::schedule::{Entry, days_in_words};
+use chrono_flow_model::WhenClosed::{Next, Previous, Skip};
+use chrono_flow_model::schedule::{Entry, days_in_words};
+use chrono_flow_model::{Marks, Window};
 
 use super::Case;
 use crate::at;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use chrono_flow::ledger::{Ledger, OpenRun};
-use chrono_flow::model::{Backfill, BackfillState, JobId, Only, Reason, Run, RunId, Trigger, UnixMs, WhenClosed};
-use chrono_flow::schedule::JobFires;
+use chrono_flow_ledger::{Ledger, OpenRun};
+use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::{Backfill, BackfillState, JobId, Only, Reason, Run, RunId, Trigger, UnixMs, WhenClosed};
 
 use super::days::Days;
 use super::fires::{Fires, sorted};

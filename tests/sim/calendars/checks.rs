@@ -1,9 +1,10 @@
 //! The checks after the faults: backfills end, and the rows agree with the oracle and with the balance.
 
-use chrono_flow::engine::api::{Asker, CalendarsApi, Engine, JobChange};
-use chrono_flow::engine::due;
-use chrono_flow::model::{BackfillAction, BackfillRequest, BackfillState, JobSpec, Only, Overlap, Trigger};
-use chrono_flow::store::PastRevision;
+use chrono_flow_engine::api::{CalendarsApi, JobChange, Requester as Asker};
+use chrono_flow_engine::query::due;
+use chrono_flow_engine::released::Engine;
+use chrono_flow_model::{BackfillAction, BackfillRequest, BackfillState, JobSpec, Only, Overlap, Trigger};
+use chrono_flow_store::PastRevision;
 
 use crate::clocks::DAY;
 use crate::sim::Sim;

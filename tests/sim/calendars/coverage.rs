@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use chrono_flow::agent::runs::Launch;
-use chrono_flow::ledger::{Ledger, OpenRun};
-use chrono_flow::model::{JobId, Run, RunId, UnixMs};
+use chrono_flow_agent::runs::Launch;
+use chrono_flow_ledger::{Ledger, OpenRun};
+use chrono_flow_model::{JobId, Run, RunId, UnixMs};
 
 use super::backfills::root_of;
 

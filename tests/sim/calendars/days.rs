@@ -1,8 +1,8 @@
 //! The rules of calendars for one fire at a time. All weekdays are working days, and users close only the two days around `MIDNIGHT`.
 
-use chrono_flow::ledger::Ledger;
-use chrono_flow::model::limits::DAY_MS;
-use chrono_flow::model::{Calendar, Date, Job, UnixMs, WhenClosed};
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::limits::DAY_MS;
+use chrono_flow_model::{Calendar, Date, Job, UnixMs, WhenClosed};
 
 use crate::clocks::DAY;
 

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow::ledger::{Decide, Skip};
-use chrono_flow::model::limits::DAY_MS;
-use chrono_flow::model::{Move, Reason, SkipOrder, UnixMs, WhenClosed};
-use chrono_flow::schedule::JobFires;
+use chrono_flow_ledger::{Decide, Skip};
+use chrono_flow_model::limits::DAY_MS;
+use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::{Move, Reason, SkipOrder, UnixMs, WhenClosed};
 
 use super::days::{Days, MIDNIGHT};
 

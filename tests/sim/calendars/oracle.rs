@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow::agent::runs::Launch;
-use chrono_flow::ledger::{CalendarCommand, Command, Effect, Ledger, Reply};
-use chrono_flow::model::{JobId, JobRecord, Only, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_agent::runs::Launch;
+use chrono_flow_ledger::{CalendarCommand, Command, Effect, Ledger, Reply};
+use chrono_flow_model::{JobId, JobRecord, Only, Run, RunId, RunState, Trigger, UnixMs};
 use uuid::Uuid;
 
 use super::backfills::{self, Account};

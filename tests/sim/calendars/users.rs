@@ -1,12 +1,13 @@
 //! Users of calendars: they open and close days and windows, change the jobs that depend on them, skip runs, and steer backfills.
 
-use chrono_flow::engine::api::{Asker, CalendarChange, CalendarsApi, Engine, JobChange};
-use chrono_flow::model::limits::DAY_MS;
-use chrono_flow::model::{
+use chrono_flow_engine::api::{CalendarChange, CalendarsApi, JobChange, Requester as Asker};
+use chrono_flow_engine::released::Engine;
+use chrono_flow_model::limits::DAY_MS;
+use chrono_flow_model::schedule::JobFires;
+use chrono_flow_model::{
     BackfillAction, BackfillRequest, Calendar, Edge, FanOut, Job, JobId, JobSpec, NodeId, On, Only, Overlap, RunId, UnixMs, Weekday,
     WhenClosed, Window,
 };
-use chrono_flow::schedule::JobFires;
 
 use crate::clocks::DAY;
 use crate::random::Random;

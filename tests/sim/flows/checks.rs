@@ -1,8 +1,8 @@
 //! The checks that need more than the ledger: the commands that share a lock, and the end of all flows.
 
-use chrono_flow::agent::runs::Launch;
-use chrono_flow::engine::api::JobChange;
-use chrono_flow::model::{JobId, JobSpec, Reason};
+use chrono_flow_agent::runs::Launch;
+use chrono_flow_engine::api::JobChange;
+use chrono_flow_model::{JobId, JobSpec, Reason};
 
 use crate::sim::Sim;
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow::ledger::Ledger;
-use chrono_flow::model::RunState::{Failed, Lost, Skipped, Succeeded, TimedOut};
-use chrono_flow::model::{FanOut, JobId, JobSpec, On, Reason, Run, RunId, RunState, UnixMs, Values, WorkerId};
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::RunState::{Failed, Lost, Skipped, Succeeded, TimedOut};
+use chrono_flow_model::{FanOut, JobId, JobSpec, On, Reason, Run, RunId, RunState, UnixMs, Values, WorkerId};
 
 use super::jobs::{Jobs, closure};
 

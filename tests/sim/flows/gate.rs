@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use chrono_flow::ledger::{Ledger, OpenRun};
-use chrono_flow::model::{JobId, JobSpec, Lock, Overlap, Per, RunId, SessionId, Trigger, UnixMs, WorkerId};
+use chrono_flow_ledger::{Ledger, OpenRun};
+use chrono_flow_model::{JobId, JobSpec, Lock, Overlap, Per, RunId, SessionId, Trigger, UnixMs, WorkerId};
 
 use super::jobs::Jobs;
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use chrono_flow::ledger::Ledger;
-use chrono_flow::model::{JobId, JobSpec, On};
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::{JobId, JobSpec, On};
 
 use super::users::is_tied;
 

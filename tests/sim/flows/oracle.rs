@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow::ledger::{Change, Command, Effect, FlowCommand, Ledger, OpenRun, Reply, Write};
-use chrono_flow::model::{Epoch, JobId, Membership, Overlap, Reason, Run, RunId, RunState, Trigger, UnixMs, Values};
+use chrono_flow_ledger::{Change, Command, Effect, FlowCommand, Ledger, OpenRun, Reply, Write};
+use chrono_flow_model::{Epoch, JobId, Membership, Overlap, Reason, Run, RunId, RunState, Trigger, UnixMs, Values};
 use uuid::Uuid;
 
 use crate::calendars::LAST_SUCCESS;

@@ -1,9 +1,10 @@
 //! Users of flows: they make random graphs with fan-outs, locks and `needs`, change them while they run, and start, cancel and resume
 //! flows.
 
-use chrono_flow::engine::api::{Asker, Engine, JobChange};
-use chrono_flow::ledger::{Command, FlowCommand, LOCK, Request, encode_entry};
-use chrono_flow::model::{Edge, FanOut, JobId, JobSpec, Lock, Need, NodeId, On, Overlap, Per, Reason, RunId, WorkerId};
+use chrono_flow_engine::api::{JobChange, Requester as Asker};
+use chrono_flow_engine::released::Engine;
+use chrono_flow_ledger::{Command, FlowCommand, LOCK, Request, encode_entry};
+use chrono_flow_model::{Edge, FanOut, JobId, JobSpec, Lock, Need, NodeId, On, Overlap, Per, Reason, RunId, WorkerId};
 use uuid::Uuid;
 
 use crate::clocks::DAY;

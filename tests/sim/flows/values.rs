@@ -1,7 +1,7 @@
 //! The values that simulated commands write. The description of a job has their names.
 
-use chrono_flow::agent::runs::Launch;
-use chrono_flow::model::Values;
+use chrono_flow_agent::runs::Launch;
+use chrono_flow_model::Values;
 
 pub const SHARD: &str = "CHRONO_FLOW_SHARD";
 

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chrono_flow::agent::recover::Past;
-use chrono_flow::agent::runs::{Ending, KeptEvent, KeptJob, Now, Runs, Token};
-use chrono_flow::engine::api::JobChange;
-use chrono_flow::model::{JobSpec, RunId};
+use chrono_flow_agent::recover::Past;
+use chrono_flow_agent::runs::{Ending, KeptEvent, KeptJob, Now, Runs, Token};
+use chrono_flow_engine::api::JobChange;
+use chrono_flow_model::{JobSpec, RunId};
 
 use crate::flows::written;
 use crate::guardian::{Guardian, Notice, habit};

@@ -13,8 +13,8 @@ use tokio::io::Interest;
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 
-use crate::agent::guardian::frames::{Inbox, Received, breach};
-use crate::agent::guardian::messages::Report;
+use crate::guardian::frames::{Inbox, Received, breach};
+use crate::guardian::messages::Report;
 
 use super::handle::{Guardian, GuardianLink, Notice, Spawned};
 

@@ -15,12 +15,12 @@ use tokio::io::Interest;
 use tokio::net::UnixStream;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot, watch};
 
-use crate::agent::guardian::frames::{self, FRAME_BYTES_MAX, Outbox};
-use crate::agent::guardian::handover::KeptOrder;
-use crate::agent::guardian::messages::{End, Hang, Limit, Order, Refusal, SpawnOrder};
-use crate::model::{JobSpec, RunId, Usage, Values};
-use crate::os::clock::Moment;
-use crate::os::lock::Locked;
+use crate::guardian::frames::{self, FRAME_BYTES_MAX, Outbox};
+use crate::guardian::handover::KeptOrder;
+use crate::guardian::messages::{End, Hang, Limit, Order, Refusal, SpawnOrder};
+use chrono_flow_model::{JobSpec, RunId, Usage, Values};
+use chrono_flow_platform::os::clock::Moment;
+use chrono_flow_platform::os::lock::Locked;
 
 /// Maximum number of spawn orders without a reply, not counting starts that hang. Each has two descriptors, or four if its run is kept.
 /// This many fit into one message. With half as many, both sides wake twice as often in a burst.
@@ -53,7 +53,7 @@ pub struct Spawn {
 }
 
 /// The guardian needs this to keep a run without the agent.
-pub(in crate::agent) struct Keep {
+pub(crate) struct Keep {
     pub run: RunId,
     pub secrets: Vec<Vec<u8>>,
     /// The reading ends of standard output and standard error.
@@ -136,7 +136,7 @@ impl Guardian {
     }
 
     /// With `has_values`, the command also gets `CHRONO_FLOW_VALUES`.
-    pub(in crate::agent) async fn spawn_with(&self, spawn: Spawn, keep: Option<Keep>, has_values: bool) -> Result<Spawned, SpawnError> {
+    pub(crate) async fn spawn_with(&self, spawn: Spawn, keep: Option<Keep>, has_values: bool) -> Result<Spawned, SpawnError> {
         let shared = &self.owner.shared;
         let turn = shared.window.clone().acquire_owned().await.map_err(|_| SpawnError::Lost)?;
         let token = spawn.token;
@@ -205,7 +205,7 @@ impl Guardian {
         self.end(Order::Shutdown).await;
     }
 
-    pub(in crate::agent) fn order_kept(&self, order: KeptOrder) {
+    pub(crate) fn order_kept(&self, order: KeptOrder) {
         let shared = &self.owner.shared;
         if matches!(order, KeptOrder::Release { .. }) {
             // Nothing waits for a release. It goes with the next order, or when this thread is idle, so the guardian wakes less often.
@@ -217,7 +217,7 @@ impl Guardian {
     }
 
     /// Leaves the runs to the guardian. Waits until it has read all orders, up to a limit.
-    pub(in crate::agent) async fn leave(self) {
+    pub(crate) async fn leave(self) {
         self.owner.shared.lock().is_leaving = true;
         self.end(Order::Kept(KeptOrder::Leave)).await;
     }

@@ -14,12 +14,12 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socketpair};
 use tokio::sync::mpsc;
 
-use crate::agent::guardian::descendants::leftover::Leftover;
-use crate::agent::guardian::frames::{self, Inbox, Outbox, Received, breach};
-use crate::agent::guardian::messages::{Enforced, Order, Report};
-use crate::agent::guardian::{LOCK_FILE, SAME_UMASK, SUBCOMMAND, Setuid};
-use crate::agent::users::RunAs;
-use crate::os::privacy;
+use crate::guardian::descendants::leftover::Leftover;
+use crate::guardian::frames::{self, Inbox, Outbox, Received, breach};
+use crate::guardian::messages::{Enforced, Order, Report};
+use crate::guardian::{LOCK_FILE, SAME_UMASK, SUBCOMMAND, Setuid};
+use crate::users::RunAs;
+use chrono_flow_platform::os::privacy;
 
 use super::connection;
 use super::handle::{Guardian, Notice};
@@ -186,7 +186,7 @@ impl Launched {
     }
 
     /// Lets the guardian outlive this process. The descriptors come from `Predecessors::register`.
-    pub(in crate::agent) fn keep(&self, keep_ms: u64, fds: [OwnedFd; 2]) -> io::Result<()> {
+    pub(crate) fn keep(&self, keep_ms: u64, fds: [OwnedFd; 2]) -> io::Result<()> {
         let mut orders = Outbox::of(&Order::Keep { keep_ms })?;
         orders.fds.extend(fds);
         orders.send(self.link.as_fd())

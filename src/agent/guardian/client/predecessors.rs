@@ -17,13 +17,13 @@ use anyhow::{Context, Result};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::io::Interest;
 
-use crate::agent::guardian::descendants::leftover::Leftovers;
-use crate::agent::guardian::frames::{self, Inbox, Outbox, Received, breach};
-use crate::agent::guardian::handover::{KeptOrder, KeptReport, KeptRun, VERSION};
-use crate::agent::runs::{Ending, Exit, KeptEvent};
-use crate::model::{OutputPart, RunId};
-use crate::os::clock::Moment;
-use crate::os::privacy;
+use crate::guardian::descendants::leftover::Leftovers;
+use crate::guardian::frames::{self, Inbox, Outbox, Received, breach};
+use crate::guardian::handover::{KeptOrder, KeptReport, KeptRun, VERSION};
+use crate::runs::{Ending, Exit, KeptEvent};
+use chrono_flow_model::{OutputPart, RunId};
+use chrono_flow_platform::os::clock::Moment;
+use chrono_flow_platform::os::privacy;
 
 const DIR: &str = "kept";
 const SOCKET: &str = "socket";
@@ -35,7 +35,7 @@ const END_WAIT: Duration = Duration::from_secs(10);
 const UNSENT_BYTES_MAX: usize = 1024 * 1024;
 
 /// A run as its guardian hands it over.
-pub(in crate::agent) struct Inherited {
+pub(crate) struct Inherited {
     pub kept: KeptRun,
     /// None if the guardian has ended.
     pub pipes: Option<[OwnedFd; 2]>,
@@ -44,7 +44,7 @@ pub(in crate::agent) struct Inherited {
 }
 
 #[derive(Default)]
-pub(in crate::agent) struct Predecessors {
+pub(crate) struct Predecessors {
     living: Vec<Predecessor>,
     /// The sockets of those that have ended.
     ended: Vec<PathBuf>,
@@ -253,8 +253,8 @@ fn by_short_path<T>(socket: &Path, open: impl FnOnce(PathBuf) -> io::Result<T>) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::agent::runs::KeptJob;
-    use crate::model::{JobSpec, Stream, UnixMs};
+    use crate::runs::KeptJob;
+    use chrono_flow_model::{JobSpec, Stream, UnixMs};
 
     /// A file of results with a run for each output, and the offsets at which the runs end.
     fn results(outputs: &[Vec<u8>]) -> (Vec<u8>, Vec<usize>) {

@@ -38,7 +38,7 @@ pub fn kill_leftover(pid: u32, start_time_ticks: u64) -> Leftover {
 
 /// Kills earlier runs, one after the other.
 #[derive(Default)]
-pub(in crate::agent) struct Leftovers {
+pub(crate) struct Leftovers {
     /// The processes that the last guardian could not kill: the id of their main process, their own id, and their start time.
     survivors: Vec<[u64; 3]>,
     is_impatient: bool,
@@ -46,7 +46,7 @@ pub(in crate::agent) struct Leftovers {
 
 impl Leftovers {
     /// Reads the notes of the last guardian in its lock file.
-    pub(crate) fn of(notes: &str) -> Leftovers {
+    pub fn of(notes: &str) -> Leftovers {
         let numbers = |line: &str| line.split(' ').map(|number| number.parse().ok()).collect::<Option<Vec<u64>>>()?.try_into().ok();
         Leftovers { survivors: notes.lines().filter_map(numbers).collect(), is_impatient: false }
     }

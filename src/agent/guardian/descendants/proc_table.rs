@@ -58,7 +58,7 @@ pub(crate) fn names(processes: &[Process]) -> String {
 }
 
 /// The process with this id, even if it is a zombie. None if it does not exist or can't be read.
-pub(crate) fn process(pid: i32) -> Option<Process> {
+pub fn process(pid: i32) -> Option<Process> {
     parse(&read(&format!("/proc/{pid}/stat"))?)
 }
 
@@ -182,7 +182,7 @@ fn parse(stat: &[u8]) -> Option<Process> {
 }
 
 /// Whether there is a process with this id and this name in `ps`.
-pub(crate) fn has_name(pid: i32, name: &std::ffi::CStr) -> bool {
+pub fn has_name(pid: i32, name: &std::ffi::CStr) -> bool {
     let is_named = std::fs::read(format!("/proc/{pid}/comm")).is_ok_and(|found| found.trim_ascii_end() == name.to_bytes());
     is_named && process(pid).is_some_and(|process| !process.is_dead)
 }

@@ -9,10 +9,10 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::agent::guardian::SUPERVISOR_NAME;
-use crate::agent::guardian::descendants::proc_table::{self, has_name};
-use crate::agent::guardian::messages::{Enforced, Limit};
-use crate::model::JobSpec;
+use crate::guardian::SUPERVISOR_NAME;
+use crate::guardian::descendants::proc_table::{self, has_name};
+use crate::guardian::messages::{Enforced, Limit};
+use chrono_flow_model::JobSpec;
 
 const MOUNT: &str = "/sys/fs/cgroup";
 const SERVER: &str = "server";
@@ -146,7 +146,7 @@ fn settings(job: &JobSpec, enforced: Enforced) -> Vec<(&'static str, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Cores;
+    use chrono_flow_model::Cores;
 
     fn root(controllers: &str, members: &str) -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();

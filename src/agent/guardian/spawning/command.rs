@@ -7,10 +7,10 @@ use std::rc::Rc;
 
 use rustix::fs::{MemfdFlags, memfd_create};
 
-use crate::agent::guardian::messages::SpawnOrder;
-use crate::agent::http_request;
-use crate::agent::users::{User, Users};
-use crate::model::{Action, JobSpec};
+use crate::guardian::messages::SpawnOrder;
+use crate::http_request;
+use crate::users::{User, Users};
+use chrono_flow_model::{Action, JobSpec};
 
 use super::scripts::Script;
 use super::values::ValuesPlan;
@@ -35,7 +35,7 @@ pub(crate) enum Failure {
 }
 
 /// A start that failed at `what`.
-pub(crate) fn failure(error: io::Error, what: &str) -> Failure {
+pub fn failure(error: io::Error, what: &str) -> Failure {
     Failure::Error { errno: error.raw_os_error().unwrap_or(libc::EINVAL), text: format!("{what}: {error}") }
 }
 

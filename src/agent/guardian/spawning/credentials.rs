@@ -6,7 +6,7 @@
 
 use std::ffi::{c_int, c_long};
 
-use crate::agent::users::User;
+use crate::users::User;
 
 const ROOT: u32 = 0;
 /// Version 3 of capset(2). It has two words for each of the three sets.

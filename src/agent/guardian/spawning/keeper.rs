@@ -22,9 +22,9 @@ use rustix::io::{Errno, FdFlags};
 use rustix::pipe::{PipeFlags, pipe_with};
 use rustix::process::{Pid, Signal, WaitOptions, getpid, getppid, kill_process};
 
-use crate::agent::guardian::messages::End;
-use crate::agent::guardian::{KEEPER_NAME, SUBCOMMAND, SWEEP};
-use crate::model::Usage;
+use crate::guardian::messages::End;
+use crate::guardian::{KEEPER_NAME, SUBCOMMAND, SWEEP};
+use chrono_flow_model::Usage;
 
 use super::command::THIS_PROGRAM;
 use super::meter::{Meter, Reaped};

@@ -8,7 +8,7 @@
 use rustix::io::Errno;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
-use crate::model::Usage;
+use chrono_flow_model::Usage;
 
 /// The kernel counts resident pages in batches, so two readings of the same memory may differ a little.
 const BLUR_KIB: u64 = 512;

@@ -18,8 +18,8 @@ use std::time::Duration;
 use rustix::fs::{Access, Mode, OFlags};
 use rustix::process::Pid;
 
-use crate::agent::guardian::PROCESS_NAME;
-use crate::agent::guardian::descendants::proc_table::has_name;
+use crate::guardian::PROCESS_NAME;
+use crate::guardian::descendants::proc_table::has_name;
 
 const NAME: &str = "chrono-flow-script";
 /// The places for the scripts of other users, who can't enter the data directory. The first one that is writable is used.

@@ -26,10 +26,10 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, AtomicU64, Ordering};
 
 use rustix::process::Pid;
 
-use crate::agent::guardian::descendants::proc_table;
-use crate::agent::guardian::messages::Hang;
-use crate::agent::users::User;
-use crate::os::clock::{Moment, boottime_ms, boottime_ns};
+use crate::guardian::descendants::proc_table;
+use crate::guardian::messages::Hang;
+use crate::users::User;
+use chrono_flow_platform::os::clock::{Moment, boottime_ms, boottime_ns};
 
 use super::command::{Failure, PreparedCommand, failure};
 use super::credentials;
@@ -461,9 +461,9 @@ mod tests {
     use rustix::process::{WaitOptions, waitpid};
 
     use super::*;
-    use crate::agent::guardian::messages::SpawnOrder;
-    use crate::agent::users::Users;
-    use crate::model::JobSpec;
+    use crate::guardian::messages::SpawnOrder;
+    use crate::users::Users;
+    use chrono_flow_model::JobSpec;
 
     fn run(command: &str, cwd: Option<&str>, deadline_boot_ms: u64) -> (Result<Started, Failure>, Option<i32>) {
         let spec = JobSpec { working_dir: cwd.map(Into::into), ..JobSpec::new("n", "@daily", command) };

@@ -17,13 +17,13 @@ use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, Timespec, Timestamps};
 use rustix::io::Errno;
 use rustix::process::{Signal, getpid, kill_process};
 
-use crate::agent::guardian::messages::SpawnOrder;
-use crate::agent::output::mask;
-use crate::agent::users::User;
-use crate::model::flows::values::{VALUES_VARIABLE, parse};
-use crate::model::limits::VALUES_BYTES_MAX;
-use crate::model::{EnvValue, Usage, Values};
-use crate::os::clock::{Moment, boottime_ms};
+use crate::guardian::messages::SpawnOrder;
+use crate::output::mask;
+use crate::users::User;
+use chrono_flow_model::flows::values::{VALUES_VARIABLE, parse};
+use chrono_flow_model::limits::VALUES_BYTES_MAX;
+use chrono_flow_model::{EnvValue, Usage, Values};
+use chrono_flow_platform::os::clock::{Moment, boottime_ms};
 
 use super::scripts::{Scripts, as_user};
 

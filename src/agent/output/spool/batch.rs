@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::model::{OutputPart, Stream};
+use chrono_flow_model::{OutputPart, Stream};
 
 /// The size at which a batch is written.
 pub const BATCH_BYTES: usize = 64 * 1024;
@@ -78,7 +78,7 @@ impl Batch {
     }
 
     /// Header and body for the disk.
-    pub(crate) fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let mut bytes = vec![0; HEADER_BYTES];
         bytes.reserve(self.data.len() + 4 * self.segments.len());
         for (_, stream, data) in self.segments() {

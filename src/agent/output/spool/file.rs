@@ -14,7 +14,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use crate::model::{OutputPart, RunId};
+use chrono_flow_model::{OutputPart, RunId};
 
 use super::batch::{self, Batch, BatchHeader, append_part};
 
@@ -135,7 +135,7 @@ impl SpoolFile {
         file.read_exact_at(&mut header, 0)?;
         let number = |at: usize| header[at..at + 8].iter().rev().fold(0u64, |sum, byte| sum << 8 | u64::from(*byte));
         let (keep, checksum) = (Keep { head_max: number(28), tail_max: number(36) }, crc32fast::hash(&header[..HEADER_BYTES - 4]));
-        let limit = u64::from(crate::model::limits::MAX_OUTPUT_BYTES_MAX);
+        let limit = u64::from(chrono_flow_model::limits::MAX_OUTPUT_BYTES_MAX);
         let is_ours = &header[..8] == MAGIC
             && header[8..12] == VERSION.to_le_bytes()
             && header[12..28] == *run.0.as_bytes()

@@ -19,7 +19,7 @@ use uuid::Uuid;
 pub use batch::{BATCH_BYTES, Batch, append_part};
 pub use file::{Keep, PageReader, SpoolFile};
 
-use crate::model::RunId;
+use chrono_flow_model::RunId;
 
 /// From this fill level, the worker declines new runs. The rest is for running ones.
 const DECLINE_PERCENT: u64 = 80;

@@ -1,7 +1,7 @@
 //! Tests with working directories that do not respond.
 
 use super::*;
-use crate::model::RunState;
+use chrono_flow_model::RunState;
 
 const HANGS_IN_DIR: Hang = Hang { is_in_working_dir: true, since: Now { boot_us: 0, wall_us: WALL_US } };
 

@@ -1,7 +1,7 @@
 //! Tests with processes that outlive the main process, or can't be killed.
 
 use super::*;
-use crate::model::{Outcome, RunState};
+use chrono_flow_model::{Outcome, RunState};
 
 const TEE: &str = "`tee` (process 101)";
 

@@ -5,17 +5,17 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::cli::client::{BackfillCommand, Format, JobBackfill};
-use crate::client::api::{Api, ApiResponse, Ask};
-use crate::client::commands::find_job::Found;
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, Waiting, note, or_empty, warn};
-use crate::client::times;
-use crate::documents::fields::some_of;
-use crate::model::text::shell::operand;
-use crate::model::{BackfillPreview, BackfillRequest, BackfillState, JobId, Only, RunId, UnixMs};
-use crate::views::calendars::BackfillOffer;
-use crate::views::open::Open;
+use crate::api::{Api, ApiResponse, Ask};
+use crate::cli::{BackfillCommand, Format, JobBackfill};
+use crate::commands::find_job::Found;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, Waiting, note, or_empty, warn};
+use crate::times;
+use chrono_flow_api::documents::fields::some_of;
+use chrono_flow_api::views::calendars::BackfillOffer;
+use chrono_flow_api::views::open::Open;
+use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::{BackfillPreview, BackfillRequest, BackfillState, JobId, Only, RunId, UnixMs};
 
 /// The number of times in a preview, unless it is wide.
 const INSTANTS_SHOWN: usize = 10;

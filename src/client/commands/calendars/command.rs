@@ -1,11 +1,11 @@
 //! `chrono-flow calendar …`
 
-use crate::cli::client::CalendarCommand;
-use crate::client::api::Api;
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, or_empty, warn};
-use crate::client::times;
-use crate::views::calendars::CalendarView;
+use crate::api::Api;
+use crate::cli::CalendarCommand;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, or_empty, warn};
+use crate::times;
+use chrono_flow_api::views::calendars::CalendarView;
 
 use super::edit::{self, entries, path, weekdays};
 

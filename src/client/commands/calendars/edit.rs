@@ -2,19 +2,19 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::cli::client::{CalendarImport, CalendarSet, Format};
-use crate::client::api::{Api, ApiResponse, Ask};
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, listed, note, warn};
-use crate::client::times;
-use crate::documents::calendars::effects;
-use crate::documents::calendars::holidays::{self, Choices, Sort};
-use crate::documents::kinds::{CALENDAR, Kind};
-use crate::model::input::dates::DateOrder;
-use crate::model::limits::SMALL_FILE_BYTES_MAX;
-use crate::model::{Calendar, Date, Revision, UnixMs, Window};
-use crate::os::files;
-use crate::views::calendars::{CalendarChanged, CalendarView};
+use crate::api::{Api, ApiResponse, Ask};
+use crate::cli::{CalendarImport, CalendarSet, Format};
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, listed, note, warn};
+use crate::times;
+use chrono_flow_api::documents::calendars::effects;
+use chrono_flow_api::documents::calendars::holidays::{self, Choices, Sort};
+use chrono_flow_api::documents::kinds::{CALENDAR, Kind};
+use chrono_flow_api::views::calendars::{CalendarChanged, CalendarView};
+use chrono_flow_model::input::dates::DateOrder;
+use chrono_flow_model::limits::SMALL_FILE_BYTES_MAX;
+use chrono_flow_model::{Calendar, Date, Revision, UnixMs, Window};
+use chrono_flow_platform::os::files;
 
 /// A calendar as it was read.
 struct Stored {

@@ -2,14 +2,14 @@
 
 use serde_json::json;
 
-use crate::cli::client::{Format, JobSkip};
-use crate::client::api::{Api, Ask};
-use crate::client::commands::find_job::Found;
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, note, or_empty};
-use crate::client::times;
-use crate::model::SkipOrder;
-use crate::views::calendars::SkipRequest;
+use crate::api::{Api, Ask};
+use crate::cli::{Format, JobSkip};
+use crate::commands::find_job::Found;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, note, or_empty};
+use crate::times;
+use chrono_flow_api::views::calendars::SkipRequest;
+use chrono_flow_model::SkipOrder;
 
 pub fn run(api: &Api, screen: &Screen, command: &JobSkip) -> Outcome {
     let found = Found::look_up(api, &command.job)?;

@@ -3,17 +3,17 @@
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
-use crate::cli::client::RunCommand;
-use crate::client::api::{Api, ApiResponse, Ask};
-use crate::client::commands::calendars::backfills;
-use crate::client::failure::Outcome;
-use crate::client::screen::{Screen, note, or_empty, text};
-use crate::client::times;
-use crate::model::{Run, RunState};
-use crate::views::fields::fields;
-use crate::views::open::Open;
-use crate::views::runs::Explanation;
-use crate::views::summaries::RunSummary;
+use crate::api::{Api, ApiResponse, Ask};
+use crate::cli::RunCommand;
+use crate::commands::calendars::backfills;
+use crate::failure::Outcome;
+use crate::screen::{Screen, note, or_empty, text};
+use crate::times;
+use chrono_flow_api::views::fields::fields;
+use chrono_flow_api::views::open::Open;
+use chrono_flow_api::views::runs::Explanation;
+use chrono_flow_api::views::summaries::RunSummary;
+use chrono_flow_model::{Run, RunState};
 
 use super::describe::{cpu, ending, is_final, memory, pending, took};
 use super::find::{Which, look_up};

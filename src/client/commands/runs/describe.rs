@@ -1,11 +1,11 @@
 //! The state of a run in words. Pure.
 
-use crate::client::screen::listed;
-use crate::client::times;
-use crate::model::RunState;
-use crate::model::runs::ending::{is_of_request, size};
-use crate::views::open::Open;
-use crate::views::summaries::RunSummary;
+use crate::screen::listed;
+use crate::times;
+use chrono_flow_api::views::open::Open;
+use chrono_flow_api::views::summaries::RunSummary;
+use chrono_flow_model::RunState;
+use chrono_flow_model::runs::ending::{is_of_request, size};
 
 /// Whether a run has ended.
 pub fn is_final(run: &RunSummary) -> bool {

@@ -4,14 +4,14 @@ use std::cmp::Reverse;
 
 use uuid::Uuid;
 
-use crate::client::api::Api;
-use crate::client::commands::find_job::Found;
-use crate::client::failure::Failure;
-use crate::client::screen::{Screen, note};
-use crate::documents::fields::some_of;
-use crate::model::{JobId, RunState, Trigger, UnixMs};
-use crate::os::clock::wall_now;
-use crate::views::summaries::RunSummary;
+use crate::api::Api;
+use crate::commands::find_job::Found;
+use crate::failure::Failure;
+use crate::screen::{Screen, note};
+use chrono_flow_api::documents::fields::some_of;
+use chrono_flow_api::views::summaries::RunSummary;
+use chrono_flow_model::{JobId, RunState, Trigger, UnixMs};
+use chrono_flow_platform::os::clock::wall_now;
 
 use super::describe::{ending, is_final};
 use super::member::{JobFlow, Member};

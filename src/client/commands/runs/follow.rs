@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::cli::client::StreamName;
-use crate::client::api::{Api, Ask, parse};
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, note};
-use crate::model::{RunId, RunState};
-use crate::views::events;
-use crate::views::summaries::RunSummary;
+use crate::api::{Api, Ask, parse};
+use crate::cli::StreamName;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, note};
+use chrono_flow_api::views::events;
+use chrono_flow_api::views::summaries::RunSummary;
+use chrono_flow_model::{RunId, RunState};
 
 use super::describe::{is_final, summary};
 use super::terminal::Printer;

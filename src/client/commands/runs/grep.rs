@@ -5,16 +5,16 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::cli::client::{Format, RunGrep};
-use crate::client::api::Api;
-use crate::client::failure::{Failure, Outcome};
-use crate::client::progress::{self, Progress};
-use crate::client::screen::{Screen, note};
-use crate::client::times;
-use crate::model::RunId;
-use crate::model::text::shell::flag;
-use crate::views::escape::encode;
-use crate::views::runs::{MatchingLine, OutputSearch};
+use crate::api::Api;
+use crate::cli::{Format, RunGrep};
+use crate::failure::{Failure, Outcome};
+use crate::progress::{self, Progress};
+use crate::screen::{Screen, note};
+use crate::times;
+use chrono_flow_api::views::escape::encode;
+use chrono_flow_api::views::runs::{MatchingLine, OutputSearch};
+use chrono_flow_model::RunId;
+use chrono_flow_model::text::shell::flag;
 
 use super::selection::{Selection, job_id};
 

@@ -5,15 +5,15 @@ use std::collections::HashMap;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
-use crate::cli::client::{Format, RunList};
-use crate::client::api::{Api, ApiResponse};
-use crate::client::failure::{Failure, Outcome};
-use crate::client::progress::Progress;
-use crate::client::screen::{Screen, or_empty, pairs};
-use crate::client::{many, times};
-use crate::model::{RunId, RunState};
-use crate::views::runs::SEARCHED_TO_HEADER;
-use crate::views::summaries::RunSummary;
+use crate::api::{Api, ApiResponse};
+use crate::cli::{Format, RunList};
+use crate::failure::{Failure, Outcome};
+use crate::progress::Progress;
+use crate::screen::{Screen, or_empty, pairs};
+use crate::{many, times};
+use chrono_flow_api::views::runs::SEARCHED_TO_HEADER;
+use chrono_flow_api::views::summaries::RunSummary;
+use chrono_flow_model::{RunId, RunState};
 
 use super::describe::{cpu, memory, reasons, took};
 use super::member::Member;

@@ -2,12 +2,12 @@
 
 use serde::Deserialize;
 
-use crate::client::api::{Api, Ask};
-use crate::client::failure::Failure;
-use crate::client::screen::or_empty;
-use crate::model::{FanOut, JobId, Reason, RunId, RunState, UnixMs, WorkerId};
-use crate::views::open::Open;
-use crate::views::summaries::RunSummary;
+use crate::api::{Api, Ask};
+use crate::failure::Failure;
+use crate::screen::or_empty;
+use chrono_flow_api::views::open::Open;
+use chrono_flow_api::views::summaries::RunSummary;
+use chrono_flow_model::{FanOut, JobId, Reason, RunId, RunState, UnixMs, WorkerId};
 
 /// A run with its place in a flow.
 #[derive(Deserialize)]

@@ -2,16 +2,16 @@
 
 use std::collections::HashSet;
 
-use crate::cli::client::RunList;
-use crate::client::api::Api;
-use crate::client::commands::calendars::backfills;
-use crate::client::commands::find_job::{Found, is_digits};
-use crate::client::failure::Failure;
-use crate::client::screen::Screen;
-use crate::client::times;
-use crate::model::JobId;
-use crate::model::text::shell::flag;
-use crate::views::summaries::{JobSummary, RunSummary};
+use crate::api::Api;
+use crate::cli::RunList;
+use crate::commands::calendars::backfills;
+use crate::commands::find_job::{Found, is_digits};
+use crate::failure::Failure;
+use crate::screen::Screen;
+use crate::times;
+use chrono_flow_api::views::summaries::{JobSummary, RunSummary};
+use chrono_flow_model::JobId;
+use chrono_flow_model::text::shell::flag;
 
 /// The filters that releases 1 and 2 refuse.
 const NEWER: [&str; 4] = ["folder", "job_name", "worker", "trigger"];

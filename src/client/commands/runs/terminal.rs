@@ -6,10 +6,10 @@ use std::io::{self, IsTerminal, Write};
 
 use rustix::fs::fstat;
 
-use crate::client::failure::Failure;
-use crate::client::progress;
-use crate::client::screen::Screen;
-use crate::model::text::deceives_after;
+use crate::failure::Failure;
+use crate::progress;
+use crate::screen::Screen;
+use chrono_flow_model::text::deceives_after;
 
 /// Maximum length of the parameters in a control sequence. Real ones are much shorter.
 const PARAMETERS_BYTES_MAX: usize = 128;

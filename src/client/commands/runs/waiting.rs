@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::client::api::{Api, ApiResponse, Ask};
-use crate::client::failure::Failure;
-use crate::client::progress::Watch;
-use crate::client::screen::{or_empty, pairs};
-use crate::client::times;
-use crate::model::worker::selects;
-use crate::model::{RunState, WorkerState};
-use crate::os::clock::wall_now;
-use crate::views::open::Open;
-use crate::views::summaries::{RunSummary, WorkerSummary};
+use crate::api::{Api, ApiResponse, Ask};
+use crate::failure::Failure;
+use crate::progress::Watch;
+use crate::screen::{or_empty, pairs};
+use crate::times;
+use chrono_flow_api::views::open::Open;
+use chrono_flow_api::views::summaries::{RunSummary, WorkerSummary};
+use chrono_flow_model::worker::selects;
+use chrono_flow_model::{RunState, WorkerState};
+use chrono_flow_platform::os::clock::wall_now;
 
 /// The longest wait for a change that usually follows at once, and the pause between two checks.
 const BRIEF_WAIT: Duration = Duration::from_secs(1);

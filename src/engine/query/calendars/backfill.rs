@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use crate::engine::gate;
-use crate::ledger::Ledger;
-use crate::model::limits::{DAY_MS, MOVE_DAYS_MAX};
-use crate::model::{Backfill, BackfillState, Job, Only, UnixMs};
-use crate::schedule::{Agenda, Due, Entry, JobFires};
+use crate::gate;
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX};
+use chrono_flow_model::schedule::{Agenda, Due, Entry, JobFires};
+use chrono_flow_model::{Backfill, BackfillState, Job, Only, UnixMs};
 
 const REACH_MS: i64 = (MOVE_DAYS_MAX as i64 + 2) * DAY_MS;
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::ledger::Ledger;
-use crate::model::{CalendarRevision, Move, WhenClosed};
-use crate::schedule::{Agenda, JobFires};
-use crate::views::calendars::effects::CalendarEffects;
+use chrono_flow_api::views::calendars::effects::CalendarEffects;
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::schedule::{Agenda, JobFires};
+use chrono_flow_model::{CalendarRevision, Move, WhenClosed};
 
 /// The limits of each list: for one job, and for all.
 const OF_JOB_MAX: usize = 10;

@@ -3,10 +3,10 @@
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
-use crate::ledger::{INVITATION, INVITED_WORKER, TOKEN};
-use crate::model::{Invitation, InvitedWorker, Token, WorkerId};
-use crate::store::SettingRow;
-use crate::store::seal::{Keys, Opened};
+use chrono_flow_ledger::{INVITATION, INVITED_WORKER, TOKEN};
+use chrono_flow_model::{Invitation, InvitedWorker, Token, WorkerId};
+use chrono_flow_store::SettingRow;
+use chrono_flow_store::seal::{Keys, Opened};
 
 pub struct Credentials {
     /// With their ids. Includes the sessions of browsers.

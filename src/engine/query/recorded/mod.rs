@@ -6,12 +6,12 @@ pub mod open_runs;
 
 use serde::Serialize;
 
-use crate::engine::leases::KEEPS_RUNS;
-use crate::ledger::{AUDIT_NEWEST, DRAINED, INVITED_WORKER, Ledger, RESTORED, Restored, SETTINGS_ORIGIN, SettingsOrigin};
-use crate::model::notifications::health::HEALTH;
-use crate::model::{AuditRecord, Trouble, UnixMs, WorkerId, WorkerInfo};
-use crate::store::RestoreMark;
-use crate::store::seal::{self, Opened, Settings};
+use crate::leases::KEEPS_RUNS;
+use chrono_flow_ledger::{AUDIT_NEWEST, DRAINED, INVITED_WORKER, Ledger, RESTORED, Restored, SETTINGS_ORIGIN, SettingsOrigin};
+use chrono_flow_model::notifications::health::HEALTH;
+use chrono_flow_model::{AuditRecord, Trouble, UnixMs, WorkerId, WorkerInfo};
+use chrono_flow_store::RestoreMark;
+use chrono_flow_store::seal::{self, Opened, Settings};
 
 use super::refusals::REFUSED;
 

@@ -1,10 +1,10 @@
 //! The runs that have not ended at a backup. They have no rows yet, so they go into the backup as a setting (PROTOCOL A6).
 
-use crate::ledger::Ledger;
-use crate::model::fates::step_of;
-use crate::model::{JobId, Outcome, Reason, Revision, Run, RunId, RunState, Trigger, UnixMs};
-use crate::store::RunRecord;
-use crate::store::seal::Opened;
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::fates::step_of;
+use chrono_flow_model::{JobId, Outcome, Reason, Revision, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_store::RunRecord;
+use chrono_flow_store::seal::Opened;
 
 /// The kind of the setting. It exists only for a short time, and no ledger imports it.
 pub const OPEN_RUNS: &str = "runs at backup";

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use hyper::header::LOCATION;
 
-use crate::engine::api::{EngineError, FlowError};
-use crate::http::api::lookup;
-use crate::http::context::Context;
-use crate::http::message::job_json::Reading;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::http::message::{json, query};
-use crate::model::{BackfillAction, BackfillRequest, RunId};
-use crate::views::fields::fields;
+use crate::api::lookup;
+use crate::context::Context;
+use crate::message::job_json::Reading;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use crate::message::{json, query};
+use chrono_flow_api::views::fields::fields;
+use chrono_flow_engine::api::{EngineError, FlowError};
+use chrono_flow_model::{BackfillAction, BackfillRequest, RunId};
 
 use super::current;
 

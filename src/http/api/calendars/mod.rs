@@ -9,16 +9,16 @@ use hyper::StatusCode;
 use hyper::header::ETAG;
 use serde_json::Value;
 
-use crate::engine::api::{CalendarChange, CalendarEffects, EngineError};
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::{Request, Tags};
-use crate::model::text::alike::same;
-use crate::model::{Calendar, CalendarRevision, Misfit, Revision, form};
-use crate::views::calendars::{CalendarChanged, CalendarView};
-use crate::views::fields::fields;
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::{Request, Tags};
+use chrono_flow_api::views::calendars::{CalendarChanged, CalendarView};
+use chrono_flow_api::views::fields::fields;
+use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineError};
+use chrono_flow_model::text::alike::same;
+use chrono_flow_model::{Calendar, CalendarRevision, Misfit, Revision, form};
 
 /// `GET /calendars`
 pub async fn list(context: Arc<Context>, _: Request) -> Answer {

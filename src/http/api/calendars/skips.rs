@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::api::lookup;
-use crate::http::context::Context;
-use crate::http::message::job_json::Reading;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::input::times::{self, Toward};
-use crate::views::calendars::SkipRequest;
+use crate::api::lookup;
+use crate::context::Context;
+use crate::message::job_json::Reading;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::calendars::SkipRequest;
+use chrono_flow_model::input::times::{self, Toward};
 
 /// `GET /jobs/{id}/skips`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {

@@ -11,13 +11,13 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::backup::{Head, Writer};
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::store::transfer::Dump;
-use crate::views::cluster::Resumed;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::backup::{Head, Writer};
+use chrono_flow_api::views::cluster::Resumed;
+use chrono_flow_store::transfer::Dump;
 
 /// For this time, a client that reads nothing may keep a snapshot of the database open.
 const STALL_MAX: Duration = Duration::from_secs(60);

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::api::lookup::history;
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::{RunState, Trigger};
-use crate::store::RunFilter;
-use crate::views::cluster::{ClockWaitView, ForgiveClock};
+use crate::api::lookup::history;
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::cluster::{ClockWaitView, ForgiveClock};
+use chrono_flow_model::{RunState, Trigger};
+use chrono_flow_store::RunFilter;
 
 /// How many runs are listed.
 const RUNS_MAX: u32 = 1_000;

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::folder_path;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::rights::invitation::Directions;
-use crate::model::{Invitation, Misfit, WorkerId, WorkerLimits};
-use crate::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::query::folder_path;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::cluster::{InvitationView, ListedInvitation, NewInvitation};
+use chrono_flow_model::rights::invitation::Directions;
+use chrono_flow_model::{Invitation, Misfit, WorkerId, WorkerLimits};
 
 const DAY_MS: i64 = 86_400_000;
 /// How long an invitation is valid by default, and at most.

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use prometheus::{Encoder, Gauge, GaugeVec, Opts, Registry, TextEncoder};
 
-use crate::engine::api::{ClusterInfo, JobMeasures, Measures};
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::{BackfillState, LockInfo, UnixMs, WorkerInfo, WorkerState};
-use crate::telemetry::metrics;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_engine::api::{ClusterInfo, JobMeasures, Measures};
+use chrono_flow_model::{BackfillState, LockInfo, UnixMs, WorkerInfo, WorkerState};
+use chrono_flow_platform::telemetry::metrics;
 
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -63,7 +63,7 @@ impl Gauges {
     fn process(&self) -> Registered {
         let about = Opts::new("chrono_flow_build_info", "The version of this controller, and of its time zone data.");
         let gauges = GaugeVec::new(about, &["version", "time_zone_data"])?;
-        gauges.with_label_values(&[env!("CARGO_PKG_VERSION"), &crate::schedule::ZoneDataVersion::BUNDLED.to_string()]).set(1.0);
+        gauges.with_label_values(&[env!("CARGO_PKG_VERSION"), &chrono_flow_model::schedule::ZoneDataVersion::BUNDLED.to_string()]).set(1.0);
         self.0.register(Box::new(gauges))
     }
 

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use hyper::header::LOCATION;
 
-use crate::engine::api::EngineError;
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::worker::LabelChange;
-use crate::model::{Misfit, WorkerId, WorkerInfo};
-use crate::views::cluster::{NewMember, Transfer};
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::cluster::{NewMember, Transfer};
+use chrono_flow_engine::api::EngineError;
+use chrono_flow_model::worker::LabelChange;
+use chrono_flow_model::{Misfit, WorkerId, WorkerInfo};
 
 /// `GET /workers`
 pub async fn workers(context: Arc<Context>, _: Request) -> Answer {

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::{Map, Value};
 
-use crate::engine::api::EngineError;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::http::message::{job_json, json};
-use crate::model::JobId;
-use crate::views::jobs::batch::{BatchResult, BatchResults, NewJobs};
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use crate::message::{job_json, json};
+use chrono_flow_api::views::jobs::batch::{BatchResult, BatchResults, NewJobs};
+use chrono_flow_engine::api::EngineError;
+use chrono_flow_model::JobId;
 
 pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
     let mut body = request.object().await?;

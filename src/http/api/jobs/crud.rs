@@ -7,21 +7,21 @@ use hyper::header::{ETAG, HeaderName, LINK, LOCATION};
 use serde_json::{Map, Value};
 use warp::reply::Response;
 
-use crate::engine::api::{Changed, EngineError, JobChange, Requester};
-use crate::http::api::lookup;
-use crate::http::context::Context;
-use crate::http::message::job_json;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, not_allowed};
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::{Request, Tags, check_match};
-use crate::model::text::alike::same;
-use crate::model::{Job, JobId, Misfit, Revision, Run, UnixMs, WhenClosed};
-use crate::schedule::Agenda;
-use crate::store::JobFilter;
-use crate::views::jobs::shown_spec::ShownSpec;
-use crate::views::jobs::{Deleted, JobView, agenda_warnings, warnings};
+use crate::api::lookup;
+use crate::context::Context;
+use crate::message::job_json;
+use crate::message::problem::Problem;
+use crate::message::query::{Query, not_allowed};
+use crate::message::reply::{self, Answer};
+use crate::message::request::{Request, Tags, check_match};
 use crate::why::job_of;
+use chrono_flow_api::views::jobs::shown_spec::ShownSpec;
+use chrono_flow_api::views::jobs::{Deleted, JobView, agenda_warnings, warnings};
+use chrono_flow_engine::api::{Changed, EngineError, JobChange, Requester};
+use chrono_flow_model::schedule::Agenda;
+use chrono_flow_model::text::alike::same;
+use chrono_flow_model::{Job, JobId, Misfit, Revision, Run, UnixMs, WhenClosed};
+use chrono_flow_store::JobFilter;
 
 use super::sorting;
 

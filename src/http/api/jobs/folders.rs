@@ -5,15 +5,15 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use serde_json::{Map, Value};
 
-use crate::http::api::lookup;
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::folder_path;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::jobs::folder::lies_in;
-use crate::model::{Folder, FolderInfo, Misfit, Notify};
+use crate::api::lookup;
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::query::folder_path;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_model::jobs::folder::lies_in;
+use chrono_flow_model::{Folder, FolderInfo, Misfit, Notify};
 
 /// `GET /folders`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {

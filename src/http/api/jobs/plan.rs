@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::context::Context;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
+use crate::context::Context;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
 
 /// `GET /plan`
 pub async fn read(context: Arc<Context>, _: Request) -> Answer {

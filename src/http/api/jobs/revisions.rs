@@ -7,11 +7,11 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use crate::http::api::lookup;
-use crate::http::context::Context;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::{JobRecord, JobSpec, Revision, UnixMs};
+use crate::api::lookup;
+use crate::context::Context;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_model::{JobRecord, JobSpec, Revision, UnixMs};
 
 /// A version of a job.
 #[derive(Serialize, JsonSchema)]

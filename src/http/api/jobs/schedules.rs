@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::api::lookup;
-use crate::http::context::Context;
-use crate::http::message::job_json::Reading;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::jobs::rules;
-use crate::model::{CalendarRevision, Job, JobId, JobSpec, Marks, UnixMs, limits};
-use crate::schedule::{self, Agenda, JobFires, Schedule};
-use crate::views::jobs::{Next, Preview, after_pause};
+use crate::api::lookup;
+use crate::context::Context;
+use crate::message::job_json::Reading;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::jobs::{Next, Preview, after_pause};
+use chrono_flow_model::jobs::rules;
+use chrono_flow_model::schedule::{self, Agenda, JobFires, Schedule};
+use chrono_flow_model::{CalendarRevision, Job, JobId, JobSpec, Marks, UnixMs, limits};
 
 /// `GET /next`: each job once.
 pub async fn next(context: Arc<Context>, request: Request) -> Answer {

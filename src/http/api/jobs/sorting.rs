@@ -3,12 +3,12 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use crate::engine::api::Sorting;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, not_allowed};
-use crate::model::jobs::order::{JobOrder, Place};
-use crate::model::{JobId, UnixMs};
-use crate::store::JobFilter;
+use crate::message::problem::Problem;
+use crate::message::query::{Query, not_allowed};
+use chrono_flow_engine::api::Sorting;
+use chrono_flow_model::jobs::order::{JobOrder, Place};
+use chrono_flow_model::{JobId, UnixMs};
+use chrono_flow_store::JobFilter;
 
 pub fn order(query: &Query) -> Result<Option<JobOrder>, Problem> {
     query.value("sort", JobOrder::ALLOWED)

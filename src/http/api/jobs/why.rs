@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::api::lookup::{self, history};
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::not_allowed;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::runs::ending;
-use crate::model::{AuditRecord, BackfillRequest, JobId, JobRecord, Only, Overlap, Reason, Run, RunState, UnixMs};
-use crate::store::{RunFilter, RunSelection, StoreError};
-use crate::views::runs::Explanation;
+use crate::api::lookup::{self, history};
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::not_allowed;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
 use crate::why::{self, Facts, MINUTE_MS, Present};
+use chrono_flow_api::views::runs::Explanation;
+use chrono_flow_model::runs::ending;
+use chrono_flow_model::{AuditRecord, BackfillRequest, JobId, JobRecord, Only, Overlap, Reason, Run, RunState, UnixMs};
+use chrono_flow_store::{RunFilter, RunSelection, StoreError};
 
 /// How many runs around an instant are read.
 const RUNS_MAX: u32 = 1_000;

@@ -6,11 +6,11 @@ use std::fmt;
 
 use futures::future::try_join_all;
 
-use crate::http::auth::guard::{EngineGuard, StoreGuard};
-use crate::http::message::problem::Problem;
-use crate::http::message::query::not_allowed;
-use crate::model::{Run, RunId, RunState, Trigger, UnixMs};
-use crate::store::{RunCursor, RunFilter, RunSelection, Scanned, StoreError};
+use crate::auth::guard::{EngineGuard, StoreGuard};
+use crate::message::problem::Problem;
+use crate::message::query::not_allowed;
+use chrono_flow_model::{Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_store::{RunCursor, RunFilter, RunSelection, Scanned, StoreError};
 
 /// A run that has ended, and is due more than this ahead, was dated by a wrong clock (PROTOCOL H4).
 const AHEAD_MS_MAX: i64 = 60_000;
@@ -206,7 +206,7 @@ pub fn read_cursor(text: &str) -> Result<Cursor, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{JobId, RunState, Trigger};
+    use chrono_flow_model::{JobId, RunState, Trigger};
 
     fn run(at: i64, id: u128, state: RunState) -> Run {
         Run::blank(RunId(uuid::Uuid::from_u128(id)), JobId(1), Trigger::Schedule, UnixMs(at), state)

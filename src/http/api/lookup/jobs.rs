@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 
-use crate::engine::api::EngineError;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::model::{Job, JobId, JobRecord, Run, UnixMs};
-use crate::store::{RunCursor, StoreError};
+use crate::context::Context;
+use crate::message::problem::Problem;
+use chrono_flow_engine::api::EngineError;
+use chrono_flow_model::{Job, JobId, JobRecord, Run, UnixMs};
+use chrono_flow_store::{RunCursor, StoreError};
 
 use super::history;
 

@@ -1,9 +1,9 @@
 //! Finds the stored spelling of the names in a path or a query, which may be typed in another Unicode form.
 
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, folder_path};
-use crate::model::text::alike::meant;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::{Query, folder_path};
+use chrono_flow_model::text::alike::meant;
 
 /// The stored spelling of the first value in a path. `pattern` is that of the route.
 pub async fn path_value(context: &Context, pattern: &str, typed: &str) -> Result<String, Problem> {

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::documents::settings::RULES_MAX;
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::text::alike::same;
-use crate::model::{AccessRule, Misfit};
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::documents::settings::RULES_MAX;
+use chrono_flow_model::text::alike::same;
+use chrono_flow_model::{AccessRule, Misfit};
 
 use super::tokens;
 

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use hyper::header::{HeaderName, LINK};
 
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::not_allowed;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::AuditRecord;
-use crate::store::StoreError;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::not_allowed;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_model::AuditRecord;
+use chrono_flow_store::StoreError;
 
 /// The newest record according to the ledger, as `LEDGER.NUMBER.HASH`. The chain of records must lead to it.
 const NEWEST: HeaderName = HeaderName::from_static("x-chrono-flow-audit-newest");

@@ -6,17 +6,17 @@ use hyper::StatusCode;
 use hyper::header::LOCATION;
 use rustix::rand::{GetRandomFlags, getrandom};
 
-use crate::engine::api::{EngineError, Requester};
-use crate::http::auth::caller::{Caller, SESSION_MS};
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::folder_path;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::rights::{actor, token};
-use crate::model::{Grant, Misfit, Role, Token, UnixMs, limits};
-use crate::views::rights::{NewToken, TokenView, WhoAmI};
+use crate::auth::caller::{Caller, SESSION_MS};
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::query::folder_path;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
+use chrono_flow_engine::api::{EngineError, Requester};
+use chrono_flow_model::rights::{actor, token};
+use chrono_flow_model::{Grant, Misfit, Role, Token, UnixMs, limits};
 
 pub const DAY_MS: i64 = 86_400_000;
 /// How long a token is valid by default, and at most.

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use hyper::StatusCode;
 use hyper::header::{HeaderName, HeaderValue, LINK, LOCATION};
 
-use crate::http::api::lookup::{self, history};
-use crate::http::context::Context;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::Query;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::{Job, JobId, form};
-use crate::views::runs::{CancelRun, RunNow, SEARCHED_TO_HEADER, StartRun};
+use crate::api::lookup::{self, history};
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::query::Query;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::runs::{CancelRun, RunNow, SEARCHED_TO_HEADER, StartRun};
+use chrono_flow_model::{Job, JobId, form};
 
 use super::selection;
 

@@ -7,13 +7,13 @@ use hyper::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, folder_path, not_allowed};
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::fates::{STEP_MS, start_of, step_of};
-use crate::model::{Fates, JobId, Scope, Unexplained, UnixMs};
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::{Query, folder_path, not_allowed};
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_model::fates::{STEP_MS, start_of, step_of};
+use chrono_flow_model::{Fates, JobId, Scope, Unexplained, UnixMs};
 
 const DAY_MS: i64 = 86_400_000;
 const STEP_S: u32 = (STEP_MS / 1_000) as u32;

@@ -13,18 +13,18 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::http::api::lookup::history;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::not_allowed;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::http::message::sse::{self, PartEvents};
-use crate::model::input::words;
-use crate::model::runs::output;
-use crate::model::{OutputPart, Run, RunId, RunState, Stream};
-use crate::views::events;
-use crate::views::events::BYTES_HEADER;
+use crate::api::lookup::history;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::not_allowed;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use crate::message::sse::{self, PartEvents};
+use chrono_flow_api::views::events;
+use chrono_flow_api::views::events::BYTES_HEADER;
+use chrono_flow_model::input::words;
+use chrono_flow_model::runs::output;
+use chrono_flow_model::{OutputPart, Run, RunId, RunState, Stream};
 
 /// The approximate size of a page.
 const PAGE_BYTES: u32 = 256 * 1024;

@@ -10,17 +10,17 @@ use hyper::header::LINK;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::http::api::lookup;
-use crate::http::api::lookup::history::{self, Cursor};
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, not_allowed};
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::{JobId, Run, RunId, RunState, Stream};
-use crate::store::{RunCursor, RunSelection};
-use crate::ui::output::{Findings, Gap, Grep, Match, Place, RunMatches, TEXT_CHARS_MAX};
-use crate::views::runs::{MatchingLine, OutputGap, OutputSearch};
+use crate::api::lookup;
+use crate::api::lookup::history::{self, Cursor};
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::{Query, not_allowed};
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::runs::{MatchingLine, OutputGap, OutputSearch};
+use chrono_flow_model::{JobId, Run, RunId, RunState, Stream};
+use chrono_flow_store::{RunCursor, RunSelection};
+use chrono_flow_ui::output::{Findings, Gap, Grep, Match, Place, RunMatches, TEXT_CHARS_MAX};
 
 use super::output::Reader;
 use super::selection;

@@ -2,13 +2,13 @@
 
 use jiff::Zoned;
 
-use crate::http::api::lookup;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, not_allowed};
-use crate::model::input::words;
-use crate::model::{JobId, RunId, RunState, Trigger};
-use crate::store::{RunFilter, RunSelection};
+use crate::api::lookup;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::{Query, not_allowed};
+use chrono_flow_model::input::words;
+use chrono_flow_model::{JobId, RunId, RunState, Trigger};
+use chrono_flow_store::{RunFilter, RunSelection};
 
 /// Times are read in the zone of `now`.
 pub async fn read(context: &Context, query: &Query, job: Option<JobId>, now: &Zoned) -> Result<RunSelection, Problem> {

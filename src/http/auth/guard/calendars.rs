@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::engine::api::{CalendarChange, CalendarEffects, EngineError, FlowError, Requester};
-use crate::model::text::alike::meant;
-use crate::model::{
+use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineError, FlowError, Requester};
+use chrono_flow_model::schedule::Agenda;
+use chrono_flow_model::text::alike::meant;
+use chrono_flow_model::{
     Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, CalendarRevision, Job, JobId, Role, RunId, SkipOrder,
     UnixMs, form,
 };
-use crate::schedule::Agenda;
 
 use super::checks::{EngineGuard, Outcome};
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::engine::api::{EngineApi, EngineError, EngineSlot};
-use crate::http::auth::caller::Caller;
-use crate::model::{Job, JobId, Role};
-use crate::store::HistoryReader;
+use crate::auth::caller::Caller;
+use chrono_flow_engine::api::{EngineApi, EngineError, EngineSlot};
+use chrono_flow_model::{Job, JobId, Role};
+use chrono_flow_store::HistoryReader;
 
 use super::plan::PlanCache;
 

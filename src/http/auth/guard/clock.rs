@@ -1,7 +1,7 @@
 //! Everybody may read the time. Only admins see and lift the wait after a wrong clock.
 
-use crate::engine::api::{ClockWait, Requester};
-use crate::model::UnixMs;
+use chrono_flow_engine::api::{ClockWait, Requester};
+use chrono_flow_model::UnixMs;
 
 use super::checks::{EngineGuard, Outcome};
 

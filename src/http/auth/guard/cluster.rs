@@ -1,9 +1,9 @@
 //! The state of the cluster, without what it tells of the jobs of others. Only admins change its members, or back it up.
 
-use crate::engine::api::{BackupStart, ClusterInfo, Measures, Requester};
-use crate::model::{NodeId, Trouble, UnixMs};
-use crate::store::transfer::Dump;
-use crate::store::{JobFilter, StoreError};
+use chrono_flow_engine::api::{BackupStart, ClusterInfo, Measures, Requester};
+use chrono_flow_model::{NodeId, Trouble, UnixMs};
+use chrono_flow_store::transfer::Dump;
+use chrono_flow_store::{JobFilter, StoreError};
 
 use super::checks::{EngineGuard, Outcome};
 

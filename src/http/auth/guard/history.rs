@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 
-use crate::model::jobs::folder::lies_in;
-use crate::model::{AuditRecord, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
-use crate::store::{JobFilter, Read, Result, RunCursor, RunFilter, RunSelection, Scan, Scanned, StoreError, StoredOutput};
+use chrono_flow_model::jobs::folder::lies_in;
+use chrono_flow_model::{AuditRecord, Fates, JobId, JobRecord, Revision, Run, RunId, RunState, Scope, Unexplained, UnixMs};
+use chrono_flow_store::{JobFilter, Read, Result, RunCursor, RunFilter, RunSelection, Scan, Scanned, StoreError, StoredOutput};
 
 use super::checks::EngineGuard;
 

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 
-use crate::engine::api::{Changed, Coming, EngineError, JobChange, JobList, Plan, Requester, SortedJobs, Sorting};
-use crate::model::jobs::folder::{folders_of, lies_in};
-use crate::model::jobs::namer::Namer;
-use crate::model::notifications::target::HIDDEN;
-use crate::model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, Role, Rule, SpecText, UnixMs};
-use crate::store::JobFilter;
+use chrono_flow_engine::api::{Changed, Coming, EngineError, JobChange, JobList, Plan, Requester, SortedJobs, Sorting};
+use chrono_flow_model::jobs::folder::{folders_of, lies_in};
+use chrono_flow_model::jobs::namer::Namer;
+use chrono_flow_model::notifications::target::HIDDEN;
+use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, Role, Rule, SpecText, UnixMs};
+use chrono_flow_store::JobFilter;
 
 use super::checks::{EngineGuard, Outcome};
 

@@ -1,8 +1,8 @@
 //! Restricts notification targets to those that the caller may use. Only admins change them, and see their secrets.
 
-use crate::engine::api::{EngineError, Notifications, NotificationsChange, Requester};
-use crate::model::jobs::namer::{self, Namer};
-use crate::model::{DeliveryState, Notify, Role, Target, TargetKind, Trouble};
+use chrono_flow_engine::api::{EngineError, Notifications, NotificationsChange, Requester};
+use chrono_flow_model::jobs::namer::{self, Namer};
+use chrono_flow_model::{DeliveryState, Notify, Role, Target, TargetKind, Trouble};
 
 use super::checks::{EngineGuard, Outcome};
 

@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
-use crate::engine::api::{EngineError, EngineSlot, Plan};
-use crate::model::UnixMs;
-use crate::os::lock::Locked;
+use chrono_flow_engine::api::{EngineError, EngineSlot, Plan};
+use chrono_flow_model::UnixMs;
+use chrono_flow_platform::os::lock::Locked;
 
 /// The maximum age of a plan. An older one is still shown while a new one is calculated.
 const FRESH_MS: i64 = 300_000;

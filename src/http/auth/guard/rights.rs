@@ -1,8 +1,8 @@
 //! Only admins manage tokens and access rules. Everybody may ask what it takes to identify a caller.
 
-use crate::engine::api::{AuditEnd, Requester};
-use crate::model::rights::identity::granted;
-use crate::model::{AccessRule, Grant, Identity, Token};
+use chrono_flow_engine::api::{AuditEnd, Requester};
+use chrono_flow_model::rights::identity::granted;
+use chrono_flow_model::{AccessRule, Grant, Identity, Token};
 
 use super::checks::{EngineGuard, Outcome};
 

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use crate::engine::api::{EngineError, LiveOutput, Requester, Triggered};
-use crate::model::jobs::folder::lies_in;
-use crate::model::{JobId, Role, Run, RunId};
-use crate::store::{RunCursor, RunFilter, RunSelection, Scan, Scanned};
+use chrono_flow_engine::api::{EngineError, LiveOutput, Requester, Triggered};
+use chrono_flow_model::jobs::folder::lies_in;
+use chrono_flow_model::{JobId, Role, Run, RunId};
+use chrono_flow_store::{RunCursor, RunFilter, RunSelection, Scan, Scanned};
 
 use super::checks::{EngineGuard, Outcome};
 

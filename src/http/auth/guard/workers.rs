@@ -1,8 +1,8 @@
 //! Only admins manage workers and see their invitations.
 
-use crate::engine::api::Requester;
-use crate::model::worker::LabelChange;
-use crate::model::{Invitation, WorkerId, WorkerInfo};
+use chrono_flow_engine::api::Requester;
+use chrono_flow_model::worker::LabelChange;
+use chrono_flow_model::{Invitation, WorkerId, WorkerInfo};
 
 use super::checks::{EngineGuard, Outcome};
 

@@ -6,20 +6,20 @@ use std::time::Duration;
 use futures::StreamExt;
 use tokio::time::Instant;
 
-use crate::documents::kinds::{CALENDAR, LOCK};
-use crate::documents::plan::Step;
-use crate::documents::preview::Outcome;
-use crate::documents::turns::{self, Obstacles};
-use crate::engine::api::{CalendarChange, CalendarEffects, EngineError, JobChange};
-use crate::http::api::jobs::{batch, folders};
-use crate::http::api::rights::access;
-use crate::http::api::targets;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::{job_json, json};
-use crate::model::{AccessRule, JobId};
-use crate::views::calendars::CalendarView;
-use crate::views::fields::field;
+use crate::api::jobs::{batch, folders};
+use crate::api::rights::access;
+use crate::api::targets;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::{job_json, json};
+use chrono_flow_api::documents::kinds::{CALENDAR, LOCK};
+use chrono_flow_api::documents::plan::Step;
+use chrono_flow_api::documents::preview::Outcome;
+use chrono_flow_api::documents::turns::{self, Obstacles};
+use chrono_flow_api::views::calendars::CalendarView;
+use chrono_flow_api::views::fields::field;
+use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineError, JobChange};
+use chrono_flow_model::{AccessRule, JobId};
 
 /// After this time, no further step begins. Proxies often give up after a minute.
 const APPLYING_MAX: Duration = Duration::from_secs(30);

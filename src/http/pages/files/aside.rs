@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
-use crate::http::message::problem::Problem;
+use crate::message::problem::Problem;
 
 /// The time limit of a plan or an export, including its wait for others.
 const WORK_S_MAX: u64 = 20;

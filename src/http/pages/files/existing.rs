@@ -4,19 +4,19 @@ use std::collections::HashSet;
 
 use serde_json::{Value, json};
 
-use crate::documents::existing::{self, There};
-use crate::documents::fields::size;
-use crate::documents::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK};
-use crate::documents::ties::linked_jobs;
-use crate::http::api::targets;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::model::input::tree::Document;
-use crate::model::limits::PAGE_BYTES_MAX;
-use crate::model::{Job, JobSpec, Role};
-use crate::views::calendars::CalendarView;
-use crate::views::fields::{field, fields};
-use crate::views::summaries::JobSummary;
+use crate::api::targets;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use chrono_flow_api::documents::existing::{self, There};
+use chrono_flow_api::documents::fields::size;
+use chrono_flow_api::documents::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK};
+use chrono_flow_api::documents::ties::linked_jobs;
+use chrono_flow_api::views::calendars::CalendarView;
+use chrono_flow_api::views::fields::{field, fields};
+use chrono_flow_api::views::summaries::JobSummary;
+use chrono_flow_model::input::tree::Document;
+use chrono_flow_model::limits::PAGE_BYTES_MAX;
+use chrono_flow_model::{Job, JobSpec, Role};
 
 /// Whether the caller is an editor on all folders that it can see.
 pub fn sees_secrets(context: &Context) -> bool {

@@ -6,22 +6,22 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::documents::calendars::effects;
-use crate::documents::existing::hide_known_secrets;
-use crate::documents::kinds::{CALENDAR, World};
-use crate::documents::pasted::{FORMATS, Pasted};
-use crate::documents::plan::Action;
-use crate::documents::preview::Preview;
-use crate::documents::rehearsal::Rehearsal;
-use crate::http::api::{lookup, targets};
-use crate::http::context::Context;
-use crate::http::message::form::Form;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::Answer;
-use crate::http::message::request::Request;
-use crate::http::pages::visit::Visit;
-use crate::model::input::encoding::Text;
-use crate::ui::pages::files::import::{self, Stage};
+use crate::api::{lookup, targets};
+use crate::context::Context;
+use crate::message::form::Form;
+use crate::message::problem::Problem;
+use crate::message::reply::Answer;
+use crate::message::request::Request;
+use crate::pages::visit::Visit;
+use chrono_flow_api::documents::calendars::effects;
+use chrono_flow_api::documents::existing::hide_known_secrets;
+use chrono_flow_api::documents::kinds::{CALENDAR, World};
+use chrono_flow_api::documents::pasted::{FORMATS, Pasted};
+use chrono_flow_api::documents::plan::Action;
+use chrono_flow_api::documents::preview::Preview;
+use chrono_flow_api::documents::rehearsal::Rehearsal;
+use chrono_flow_model::input::encoding::Text;
+use chrono_flow_ui::pages::files::import::{self, Stage};
 
 use super::aside::{aside, in_time};
 use super::{apply, existing};

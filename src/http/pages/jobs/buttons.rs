@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use serde_json::{Map, json};
 
-use crate::engine::api::JobChange;
-use crate::http::api::jobs::folders;
-use crate::http::api::lookup::{self, history};
-use crate::http::context::Context;
-use crate::http::message::form::Form;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::folder_path;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::http::pages::visit::Visit;
-use crate::model::{BackfillAction, Folder, JobId, JobRecord, JobSpec, Pause, Revision, Role, Run, RunId, RunState};
+use crate::api::jobs::folders;
+use crate::api::lookup::{self, history};
+use crate::context::Context;
+use crate::message::form::Form;
+use crate::message::problem::Problem;
+use crate::message::query::folder_path;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use crate::pages::visit::Visit;
+use chrono_flow_engine::api::JobChange;
+use chrono_flow_model::{BackfillAction, Folder, JobId, JobRecord, JobSpec, Pause, Revision, Role, Run, RunId, RunState};
 
 use super::{backfill, confirm, start};
 

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::http::api::lookup;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::Answer;
-use crate::http::message::request::Request;
-use crate::http::pages::visit::Visit;
-use crate::model::runs::ending;
-use crate::model::{JobId, Run, RunState};
-use crate::ui::{self, Question};
+use crate::api::lookup;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::reply::Answer;
+use crate::message::request::Request;
+use crate::pages::visit::Visit;
+use chrono_flow_model::runs::ending;
+use chrono_flow_model::{JobId, Run, RunState};
+use chrono_flow_ui::{self as ui, Question};
 
 /// How many names a confirmation lists.
 const NAMES_SHOWN: usize = 20;

@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::api::jobs::folders::{checked, set_on};
-use crate::http::api::lookup;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::Query;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::http::pages::visit::Visit;
-use crate::model::input::fields;
-use crate::model::jobs::namer::Namer;
-use crate::model::{Folder, Notify, Role, form};
-use crate::ui::pages::edit::{FolderForm, Input, Mistake, Typed, fill_folder, folder_form, read_folder};
+use crate::api::jobs::folders::{checked, set_on};
+use crate::api::lookup;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::Query;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use crate::pages::visit::Visit;
+use chrono_flow_model::input::fields;
+use chrono_flow_model::jobs::namer::Namer;
+use chrono_flow_model::{Folder, Notify, Role, form};
+use chrono_flow_ui::pages::edit::{FolderForm, Input, Mistake, Typed, fill_folder, folder_form, read_folder};
 
 use super::offers::{mistake, offers};
 

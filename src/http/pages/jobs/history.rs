@@ -2,13 +2,13 @@
 
 use futures::future::try_join_all;
 
-use crate::http::message::problem::Problem;
-use crate::http::pages::visit::Visit;
-use crate::model::fates::{STEP_MS, start_of, step_of};
-use crate::model::{Job, JobId, Run, RunState, Scope, UnixMs};
-use crate::store::{RunFilter, StoreError};
-use crate::ui::is_intended;
-use crate::ui::pages::job::{History, Period, Sample};
+use crate::message::problem::Problem;
+use crate::pages::visit::Visit;
+use chrono_flow_model::fates::{STEP_MS, start_of, step_of};
+use chrono_flow_model::{Job, JobId, Run, RunState, Scope, UnixMs};
+use chrono_flow_store::{RunFilter, StoreError};
+use chrono_flow_ui::is_intended;
+use chrono_flow_ui::pages::job::{History, Period, Sample};
 
 use super::skips;
 

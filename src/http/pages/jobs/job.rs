@@ -5,19 +5,19 @@ use std::sync::Arc;
 use maud::Markup;
 use serde_json::{Map, Value};
 
-use crate::http::api::jobs::schedules;
-use crate::http::api::lookup;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::not_allowed;
-use crate::http::message::reply::Answer;
-use crate::http::message::request::Request;
-use crate::http::pages::visit::Visit;
-use crate::model::limits::FLOW_KEPT_MS;
-use crate::model::{Event, Job, JobSpec, WorkerState};
-use crate::store::RunFilter;
-use crate::ui::pages::job::{History, Period, Ties, as_yaml};
-use crate::ui::{self, JobPage, Tab};
+use crate::api::jobs::schedules;
+use crate::api::lookup;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::not_allowed;
+use crate::message::reply::Answer;
+use crate::message::request::Request;
+use crate::pages::visit::Visit;
+use chrono_flow_model::limits::FLOW_KEPT_MS;
+use chrono_flow_model::{Event, Job, JobSpec, WorkerState};
+use chrono_flow_store::RunFilter;
+use chrono_flow_ui::pages::job::{History, Period, Ties, as_yaml};
+use chrono_flow_ui::{self as ui, JobPage, Tab};
 
 use super::{history, skips};
 

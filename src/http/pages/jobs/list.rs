@@ -5,21 +5,21 @@ use std::sync::Arc;
 
 use maud::Markup;
 
-use crate::engine::api::{SortedJobs, Sorting};
-use crate::http::api::jobs::sorting;
-use crate::http::api::lookup;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::{Query, folder_path, not_allowed};
-use crate::http::message::reply::Answer;
-use crate::http::message::request::Request;
-use crate::http::pages::visit::Visit;
-use crate::model::jobs::folder::folders_of;
-use crate::model::jobs::order::Place;
-use crate::model::{JobId, RunState, Scope};
-use crate::store::{JobFilter, RunFilter, StoreError};
-use crate::ui::{self, JobRow, JobsPage};
-use crate::views::jobs::{after_pause, in_words, next_fires};
+use crate::api::jobs::sorting;
+use crate::api::lookup;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::{Query, folder_path, not_allowed};
+use crate::message::reply::Answer;
+use crate::message::request::Request;
+use crate::pages::visit::Visit;
+use chrono_flow_api::views::jobs::{after_pause, in_words, next_fires};
+use chrono_flow_engine::api::{SortedJobs, Sorting};
+use chrono_flow_model::jobs::folder::folders_of;
+use chrono_flow_model::jobs::order::Place;
+use chrono_flow_model::{JobId, RunState, Scope};
+use chrono_flow_store::{JobFilter, RunFilter, StoreError};
+use chrono_flow_ui::{self as ui, JobRow, JobsPage};
 
 /// How many jobs a page shows.
 const JOBS_SHOWN: u32 = 50;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::model::jobs::folder::{folders_of, lies_in};
-use crate::model::jobs::namer::Namer;
-use crate::model::{Role, Target, TargetKind};
-use crate::store::JobFilter;
-use crate::ui::pages::edit::{Mistake, Offers};
+use crate::context::Context;
+use crate::message::problem::Problem;
+use chrono_flow_model::jobs::folder::{folders_of, lies_in};
+use chrono_flow_model::jobs::namer::Namer;
+use chrono_flow_model::{Role, Target, TargetKind};
+use chrono_flow_store::JobFilter;
+use chrono_flow_ui::pages::edit::{Mistake, Offers};
 
 /// Other names of jobs and locks must be typed.
 const NAMES_OFFERED: u32 = 200;

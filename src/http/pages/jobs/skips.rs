@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::http::context::Context;
-use crate::model::fates::start_of;
-use crate::model::{Fates, Job, Reason};
-use crate::schedule::{Entry, JobFires};
-use crate::ui::pages::coming::Exception;
-use crate::views::jobs::Next;
+use crate::context::Context;
+use chrono_flow_api::views::jobs::Next;
+use chrono_flow_model::fates::start_of;
+use chrono_flow_model::schedule::{Entry, JobFires};
+use chrono_flow_model::{Fates, Job, Reason};
+use chrono_flow_ui::pages::coming::Exception;
 
 /// The exceptions among the next runs. Leaves out the skips that users have asked for.
 pub fn by_calendar(next: &Next) -> Vec<Exception> {

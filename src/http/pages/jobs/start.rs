@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use serde_json::Map;
 
-use crate::http::api::lookup::{self, history};
-use crate::http::context::Context;
-use crate::http::message::form::Form;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::http::pages::visit::Visit;
-use crate::model::{Job, JobId, Role, RunId};
-use crate::ui::pages::job::{StartPage, UNSET, VALUE, has_later_steps, start};
-use crate::views::runs::RunNow;
+use crate::api::lookup::{self, history};
+use crate::context::Context;
+use crate::message::form::Form;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use crate::pages::visit::Visit;
+use chrono_flow_api::views::runs::RunNow;
+use chrono_flow_model::{Job, JobId, Role, RunId};
+use chrono_flow_ui::pages::job::{StartPage, UNSET, VALUE, has_later_steps, start};
 
 /// `GET /ui/jobs/{id}/run`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {

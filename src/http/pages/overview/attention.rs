@@ -5,16 +5,16 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 
-use crate::http::api::lookup;
-use crate::http::api::runs::output::Reader;
-use crate::http::cache::concerns::{Found, Key};
-use crate::http::message::problem::Problem;
-use crate::http::pages::visit::Visit;
-use crate::model::runs::output::last_line;
-use crate::model::{Job, JobId, Run, RunState};
-use crate::store::{RunCursor, RunFilter};
-use crate::ui::is_intended;
-use crate::ui::pages::overview::attention::{BAD, Concern, went_wrong};
+use crate::api::lookup;
+use crate::api::runs::output::Reader;
+use crate::cache::concerns::{Found, Key};
+use crate::message::problem::Problem;
+use crate::pages::visit::Visit;
+use chrono_flow_model::runs::output::last_line;
+use chrono_flow_model::{Job, JobId, Run, RunState};
+use chrono_flow_store::{RunCursor, RunFilter};
+use chrono_flow_ui::is_intended;
+use chrono_flow_ui::pages::overview::attention::{BAD, Concern, went_wrong};
 
 const SHOWN: usize = 20;
 /// This many jobs are examined at once, because each needs connections to the database.

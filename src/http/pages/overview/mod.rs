@@ -8,18 +8,18 @@ use std::sync::Arc;
 
 use maud::Markup;
 
-use crate::http::api::lookup::history;
-use crate::http::api::runs::fates;
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::model::fates::start_of;
-use crate::model::{JobId, Reason, Run, RunState, Scope};
-use crate::store::{JobFilter, RunFilter};
-use crate::ui::pages::overview::attention::BAD;
-use crate::ui::pages::runs::attempts;
-use crate::ui::{self, Overview, last_day};
+use crate::api::lookup::history;
+use crate::api::runs::fates;
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_model::fates::start_of;
+use chrono_flow_model::{JobId, Reason, Run, RunState, Scope};
+use chrono_flow_store::{JobFilter, RunFilter};
+use chrono_flow_ui::pages::overview::attention::BAD;
+use chrono_flow_ui::pages::runs::attempts;
+use chrono_flow_ui::{self as ui, Overview, last_day};
 
 use super::visit::Visit;
 

@@ -6,19 +6,19 @@ use hyper::StatusCode;
 use hyper::header::HeaderMap;
 use serde_json::{Map, json};
 
-use crate::http::api::lookup;
-use crate::http::api::rights::{access, tokens};
-use crate::http::context::Context;
-use crate::http::message::form::Form;
-use crate::http::message::json;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::folder_path;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::http::pages::pairs::named_values;
-use crate::http::pages::visit::Visit;
-use crate::model::{AccessRule, Grant, Misfit, limits};
-use crate::ui::{self, AccessPage};
+use crate::api::lookup;
+use crate::api::rights::{access, tokens};
+use crate::context::Context;
+use crate::message::form::Form;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::query::folder_path;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use crate::pages::pairs::named_values;
+use crate::pages::visit::Visit;
+use chrono_flow_model::{AccessRule, Grant, Misfit, limits};
+use chrono_flow_ui::{self as ui, AccessPage};
 
 /// `GET /ui/access`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {

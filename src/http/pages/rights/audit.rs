@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::api::rights::audit::{self, Place};
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query;
-use crate::http::message::reply::Answer;
-use crate::http::message::request::Request;
-use crate::http::pages::visit::Visit;
-use crate::model::text::alike::folded;
-use crate::model::{AuditRecord, UnixMs};
-use crate::ui::Clock;
-use crate::ui::pages::audit::{AuditPage, Filters, page};
+use crate::api::rights::audit::{self, Place};
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query;
+use crate::message::reply::Answer;
+use crate::message::request::Request;
+use crate::pages::visit::Visit;
+use chrono_flow_model::text::alike::folded;
+use chrono_flow_model::{AuditRecord, UnixMs};
+use chrono_flow_ui::Clock;
+use chrono_flow_ui::pages::audit::{AuditPage, Filters, page};
 
 pub const PARAMETERS: &[&str] = &["who", "action", "object", "since", "until", "cursor"];
 /// The most records that a page shows, searches, and reads at once.

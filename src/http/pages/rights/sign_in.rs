@@ -11,18 +11,18 @@ use hyper::StatusCode;
 use hyper::header::{ORIGIN, REFRESH};
 use warp::reply::Response;
 
-use crate::engine::api::Requester;
-use crate::http::api::rights::tokens;
-use crate::http::auth::caller::{Caller, SESSION_MS};
-use crate::http::context::Context;
-use crate::http::identify::{self, SESSION_COOKIES};
-use crate::http::message::cookies::{self, Cookie};
-use crate::http::message::problem::Problem;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::http::pages::visit::Visit;
+use crate::api::rights::tokens;
+use crate::auth::caller::{Caller, SESSION_MS};
+use crate::context::Context;
+use crate::identify::{self, SESSION_COOKIES};
+use crate::message::cookies::{self, Cookie};
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
 use crate::oidc::{ATTEMPT_S_MAX, Attempt, Outcome, Retry, Trouble};
-use crate::ui;
+use crate::pages::visit::Visit;
+use chrono_flow_engine::api::Requester;
+use chrono_flow_ui as ui;
 
 const ATTEMPT_COOKIES: [&str; 2] = ["__Host-cflow-sign-in", "cflow-sign-in"];
 

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 
-use crate::http::api::rights::tokens::{self, DAY_MS, Holder};
-use crate::http::context::Context;
-use crate::http::message::problem::Problem;
-use crate::http::message::query::folder_path;
-use crate::http::message::reply::{self, Answer};
-use crate::http::message::request::Request;
-use crate::http::pages::visit::Visit;
-use crate::model::rights::token;
-use crate::model::{Grant, Misfit};
-use crate::ui::{self, TokensPage};
+use crate::api::rights::tokens::{self, DAY_MS, Holder};
+use crate::context::Context;
+use crate::message::problem::Problem;
+use crate::message::query::folder_path;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use crate::pages::visit::Visit;
+use chrono_flow_model::rights::token;
+use chrono_flow_model::{Grant, Misfit};
+use chrono_flow_ui::{self as ui, TokensPage};
 
 const NOTHING: TokensPage = TokensPage { tokens: &[], made: None, wrong: None, revoking: ("", ""), offered: &[] };
 

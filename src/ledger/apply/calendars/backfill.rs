@@ -6,15 +6,17 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::backfills::OpenBackfill;
-use crate::ledger::command::{Effect, Reply, Request, Unfit};
-use crate::ledger::groups::{Group, derived_id};
-use crate::ledger::maps::within;
-use crate::ledger::state::{Ledger, OpenRun, RequestResult};
-use crate::model::runs::flow::flow_result;
-use crate::model::{Backfill, BackfillAction, BackfillState, JobId, Outcome, Reason, Revision, RunId, RunState, Trigger, UnixMs, limits};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::backfills::OpenBackfill;
+use crate::command::{Effect, Reply, Request, Unfit};
+use crate::groups::{Group, derived_id};
+use crate::maps::within;
+use crate::state::{Ledger, OpenRun, RequestResult};
+use chrono_flow_model::runs::flow::flow_result;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{
+    Backfill, BackfillAction, BackfillState, JobId, Outcome, Reason, Revision, RunId, RunState, Trigger, UnixMs, limits,
+};
 
 impl Ledger {
     pub fn open_backfills(&self) -> impl Iterator<Item = &Arc<OpenBackfill>> {
@@ -45,7 +47,8 @@ impl Ledger {
     }
 
     /// The backfill that this request has started before (PROTOCOL A3).
-    pub(crate) fn backfill_by(&self, request: &Request) -> Option<RunId> {
+    #[doc(hidden)]
+    pub fn backfill_by(&self, request: &Request) -> Option<RunId> {
         if let (_, RequestResult::Run(id)) = self.requests.get(&request.id)? { Some(*id) } else { None }
     }
 
@@ -123,7 +126,7 @@ impl Ledger {
     }
 
     /// A pause of a job pauses its backfills, and its deletion ends them. Running commands go on (PROTOCOL B5).
-    pub(in crate::ledger) fn stop_backfills(&mut self, turn: &mut Turn, at: UnixMs, job: JobId, reason: Reason) {
+    pub(crate) fn stop_backfills(&mut self, turn: &mut Turn, at: UnixMs, job: JobId, reason: Reason) {
         let (state, cause) = match reason {
             Reason::Deleted => (BackfillState::Cancelled, "its job was deleted"),
             _ => (BackfillState::Paused, "its job or folder was paused"),
@@ -142,7 +145,7 @@ impl Ledger {
     }
 
     /// Puts a retry, a flow or its member into the backfill of its origin. Their instant stays open.
-    pub(in crate::ledger) fn inherit_backfill(&mut self, origin: RunId, heir: RunId, due: UnixMs) -> Option<()> {
+    pub(crate) fn inherit_backfill(&mut self, origin: RunId, heir: RunId, due: UnixMs) -> Option<()> {
         let place @ (id, _) = *self.past.members.get(&origin)?;
         self.past.members.insert(heir, place);
         *Arc::make_mut(self.past.open.get_mut(&id)?).window.get_mut(&due)? = None;
@@ -150,7 +153,7 @@ impl Ledger {
     }
 
     /// Notes the end of an attempt that belongs to no flow.
-    pub(in crate::ledger) fn note_lone_end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
+    pub(crate) fn note_lone_end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
         let is_success = outcome.state == RunState::Succeeded;
         self.note_result(turn, (run.job, run.scheduled_at, run.id), is_success, outcome.started_at, outcome.finished_at);
         if is_success && !run.is_by_hand && !self.is_stray(run) {
@@ -158,7 +161,7 @@ impl Ledger {
         }
     }
 
-    pub(in crate::ledger) fn note_flow_end(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, flow: &Group) {
+    pub(crate) fn note_flow_end(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, flow: &Group) {
         let is_success = flow_result(flow.ends().map(|end| (end.state, end.reason))) == RunState::Succeeded;
         let started_at = flow.ends().filter_map(|end| end.started_at).min().filter(|_| flow.resumes == 0);
         self.note_result(turn, (flow.job(), flow.scheduled_at, id), is_success, started_at, at);
@@ -167,7 +170,7 @@ impl Ledger {
         }
     }
 
-    pub(in crate::ledger) fn note_result(
+    pub(crate) fn note_result(
         &mut self,
         turn: &mut Turn,
         of: (JobId, UnixMs, RunId),
@@ -192,7 +195,7 @@ impl Ledger {
     }
 
     /// Counts the instants that have ended for good, and ends the backfill after its last one.
-    pub(in crate::ledger) fn settle_backfill(&mut self, turn: &mut Turn, at: UnixMs, id: RunId) -> Option<()> {
+    pub(crate) fn settle_backfill(&mut self, turn: &mut Turn, at: UnixMs, id: RunId) -> Option<()> {
         let OpenBackfill { progress, window, .. } = Arc::make_mut(self.past.open.get_mut(&id)?);
         for is_success in window.values().flatten().copied() {
             let count = if is_success { &mut progress.succeeded } else { &mut progress.failed };

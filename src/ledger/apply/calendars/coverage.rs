@@ -1,12 +1,12 @@
 //! Keeps the due time of the newest scheduled success of each job whose runs can't overlap (PROTOCOL J6).
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::command::Reply;
-use crate::ledger::groups::{Group, derived_id};
-use crate::ledger::state::{Ledger, OpenRun};
-use crate::level::CALENDARS;
-use crate::model::{JobId, Reason, RunId, RunState, UnixMs};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::command::Reply;
+use crate::groups::{Group, derived_id};
+use crate::state::{Ledger, OpenRun};
+use chrono_flow_model::level::CALENDARS;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{JobId, Reason, RunId, RunState, UnixMs};
 
 impl Ledger {
     pub fn covered_up_to(&self, job: JobId) -> Option<UnixMs> {
@@ -31,19 +31,20 @@ impl Ledger {
     }
 
     /// The values that the entries in (`after`, `to`] have set, oldest first, unless the database has them.
-    pub(crate) fn coverage_between(&self, after: u64, to: u64) -> impl Iterator<Item = (JobId, UnixMs)> {
+    #[doc(hidden)]
+    pub fn coverage_between(&self, after: u64, to: u64) -> impl Iterator<Item = (JobId, UnixMs)> {
         let later = self.past.unrecorded.range((after, JobId(i64::MAX))..);
         later.take_while(move |((index, _), _)| *index <= to).map(|((_, job), due)| (*job, *due))
     }
 
-    pub(in crate::ledger) fn coverage_recorded(&mut self, up_to: u64) {
+    pub(crate) fn coverage_recorded(&mut self, up_to: u64) {
         while let Some((key, _)) = self.past.unrecorded.get_min().filter(|((index, _), _)| *index <= up_to).copied() {
             self.past.unrecorded.remove(&key);
         }
     }
 
     /// Starts or stops following a job that may have a history.
-    pub(in crate::ledger) fn reset_coverage(&mut self, job: JobId) {
+    pub(crate) fn reset_coverage(&mut self, job: JobId) {
         self.past.covered.remove(&job);
         if self.level() >= CALENDARS && self.is_strict(job) {
             self.past.unasked.insert(job, ());
@@ -62,7 +63,7 @@ impl Ledger {
     }
 
     /// Notes the success of a scheduled run. Without its flow, that of a root or a part proves nothing.
-    pub(in crate::ledger) fn cover_lone(&mut self, turn: &mut Turn, job: JobId, due: UnixMs) {
+    pub(crate) fn cover_lone(&mut self, turn: &mut Turn, job: JobId, due: UnixMs) {
         if self.is_strict(job) && self.children_of(job).next().is_none() && self.ties(job).is_none_or(|ties| ties.fan_out.is_none()) {
             self.cover(turn, job, due);
         }
@@ -76,7 +77,7 @@ impl Ledger {
         }
     }
 
-    pub(in crate::ledger) fn cover(&mut self, turn: &mut Turn, job: JobId, due: UnixMs) {
+    pub(crate) fn cover(&mut self, turn: &mut Turn, job: JobId, due: UnixMs) {
         // A run of a forgiven clock has not handled the time up to its instant (PROTOCOL H5).
         let is_real = self.due_by(job, due) == due;
         if self.level() >= CALENDARS && self.is_strict(job) && is_real && self.covered_up_to(job) < Some(due) {
@@ -86,7 +87,7 @@ impl Ledger {
     }
 
     /// Breaks PROTOCOL J6 in the simulation.
-    pub(in crate::ledger) fn cover_wrongly(&mut self, turn: &mut Turn, run: &OpenRun) {
+    pub(crate) fn cover_wrongly(&mut self, turn: &mut Turn, run: &OpenRun) {
         if mutation::is(Mutation::CoversAnyEnd) && !run.is_by_hand {
             self.cover(turn, run.job, run.scheduled_at);
         }

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::calendars::{CALENDAR, MOVE, SKIP};
-use crate::ledger::command::{Decide, Effect, Reply, Skip, Unfit};
-use crate::ledger::state::Ledger;
-use crate::model::{JobId, Marks, Move, Reason, Run, SkipOrder, UnixMs, limits};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::calendars::{CALENDAR, MOVE, SKIP};
+use crate::command::{Decide, Effect, Reply, Skip, Unfit};
+use crate::state::Ledger;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{JobId, Marks, Move, Reason, Run, SkipOrder, UnixMs, limits};
 
 impl Ledger {
     pub fn marks(&self, job: JobId) -> Marks {
@@ -20,7 +20,7 @@ impl Ledger {
     }
 
     /// The instant by the schedule of a run that a calendar has moved.
-    pub(in crate::ledger) fn moved_from(&self, run: &Run) -> Option<UnixMs> {
+    pub(crate) fn moved_from(&self, run: &Run) -> Option<UnixMs> {
         if let Some((_, moved_from)) = self.past.members.get(&run.id) {
             return *moved_from;
         }
@@ -78,7 +78,7 @@ impl Ledger {
     }
 
     /// A job is being deleted. Its moved fires that still wait land now, and are skipped (PROTOCOL B5).
-    pub(in crate::ledger) fn end_marks(&mut self, turn: &mut Turn, at: UnixMs, job: JobId) {
+    pub(crate) fn end_marks(&mut self, turn: &mut Turn, at: UnixMs, job: JobId) {
         let (marks, decided_up_to) = (self.marks(job), self.decided_up_to(job));
         for (moved, place) in marks.landing_after(decided_up_to).zip(1..) {
             let to = moved.to.min(at.max(decided_up_to) + place);
@@ -89,13 +89,14 @@ impl Ledger {
     }
 
     /// The instants after `from` are decided again (PROTOCOL H5).
-    pub(in crate::ledger) fn forget_moves_after(&mut self, from: UnixMs) {
+    pub(crate) fn forget_moves_after(&mut self, from: UnixMs) {
         let early: Vec<String> = self.moves().filter(|it| it.from.min(it.to) > from).map(|it| key(it.job_id, it.from)).collect();
         early.iter().for_each(|key| self.keep(MOVE, key, None));
     }
 
     /// The kinds and keys of the revisions, moves and skips that no fire from `before` on depends on.
-    pub(crate) fn marks_before(&self, before: UnixMs) -> impl Iterator<Item = (&'static str, String)> {
+    #[doc(hidden)]
+    pub fn marks_before(&self, before: UnixMs) -> impl Iterator<Item = (&'static str, String)> {
         let before = before.min(self.watermark);
         let moves = self.moves().filter(move |it| it.from.max(it.to) < before).map(|it| (MOVE, key(it.job_id, it.from)));
         // The fire of a skip may have moved since.

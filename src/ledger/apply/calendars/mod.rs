@@ -10,9 +10,9 @@ mod marks;
 mod precedence;
 mod revisions;
 
-use crate::ledger::command::{CalendarCommand, Reply, Request, Unfit};
-use crate::ledger::state::{Ledger, RequestResult};
-use crate::level::CALENDARS;
+use crate::command::{CalendarCommand, Reply, Request, Unfit};
+use crate::state::{Ledger, RequestResult};
+use chrono_flow_model::level::CALENDARS;
 
 use super::turn::Turn;
 
@@ -58,7 +58,7 @@ impl Ledger {
     }
 
     /// Builds the indexes after a snapshot was read.
-    pub(in crate::ledger) fn index_calendars(&mut self) {
+    pub(crate) fn index_calendars(&mut self) {
         for ((kind, _), text) in &self.settings {
             self.calendars.index(kind, text, true);
         }

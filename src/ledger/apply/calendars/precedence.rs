@@ -1,9 +1,9 @@
 //! Live fires go before the runs of backfills (PROTOCOL J5).
 
-use crate::ledger::packed::PackedJob;
-use crate::ledger::state::{Ledger, OpenRun};
-use crate::model::{BackfillState, JobId, UnixMs};
-use crate::testing::mutation::{self, Mutation};
+use crate::packed::PackedJob;
+use crate::state::{Ledger, OpenRun};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{BackfillState, JobId, UnixMs};
 
 impl Ledger {
     /// Whether the runs of a job must not overlap.

@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::calendars::{CALENDAR, Calendars};
-use crate::ledger::command::{Effect, Reply, Unfit};
-use crate::ledger::packed::PackedJob;
-use crate::ledger::state::Ledger;
-use crate::model::{Calendar, CalendarRevision, Job, JobId, Revision, UnixMs, limits};
-use crate::schedule::{Agenda, JobFires};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::calendars::{CALENDAR, Calendars};
+use crate::command::{Effect, Reply, Unfit};
+use crate::packed::PackedJob;
+use crate::state::Ledger;
+use chrono_flow_model::schedule::{Agenda, JobFires};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Calendar, CalendarRevision, Job, JobId, Revision, UnixMs, limits};
 
 impl Ledger {
-    pub(crate) fn calendar_index(&self) -> &Calendars {
+    #[doc(hidden)]
+    pub fn calendar_index(&self) -> &Calendars {
         &self.calendars
     }
 
@@ -54,7 +55,8 @@ impl Ledger {
     }
 
     /// The jobs whose next decision may depend on a calendar. Reads every job, but parses none.
-    pub(crate) fn jobs_timed_by_calendars(&self) -> impl Iterator<Item = JobId> {
+    #[doc(hidden)]
+    pub fn jobs_timed_by_calendars(&self) -> impl Iterator<Item = JobId> {
         self.jobs.iter().filter(|(_, job)| job.mentions("\"previous\"") || job.mentions("\"business_days\"")).map(|(id, _)| *id)
     }
 
@@ -102,7 +104,7 @@ impl Ledger {
     }
 
     /// The revisions from the time of a forgiven clock decide the fires after `from` (PROTOCOL H5).
-    pub(in crate::ledger) fn bring_calendars_back(&mut self, from: UnixMs) {
+    pub(crate) fn bring_calendars_back(&mut self, from: UnixMs) {
         for early in self.calendars.revisions.clone().values().flat_map(|all| all.values()).filter(|it| it.effective_from > from) {
             let revision = CalendarRevision { effective_from: from, ..CalendarRevision::clone(early) };
             self.keep(CALENDAR, &key(early), serde_json::to_string(&revision).ok());

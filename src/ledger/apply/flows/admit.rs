@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::command::Effect;
-use crate::ledger::groups::GroupId;
-use crate::ledger::state::{Ledger, OpenRun};
-use crate::ledger::ties::{LOCK, Link, Ties};
-use crate::level::FLOWS;
-use crate::model::{FanOut, JobId, Lock, Per, RunId, SessionId, Trigger, UnixMs, WorkerId};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::command::Effect;
+use crate::groups::GroupId;
+use crate::state::{Ledger, OpenRun};
+use crate::ties::{LOCK, Link, Ties};
+use chrono_flow_model::level::FLOWS;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{FanOut, JobId, Lock, Per, RunId, SessionId, Trigger, UnixMs, WorkerId};
 
 impl Ledger {
     pub fn lock(&self, name: &str) -> Option<Lock> {
@@ -83,7 +83,7 @@ impl Ledger {
         ties.needs.iter().find(|(link, within_s)| !self.last_success(link.id).is_some_and(|at| is_recent(at, *within_s)))
     }
 
-    pub(in crate::ledger) fn note_success(&mut self, turn: &mut Turn, job: JobId, at: UnixMs) {
+    pub(crate) fn note_success(&mut self, turn: &mut Turn, job: JobId, at: UnixMs) {
         if self.is_needed(job) && self.level() >= FLOWS {
             self.flows.successes.insert(job, self.last_success(job).map_or(at, |known| known.max(at)));
             turn.touch(Effect::Waiting(job));
@@ -126,12 +126,12 @@ impl Ledger {
     }
 
     /// Adds an assigned run to the index of holders.
-    pub(in crate::ledger) fn index_locks(&mut self, run: &OpenRun) {
+    pub(crate) fn index_locks(&mut self, run: &OpenRun) {
         self.flows.holders.extend(run.ties().into_iter().flat_map(|ties| ties.locks).map(|lock| (lock, run.id)));
     }
 
     /// Removes a run from that index, before its assignment ends.
-    pub(in crate::ledger) fn free_locks(&mut self, run: &OpenRun) {
+    pub(crate) fn free_locks(&mut self, run: &OpenRun) {
         if !self.flows.holders.is_empty() {
             run.ties().into_iter().flat_map(|ties| ties.locks).for_each(|lock| drop(self.flows.holders.remove(&(lock, run.id))));
         }

@@ -3,21 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::command::Effect;
-use crate::ledger::groups::{Group, GroupId, Member, Seat, derived_id};
-use crate::ledger::state::{Ledger, OpenRun};
-use crate::level::FLOWS;
-use crate::model::rights::invitation;
-use crate::model::worker::selects;
-use crate::model::{JobId, JobSpec, Membership, RunId, SessionId, StepEdge, UnixMs, WorkerId, limits};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::command::Effect;
+use crate::groups::{Group, GroupId, Member, Seat, derived_id};
+use crate::state::{Ledger, OpenRun};
+use chrono_flow_model::level::FLOWS;
+use chrono_flow_model::rights::invitation;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::worker::selects;
+use chrono_flow_model::{JobId, JobSpec, Membership, RunId, SessionId, StepEdge, UnixMs, WorkerId, limits};
 
 use super::graph::reached;
 
 impl Ledger {
     /// Opens the first attempt of a fire, or of a manual run that has waited, with its flow.
-    pub(in crate::ledger) fn launch(&mut self, turn: &mut Turn, at: UnixMs, mut run: OpenRun, session: Option<SessionId>) {
+    pub(crate) fn launch(&mut self, turn: &mut Turn, at: UnixMs, mut run: OpenRun, session: Option<SessionId>) {
         if self.is_gated_job(run.job) {
             run.start_at = run.start_at.max(at); // The wait begins now.
         }

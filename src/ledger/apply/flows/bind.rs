@@ -3,19 +3,19 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::command::{Unfit, Write};
-use crate::ledger::packed::{Definition, Head};
-use crate::ledger::state::Ledger;
-use crate::level::FLOWS;
-use crate::model::{FanOut, JobId, limits};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::command::{Unfit, Write};
+use crate::packed::{Definition, Head};
+use crate::state::Ledger;
+use chrono_flow_model::level::FLOWS;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{FanOut, JobId, limits};
 
 use super::graph::reached;
 
 impl Ledger {
     /// The definition with its links. Names that the job has already are never refused, so that a pause always works (PROTOCOL B5).
-    pub(in crate::ledger) fn bind<'a>(&self, id: JobId, definition: &'a Definition) -> Result<Cow<'a, Definition>, Unfit> {
+    pub(crate) fn bind<'a>(&self, id: JobId, definition: &'a Definition) -> Result<Cow<'a, Definition>, Unfit> {
         // A dependant would have this name twice: for this job, and for a deleted one.
         let has_name = |child: &JobId| self.deleted_links(*child).iter().any(|name| **name == *definition.name);
         if let Some(child) = self.dependants_of(id).find(has_name) {
@@ -85,7 +85,7 @@ impl Ledger {
     }
 
     /// Gives each dependant of a renamed job a revision with the new name.
-    pub(in crate::ledger) fn rename_links(&mut self, turn: &mut Turn, write: &Write, id: JobId, old: &str, new: &str) {
+    pub(crate) fn rename_links(&mut self, turn: &mut Turn, write: &Write, id: JobId, old: &str, new: &str) {
         for child in self.dependants_of(id) {
             let Some(job) = self.jobs.get(&child).cloned() else { continue };
             let (mut spec, mut links) = (job.unpack().spec, job.text().links());

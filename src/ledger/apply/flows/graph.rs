@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use imbl::OrdSet;
 
-use crate::ledger::maps::within;
-use crate::ledger::packed::PackedJob;
-use crate::ledger::state::Ledger;
-use crate::ledger::ties::Ties;
-use crate::model::jobs::folder::{lies_in, split};
-use crate::model::{JobFlow, JobId, JobStep, StepEdge, UnixMs};
+use crate::maps::within;
+use crate::packed::PackedJob;
+use crate::state::Ledger;
+use crate::ties::Ties;
+use chrono_flow_model::jobs::folder::{lies_in, split};
+use chrono_flow_model::{JobFlow, JobId, JobStep, StepEdge, UnixMs};
 
 impl Ledger {
     pub fn ties(&self, job: JobId) -> Option<&Arc<Ties>> {
@@ -51,7 +51,8 @@ impl Ledger {
         reached([job], |job| self.children_of(job)).into_iter().filter(|step| *step != job).collect()
     }
 
-    pub(crate) fn with_ancestors(&self, jobs: impl IntoIterator<Item = JobId>) -> Vec<JobId> {
+    #[doc(hidden)]
+    pub fn with_ancestors(&self, jobs: impl IntoIterator<Item = JobId>) -> Vec<JobId> {
         reached(jobs, |job| self.parents_of(job)).into_iter().collect()
     }
 
@@ -106,7 +107,7 @@ impl Ledger {
     }
 
     /// Updates the index after a job was written or deleted.
-    pub(in crate::ledger) fn index_ties(&mut self, id: JobId, job: Option<&PackedJob>) {
+    pub(crate) fn index_ties(&mut self, id: JobId, job: Option<&PackedJob>) {
         let old = self.flows.ties.remove(&id);
         for link in old.iter().flat_map(|old| old.links()) {
             self.flows.children.remove(&(link.id, id));

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::groups::{End, Group, GroupId};
-use crate::ledger::state::{Ledger, OpenRun};
-use crate::model::{Membership, Outcome, Reason, RunId, RunState, Trigger, UnixMs};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::groups::{End, Group, GroupId};
+use crate::state::{Ledger, OpenRun};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Membership, Outcome, Reason, RunId, RunState, Trigger, UnixMs};
 
 impl Ledger {
     /// The place of a run that is open or not recorded yet.
@@ -53,13 +53,14 @@ impl Ledger {
     }
 
     /// The flows that can be resumed, with their ends, newest first. Leaves out those of backfills.
-    pub(crate) fn kept_flows(&self) -> impl Iterator<Item = (UnixMs, &Arc<Group>)> {
+    #[doc(hidden)]
+    pub fn kept_flows(&self) -> impl Iterator<Item = (UnixMs, &Arc<Group>)> {
         let live = self.flows.kept.iter().rev().filter(|(_, flow)| self.backfill_of(*flow).is_none());
         live.filter_map(|(ended_at, flow)| Some((*ended_at, self.group(*flow)?)))
     }
 
     /// Notes the end of an attempt. It is the end of the member, unless `note_retry` follows.
-    pub(in crate::ledger) fn note_end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
+    pub(crate) fn note_end(&mut self, turn: &mut Turn, run: &OpenRun, outcome: &Outcome) {
         let Outcome { state, reason, started_at, finished_at, .. } = *outcome;
         self.free_locks(run);
         self.flows.waited_since.remove(&run.id);
@@ -90,7 +91,7 @@ impl Ledger {
         turn.unsettle(id, finished_at);
     }
 
-    pub(in crate::ledger) fn note_retry(&mut self, previous: RunId, next: RunId) {
+    pub(crate) fn note_retry(&mut self, previous: RunId, next: RunId) {
         let Some(seat) = self.flows.seats.get(&previous).cloned() else { return };
         if let Some(member) = self.flows.member_mut(seat.place()).filter(|_| !mutation::is(Mutation::ReleasesBeforeRetry)) {
             (member.run, member.end) = (Some(next), None);
@@ -98,12 +99,12 @@ impl Ledger {
         self.flows.seats.insert(next, seat);
     }
 
-    pub(in crate::ledger) fn attempts_before(&self, run: RunId) -> u32 {
+    pub(crate) fn attempts_before(&self, run: RunId) -> u32 {
         self.flows.seats.get(&run).map_or(0, |seat| seat.attempts_before)
     }
 
     /// Whether a run is a member of a group of a lost ledger (PROTOCOL C7). A retry would lack its values and its shard.
-    pub(in crate::ledger) fn is_stray(&self, run: &OpenRun) -> bool {
+    pub(crate) fn is_stray(&self, run: &OpenRun) -> bool {
         let is_step =
             matches!(run.trigger, Trigger::After | Trigger::Resume) || !run.is_by_hand && run.ties().is_some_and(|it| !it.after.is_empty());
         let has_lost_backfill = run.trigger == Trigger::Backfill && self.backfill_of(run.id).is_none();
@@ -115,7 +116,7 @@ impl Ledger {
     }
 
     /// Lets an open group start nothing more. A cancellation also stops the members that are running.
-    pub(in crate::ledger) fn stop_group(&mut self, turn: &mut Turn, at: UnixMs, id: GroupId, stop: (RunState, Reason)) {
+    pub(crate) fn stop_group(&mut self, turn: &mut Turn, at: UnixMs, id: GroupId, stop: (RunState, Reason)) {
         if let Some(group) = self.flows.group_mut(id).filter(|group| group.ended_at.is_none()) {
             group.stop = group.stop.filter(|old| old.0 == RunState::Cancelled || stop.0 != RunState::Cancelled).or(Some(stop));
             turn.unsettle(id, at);

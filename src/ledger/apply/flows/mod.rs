@@ -21,9 +21,9 @@ mod resume;
 mod roots;
 mod values;
 
-use crate::ledger::command::{FlowCommand, Reply};
-use crate::ledger::state::Ledger;
-use crate::level::FLOWS;
+use crate::command::{FlowCommand, Reply};
+use crate::state::Ledger;
+use chrono_flow_model::level::FLOWS;
 
 use super::turn::Turn;
 
@@ -42,7 +42,7 @@ impl Ledger {
     }
 
     /// Builds the indexes after a snapshot was read.
-    pub(in crate::ledger) fn index_flows(&mut self) {
+    pub(crate) fn index_flows(&mut self) {
         self.jobs.clone().values().for_each(|job| self.index_ties(job.head().id, Some(job)));
         self.open.clone().values().for_each(|run| self.index_locks(run));
         for (id, group) in &self.flows.groups.clone() {

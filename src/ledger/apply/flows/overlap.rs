@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::groups::{Group, GroupId};
-use crate::ledger::state::{Ledger, OpenRun};
-use crate::level::CALENDARS;
-use crate::model::{JobId, Overlap, Reason, RunId, RunState, UnixMs};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::groups::{Group, GroupId};
+use crate::state::{Ledger, OpenRun};
+use chrono_flow_model::level::CALENDARS;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{JobId, Overlap, Reason, RunId, RunState, UnixMs};
 
 impl Ledger {
     /// Whether a further launch of this job would overlap: a run or a flow of it is open.
@@ -22,7 +22,7 @@ impl Ledger {
     }
 
     /// Asks those to end.
-    pub(in crate::ledger) fn replace_open(&mut self, turn: &mut Turn, at: UnixMs, job: JobId) {
+    pub(crate) fn replace_open(&mut self, turn: &mut Turn, at: UnixMs, job: JobId) {
         for flow in self.flows_of(job).map(|(flow, _)| flow).collect::<Vec<_>>() {
             self.stop_group(turn, at, GroupId::of_flow(flow), (RunState::Cancelled, Reason::Replaced));
         }

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::command::Effect;
-use crate::ledger::groups::{Group, GroupId, Member, Seat, derived_id};
-use crate::ledger::state::{Ledger, OpenRun};
-use crate::model::runs::flow::is_failed_part;
-use crate::model::{Membership, Outcome, Reason, RunState, StepEdge, Trigger, UnixMs};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::command::Effect;
+use crate::groups::{Group, GroupId, Member, Seat, derived_id};
+use crate::state::{Ledger, OpenRun};
+use chrono_flow_model::runs::flow::is_failed_part;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Membership, Outcome, Reason, RunState, StepEdge, Trigger, UnixMs};
 
 impl Ledger {
     /// Lets all groups go on that the last command has changed.
-    pub(in crate::ledger) fn settle(&mut self, turn: &mut Turn) {
+    pub(crate) fn settle(&mut self, turn: &mut Turn) {
         while let Some((id, at)) = turn.unsettled.pop_last() {
             self.settle_group(turn, at, id);
         }

@@ -1,11 +1,11 @@
 //! Ends a group whose members have all ended, with one result (PROTOCOL I3).
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::command::Effect;
-use crate::ledger::groups::{End, Group, GroupId};
-use crate::ledger::state::Ledger;
-use crate::model::runs::flow::{flow_result, is_failed_part};
-use crate::model::{Outcome, Reason, RunState, UnixMs};
+use crate::apply::turn::Turn;
+use crate::command::Effect;
+use crate::groups::{End, Group, GroupId};
+use crate::state::Ledger;
+use chrono_flow_model::runs::flow::{flow_result, is_failed_part};
+use chrono_flow_model::{Outcome, Reason, RunState, UnixMs};
 
 /// The result of a fan-out names this many of its failed parts.
 const NAMED_MAX: usize = 5;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::command::{Reply, Request, Unfit};
-use crate::ledger::groups::{End, Group, GroupId, Member};
-use crate::ledger::state::{Ledger, RequestResult};
-use crate::model::{Epoch, JobId, Reason, Run, RunId, UnixMs, limits};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::command::{Reply, Request, Unfit};
+use crate::groups::{End, Group, GroupId, Member};
+use crate::state::{Ledger, RequestResult};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Epoch, JobId, Reason, Run, RunId, UnixMs, limits};
 
 impl Ledger {
     pub(super) fn resume_flow(&mut self, turn: &mut Turn, at: UnixMs, request: &Request, flow: RunId, from: Option<JobId>) -> Reply {
@@ -55,14 +55,14 @@ impl Ledger {
     }
 
     /// The member whose newest result is this row. The run may be recorded, and so have no seat.
-    pub(in crate::ledger) fn member_of_row(&self, row: &Run) -> Option<(GroupId, usize)> {
+    pub(crate) fn member_of_row(&self, row: &Run) -> Option<(GroupId, usize)> {
         let has_it = |member: &Arc<Member>| member.end.or(member.last).is_some_and(|end| end.run == row.id);
         let mut groups = self.flows.groups.iter().filter(|(_, group)| group.scheduled_at == row.scheduled_at);
         groups.find_map(|(id, group)| Some((*id, group.members.iter().position(has_it)?)))
     }
 
     /// A lost member has turned out to be a success (PROTOCOL F3). That starts nothing, but a resume must not repeat it.
-    pub(in crate::ledger) fn note_late_success(&mut self, turn: &Turn, place @ (id, number): (GroupId, usize), row: &Run) -> Option<()> {
+    pub(crate) fn note_late_success(&mut self, turn: &Turn, place @ (id, number): (GroupId, usize), row: &Run) -> Option<()> {
         let attempt = self.flows.member_mut(place).filter(|member| member.end.is_some())?.last?.attempt;
         let values = turn.values.range((row.id, 0)..=(row.id, Epoch::MAX)).flat_map(|(_, values)| values.clone()).collect();
         // The values change the size of a kept flow.
@@ -90,7 +90,7 @@ impl Ledger {
     }
 
     /// Forgets the oldest flows beyond the limits. The watermark tells their age, because only good clocks move it.
-    pub(in crate::ledger) fn expire_flows(&mut self) {
+    pub(crate) fn expire_flows(&mut self) {
         while let Some((ended_at, flow)) = self.flows.kept.get_min().copied()
             && (self.watermark.since(ended_at) > limits::FLOW_KEPT_MS || self.flows.kept_bytes > limits::KEPT_FLOWS_BYTES_MAX)
         {

@@ -6,15 +6,16 @@
 
 use std::sync::Arc;
 
-use crate::ledger::groups::Group;
-use crate::ledger::state::Ledger;
-use crate::model::runs::ending;
-use crate::model::runs::flow::flow_result;
-use crate::model::{Event, JobId, Reason, Run, RunId, RunState, Trigger, UnixMs};
+use crate::groups::Group;
+use crate::state::Ledger;
+use chrono_flow_model::runs::ending;
+use chrono_flow_model::runs::flow::flow_result;
+use chrono_flow_model::{Event, JobId, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
 impl Ledger {
     /// The row of an open run or flow that can be late, or take too long.
-    pub(crate) fn watched_run(&self, id: RunId) -> Option<Run> {
+    #[doc(hidden)]
+    pub fn watched_run(&self, id: RunId) -> Option<Run> {
         if self.backfill_of(id).is_some() {
             return None;
         }
@@ -29,20 +30,20 @@ impl Ledger {
     }
 
     /// The id of the flow, the number of the step, and all steps, if the run is one of several steps of an open flow.
-    pub(in crate::ledger) fn open_flow_of(&self, run: RunId) -> Option<(RunId, usize, Arc<Group>)> {
+    pub(crate) fn open_flow_of(&self, run: RunId) -> Option<(RunId, usize, Arc<Group>)> {
         let place = self.membership(run).filter(|place| place.steps > 1)?;
         Some((place.id, place.step as usize, self.group(place.id).filter(|flow| flow.ended_at.is_none())?.clone()))
     }
 
     /// Whether the last failure of a root was that of a later step. A success of the root alone does not end it.
-    pub(in crate::ledger) fn has_failed_flow(&self, job: JobId) -> bool {
+    pub(crate) fn has_failed_flow(&self, job: JobId) -> bool {
         let failed = self.notifications.troubles.get(&job).filter(|trouble| trouble.failures > 0).and_then(|trouble| trouble.run);
         let is_root = || self.children_of(job).next().is_some() && self.parents_of(job).next().is_none();
         failed.is_some_and(|id| self.group(id).is_some() && is_root())
     }
 
     /// Reports the end of a step by the rule of its root.
-    pub(in crate::ledger) fn tell_root(&mut self, at: UnixMs, step: &Run) -> Option<()> {
+    pub(crate) fn tell_root(&mut self, at: UnixMs, step: &Run) -> Option<()> {
         let (id, _, flow) = self.open_flow_of(step.id)?;
         let is_intended = matches!(step.reason, Some(Reason::Upstream | Reason::Paused | Reason::Superseded));
         if step.state.is_failure() || step.state == RunState::Skipped && !is_intended {
@@ -79,7 +80,7 @@ impl Ledger {
 
     /// Whether the success of a run may turn a check green. A step leaves the checks of its root to the end of the flow, and says nothing
     /// after a failed ancestor.
-    pub(in crate::ledger) fn may_ping(&self, run: RunId, target: &str) -> bool {
+    pub(crate) fn may_ping(&self, run: RunId, target: &str) -> bool {
         let Some((_, step, flow)) = self.open_flow_of(run).filter(|(_, step, _)| *step > 0) else { return true };
         let mut is_tainted: Vec<bool> = Vec::new();
         for member in flow.members.iter().take(step + 1) {

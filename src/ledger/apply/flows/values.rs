@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::ledger::apply::turn::Turn;
-use crate::ledger::groups::{Group, GroupId, Member};
-use crate::ledger::state::{Ledger, OpenRun};
-use crate::model::flows::member::{FLOW_ID_VARIABLE, LAST_SUCCESS_VARIABLE, SHARD_VARIABLE, SHARDS_VARIABLE};
-use crate::model::{On, Outcome, RunId, RunState, StepEdge, UnixMs, Values, limits};
-use crate::testing::mutation::{self, Mutation};
+use crate::apply::turn::Turn;
+use crate::groups::{Group, GroupId, Member};
+use crate::state::{Ledger, OpenRun};
+use chrono_flow_model::flows::member::{FLOW_ID_VARIABLE, LAST_SUCCESS_VARIABLE, SHARD_VARIABLE, SHARDS_VARIABLE};
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{On, Outcome, RunId, RunState, StepEdge, UnixMs, Values, limits};
 
 impl Ledger {
     /// The parameters of a run as its worker gets them: with the variables of a member, and the last success.
@@ -26,7 +26,7 @@ impl Ledger {
     }
 
     /// Keeps the values of a successful attempt with its step.
-    pub(in crate::ledger) fn take_values(&mut self, run: RunId, values: Values, outcome: &mut Outcome) {
+    pub(crate) fn take_values(&mut self, run: RunId, values: Values, outcome: &mut Outcome) {
         if let Some(place) = self.membership(run).filter(|_| outcome.state == RunState::Succeeded)
             && !self.merge_values(place.id, place.step, values)
         {

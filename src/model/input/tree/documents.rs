@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
-use crate::model::form;
-use crate::model::input::encoding::Text;
+use crate::form;
+use crate::input::encoding::Text;
 
 use super::json::{self, Json};
 use super::node::{Budget, Flaw, ITEMS_MAX, Lines, Node};
@@ -100,7 +100,7 @@ impl Documents {
     }
 
     /// For text from a request, which has the limit of a body.
-    pub(crate) fn of_request() -> Documents {
+    pub fn of_request() -> Documents {
         Documents { budget: Budget::of(json::BODY_VALUES_MAX), ..Documents::default() }
     }
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::model::input::encoding::Text;
+use crate::input::encoding::Text;
 
 use super::node::{Budget, DEPTH_MAX, Field, Flaw, Node, Position, Within, as_typed, guessed};
 

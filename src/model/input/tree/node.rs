@@ -3,8 +3,8 @@
 use serde_json::map::Entry;
 use serde_json::{Map, Number, Value};
 
-use crate::model::input::encoding::Text;
-use crate::model::limits::FILES_BYTES_MAX;
+use crate::input::encoding::Text;
+use crate::limits::FILES_BYTES_MAX;
 
 /// Maximum depth of nested lists and objects.
 pub const DEPTH_MAX: usize = 128;

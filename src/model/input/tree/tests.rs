@@ -4,9 +4,9 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde_json::{Map, Value, json};
 
-use crate::model::input::encoding::{self, Text};
-use crate::model::text::is_deceptive;
-use crate::model::text::visible_json;
+use crate::input::encoding::{self, Text};
+use crate::text::is_deceptive;
+use crate::text::visible_json;
 
 use super::node::Budget;
 use super::*;

@@ -3,7 +3,7 @@
 use serde::{Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::model::text::{is_deceptive, visible_json, visible_yaml};
+use crate::text::{is_deceptive, visible_json, visible_yaml};
 
 use super::documents::Documents;
 use super::frame;

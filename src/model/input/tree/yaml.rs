@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use serde_saphyr::granit_parser::{Event, Marker, Options, Parser, ScalarStyle, Span, StrInput, StructureStyle, Tag};
 
-use crate::model::input::encoding::Text;
+use crate::input::encoding::Text;
 
 use super::advice;
 use super::node::{Budget, DEPTH_MAX, Field, Flaw, Node, Position, Within, as_typed, guessed};

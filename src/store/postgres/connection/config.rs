@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use super::target::Target;
 use super::url;
-use crate::os::files;
-use crate::store::{Result, StoreError};
+use crate::{Result, StoreError};
+use chrono_flow_platform::os::files;
 
 /// The beginnings of the names of libpq's variables for connections.
 const LIBPQ_VARIABLES: [&str; 11] = [
@@ -57,7 +57,8 @@ impl PostgresConfig {
     }
 
     /// Whether the URL begins like one of PostgreSQL. `PostgresStore::open` checks the rest.
-    pub(crate) fn has_known_form(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_known_form(&self) -> bool {
         url::has_known_form(&self.url)
     }
 

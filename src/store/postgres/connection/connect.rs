@@ -12,9 +12,9 @@ use tokio_postgres::{Client, Config, Row};
 
 use super::error::{Fault, Outcome};
 use super::hosts::Connector;
-pub(crate) use super::login::Connection;
+pub use super::login::Connection;
 use super::statement::{Values, query};
-use crate::store::{Result, StoreError};
+use crate::{Result, StoreError};
 
 /// How long a caller waits for a free connection.
 const POOL_WAIT_MS_MAX: u64 = 4_000;
@@ -56,13 +56,14 @@ impl Connect for Logins {
 
 /// A connection from the pool, in use. Only `finish` returns it to the pool. If the caller gives up, the connection is closed, because an
 /// answer may still be pending.
-pub(crate) struct Session {
+pub struct Session {
     object: Option<Object>,
     is_in_transaction: bool,
 }
 
 impl Session {
-    pub(crate) async fn of(pool: &Pool) -> Outcome<Session> {
+    #[doc(hidden)]
+    pub async fn of(pool: &Pool) -> Outcome<Session> {
         let explained = |error| match error {
             PoolError::Timeout(_) => StoreError::Unavailable(format!("all connections were busy for {POOL_WAIT_MS_MAX} ms")),
             error => LOGIN_FAILURE.with(Cell::take).unwrap_or_else(|| StoreError::Unavailable(error.to_string())),
@@ -72,7 +73,8 @@ impl Session {
     }
 
     /// Begins a transaction. Rolls back an earlier one that was not committed.
-    pub(crate) async fn begin(&mut self) -> Outcome<()> {
+    #[doc(hidden)]
+    pub async fn begin(&mut self) -> Outcome<()> {
         self.roll_back().await?;
         self.is_in_transaction = true;
         Ok(self.batch_execute(BEGIN).await?)
@@ -80,7 +82,8 @@ impl Session {
 
     /// Begins a transaction together with its first statement, in one round trip. This works because each future sends its message at its
     /// first poll, in order.
-    pub(crate) async fn begin_with(&mut self, text: &str, values: Values<'_>) -> Outcome<Vec<Row>> {
+    #[doc(hidden)]
+    pub async fn begin_with(&mut self, text: &str, values: Values<'_>) -> Outcome<Vec<Row>> {
         self.roll_back().await?;
         self.is_in_transaction = true;
         let (began, rows) = futures::join!(self.batch_execute(BEGIN), query(self, text, values));
@@ -88,7 +91,8 @@ impl Session {
         rows
     }
 
-    pub(crate) async fn commit(&mut self) -> Outcome<()> {
+    #[doc(hidden)]
+    pub async fn commit(&mut self) -> Outcome<()> {
         self.batch_execute("COMMIT").await?;
         self.is_in_transaction = false;
         Ok(())
@@ -112,7 +116,8 @@ impl Session {
     }
 
     /// Returns the connection to the pool, unless the outcome shows that the connection or its server no longer works.
-    pub(crate) async fn finish<T>(mut self, outcome: Outcome<T>) -> Outcome<T> {
+    #[doc(hidden)]
+    pub async fn finish<T>(mut self, outcome: Outcome<T>) -> Outcome<T> {
         let is_lost = matches!(outcome, Err(Fault::Store(StoreError::Unavailable(_))));
         if !is_lost && self.roll_back().await.is_ok() {
             drop(self.object.take()); // Returns it to the pool.

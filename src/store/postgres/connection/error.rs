@@ -7,7 +7,7 @@ use std::str::Utf8Error;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{WasNull, WrongType};
 
-use crate::store::StoreError;
+use crate::StoreError;
 
 /// An error that may still be handled.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(crate) enum Fault {
     NameTaken(String),
 }
 
-pub(crate) type Outcome<T> = std::result::Result<T, Fault>;
+pub type Outcome<T> = std::result::Result<T, Fault>;
 
 impl From<StoreError> for Fault {
     fn from(error: StoreError) -> Fault {
@@ -76,7 +76,7 @@ impl From<&tokio_postgres::Error> for Fault {
 }
 
 /// The message of the server, or the error of the connection.
-pub(crate) fn describe(error: &tokio_postgres::Error) -> String {
+pub fn describe(error: &tokio_postgres::Error) -> String {
     if let Some(said) = error.as_db_error() {
         return format!("PostgreSQL reports: {} ({})", said.message(), said.code().code());
     }

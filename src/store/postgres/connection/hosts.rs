@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::config::{self, PostgresConfig};
 use super::login::{Address, Connection, Login};
 use super::target::{Host, Target};
-use crate::store::{Result, StoreError};
+use crate::{Result, StoreError};
 
 /// Opens connections.
 pub(crate) struct Connector {
@@ -37,7 +37,7 @@ impl Connector {
     /// # Errors
     ///
     /// `Refused`, with the problem of the settings.
-    pub(crate) fn new(settings: &PostgresConfig) -> Result<Arc<Connector>> {
+    pub fn new(settings: &PostgresConfig) -> Result<Arc<Connector>> {
         let mut target = settings.target()?;
         if let Some(password) = config::password(settings)? {
             target.login.password(password);
@@ -50,14 +50,14 @@ impl Connector {
     }
 
     /// Hosts and database for messages, without user and password.
-    pub(crate) fn place(&self) -> &str {
+    pub fn place(&self) -> &str {
         &self.target.place
     }
 
     /// # Errors
     ///
     /// `Unavailable`, with the reason for each host.
-    pub(crate) async fn open(&self) -> Result<Connection> {
+    pub async fn open(&self) -> Result<Connection> {
         let (target, last) = (&self.target, self.chosen().server.clone());
         let mut hosts: Vec<(usize, &Host)> = target.hosts.iter().enumerate().collect();
         hosts.sort_by_key(|(index, _)| last.as_ref().is_none_or(|(host, _)| host != index));

@@ -23,8 +23,8 @@ use super::error::describe;
 use super::passfile;
 use super::target::{Host, Target, Wanted};
 use super::tls::Encryption;
-use crate::net::{self, Allowed};
-use crate::os::files;
+use chrono_flow_platform::net::{self, Allowed};
+use chrono_flow_platform::os::files;
 
 /// SSLRequest in PostgreSQL's protocol: its length, and the code 1234, 5679.
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
@@ -38,7 +38,7 @@ pub(super) enum Address {
 }
 
 /// An open connection. Dropping it closes it after the pending answers.
-pub(crate) struct Connection {
+pub struct Connection {
     pub(super) client: Client,
     /// Aborting it closes the connection at once.
     pub(super) task: JoinHandle<()>,

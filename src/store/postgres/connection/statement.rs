@@ -8,10 +8,10 @@ use tokio_postgres::{Client, Row};
 use uuid::Uuid;
 
 use super::error::Outcome;
-use crate::store::StoreError;
+use crate::StoreError;
 
 /// A value with its SQL type.
-pub(crate) trait Value: ToSql {
+pub trait Value: ToSql {
     fn sql_type(&self) -> Type;
 }
 
@@ -62,11 +62,11 @@ fn typed(values: Values<'_>) -> Vec<(&(dyn ToSql + Sync), Type)> {
     values.iter().map(|value| (*value as &(dyn ToSql + Sync), value.sql_type())).collect()
 }
 
-pub(crate) async fn query(client: &Client, text: &str, values: Values<'_>) -> Outcome<Vec<Row>> {
+pub async fn query(client: &Client, text: &str, values: Values<'_>) -> Outcome<Vec<Row>> {
     Ok(client.query_typed(text, &typed(values)).await?)
 }
 
-pub(crate) async fn one(client: &Client, text: &str, values: Values<'_>) -> Outcome<Row> {
+pub async fn one(client: &Client, text: &str, values: Values<'_>) -> Outcome<Row> {
     let rows = query(client, text, values).await?;
     rows.into_iter().next().ok_or_else(|| StoreError::Internal("a required row is missing".into()).into())
 }

@@ -6,7 +6,7 @@ const MARK: char = '\u{1A}';
 const NUL: char = '\u{E000}';
 const MARK_ITSELF: char = '\u{E001}';
 
-pub(crate) fn escape(text: &str) -> Cow<'_, str> {
+pub fn escape(text: &str) -> Cow<'_, str> {
     if !text.contains(['\0', MARK]) {
         return Cow::Borrowed(text);
     }

@@ -13,8 +13,8 @@ use x509_cert::Certificate;
 use x509_cert::der::{Decode, Encode};
 
 use super::url::Url;
-use crate::os::files;
-use crate::tls::trust::{self, Check, Trust};
+use chrono_flow_platform::os::files;
+use chrono_flow_platform::tls::trust::{self, Check, Trust};
 
 /// Whether connections over TCP use TLS.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -133,7 +133,7 @@ fn identity(certificate: &Path, key: &Path) -> Result<CertifiedKey> {
     }
     let der = PrivateKeyDer::from_pem_slice(&pem).map_err(|_| anyhow!("{key_is} contains no private key in PEM. Set sslkey=FILE"))?;
     let unusable = |_| anyhow!("the key in {key_is} is not usable; allowed: RSA with 2048 to 4096 bits, P-256, P-384 and Ed25519");
-    let signer = crate::tls::provider().key_provider.load_private_key(der).map_err(unusable)?;
+    let signer = chrono_flow_platform::tls::provider().key_provider.load_private_key(der).map_err(unusable)?;
     // rustls has this check too, but refuses certificates of version 1 in it.
     let public_key = own.tbs_certificate.subject_public_key_info.to_der().ok();
     if signer.public_key().is_some_and(|ours| Some(ours.to_vec()) != public_key) {

@@ -6,7 +6,7 @@
 use percent_encoding::percent_decode_str;
 
 use super::parameters;
-use crate::model::form::nearest;
+use chrono_flow_model::form::nearest;
 
 const FORMS: &str = "allowed: postgres://USER@HOST:PORT/NAME?KEY=VALUE&KEY=VALUE, or KEY=VALUE KEY=VALUE";
 pub(super) const PASSWORD_ADVICE: &str = "Percent-encode special characters in a password, or put it into --database-password-file";

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 
 use uuid::Uuid;
 
-use crate::model::{Reason, Run};
-use crate::store::RunRecord;
-use crate::store::codec::{encode_figure, encode_flow, encode_parameters};
-use crate::store::postgres::connection::statement::Value;
-use crate::store::postgres::connection::text::escape;
-use crate::store::postgres::days;
+use crate::RunRecord;
+use crate::codec::{encode_figure, encode_flow, encode_parameters};
+use crate::postgres::connection::statement::Value;
+use crate::postgres::connection::text::escape;
+use crate::postgres::days;
+use chrono_flow_model::{Reason, Run};
 
 /// A run in the form of the table.
 pub(super) struct RunRow<'a> {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, oneshot};
 
-use crate::model::{JobId, Run};
-use crate::os::lock::Locked;
-use crate::store::Result;
+use crate::Result;
+use chrono_flow_model::{JobId, Run};
+use chrono_flow_platform::os::lock::Locked;
 
 /// The longest wait for the end of the previous query.
 const TURN_WAIT: Duration = Duration::from_millis(50);
@@ -72,7 +72,7 @@ mod tests {
     use futures::FutureExt as _;
 
     use super::*;
-    use crate::model::{RunId, RunState, Trigger, UnixMs};
+    use chrono_flow_model::{RunId, RunState, Trigger, UnixMs};
 
     #[tokio::test(start_paused = true)]
     async fn callers_share_the_next_query_and_get_only_their_own_runs() {

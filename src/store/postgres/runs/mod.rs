@@ -10,13 +10,13 @@ use foldhash::HashSet;
 use tokio_postgres::{Client, Row};
 use uuid::Uuid;
 
-use crate::model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
-use crate::store::aside::Aside;
-use crate::store::codec::{decode_flow, decode_parameters, encode_page};
-use crate::store::counts::{Counts, Replaced};
-use crate::store::position::{signed, unsigned};
-use crate::store::reader::FLOW_RUNS_MAX;
-use crate::store::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, Step, StoreError};
+use crate::aside::Aside;
+use crate::codec::{decode_flow, decode_parameters, encode_page};
+use crate::counts::{Counts, Replaced};
+use crate::position::{signed, unsigned};
+use crate::reader::FLOW_RUNS_MAX;
+use crate::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, Step, StoreError};
+use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 
 use super::claim::Lane;
 use super::connection::connect::Session;

@@ -7,15 +7,15 @@ use bytes::BytesMut;
 use serde_json::json;
 use tokio_postgres::types::{FromSql, IsNull, ToSql, Type, to_sql_checked};
 
-use crate::store::postgres::connection::text::{escape, unescape};
-use crate::store::transfer::Cell;
+use crate::postgres::connection::text::{escape, unescape};
+use crate::transfer::{Cell, SqlCell};
 
 type Converted<T> = std::result::Result<T, Box<dyn Error + Sync + Send>>;
 
 /// The only array is that of labels, which has `["name"]` and `["name","value"]` for each. A cell has them as a JSON object.
-impl FromSql<'_> for Cell {
-    fn from_sql(kind: &Type, raw: &[u8]) -> Converted<Cell> {
-        Ok(match *kind {
+impl FromSql<'_> for SqlCell {
+    fn from_sql(kind: &Type, raw: &[u8]) -> Converted<SqlCell> {
+        Ok(SqlCell(match *kind {
             Type::BOOL => Cell::Integer(bool::from_sql(kind, raw)?.into()),
             Type::INT4 => Cell::Integer(i32::from_sql(kind, raw)?.into()),
             Type::INT8 => Cell::Integer(i64::from_sql(kind, raw)?),
@@ -26,11 +26,11 @@ impl FromSql<'_> for Cell {
                 Cell::Text(serde_json::Value::from_iter(pairs).to_string())
             }
             _ => return Err(format!("a backup can't carry the type {kind}").into()),
-        })
+        }))
     }
 
-    fn from_sql_null(_: &Type) -> Converted<Cell> {
-        Ok(Cell::Null)
+    fn from_sql_null(_: &Type) -> Converted<SqlCell> {
+        Ok(SqlCell(Cell::Null))
     }
 
     fn accepts(_: &Type) -> bool {
@@ -38,9 +38,9 @@ impl FromSql<'_> for Cell {
     }
 }
 
-impl ToSql for Cell {
+impl ToSql for SqlCell {
     fn to_sql(&self, kind: &Type, out: &mut BytesMut) -> Converted<IsNull> {
-        match (self, kind) {
+        match (&self.0, kind) {
             (Cell::Null, _) => Ok(IsNull::Yes),
             (Cell::Integer(number), &Type::BOOL) => (*number != 0).to_sql(kind, out),
             (Cell::Integer(number), &Type::INT4) => i32::try_from(*number)?.to_sql(kind, out),

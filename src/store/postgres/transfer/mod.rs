@@ -14,9 +14,9 @@ use tokio_postgres::binary_copy::BinaryCopyInWriter;
 use tokio_postgres::types::Type;
 use uuid::Uuid;
 
-use crate::model::{RunId, UnixMs};
-use crate::store::transfer::{Batch, Cell, Dump, Load, META, OUTPUT, RUNS, TABLES, Table};
-use crate::store::{Result, StoreError};
+use crate::transfer::{Batch, Cell, Dump, Load, META, OUTPUT, RUNS, SqlCell, TABLES, Table};
+use crate::{Result, StoreError};
+use chrono_flow_model::{RunId, UnixMs};
 
 use super::connection::config::PostgresConfig;
 use super::connection::connect::{BEGIN, Connection};
@@ -40,7 +40,7 @@ pub(super) async fn dump(connector: &Connector, mut dump: Dump) -> Outcome<()> {
         let select = if *table == META { sql!("meta_dump").to_owned() } else { table.select() };
         let mut rows = pin!(client.query_typed_raw(&select, Vec::<(i64, Type)>::new()).await?);
         while let Some(row) = rows.try_next().await? {
-            let cells = (0..row.len()).map(|at| Ok(row.try_get(at)?)).collect::<Outcome<_>>()?;
+            let cells = (0..row.len()).map(|at| Ok(row.try_get::<_, SqlCell>(at)?.0)).collect::<Outcome<_>>()?;
             dump.add(table, cells).await?;
         }
         dump.flush(table).await?;
@@ -48,7 +48,7 @@ pub(super) async fn dump(connector: &Connector, mut dump: Dump) -> Outcome<()> {
     Ok(client.batch_execute("COMMIT").await?)
 }
 
-pub(crate) struct PostgresLoad {
+pub struct PostgresLoad {
     client: Connection,
     /// The partitions so far.
     days: BTreeSet<(&'static str, i32)>,
@@ -56,13 +56,13 @@ pub(crate) struct PostgresLoad {
 
 impl PostgresLoad {
     /// Refuses a database with data. Changes nothing, so it must come before `begin`, which updates the schema. Returns the location.
-    pub(crate) async fn check(settings: &PostgresConfig) -> Result<String> {
+    pub async fn check(settings: &PostgresConfig) -> Result<String> {
         let connector = Connector::new(settings)?;
         require_empty(&*connector.open().await?, connector.place()).await?;
         Ok(connector.place().to_owned())
     }
 
-    pub(crate) async fn begin(settings: &PostgresConfig) -> Result<PostgresLoad> {
+    pub async fn begin(settings: &PostgresConfig) -> Result<PostgresLoad> {
         let connector = Connector::new(settings)?;
         let begin = async {
             schema::prepare(&connector).await?;
@@ -82,7 +82,7 @@ impl PostgresLoad {
         if table.is_single() {
             let put = if *table == META { sql!("meta_load").to_owned() } else { table.put() };
             for row in rows {
-                self.client.execute_raw(&put, row).await?;
+                self.client.execute_raw(&put, row.into_iter().map(SqlCell)).await?;
             }
             return Ok(());
         }
@@ -92,7 +92,7 @@ impl PostgresLoad {
         let sink = self.client.copy_in(&format!("COPY {name} ({columns}) FROM STDIN (FORMAT binary)")).await?;
         let mut writer = pin!(BinaryCopyInWriter::new(sink, &types));
         for row in rows {
-            writer.as_mut().write_raw(row).await?;
+            writer.as_mut().write_raw(row.into_iter().map(SqlCell)).await?;
         }
         Ok(writer.finish().await.map(drop)?)
     }

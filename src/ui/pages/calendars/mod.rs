@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use maud::{Markup, html};
 
-use crate::model::limits::CALENDAR_WARNING_DAYS;
-use crate::model::{Calendar, CalendarRevision, Date, Job, JobSpec, Move, Weekday, WhenClosed};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{calendar_link, icon, input, mark, name, name_at, number, prose, query_value};
-use crate::views::calendars::effects::CalendarEffects;
+use crate::time::Clock;
+use crate::widgets::{calendar_link, icon, input, mark, name, name_at, number, prose, query_value};
+use chrono_flow_api::views::calendars::effects::CalendarEffects;
+use chrono_flow_model::limits::CALENDAR_WARNING_DAYS;
+use chrono_flow_model::{Calendar, CalendarRevision, Date, Job, JobSpec, Move, Weekday, WhenClosed};
 
 pub use year::{YEARS, day_in_words, year_link};
 

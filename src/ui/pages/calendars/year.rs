@@ -5,10 +5,10 @@ use std::ops::RangeInclusive;
 use jiff::civil;
 use maud::{Markup, html};
 
-use crate::model::{Calendar, CalendarRevision, Date, Weekday};
-use crate::ui::sent::BACK;
-use crate::ui::time::Clock;
-use crate::ui::widgets::{calendar_link, plural, query_value};
+use crate::sent::BACK;
+use crate::time::Clock;
+use crate::widgets::{calendar_link, plural, query_value};
+use chrono_flow_model::{Calendar, CalendarRevision, Date, Weekday};
 
 pub const YEARS: RangeInclusive<i16> = 1970..=9998;
 

@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::{Invitation, WorkerId};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{copyable, icon, input, mark, plural, prose, query_value, select};
+use crate::time::Clock;
+use crate::widgets::{copyable, icon, input, mark, plural, prose, query_value, select};
+use chrono_flow_model::{Invitation, WorkerId};
 
 pub struct InvitePage<'a> {
     /// The reason why this server can't invite workers.

@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::WorkerInfo;
-use crate::model::worker::NAME_LABEL;
-use crate::ui::widgets::{input, query_value};
+use crate::widgets::{input, query_value};
+use chrono_flow_model::WorkerInfo;
+use chrono_flow_model::worker::NAME_LABEL;
 
 pub fn address(worker: &str) -> String {
     format!("/ui/cluster/labels?worker={}", query_value(worker))

@@ -3,16 +3,16 @@
 //! `workers` has their table, and `cells` the pieces of both tables. `invite` is the page that invites them, and `labels` changes theirs.
 
 mod cells;
-pub(crate) mod invite;
-pub(crate) mod labels;
+pub mod invite;
+pub mod labels;
 mod workers;
 
 use maud::{Markup, html};
 
-use crate::model::WorkerInfo;
-use crate::ui::time::Clock;
-use crate::ui::widgets::{mark, number, plural, trouble};
-use crate::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
+use crate::time::Clock;
+use crate::widgets::{mark, number, plural, trouble};
+use chrono_flow_api::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
+use chrono_flow_model::WorkerInfo;
 
 use cells::{button, version};
 

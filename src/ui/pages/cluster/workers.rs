@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 
-use crate::model::{WorkerInfo, WorkerState};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{mark, plural, query_value};
-use crate::views::status::ClusterInfo;
+use crate::time::Clock;
+use crate::widgets::{mark, plural, query_value};
+use chrono_flow_api::views::status::ClusterInfo;
+use chrono_flow_model::{WorkerInfo, WorkerState};
 
 use super::cells::{button, version};
 use super::invite::why_not;

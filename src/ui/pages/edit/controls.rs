@@ -4,9 +4,9 @@ use jiff::civil::DateTime;
 use maud::{Markup, html};
 use serde_json::{Map, Value};
 
-use crate::model::form;
-use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, plural, prose};
+use crate::time::Clock;
+use crate::widgets::{icon, plural, prose};
+use chrono_flow_model::form;
 
 use super::content::field::{Field, TARGETS, Widget, lies_in};
 use super::content::fill::text_of;

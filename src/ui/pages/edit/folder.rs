@@ -4,9 +4,9 @@ use jiff::Zoned;
 use maud::{Markup, html};
 use serde_json::{Map, Value, json};
 
-use crate::model::{JobSpec, Notify};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{prose, query_value};
+use crate::time::Clock;
+use crate::widgets::{prose, query_value};
+use chrono_flow_model::{JobSpec, Notify};
 
 use super::content::field::{Field, TARGETS, fields_of, lies_in};
 use super::content::fill::fill_all;
@@ -16,7 +16,7 @@ use super::content::typed::Typed;
 use super::controls::Controls;
 use super::offers::{Offers, told};
 
-pub(crate) struct FolderForm<'a> {
+pub struct FolderForm<'a> {
     pub path: &'a str,
     /// The stored setting.
     pub notify: &'a Notify,
@@ -35,16 +35,16 @@ fn document(notify: &Notify) -> Map<String, Value> {
     Map::from_iter([("notify".to_owned(), json!(notify))])
 }
 
-pub(crate) fn fill_folder(notify: &Notify, now: &Zoned) -> Typed {
+pub fn fill_folder(notify: &Notify, now: &Zoned) -> Typed {
     fill_all(&fields(), &document(notify), now)
 }
 
 /// The settings of a folder, with only `notify`.
-pub(crate) fn read_folder(typed: &Typed) -> Input {
+pub fn read_folder(typed: &Typed) -> Input {
     read_all(&fields(), typed, &Map::new())
 }
 
-pub(crate) fn folder_form(page: &FolderForm) -> Markup {
+pub fn folder_form(page: &FolderForm) -> Markup {
     let FolderForm { path, notify, typed, mistakes, offers, clock } = *page;
     let stored = document(notify);
     let controls = Controls { all: fields(), typed, document: &stored, mistakes, offers, clock, focus: None };

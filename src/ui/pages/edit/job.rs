@@ -7,9 +7,9 @@ use jiff::tz::TimeZoneDatabase;
 use maud::{Markup, html};
 use serde_json::{Map, Value};
 
-use crate::model::text::deceives_after;
-use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, prose};
+use crate::time::Clock;
+use crate::widgets::{icon, prose};
+use chrono_flow_model::text::deceives_after;
 
 use super::content::choices::{Choice, WHAT, WHEN};
 use super::content::field::{Field, TARGETS, fields_of, lies_in};
@@ -51,7 +51,7 @@ static ZONES: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
 });
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(crate) enum View {
+pub enum View {
     Form,
     Yaml,
 }
@@ -67,7 +67,7 @@ impl View {
     }
 }
 
-pub(crate) struct JobForm<'a> {
+pub struct JobForm<'a> {
     pub schema: &'a Value,
     pub view: View,
     /// The id and the stored name of the edited job. None for a new one.
@@ -93,7 +93,7 @@ impl JobForm<'_> {
     }
 }
 
-pub(crate) fn job_form(page: &JobForm) -> Markup {
+pub fn job_form(page: &JobForm) -> Markup {
     let controls = page.controls();
     let back = page.job.map_or("/ui/jobs".to_owned(), |(id, _)| format!("/ui/jobs/{id}"));
     // A server of an earlier release would drop the rows, but it refuses `view`.
@@ -237,8 +237,8 @@ mod tests {
 
     use super::super::content::choices::{fill_job, read_job};
     use super::*;
-    use crate::model::input::fields::sift;
-    use crate::model::{JobSpec, UnixMs};
+    use chrono_flow_model::input::fields::sift;
+    use chrono_flow_model::{JobSpec, UnixMs};
 
     #[test]
     fn new_fields_of_any_type_appear_in_the_last_section_and_read_back() {
@@ -285,7 +285,6 @@ mod tests {
             "name=\"lock.wait.max_s\" value=\"1 min 30 s\"",
             "name=\"image:yaml\"",
             "<option value=\"each_worker\" selected>Each worker",
-            "name=\"probe_count\"",
         ] {
             assert!(more.to_lowercase().contains(&part.to_lowercase()), "{part}: {more}");
         }

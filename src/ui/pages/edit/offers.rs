@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
-use crate::model::worker::{NAME_LABEL, selects};
-use crate::model::{Notify, WorkerId};
-use crate::ui::widgets::{listed, plural};
+use crate::widgets::{listed, plural};
+use chrono_flow_model::worker::{NAME_LABEL, selects};
+use chrono_flow_model::{Notify, WorkerId};
 
 use super::content::field::{Field, TARGETS};
 
 #[derive(Default)]
-pub(crate) struct Offers {
+pub struct Offers {
     /// The names and kinds of the targets that the reader may name here.
     pub targets: Vec<(String, &'static str)>,
     /// The settings of the folders above, the innermost first. `""` stands for all jobs.

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use maud::{Markup, html};
 use serde_json::Value;
 
-use crate::model::UnixMs;
-use crate::ui::pages::coming::{self, Exception};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{plural, prose, schedule_warning};
-use crate::views::jobs::plan::Plan;
+use crate::pages::coming::{self, Exception};
+use crate::time::Clock;
+use crate::widgets::{plural, prose, schedule_warning};
+use chrono_flow_api::views::jobs::plan::Plan;
+use chrono_flow_model::UnixMs;
 
 use super::content::field::lies_in;
 use super::content::mistake::{capital, sentence};

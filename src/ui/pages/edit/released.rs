@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 use serde_json::{Map, Value};
 
-use crate::model::input::fields::in_zone_of;
-use crate::model::{JobSpec, UnixMs};
-use crate::ui::time::Clock;
+use crate::time::Clock;
+use chrono_flow_model::input::fields::in_zone_of;
+use chrono_flow_model::{JobSpec, UnixMs};
 
 use super::content::choices::{fill_job, read_job};
 use super::content::mistake::Mistake;

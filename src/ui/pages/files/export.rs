@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::documents::export::Exported;
-use crate::model::JobId;
-use crate::ui::widgets::{copyable, plural, query_value};
+use crate::widgets::{copyable, plural, query_value};
+use chrono_flow_api::documents::export::Exported;
+use chrono_flow_model::JobId;
 
 use super::pieces::{address, sentence, warning};
 

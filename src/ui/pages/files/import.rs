@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 
-use crate::documents::import::Importer;
-use crate::documents::pasted::{FORMATS, Pasted, TEXT_BYTES_MAX};
-use crate::documents::preview::{Outcome, Preview};
-use crate::ui::widgets::{copyable, icon, input, select};
+use crate::widgets::{copyable, icon, input, select};
+use chrono_flow_api::documents::import::Importer;
+use chrono_flow_api::documents::pasted::{FORMATS, Pasted, TEXT_BYTES_MAX};
+use chrono_flow_api::documents::preview::{Outcome, Preview};
 
 use super::pieces::{address, sentence, warning};
 use super::plan;

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use crate::ui::widgets::{icon, prose, query_value};
+use crate::widgets::{icon, prose, query_value};
 
 /// A message of the command line as a sentence.
 pub fn sentence(text: &str) -> Markup {

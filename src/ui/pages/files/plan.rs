@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 
-use crate::documents::plan::{Action, Step};
-use crate::documents::preview::{Messages, Outcome, Preview, Row};
-use crate::model::jobs::folder;
-use crate::ui::widgets::{self, copyable, icon, mark, plural, prose};
+use crate::widgets::{self, copyable, icon, mark, plural, prose};
+use chrono_flow_api::documents::plan::{Action, Step};
+use chrono_flow_api::documents::preview::{Messages, Outcome, Preview, Row};
+use chrono_flow_model::jobs::folder;
 
 use super::pieces::sentence;
 

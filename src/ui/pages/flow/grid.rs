@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 
-use crate::model::runs::flow::is_failed_part;
-use crate::model::{Part, Reason, Run, RunState};
-use crate::ui::time::span;
-use crate::ui::widgets::{icon, in_words, mark, number, plural, word};
+use crate::time::span;
+use crate::widgets::{icon, in_words, mark, number, plural, word};
+use chrono_flow_model::runs::flow::is_failed_part;
+use chrono_flow_model::{Part, Reason, Run, RunState};
 
 use super::time_line::PENDING;
 

@@ -10,10 +10,10 @@ mod time_line;
 
 use maud::{Markup, html};
 
-use crate::model::{FanOut, Flow, JobFlow, JobId, JobStep, Run, RunState, Step, UnixMs};
-use crate::ui::time::{Clock, span};
-use crate::ui::widgets::{button, icon, listed, mark, name_at, number, plural, state, word};
-use crate::views::runs::FailedFlows;
+use crate::time::{Clock, span};
+use crate::widgets::{button, icon, listed, mark, name_at, number, plural, state, word};
+use chrono_flow_api::views::runs::FailedFlows;
+use chrono_flow_model::{FanOut, Flow, JobFlow, JobId, JobStep, Run, RunState, Step, UnixMs};
 
 use picture::{HIDDEN, Node, STEPS_DRAWN, parents, picture};
 use time_line::{NOT_NEEDED, PENDING, time_line, times};

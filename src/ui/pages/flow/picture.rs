@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::jobs::folder::{folders_of, lies_in};
-use crate::model::{On, StepEdge};
-use crate::ui::widgets::{listed, number};
+use crate::widgets::{listed, number};
+use chrono_flow_model::jobs::folder::{folders_of, lies_in};
+use chrono_flow_model::{On, StepEdge};
 
 use super::layout::{BOX_HEIGHT, Layout, layout};
 

@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::{Flow, Step, UnixMs};
-use crate::ui::time::span;
-use crate::ui::widgets::{mark, name_at, note, prose, word};
+use crate::time::span;
+use crate::widgets::{mark, name_at, note, prose, word};
+use chrono_flow_model::{Flow, Step, UnixMs};
 
 use super::picture::{HIDDEN, Node};
 

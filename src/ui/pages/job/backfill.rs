@@ -2,11 +2,11 @@
 
 use maud::{Markup, html};
 
-use crate::model::jobs::folder::split;
-use crate::model::{Backfill, BackfillPreview, BackfillRequest, Job, Only};
-use crate::ui::pages::backfills::{ONLY, section, start};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, input, number, plural, select, with_local_times};
+use crate::pages::backfills::{ONLY, section, start};
+use crate::time::Clock;
+use crate::widgets::{icon, input, number, plural, select, with_local_times};
+use chrono_flow_model::jobs::folder::split;
+use chrono_flow_model::{Backfill, BackfillPreview, BackfillRequest, Job, Only};
 
 use super::head::{command, crumbs};
 

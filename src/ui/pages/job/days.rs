@@ -6,11 +6,11 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use maud::{Markup, html};
 
-use crate::model::fates::{start_of, step_of};
-use crate::model::{Fates, Run, RunState, UnixMs};
-use crate::ui::charts::RESULTS;
-use crate::ui::time::Clock;
-use crate::ui::widgets::{is_intended, look, note, number, word};
+use crate::charts::RESULTS;
+use crate::time::Clock;
+use crate::widgets::{is_intended, look, note, number, word};
+use chrono_flow_model::fates::{start_of, step_of};
+use chrono_flow_model::{Fates, Run, RunState, UnixMs};
 
 use super::history::{History, Period, sum};
 

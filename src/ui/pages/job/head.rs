@@ -2,14 +2,14 @@
 
 use maud::{Markup, html};
 
-use crate::model::jobs::folder::{folders_of, split};
-use crate::model::text::shell::quoted;
-use crate::model::{Action, Backfill, Event, Job, JobSpec, PausedBy, Rule, Run, RunState, UnixMs, form};
-use crate::ui::pages::calendars::when_closed;
-use crate::ui::pages::coming::Exception;
-use crate::ui::pages::flow::{after, failures};
-use crate::ui::time::{Clock, span};
-use crate::ui::widgets::{button, calendar_link, icon, linked, mark, plural, prose, query_value, schedule_warning, state};
+use crate::pages::calendars::when_closed;
+use crate::pages::coming::Exception;
+use crate::pages::flow::{after, failures};
+use crate::time::{Clock, span};
+use crate::widgets::{button, calendar_link, icon, linked, mark, plural, prose, query_value, schedule_warning, state};
+use chrono_flow_model::jobs::folder::{folders_of, split};
+use chrono_flow_model::text::shell::quoted;
+use chrono_flow_model::{Action, Backfill, Event, Job, JobSpec, PausedBy, Rule, Run, RunState, UnixMs, form};
 
 use super::history::History;
 use super::ties::{Ties, has_later_steps};

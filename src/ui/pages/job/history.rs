@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use crate::model::fates::{start_of, step_of};
-use crate::model::{Fates, Run, RunId, RunState, Trigger, UnixMs};
-use crate::ui::charts::{RESULTS, last_day};
-use crate::ui::time::Clock;
+use crate::charts::{RESULTS, last_day};
+use crate::time::Clock;
+use chrono_flow_model::fates::{start_of, step_of};
+use chrono_flow_model::{Fates, Run, RunId, RunState, Trigger, UnixMs};
 
 #[derive(Clone, Copy, PartialEq, Default)]
 pub enum Period {

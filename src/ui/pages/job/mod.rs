@@ -5,22 +5,22 @@
 //! - `history`: the runs of a period. `days`: their chart. `plots`: their durations and their lateness.
 //! - `versions`: the definition and its changes. `lines`: compares two texts.
 
-mod backfill;
+pub mod backfill;
 mod days;
 mod head;
 mod history;
 mod lines;
 mod plots;
-mod start;
+pub mod start;
 mod ties;
 mod versions;
 
 use maud::{Markup, html};
 
-use crate::model::JobId;
-use crate::model::fates::start_of;
-use crate::ui::time::Clock;
-use crate::ui::widgets::{self, icon, number, plural, query_value};
+use crate::time::Clock;
+use crate::widgets::{self, icon, number, plural, query_value};
+use chrono_flow_model::JobId;
+use chrono_flow_model::fates::start_of;
 
 use super::{backfills, coming, flow, runs};
 

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
-use crate::model::{Run, RunState, UnixMs};
-use crate::ui::pages::runs::turn;
-use crate::ui::time::{Clock, rough, span};
-use crate::ui::widgets::number;
+use crate::pages::runs::turn;
+use crate::time::{Clock, rough, span};
+use crate::widgets::number;
+use chrono_flow_model::{Run, RunState, UnixMs};
 
 use super::history::History;
 

@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 
-use crate::model::jobs::folder::split;
-use crate::model::{Job, Run};
-use crate::ui::time::Clock;
-use crate::ui::widgets::icon;
+use crate::time::Clock;
+use crate::widgets::icon;
+use chrono_flow_model::jobs::folder::split;
+use chrono_flow_model::{Job, Run};
 
 use super::head::{command, crumbs};
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 
-use crate::model::input::numbers::Unit;
-use crate::model::{JobFlow, JobId, JobSpec, JobStep};
-use crate::ui::pages::flow::{condition, spread};
-use crate::ui::widgets::{NAMES_LISTED, icon, listed, lock_link, plural};
-use crate::views::runs::FailedFlows;
+use crate::pages::flow::{condition, spread};
+use crate::widgets::{NAMES_LISTED, icon, listed, lock_link, plural};
+use chrono_flow_api::views::runs::FailedFlows;
+use chrono_flow_model::input::numbers::Unit;
+use chrono_flow_model::{JobFlow, JobId, JobSpec, JobStep};
 
 #[derive(Default)]
 pub struct Ties {

@@ -3,9 +3,9 @@
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
-use crate::model::input::tree::write;
-use crate::model::{JobRecord, JobSpec, form};
-use crate::ui::time::Clock;
+use crate::time::Clock;
+use chrono_flow_model::input::tree::write;
+use chrono_flow_model::{JobRecord, JobSpec, form};
 
 use super::head::{JobPage, Tab, head};
 use super::lines::{Line, compare};

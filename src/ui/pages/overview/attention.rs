@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::{Reason, Run, RunState, UnixMs};
-use crate::ui::time::{Clock, span};
-use crate::ui::widgets::{is_intended, name, note, prose, state};
+use crate::time::{Clock, span};
+use crate::widgets::{is_intended, name, note, prose, state};
+use chrono_flow_model::{Reason, Run, RunState, UnixMs};
 
 /// The states of runs that went wrong.
 pub const BAD: [RunState; 5] = [RunState::Failed, RunState::TimedOut, RunState::Skipped, RunState::Lost, RunState::Unreachable];
@@ -27,7 +27,7 @@ pub struct Concern {
 
 impl Concern {
     /// The newest run that went wrong after the last success. `runs` are of one job, newest first. `has_more`: it has older ones.
-    pub(crate) fn of(runs: &[Run], has_more: bool) -> Option<(&Run, Concern)> {
+    pub fn of(runs: &[Run], has_more: bool) -> Option<(&Run, Concern)> {
         let end = runs.iter().position(|run| run.state == RunState::Succeeded && !run.is_backfill());
         let bad: Vec<&Run> = runs[..end.unwrap_or(runs.len())].iter().filter(|run| went_wrong(run)).collect();
         let count =

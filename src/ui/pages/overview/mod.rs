@@ -6,13 +6,13 @@ pub mod attention;
 
 use maud::{Markup, html};
 
-use crate::model::{Backfill, JobId, Run, WorkerInfo, WorkerState};
-use crate::ui::charts::{Day, density};
-use crate::ui::time::{Clock, rough, span};
-use crate::ui::widgets::{self, button, icon, mark, name, plural};
-use crate::views::jobs::plan::{Coming, Plan};
-use crate::views::runs::FailedFlows;
-use crate::views::status::ClusterInfo;
+use crate::charts::{Day, density};
+use crate::time::{Clock, rough, span};
+use crate::widgets::{self, button, icon, mark, name, plural};
+use chrono_flow_api::views::jobs::plan::{Coming, Plan};
+use chrono_flow_api::views::runs::FailedFlows;
+use chrono_flow_api::views::status::ClusterInfo;
+use chrono_flow_model::{Backfill, JobId, Run, WorkerInfo, WorkerState};
 
 use attention::Concern;
 

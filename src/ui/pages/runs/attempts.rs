@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use crate::model::{Run, RunState};
+use chrono_flow_model::{Run, RunState};
 
 /// The attempts after `run`, in their order. If `known` has a run twice, the first one counts.
 pub fn later<'a>(run: &'a Run, known: impl Iterator<Item = &'a Run> + Clone) -> impl Iterator<Item = &'a Run> {

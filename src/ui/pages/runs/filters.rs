@@ -2,9 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::model::Trigger;
-use crate::ui::output::TEXT_CHARS_MAX;
-use crate::ui::widgets::{icon, query_value};
+use crate::output::TEXT_CHARS_MAX;
+use crate::widgets::{icon, query_value};
+use chrono_flow_model::Trigger;
 
 /// A longer list is not shown, and the value must be typed.
 const CHOICES_MAX: usize = 200;

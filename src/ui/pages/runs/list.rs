@@ -2,10 +2,10 @@
 
 use maud::{Markup, html};
 
-use crate::model::{Run, RunState, UnixMs};
-use crate::ui::pages::backfills::runs_link;
-use crate::ui::time::{Clock, span};
-use crate::ui::widgets::{name, note, plural, prose, result};
+use crate::pages::backfills::runs_link;
+use crate::time::{Clock, span};
+use crate::widgets::{name, note, plural, prose, result};
+use chrono_flow_model::{Run, RunState, UnixMs};
 
 use super::attempts;
 

@@ -2,11 +2,11 @@
 
 use maud::{Markup, html};
 
-use crate::model::text::alike::{folded, places};
-use crate::model::{Run, RunState, Stream};
-use crate::ui::output::{Findings, Match, RunMatches};
-use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, name, number, plural, prose, query_value, state};
+use crate::output::{Findings, Match, RunMatches};
+use crate::time::Clock;
+use crate::widgets::{icon, name, number, plural, prose, query_value, state};
+use chrono_flow_model::text::alike::{folded, places};
+use chrono_flow_model::{Run, RunState, Stream};
 
 use super::attempts;
 use super::list::moment;

@@ -10,10 +10,10 @@ mod matches;
 
 use maud::{Markup, html};
 
-use crate::model::{Backfill, Run, UnixMs};
-use crate::ui::output::Findings;
-use crate::ui::time::Clock;
-use crate::ui::widgets::{icon, prose};
+use crate::output::Findings;
+use crate::time::Clock;
+use crate::widgets::{icon, prose};
+use chrono_flow_model::{Backfill, Run, UnixMs};
 
 use list::moment;
 

@@ -3,19 +3,19 @@
 use serde_json::json;
 use uuid::Uuid;
 
-use crate::cli::client::FlowCommand;
-use crate::client::api::{Api, Ask};
-use crate::client::commands::find_job::Found;
-use crate::client::commands::runs::find::{Meant, Which, look_up, meant, newest_in_flow};
-use crate::client::commands::runs::member::{Flow, JobFlow, Member};
-use crate::client::commands::runs::waiting;
-use crate::client::failure::{Failure, Outcome};
-use crate::client::screen::{Screen, note};
-use crate::documents::fields::some_of;
-use crate::model::{JobId, On, RunState};
-use crate::views::fields::field;
-use crate::views::open::Open;
-use crate::views::runs::{CancelRun, ResumeFlow};
+use crate::api::{Api, Ask};
+use crate::cli::FlowCommand;
+use crate::commands::find_job::Found;
+use crate::commands::runs::find::{Meant, Which, look_up, meant, newest_in_flow};
+use crate::commands::runs::member::{Flow, JobFlow, Member};
+use crate::commands::runs::waiting;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, note};
+use chrono_flow_api::documents::fields::some_of;
+use chrono_flow_api::views::fields::field;
+use chrono_flow_api::views::open::Open;
+use chrono_flow_api::views::runs::{CancelRun, ResumeFlow};
+use chrono_flow_model::{JobId, On, RunState};
 
 use super::{output, tree};
 

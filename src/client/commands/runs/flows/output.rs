@@ -5,18 +5,18 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::cli::client::StreamName;
-use crate::client::api::{Api, ApiResponse, parse};
-use crate::client::commands::runs::describe::{is_final, summary};
-use crate::client::commands::runs::member::{Flow, Member, Step, state_name};
-use crate::client::commands::runs::{follow, waiting};
-use crate::client::failure::{Failure, Outcome};
-use crate::client::progress::Watch;
-use crate::client::screen::{Screen, note, or_empty};
-use crate::model::{JobId, JobSpec, RunId, RunState};
-use crate::views::fields::field;
-use crate::views::open::Open;
-use crate::views::summaries::RunSummary;
+use crate::api::{Api, ApiResponse, parse};
+use crate::cli::StreamName;
+use crate::commands::runs::describe::{is_final, summary};
+use crate::commands::runs::member::{Flow, Member, Step, state_name};
+use crate::commands::runs::{follow, waiting};
+use crate::failure::{Failure, Outcome};
+use crate::progress::Watch;
+use crate::screen::{Screen, note, or_empty};
+use chrono_flow_api::views::fields::field;
+use chrono_flow_api::views::open::Open;
+use chrono_flow_api::views::summaries::RunSummary;
+use chrono_flow_model::{JobId, JobSpec, RunId, RunState};
 
 use super::tree;
 

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::cli::client::Format;
-use crate::client::commands::runs::describe::{reasons, took};
-use crate::client::commands::runs::member::{Flow, Part, Step, state_name};
-use crate::client::failure::Failure;
-use crate::client::screen::{Screen, listed, note, or_empty};
-use crate::client::times;
-use crate::documents::fields::{after_in_words, some_of};
-use crate::model::runs::flow::is_failed_part;
-use crate::model::{On, Reason, RunState};
-use crate::views::open::Open;
+use crate::cli::Format;
+use crate::commands::runs::describe::{reasons, took};
+use crate::commands::runs::member::{Flow, Part, Step, state_name};
+use crate::failure::Failure;
+use crate::screen::{Screen, listed, note, or_empty};
+use crate::times;
+use chrono_flow_api::documents::fields::{after_in_words, some_of};
+use chrono_flow_api::views::open::Open;
+use chrono_flow_model::runs::flow::is_failed_part;
+use chrono_flow_model::{On, Reason, RunState};
 
 /// A deeper step starts at the left margin again.
 const DEPTH_MAX: usize = 8;

@@ -2,9 +2,9 @@
 
 mod ties;
 
-use crate::engine::api::{EngineError, FailedFlows, FlowError, Relation, Requester, Triggered};
-use crate::model::text::alike::meant;
-use crate::model::{Flow, JobFlow, JobId, Lock, LockInfo, LockUser, Role, Run, RunId, Step, UnixMs, Values};
+use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, Relation, Requester, Triggered};
+use chrono_flow_model::text::alike::meant;
+use chrono_flow_model::{Flow, JobFlow, JobId, Lock, LockInfo, LockUser, Role, Run, RunId, Step, UnixMs, Values};
 
 use super::checks::{EngineGuard, Outcome};
 

@@ -2,15 +2,15 @@
 //!
 //! Rights are checked by name, before the ledger looks the name up. So a refusal does not tell whether a job or a lock exists.
 
-use crate::engine::api::{Changed, JobChange, Relation};
-use crate::http::auth::guard::checks::{EngineGuard, Outcome};
-use crate::model::jobs::folder::split;
-use crate::model::{Job, JobSpec, Role};
+use crate::auth::guard::checks::{EngineGuard, Outcome};
+use chrono_flow_engine::api::{Changed, JobChange, Relation};
+use chrono_flow_model::jobs::folder::split;
+use chrono_flow_model::{Job, JobSpec, Role};
 
 impl EngineGuard {
     /// Returns the result of a change that must not be written: it changes no field, but would bind a deleted link without the right.
     /// So a job that is paused already can be paused again.
-    pub(in crate::http::auth::guard) async fn need_ties(&self, change: &mut JobChange) -> Outcome<Option<Changed>> {
+    pub(in crate::auth::guard) async fn need_ties(&self, change: &mut JobChange) -> Outcome<Option<Changed>> {
         let (spec, id, expected) = match change {
             JobChange::Create(spec) => (spec, None, None),
             JobChange::Replace { id, expected, spec } => (spec, Some(*id), Some(expected)),

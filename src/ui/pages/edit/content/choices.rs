@@ -3,7 +3,7 @@
 use jiff::Zoned;
 use serde_json::{Map, Value};
 
-use crate::model::input::fields::in_zone_of;
+use chrono_flow_model::input::fields::in_zone_of;
 
 use super::field::{Field, fields_of, lies_in};
 use super::fill::fill_all;
@@ -102,7 +102,7 @@ impl Alternative {
 }
 
 /// The form for a job. Its times are in the zone of the job, otherwise in that of `now`.
-pub(crate) fn fill_job(schema: &Value, job: &Map<String, Value>, now: &Zoned) -> Typed {
+pub fn fill_job(schema: &Value, job: &Map<String, Value>, now: &Zoned) -> Typed {
     let all = fields_of(schema);
     let mut typed = fill_all(&all, job, &in_zone_of(job, now));
     let given = |choice: &Choice| choice.options.iter().find(|option| option.has_input(&all, &typed)).map(|option| option.value);
@@ -114,7 +114,7 @@ pub(crate) fn fill_job(schema: &Value, job: &Map<String, Value>, now: &Zoned) ->
 }
 
 /// The job in a form. `known` is the job that it replaces.
-pub(crate) fn read_job(schema: &Value, typed: &Typed, known: &Map<String, Value>) -> Input {
+pub fn read_job(schema: &Value, typed: &Typed, known: &Map<String, Value>) -> Input {
     let all = fields_of(schema);
     let mut input = read_all(&all, typed, known);
     for choice in [&WHEN, &WHAT] {
@@ -132,7 +132,7 @@ pub(crate) fn read_job(schema: &Value, typed: &Typed, known: &Map<String, Value>
 }
 
 /// An error for each choice that lacks its main field.
-pub(crate) fn left_empty(schema: &Value, typed: &Typed) -> Vec<Mistake> {
+pub fn left_empty(schema: &Value, typed: &Typed) -> Vec<Mistake> {
     let all = fields_of(schema);
     let is_empty = |path: &str| {
         let mut mistakes = Vec::new();

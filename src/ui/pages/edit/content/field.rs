@@ -3,9 +3,9 @@
 use jiff::Zoned;
 use serde_json::{Map, Value};
 
-use crate::model::input::fields;
-use crate::model::input::numbers::Unit;
-use crate::model::{form, limits};
+use chrono_flow_model::input::fields;
+use chrono_flow_model::input::numbers::Unit;
+use chrono_flow_model::{form, limits};
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Widget {
@@ -92,7 +92,7 @@ pub fn lies_in(path: &str, outer: &str) -> bool {
 }
 
 /// Whether the form for this schema can hold a value at this path.
-pub(crate) fn has_place(schema: &Value, path: &str) -> bool {
+pub fn has_place(schema: &Value, path: &str) -> bool {
     fields_of(schema).iter().any(|field| lies_in(path, &field.path))
 }
 

@@ -3,8 +3,8 @@
 use jiff::{Timestamp, Zoned};
 use serde_json::{Map, Value};
 
-use crate::model::form;
-use crate::model::input::numbers::Unit;
+use chrono_flow_model::form;
+use chrono_flow_model::input::numbers::Unit;
 
 use super::field::{Field, Widget};
 use super::read::read;

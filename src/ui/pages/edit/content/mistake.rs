@@ -1,13 +1,13 @@
 //! An error in a form. The messages of the API name fields and numbers as programs write them, so this puts them into words for people.
 
-use crate::model::UnixMs;
-use crate::model::input::numbers::Unit;
-use crate::ui::time::Clock;
+use crate::time::Clock;
+use chrono_flow_model::UnixMs;
+use chrono_flow_model::input::numbers::Unit;
 
 use super::field::{Field, Widget};
 
 #[derive(Clone, Default, Debug)]
-pub(crate) struct Mistake {
+pub struct Mistake {
     /// The wrong value, such as `env.A`. Empty if the error is about no field.
     pub path: String,
     pub why: String,

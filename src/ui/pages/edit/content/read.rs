@@ -2,9 +2,9 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::model::form;
-use crate::model::input::encoding::trim;
-use crate::model::input::{fields, words};
+use chrono_flow_model::form;
+use chrono_flow_model::input::encoding::trim;
+use chrono_flow_model::input::{fields, words};
 
 use super::field::{Field, Widget, lies_in};
 use super::mistake::Mistake;
@@ -16,7 +16,7 @@ const OTHERS: [&str; 9] = ["back", "revision", "when", "what", "discard", "show"
 
 /// The content of a form.
 #[derive(Default)]
-pub(crate) struct Input {
+pub struct Input {
     /// Empty fields are left out, and get their defaults.
     pub fields: Map<String, Value>,
     /// The input that is not in `fields`, because it can't be read.

@@ -16,7 +16,7 @@ pub const SECRET: &str = "secret";
 pub const UNSET: &str = "unset";
 
 #[derive(Clone, Default, Debug)]
-pub(crate) struct Typed(BTreeMap<String, Vec<String>>);
+pub struct Typed(BTreeMap<String, Vec<String>>);
 
 impl Typed {
     /// Browsers send each line break as CRLF.

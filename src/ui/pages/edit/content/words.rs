@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::model::form;
+use chrono_flow_model::form;
 
 use super::field::{Field, Widget};
 use super::fill::text_of;

@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value};
 
-use crate::model::input::tree::{Document, Documents, write};
-use crate::model::text::visible_json;
+use chrono_flow_model::input::tree::{Document, Documents, write};
+use chrono_flow_model::text::visible_json;
 
 use super::field::fields_of;
 use super::mistake::Mistake;
@@ -13,7 +13,7 @@ use super::typed::Typed;
 pub const YAML: &str = "yaml";
 
 /// The YAML view of a document, without its defaults.
-pub(crate) fn fill_yaml(schema: &Value, document: &Map<String, Value>) -> Typed {
+pub fn fill_yaml(schema: &Value, document: &Map<String, Value>) -> Typed {
     let (mut short, mut typed) = (Map::new(), Typed::default());
     for field in fields_of(schema) {
         if let Some(value) = field.value_in(document) {
@@ -25,7 +25,7 @@ pub(crate) fn fill_yaml(schema: &Value, document: &Map<String, Value>) -> Typed 
 }
 
 /// The document in the YAML view. None if the view is empty.
-pub(crate) fn read_yaml(typed: &Typed) -> Result<Option<Document>, Vec<Mistake>> {
+pub fn read_yaml(typed: &Typed) -> Result<Option<Document>, Vec<Mistake>> {
     let text = typed.text(YAML);
     if text.trim().is_empty() { Ok(None) } else { document(text).map(Some) }
 }

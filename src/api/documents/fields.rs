@@ -1,0 +1,58 @@
+//! Checks and measures the fields of documents.
+
+use serde_json::{Map, Value};
+
+use crate::views::fields::field;
+use chrono_flow_model::{JobSpec, On};
+
+/// The longest message. A message can repeat a line of the input.
+pub const MESSAGE_CHARS_MAX: usize = 1_000;
+/// The most names in a list for people.
+const NAMES_MAX: usize = 5;
+/// The size of a value without its text.
+pub const VALUE_BYTES: usize = 16;
+
+/// A warning with its field, if the command has a CR. That is usually a line end from Windows.
+pub fn carriage_return(fields: &Map<String, Value>) -> Option<(&'static str, String)> {
+    let path = field!(JobSpec, command);
+    let why = "`command` has a carriage return (`\\r`). The shell takes it for a part of the word before it. End lines with `\\n` alone";
+    fields.get(path)?.as_str()?.contains('\r').then(|| (path, why.to_owned()))
+}
+
+/// The size of the texts, and `VALUE_BYTES` for each value.
+pub fn size(fields: &Map<String, Value>) -> usize {
+    fn of(value: &Value) -> usize {
+        let inner = match value {
+            Value::Object(fields) => size(fields),
+            Value::Array(items) => items.iter().map(of).sum(),
+            other => other.as_str().map_or(0, str::len),
+        };
+        VALUE_BYTES + inner
+    }
+    fields.iter().map(|(name, value)| name.len() + of(value)).sum()
+}
+
+/// For example `a, b, c, d, e and 7 more`.
+pub fn some_of(names: impl IntoIterator<Item = String>) -> String {
+    let mut names = names.into_iter().fuse();
+    let first = names.by_ref().take(NAMES_MAX).collect::<Vec<_>>().join(", ");
+    match names.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}
+
+/// An edge as `--after` takes it: `a` or `b:done`.
+pub fn edge_in_words((job, on): (&str, &str)) -> String {
+    if on == On::Success.name() { job.to_owned() } else { format!("{job}:{on}") }
+}
+
+/// For example `after a, b:done`.
+pub fn after_in_words<'a>(edges: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    format!("after {}", some_of(edges.map(edge_in_words)))
+}
+
+/// The beginning of a text, with `…` if it has more.
+pub fn cut(text: &str, chars_max: usize) -> String {
+    text.char_indices().nth(chars_max).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+}

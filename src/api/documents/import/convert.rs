@@ -1,0 +1,117 @@
+//! Checks the jobs of an import, and writes them as documents, with comments about the differences to the other program.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Map, Value, json};
+
+use crate::documents::fields::carriage_return;
+use crate::documents::kinds::{Kind, World};
+use chrono_flow_model::input::tree::{frame, write};
+use chrono_flow_model::schedule::{self, Schedule};
+use chrono_flow_model::text::{shell, visible, visible_json};
+use chrono_flow_model::{JobSpec, UnixMs, form};
+
+use super::carried::{Carried, Import};
+use super::{chains, names};
+
+/// Clock changes within this number of days are mentioned.
+const CLOCK_CHANGE_DAYS: i64 = 366;
+/// The most warnings on standard error. The others are comments in the YAML.
+pub const WARNINGS_MAX: usize = 100;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Syntax {
+    Yaml,
+    Json,
+    /// Without the marks that protect `apply --prune` from an incomplete import.
+    BareYaml,
+}
+
+/// The result of an import.
+pub struct Output {
+    pub text: String,
+    /// The number of its jobs.
+    pub count: usize,
+    pub locks: usize,
+    pub failed: Vec<(String, String)>,
+    pub lost: Vec<(String, String)>,
+    /// The comments, unless the syntax is `Yaml`: each with the name of its job, and its position in the source.
+    pub notes: Vec<[String; 3]>,
+    users: BTreeSet<String>,
+}
+
+impl Output {
+    /// The advice if the jobs name their users.
+    pub fn advice_on_users(&self) -> Option<String> {
+        let flags: Vec<String> = self.users.iter().map(|user| shell::flag("--run-as", &format!("/={user}"))).collect();
+        (!flags.is_empty())
+            .then(|| format!("These jobs run as other users. Start the server or its workers as root with: {}", flags.join(" ")))
+    }
+}
+
+/// Checks the jobs, and formats the valid ones. If anything has failed, the text says so to `apply`.
+pub fn convert(import: Import, folder: Option<&str>, syntax: Syntax, now: UnixMs) -> Output {
+    let Import { mut jobs, mut lost, mut failed, .. } = import;
+    if jobs.is_empty() && lost.is_empty() && failed.is_empty() {
+        failed.push(("the input".to_owned(), "it contains no jobs".to_owned()));
+    }
+    let (mut texts, mut all_notes, mut users, mut names) = (Vec::new(), Vec::new(), BTreeSet::new(), names::Taken::default());
+    let folder = folder.map(|folder| format!("{}/", folder.trim_matches('/'))).unwrap_or_default();
+    let comment = |text: &str| format!("# {}\n", visible(text));
+    let pretty = |value: Value| format!("  {}", visible_json(&format!("{value:#}")).replace('\n', "\n  "));
+    jobs.retain_mut(|job| {
+        job.name = names.unused(&format!("{folder}{}", job.name));
+        check(job, now).map_err(|why| failed.push((job.source.clone(), why))).is_ok()
+    });
+    chains::link(&mut jobs, &mut lost);
+    for lock in chains::locks(&mut jobs, &folder) {
+        texts.push(if syntax == Syntax::Json { pretty(lock.into()) } else { write::yaml(&lock) });
+    }
+    let (count, locks) = (jobs.len(), texts.len());
+    for job in jobs {
+        let (fields, source, notes) = (document(&job), job.source, job.notes);
+        users.extend(fields.get("user").and_then(Value::as_str).map(str::to_owned));
+        lost.extend(carriage_return(&fields).map(|(_, why)| (source.clone(), why)));
+        all_notes.extend(notes.iter().filter(|_| syntax != Syntax::Yaml).map(|text| [job.name.clone(), source.clone(), text.clone()]));
+        if syntax == Syntax::Json {
+            texts.push(pretty(Value::Object(fields)));
+        } else {
+            texts.push(std::iter::once(&source).chain(&notes).map(|text| comment(text)).chain([write::yaml(&fields)]).collect());
+        }
+    }
+    let text = if syntax == Syntax::BareYaml {
+        texts.join("---\n")
+    } else if syntax == Syntax::Json {
+        texts.extend((!failed.is_empty()).then(|| pretty(json!({frame::FAILED_KEY: format!("Not converted: {}", failed.len())}))));
+        if texts.is_empty() { "[]\n".to_owned() } else { format!("[\n{}\n]\n", texts.join(",\n")) }
+    } else {
+        let more: String = lost.iter().skip(WARNINGS_MAX).map(|(place, what)| comment(&format!("{place}: {what}"))).collect();
+        frame::around(&(texts.join("---\n") + &more), !failed.is_empty())
+    };
+    Output { text, count, locks, failed, lost, notes: all_notes, users }
+}
+
+/// Checks a job, and adds a note about clock changes. The error says why the job is not possible.
+fn check(job: &mut Carried, now: UnixMs) -> Result<(), String> {
+    let world = World { now, time_zone: "UTC".to_owned(), sees_secrets: true };
+    let whole = Kind::job().settle(&job.name, &job.fields, &Value::Null, &world).map_err(|wrong| wrong.why)?;
+    job.notes.extend(clock_change(&whole, now));
+    Ok(())
+}
+
+fn document(job: &Carried) -> Map<String, Value> {
+    let mut document = Map::from_iter([("name".to_owned(), Value::from(job.name.as_str()))]);
+    // The usual order of the fields.
+    for (name, _) in form::properties(JobSpec::schema()) {
+        document.extend(job.fields.get(name).map(|value| (name.to_owned(), value.clone())));
+    }
+    document
+}
+
+/// Describes the effect of the next clock change on the job, because other programs handle it differently.
+fn clock_change(whole: &Value, now: UnixMs) -> Option<String> {
+    let (text, zone) = (whole["schedule"].as_str()?, whole["time_zone"].as_str());
+    let schedule = Schedule::parse(text, zone, schedule::seed(whole["name"].as_str()?), now).ok()?;
+    let change = schedule.clock_changes(now, 1).into_iter().next()?;
+    (change.at.since(now) < CLOCK_CHANGE_DAYS * 86_400_000).then_some(change.in_words)
+}

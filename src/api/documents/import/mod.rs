@@ -1,0 +1,23 @@
+//! Converts the schedules of other programs to documents.
+//!
+//! - `importer` chooses among `crontab`, `systemd` and `records`: the other programs. They turn texts into the types in `carried`.
+//! - `convert` checks the jobs, and writes their documents. `chains` ties them to each other.
+//! - `fields`, `units`, `shell_words`: notations that several programs use. `names`: the names of the jobs.
+
+mod carried;
+mod chains;
+pub mod convert;
+mod crontab;
+mod fields;
+mod importer;
+mod names;
+mod records;
+mod shell_words;
+mod systemd;
+mod units;
+
+pub use carried::{Import, Source};
+pub use convert::{Output, Syntax, WARNINGS_MAX, convert};
+pub use crontab::is_read as is_read_by_cron;
+pub use importer::Importer;
+pub use systemd::Disk;

@@ -1,0 +1,75 @@
+//! Checks targets, rules and folders, and returns them in the form that the server stores. The API uses some of these checks too.
+
+use chrono_flow_model::jobs::folder::is_path;
+use chrono_flow_model::notifications::target::HIDDEN;
+use chrono_flow_model::{AccessRule, Announcements, EnvValue, Misfit, Role, Target, form, limits};
+
+/// Maximum number of access rules. Each request with an ID token checks all of them.
+pub const RULES_MAX: usize = 1_000;
+
+/// `field` is the field with the name.
+pub fn check_target_name(name: &str, field: &str) -> Result<(), Misfit> {
+    let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c)) && !name.starts_with('.');
+    if !is_name || !(1..=limits::TARGET_NAME_CHARS_MAX).contains(&name.len()) {
+        let allowed = "1 to 100 letters, digits, `.`, `_` and `-`, not starting with a dot";
+        return Err(Misfit::value(field, form::shown(&name.into()), allowed));
+    }
+    Ok(())
+}
+
+/// `field` is the field with the name.
+pub fn check_lock_name(name: &str, field: &str) -> Result<(), Misfit> {
+    match is_path(name) && !name.contains(char::is_control) && name.chars().count() <= limits::NAME_CHARS_MAX {
+        true => Ok(()),
+        false => {
+            Err(Misfit::value(field, form::shown(&name.into()), "a name like that of a job, such as `warehouse` or `billing/database`"))
+        }
+    }
+}
+
+pub fn target(name: &str, mut target: Target) -> Result<Target, Misfit> {
+    check_target_name(name, "target")?;
+    Target { url: stand_in(&target.url), key: stand_in(&target.key), ..target.clone() }.check()?;
+    for folder in &mut target.folders {
+        *folder = folder_path(folder, "folders")?;
+    }
+    Ok(target)
+}
+
+pub fn announcements(all: Announcements) -> Result<Announcements, Misfit> {
+    Announcements { heartbeat_url: stand_in(&all.heartbeat_url), ..all.clone() }.check().map(|()| all)
+}
+
+pub fn access_rule(name: &str, mut rule: AccessRule) -> Result<AccessRule, Misfit> {
+    if !(1..=limits::TOKEN_NAME_CHARS_MAX).contains(&name.trim().chars().count()) || name.contains(char::is_control) {
+        return Err(Misfit::value("access", form::shown(&name.into()), "1 to 100 characters"));
+    }
+    if !rule.has_condition() {
+        return Err(Misfit::Missing { path: "group".into(), instead: " (or `person`, or `claims`)" });
+    }
+    for (index, grant) in rule.grants.iter_mut().enumerate() {
+        let (Some(folder), path) = (&grant.folder, format!("grants[{index}].folder")) else { continue };
+        if grant.role == Role::Admin {
+            return Err(Misfit::value(path, format!("`{folder}`"), "null, because the role `admin` is for everything"));
+        }
+        grant.folder = Some(folder_path(folder, &path)?);
+    }
+    Ok(rule)
+}
+
+/// The path of a folder without a slash at its end.
+pub fn folder_path(text: &str, field: &str) -> Result<Box<str>, Misfit> {
+    let path = text.strip_suffix('/').unwrap_or(text);
+    match is_path(path) && !path.contains(char::is_control) && path.chars().count() < limits::NAME_CHARS_MAX {
+        true => Ok(path.into()),
+        false => Err(Misfit::value(field, form::shown(&text.into()), "the path of a folder, such as `billing` or `billing/invoices`")),
+    }
+}
+
+/// Replaces `***` by a value that passes the checks, as the stored secret has done.
+fn stand_in(secret: &Option<EnvValue>) -> Option<EnvValue> {
+    match secret {
+        Some(EnvValue::Text(text)) if text == HIDDEN => Some(EnvValue::Secret("stored".to_owned())),
+        other => other.clone(),
+    }
+}

@@ -1,0 +1,157 @@
+//! The parts of the public types of the server that the client reads.
+//!
+//! The client can't read these types themselves: they refuse unknown values of enums, and some have static texts.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use crate::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
+use chrono_flow_model::worker::WorkerRefusal;
+use chrono_flow_model::{
+    AccessRule, FolderInfo, Grant, JobId, JobSpec, NodeId, Notify, Pause, Reason, Role, Run, RunId, RunState, Target, TargetKind, Trigger,
+    Trouble, UnixMs, WorkerId, WorkerInfo, WorkerState,
+};
+
+use super::fields::fields;
+use super::jobs::JobView;
+use super::open::Open;
+
+/// Defines structs with some fields of other types. Does not compile if the other type has no such field.
+macro_rules! summaries {
+    ($($name:ident of $whole:ty { $($(#[$attribute:meta])* $field:ident: $type:ty,)+ })+) => {$(
+        #[derive(Deserialize)]
+        pub struct $name {
+            $($(#[$attribute])* pub $field: $type,)+
+        }
+
+        const _: &[&str] = &fields!($whole, $($field),+);
+    )+};
+}
+
+pub type JobSummary = JobView<SpecSummary>;
+
+summaries! {
+    SpecSummary of JobSpec {
+        name: String,
+        schedule: Option<String>,
+        time_zone: String,
+        is_enabled: bool,
+        labels: BTreeMap<String, String>,
+        // Release 1 does not send it.
+        #[serde(default)]
+        parameters: BTreeMap<String, IgnoredAny>,
+    }
+
+    RunSummary of Run {
+        id: RunId,
+        job_id: JobId,
+        job_name: String,
+        trigger: Open<Trigger>,
+        retry_of: Option<RunId>,
+        scheduled_at: UnixMs,
+        // Release 2 does not send it.
+        #[serde(default)]
+        parameters: BTreeMap<String, String>,
+        state: Open<RunState>,
+        reason: Option<Open<Reason>>,
+        worker_id: Option<WorkerId>,
+        started_at: Option<UnixMs>,
+        finished_at: Option<UnixMs>,
+        exit_code: Option<i32>,
+        signal: Option<i32>,
+        error: Option<String>,
+        cpu_ms: Option<u64>,
+        memory_peak_bytes: Option<u64>,
+        output_bytes: u64,
+        skipped_count: Option<u64>,
+    }
+
+    FolderSummary of FolderInfo {
+        path: String,
+        jobs: u64,
+        pause: Option<Pause>,
+        notify: NotifySummary,
+    }
+
+    NotifySummary of Notify {
+        to: Option<Vec<String>>,
+    }
+
+    TargetSummary of Target {
+        kind: Open<TargetKind>,
+        #[serde(default)]
+        folders: Vec<String>,
+    }
+
+    GrantSummary of Grant {
+        role: Open<Role>,
+        folder: Option<String>,
+    }
+
+    AccessRuleSummary of AccessRule {
+        name: String,
+        group: Option<String>,
+        person: Option<String>,
+        claims: BTreeMap<String, String>,
+        issuer: Option<String>,
+        grants: Vec<GrantSummary>,
+    }
+
+    WorkerSummary of WorkerInfo {
+        id: WorkerId,
+        address: String,
+        labels: BTreeMap<String, String>,
+        slots: u32,
+        running: u32,
+        staged: u32,
+        state: Open<WorkerState>,
+        lease_expires_at: Option<UnixMs>,
+        trouble: Option<String>,
+        // Release 2 does not send these two.
+        version: Option<String>,
+        refusal: Option<WorkerRefusal>,
+    }
+
+    ClusterSummary of ClusterInfo {
+        cluster_id: String,
+        leader: Option<NodeId>,
+        term: u64,
+        commit: u64,
+        applied: u64,
+        members: Vec<MemberSummary>,
+        // Release 1 does not send these two.
+        level: Option<u32>,
+        troubles: Option<Vec<TroubleSummary>>,
+        // Release 2 does not send it.
+        database: Option<DatabaseSummary>,
+    }
+
+    DatabaseSummary of DatabaseInfo {
+        kind: String,
+        version: Option<String>,
+        place: String,
+        reachable: bool,
+        unrecorded_runs: u64,
+        unrecorded_changes_bytes: u64,
+    }
+
+    MemberSummary of MemberInfo {
+        id: NodeId,
+        address: String,
+        role: String,
+        reachable: bool,
+        applied: Option<u64>,
+        level: Option<u32>,
+        time_zone_data: Option<String>,
+        version: Option<String>,
+    }
+
+    TroubleSummary of Trouble {
+        since: UnixMs,
+        summary: String,
+        impact: String,
+        action: String,
+    }
+}

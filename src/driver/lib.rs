@@ -1,0 +1,37 @@
+//! The driver of the engine: one loop that connects the ledger, the core, the workers and the database. Each arm of its select calls one
+//! synchronous handler.
+//!
+//! All changes of the ledger go through this loop, one proposal at a time. Callers (HTTP, recorder, workers) send commands and wait for the
+//! replies, and the core adds its decisions. So no decision misses a change of a job (PROTOCOL B2), and nothing is planned twice.
+//!
+//! Only a leader with a licence proposes (PROTOCOL B1). It sends only orders that are applied in its own term.
+//!
+//! - `run_loop` is the loop, and starts the other tasks. `turns` has its handlers, and `orders` brings their results to the workers.
+//! - `requests` serves the API and the workers. `recorder` copies the ledger into the database. `monitor` watches the cluster.
+//! - `backfills` releases their instants.
+//! - `notify` sends notifications and traces.
+//! - `state`: what these tasks share. `volatile`: the part of it that is not in the ledger.
+//!
+//! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
+
+mod backfills;
+mod monitor;
+pub mod notify;
+mod orders;
+mod recorder;
+mod requests;
+mod run_loop;
+mod state;
+mod turns;
+mod volatile;
+
+pub use orders::delivery::{Call, CallResult, Delivery, LinkEvent, OrderBatch};
+pub use run_loop::{Parts, Surroundings, assemble, start};
+pub use state::machine::{Machine, SharedLedger, Update};
+pub use state::members::IN_PROCESS;
+pub use state::outputs::Spools;
+pub use state::peers::{NobodyElse, Peers};
+pub use state::queue::Request;
+pub use state::shared::{EngineConfig, EngineHandle};
+pub use turns::{Todo, Turns};
+pub use volatile::clocks::reading;

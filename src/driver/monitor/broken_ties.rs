@@ -1,0 +1,80 @@
+//! Finds the jobs that name a deleted job, a missing lock or a missing calendar, and the workers that are too old for flows.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::state::shared::EngineState;
+use chrono_flow_engine::query::troubles::trouble;
+use chrono_flow_ledger::{LOCK, Ledger};
+use chrono_flow_model::Trouble;
+use chrono_flow_model::level::FLOWS;
+use chrono_flow_platform::os::lock::Locked;
+
+/// The pause between two looks. If a look takes long, the pause is this many times longer, up to a limit.
+const LOOK: Duration = Duration::from_secs(1);
+const REST: u32 = 200;
+const REST_MAX: Duration = Duration::from_secs(30);
+/// A trouble names this many jobs.
+const NAMED_MAX: usize = 10;
+
+pub async fn watch(inner: &Arc<EngineState>) {
+    // Only an import brings jobs without their calendar (PROTOCOL J1). So once all have theirs, they keep it.
+    // The search reads every job, so it waits until the start is over.
+    let (mut has_calendars, started_at) = (false, Instant::now());
+    loop {
+        let (began, ledger) = (Instant::now(), inner.shared.ledger());
+        let mut lacking = Vec::new();
+        if ledger.has_begun() && !has_calendars && started_at.elapsed() >= LOOK {
+            lacking = inner.look_aside(ledger.clone(), super::calendars::missing).await;
+            has_calendars = lacking.is_empty();
+        }
+        // During an import, a parent may still come.
+        let has_ties = ledger.has_begun() && ledger.tied_jobs().next().is_some();
+        let mut found = if has_ties {
+            let old = inner.volatile.workers.below(&ledger, FLOWS);
+            inner.look_aside(ledger, move |ledger| troubles(ledger, &old)).await
+        } else {
+            drop(ledger);
+            Vec::new()
+        };
+        found.extend(listed(&lacking).map(|jobs| {
+            trouble("calendar_missing", &format!("some jobs name calendars that don't exist: {jobs}"))
+                .means("Their working days are Monday to Friday, without holidays.")
+                .advise("Remove `calendar` from these jobs, or create the calendar again: chrono-flow calendar set NAME")
+        }));
+        *inner.job_health.broken_ties.locked() = found;
+        inner.clock.rest((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
+    }
+}
+
+fn troubles(ledger: &Ledger, old_workers: &[String]) -> Vec<Trouble> {
+    let (mut links, mut locks) = (Vec::new(), Vec::new());
+    for (job, ties) in ledger.tied_jobs() {
+        let naming = |name: &str| Some(format!("`{}` names `{name}`", ledger.packed_job(job)?.head().name));
+        links.extend(ledger.deleted_links(job).iter().filter_map(|name| naming(name)));
+        locks.extend(ties.locks.iter().filter(|name| ledger.setting(LOCK, name).is_none()).filter_map(|name| naming(name)));
+    }
+    let links = listed(&links).map(|jobs| {
+        trouble("parent_deleted", &format!("some jobs depend on deleted jobs: {jobs}"))
+            .means("Their flows or schedules no longer start them.")
+            .advise("Remove the name from `after` or `needs`. Or create the deleted job again, and then save the other job again.")
+    });
+    let locks = listed(&locks).map(|jobs| {
+        trouble("lock_missing", &format!("some jobs name locks that don't exist: {jobs}"))
+            .means("Such a lock admits one run at a time in the whole cluster.")
+            .advise("Remove the name from `locks`, or declare the lock: chrono-flow lock set NAME")
+    });
+    let workers = listed(old_workers).map(|workers| {
+        trouble("workers_too_old", &format!("some workers are too old for flows and locks: {workers}"))
+            .means("They get no runs of jobs with steps after them, or with `after`, `needs`, `fan_out`, `locks` or `priority`.")
+            .advise("Upgrade these workers.")
+    });
+    [links, locks, workers].into_iter().flatten().collect()
+}
+
+fn listed(names: &[String]) -> Option<String> {
+    let more = if names.len() > NAMED_MAX { format!(" and {} more", names.len() - NAMED_MAX) } else { String::new() };
+    Some(names.chunks(NAMED_MAX).next()?.join(", ") + &more)
+}

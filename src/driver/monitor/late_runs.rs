@@ -1,0 +1,107 @@
+//! Detects problems that no event reports: runs that are late or take too long. The leader checks all open runs periodically. It also calls
+//! an external monitor, which raises an alarm if the calls stop.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::requests::notifications::put_health;
+use crate::state::shared::EngineState;
+use chrono_flow_engine::query::target_health;
+use chrono_flow_ledger::{Command, Ledger, NotificationUpdate};
+use chrono_flow_model::notifications::health::{self, Condition, Health};
+use chrono_flow_model::{Event, JobId, Rule, Run, RunId, UnixMs};
+use chrono_flow_platform::os::shutdown::Shutdown;
+
+/// The pause between checks of the open runs. If a check takes long, the pause is this many times longer, up to a limit.
+const LOOK: Duration = Duration::from_secs(1);
+const REST: u32 = 50;
+const REST_MAX: Duration = Duration::from_secs(10);
+/// How long after its instant a run is first checked. No rule has a shorter time.
+const YOUNG_MS: i64 = 1_000;
+/// Maximum number of runs to report at once. The others follow after the next check.
+const TOLD_MAX: usize = 500;
+/// How often to call the external monitor.
+const HEARTBEAT: Duration = Duration::from_secs(60);
+
+pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
+    tokio::select! {
+        () = watch_runs(&inner) => {}
+        () = call_monitor(&inner) => {}
+        () = shutdown.requested() => {}
+    }
+}
+
+async fn watch_runs(inner: &Arc<EngineState>) {
+    loop {
+        let began = Instant::now();
+        if inner.is_licensed()
+            && let Err(error) = look(inner).await
+        {
+            log::debug!("can't send notifications about late runs: {error}");
+        }
+        inner.clock.rest((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
+    }
+}
+
+async fn call_monitor(inner: &EngineState) {
+    loop {
+        let pause = if inner.is_licensed() && heartbeat(inner).await { HEARTBEAT } else { LOOK };
+        inner.clock.rest(pause).await;
+    }
+}
+
+async fn look(inner: &Arc<EngineState>) -> anyhow::Result<()> {
+    let ledger = inner.shared.ledger();
+    if !ledger.has_targets() || ledger.open_runs_len() == 0 && ledger.waiting().next().is_none() {
+        return Ok(());
+    }
+    let now = inner.clock.wall();
+    let overlaid = inner.clone();
+    let look = move |ledger: &Ledger| out_of_time(ledger, now, |run| overlaid.volatile.runs.overlay(run, false));
+    let runs = inner.look_aside(ledger, look).await;
+    if !runs.is_empty() {
+        inner.proposer.propose(vec![Command::Tell(NotificationUpdate::Runs { at: now, runs })]).await?;
+    }
+    Ok(())
+}
+
+/// Open runs with a problem that is not reported yet. `seen` adds the state that the worker has reported.
+fn out_of_time(ledger: &Ledger, now: UnixMs, seen: impl Fn(Run) -> Run) -> Vec<(RunId, Event, Option<UnixMs>)> {
+    let mut rules: HashMap<JobId, Option<Rule>> = HashMap::new();
+    let mut found = Vec::new();
+    let open = ledger.open_runs().map(|run| (run.id, run.job, run.scheduled_at));
+    let waiting = ledger.waiting().map(|fire| (fire.id, fire.job, fire.scheduled_at));
+    let flows = ledger.open_flows().map(|(id, flow)| (id, flow.job(), flow.scheduled_at));
+    for (id, job, _) in open.chain(waiting).chain(flows).filter(|(.., at)| now.since(*at) > YOUNG_MS) {
+        let rule = rules.entry(job).or_insert_with(|| ledger.packed_job(job).and_then(|job| ledger.rule_of(job)));
+        let (Some(rule), Some(run)) = (rule, ledger.watched_run(id)) else { continue };
+        let run = Run { flow: ledger.membership(id).cloned().map(Box::new), ..if run.id == id { seen(run) } else { run } };
+        let new = rule.out_of_time(&run, now).filter(|event| !ledger.was_told(job, *event));
+        found.extend(new.map(|event| (id, event, run.started_at)));
+        if found.len() >= TOLD_MAX {
+            break;
+        }
+    }
+    found
+}
+
+/// Returns whether the monitor was called.
+async fn heartbeat(inner: &EngineState) -> bool {
+    let ledger = inner.shared.ledger();
+    // If nothing can run, the monitor should raise its alarm.
+    let decides = || !inner.cluster_info().troubles.iter().any(|trouble| trouble.stops_runs());
+    let Some(url) = ledger.announcements().heartbeat_url.filter(|_| decides()) else { return false };
+    let why = inner.mailer.call(&url).await.err().map(|failure| failure.to_string());
+    if let Some(why) = &why {
+        log::warn!("can't call `heartbeat_url`: {why}");
+    }
+    let health = Health::new(if why.is_some() { Condition::Fails } else { Condition::Works }, inner.clock.wall(), None);
+    if health.replaces(target_health::health(&ledger, health::HEARTBEAT).as_ref()) {
+        // If this fails, the next call repeats it.
+        let _ = inner.proposer.propose(vec![put_health(health::HEARTBEAT, Some(&health))]).await;
+    }
+    true
+}

@@ -1,0 +1,116 @@
+//! The values for `/metrics`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::state::job_health::{Tally, seconds};
+use crate::state::shared::EngineState;
+use crate::turns::CHANGES_BYTES_MAX;
+use chrono_flow_engine::api::{JobMeasures, Measures};
+use chrono_flow_engine::gate::lock_infos;
+use chrono_flow_engine::query::search;
+use chrono_flow_engine::query::troubles::Queue;
+use chrono_flow_ledger::{Ledger, OpenRun};
+use chrono_flow_model::{JobId, LockInfo, UnixMs};
+
+/// How late a scheduled run may be before its job is overdue.
+const BEHIND_MS: i64 = 30_000;
+/// How long the query for the last runs of jobs may take.
+const RECALL_WAIT: Duration = Duration::from_secs(2);
+/// Maximum number of locks with metrics.
+const LOCKS_MAX: usize = 1_000;
+
+impl EngineState {
+    /// The values for `/metrics`, for at most `jobs_max` jobs. Only the leader reports jobs.
+    pub async fn measure(self: &Arc<EngineState>, jobs_max: usize) -> Measures {
+        let (ledger, status) = (self.shared.ledger(), self.shared.status());
+        let mut measures = Measures {
+            is_leader: status.is_leader(),
+            jobs: ledger.job_count() as u64,
+            open_runs: ledger.open_runs_len() as u64,
+            unrecorded_runs: Queue { is: ledger.unrecorded_len(), max: self.settings.unrecorded_max },
+            unrecorded_change_bytes: Queue { is: ledger.changes_bytes(), max: CHANGES_BYTES_MAX },
+            jobs_bytes: Queue { is: ledger.jobs_bytes(), max: self.settings.jobs_bytes_max },
+            open_flows: ledger.open_flows().count() as u64,
+            ..Measures::default()
+        };
+        if self.is_licensed() {
+            let now = self.clock.wall();
+            measures.calendar_ends = super::calendars::ends(&ledger).map(|(name, _, end)| (name.to_owned(), end)).collect();
+            measures.backfills = ledger.open_backfills().map(|open| open.progress.clone()).collect();
+            measures.locks = self.look_aside(ledger.clone(), move |ledger| busiest_locks(ledger, now)).await;
+            let inner = self.clone();
+            let jobs = self.look_aside(ledger.clone(), move |ledger| inner.choose(ledger, jobs_max)).await;
+            self.recall(&jobs).await;
+            let inner = self.clone();
+            measures.of_jobs = self.look_aside(ledger, move |ledger| inner.measure_jobs(ledger, &jobs)).await;
+        }
+        measures
+    }
+
+    /// Chooses the jobs to report, those with problems first.
+    fn choose(&self, ledger: &Ledger, jobs_max: usize) -> Vec<JobId> {
+        let mut first = self.late(ledger, self.clock.wall());
+        first.extend(self.job_health.troubled(jobs_max));
+        let others = ledger.jobs_after(JobId(i64::MIN)).map(|job| job.head().id).filter(|id| !first.contains(id));
+        first.iter().copied().chain(others).take(jobs_max).collect()
+    }
+
+    /// Jobs with a scheduled run that should have started on a worker by now.
+    fn late(&self, ledger: &Ledger, now: UnixMs) -> BTreeSet<JobId> {
+        let is_late = |run: &&Arc<OpenRun>| {
+            let late_ms = now.since(run.start_at);
+            // The gate has its own deadlines, and parts wait for the slots of their siblings.
+            let may_wait = || ledger.is_part(run.id) || ledger.is_spread(run.id) || run.assigned.is_none() && ledger.is_gated(run);
+            late_ms > BEHIND_MS
+                && !may_wait()
+                && !run.is_by_hand
+                && ledger.backfill_of(run.id).is_none()
+                && !self.volatile.runs.has_started(run.id)
+                && ledger.job(run.job).is_some_and(|job| late_ms > i64::from(job.spec.start_deadline_s) * 1_000)
+        };
+        ledger.open_runs().filter(is_late).map(|run| run.job).collect()
+    }
+
+    /// Reads the last run of jobs from the database if they have not run since this controller started.
+    async fn recall(&self, jobs: &[JobId]) {
+        let unknown = self.job_health.unknown(jobs);
+        if unknown.is_empty() || !self.volatile.database.works() {
+            return;
+        }
+        if let Ok(Ok(runs)) = tokio::time::timeout(RECALL_WAIT, self.store.last_runs(&unknown)).await {
+            self.job_health.recall(unknown, &runs);
+        }
+    }
+
+    fn measure_jobs(&self, ledger: &Ledger, jobs: &[JobId]) -> Vec<JobMeasures> {
+        let now = self.clock.wall();
+        let late = self.late(ledger, now);
+        let measure = |(id, tally): (&JobId, Tally)| {
+            let packed = ledger.packed_job(*id)?;
+            let job = search::as_it_fires(ledger, packed);
+            let at = |seconds: u32| (seconds > 0).then(|| UnixMs::from_secs(seconds.into()));
+            let has_started = |run: &&Arc<OpenRun>| self.volatile.runs.has_started(run.id) && seconds(run.scheduled_at) >= tally.missed_s;
+            let is_missed = tally.missed_s > 0 && !ledger.open_runs_of(*id).any(|run| has_started(&run));
+            // This fire is overdue and has no decision, so deciding has stopped.
+            let undecided = search::next_run(ledger, &job, ledger.decided_up_to(*id)).filter(|due| now.since(*due) > BEHIND_MS);
+            Some(JobMeasures {
+                id: *id,
+                is_overdue: job.spec.is_enabled && (is_missed || late.contains(id) || undecided.is_some()),
+                failures: tally.failures,
+                last_success_at: at(tally.last_success_s),
+                next_run_at: search::next_run(ledger, &job, now),
+                name: job.spec.name.into(),
+            })
+        };
+        jobs.iter().zip(self.job_health.tallies(jobs)).filter_map(measure).collect()
+    }
+}
+
+fn busiest_locks(ledger: &Ledger, now: UnixMs) -> Vec<LockInfo> {
+    let mut locks = lock_infos(ledger, now);
+    locks.sort_by_key(|lock| std::cmp::Reverse((lock.queue.len(), lock.holders.len())));
+    locks.truncate(LOCKS_MAX);
+    locks
+}

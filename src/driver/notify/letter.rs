@@ -1,0 +1,246 @@
+//! The texts of notifications. Pure.
+
+use serde::Serialize;
+use url::form_urlencoded::byte_serialize;
+use uuid::Uuid;
+
+use chrono_flow_ledger::{About, Ledger, Message};
+use chrono_flow_model::notifications::rules::Overlaps;
+use chrono_flow_model::runs::ending;
+use chrono_flow_model::text::without_terminal_codes;
+use chrono_flow_model::{ClusterId, ClusterTrouble, Event, JobId, Run, RunState, TargetKind, UnixMs};
+
+/// The kind of a test message.
+pub(super) const TEST: &str = "test";
+
+/// A notification in readable form. Webhooks get it as JSON.
+#[derive(Clone, PartialEq, Debug, Serialize)]
+pub struct Letter {
+    /// The id of the message. Stays the same when the message is repeated.
+    #[serde(skip)]
+    pub id: Uuid,
+    /// For example `job.failure` or `cluster.trouble`.
+    #[serde(skip)]
+    pub kind: String,
+    #[serde(skip)]
+    pub at: UnixMs,
+    /// The subject of the message. A problem and its end have the same subject.
+    #[serde(skip)]
+    pub subject: String,
+    /// Tells the subjects of several clusters apart.
+    #[serde(skip)]
+    pub cluster: Option<ClusterId>,
+    /// Whether this is good news.
+    #[serde(skip)]
+    pub is_good: bool,
+    /// Whether all problems of the subject are over.
+    #[serde(skip)]
+    pub is_over: bool,
+    pub title: String,
+    pub text: String,
+    /// The last lines of the run's output.
+    pub output: Option<String>,
+    pub link: Option<String>,
+    /// The folder, if the message is about several jobs. None if it is about one job or about the cluster.
+    pub folder: Option<String>,
+    /// The total number of runs. `runs` has only the first ones.
+    pub count: u64,
+    pub runs: Vec<Run>,
+}
+
+/// Additional data for the texts.
+pub struct Background<'a> {
+    /// The public address of the pages.
+    pub public_url: Option<&'a str>,
+    /// The last lines, as the run wrote them.
+    pub output: Option<String>,
+    /// Whether the same job or folder still has another problem.
+    pub is_in_trouble: bool,
+}
+
+impl Letter {
+    /// Adds what depends on the target. A check of Healthchecks stands for all jobs that name it, and an incident of PagerDuty for one job.
+    pub(crate) fn for_target(mut self, ledger: &Ledger, target: &str, kind: TargetKind) -> Letter {
+        self.cluster = ledger.cluster();
+        if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
+            self.text.extend(advice_on_flow(ledger, run));
+        }
+        match kind {
+            TargetKind::Healthchecks => self.is_over = self.is_good && !ledger.has_trouble_for(target),
+            TargetKind::Pagerduty if self.is_good && !self.runs.is_empty() => {
+                self.runs.retain(|run| !ledger.is_in_trouble_for(run.job_id, target));
+                self.is_over = !self.runs.is_empty();
+            }
+            _ => {}
+        }
+        self
+    }
+
+    /// The title and the text for one run of this letter.
+    pub(super) fn about(&self, run: &Run) -> (String, String) {
+        match Event::ALL.into_iter().find(|event| self.count > 1 && self.kind == kind_of(*event)) {
+            Some(event) => (title(event, run, 1), without_terminal_codes(&about_one(event, run, 1))),
+            None => (self.title.clone(), self.text.clone()),
+        }
+    }
+}
+
+fn advice_on_flow(ledger: &Ledger, run: &Run) -> Option<String> {
+    if Overlaps::concerns(run) {
+        return ledger.children_of(run.job_id).next().map(|_| " A run counts as running until its whole flow has ended.".to_owned());
+    }
+    let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
+    flow.map(|_| format!(" To repeat what did not succeed, once all steps have ended: chrono-flow run resume {}", run.id))
+}
+
+pub fn letter(message: &Message, background: &Background) -> Letter {
+    let blank = Letter {
+        id: message.id,
+        kind: String::new(),
+        at: message.at,
+        subject: String::new(),
+        cluster: None,
+        is_good: false,
+        is_over: false,
+        title: String::new(),
+        text: String::new(),
+        output: None,
+        link: None,
+        folder: None,
+        count: 0,
+        runs: Vec::new(),
+    };
+    let link = |path: String| background.public_url.map(|url| format!("{}{path}", url.trim_end_matches('/')));
+    match &message.about {
+        About::Jobs { event, folder, runs, count } => {
+            let is_good = *event == Event::Recovery;
+            let (subject, path) = match (folder.as_deref(), runs.first()) {
+                (None, Some((run, _))) => (of_job(run.job_id), path_of(run)),
+                (None | Some(""), _) => ("all jobs".to_owned(), "/ui/jobs".to_owned()),
+                (Some(folder), _) => {
+                    (format!("folder {folder}"), format!("/ui/jobs?folder={}", byte_serialize(folder.as_bytes()).collect::<String>()))
+                }
+            };
+            let (title, text, path) = match (*count, runs.as_slice()) {
+                (1, [(run, failures)]) => (title(*event, run, *failures), about_one(*event, run, *failures), path_of(run)),
+                _ => (title_of_many(*event, folder.as_deref().unwrap_or_default(), *count), about_many(runs, *count), path),
+            };
+            Letter {
+                kind: kind_of(*event),
+                subject,
+                is_good,
+                is_over: is_good && !background.is_in_trouble,
+                title,
+                text: without_terminal_codes(&text),
+                output: background.output.as_deref().map(without_terminal_codes).filter(|output| !output.is_empty()),
+                link: link(path),
+                folder: folder.as_deref().map(str::to_owned),
+                count: *count,
+                runs: runs.iter().map(|(run, _)| Run::clone(run)).collect(),
+                ..blank
+            }
+        }
+        About::Cluster { trouble, is_over } => {
+            let ClusterTrouble { code, since, sentence, advice } = trouble;
+            Letter {
+                kind: if *is_over { "cluster.recovery" } else { "cluster.trouble" }.to_owned(),
+                subject: format!("cluster {code}"),
+                is_good: *is_over,
+                is_over: *is_over,
+                title: if *is_over { format!("Over: {sentence}") } else { sentence.to_string() },
+                text: if *is_over { format!("It started at {since}.") } else { format!("Since {since}. {advice}") },
+                link: link("/ui/cluster".to_owned()),
+                ..blank
+            }
+        }
+    }
+}
+
+/// A test message for a target.
+pub fn test(id: Uuid, at: UnixMs, target: &str, public_url: Option<&str>) -> Letter {
+    Letter {
+        id,
+        kind: TEST.to_owned(),
+        at,
+        subject: format!("test {target}"),
+        cluster: None,
+        is_good: true,
+        is_over: true,
+        title: "This is a test".to_owned(),
+        text: format!("The notification target `{target}` of Chrono-Flow works."),
+        output: None,
+        link: public_url.map(|url| format!("{}/ui/", url.trim_end_matches('/'))),
+        folder: None,
+        count: 0,
+        runs: Vec::new(),
+    }
+}
+
+fn kind_of(event: Event) -> String {
+    format!("job.{}", event.name())
+}
+
+pub(super) fn of_job(job: JobId) -> String {
+    format!("job {job}")
+}
+
+fn path_of(run: &Run) -> String {
+    if run.state == RunState::Skipped { format!("/ui/jobs/{}", run.job_id) } else { format!("/ui/runs/{}", run.id) }
+}
+
+fn title(event: Event, run: &Run, failures: u32) -> String {
+    let name = &run.job_name;
+    match event {
+        Event::Failure if failures > 1 => format!("{name} failed {failures} times in a row"),
+        Event::Failure => format!("{name} failed"),
+        Event::Recovery => format!("{name} works again"),
+        Event::Missed if Overlaps::concerns(run) => format!("{name} keeps being skipped"),
+        Event::Missed => format!("{name} did not run"),
+        Event::Late => format!("{name} is late"),
+        Event::LongRunning => format!("{name} takes too long"),
+        Event::Overdue => format!("{name} is overdue"),
+    }
+}
+
+fn title_of_many(event: Event, folder: &str, count: u64) -> String {
+    let place = if folder.is_empty() { String::new() } else { format!(" in {folder}") };
+    let (jobs, is_one) = if count == 1 { ("1 job".to_owned(), true) } else { (format!("{count} jobs"), false) };
+    let what = match (event, is_one) {
+        (Event::Failure, _) => "failed",
+        (Event::Recovery, true) => "works again",
+        (Event::Recovery, false) => "work again",
+        (Event::Missed, _) => "did not run",
+        (Event::Late, true) => "is late",
+        (Event::Late, false) => "are late",
+        (Event::LongRunning, true) => "takes too long",
+        (Event::LongRunning, false) => "take too long",
+        (Event::Overdue, true) => "is overdue",
+        (Event::Overdue, false) => "are overdue",
+    };
+    format!("{jobs}{place} {what}")
+}
+
+fn about_one(event: Event, run: &Run, failures: u32) -> String {
+    let mut text = ending::sentence(run);
+    match (run.skipped_count, run.skipped_from) {
+        (Some(count), Some(from)) => text += &format!(" {count} runs were due from {from} to {}.", run.scheduled_at),
+        _ => text += &format!(" It was due at {}.", run.scheduled_at),
+    }
+    if Overlaps::concerns(run) {
+        text += " If the previous run hangs, cancel it, and give the job a timeout.";
+    }
+    if event == Event::Recovery && failures > 1 {
+        text += &format!(" Before that, {failures} runs in a row had failed.");
+    }
+    text
+}
+
+fn about_many(runs: &[(std::sync::Arc<Run>, u32)], count: u64) -> String {
+    let line = |(run, _): &(std::sync::Arc<Run>, u32)| format!("{}: {}", run.job_name, ending::sentence(run));
+    let mut lines: Vec<String> = runs.iter().map(line).collect();
+    let more = count.saturating_sub(runs.len() as u64);
+    if more > 0 {
+        lines.push(format!("… and {more} more."));
+    }
+    lines.join("\n")
+}

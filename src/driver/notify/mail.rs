@@ -1,0 +1,134 @@
+//! Makes a mail of a letter, and sends it. The server accepts or refuses each recipient alone (RFC 5321, section 3.3).
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use lettre::address::{AddressError, Envelope};
+use lettre::message::header::{HeaderName, HeaderValue};
+use lettre::message::{Mailbox, SinglePart};
+use lettre::{Address, Message};
+use url::Host;
+
+use chrono_flow_model::Target;
+
+use super::Mailer;
+use super::attempt::{Blame, Delivered, Progress, Setback};
+use super::forms::plain;
+use super::letter::Letter;
+use super::smtp::Session;
+
+/// The text in one encoded word of a subject. Its line then stays within 76 characters (RFC 2047, section 2).
+const WORD_BYTES_MAX: usize = 39;
+/// How many refused recipients an error names.
+const NAMED_MAX: usize = 5;
+
+/// The recipients that lack the mail, each with the reason.
+#[derive(Default)]
+struct Missed {
+    reasons: Vec<String>,
+    /// One of the refusals is temporary.
+    is_pending: bool,
+}
+
+impl Mailer {
+    /// Sends the mail to the recipients that earlier attempts have not served.
+    pub(super) async fn mail(&self, target: &Target, url: &str, letter: &Letter, progress: &mut Progress) -> Result<Delivered, Setback> {
+        let from = target.from.as_deref().unwrap_or_default();
+        let from = mailbox(from).map_err(|error| Setback::wrong(format!("`{from}` is not a valid email address: {error}")))?;
+        let mut session = Session::open(&self.dialer, url, from.email.domain()).await?;
+        let missed = transact(&mut session, &from, target, letter, progress).await;
+        session.quit().await;
+        let Missed { reasons, is_pending } = missed?;
+        let more = if reasons.len() > NAMED_MAX { format!(" and {} more", reasons.len() - NAMED_MAX) } else { String::new() };
+        let why = format!("the mail does not reach {}{more}", reasons[..reasons.len().min(NAMED_MAX)].join(", "));
+        match (reasons.is_empty(), progress.served.is_empty()) {
+            (true, _) => Ok(Delivered::Fully),
+            (false, false) => Ok(Delivered::Partly { why, is_pending }),
+            (false, true) if is_pending => Err(Setback::away(why)),
+            (false, true) => Err(Setback::wrong(why)),
+        }
+    }
+}
+
+/// An address with its domain in ASCII, which every server takes.
+fn mailbox(text: &str) -> Result<Mailbox, AddressError> {
+    let Mailbox { name, email } = text.parse()?;
+    let domain = Host::parse(email.domain()).ok().filter(|_| !email.domain().is_ascii());
+    Ok(Mailbox { name, email: domain.map_or(Ok(email.clone()), |domain| Address::new(email.user(), domain.to_string()))? })
+}
+
+async fn transact(
+    session: &mut Session,
+    from: &Mailbox,
+    target: &Target,
+    letter: &Letter,
+    progress: &mut Progress,
+) -> Result<Missed, Setback> {
+    // Only addresses can put other characters than ASCII into the mail, and only if the server allows it (RFC 6531).
+    let takes_utf8 = session.offers("SMTPUTF8");
+    let fits = |mailbox: &Mailbox| takes_utf8 || mailbox.email.user().is_ascii();
+    if !fits(from) {
+        return Err(Setback::wrong("the mail server takes only addresses in ASCII. Change `from`"));
+    }
+    let shown = target.to.iter().filter_map(|to| mailbox(to).ok()).filter(fits);
+    let mail = message(from, shown, letter).map_err(|error| Blame::Message.with(format!("can't create the mail: {error}")))?.formatted();
+    let (from, is_utf8) = (&from.email, !mail.is_ascii() && takes_utf8);
+    let options = if is_utf8 { " BODY=8BITMIME SMTPUTF8" } else { "" };
+    session.ask(&format!("MAIL FROM:<{from}>{options}")).await?.require(2, &format!("the sender {from}"))?;
+    let (mut accepted, mut missed) = (Vec::new(), Missed::default());
+    for to in target.to.iter().filter(|to| !progress.served.contains(*to)) {
+        let refusal = match mailbox(to).map(|mailbox| mailbox.email.to_string()) {
+            Err(_) => Some("not a valid email address".to_owned()),
+            Ok(address) if !address.is_ascii() && !is_utf8 => Some("the server takes only addresses in ASCII".to_owned()),
+            Ok(address) => {
+                let reply = session.ask(&format!("RCPT TO:<{address}>")).await?;
+                missed.is_pending |= !reply.is_success() && !reply.is_permanent();
+                (!reply.is_success()).then(|| reply.to_string())
+            }
+        };
+        match refusal {
+            Some(why) => missed.reasons.push(format!("{to} ({why})")),
+            None => accepted.push(to.clone()),
+        }
+    }
+    if !accepted.is_empty() {
+        session.data(&mail).await?;
+        progress.served.extend(accepted);
+    }
+    Ok(missed)
+}
+
+fn message(from: &Mailbox, to: impl Iterator<Item = Mailbox>, letter: &Letter) -> Result<Message, lettre::error::Error> {
+    let domain = from.email.domain();
+    // Mail programs show all mails about one job as one thread.
+    let thread = uuid::Uuid::new_v5(&uuid::Uuid::nil(), letter.subject.as_bytes());
+    let mail = Message::builder()
+        .from(from.clone())
+        .message_id(Some(format!("<{}@{domain}>", letter.id)))
+        .references(format!("<{thread}@{domain}>"))
+        // A recipient that gets its mails late still sees them in the order of the events.
+        .date(UNIX_EPOCH + Duration::from_millis(letter.at.0.try_into().unwrap_or(0)))
+        // `transact` names the recipients, but lettre needs an envelope even if none of them is valid.
+        .envelope(Envelope::new(None, vec![from.email.clone()])?);
+    let mail = to.fold(mail, |mail, to| mail.to(to));
+    let mut mail = mail.singlepart(SinglePart::plain(plain(letter)))?;
+    mail.headers_mut().insert_raw(subject(format!("[Chrono-Flow] {}", letter.title)));
+    // Prevents automatic replies (RFC 3834).
+    mail.headers_mut().insert_raw(HeaderValue::new(HeaderName::new_from_ascii_str("Auto-Submitted"), "auto-generated".to_owned()));
+    Ok(mail)
+}
+
+/// Mail programs decode anything that looks like `=?…?=`, and lettre leaves it as it is. So such a subject is encoded as a whole.
+fn subject(text: String) -> HeaderValue {
+    let name = HeaderName::new_from_ascii_str("Subject");
+    if !text.contains("=?") {
+        return HeaderValue::new(name, text);
+    }
+    let (mut words, mut rest) = (Vec::new(), text.as_str());
+    while let Some((word, after)) = (1..=WORD_BYTES_MAX).rev().find_map(|end| rest.split_at_checked(end)) {
+        words.push(format!("=?utf-8?b?{}?=", STANDARD.encode(word)));
+        rest = after;
+    }
+    HeaderValue::dangerous_new_pre_encoded(name, text, words.join("\r\n "))
+}

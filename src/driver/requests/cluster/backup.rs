@@ -1,0 +1,79 @@
+//! Prepares a backup. It reads only the database, so the database must first have everything that was answered before.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::requests::audit::BACKUP;
+use crate::state::peers::keys;
+use crate::state::shared::{EngineHandle, EngineState};
+use chrono_flow_engine::api::{BackupStart, ClockApi, EngineError, Requester};
+use chrono_flow_engine::query::recorded::open_runs::{self, LISTED_MAX, OPEN_RUNS};
+use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL};
+use chrono_flow_ledger::{Lane, Ledger};
+use chrono_flow_model::UnixMs;
+use chrono_flow_rpc::auth::secret::ClusterSecret;
+
+/// The longest wait for the recorder, and the pause between checks.
+const RECORDER_WAIT: Duration = Duration::from_secs(20);
+const LOOK: Duration = Duration::from_millis(50);
+/// The list of open runs stays this long. By then, the backup has its snapshot of the database.
+const LIST_KEPT: Duration = Duration::from_secs(120);
+
+pub async fn begin(engine: &EngineHandle, requester: &Requester) -> Result<BackupStart, EngineError> {
+    let inner = &engine.inner;
+    let no_secret = "a backup needs a cluster secret. Give every controller one with `--cluster-secret-file`";
+    let secret = inner.peers.secret().ok_or_else(|| EngineError::Conflict(no_secret.into()))?;
+    // The secret must not leave without a record.
+    inner.propose_all(inner.audited(requester, BACKUP, String::new()).into_iter().collect()).await?;
+    if !inner.catch_up().await {
+        return Err(EngineError::NoLeader("there is no leader, or it is still reading the database".into()));
+    }
+    let (now, ledger) = (engine.checked_now().await?, inner.shared.ledger());
+    if ledger.level() < RECORDED_LEVEL {
+        return Err(EngineError::Conflict("a backup needs this version on all controllers. Upgrade and start all of them".into()));
+    }
+    // Each fire up to the watermark has a row or an open run. On hold, the later ones have neither.
+    let earliest = if ledger.unknown_until().is_some() { UnixMs::MIN } else { now };
+    let at = ledger.watermark().clamp(earliest, inner.settings.staged_up_to(now));
+    list_open_runs(engine, ledger, at).await?;
+    let asked = inner.shared.ledger();
+    let recorded = async {
+        while !is_recorded(inner, &asked, &secret).await? {
+            tokio::time::sleep(LOOK).await;
+        }
+        Ok(BackupStart { at, secret: secret.to_file_bytes() })
+    };
+    let behind = |_| EngineError::Unavailable(format!("the database has not caught up within {} s", RECORDER_WAIT.as_secs()));
+    tokio::time::timeout(RECORDER_WAIT, recorded).await.map_err(behind)?
+}
+
+async fn list_open_runs(engine: &EngineHandle, ledger: Ledger, at: UnixMs) -> Result<(), EngineError> {
+    let inner = engine.inner.clone();
+    let mut runs = inner.look(ledger, move |ledger| open_runs::list(ledger, at)).await;
+    if runs.len() > LISTED_MAX {
+        log::warn!("{} runs have not ended. The backup names the oldest {LISTED_MAX} of them", runs.len());
+        runs.truncate(LISTED_MAX);
+    }
+    let put = |runs| inner.put(OPEN_RUNS, "", runs, &Requester::default());
+    let delete = put(None)?;
+    inner.keep(vec![put(Some(&runs).filter(|runs| !runs.is_empty()))?]).await?;
+    let listed = inner.shared.current().setting(OPEN_RUNS, "").cloned();
+    tokio::spawn(async move {
+        tokio::time::sleep(LIST_KEPT).await;
+        // A later backup may have its own list by now. If this one stays, the next backup replaces it.
+        if listed.zip(inner.shared.current().setting(OPEN_RUNS, "").cloned()).is_some_and(|(own, now)| Arc::ptr_eq(&own, &now)) {
+            let _ = inner.keep(vec![delete]).await;
+        }
+    });
+    Ok(())
+}
+
+/// Whether the database has everything in `asked`, or something newer.
+async fn is_recorded(inner: &EngineState, asked: &Ledger, secret: &ClusterSecret) -> Result<bool, EngineError> {
+    let opened = keys(Some(secret)).open(&inner.store.settings().await?.rows);
+    let ledger = inner.shared.ledger();
+    let has_settings = opened.place >= Some((asked.number(), asked.applied())) || opened.settings == recorded::settings(&ledger);
+    let has_audit = ledger.audit().next().is_none_or(|oldest| oldest.number > asked.audit_newest().0);
+    let has_runs = ledger.unrecorded_up_to(asked.applied()).next().is_none();
+    Ok(has_settings && opened.missing.is_empty() && has_audit && has_runs && ledger.recorded_up_to(Lane::Changes) >= asked.newest_change())
+}

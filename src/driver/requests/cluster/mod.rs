@@ -1,0 +1,56 @@
+//! Shows the state of the cluster, and changes its members. `backup` prepares a backup, and `hold` guards the cluster after a restore.
+
+mod backup;
+mod hold;
+
+use async_trait::async_trait;
+
+use crate::state::shared::EngineHandle;
+use chrono_flow_engine::api::{BackupStart, ClusterApi, ClusterInfo, EngineError, Measures, Requester};
+use chrono_flow_model::{NodeId, UnixMs};
+use chrono_flow_rpc::services::peer::MembersWish;
+
+#[async_trait]
+impl ClusterApi for EngineHandle {
+    async fn catch_up(&self) -> bool {
+        self.inner.catch_up().await
+    }
+
+    fn cluster(&self) -> ClusterInfo {
+        self.inner.cluster_info()
+    }
+
+    async fn measure(&self, jobs_max: usize) -> Measures {
+        self.inner.measure(jobs_max).await
+    }
+
+    fn hold(&self) -> Option<UnixMs> {
+        self.inner.shared.current().on_hold_since()
+    }
+
+    async fn resume(&self, requester: Requester) -> Result<UnixMs, EngineError> {
+        self.end_hold(requester).await
+    }
+
+    async fn begin_backup(&self, requester: Requester) -> Result<BackupStart, EngineError> {
+        backup::begin(self, &requester).await
+    }
+
+    async fn add_member(&self, id: NodeId, address: String, requester: Requester) -> Result<(), EngineError> {
+        self.inner.wish(MembersWish::Add { id, address: address.clone() }).await?;
+        self.inner.note_done(&requester, "add_controller", format!("{id} {address}")).await;
+        Ok(())
+    }
+
+    async fn remove_member(&self, id: NodeId, requester: Requester) -> Result<(), EngineError> {
+        self.inner.wish(MembersWish::Remove { id }).await?;
+        self.inner.note_done(&requester, "remove_controller", id.to_string()).await;
+        Ok(())
+    }
+
+    async fn transfer_leadership(&self, to: Option<NodeId>, requester: Requester) -> Result<(), EngineError> {
+        self.inner.wish(MembersWish::Transfer { to }).await?;
+        self.inner.note_done(&requester, "transfer_leadership", to.map_or(String::new(), |to| to.to_string())).await;
+        Ok(())
+    }
+}

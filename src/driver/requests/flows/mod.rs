@@ -1,0 +1,143 @@
+//! Shows, resumes and cancels flows, and stores locks. `refusals` puts the refusals of the ledger into words.
+
+pub(super) mod refusals;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use async_trait::async_trait;
+
+use crate::state::shared::{EngineHandle, EngineState};
+use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, FlowsApi, Relation, Requester, Triggered};
+use chrono_flow_engine::gate;
+use chrono_flow_engine::query::flow;
+use chrono_flow_ledger::{Command, FlowCommand, LOCK, Ledger, Reply};
+use chrono_flow_model::jobs::folder::is_path;
+use chrono_flow_model::limits::NAME_CHARS_MAX;
+use chrono_flow_model::{Flow, JobFlow, JobId, Lock, LockInfo, Reason, Run, RunId, RunState, UnixMs, Values};
+
+use refusals::{Subject, names, refusal};
+
+/// A flow that the ledger has waits this long for the details in the database.
+const ROWS_WAIT: Duration = Duration::from_secs(2);
+/// More kept flows are counted on a separate thread.
+const FEW_FLOWS: usize = 100;
+const LOCKS_MAX: usize = 10_000;
+
+#[async_trait]
+impl FlowsApi for EngineHandle {
+    async fn flow(&self, run: RunId) -> Result<Option<Flow>, EngineError> {
+        self.inner.catch_up().await;
+        // Reads the ledger first. A run that is recorded in between is then in the database.
+        let ledger = self.inner.shared.ledger();
+        let Some((id, due)) = self.inner.find_flow(&ledger, run).await? else { return Ok(None) };
+        let live = self.inner.look(ledger.clone(), move |ledger| flow::live_rows(ledger, id)).await;
+        let live: Vec<Run> = live.into_iter().map(|run| self.overlay(&ledger, run)).collect();
+        let reading = self.inner.store.runs_of_flow(id, due, None);
+        let stored = match ledger.group(id) {
+            Some(_) => tokio::time::timeout(ROWS_WAIT, reading).await.unwrap_or(Ok(Vec::new())),
+            None => reading.await,
+        };
+        let found = flow::view(&ledger, id, stored.iter().flatten().chain(&live));
+        match stored {
+            Err(error) if found.as_ref().is_none_or(|flow| flow.state == RunState::Lost) => Err(error.into()),
+            _ => Ok(found),
+        }
+    }
+
+    async fn trigger_flow(&self, job: JobId, parameters: Values, requester: Requester) -> Result<Triggered, EngineError> {
+        self.start_run(job, parameters, true, requester).await
+    }
+
+    async fn resume_flow(&self, flow: &Flow, from: Option<JobId>, requester: Requester) -> Result<(), EngineError> {
+        let resume = FlowCommand::Resume { at: self.request_time().await?, request: self.inner.request(&requester), flow: flow.id, from };
+        let first = names(&self.inner.shared.current(), from).pop().map_or(String::new(), |name| format!(", from {name}"));
+        let audit = self.inner.audited(&requester, "resume_flow", object(flow) + &first);
+        self.inner
+            .ask(Command::Flow(resume), audit, Subject { has_succeeded: flow.state == RunState::Succeeded, ..Subject::default() })
+            .await
+    }
+
+    async fn cancel_flow(&self, flow: &Flow, requester: Requester) -> Result<(), EngineError> {
+        if flow.state.is_final() {
+            return Ok(());
+        }
+        let cancel = Command::Cancel { at: self.inner.clock.wall(), run: flow.id, reason: Reason::Requested };
+        self.inner.ask(cancel, self.inner.audited(&requester, "cancel_flow", object(flow)), Subject::default()).await
+    }
+
+    async fn failed_flows(&self, since: UnixMs) -> BTreeMap<JobId, FailedFlows> {
+        let ledger = self.inner.shared.ledger();
+        if ledger.kept_flows().nth(FEW_FLOWS).is_none() {
+            return flow::failed_since(&ledger, since);
+        }
+        self.inner.look_aside(ledger, move |ledger| flow::failed_since(ledger, since)).await
+    }
+
+    fn job_flow(&self, job: JobId) -> JobFlow {
+        self.inner.shared.current().job_flow(job, self.inner.clock.wall())
+    }
+
+    fn related(&self, relation: Relation<'_>) -> Vec<String> {
+        let ledger = self.inner.shared.ledger();
+        match relation {
+            Relation::Dependants(job) => names(&ledger, ledger.dependants_of(job)),
+            Relation::Deleted(job) => ledger.deleted_links(job),
+            Relation::Later(job) => names(&ledger, ledger.later_steps(job)),
+            Relation::UpTo(jobs) => names(&ledger, flow::up_to(&ledger, jobs)),
+            Relation::EarlierInOpenFlows(job) => flow::earlier_in_open_flows(&ledger, job),
+        }
+    }
+
+    fn locks(&self) -> Vec<LockInfo> {
+        gate::lock_infos(&self.inner.shared.current(), self.inner.clock.wall())
+    }
+
+    async fn set_lock(&self, name: String, lock: Option<Lock>, requester: Requester) -> Result<(), EngineError> {
+        if !is_path(&name) || name.chars().any(char::is_control) || name.chars().count() > NAME_CHARS_MAX {
+            let cause =
+                format!("the name of a lock is a path of up to {NAME_CHARS_MAX} characters, without blank parts and control characters");
+            return Err(FlowError::new("invalid_value", cause, "Use a name such as `warehouse` or `billing/database`").at("name").into());
+        }
+        let ledger = self.inner.shared.ledger();
+        if lock.is_some() && ledger.lock(&name).is_none() && ledger.settings_of(LOCK).count() >= LOCKS_MAX {
+            return Err(EngineError::Conflict(format!("there are already {LOCKS_MAX} locks, which is the limit. Delete some")));
+        }
+        let put = self.inner.put(LOCK, &name, lock.as_ref(), &requester)?;
+        let audit = self.inner.audited(&requester, if lock.is_some() { "set_lock" } else { "delete_lock" }, name.clone());
+        self.inner.ask(put, audit, Subject { locks: vec![name.into()], ..Subject::default() }).await
+    }
+}
+
+impl EngineState {
+    /// The id of the flow, and the time when its root was due.
+    async fn find_flow(&self, ledger: &Ledger, run: RunId) -> Result<Option<(RunId, UnixMs)>, EngineError> {
+        let (id, live) = (ledger.flow_of(run), ledger.run(run));
+        let due = live.as_ref().map(|run| run.scheduled_at).or_else(|| Some(ledger.group(id?)?.scheduled_at));
+        if id.is_some() || live.is_some_and(|run| !run.state.is_final()) {
+            return Ok(id.zip(due));
+        }
+        match self.store.run(run).await {
+            Ok(Some(row)) => Ok(row.flow.map(|place| (place.id, row.scheduled_at))),
+            _ if due.is_some() => Ok(None),
+            // It may be the id of a flow, whose upper 48 bits are the due time.
+            Ok(None) => Ok(Some((run, UnixMs((run.0.as_u128() >> 80) as i64)))),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    pub(super) async fn ask(&self, command: Command, audit: Option<Command>, subject: Subject) -> Result<(), EngineError> {
+        match self.propose_all([command].into_iter().chain(audit).collect()).await? {
+            Reply::Unfit(unfit) => Err(refusal(&self.shared.ledger(), unfit, &subject).into()),
+            Reply::NoSuchJob => Err(EngineError::NoSuchJob),
+            Reply::Stale { current } => Err(EngineError::Stale { current }),
+            Reply::Full => Err(EngineError::Busy("all jobs and settings together have reached their size limit. Delete some".into())),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A flow in the audit.
+fn object(flow: &Flow) -> String {
+    format!("flow {} of {}", flow.id, flow.steps.first().and_then(|root| root.job_name.as_deref()).unwrap_or_default())
+}

@@ -1,0 +1,117 @@
+//! Puts the refusals of the ledger about edges, flows, locks, calendars and backfills into words.
+
+use chrono_flow_engine::api::FlowError;
+use chrono_flow_ledger::{Ledger, Unfit};
+use chrono_flow_model::jobs::folder::split;
+use chrono_flow_model::{Edge, JobId, Need, UnixMs, form, limits};
+
+/// This many names are searched for one that is near a wrong one.
+const COMPARED_MAX: usize = 10_000;
+
+/// The parts of a request that a refusal can refer to.
+#[derive(Default)]
+pub struct Subject {
+    /// The job to delete.
+    pub job: JobId,
+    pub after: Vec<Edge>,
+    pub needs: Vec<Need>,
+    pub locks: Vec<Box<str>>,
+    /// Whether the flow to resume has succeeded.
+    pub has_succeeded: bool,
+    pub calendar: Option<Box<str>>,
+    /// The due time of the run to skip, and whether the skip is taken back.
+    pub due: Option<(UnixMs, bool)>,
+}
+
+pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
+    let no_job = |code, field: &str, place: u32, name: &str| FlowError {
+        suggestion: nearest(name, ledger.jobs_after(JobId(0)).map(|job| job.head().name)),
+        ..FlowError::new(code, format!("`{field}`: there is no job `{name}`"), "Create it first").at(format!("{field}[{place}]"))
+    };
+    let too_large = |field: &str, max: usize, what: &str| {
+        let cause = format!("the flow would have more than {max} {what}, which is the limit");
+        FlowError::new("flow_too_large", cause, "Split it, and join the flows with `needs`").at(field)
+    };
+    let lock = |place: u32| subject.locks.get(place as usize).map_or("", |name| &**name);
+    let calendar = subject.calendar.as_deref().unwrap_or_default();
+    let too_many = |max: usize, what: &str, advice| FlowError::new("limit_reached", format!("there are already {max} {what}"), advice);
+    match unfit {
+        Unfit::NoSuchCalendar => {
+            let cause = format!("`calendar`: there is no calendar `{calendar}`");
+            let error = FlowError::new("no_such_calendar", cause, "Create it first: chrono-flow calendar set NAME").at("calendar");
+            FlowError { suggestion: nearest(calendar, ledger.calendars().map(|it| &*it.name)), ..error }
+        }
+        Unfit::CalendarNamed => {
+            FlowError::new("calendar_named", format!("jobs name the calendar `{calendar}`"), "Remove it from them first")
+                .about(names(ledger, ledger.jobs_with_calendar(calendar).map(|job| job.id)))
+        }
+        Unfit::TooLate => match subject.due.unwrap_or_default() {
+            (at, true) => FlowError::new("too_late", format!("it is too late: the run of {at} is skipped"), "A backfill can still run it"),
+            (at, false) => FlowError::new("too_late", format!("it is too late to skip the run of {at}"), "If it has not ended, cancel it"),
+        },
+        Unfit::TooManyCalendars => too_many(limits::CALENDARS_MAX, "calendars", "Delete some"),
+        Unfit::TooManySkips => too_many(limits::SKIPS_MAX, "skips of this job, recent ones included", "Use a window of a calendar"),
+        Unfit::TooManyBackfills => too_many(limits::OPEN_BACKFILLS_MAX, "open backfills", "Wait for the end of one, or cancel it"),
+        Unfit::BackfillOverlaps(other) => {
+            FlowError::new("backfill_overlaps", format!("the backfill {other} has some of this time"), "Wait for its end, or cancel it")
+        }
+        Unfit::BackfillEnded => FlowError::new("backfill_ended", "the backfill has ended, or is cancelled", "Start a new one for the rest"),
+        Unfit::NoSuchParent(place) => no_job("no_such_parent", "after", place, subject.after.get(place as usize).map_or("", |it| &it.job)),
+        Unfit::NoSuchNeed(place) => no_job("no_such_need", "needs", place, subject.needs.get(place as usize).map_or("", |it| &it.job)),
+        Unfit::NoSuchLock(place) => {
+            let cause = format!("`locks`: there is no lock `{}`", lock(place));
+            let error = FlowError::new("no_such_lock", cause, "Declare it first: chrono-flow lock set NAME").at(format!("locks[{place}]"));
+            FlowError { suggestion: nearest(lock(place), ledger.locks().map(|(name, _)| name)), ..error }
+        }
+        Unfit::Cycle(parent) => {
+            FlowError::new("cycle", "the job would wait for itself, in a cycle through this job", "Remove one of the edges")
+                .at(if subject.after.is_empty() { "needs" } else { "after" })
+                .about(names(ledger, [parent]))
+        }
+        Unfit::TwoRoots(one, other) => {
+            let advice = "All steps must go back to one job. To wait for a job with its own schedule, use `needs`";
+            FlowError::new("two_roots", "the flow would have two roots", advice).at("after").about(names(ledger, [one, other]))
+        }
+        Unfit::TooManySteps => too_large("after", limits::STEPS_MAX, "steps after its root"),
+        Unfit::TooManyEdges => too_large("after", limits::EDGES_MAX, "edges"),
+        Unfit::TooManyShards => too_large("fan_out.shards", limits::FLOW_SHARDS_MAX, "shards"),
+        Unfit::NameOfDeleted(child) => {
+            let cause = "a job that waits for this one still uses the new name for a deleted job";
+            FlowError::new("name_of_deleted", cause, "Remove the name there first").at("name").about(names(ledger, [child]))
+        }
+        Unfit::HasChildren => {
+            FlowError::new("has_children", "other jobs name this job in `after` or `needs`", "Remove the name there, or force the deletion")
+                .about(names(ledger, ledger.dependants_of(subject.job)))
+        }
+        Unfit::LockNamed => FlowError::new("lock_named", format!("jobs name the lock `{}`", lock(0)), "Remove it from their `locks` first")
+            .about(names(ledger, ledger.jobs_with_lock(lock(0)))),
+        Unfit::NotKept if subject.has_succeeded => {
+            FlowError::new("not_resumable", "the flow has succeeded, so there is nothing to resume", "Start a new run with `flow`")
+        }
+        Unfit::NotKept => {
+            let (days, size) = (limits::FLOW_KEPT_MS / 86_400_000, limits::KEPT_FLOWS_BYTES_MAX >> 20);
+            let cause =
+                format!("the flow is no longer kept. Flows are kept for {days} days, within {size} MiB for all, and not in backups");
+            FlowError::new("not_resumable", cause, "Start a new run with `flow`")
+        }
+        Unfit::StillOpen => FlowError::new("flow_open", "the flow is still running", "Wait for its end, or cancel it"),
+        Unfit::NoSuchStep => FlowError::no_such_step(),
+        Unfit::Overlaps => {
+            FlowError::new("flow_overlaps", "another run of the root is open, and its `overlap` forbids a second one", "Wait for its end")
+        }
+    }
+}
+
+/// The sorted names of those of these jobs that exist.
+pub fn names(ledger: &Ledger, jobs: impl IntoIterator<Item = JobId>) -> Vec<String> {
+    let mut names: Vec<String> = jobs.into_iter().filter_map(|job| Some(ledger.packed_job(job)?.head().name.to_owned())).collect();
+    names.sort_unstable();
+    names
+}
+
+/// Looks only in the folder of the wrong name, on which the guard has checked the rights.
+fn nearest<'a>(wrong: &str, known: impl Iterator<Item = &'a str>) -> Option<String> {
+    let (folder, rest) = split(wrong);
+    let known: Vec<&str> = known.take(COMPARED_MAX).map(split).filter(|(own, _)| *own == folder).map(|(_, rest)| rest).collect();
+    Some(format!("{}{}", wrong.strip_suffix(rest)?, form::nearest(rest, &known)?))
+}

@@ -1,0 +1,204 @@
+//! Handles the reports of workers about their runs.
+//!
+//! A worker repeats the end of a run until the leader acknowledges it, and may then delete the result once it is recorded (PROTOCOL E4).
+//! So the leader acknowledges an end only when its `Close` is applied (E5), or when there is nothing to record.
+
+use std::collections::BTreeMap;
+
+use futures::FutureExt;
+
+use crate::state::shared::EngineHandle;
+use chrono_flow_engine::api::ClockApi;
+use chrono_flow_ledger::{Closing, Command, FlowCommand, Ledger, Reply};
+use chrono_flow_model::failpoint;
+use chrono_flow_model::flows::values;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Epoch, RunId, RunState, Usage, Values, WorkerId};
+use chrono_flow_rpc::services::wire::{Refusal, Report, ReportAck, RunEvent, RunReport};
+
+/// The index in `Reply::Closed` for a run that the ledger could not close. No entry has it.
+const NOT_CLOSED: u64 = 0;
+
+/// How far the leader has come with a reported end.
+enum End {
+    /// No applied entry has this outcome yet. The worker must report it again.
+    Pending(Closing),
+    /// The entry at this index has the outcome. The worker keeps the result until that entry is recorded.
+    Applied(u64),
+    /// The history needs nothing from this end. The worker can delete the result.
+    Obsolete,
+}
+
+impl End {
+    fn pending(&self) -> Option<&Closing> {
+        if let End::Pending(closing) = self { Some(closing) } else { None }
+    }
+
+    /// The form that `ReportAck::closed_at` has on the wire.
+    fn acknowledgement(&self) -> Option<u64> {
+        match self {
+            End::Pending(_) => None,
+            End::Applied(index) => Some(*index),
+            End::Obsolete => Some(0),
+        }
+    }
+}
+
+impl EngineHandle {
+    /// Notes the starts in a report, and closes the runs that have ended. Any controller accepts starts, but only the leader accepts ends.
+    pub async fn report(&self, report: Report) -> Result<ReportAck, Refusal> {
+        self.check_report(&report)?;
+        let Report { worker, runs, usage, values, .. } = report;
+        let ledger = self.inner.shared.current();
+        let mut usage = usage.into_iter();
+        let note = |run| self.note_event(&ledger, &worker, run, usage.next().flatten());
+        let mut ends: Vec<End> = runs.into_iter().filter_map(note).collect();
+        let values: BTreeMap<RunId, Values> = values.into_iter().collect();
+        let pending = ends.iter_mut().filter_map(|end| if let End::Pending(closing) = end { Some(closing) } else { None });
+        let of_members = values_command(pending.filter(|closing| ledger.membership(closing.run).is_some()), &values);
+        drop(ledger);
+        let term = self.close_pending(&mut ends, of_members).await?;
+        // The ledger has forgotten the runs whose ends are still pending. Only the database knows them.
+        for end in ends.iter_mut().filter(|end| end.pending().is_some()) {
+            Box::pin(self.correct(&worker, end, &values)).await?;
+        }
+        Ok(ReportAck { term, closed_at: ends.iter().map(End::acknowledgement).collect() })
+    }
+
+    fn check_report(&self, report: &Report) -> Result<(), Refusal> {
+        self.check_ledger(Some(report.cluster), report.ledger)?;
+        let is_licensed = self.inner.is_licensed();
+        if !is_licensed && report.runs.iter().any(|run| matches!(run.event, RunEvent::Ended { .. })) {
+            return Err(self.not_leader());
+        }
+        match self.inner.shared.current().session(report.session) {
+            Some(_) => Ok(()),
+            None if is_licensed => Err(Refusal::OtherSession { ours: None, given: report.session }),
+            // A follower may lag behind, so it can't say that the session is over.
+            None => Err(Refusal::Busy { what: format!("session {} is not known here yet", report.session) }),
+        }
+    }
+
+    /// Keeps those parts of an event in memory that don't go into the ledger. Returns the end, if the event is one.
+    fn note_event(
+        &self,
+        ledger: &Ledger,
+        worker: &WorkerId,
+        RunReport { run, epoch, event }: RunReport,
+        usage: Option<Usage>,
+    ) -> Option<End> {
+        if has_moved(ledger, worker, run, epoch) {
+            // The event says nothing about the current assignment. An end still needs its answer, or the worker repeats it forever.
+            return matches!(event, RunEvent::Ended { .. }).then_some(End::Obsolete);
+        }
+        let runs = &self.inner.volatile.runs;
+        match event {
+            RunEvent::Started { at } => runs.started(run, at),
+            RunEvent::Hangs { why } => runs.hangs(run, why),
+            RunEvent::Ended { mut outcome, output } => {
+                if let Ok(now) = self.now() {
+                    // A worker's clock may be ahead. That would delay a retry, which is due some time after the end.
+                    outcome.finished_at = outcome.finished_at.min(now);
+                    outcome.started_at = outcome.started_at.map(|at| at.min(now));
+                }
+                if let Some(output) = output.filter(|parts| !parts.is_empty()) {
+                    runs.keep_output(run, output);
+                }
+                if let Some(usage) = usage {
+                    self.inner.volatile.timeline.note_usage(run, usage);
+                }
+                return Some(End::Pending(Closing { run, epoch, outcome }));
+            }
+        }
+        None
+    }
+
+    /// Proposes one `Close` for all pending ends, and waits until it is applied (PROTOCOL E5). Returns the term for the answer.
+    async fn close_pending(&self, ends: &mut [End], values: Option<Command>) -> Result<u64, Refusal> {
+        let runs: Vec<Closing> = ends.iter().filter_map(End::pending).cloned().collect();
+        if runs.is_empty() {
+            return Ok(self.inner.shared.status().term);
+        }
+        let close = Command::Close { at: self.inner.clock.wall(), runs };
+        let commands = values.into_iter().chain([close]).collect();
+        failpoint!("before-close");
+        if mutation::is(Mutation::AcknowledgesProposals) {
+            return Ok(self.close_without_waiting(commands, ends));
+        }
+        // If this node is deposed meanwhile, the worker hears "not leader", and reports all ends to the next one.
+        let applied = self.inner.proposer.propose(commands).await.map_err(|error| self.refusal(error))?;
+        failpoint!("after-close");
+        let Some(Reply::Closed(indices)) = applied.replies.into_iter().next_back() else {
+            return Err(Refusal::Failed("the ends were not applied".into()));
+        };
+        for (end, index) in ends.iter_mut().filter(|end| end.pending().is_some()).zip(indices) {
+            if index != NOT_CLOSED {
+                *end = End::Applied(index);
+            }
+        }
+        Ok(applied.term)
+    }
+
+    /// Handles a pending end that the ledger could not close. If the run was recorded as lost, records its true outcome (PROTOCOL F3).
+    async fn correct(&self, worker: &WorkerId, end: &mut End, values: &BTreeMap<RunId, Values>) -> Result<(), Refusal> {
+        let End::Pending(closing) = end else { return Ok(()) };
+        let stored = if closing.outcome.state == RunState::Lost {
+            None // The worker knows no more than the database.
+        } else {
+            // While the database is away, this end stays pending. The other ends in the report don't wait for it.
+            let Ok(stored) = self.inner.store.run(closing.run).await else { return Ok(()) };
+            stored
+        };
+        *end = match stored.filter(|run| run.state == RunState::Lost && run.worker_id.as_ref().is_none_or(|its| its == worker)) {
+            Some(mut run) => {
+                let is_kept = run.flow.as_ref().is_some_and(|place| self.inner.shared.current().group(place.id).is_some());
+                let values = values_command(is_kept.then_some(&mut *closing), values);
+                run.close(&closing.outcome);
+                let correct = Command::Correct { at: self.inner.clock.wall(), run: Box::new(run) };
+                let commands = values.into_iter().chain([correct]).collect();
+                End::Applied(self.inner.proposer.propose(commands).await.map_err(|error| self.refusal(error))?.index)
+            }
+            None => {
+                // The recorder will not ask for the output that `note_event` has kept.
+                self.inner.volatile.runs.forget([closing.run]);
+                End::Obsolete
+            }
+        };
+        Ok(())
+    }
+}
+
+/// The command that goes in front of the ends of members (PROTOCOL I5). Fails runs whose values no correct worker sends.
+fn values_command<'a>(ends: impl IntoIterator<Item = &'a mut Closing>, reported: &BTreeMap<RunId, Values>) -> Option<Command> {
+    let mut runs = Vec::new();
+    for Closing { run, epoch, outcome } in ends {
+        match reported.get(run).filter(|_| outcome.state == RunState::Succeeded) {
+            Some(values) if values::are_valid(values) => runs.push((*run, *epoch, values.clone())),
+            Some(_) => {
+                outcome.state = RunState::Failed;
+                outcome.error = Some(values::refusal("the worker has reported values that are too large or malformed"));
+            }
+            None => {}
+        }
+    }
+    (!runs.is_empty()).then_some(Command::Flow(FlowCommand::Values(runs)))
+}
+
+/// Whether the run belongs to another worker or another epoch by now.
+fn has_moved(ledger: &Ledger, worker: &WorkerId, run: RunId, epoch: Epoch) -> bool {
+    if let Some(assigned) = ledger.open_run(run).and_then(|run| run.assigned.as_ref()) {
+        return assigned.epoch != epoch;
+    }
+    ledger.run(run).and_then(|run| run.worker_id).is_some_and(|its| its != *worker)
+}
+
+// ---- a deliberate bug, which only the simulation turns on
+
+impl EngineHandle {
+    /// Breaks PROTOCOL E5.
+    fn close_without_waiting(&self, commands: Vec<Command>, ends: &mut [End]) -> u64 {
+        drop(self.inner.proposer.propose(commands).now_or_never());
+        ends.fill_with(|| End::Obsolete);
+        self.inner.shared.status().term
+    }
+}

@@ -1,0 +1,259 @@
+//! Counts ended runs and tracks the health of each job, for `/metrics` and the log. Every controller tracks, because any of them may become
+//! the leader. Only the leader counts.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use foldhash::{HashMap, HashSet};
+
+use crate::volatile::timeline::Timeline;
+use chrono_flow_ledger::{Effect, Ledger};
+use chrono_flow_model::runs::ending;
+use chrono_flow_model::runs::flow::flow_result;
+use chrono_flow_model::{JobId, Membership, Reason, Run, RunId, RunState, Trigger, Trouble, UnixMs};
+use chrono_flow_platform::os::lock::Locked;
+use chrono_flow_platform::telemetry::metrics;
+
+use super::machine::Update;
+use super::traces::Traces;
+
+#[derive(Default)]
+pub struct JobHealth {
+    state: Mutex<State>,
+    pub traces: Arc<Traces>,
+    /// The troubles of jobs that name deleted jobs or missing locks or calendars.
+    pub broken_ties: Mutex<Vec<Trouble>>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The index of the last entry that was counted.
+    seen: u64,
+    /// This node was the leader at the last look.
+    led: bool,
+    jobs: HashMap<JobId, Tally>,
+    /// Jobs whose last run failed or did not start.
+    troubled: BTreeSet<JobId>,
+    /// The first turn after each resume of an open flow, or in a flow of a backfill. The ledger does not keep these times.
+    began_at: HashMap<(RunId, u32), UnixMs>,
+}
+
+/// The health of a job. Small, because every job has one: times are in seconds since 1970, and 0 means never.
+#[derive(Clone, Copy, Default)]
+pub struct Tally {
+    pub last_success_s: u32,
+    /// The last scheduled run that should have started but did not. 0 if a later one did.
+    pub missed_s: u32,
+    /// Failed runs since the last success, including retries.
+    pub failures: u32,
+}
+
+pub fn seconds(at: UnixMs) -> u32 {
+    u32::try_from(at.0 / 1_000).unwrap_or_default()
+}
+
+impl Tally {
+    fn note(&mut self, run: &Run) {
+        match run.state {
+            RunState::Skipped if ending::is_missed(run) => self.missed_s = seconds(run.scheduled_at),
+            RunState::Skipped | RunState::Cancelled => {}
+            RunState::Succeeded => {
+                self.failures = 0;
+                self.last_success_s = seconds(run.finished_at.unwrap_or(run.scheduled_at));
+            }
+            _ => self.failures = self.failures.saturating_add(1),
+        }
+        if run.started_at.is_some() && seconds(run.scheduled_at) >= self.missed_s {
+            self.missed_s = 0;
+        }
+    }
+}
+
+impl State {
+    fn note(&mut self, run: &Run) {
+        let tally = self.jobs.entry(run.job_id).or_default();
+        tally.note(run);
+        if tally.failures > 0 || tally.missed_s > 0 {
+            self.troubled.insert(run.job_id);
+        } else {
+            self.troubled.remove(&run.job_id);
+        }
+    }
+}
+
+impl JobHealth {
+    pub fn new(traces: Traces) -> JobHealth {
+        JobHealth { traces: Arc::new(traces), ..JobHealth::default() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // No code that can panic runs under this lock.
+        self.state.locked()
+    }
+
+    /// Counts the runs that ended between two states of the ledger.
+    pub fn look(&self, before: &Ledger, update: &Update, timeline: &Timeline) {
+        let (ledger, leads) = (&update.ledger, update.status.first_own_applied);
+        let mut state = self.lock();
+        let seen = std::mem::replace(&mut state.seen, ledger.applied());
+        let is_leader = std::mem::replace(&mut state.led, leads) && leads;
+        if update.must_rebuild {
+            state.jobs.retain(|job, _| ledger.has_job(*job));
+            return; // The effects in between are lost.
+        }
+        let mut touched = HashSet::default();
+        for effect in &update.effects {
+            match effect {
+                Effect::Run(id) => drop(touched.insert(*id)),
+                Effect::Job(id) if !ledger.has_job(*id) => {
+                    state.jobs.remove(id);
+                    state.troubled.remove(id);
+                }
+                _ => {}
+            }
+        }
+        // A row that is written again with its late output is not a new end.
+        let is_new = |run: &&Arc<Run>| run.state == RunState::Skipped || touched.contains(&run.id);
+        // A run that is retried has not failed yet.
+        let is_repeated = |run: &Run| ledger.open_runs_of(run.job_id).any(|open| open.retry_of == Some(run.id));
+        let mut last_steps = HashMap::default();
+        for run in ledger.unrecorded_after(seen).filter(is_new) {
+            let place = ledger.membership(run.id);
+            let has_more = place.is_some() || ledger.backfill_of(run.id).is_some() || !ledger.marks(run.job_id).is_empty();
+            let member = has_more.then(|| ledger.with_parameters(Run::clone(run)));
+            let run = member.as_ref().unwrap_or(run);
+            let has_job = state.jobs.contains_key(&run.job_id) || ledger.has_job(run.job_id);
+            if !run.is_part() && !run.is_backfill() && has_job && (run.state == RunState::Succeeded || !is_repeated(run)) {
+                state.note(run);
+            }
+            if let Some(place) = place.filter(|place| place.resumes > 0 || run.is_backfill()) {
+                let first = state.began_at.entry((place.id, place.resumes)).or_insert(place.released_at);
+                *first = place.released_at.min(*first);
+            }
+            if is_leader {
+                count(before, run);
+                self.traces.add(run, timeline);
+                last_steps.extend(place.filter(|_| !run.is_part()).zip(run.finished_at).map(|(place, at)| (place.id, (place, at))));
+            }
+        }
+        for (place, at) in last_steps.into_values() {
+            let Some(flow) = ended_flow(before, ledger, place, at) else { continue };
+            let started_at = state.began_at.get(&(place.id, place.resumes)).copied();
+            metrics::flow_ended(flow.state, started_at.is_none().then(|| at.since(flow.scheduled_at)));
+            self.traces.add(&Run { started_at, ..flow }, timeline);
+        }
+        state.began_at.retain(|(flow, _), _| ledger.group(*flow).is_some_and(|flow| flow.ended_at.is_none()));
+    }
+
+    /// At most `jobs_max` jobs whose last run failed or did not start.
+    pub fn troubled(&self, jobs_max: usize) -> Vec<JobId> {
+        self.lock().troubled.iter().take(jobs_max).copied().collect()
+    }
+
+    /// The health of these jobs.
+    pub fn tallies(&self, jobs: &[JobId]) -> Vec<Tally> {
+        let state = self.lock();
+        jobs.iter().map(|job| state.jobs.get(job).copied().unwrap_or_default()).collect()
+    }
+
+    /// Those of these jobs whose last run is not known.
+    pub fn unknown(&self, jobs: &[JobId]) -> Vec<JobId> {
+        let state = self.lock();
+        jobs.iter().filter(|job| !state.jobs.contains_key(job)).copied().collect()
+    }
+
+    /// Notes the last runs of these jobs, unless they have run in the meantime.
+    pub fn recall(&self, jobs: Vec<JobId>, runs: &[Run]) {
+        let mut state = self.lock();
+        for run in runs.iter().filter(|run| !run.is_part() && !state.jobs.contains_key(&run.job_id)).collect::<Vec<_>>() {
+            state.note(run);
+        }
+        for job in jobs {
+            state.jobs.entry(job).or_default();
+        }
+    }
+}
+
+/// A row for the flow of a step that ended at `at`, if the flow has ended between these two states.
+fn ended_flow(before: &Ledger, ledger: &Ledger, place: &Membership, at: UnixMs) -> Option<Run> {
+    let (old, kept) = (before.group(place.id), ledger.group(place.id));
+    let had_ended = old.is_some_and(|old| old.ended_at.is_some() && old.resumes >= place.resumes);
+    let flow = kept.or(old).filter(|_| !had_ended && kept.is_none_or(|kept| kept.ended_at.is_some()))?;
+    // The ledger forgets a flow when it succeeds.
+    let state = flow_result(kept.iter().flat_map(|kept| kept.ends()).map(|end| (end.state, end.reason)));
+    Some(Run {
+        job_name: flow.members.first()?.name.to_string(),
+        flow: Some(Box::new(place.clone())),
+        finished_at: Some(at),
+        ..Run::blank(place.id, flow.job(), Trigger::Schedule, flow.scheduled_at, state)
+    })
+}
+
+fn count(before: &Ledger, run: &Run) {
+    match run.is_part() {
+        true => metrics::part_ended(run.state, run.reason),
+        false => metrics::run_ended(run.state, run.reason, run.skipped_count.unwrap_or(1)),
+    }
+    if run.moved_from.is_some() && matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp) {
+        metrics::moved_run_ended();
+    }
+    warn(run);
+    if let (Some(started_at), Some(finished_at)) = (run.started_at, run.finished_at)
+        && !run.has_parts()
+    {
+        // Jitter, waits at the gate and the delays of retries are intended. A run that is caught up is late by definition.
+        let start_at = before.open_run(run.id).map_or(run.scheduled_at, |open| open.start_at);
+        let delay_ms = (run.trigger == Trigger::Schedule).then(|| started_at.since(start_at));
+        metrics::command_ended(delay_ms, finished_at.since(started_at));
+    }
+}
+
+/// Logs runs that did not start or were lost. Workers log those that fail.
+fn warn(run: &Run) {
+    let is_missed = !run.is_part() && (ending::is_missed(run) || run.reason == Some(Reason::QueueFull));
+    let is_lost = run.state == RunState::Lost && !matches!(run.reason, Some(Reason::WorkerRestarted | Reason::Drained));
+    if is_missed || is_lost {
+        let reason = run.reason.map_or("", Reason::name);
+        let count = run.skipped_count.map_or(String::new(), |count| format!(", {count} runs up to this one"));
+        let why = run.error.as_ref().map_or(String::new(), |why| format!(": {why}"));
+        log::warn!(job = run.job_name.as_str(), run:% = run.id; "{}, {reason}, was due at {}{count}{why}", run.state.name(), run.scheduled_at);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use chrono_flow_model::RunId;
+
+    fn run(minute: i64, state: RunState, reason: Option<Reason>) -> Run {
+        let at = UnixMs::from_secs(1_790_000_000 + minute * 60);
+        let has_started = state != RunState::Skipped;
+        Run {
+            reason,
+            started_at: has_started.then_some(at),
+            finished_at: Some(at),
+            ..Run::blank(RunId(uuid::Uuid::nil()), JobId(1), Trigger::Schedule, at, state)
+        }
+    }
+
+    /// After each run: the number of failures, whether a run is missed, and whether the job has a problem.
+    fn told(runs: &[(RunState, Option<Reason>)]) -> Vec<(u32, bool, bool)> {
+        let mut state = State::default();
+        let after = |(minute, (end, reason)): (usize, &(RunState, Option<Reason>))| {
+            state.note(&run(minute as i64, *end, *reason));
+            let tally = state.jobs[&JobId(1)];
+            (tally.failures, tally.missed_s > 0, state.troubled.contains(&JobId(1)))
+        };
+        runs.iter().enumerate().map(after).collect()
+    }
+
+    #[test]
+    fn a_job_fails_until_it_succeeds_and_is_missed_until_it_starts() {
+        use RunState::{Cancelled, Failed, Lost, Skipped, Succeeded, TimedOut};
+        let runs = [(Failed, None), (TimedOut, None), (Cancelled, None), (Lost, None), (Succeeded, None)];
+        let expected = [(1, false, true), (2, false, true), (2, false, true), (3, false, true), (0, false, false)];
+        assert_eq!(told(&runs), expected);
+        let runs = [(Skipped, Some(Reason::Overlap)), (Skipped, Some(Reason::NoWorker)), (Skipped, Some(Reason::Paused)), (Failed, None)];
+        assert_eq!(told(&runs), [(0, false, false), (0, true, true), (0, true, true), (1, false, true)]);
+    }
+}

@@ -1,0 +1,326 @@
+//! The sessions of the workers as this controller hears them: their heartbeats, leases and permits. Also the workers that it refuses.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use tokio::sync::Notify;
+
+use chrono_flow_engine::clock::{Reading, Source};
+use chrono_flow_engine::leases::{FRESH_MS, Leases, lease_ms, spared_beats};
+use chrono_flow_engine::placement::{Fleet, Health};
+use chrono_flow_engine::query::refusals::{self, Record, Records};
+use chrono_flow_engine::staging::Staging;
+use chrono_flow_ledger::{Command, DRAINED, INVITED_WORKER, Ledger, Session, WORKER_LABELS};
+use chrono_flow_model::level::OF_OLDEST_WORKER;
+use chrono_flow_model::{SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState};
+use chrono_flow_platform::os::lock::Locked;
+use chrono_flow_rpc::services::wire::Heartbeat;
+
+use super::clocks::Clocks;
+
+pub struct Workers {
+    state: Mutex<State>,
+    /// Used while `state` is locked, so that no worker gets runs before its clock is compared.
+    clocks: Arc<Clocks>,
+    pub has_refused: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    leases: Leases,
+    sessions: foldhash::HashMap<SessionId, Seen>,
+    /// Sessions that ended although their workers had not announced a stop.
+    vanished: BTreeSet<SessionId>,
+    stopping: BTreeSet<SessionId>,
+    /// Refusals that the ledger does not have yet.
+    refused: Records,
+}
+
+struct Seen {
+    at: UnixMs,
+    heartbeat: Option<Heartbeat>,
+}
+
+impl Workers {
+    pub fn new(clocks: Arc<Clocks>) -> Workers {
+        Workers { state: Mutex::default(), clocks, has_refused: Notify::new() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // No code that can panic runs under this lock.
+        self.state.locked()
+    }
+
+    // ---- sessions
+
+    /// This node begins to lead. The leases of its predecessor still count (PROTOCOL C4).
+    pub fn lead(&self, now_boot_ms: i64) {
+        self.lock().leases.lead(now_boot_ms);
+    }
+
+    /// Follows a session that has changed in the ledger. If it was never heard, its silence begins now.
+    pub fn follow(&self, ledger: &Ledger, id: SessionId, now: Reading) {
+        let mut state = self.lock();
+        state.leases.follow_one(ledger, id, now.boot_ms);
+        if ledger.session(id).is_some() {
+            state.sessions.entry(id).or_insert(Seen { at: now.wall, heartbeat: None });
+            return;
+        }
+        self.clocks.forget_worker(id);
+        state.stopping.remove(&id);
+        if state.sessions.remove(&id).and_then(|seen| seen.heartbeat).is_some_and(|heartbeat| !heartbeat.is_draining) {
+            state.vanished.insert(id);
+        }
+        if ledger.any_session(id).is_none() {
+            state.vanished.remove(&id);
+        }
+    }
+
+    /// A worker refused an order. It gets no more work until its next heartbeat. Returns whether this has changed.
+    pub fn declined(&self, session: SessionId, why: &str) -> bool {
+        let mut state = self.lock();
+        let heartbeat = state.sessions.get_mut(&session).and_then(|seen| seen.heartbeat.as_mut());
+        heartbeat.is_some_and(|heartbeat| heartbeat.trouble.replace(why.to_owned()).is_none())
+    }
+
+    /// Notes a heartbeat. Returns false if the session is closed or about to be closed. Such a session gets no grant.
+    pub fn seen(&self, session: SessionId, at: UnixMs, at_boot_ms: i64, heartbeat: Heartbeat, spared_beats: u32) -> bool {
+        let mut state = self.lock();
+        if heartbeat.is_draining {
+            state.vanished.remove(&session);
+        }
+        if !state.leases.heard_sparing(session, at_boot_ms, spared_beats) {
+            return false;
+        }
+        if heartbeat.is_draining {
+            state.stopping.insert(session);
+        } else {
+            state.stopping.remove(&session);
+        }
+        self.clocks.sample(Source::Worker(session), heartbeat.now.since(at), 0, at_boot_ms);
+        state.sessions.insert(session, Seen { at, heartbeat: Some(heartbeat) });
+        true
+    }
+
+    /// Whether a worker has sent a heartbeat for this open session. The one that stands for its opening has no version.
+    pub(crate) fn is_in_use(&self, session: SessionId) -> bool {
+        self.lock().sessions.get(&session).and_then(|seen| seen.heartbeat.as_ref()).is_some_and(|heartbeat| heartbeat.version.is_some())
+    }
+
+    /// Whether a session has sent a heartbeat lately.
+    pub fn is_fresh(&self, session: SessionId, now_boot_ms: i64) -> bool {
+        let state = self.lock();
+        state.leases.is_surely_fresh(session, now_boot_ms) && state.sessions.get(&session).is_some_and(|seen| seen.heartbeat.is_some())
+    }
+
+    /// Whether a session may still start runs.
+    pub fn has_permit(&self, session: SessionId, now_boot_ms: i64) -> bool {
+        self.lock().leases.has_permit(session, now_boot_ms)
+    }
+
+    /// How long a session has been silent, as the leader must count it (PROTOCOL C4).
+    pub fn silence_ms(&self, session: SessionId, now_boot_ms: i64) -> Option<i64> {
+        self.lock().leases.silence_ms(session, now_boot_ms)
+    }
+
+    /// Whether a session has been silent for longer than its lease.
+    pub fn is_silent(&self, session: SessionId, now_boot_ms: i64) -> bool {
+        self.lock().leases.is_silent(session, now_boot_ms)
+    }
+
+    /// The commands for workers that are silent.
+    pub fn plan_lost(&self, ledger: &Ledger, staging: &Staging, now: Reading, skew_ms_max: i64) -> Vec<Command> {
+        self.lock().leases.plan(ledger, staging, now, skew_ms_max)
+    }
+
+    /// The remaining time in which a guardian may keep runs of this worker (PROTOCOL D3).
+    pub(crate) fn kept_ms(&self, ledger: &Ledger, worker: &WorkerId, now_boot_ms: i64) -> Option<i64> {
+        let is_its = |session| ledger.any_session(session).is_some_and(|session| session.worker == *worker);
+        let runs = ledger.open_runs().filter(|run| run.assigned.as_ref().is_some_and(|assigned| is_its(assigned.session)));
+        runs.filter_map(|run| self.lock().leases.kept_ms(ledger, run, now_boot_ms)).max()
+    }
+
+    // ---- refusals
+
+    pub(crate) fn refused(&self, worker: WorkerId, record: Record) {
+        let mut state = self.lock();
+        if record.fits(&worker, &state.refused) {
+            state.refused.insert(worker, record);
+            self.has_refused.notify_one();
+        }
+    }
+
+    pub(crate) fn take_refused(&self) -> Records {
+        std::mem::take(&mut self.lock().refused)
+    }
+
+    // ---- lists
+
+    /// The names of the workers whose version lacks this level.
+    pub fn below(&self, ledger: &Ledger, level: u32) -> Vec<String> {
+        let state = self.lock();
+        let level_of = |id| Some(state.sessions.get(&id)?.heartbeat.as_ref()?.level.unwrap_or(OF_OLDEST_WORKER));
+        ledger.sessions().filter(|it| level_of(it.id).is_some_and(|own| own < level)).map(|it| it.worker.to_string()).collect()
+    }
+
+    /// The workers that can get runs. `answers` tells whether a worker acknowledges its orders.
+    pub fn fleet(
+        &self,
+        ledger: &Ledger,
+        staging: &Staging,
+        full: &BTreeSet<SessionId>,
+        answers: impl Fn(SessionId) -> bool,
+        now_boot_ms: i64,
+    ) -> Fleet {
+        let state = self.lock();
+        let [has_invited, has_drained, has_labels] =
+            [INVITED_WORKER, DRAINED, WORKER_LABELS].map(|kind| ledger.settings_of(kind).next().is_some());
+        let health = |session: &Arc<Session>| {
+            let id = session.id;
+            let heartbeat = state.sessions.get(&id)?.heartbeat.as_ref()?;
+            let invited = has_invited.then(|| ledger.invited_worker(&session.worker)).flatten();
+            let is_drained = has_drained && ledger.is_drained(&session.worker);
+            let is_welcome = invited.as_ref().is_none_or(|invited| invited.key.is_some());
+            let is_willing = !heartbeat.is_draining && heartbeat.trouble.is_none() && !is_drained && is_welcome;
+            let takes_work = is_willing && state.leases.is_fresh(id, now_boot_ms) && !self.clocks.is_worker_off(id);
+            Some((
+                id,
+                Health {
+                    session: if has_labels { ledger.labelled(session) } else { session.clone() },
+                    level: heartbeat.level.unwrap_or(OF_OLDEST_WORKER),
+                    limits: invited.map(|invited| invited.limits),
+                    takes_work,
+                    answers: answers(id) && state.leases.is_surely_fresh(id, now_boot_ms),
+                    is_full: full.contains(&id),
+                    outstanding: staging.outstanding(id),
+                },
+            ))
+        };
+        let mut sessions = HashMap::with_capacity(ledger.sessions_len());
+        sessions.extend(ledger.sessions().filter_map(health));
+        let is_unheard =
+            |health: &&Health| health.takes_work && !health.answers && !state.leases.is_surely_fresh(health.session.id, now_boot_ms);
+        Fleet { unheard: sessions.values().filter(is_unheard).map(|health| health.session.id).collect(), ..Fleet::new(sessions) }
+    }
+
+    /// Sessions whose workers have announced a stop.
+    pub fn stopping(&self) -> BTreeSet<SessionId> {
+        self.lock().stopping.clone()
+    }
+
+    /// Lists each worker by its newest session. A worker without an open session is unreachable. `is_led`: another controller leads. Not
+    /// every worker reports to this controller, so for a worker that was never heard here, the ledger counts: the leader would have ended
+    /// the session of a silent worker.
+    pub fn list(&self, ledger: &Ledger, is_led: bool, now_boot_ms: i64) -> Vec<WorkerInfo> {
+        let state = self.lock();
+        let mut newest: BTreeMap<&WorkerId, &Arc<Session>> = BTreeMap::new();
+        for session in ledger.ended_sessions().chain(ledger.sessions()) {
+            let place = newest.entry(&session.worker).or_insert(session);
+            if (place.ended_at.is_some(), session.id) > (session.ended_at.is_some(), place.id) {
+                *place = session;
+            }
+        }
+        let is_off = |session: &Session| self.clocks.is_worker_off(session.id);
+        let assigned = LazyCell::new(|| assigned_runs(ledger));
+        let describe = |session: &Arc<Session>| {
+            let mut worker = state.worker(&ledger.labelled(session), ledger, is_led, is_off(session), now_boot_ms);
+            // `worker drain` relies on this number. Silence does not end a command, and the last heartbeat may be older than a run.
+            if ledger.is_drained(&session.worker) || state.sessions.get(&session.id).is_none_or(|seen| seen.heartbeat.is_none()) {
+                worker.running = worker.running.max(assigned.get(&session.worker).map_or(0, |runs| runs.saturating_sub(worker.staged)));
+            }
+            worker
+        };
+        newest.into_values().map(describe).collect()
+    }
+
+    /// Like `list`, with the refusals. A refused worker may never have had a session.
+    pub(crate) fn list_with_refused(&self, ledger: &Ledger, is_led: bool, now: UnixMs, now_boot_ms: i64) -> Vec<WorkerInfo> {
+        let mut workers = self.list(ledger, is_led, now_boot_ms);
+        let spared_ms = if is_led { i64::from(spared_beats(ledger)) * chrono_flow_model::limits::HEARTBEAT_MS } else { 0 };
+        for (id, Record { refusal, .. }) in refusals::current(ledger, now) {
+            let place = workers.binary_search_by(|worker| worker.id.cmp(&id)).unwrap_or_else(|place| {
+                let invited = ledger.invited_worker(&id).is_some_and(|invited| invited.key.is_some());
+                workers.insert(place, WorkerInfo { invited, ..WorkerInfo::named(id, WorkerState::Unreachable) });
+                place
+            });
+            let worker = &mut workers[place];
+            // After a crash, the old session stays open for a while.
+            let is_quiet = worker.lease_expires_at.is_some_and(|end| now.since(end) + lease_ms() > FRESH_MS + spared_ms);
+            if worker.state == WorkerState::Unreachable || is_quiet {
+                (worker.state, worker.trouble) = (WorkerState::Refused, Some(refusal.reason.clone()));
+            }
+            worker.refusal = Some(refusal);
+        }
+        workers
+    }
+
+    /// Workers that stopped in order, as far as this controller knows.
+    pub fn stopped(&self, ledger: &Ledger) -> BTreeSet<WorkerId> {
+        let mut ended: BTreeMap<SessionId, &WorkerId> = {
+            let state = self.lock();
+            let in_order = ledger.ended_sessions().filter(|session| !state.vanished.contains(&session.id));
+            in_order.map(|session| (session.id, &session.worker)).collect()
+        };
+        if !ended.is_empty() {
+            for assigned in ledger.open_runs().filter_map(|run| run.assigned.as_ref()) {
+                ended.remove(&assigned.session);
+            }
+        }
+        ended.into_values().cloned().collect()
+    }
+}
+
+/// Counts the open runs of each worker.
+fn assigned_runs(ledger: &Ledger) -> BTreeMap<&WorkerId, u32> {
+    let mut counts = BTreeMap::new();
+    for session in ledger.open_runs().filter_map(|run| ledger.any_session(run.assigned.as_ref()?.session)) {
+        *counts.entry(&session.worker).or_default() += 1;
+    }
+    counts
+}
+
+/// The drained workers that have opened a session since their drain began.
+pub fn still_drained(ledger: &Ledger) -> BTreeSet<WorkerId> {
+    // The setting is the index at which the drain began. Release 2 writes `true`.
+    let began = |worker: &WorkerId| ledger.setting(DRAINED, &worker.0).map(|index| index.parse().unwrap_or(0));
+    let later = ledger.sessions().filter(|session| began(&session.worker).is_some_and(|index| session.id.0 > index));
+    later.map(|session| session.worker.clone()).collect()
+}
+
+impl State {
+    fn worker(&self, session: &Session, ledger: &Ledger, is_led: bool, is_clock_off: bool, now_boot_ms: i64) -> WorkerInfo {
+        let (is_drained, invited) = (ledger.is_drained(&session.worker), ledger.invited_worker(&session.worker));
+        let revoked = invited.as_ref().filter(|invited| invited.key.is_none()).map(|_| "somebody has revoked it".to_owned());
+        let seen = self.sessions.get(&session.id);
+        let heartbeat = seen.and_then(|seen| seen.heartbeat.as_ref());
+        let is_heard = heartbeat.is_some() || !is_led;
+        let is_silent = is_heard && self.leases.is_silent(session.id, now_boot_ms);
+        let state = match heartbeat {
+            _ if seen.is_none() || session.ended_at.is_some() || is_silent => WorkerState::Unreachable,
+            _ if revoked.is_some() => WorkerState::Blocked,
+            _ if is_drained || heartbeat.is_some_and(|heartbeat| heartbeat.is_draining) => WorkerState::Draining,
+            _ if is_clock_off => WorkerState::BadClock,
+            Some(heartbeat) if heartbeat.trouble.is_some() => WorkerState::Blocked,
+            _ => WorkerState::Ready,
+        };
+        let is_quiet = is_heard && !(heartbeat.is_some() && self.leases.is_fresh(session.id, now_boot_ms));
+        let quiet = (is_quiet && state != WorkerState::Unreachable).then(|| "it sends no heartbeats, and may be restarting".to_owned());
+        WorkerInfo {
+            id: session.worker.clone(),
+            address: session.address.clone(),
+            labels: session.labels.clone(),
+            changed_labels: ledger.label_overrides(&session.worker).into_keys().collect(),
+            invited: invited.is_some() && revoked.is_none(),
+            folders: invited.map(|invited| invited.limits.folders).unwrap_or_default(),
+            slots: session.slots,
+            running: heartbeat.map_or(0, |heartbeat| heartbeat.running),
+            staged: heartbeat.map_or(0, |heartbeat| heartbeat.waiting),
+            state,
+            trouble: revoked.or_else(|| heartbeat.and_then(|heartbeat| heartbeat.trouble.clone())).or(quiet),
+            lease_expires_at: seen.filter(|_| is_heard).map(|seen| seen.at + lease_ms()),
+            version: heartbeat.and_then(|heartbeat| heartbeat.version).map(|version| version.to_string()),
+            refusal: None,
+        }
+    }
+}

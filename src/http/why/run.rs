@@ -1,0 +1,134 @@
+//! Explains an instant for which the history has a run.
+
+use chrono_flow_api::views::runs::Explanation;
+use chrono_flow_model::runs::ending;
+use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::{CatchUp, JobRecord, JobSpec, Reason, Run, RunState};
+
+use super::days::show_calendar;
+use super::facts::Facts;
+use super::flow::{explain_member, explain_open_flow};
+use super::pause::{explain_folder_pause, is_paused, who_paused};
+
+pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
+    let output = format!("To see its output: `chrono-flow run logs {}`.", run.id);
+    explanation.answer = match run.state {
+        RunState::Skipped => explain_skip(facts, explanation, run, spec),
+        RunState::Queued if facts.held_by.is_some() => "It waits for another run.".to_owned(),
+        RunState::Queued => {
+            advise_on_wait(explanation, run, spec);
+            explain_open_flow(facts, explanation).map_or_else(|| ending::sentence(run), |flow| format!("It waits for the end of {flow}."))
+        }
+        _ => ending::sentence(run),
+    };
+    if run.started_at.is_some() && !run.has_parts() {
+        explanation.advice.push(output);
+    }
+    if let Some(started) = run.started_at {
+        let (since, event) = ending::released_at(run).map_or((run.scheduled_at, "it was due"), |at| (at.min(started), "its turn came"));
+        explanation.evidence.push(format!("It started at {started}, {} after {event}.", ending::span(started.since(since))));
+    }
+    if let Some(flow) = &facts.flow {
+        explain_member(explanation, run, flow);
+    }
+    let mut earlier: Vec<&Run> = facts.runs.iter().filter(|other| facts.is_about(other) && other.attempt < run.attempt).collect();
+    earlier.sort_by_key(|run| run.attempt);
+    earlier.dedup_by_key(|run| run.attempt);
+    for run in earlier {
+        let reason = run.reason.map_or(String::new(), |reason| format!(" ({})", reason.name()));
+        explanation.evidence.push(format!("Attempt {} {}{reason}: {}.", run.attempt, run.state.name(), run.id));
+    }
+    if let Some(count) = run.skipped_count.filter(|count| *count > 1) {
+        let from = run.skipped_from.unwrap_or(run.scheduled_at);
+        explanation.evidence.push(format!("{count} runs were skipped for the same reason, from {from} to {}.", run.scheduled_at));
+    }
+}
+
+/// Advises on the `locks` and `needs` that the cause of a wait names.
+fn advise_on_wait(explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
+    let is_named = |name: &str| run.error.as_ref().is_some_and(|cause| cause.contains(&format!("`{name}`")));
+    for lock in spec.locks.iter().filter(|lock| is_named(lock)) {
+        explanation.advice.push(format!("To see the holders and the queue: `chrono-flow lock show {}`.", operand(lock)));
+    }
+    for need in spec.needs.iter().filter(|need| is_named(&need.job)) {
+        explanation.advice.push(format!("To check the job that it needs: `chrono-flow why {}`.", operand(&need.job)));
+    }
+}
+
+fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &JobSpec) -> String {
+    let flag = if facts.has_later_steps { " --flow" } else { "" };
+    let run_now = format!("To run it now: `chrono-flow job run {}{flag}`.", run.job_id);
+    match run.reason {
+        Some(reason @ (Reason::Lock | Reason::Needs | Reason::QueueFull)) if run.error.is_some() => {
+            advise_on_wait(explanation, run, spec);
+            let limit = match reason {
+                Reason::Lock => "Raise `wait_max_s` or `priority` of the job, or `max` of the lock.",
+                Reason::Needs => "Raise `wait_max_s`, or `within_s` in `needs`.",
+                _ => "Run the job less often, or raise `queue_max`.",
+            };
+            explanation.advice.extend([limit.to_owned(), run_now]);
+        }
+        Some(Reason::Overlap | Reason::QueueFull) => {
+            let turn = ending::released_at(run).unwrap_or(facts.at);
+            let goes_on = |other: &&Run| {
+                other.id != run.id
+                    && !other.is_part()
+                    && other.started_at.is_some_and(|at| at <= turn)
+                    && other.finished_at.is_none_or(|at| at >= turn)
+            };
+            explanation.blocked_by = facts.runs.iter().find(goes_on).cloned();
+            explanation.advice = vec![run_now, "To let it wait for the previous run: `--overlap queue_one`.".to_owned()];
+            if let Some(other) = &explanation.blocked_by {
+                let until = other.finished_at.map_or("is still running".to_owned(), |at| format!("ended at {at}"));
+                explanation.evidence.push(format!("The run of {} {until}: {}.", other.scheduled_at, other.id));
+                return format!("It was skipped, because the run of {} was still running.", other.scheduled_at);
+            }
+            if let Some(flow) = explain_open_flow(facts, explanation) {
+                return format!("It was skipped, because {flow} was still open.");
+            }
+            if facts.has_later_steps || !spec.locks.is_empty() || !spec.needs.is_empty() {
+                return "It was skipped, because a previous run was still waiting, or its flow was still open.".to_owned();
+            }
+        }
+        Some(Reason::Missed) => {
+            explanation.advice.push(run_now);
+            if spec.catch_up == CatchUp::None {
+                explanation.advice.push("To start missed runs late: `--catch-up last`.".to_owned());
+            }
+            if !ending::is_of_outage(run) {
+                explanation
+                    .advice
+                    .push("Raise `--slots` of the workers, or add workers. The page Plan shows when they are full.".to_owned());
+            } else if let Some(decided_at) = run.finished_at {
+                explanation.evidence.extend(facts.last_start.map(|at| format!("The previous start of any job was at {at}.")));
+                let (late, allowed) = (ending::span(decided_at.since(facts.at)), spec.start_deadline_s);
+                explanation.evidence.push(format!(
+                    "The scheduler decided about it at {decided_at}, {late} after it was due. `start_deadline_s` allows {allowed} s."
+                ));
+            }
+        }
+        Some(Reason::Calendar) => explanation.advice.extend(spec.calendar.as_deref().map(show_calendar).into_iter().chain([run_now])),
+        Some(Reason::Requested) => explanation.advice.push(run_now),
+        Some(Reason::Unknown) => {
+            explanation.advice =
+                vec!["Check whether the original server has run it, and whether it still runs on a worker.".to_owned(), run_now]
+        }
+        Some(Reason::NoWorker) => {
+            explanation.advice = vec!["To see the workers and their labels: `chrono-flow worker list`.".to_owned(), run_now]
+        }
+        Some(Reason::Paused) => {
+            explanation.advice.push(run_now);
+            // A pause of the job takes back runs that are decided already. So its revision counts only after their instants.
+            let took_it_back = |record: &&JobRecord| {
+                record.effective_from >= facts.at && run.finished_at.is_some_and(|at| record.updated_at <= at) && is_paused(record)
+            };
+            let was_paused = |record: &&JobRecord| run.flow.is_some() && record.revision == run.job_revision && is_paused(record);
+            match facts.records.iter().find(was_paused).or_else(|| facts.records.iter().rfind(took_it_back)) {
+                Some(record) => explanation.evidence.push(who_paused(facts, record)),
+                None => explain_folder_pause(facts, explanation),
+            }
+        }
+        _ => {}
+    }
+    ending::sentence(run)
+}

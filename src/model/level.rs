@@ -1,0 +1,31 @@
+//! The levels of the replicated formats. A level is the version of log entries and snapshots that a program can read. A cluster uses a new
+//! level only when all members support it. So members can be upgraded one by one, and each can go back until the level rises
+//! (`ledger::Command::Raise`).
+
+use std::sync::LazyLock;
+
+use crate::testing;
+
+/// Level 2 added `Command::Put` and settings. Level 3 added the job fields under 3 in `model/jobs/original_defaults.json`. Level 4 added
+/// `Command::ForgiveClock`, the parameters of ended runs, the folders of targets, secrets in HTTP requests, the messages for monitors
+/// and about hung runs, `Command::ImportSettings`, `Command::Resume`, and the labels that admins give to workers. Level 5 added flows.
+/// Level 6 added calendars, several expressions in a schedule, skips, backfills and the last success.
+const LEVEL_MAX: u32 = 6;
+
+/// The level of flows, fan-outs and locks, for controllers and workers.
+pub const FLOWS: u32 = 5;
+pub const CALENDARS: u32 = 6;
+/// From this level on, only the leader limits the size of all jobs, snapshots may exceed 1 GiB, and followers need fewer heartbeats.
+pub const LARGE_CLUSTERS: u32 = 6;
+
+/// From this level on, every controller sends its orders over the connections of the workers, so no worker needs a port.
+pub const WORKERS_DIAL_OUT: u32 = 4;
+/// The level of a worker that does not name one: release 2.
+pub const OF_OLDEST_WORKER: u32 = 3;
+
+/// The highest level that this process reads and proposes. A build for tests can pretend to be an earlier version, so that they can upgrade
+/// a cluster and go back.
+pub fn level_max() -> u32 {
+    static LEVEL: LazyLock<u32> = LazyLock::new(|| testing::variable("CHRONO_FLOW_LEVEL_MAX").unwrap_or(LEVEL_MAX).min(LEVEL_MAX));
+    *LEVEL
+}

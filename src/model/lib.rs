@@ -1,0 +1,62 @@
+//! Types that all parts share: jobs, runs, workers, output, identifiers and instants. Pure: no clock, no IO, no randomness.
+//!
+//! - `jobs`, `runs`, `worker`: what runs, and where. `env_value`: a variable of a job. `fates`: counts of runs by their result.
+//! - `flows`: edges, fan-outs and locks. `calendars`: working days, moved and skipped fires, and backfills.
+//! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
+//! - `tables`: the rows of the database, as a backup has them.
+//! - `schedule`: expressions and their fires. `level`: the version of the replicated formats.
+//! - `testing`: hooks for tests. Only they are not pure.
+//! - `ids`, `time`, `limits`, `text`: the basics. `form`: checks JSON against the schema of a type. `input`: reads text from people.
+//!
+//! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
+
+pub(crate) mod calendars;
+pub mod env_value;
+pub mod fates;
+pub mod flows;
+pub mod form;
+pub mod ids;
+pub mod input;
+pub mod jobs;
+pub mod level;
+pub mod limits;
+pub mod notifications;
+pub mod rights;
+pub mod runs;
+pub mod schedule;
+pub mod tables;
+pub mod testing;
+pub mod text;
+pub mod time;
+pub mod trouble;
+pub mod worker;
+
+pub use calendars::backfill::{Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, Only};
+pub use calendars::calendar::{Calendar, CalendarRevision, WhenClosed, Window};
+pub use calendars::date::{Date, Weekday};
+pub use calendars::marks::{Marks, Move, SkipOrder};
+pub use env_value::EnvValue;
+pub use fates::{Fates, Scope, Unexplained};
+pub use flows::fields::{Edge, FanOut, Need, On};
+pub use flows::lock::{Lock, LockInfo, LockUser, Per};
+pub use flows::member::{Membership, StepEdge, Values};
+pub use form::Misfit;
+pub use ids::{ClusterId, Epoch, JobId, NodeId, Revision, RunId, SessionId, WorkerId};
+pub use jobs::cores::Cores;
+pub use jobs::folder::{Folder, FolderInfo, Pause, PausedBy};
+pub use jobs::revision::{Job, JobRecord};
+pub use jobs::spec::{Action, CatchUp, HttpRequest, JobSpec, Method, OnWorkerLost, Overlap, RequestPart, Retry};
+pub use jobs::spec_text::SpecText;
+pub use notifications::rules::{ClusterTrouble, Event, JobTrouble, Notify, Rule};
+pub use notifications::target::{Announcements, DeliveryState, Target, TargetKind};
+pub use rights::access::{Grant, Rights, Role};
+pub use rights::audit::AuditRecord;
+pub use rights::identity::{AccessRule, Identity};
+pub use rights::invitation::{Invitation, InvitedWorker, NotInvited, WorkerLimits};
+pub use rights::token::Token;
+pub use runs::flow::{Flow, JobFlow, JobStep, Part, Step};
+pub use runs::output::{OutputPart, Stream};
+pub use runs::run::{Origin, Outcome, Reason, Run, RunState, Trigger, Usage};
+pub use time::UnixMs;
+pub use trouble::Trouble;
+pub use worker::{WorkerInfo, WorkerState, has_labels};

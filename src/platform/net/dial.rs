@@ -1,0 +1,130 @@
+//! Makes connections: resolves the name, checks the addresses, uses a proxy if there is one, and starts TLS.
+
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::{self, ClientConfig};
+use url::Host;
+
+use crate::tls::trust::{self, Check, Trust};
+
+use super::failure::{Cause, Failure};
+use super::proxy::{Protocol, Proxies, Proxy};
+use super::reach::Allowed;
+use super::tcp::{Stream, connect_tcp, resolve};
+use super::tunnel;
+
+/// How long the check of a name may take before a proxy gets it. Behind a proxy, name servers often don't answer at all.
+const CHECK_MAX: Duration = Duration::from_secs(2);
+
+/// The rules for connections. A new one trusts the system's authorities, uses the proxy variables, and allows any address.
+#[derive(Clone)]
+pub struct Dialer {
+    pub(super) proxies: Proxies,
+    allowed: Allowed,
+    connect_max: Duration,
+    /// Reading the system's authorities takes time, so the first connection with TLS does it.
+    tls: Arc<OnceLock<Arc<ClientConfig>>>,
+    /// Tells users how to trust another authority.
+    trust_advice: &'static str,
+}
+
+impl Dialer {
+    /// `connect_max` covers name lookup, connection, proxy and TLS together.
+    pub fn new(connect_max: Duration) -> Dialer {
+        let trust_advice = "add it to the system's certificates, or name its file in `SSL_CERT_FILE`";
+        Dialer { proxies: Proxies::from_environment(), allowed: Allowed::Any, connect_max, tls: Arc::default(), trust_advice }
+    }
+
+    pub fn allowing(self, allowed: Allowed) -> Dialer {
+        Dialer { allowed, ..self }
+    }
+
+    pub fn with_proxies(self, proxies: Proxies) -> Dialer {
+        Dialer { proxies, ..self }
+    }
+
+    /// Changes the end of the sentence "To trust this certificate or authority, …".
+    pub fn advising(self, trust_advice: &'static str) -> Dialer {
+        Dialer { trust_advice, ..self }
+    }
+
+    /// Uses other TLS settings. `trust_advice` ends the sentence "To trust this certificate or authority, …".
+    pub fn with_tls(self, config: ClientConfig, trust_advice: &'static str) -> Dialer {
+        Dialer { tls: Arc::new(OnceLock::from(Arc::new(config))), trust_advice, ..self }
+    }
+
+    /// Connects to a server. `scheme` chooses the proxy. `is_secure` uses TLS from the beginning.
+    pub async fn connect(&self, scheme: &str, host: &Host, port: u16, is_secure: bool) -> Result<Stream, Failure> {
+        let proxy = self.proxies.choose(scheme, host)?;
+        let route = proxy.as_ref().map_or_else(String::new, |proxy| format!(" through the proxy in `{}`", proxy.variable));
+        let connecting = async {
+            let stream: Stream = match &proxy {
+                None => Box::new(connect_tcp(host, port, self.allowed).await?),
+                Some(proxy) => {
+                    let stream = self.to_proxy(proxy, host).await?;
+                    if is_relayed(proxy, scheme) { stream } else { tunnel::open(stream, proxy, host, port).await? }
+                }
+            };
+            if is_secure { self.secure(stream, host).await } else { Ok(stream) }
+        };
+        let late =
+            |_| Err(Cause::Unreachable.with(format!("can't reach {host}{route}: no response within {} s", self.connect_max.as_secs())));
+        timeout(self.connect_max, connecting).await.unwrap_or_else(late)
+    }
+
+    /// Connects to the proxy for `host`. The proxy comes from the operator, so it may have any address. A name that only the proxy can
+    /// resolve is left to the proxy's own rules.
+    async fn to_proxy(&self, proxy: &Proxy, host: &Host) -> Result<Stream, Failure> {
+        if self.allowed != Allowed::Any
+            && let Ok(Ok(addresses)) = timeout(CHECK_MAX, resolve(host, 0)).await
+            && let Some(why) = addresses.iter().find_map(|address| self.allowed.refusal(&host.to_string(), address.ip()))
+        {
+            return Err(Cause::Unreachable.with(why));
+        }
+        let connecting = async {
+            let stream: Stream = Box::new(connect_tcp(&proxy.host, proxy.port, Allowed::Any).await?);
+            // The authority and the client certificate for the server are not for the proxy.
+            if proxy.protocol == Protocol::Https { Dialer::new(self.connect_max).secure(stream, &proxy.host).await } else { Ok(stream) }
+        };
+        connecting.await.map_err(|failure| failure.cause.with(tunnel::blame(proxy, host, &format!("does not work: {failure}"))))
+    }
+
+    /// Starts TLS on a connection. It has no timeout of its own.
+    pub async fn secure(&self, stream: Stream, host: &Host) -> Result<Stream, Failure> {
+        let name = match host {
+            Host::Domain(name) => {
+                ServerName::try_from(name.clone()).map_err(|_| Cause::Invalid.with(format!("{name} is not a host name")))?
+            }
+            Host::Ipv4(ip) => ServerName::from(IpAddr::V4(*ip)),
+            Host::Ipv6(ip) => ServerName::from(IpAddr::V6(*ip)),
+        };
+        match TlsConnector::from(self.tls()?).connect(name, stream).await {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) => {
+                let (cause, why) = match error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()) {
+                    Some(error) => (Cause::Untrusted, trust::explain(error, self.trust_advice)),
+                    None => (Cause::Unreachable, error.to_string()),
+                };
+                Err(cause.with(format!("the TLS handshake with {host} has failed: {why}")))
+            }
+        }
+    }
+
+    fn tls(&self) -> Result<Arc<ClientConfig>, Failure> {
+        if let Some(config) = self.tls.get() {
+            return Ok(config.clone());
+        }
+        let trust = Trust::system().map_err(|error| Cause::Untrusted.with(format!("{error:#}")))?;
+        Ok(self.tls.get_or_init(|| Arc::new(trust.client(Check::Name))).clone())
+    }
+}
+
+/// Whether the proxy reads each request. Proxies usually allow tunnels only to port 443, so plain HTTP uses none.
+pub(super) fn is_relayed(proxy: &Proxy, scheme: &str) -> bool {
+    scheme == "http" && matches!(proxy.protocol, Protocol::Http | Protocol::Https)
+}

@@ -1,0 +1,182 @@
+//! The proxy variables, with the meaning that curl gives them: see "Environment" in curl(1).
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use url::{Host, Url};
+
+use super::failure::{Cause, Failure};
+
+/// The port of a proxy whose URL has none.
+const PORT_DEFAULT: u16 = 1080;
+
+/// The proxy variables of a process. The default has none.
+#[derive(Clone, Default)]
+pub struct Proxies {
+    variables: BTreeMap<String, String>,
+    spares_this_machine: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Protocol {
+    Http,
+    Https,
+    /// SOCKS 5. This machine resolves the name.
+    Socks,
+    /// SOCKS 5. The proxy resolves the name.
+    SocksByName,
+}
+
+pub(super) struct Proxy {
+    pub(super) protocol: Protocol,
+    pub(super) url: Url,
+    pub(super) host: Host,
+    pub(super) port: u16,
+    /// The variable that names it.
+    pub(super) variable: String,
+}
+
+impl Proxies {
+    pub fn from_environment() -> Proxies {
+        Proxies::of(std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned())))
+    }
+
+    fn of(variables: impl Iterator<Item = (String, String)>) -> Proxies {
+        let variables = variables.filter(|(name, value)| name.to_ascii_lowercase().ends_with("_proxy") && !value.is_empty()).collect();
+        Proxies { variables, spares_this_machine: false }
+    }
+
+    /// Never uses a proxy for `localhost` and loopback addresses. For requests with credentials that must not leave the machine.
+    pub fn except_for_this_machine(self) -> Proxies {
+        Proxies { spares_this_machine: true, ..self }
+    }
+
+    /// The name and value of a variable. Lower case wins. `HTTP_PROXY` does not count, because web servers set it from a request's header.
+    fn variable(&self, name: &str) -> Option<(&String, &String)> {
+        let upper = || self.variables.get_key_value(&name.to_ascii_uppercase()).filter(|_| name != "http_proxy");
+        self.variables.get_key_value(name).or_else(upper)
+    }
+
+    fn is_exempt(&self, host: &Host) -> bool {
+        let is_here = match host {
+            Host::Domain(name) => name == "localhost",
+            Host::Ipv4(ip) => ip.is_loopback(),
+            Host::Ipv6(ip) => ip.is_loopback(),
+        };
+        (is_here && self.spares_this_machine) || self.variable("no_proxy").is_some_and(|(_, list)| is_listed(host, list))
+    }
+
+    /// The proxy for a host and a scheme such as `https` or `smtp`.
+    pub(super) fn choose(&self, scheme: &str, host: &Host) -> Result<Option<Proxy>, Failure> {
+        let named = self.variable(&format!("{scheme}_proxy")).or_else(|| self.variable("all_proxy"));
+        let Some((variable, value)) = named.filter(|_| !self.is_exempt(host)) else { return Ok(None) };
+        let invalid = || {
+            let allowed = "http://HOST:PORT, also with https://, socks5:// or socks5h://, and with USER:PASSWORD@ in percent-encoding";
+            Cause::Invalid.with(format!("`{variable}` is not a valid proxy; allowed: {allowed}"))
+        };
+        let (scheme, rest) = value.trim().split_once("://").unwrap_or(("http", value.trim()));
+        let (protocol, port) = match scheme.to_ascii_lowercase().as_str() {
+            "http" => (Protocol::Http, PORT_DEFAULT),
+            "https" => (Protocol::Https, 443),
+            "socks5" => (Protocol::Socks, PORT_DEFAULT),
+            "socks5h" => (Protocol::SocksByName, PORT_DEFAULT),
+            _ => return Err(invalid()),
+        };
+        // With a known scheme, the parser would drop `:80`.
+        let url = Url::parse(&format!("proxy://{rest}")).map_err(|_| invalid())?;
+        let host = url.host_str().and_then(|host| Host::parse(host).ok()).ok_or_else(invalid)?;
+        Ok(Some(Proxy { protocol, host, port: url.port().unwrap_or(port), url, variable: variable.clone() }))
+    }
+
+    /// Whether a variable names a proxy for a URL, valid or not.
+    pub fn apply_to(&self, url: &Url) -> bool {
+        url.host().is_some_and(|host| !matches!(self.choose(url.scheme(), &host.to_owned()), Ok(None)))
+    }
+
+    /// A note for a user who expects a proxy that is not used.
+    pub fn note(&self, url: &Url) -> Option<&'static str> {
+        let (scheme, host) = (url.scheme(), &url.host()?.to_owned());
+        let is_ignored = scheme == "http" && self.variables.contains_key("HTTP_PROXY") && !self.is_exempt(host);
+        (is_ignored && matches!(self.choose(scheme, host), Ok(None))).then_some("as in curl, `HTTP_PROXY` has no effect. Set `http_proxy`")
+    }
+}
+
+/// Whether `no_proxy` covers a host. A name covers its subdomains, and a network its addresses. Names are not resolved.
+fn is_listed(host: &Host, list: &str) -> bool {
+    let covers = |entry: &str, ip: IpAddr| {
+        let entry = entry.trim_matches(['[', ']']);
+        entry.parse() == Ok(ip) || entry.parse::<IpNet>().is_ok_and(|network| network.contains(&ip))
+    };
+    let mut entries = list.split([',', ' ', '\t']).filter(|entry| !entry.is_empty());
+    list.trim() == "*"
+        || entries.any(|entry| match host {
+            Host::Ipv4(ip) => covers(entry, (*ip).into()),
+            Host::Ipv6(ip) => covers(entry, (*ip).into()),
+            Host::Domain(name) => {
+                let front = name.trim_end_matches('.').strip_suffix(&entry.trim_matches('.').to_ascii_lowercase());
+                front.is_some_and(|front| front.is_empty() || front.ends_with('.'))
+            }
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    fn proxies(variables: &str) -> Proxies {
+        Proxies::of(variables.split(';').filter_map(|pair| pair.split_once('=')).map(|(name, value)| (name.into(), value.into())))
+    }
+
+    fn chosen(proxies: &Proxies, url: &str) -> String {
+        let url = Url::parse(url).unwrap();
+        match proxies.choose(url.scheme(), &url.host().unwrap().to_owned()) {
+            Ok(proxy) => proxy.map_or("direct".into(), |proxy| format!("{:?} {}:{}", proxy.protocol, proxy.host, proxy.port)),
+            Err(failure) => failure.text,
+        }
+    }
+
+    #[test]
+    fn the_variables_have_the_order_of_curl() {
+        for (variables, url, expected) in [
+            ("HTTPS_PROXY=a:1", "http://x", "direct"),
+            ("HTTP_PROXY=a:1", "http://x", "direct"),
+            ("HTTPS_PROXY=a:1;ALL_PROXY=b:2", "https://x", "Http a:1"),
+            ("HTTPS_PROXY=a:1;https_proxy=http://b:80/", "https://x", "Http b:80"),
+            ("HTTPS_PROXY=a;https_proxy=", "https://x", "Http a:1080"),
+            ("ALL_PROXY=socks5h://[::1]:9", "smtp://x", "SocksByName [::1]:9"),
+            ("http_proxy=https://u:p@a", "http://localhost", "Https a:443"),
+        ] {
+            assert_eq!(chosen(&proxies(variables), url), expected, "{variables}");
+        }
+        assert_eq!(chosen(&proxies("http_proxy=a").except_for_this_machine(), "http://127.0.0.2"), "direct");
+        let refusal = chosen(&proxies("http_proxy=ftp://u:hidden@a"), "http://x");
+        assert!(refusal.starts_with("`http_proxy` is not a valid proxy") && !refusal.contains("hidden"), "{refusal}");
+    }
+
+    #[test]
+    fn no_proxy_covers_subdomains_and_networks() {
+        let list = "Corp.example, .lan.,10.0.0.0/8 192.168.1.1,fd00::/8";
+        for host in ["corp.example", "sso.corp.example.", "lan", "a.lan", "10.9.9.9", "192.168.1.1", "[fd00::1]"] {
+            assert!(is_listed(&Host::parse(host).unwrap(), list), "{host}");
+        }
+        for host in ["notcorp.example", "corp.example.com", "11.0.0.1", "192.168.1.10", "[fe00::1]"] {
+            assert!(!is_listed(&Host::parse(host).unwrap(), list), "{host}");
+            assert!(is_listed(&Host::parse(host).unwrap(), "*"), "{host}");
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Default::default() })]
+
+        #[test]
+        fn a_name_in_no_proxy_covers_whole_labels(front in "[a-z]{1,3}", name in r"[a-z]{1,3}(\.[a-z]{1,3})?", gap in "[, ]{1,3}") {
+            let is_covered = |host: String| is_listed(&Host::Domain(host), &format!("10.0.0.0/8{gap}{name}{gap}"));
+            let (below, joined) = (format!("{front}.{name}"), format!("{front}{name}"));
+            prop_assert!(is_covered(name.clone()) && is_covered(below) && !is_covered(joined));
+        }
+    }
+}
