@@ -17,6 +17,7 @@ use foldhash::HashMap;
 use chrono_flow_ledger::{Closing, Command, Ledger, OpenRun, Session};
 use chrono_flow_model::level::LARGE_CLUSTERS;
 use chrono_flow_model::limits::{HEARTBEAT_MS, LOOKAHEAD_MS_DEFAULT, SESSION_LEASE_MS, START_PERMIT_MS};
+use chrono_flow_model::settings::KEEPS_RUNS;
 use chrono_flow_model::testing;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Outcome, Reason, RunState, SessionId, UnixMs};
@@ -24,8 +25,6 @@ use chrono_flow_model::{Outcome, Reason, RunState, SessionId, UnixMs};
 use super::clock::Reading;
 use super::staging::Staging;
 
-/// The kind of setting that says for how many milliseconds commands outlive a worker. Its key is the UUID of the data directory.
-pub const KEEPS_RUNS: &str = "keeps_runs";
 /// A worker that has been silent for longer gets no new runs: its permit could end before they start.
 pub const FRESH_MS: i64 = 2_500;
 /// The permit must cover look-ahead and `DECIDE_SLACK_MS`.
@@ -214,7 +213,7 @@ impl Leases {
     pub fn kept_ms(&self, ledger: &Ledger, run: &OpenRun, boot_ms: i64) -> Option<i64> {
         let assigned = run.assigned.as_ref()?;
         let session = ledger.any_session(assigned.session)?;
-        let keep_ms: u32 = ledger.setting(KEEPS_RUNS, &session.data_dir.to_string())?.parse().ok()?;
+        let keep_ms: u32 = ledger.value(KEEPS_RUNS, &session.data_dir.to_string())?;
         let over_boot_ms = self.sessions.get(&session.id).and_then(|lease| lease.over_boot_ms).unwrap_or(boot_ms + lease_ms());
         let kill_grace_ms = i64::from(assigned.job.unpack().spec.kill_grace_s) * 1000;
         let left_ms = over_boot_ms + drifted(i64::from(keep_ms) + kill_grace_ms + KILL_MS_MAX) - boot_ms;

@@ -7,9 +7,8 @@ use std::sync::Arc;
 
 use super::maps::Tree;
 
-/// The kinds of settings.
-pub(super) const RECORD: &str = "audit";
-pub const NEWEST: &str = "audit_newest";
+use chrono_flow_model::settings::{AUDIT_NEWEST, AUDIT_RECORD};
+
 /// The key of a record is its number, with so many digits.
 pub(super) const DIGITS: usize = 20;
 
@@ -23,7 +22,8 @@ pub(super) struct AuditLog {
 
 impl AuditLog {
     pub fn as_settings(&self) -> impl Iterator<Item = (Box<str>, Box<str>, Arc<str>)> {
-        let records = self.records.iter().map(|(number, text)| (RECORD.into(), format!("{number:0DIGITS$}").into(), text.clone()));
-        records.chain(self.newest.clone().map(|text| (NEWEST.into(), "".into(), text)))
+        let records =
+            self.records.iter().map(|(number, text)| (AUDIT_RECORD.name.into(), format!("{number:0DIGITS$}").into(), text.clone()));
+        records.chain(self.newest.clone().map(|text| (AUDIT_NEWEST.name.into(), "".into(), text)))
     }
 }

@@ -5,12 +5,8 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use serde::de::DeserializeOwned;
 
+use chrono_flow_model::settings::{CALENDAR, MOVE, SKIP};
 use chrono_flow_model::{CalendarRevision, JobId, Marks, Move, Revision, SkipOrder};
-
-/// The kinds of settings: `CalendarRevision`, `Move` and `SkipOrder`.
-pub(super) const CALENDAR: &str = "calendar";
-pub(super) const MOVE: &str = "moved run";
-pub(super) const SKIP: &str = "skipped run";
 
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Calendars {
@@ -28,20 +24,20 @@ impl Calendars {
     /// Follows a setting that is added or removed.
     pub(super) fn index(&mut self, kind: &str, text: &str, is_added: bool) -> Option<()> {
         match kind {
-            CALENDAR => {
+            _ if kind == CALENDAR.name => {
                 let it: Arc<CalendarRevision> = read(text)?;
                 let revisions = self.revisions.entry(it.name.clone()).or_default();
                 set(revisions, it.revision, is_added.then_some(&it));
                 revisions.is_empty().then(|| drop(self.revisions.remove(&it.name)))
             }
-            MOVE => {
+            _ if kind == MOVE.name => {
                 let it: Arc<Move> = read(text)?;
                 let marks = self.marks.entry(it.job_id).or_default();
                 set(&mut marks.moves_from, it.from, is_added.then_some(&it));
                 set(&mut marks.moves_to, it.to, is_added.then_some(&it));
                 marks.is_empty().then(|| drop(self.marks.remove(&it.job_id)))
             }
-            SKIP => {
+            _ if kind == SKIP.name => {
                 let it: Arc<SkipOrder> = read(text)?;
                 let marks = self.marks.entry(it.job_id).or_default();
                 set(&mut marks.skips, it.at, is_added.then_some(&it));

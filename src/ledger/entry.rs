@@ -5,33 +5,80 @@
 
 use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::level::{CALENDARS, FLOWS, level_max};
+use chrono_flow_model::settings::{self, Setting, SettingValue};
 
-use super::apply::invitations::{INVITATION, INVITED_WORKER};
-use super::apply::notifications::{ANNOUNCEMENTS, TARGET};
-use super::command::{Change, Command, Fate, WaitingFate};
-use super::labels::WORKER_LABELS;
-use super::state::{ACCESS, FOLDER, TOKEN};
-use super::ties::LOCK;
+use super::command::{CalendarCommand, Change, Command, Fate, FlowCommand, NotificationUpdate, Request, WaitingFate};
 
 /// The first byte of every entry. A controller does not start if it can't read the version of an entry in its log.
 const ENTRY_VERSION: u8 = 5;
 
 impl Command {
+    /// Sets or deletes a setting. The program makes every `Put` here, so each has a kind with a definition.
+    #[doc(hidden)]
+    pub fn put<V: SettingValue + ?Sized, W>(
+        request: Request,
+        kind: Setting<V, W>,
+        key: &str,
+        value: Option<&V>,
+    ) -> serde_json::Result<Command> {
+        let value = value.map(V::to_text).transpose()?;
+        Ok(Command::Put { request, kind: kind.name.into(), key: key.into(), value: value.map(Into::into) })
+    }
+
+    /// Deletes a setting.
+    #[doc(hidden)]
+    pub fn unset<V: ?Sized, W>(request: Request, kind: Setting<V, W>, key: &str) -> Command {
+        Command::Put { request, kind: kind.name.into(), key: key.into(), value: None }
+    }
+
     /// The level that a member needs to read this command.
+    #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants, reason = "a new command must name its level")]
     pub fn level(&self) -> u32 {
         match self {
             Command::Raise { level } => *level,
-            Command::Put { kind, .. } if [ACCESS, ANNOUNCEMENTS, FOLDER, INVITATION, INVITED_WORKER, TARGET, TOKEN].contains(&&**kind) => 3,
-            Command::Put { kind, .. } if **kind == *WORKER_LABELS => 4,
-            Command::Put { kind, .. } if **kind == *LOCK => FLOWS,
-            Command::Flow(_) => FLOWS,
-            Command::Calendar(_) => CALENDARS,
-            Command::Put { .. } => 2,
-            Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } | Command::Tell(_) => 3,
+            // The program writes only kinds that it knows. Level 2 keeps any other one as a text.
+            Command::Put { kind, .. } => settings::named(kind).map_or(2, |kind| kind.level),
+            Command::Flow(
+                FlowCommand::Start { .. }
+                | FlowCommand::Values { .. }
+                | FlowCommand::Resume { .. }
+                | FlowCommand::Succeeded { .. }
+                | FlowCommand::Spread { .. }
+                | FlowCommand::Admit { .. },
+            ) => FLOWS,
+            Command::Calendar(
+                CalendarCommand::Write { .. }
+                | CalendarCommand::Decide { .. }
+                | CalendarCommand::Skip { .. }
+                | CalendarCommand::Forget { .. }
+                | CalendarCommand::StartBackfill { .. }
+                | CalendarCommand::Release { .. }
+                | CalendarCommand::Steer { .. }
+                | CalendarCommand::Covered { .. },
+            ) => CALENDARS,
+            Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } => 3,
+            Command::Tell(
+                NotificationUpdate::Runs { .. }
+                | NotificationUpdate::Cluster { .. }
+                | NotificationUpdate::Seal { .. }
+                | NotificationUpdate::Arrived { .. }
+                | NotificationUpdate::GivenUp { .. }
+                | NotificationUpdate::Failing { .. },
+            ) => 3,
             Command::ForgetOutput { .. } => 3,
             Command::ForgiveClock(_) | Command::ImportSettings(_) | Command::Resume { .. } => 4,
-            Command::Decide(decide) if decide.fires.iter().any(|fire| matches!(fire.fate, Fate::Delay { .. })) => 3,
-            Command::Resolve { fires, .. } if fires.iter().any(|(.., fate)| matches!(fate, WaitingFate::Delay { .. })) => 3,
+            Command::Decide(decide) => decide.fires.iter().fold(1, |level, fire| match fire.fate {
+                Fate::Launch { .. } | Fate::Defer => level,
+                Fate::Delay { .. } => level.max(3),
+            }),
+            Command::Resolve { fires, .. } => fires.iter().fold(1, |level, (.., fate)| match fate {
+                WaitingFate::Launch { .. }
+                | WaitingFate::CatchUp { .. }
+                | WaitingFate::Skip { .. }
+                | WaitingFate::Queue
+                | WaitingFate::Replace => level,
+                WaitingFate::Delay { .. } => level.max(3),
+            }),
             Command::Write(write) => match &write.change {
                 Change::Create(definition) | Change::Replace { definition, .. } | Change::PutByName { definition, .. } => {
                     // Below level 4, `apply` would put a name such as `a//b` into the folder `a`.
@@ -40,7 +87,22 @@ impl Command {
                 Change::Delete { .. } => 1,
                 Change::ForceDelete { .. } => FLOWS,
             },
-            _ => 1,
+            Command::Found { .. }
+            | Command::Renumber { .. }
+            | Command::Import { .. }
+            | Command::Rewind { .. }
+            | Command::OpenSession { .. }
+            | Command::EndSession { .. }
+            | Command::Assign { .. }
+            | Command::Unstarted { .. }
+            | Command::GiveUp { .. }
+            | Command::Trigger { .. }
+            | Command::Cancel { .. }
+            | Command::Close { .. }
+            | Command::Correct { .. }
+            | Command::Recorded { .. }
+            | Command::ForgetSessions { .. }
+            | Command::ForgetWorker { .. } => 1,
         }
     }
 }

@@ -4,19 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chrono_flow_model::WorkerId;
+use chrono_flow_model::settings::WORKER_LABELS;
 
 use super::state::{Ledger, Session};
-
-/// The kind of settings for changed labels, by `WORKER/LABEL`: the value as JSON, or `null` for a label that an admin has removed.
-pub const WORKER_LABELS: &str = "worker_labels";
 
 impl Ledger {
     /// The labels that admins have set or removed.
     pub fn label_overrides(&self, worker: &WorkerId) -> BTreeMap<String, Option<String>> {
         // The name of a worker has no slash.
         let prefix = format!("{worker}/");
-        let first: (Box<str>, Box<str>) = (WORKER_LABELS.into(), prefix.as_str().into());
-        let of_kind = self.settings.range(first..).take_while(|((kind, _), _)| **kind == *WORKER_LABELS);
+        let first: (Box<str>, Box<str>) = (WORKER_LABELS.name.into(), prefix.as_str().into());
+        let of_kind = self.settings.range(first..).take_while(|((kind, _), _)| **kind == *WORKER_LABELS.name);
         of_kind.map_while(|((_, key), value)| Some((key.strip_prefix(&prefix)?.to_owned(), serde_json::from_str(value).ok()))).collect()
     }
 

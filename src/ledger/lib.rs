@@ -41,8 +41,6 @@ mod snapshot;
 mod state;
 mod ties;
 
-pub use apply::invitations::{INVITATION, INVITED_WORKER};
-pub use apply::notifications::{ANNOUNCEMENTS, TARGET};
 pub use backfills::OpenBackfill;
 pub use command::{
     Assign, Audit, Begin, CalendarCommand, Change, Closing, Command, Decide, Effect, Fate, Fire, FlowCommand, ForeignRun, Forgive, Import,
@@ -50,18 +48,13 @@ pub use command::{
 };
 pub use entry::{EntryError, decode_entry, encode_entry};
 pub use groups::{End, Group, Member};
-pub use labels::WORKER_LABELS;
 pub use messages::{About, Message};
 pub use packed::{Definition, Head, PackedJob};
 pub use snapshot::SnapshotError;
-pub use state::{
-    ACCESS, Assignment, DRAINED, FOLDER, Floor, Forgiven, Jobs, Ledger, OpenRun, Output, PartialDecision, Session, TOKEN, Waiting,
-    WaitingKind,
-};
-pub use ties::{LOCK, Link, Ties};
+pub use state::{Assignment, Floor, Forgiven, Jobs, Ledger, OpenRun, Output, PartialDecision, Session, Waiting, WaitingKind};
+pub use ties::{Link, Ties};
 
-pub use apply::hold::{RESTORED, Restored};
-pub use apply::import::{SETTINGS_ORIGIN, SettingsOrigin};
-pub use audit::NEWEST as AUDIT_NEWEST;
+pub use apply::hold::Restored;
+pub use apply::import::SettingsOrigin;
 pub use calendars::Calendars;
 pub use state::SettingsMap;

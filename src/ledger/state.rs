@@ -6,10 +6,12 @@ use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use chrono_flow_model::jobs::folder::folders_of;
+use chrono_flow_model::settings::{ACCESS, DRAINED, FOLDER, Setting, TOKEN};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{
     AccessRule, ClusterId, Epoch, Folder, Job, JobId, JobRecord, PausedBy, Reason, Revision, Run, RunId, RunState, SessionId, Token,
@@ -24,15 +26,6 @@ use super::groups::FlowState;
 use super::maps::{SettingKey, Tree};
 use super::messages::NotificationState;
 use super::packed::PackedJob;
-
-/// The kind of settings for drained workers.
-pub const DRAINED: &str = "drained_worker";
-/// The kind of settings for folders: `model::Folder`, by path.
-pub const FOLDER: &str = "folder";
-/// The kind of settings for tokens: `model::Token`, by id.
-pub const TOKEN: &str = "token";
-/// The kind of settings for the rights of people and programs from identity providers: `model::AccessRule`, by name.
-pub const ACCESS: &str = "access";
 
 pub type Jobs = OrdMap<JobId, PackedJob>;
 pub type SettingsMap = OrdMap<(Box<str>, Box<str>), Arc<str>>;
@@ -291,36 +284,36 @@ impl Ledger {
     }
     /// Whether this worker is drained at a user's request.
     pub fn is_drained(&self, worker: &WorkerId) -> bool {
-        !self.settings.is_empty() && self.setting(DRAINED, &worker.0).is_some()
+        !self.settings.is_empty() && self.setting(DRAINED.name, &worker.0).is_some()
     }
     /// The paths of the folders with settings.
     #[doc(hidden)]
     pub fn folder_paths(&self) -> impl Iterator<Item = &str> {
-        self.settings_of(FOLDER).map(|(path, _)| path)
+        self.settings_of(FOLDER.name).map(|(path, _)| path)
     }
     /// Folders with settings, by path.
     pub fn folders(&self) -> impl Iterator<Item = (&str, Folder)> {
         // If a later version wrote the settings and this one can't read them, they have no effect here.
-        self.settings_of(FOLDER).map(|(path, value)| (path, serde_json::from_str(value).unwrap_or_default()))
+        self.settings_of(FOLDER.name).map(|(path, value)| (path, serde_json::from_str(value).unwrap_or_default()))
     }
     /// A token. None if a later version wrote it and this one can't read it, so it gives no access.
     pub fn token(&self, id: &str) -> Option<Token> {
-        serde_json::from_str(self.setting(TOKEN, id)?).ok()
+        self.value(TOKEN, id)
     }
     /// All tokens, by id.
     pub fn tokens(&self) -> impl Iterator<Item = (&str, Token)> {
-        self.settings_of(TOKEN).filter_map(|(id, value)| Some((id, serde_json::from_str(value).ok()?)))
+        self.settings_of(TOKEN.name).filter_map(|(id, value)| Some((id, serde_json::from_str(value).ok()?)))
     }
     /// All access rules, by name. Leaves out rules of a later version that this one can't read, so they grant nothing.
     pub fn access_rules(&self) -> impl Iterator<Item = AccessRule> {
-        self.settings_of(ACCESS).filter_map(|(_, value)| serde_json::from_str(value).ok())
+        self.settings_of(ACCESS.name).filter_map(|(_, value)| serde_json::from_str(value).ok())
     }
     /// The pause that applies to a job with this name. Of several, the one that ends last.
     pub fn paused_by(&self, name: &str) -> Option<PausedBy> {
         if self.settings.is_empty() {
             return None;
         }
-        let pause = |folder: &str| serde_json::from_str::<Folder>(self.setting(FOLDER, folder)?).ok()?.pause;
+        let pause = |folder: &str| self.value(FOLDER, folder)?.pause;
         let paused = folders_of(name).filter_map(|folder| Some((folder, pause(folder)?)));
         let last = paused.max_by_key(|(_, pause)| pause.until.unwrap_or(UnixMs::MAX))?;
         Some(PausedBy { folder: last.0.to_owned(), reason: last.1.reason, until: last.1.until })
@@ -335,6 +328,11 @@ impl Ledger {
     }
     pub fn setting(&self, kind: &str, key: &str) -> Option<&Arc<str>> {
         self.settings.get(&SettingKey(kind, key))
+    }
+    /// The value of a setting. None if it is missing, or can't be read.
+    #[doc(hidden)]
+    pub fn value<V: DeserializeOwned, W>(&self, kind: Setting<V, W>, key: &str) -> Option<V> {
+        serde_json::from_str(self.setting(kind.name, key)?).ok()
     }
     /// All settings. As long as none has changed, it is the same map (`ptr_eq`).
     #[doc(hidden)]

@@ -4,9 +4,6 @@ use chrono_flow_model::{FanOut, JobId, On};
 
 use super::packed::PackedJob;
 
-/// The kind of settings for locks: `model::Lock`, by name.
-pub const LOCK: &str = "lock";
-
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Ties {
     pub after: Vec<(Link, On)>,

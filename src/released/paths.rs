@@ -16,12 +16,6 @@ module! { clock = chrono_flow_platform::os::clock: Clock, Moment, boottime_ms, b
 module! { controller = crate::node::controller: migrate, run }
 module! { failpoint = chrono_flow_model::testing::failpoint: NAMES, UPGRADE_NAMES, pass }
 module! { health = crate::node::healthcheck: check }
-module! { ledger = chrono_flow_ledger: ACCESS, ANNOUNCEMENTS, About, Assign, Assignment, Audit, Begin, CalendarCommand, Change, Closing,
-Command, DRAINED, Decide, Definition, Effect, End, EntryError, FOLDER, Fate, Fire, Floor, FlowCommand, ForeignRun, Forgive, Forgiven,
-Group, PartialDecision as Half, Head, INVITATION, INVITED_WORKER, Import, Imported, Jobs, LOCK, Lane, Ledger, Link, Member, Message,
-NotificationUpdate, OpenBackfill, OpenRun, Output, PackedJob, PartialDecision, Reply, Request, Session, Skip, SnapshotError,
-ForeignRun as Stranger, TARGET, TOKEN, NotificationUpdate as Tell, Ties, Unfit, WORKER_LABELS, Waiting, WaitingFate, WaitingKind, Write,
-Written, decode_entry, encode_entry }
 module! { membership = crate::node::worker::identity: Membership }
 module! { metrics = chrono_flow_platform::telemetry::metrics: command_ended, database_written, log_written, request_answered, run_ended,
 start }
@@ -119,6 +113,28 @@ pub mod http {
         FOLLOW_COMMENT_MS_DEFAULT, FOLLOWERS_MAX_DEFAULT, IDLE_MS_DEFAULT, Server, Settings, routes,
     };
     module! { fuzz = chrono_flow_http::fuzz: read_job, read_patch, read_preview, read_query, show_job }
+}
+
+pub mod ledger {
+    pub use chrono_flow_ledger::{
+        About, Assign, Assignment, Audit, Begin, CalendarCommand, Change, Closing, Command, Decide, Definition, Effect, End, EntryError,
+        Fate, Fire, Floor, FlowCommand, ForeignRun, ForeignRun as Stranger, Forgive, Forgiven, Group, Head, Import, Imported, Jobs, Lane,
+        Ledger, Link, Member, Message, NotificationUpdate, NotificationUpdate as Tell, OpenBackfill, OpenRun, Output, PackedJob,
+        PartialDecision as Half, PartialDecision, Reply, Request, Session, Skip, SnapshotError, Ties, Unfit, Waiting, WaitingFate,
+        WaitingKind, Write, Written, decode_entry, encode_entry,
+    };
+    use chrono_flow_model::settings;
+
+    pub const ACCESS: &str = settings::ACCESS.name;
+    pub const ANNOUNCEMENTS: &str = settings::ANNOUNCEMENTS.name;
+    pub const DRAINED: &str = settings::DRAINED.name;
+    pub const FOLDER: &str = settings::FOLDER.name;
+    pub const INVITATION: &str = settings::INVITATION.name;
+    pub const INVITED_WORKER: &str = settings::INVITED_WORKER.name;
+    pub const LOCK: &str = settings::LOCK.name;
+    pub const TARGET: &str = settings::TARGET.name;
+    pub const TOKEN: &str = settings::TOKEN.name;
+    pub const WORKER_LABELS: &str = settings::WORKER_LABELS.name;
 }
 
 pub mod level {

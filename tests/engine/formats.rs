@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use chrono_flow_ledger::{
-    ANNOUNCEMENTS, Audit, Begin, Change, Command, Decide, Definition, EntryError, FOLDER, Fate, Fire, FlowCommand, ForeignRun as Stranger,
-    Forgive, Import, Imported, Lane, Ledger, NotificationUpdate as Tell, Request, Skip, TARGET, WaitingFate, Write, decode_entry,
-    encode_entry,
+    Audit, Begin, Change, Command, Decide, Definition, EntryError, Fate, Fire, FlowCommand, ForeignRun as Stranger, Forgive, Import,
+    Imported, Lane, Ledger, NotificationUpdate as Tell, Request, Skip, WaitingFate, Write, decode_entry, encode_entry,
 };
+use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{
     ClusterTrouble, Event, FanOut, JobId, JobSpec, OnWorkerLost, Origin, Reason, RunId, SessionId, Trigger, UnixMs, WorkerId,
 };
@@ -97,7 +97,7 @@ fn the_entry_format_does_not_change() {
     let delayed = Fire { job: JobId(2), scheduled_at: UnixMs(3), trigger: Trigger::Schedule, fate: Fate::Delay { start_at: UnixMs(4) } };
     let level_3 = vec![
         Command::SetParameters { run, parameters: BTreeMap::from([("DAY".into(), "monday".into())]) },
-        Command::Put { request, kind: FOLDER.into(), key: "a/b".into(), value: None },
+        Command::Put { request, kind: FOLDER.name.into(), key: "a/b".into(), value: None },
         Command::Decide(Decide { at: UnixMs(1), after: 2, to: UnixMs(5), part: None, fires: vec![delayed], skips: Vec::new() }),
         Command::Resolve { at: UnixMs(1), fires: vec![(JobId(2), UnixMs(3), run, WaitingFate::Delay { start_at: UnixMs(4) })] },
     ];
@@ -263,8 +263,8 @@ fn a_snapshot_has_the_whole_state_and_its_format_does_not_change() {
             };
             let trouble = ClusterTrouble { code: "c".into(), since: UnixMs(1), sentence: "s".into(), advice: "a".into() };
             world.apply(vec![
-                put(TARGET, "t", r#"{"kind":"slack","url":"https://a"}"#),
-                put(ANNOUNCEMENTS, "", r#"{"notify":{"to":["t"]},"cluster_to":["t"]}"#),
+                put(TARGET.name, "t", r#"{"kind":"slack","url":"https://a"}"#),
+                put(ANNOUNCEMENTS.name, "", r#"{"notify":{"to":["t"]},"cluster_to":["t"]}"#),
                 Command::Tell(Tell::Cluster { at: world.now, troubles: vec![trouble] }),
                 Command::Tell(Tell::Runs { at: world.now, runs: vec![(asked, Event::Failure, None)] }),
             ]);

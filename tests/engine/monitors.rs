@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use chrono_flow_driver::notify::{Background, letter};
-use chrono_flow_ledger::{ANNOUNCEMENTS, About, Command, FOLDER, Ledger, NotificationUpdate, Request, TARGET};
+use chrono_flow_ledger::{About, Command, Ledger, NotificationUpdate, Request};
+use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{ClusterTrouble, JobId, JobSpec, Overlap, Reason};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -24,8 +25,8 @@ fn world(level: u32, kind: &str) -> World {
     let mut world = World::new(DAY);
     world.worker_up("w", BTreeMap::new());
     world.apply(vec![Command::Raise { level }]);
-    put(&mut world, TARGET, "t", json!({"kind": kind, "url": "https://a"}));
-    put(&mut world, ANNOUNCEMENTS, "", json!({"notify": {"to": ["t"]}, "cluster_to": ["t"]}));
+    put(&mut world, TARGET.name, "t", json!({"kind": kind, "url": "https://a"}));
+    put(&mut world, ANNOUNCEMENTS.name, "", json!({"notify": {"to": ["t"]}, "cluster_to": ["t"]}));
     world
 }
 
@@ -71,19 +72,19 @@ fn below_level_4_the_ledger_makes_the_messages_of_the_release() {
 #[test]
 fn an_incident_is_about_one_job_and_ends_when_that_job_stops_reporting_to_the_target() {
     let mut world = world(4, "pagerduty");
-    put(&mut world, TARGET, "other", json!({"kind": "pagerduty", "url": "https://b"}));
+    put(&mut world, TARGET.name, "other", json!({"kind": "pagerduty", "url": "https://b"}));
     let [deleted, edited, _, stays] = ["deleted", "edited", "f/a", "stays"].map(|name| create(&mut world, name, BAD));
     run_minutes(&mut world, 1);
     assert_eq!(deliver(&mut world), ["t: deleted failed", "t: edited failed", "t: f/a failed", "t: stays failed"]);
     world.delete(deleted);
     world.edit(edited, |spec| spec.notify.to = Some(Vec::new()));
     world.edit(stays, |spec| spec.command = Some("false".into()));
-    put(&mut world, FOLDER, "f", json!({"notify": {"to": ["other"]}}));
+    put(&mut world, FOLDER.name, "f", json!({"notify": {"to": ["other"]}}));
     assert_eq!(deliver(&mut world), ["t: deleted works again", "t: edited works again", "t: f/a works again"]);
     run_minutes(&mut world, 2);
     assert_eq!(deliver(&mut world), ["other: f/a failed 2 times in a row"], "the new target learns of the problem, once");
     trouble_of_the_cluster(&mut world, 1);
-    put(&mut world, ANNOUNCEMENTS, "", json!({}));
+    put(&mut world, ANNOUNCEMENTS.name, "", json!({}));
     assert_eq!(deliver(&mut world), ["t: Over: s", "t: s", "t: stays works again"]);
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use chrono_flow_engine::clock::Reading;
 use chrono_flow_engine::notify_queue::{Next, NotifyQueue as Desk, Outcome};
-use chrono_flow_ledger::{ANNOUNCEMENTS, About, Command, FOLDER, Ledger, NotificationUpdate as Tell, Request, TARGET};
+use chrono_flow_ledger::{About, Command, Ledger, NotificationUpdate as Tell, Request};
+use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{Announcements, ClusterTrouble, EnvValue, Event, Folder, JobId, JobSpec, Notify, Target, TargetKind};
 use uuid::Uuid;
 
@@ -25,7 +26,7 @@ fn world() -> World {
     let mut world = World::new(DAY);
     world.worker_up("w", BTreeMap::new());
     world.apply(vec![Command::Raise { level: 3 }]);
-    put(&mut world, TARGET, "ops", &Target { kind: TargetKind::Slack, url: Some(EnvValue::from("https://a")), ..Target::default() });
+    put(&mut world, TARGET.name, "ops", &Target { kind: TargetKind::Slack, url: Some(EnvValue::from("https://a")), ..Target::default() });
     world
 }
 
@@ -93,7 +94,7 @@ fn missed_runs_are_reported_in_one_message() {
 #[test]
 fn a_storm_in_a_folder_is_one_message_with_a_count() {
     let mut world = world();
-    put(&mut world, FOLDER, "f", &Folder { notify: to_ops(), ..Folder::default() });
+    put(&mut world, FOLDER.name, "f", &Folder { notify: to_ops(), ..Folder::default() });
     for number in 0..30 {
         world.create(job(&format!("f/g/{number}"), Notify::default()), BAD);
     }
@@ -111,7 +112,7 @@ fn a_storm_in_a_folder_is_one_message_with_a_count() {
 #[test]
 fn beyond_the_limit_messages_are_counted_and_none_is_lost() {
     let mut world = world();
-    put(&mut world, ANNOUNCEMENTS, "", &Announcements { cluster_to: vec!["ops".into()], ..Announcements::default() });
+    put(&mut world, ANNOUNCEMENTS.name, "", &Announcements { cluster_to: vec!["ops".into()], ..Announcements::default() });
     let trouble = |code: usize| ClusterTrouble { code: code.to_string().into(), since: DAY, sentence: "s".into(), advice: "a".into() };
     world.apply(vec![Command::Tell(Tell::Cluster { at: DAY, troubles: (0..2_000).map(trouble).collect() })]);
     for number in 0..30 {
@@ -125,7 +126,7 @@ fn beyond_the_limit_messages_are_counted_and_none_is_lost() {
 #[test]
 fn the_start_and_end_of_each_cluster_trouble_are_notified_once() {
     let mut world = world();
-    put(&mut world, ANNOUNCEMENTS, "", &Announcements { cluster_to: vec!["ops".into()], ..Announcements::default() });
+    put(&mut world, ANNOUNCEMENTS.name, "", &Announcements { cluster_to: vec!["ops".into()], ..Announcements::default() });
     let trouble = |code: &str| ClusterTrouble { code: code.into(), since: DAY, sentence: "s".into(), advice: "a".into() };
     let mut tell = |codes: &[&str]| {
         let troubles = codes.iter().map(|code| trouble(code)).collect();
@@ -198,7 +199,7 @@ fn a_recovery_is_never_reported_before_its_failure() {
 #[test]
 fn a_folder_message_is_sealed_before_sending_and_delays_the_next_one() {
     let mut world = world();
-    put(&mut world, FOLDER, "f", &Folder { notify: to_ops(), ..Folder::default() });
+    put(&mut world, FOLDER.name, "f", &Folder { notify: to_ops(), ..Folder::default() });
     world.create(job("f/a", Notify::default()), BAD);
     world.run_to(DAY + 15_000);
     let mut desk = Desk::default();

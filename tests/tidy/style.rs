@@ -118,6 +118,18 @@ fn only_the_hooks_know_whether_a_build_is_for_tests() {
     assert_none(wrong);
 }
 
+/// The variant is public, so the compiler can't forbid a kind without a definition.
+#[test]
+fn only_the_ledger_makes_a_put_from_texts() {
+    let mut wrong = Vec::new();
+    for Source { path, product, .. } in sources("src").into_iter().filter(|source| !source.path.starts_with("src/ledger/")) {
+        if tokens::find(&product, "Command::Put") != tokens::find(&product, "Command::Put { .. }") {
+            wrong.push(format!("{path}: use `Command::put`, with a kind of src/model/settings"));
+        }
+    }
+    assert_none(wrong);
+}
+
 #[test]
 fn no_test_skips_itself() {
     let says_so = |token: &Token| token.text.starts_with('"') && token.text.contains(concat!("SKIP", "PED"));

@@ -1,4 +1,4 @@
-//! The kinds of objects in documents. To add a kind, add it to [`KINDS`].
+//! The kinds of objects in documents. They are jobs, and each kind of setting whose definition names a document.
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -17,6 +17,7 @@ use chrono_flow_model::form::shorten;
 use chrono_flow_model::jobs::{rules, spec};
 use chrono_flow_model::notifications::target::HIDDEN;
 use chrono_flow_model::schedule::{self, Agenda, JobFires, Schedule};
+use chrono_flow_model::settings::{Document, of_users};
 use chrono_flow_model::{
     AccessRule, Announcements, Calendar, DeliveryState, Folder, FolderInfo, Job, JobId, JobSpec, Lock, LockInfo, Marks, Misfit, Target,
     TargetKind, UnixMs, form,
@@ -88,125 +89,131 @@ impl From<Misfit> for Wrong {
 }
 
 /// Jobs come last: a document without the key of another kind is a job.
-pub static KINDS: &[Kind] = &[
-    Kind {
-        noun: "target",
-        turn: 0,
-        is_in_folders: false,
-        is_setting: false,
-        key: "target",
-        listed_as: field!(TargetView, name),
-        list: "/targets",
-        item: "/targets/",
-        given: &fields!(DeliveryState, waiting, failing_since, trouble, given_up),
-        schema: || {
-            static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Target>);
-            &SCHEMA
+pub static KINDS: LazyLock<Vec<Kind>> =
+    LazyLock::new(|| of_users().filter_map(|users| users.document).map(describe).chain([JOB]).collect());
+
+const JOB: Kind = Kind {
+    noun: "job",
+    turn: 2,
+    is_in_folders: true,
+    is_setting: false,
+    key: "name",
+    listed_as: field!(JobSpec, name),
+    list: "/jobs",
+    item: "/jobs/by-name/",
+    given: spec::GIVEN,
+    schema: JobSpec::schema,
+    settle: settle_job,
+};
+
+fn describe(document: Document) -> Kind {
+    match document {
+        Document::Target => Kind {
+            noun: "target",
+            turn: 0,
+            is_in_folders: false,
+            is_setting: false,
+            key: "target",
+            listed_as: field!(TargetView, name),
+            list: "/targets",
+            item: "/targets/",
+            given: &fields!(DeliveryState, waiting, failing_since, trouble, given_up),
+            schema: || {
+                static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Target>);
+                &SCHEMA
+            },
+            settle: settle_target,
         },
-        settle: settle_target,
-    },
-    Kind {
-        noun: "notifications",
-        turn: 1,
-        is_in_folders: false,
-        is_setting: true,
-        key: "notifications",
-        listed_as: "name",
-        list: "/notifications",
-        item: "/notifications",
-        given: &[],
-        schema: || {
-            static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Announcements>);
-            &SCHEMA
+        Document::Notifications => Kind {
+            noun: "notifications",
+            turn: 1,
+            is_in_folders: false,
+            is_setting: true,
+            key: "notifications",
+            listed_as: "name",
+            list: "/notifications",
+            item: "/notifications",
+            given: &[],
+            schema: || {
+                static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Announcements>);
+                &SCHEMA
+            },
+            settle: |_, fields, _, _| write(&settings::announcements(read(fields, Kind::of_key("notifications").schema())?)?),
         },
-        settle: |_, fields, _, _| write(&settings::announcements(read(fields, Kind::of_key("notifications").schema())?)?),
-    },
-    Kind {
-        noun: "access rule",
-        turn: 0,
-        is_in_folders: false,
-        is_setting: false,
-        key: "access",
-        listed_as: field!(AccessRule, name),
-        list: "/access",
-        item: "/access/",
-        given: &[],
-        schema: || {
-            static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<AccessRule>);
-            &SCHEMA
+        Document::Access => Kind {
+            noun: "access rule",
+            turn: 0,
+            is_in_folders: false,
+            is_setting: false,
+            key: "access",
+            listed_as: field!(AccessRule, name),
+            list: "/access",
+            item: "/access/",
+            given: &[],
+            schema: || {
+                static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<AccessRule>);
+                &SCHEMA
+            },
+            settle: |name, fields, _, _| write(&settings::access_rule(name, read(fields, Kind::of_key("access").schema())?)?),
         },
-        settle: |name, fields, _, _| write(&settings::access_rule(name, read(fields, Kind::of_key("access").schema())?)?),
-    },
-    Kind {
-        noun: "folder",
-        turn: 1,
-        is_in_folders: true,
-        is_setting: true,
-        key: "folder",
-        listed_as: field!(FolderInfo, path),
-        list: "/folders",
-        item: "/folders/",
-        given: &fields!(FolderInfo, jobs),
-        schema: || {
-            static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Folder>);
-            &SCHEMA
+        Document::Folder => Kind {
+            noun: "folder",
+            turn: 1,
+            is_in_folders: true,
+            is_setting: true,
+            key: "folder",
+            listed_as: field!(FolderInfo, path),
+            list: "/folders",
+            item: "/folders/",
+            given: &fields!(FolderInfo, jobs),
+            schema: || {
+                static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Folder>);
+                &SCHEMA
+            },
+            settle: settle_folder,
         },
-        settle: settle_folder,
-    },
-    Kind {
-        noun: "lock",
-        turn: 0,
-        is_in_folders: true,
-        is_setting: false,
-        key: LOCK,
-        listed_as: field!(LockInfo, name),
-        list: "/locks",
-        item: "/locks/",
-        given: &fields!(LockInfo, jobs, holders, queue),
-        schema: || {
-            static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Lock>);
-            &SCHEMA
+        Document::Lock => Kind {
+            noun: "lock",
+            turn: 0,
+            is_in_folders: true,
+            is_setting: false,
+            key: LOCK,
+            listed_as: field!(LockInfo, name),
+            list: "/locks",
+            item: "/locks/",
+            given: &fields!(LockInfo, jobs, holders, queue),
+            schema: || {
+                static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Lock>);
+                &SCHEMA
+            },
+            settle: |name, fields, _, _| {
+                settings::check_lock_name(name, LOCK)?;
+                write(&read::<Lock>(fields, Kind::of_key(LOCK).schema())?)
+            },
         },
-        settle: |name, fields, _, _| {
-            settings::check_lock_name(name, LOCK)?;
-            write(&read::<Lock>(fields, Kind::of_key(LOCK).schema())?)
+        Document::Calendar => Kind {
+            noun: "calendar",
+            turn: 0,
+            is_in_folders: true,
+            is_setting: false,
+            key: CALENDAR,
+            listed_as: field!(CalendarView, name),
+            list: "/calendars",
+            item: "/calendars/",
+            given: &fields!(CalendarView, revision, effective_from, author, jobs, warnings),
+            schema: || {
+                static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Calendar>);
+                &SCHEMA
+            },
+            settle: |name, fields, _, _| {
+                settings::check_lock_name(name, CALENDAR)?;
+                let calendar: Calendar = read(fields, Kind::of_key(CALENDAR).schema())?;
+                calendar.check()?;
+                write(&calendar)
+            },
         },
-    },
-    Kind {
-        noun: "calendar",
-        turn: 0,
-        is_in_folders: true,
-        is_setting: false,
-        key: CALENDAR,
-        listed_as: field!(CalendarView, name),
-        list: "/calendars",
-        item: "/calendars/",
-        given: &fields!(CalendarView, revision, effective_from, author, jobs, warnings),
-        schema: || {
-            static SCHEMA: LazyLock<Value> = LazyLock::new(form::schema_of::<Calendar>);
-            &SCHEMA
-        },
-        settle: |name, fields, _, _| {
-            settings::check_lock_name(name, CALENDAR)?;
-            let calendar: Calendar = read(fields, Kind::of_key(CALENDAR).schema())?;
-            calendar.check()?;
-            write(&calendar)
-        },
-    },
-    Kind {
-        noun: "job",
-        turn: 2,
-        is_in_folders: true,
-        is_setting: false,
-        key: "name",
-        listed_as: field!(JobSpec, name),
-        list: "/jobs",
-        item: "/jobs/by-name/",
-        given: spec::GIVEN,
-        schema: JobSpec::schema,
-        settle: settle_job,
-    },
-];
+    }
+}
 
 impl Kind {
     pub fn of(fields: &Map<String, Value>) -> &'static Kind {

@@ -7,9 +7,10 @@ use tokio::time::Instant;
 
 use crate::state::shared::EngineState;
 use chrono_flow_engine::query::troubles::trouble;
-use chrono_flow_ledger::{LOCK, Ledger};
+use chrono_flow_ledger::Ledger;
 use chrono_flow_model::Trouble;
 use chrono_flow_model::level::FLOWS;
+use chrono_flow_model::settings::LOCK;
 use chrono_flow_platform::os::lock::Locked;
 
 /// The pause between two looks. If a look takes long, the pause is this many times longer, up to a limit.
@@ -54,7 +55,7 @@ fn troubles(ledger: &Ledger, old_workers: &[String]) -> Vec<Trouble> {
     for (job, ties) in ledger.tied_jobs() {
         let naming = |name: &str| Some(format!("`{}` names `{name}`", ledger.packed_job(job)?.head().name));
         links.extend(ledger.deleted_links(job).iter().filter_map(|name| naming(name)));
-        locks.extend(ties.locks.iter().filter(|name| ledger.setting(LOCK, name).is_none()).filter_map(|name| naming(name)));
+        locks.extend(ties.locks.iter().filter(|name| ledger.setting(LOCK.name, name).is_none()).filter_map(|name| naming(name)));
     }
     let links = listed(&links).map(|jobs| {
         trouble("parent_deleted", &format!("some jobs depend on deleted jobs: {jobs}"))

@@ -15,9 +15,10 @@ use chrono_flow_engine::api::EngineError;
 use chrono_flow_engine::clock::Reading;
 use chrono_flow_engine::notify_queue::{NotifyQueue, Outcome};
 use chrono_flow_engine::query::target_health;
-use chrono_flow_ledger::{Command, Ledger, Message, NotificationUpdate, TARGET};
+use chrono_flow_ledger::{Command, Ledger, Message, NotificationUpdate};
 use chrono_flow_model::UnixMs;
 use chrono_flow_model::notifications::health::{Condition, Health};
+use chrono_flow_model::settings::TARGET;
 use chrono_flow_platform::os::shutdown::Shutdown;
 
 /// The pause between two looks for new messages.
@@ -58,7 +59,7 @@ struct Version {
 impl Version {
     fn of(ledger: &Ledger, target: &str) -> Version {
         let tested_at = target_health::health(ledger, target).filter(|health| health.is_tested).map(|health| health.since);
-        Version { settings: ledger.setting(TARGET, target).cloned(), tested_at }
+        Version { settings: ledger.setting(TARGET.name, target).cloned(), tested_at }
     }
 
     /// Whether somebody has changed the target since then, or has shown that it works.

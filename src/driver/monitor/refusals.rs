@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::Requester;
-use chrono_flow_engine::query::refusals::{self, REFUSED, REFUSED_MAX, Record};
+use chrono_flow_engine::query::refusals::{self, REFUSED_MAX, Record};
 use chrono_flow_model::WorkerId;
+use chrono_flow_model::settings::REFUSED;
 use chrono_flow_model::worker::RefusalCause;
 
 /// The pause between writes. Refused workers can't cause more entries than this allows.
@@ -32,8 +33,10 @@ pub async fn write(inner: &EngineState) {
         }
         let new = inner.volatile.workers.take_refused();
         let changes = refusals::changes(&inner.shared.current(), new.clone(), inner.is_licensed(), inner.clock.wall());
-        let put =
-            |(worker, record): (&WorkerId, &Option<Record>)| inner.put(REFUSED, &worker.0, record.as_ref(), &Requester::default()).ok();
+        let put = |(worker, record): (&WorkerId, &Option<Record>)| {
+            let text = record.as_ref().map(serde_json::to_string).transpose().ok()?;
+            inner.put(REFUSED, &worker.0, text.as_deref(), &Requester::default()).ok()
+        };
         let commands: Vec<_> = changes.iter().take(REFUSED_MAX).filter_map(put).collect();
         if !commands.is_empty()
             && let Err(error) = inner.keep(commands).await

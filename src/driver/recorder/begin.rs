@@ -11,8 +11,9 @@ use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::ClockApi;
 use chrono_flow_engine::core::WORKERS_COME_MS;
 use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL, open_runs};
-use chrono_flow_ledger::{Begin, Command, Definition, INVITED_WORKER, Import, Imported, Reply};
+use chrono_flow_ledger::{Begin, Command, Definition, Import, Imported, Reply};
 use chrono_flow_model::level::level_max;
+use chrono_flow_model::settings::INVITED_WORKER;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::worker::OWN_WORKER;
 use chrono_flow_model::{JobId, JobRecord};
@@ -131,7 +132,7 @@ async fn import_settings(inner: &EngineState, stored: &StoredSettings) -> anyhow
     }
     if inner.shared.status().members.iter().any(|member| member.address == IN_PROCESS) {
         // In a cluster, an invited worker may have had the name of this server's own one.
-        opened.settings.remove(&(INVITED_WORKER.into(), OWN_WORKER.into()));
+        opened.settings.remove(&(INVITED_WORKER.name.into(), OWN_WORKER.into()));
     }
     if let Some(mark) = stored.mark {
         record_unknown(inner, open_runs::rows(&opened, mark.backup_at)).await?;

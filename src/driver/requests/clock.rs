@@ -14,6 +14,7 @@ use chrono_flow_model::UnixMs;
 const CLOCK_WAIT: Duration = Duration::from_secs(2);
 const CLOCK_LOOK: Duration = Duration::from_millis(10);
 
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl ClockApi for EngineHandle {
     fn now(&self) -> Result<UnixMs, EngineError> {

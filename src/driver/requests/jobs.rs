@@ -12,10 +12,11 @@ use chrono_flow_engine::api::{
     Changed, Coming, EngineError, JobChange, JobList, JobsApi, Plan, Requester, SortedJobs, Sorting, Spellings, WorkersApi,
 };
 use chrono_flow_engine::query::{plan, search};
-use chrono_flow_ledger::{FOLDER, Lane, Ledger, Request};
+use chrono_flow_ledger::{Lane, Ledger, Request};
 use chrono_flow_model::jobs::namer::Namer;
 use chrono_flow_model::limits::PAGE_BYTES_MAX;
 use chrono_flow_model::rights::folder_change;
+use chrono_flow_model::settings::FOLDER;
 use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Rule, RunId, UnixMs};
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_store::{JobFilter, JobPage};
@@ -33,6 +34,7 @@ const ROWS_FACTOR: usize = 8;
 /// How many jobs one query for usual durations returns.
 const USUAL_PAGE: u32 = 10_000;
 
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl JobsApi for EngineHandle {
     async fn change(&self, change: JobChange, requester: Requester) -> Result<Changed, EngineError> {
@@ -153,7 +155,7 @@ impl JobsApi for EngineHandle {
     }
 
     async fn set_folder(&self, path: String, folder: Folder, requester: Requester) -> Result<(), EngineError> {
-        let old = |ledger: &Ledger| serde_json::from_str::<Folder>(ledger.setting(FOLDER, &path)?).ok()?.notify.to;
+        let old = |ledger: &Ledger| ledger.value(FOLDER, &path)?.notify.to;
         self.inner.check_targets(Namer::Folder(path.as_str().into()), folder.notify.to.as_deref(), old).await?;
         let value = (folder != Folder::default()).then_some(&folder);
         let put = self.inner.put(FOLDER, &path, value, &requester)?;

@@ -12,10 +12,11 @@ use chrono_flow_engine::api::{EngineError, Notifications, NotificationsApi, Noti
 use chrono_flow_engine::query::namers::NamerIndex;
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_engine::query::target_health;
-use chrono_flow_ledger::{ANNOUNCEMENTS, Command, Ledger, Request, TARGET};
+use chrono_flow_ledger::{Command, Ledger, Request};
 use chrono_flow_model::jobs::namer::{self, Namer};
-use chrono_flow_model::notifications::health::{Condition, HEALTH, Health};
+use chrono_flow_model::notifications::health::{Condition, Health};
 use chrono_flow_model::notifications::target;
+use chrono_flow_model::settings::{ANNOUNCEMENTS, HEALTH, TARGET};
 use chrono_flow_model::{Target, limits};
 use chrono_flow_platform::os::lock::Locked;
 
@@ -29,6 +30,7 @@ const LEVEL_LOOK: Duration = Duration::from_millis(20);
 /// The timeout of a test. A mail server may take longer than a client waits.
 const TEST_MAX: Duration = Duration::from_secs(35);
 
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl NotificationsApi for EngineHandle {
     fn notifications(&self) -> Notifications {
@@ -42,7 +44,7 @@ impl NotificationsApi for EngineHandle {
                 let of_jobs = |ledger: &Ledger| ledger.announcements().notify.to;
                 self.inner.check_targets(Namer::AllJobs, all.notify.to.as_deref(), of_jobs).await?;
                 self.inner.check_targets(Namer::Cluster, Some(&all.cluster_to), |ledger| Some(ledger.announcements().cluster_to)).await?;
-                return self.inner.change_setting(ANNOUNCEMENTS, "", Some(&all), "set_notifications", requester).await;
+                return self.inner.change_setting(ANNOUNCEMENTS, "", Some(&all), requester).await;
             }
             NotificationsChange::Target { name, target: None } => name,
             NotificationsChange::DeleteUnnamed { name } => {
@@ -75,7 +77,7 @@ impl NotificationsApi for EngineHandle {
             Err(setback) => (Condition::Fails, Some(setback.why)),
         };
         let health = Health { is_tested: condition != Condition::Fails, ..Health::new(condition, self.inner.clock.wall(), why.clone()) };
-        if self.inner.shared.current().setting(TARGET, name) == ledger.setting(TARGET, name)
+        if self.inner.shared.current().setting(TARGET.name, name) == ledger.setting(TARGET.name, name)
             && let Err(error) = self.inner.propose(put_health(name, Some(&health))).await
         {
             log::warn!("can't record the test of the target `{name}`: {error}");
@@ -126,7 +128,7 @@ impl EngineState {
         health: Option<Command>,
         requester: &Requester,
     ) -> Result<(), EngineError> {
-        let audit = self.audited(requester, if target.is_some() { "set_target" } else { "delete_target" }, name.to_owned());
+        let audit = self.audited(requester, TARGET.writer.action(target.is_some()), name.to_owned());
         self.keep([self.put(TARGET, name, target, requester)?].into_iter().chain(audit).chain(health).collect()).await
     }
 
@@ -153,8 +155,8 @@ impl EngineState {
 
 /// The command that stores or removes the health of a target.
 pub(crate) fn put_health(target: &str, health: Option<&Health>) -> Command {
-    let value = health.and_then(|health| serde_json::to_string(health).ok()).map(Into::into);
-    Command::Put { request: Request { id: Uuid::new_v4(), is_named: false }, kind: HEALTH.into(), key: target.into(), value }
+    let request = || Request { id: Uuid::new_v4(), is_named: false };
+    Command::put(request(), HEALTH, target, health).unwrap_or_else(|_| Command::unset(request(), HEALTH, target))
 }
 
 /// Keeps the list of names that reach no target up to date, for the troubles of the cluster.

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use crate::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
 use chrono_flow_engine::api::{AuditEnd, EngineError, Requester, RightsApi};
 use chrono_flow_engine::query::recorded::IMPORTING;
-use chrono_flow_ledger::{ACCESS, TOKEN};
+use chrono_flow_model::settings::{ACCESS, TOKEN};
 use chrono_flow_model::{AccessRule, Token};
 
 /// Maximum number of tokens and sessions.
@@ -20,6 +20,7 @@ const SHOWN_MS: i64 = 7 * 86_400_000;
 /// Maximum number of tokens to delete at once.
 const FORGOTTEN_MAX: usize = 50;
 
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl RightsApi for EngineHandle {
     async fn token(&self, id: &str) -> Result<Option<Token>, EngineError> {
@@ -44,12 +45,12 @@ impl RightsApi for EngineHandle {
         let mut commands = vec![self.inner.put(TOKEN, id, token.as_ref(), &requester)?];
         let Some(token) = token else {
             let name = self.inner.shared.current().token(id).map_or(String::new(), |token| token.name.into());
-            commands.extend(self.inner.audited(&requester, "revoke_token", format!("{id} {name}")));
+            commands.extend(self.inner.audited(&requester, TOKEN.writer.action(false), format!("{id} {name}")));
             return self.inner.keep(commands).await;
         };
         commands.extend(self.inner.audited(
             &requester,
-            if token.is_session() { "sign_in" } else { "make_token" },
+            if token.is_session() { "sign_in" } else { TOKEN.writer.action(true) },
             format!("{id} {}", token.name),
         ));
         let (forgotten, count) = self.inner.forgotten(&token);
@@ -57,7 +58,7 @@ impl RightsApi for EngineHandle {
             return Err(EngineError::Conflict(format!("there are already {TOKENS_MAX} tokens, which is the limit. Revoke some")));
         }
         for id in forgotten {
-            commands.push(self.inner.put(TOKEN, &id, None::<&Token>, &Requester::default())?);
+            commands.push(self.inner.unset(TOKEN, &id));
         }
         self.inner.keep(commands).await
     }
@@ -68,8 +69,7 @@ impl RightsApi for EngineHandle {
     }
 
     async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, requester: Requester) -> Result<(), EngineError> {
-        let action = if rule.is_some() { "set_access_rule" } else { "delete_access_rule" };
-        self.inner.change_setting(ACCESS, name, rule.as_ref(), action, requester).await
+        self.inner.change_setting(ACCESS, name, rule.as_ref(), requester).await
     }
 
     fn audit(&self) -> AuditEnd {

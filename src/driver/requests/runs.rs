@@ -19,6 +19,7 @@ use chrono_flow_store::{RunCursor, RunFilter};
 const RULING_WAIT: Duration = Duration::from_secs(2);
 const RULING_LOOK: Duration = Duration::from_millis(5);
 
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl RunsApi for EngineHandle {
     async fn trigger(&self, job: JobId, parameters: BTreeMap<String, String>, requester: Requester) -> Result<Triggered, EngineError> {

@@ -8,8 +8,9 @@ use uuid::Uuid;
 
 use crate::state::shared::EngineHandle;
 use chrono_flow_engine::api::{ClockApi, EngineError};
-use chrono_flow_engine::leases::{KEEPS_RUNS, lease_ms, spared_beats, unstarted_after};
+use chrono_flow_engine::leases::{lease_ms, spared_beats, unstarted_after};
 use chrono_flow_ledger::{Command, ForeignRun, Reply, Request};
+use chrono_flow_model::settings::KEEPS_RUNS;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::worker::RefusalCause;
 use chrono_flow_model::{ClusterId, Origin, SessionId, UnixMs, WorkerId, limits};
@@ -179,18 +180,16 @@ impl EngineHandle {
     /// Commits how long commands outlive this worker, before its first grant (PROTOCOL D3). Also deletes that for forgotten workers.
     async fn note_keeping(&self, session: SessionId, data_dir: Uuid, keep_ms: u64) -> Result<(), Refusal> {
         let (ledger, key) = (self.inner.shared.ledger(), data_dir.to_string());
-        let value = (keep_ms > 0).then(|| keep_ms.min(u32::MAX.into()).to_string());
-        if ledger.setting(KEEPS_RUNS, &key).map(|known| known.to_string()) == value {
+        let value = (keep_ms > 0).then(|| u32::try_from(keep_ms).unwrap_or(u32::MAX));
+        if ledger.value(KEEPS_RUNS, &key) == value {
             return Ok(());
         }
-        let put = |key: &str, value: Option<String>| {
-            let request = Request { id: Uuid::new_v5(&data_dir, format!("{session} {key}").as_bytes()), is_named: false };
-            Command::Put { request, kind: KEEPS_RUNS.into(), key: key.into(), value: value.map(Into::into) }
-        };
+        let request = |key: &str| Request { id: Uuid::new_v5(&data_dir, format!("{session} {key}").as_bytes()), is_named: false };
+        let put = Command::put(request(&key), KEEPS_RUNS, &key, value.as_ref()).expect("JSON has every number of this type");
         let in_use: HashSet<String> =
             ledger.sessions().chain(ledger.ended_sessions()).map(|session| session.data_dir.to_string()).collect();
-        let unused = ledger.settings_of(KEEPS_RUNS).filter(|(key, _)| !in_use.contains(*key)).take(FORGOTTEN_MAX);
-        let commands = [put(&key, value)].into_iter().chain(unused.map(|(key, _)| put(key, None))).collect();
+        let unused = ledger.settings_of(KEEPS_RUNS.name).filter(|(key, _)| !in_use.contains(*key)).take(FORGOTTEN_MAX);
+        let commands = [put].into_iter().chain(unused.map(|(key, _)| Command::unset(request(key), KEEPS_RUNS, key))).collect();
         self.inner.keep(commands).await.map_err(|error| self.refusal(error))
     }
 

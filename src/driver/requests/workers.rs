@@ -9,10 +9,11 @@ use crate::state::members::IN_PROCESS;
 use crate::state::shared::{CREDENTIAL_LOOKUPS_MAX, EngineHandle, EngineState};
 use chrono_flow_engine::api::{ClockApi, EngineError, Requester, WorkersApi};
 use chrono_flow_engine::leases::spared_beats;
-use chrono_flow_engine::query::refusals::{self, REFUSED, REVOKED};
-use chrono_flow_ledger::{Command, DRAINED, INVITATION, INVITED_WORKER, Ledger, Reply, WORKER_LABELS};
+use chrono_flow_engine::query::refusals;
+use chrono_flow_ledger::{Command, Ledger, Reply};
 use chrono_flow_model::level;
 use chrono_flow_model::rights::invitation;
+use chrono_flow_model::settings::{DRAINED, INVITATION, INVITED_WORKER, REFUSED, REVOKED, WORKER_LABELS};
 use chrono_flow_model::worker::{LabelChange, OWN_WORKER, RefusalCause};
 use chrono_flow_model::{Invitation, InvitedWorker, NotInvited, WorkerId, WorkerInfo, limits};
 use chrono_flow_rpc::offers::Standing;
@@ -25,6 +26,7 @@ const FORGOTTEN_MAX: usize = 50;
 /// How long an expired invitation is kept, so that a worker that shows it learns why it is refused.
 const KEPT_MS: i64 = 7 * 86_400_000;
 
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl WorkersApi for EngineHandle {
     fn workers(&self) -> Vec<WorkerInfo> {
@@ -35,9 +37,10 @@ impl WorkersApi for EngineHandle {
         if !self.workers().iter().any(|known| known.id == worker) {
             return Err(EngineError::NoSuchWorker);
         }
-        let audit = self.inner.audited(&requester, if is_drained { "drain_worker" } else { "undrain_worker" }, worker.0.clone());
+        let audit = self.inner.audited(&requester, DRAINED.writer.action(is_drained), worker.0.clone());
         // With the index, a later session shows that the worker was restarted.
-        let put = self.inner.set(DRAINED, &worker.0, is_drained.then(|| self.inner.shared.current().applied().to_string()));
+        let index = is_drained.then(|| self.inner.shared.current().applied());
+        let put = self.inner.put(DRAINED, &worker.0, index.as_ref(), &Requester::default())?;
         self.inner.propose_all([put].into_iter().chain(audit).collect()).await.map(drop)
     }
 
@@ -61,7 +64,7 @@ impl WorkersApi for EngineHandle {
         if commands.is_empty() {
             return Ok(());
         }
-        commands.extend(self.inner.audited(&requester, "label_worker", worker.0));
+        commands.extend(self.inner.audited(&requester, WORKER_LABELS.writer.action(true), worker.0));
         self.inner.keep(commands).await
     }
 
@@ -77,7 +80,7 @@ impl WorkersApi for EngineHandle {
         }
         let audit = self.inner.audited(&requester, "forget_worker", name.clone());
         let forget = Command::ForgetWorker { at: self.inner.clock.wall(), worker, author: requester.author.into() };
-        match self.inner.propose_all([forget].into_iter().chain(audit).chain([self.inner.set(REFUSED, &name, None)]).collect()).await? {
+        match self.inner.propose_all([forget].into_iter().chain(audit).chain([self.inner.unset(REFUSED, &name)]).collect()).await? {
             Reply::Refused => {
                 let why = format!("worker {name} may still be running. Stop it, and try again after 20 s");
                 Err(EngineError::Conflict(why))
@@ -99,16 +102,15 @@ impl WorkersApi for EngineHandle {
         getrandom(&mut random, GetRandomFlags::empty()).map_err(|error| unwritable(&error))?;
         let text = invitation::write(random, &authority);
         let hash = invitation::read(&text).ok_or_else(|| unwritable(&"it can't be read"))?.hash();
-        let value = serde_json::to_string(&invitation).map_err(|error| unwritable(&error))?;
-        let mut commands = vec![self.inner.set(INVITATION, &hash, Some(value))];
-        commands.extend(self.inner.audited(&requester, "invite_worker", invitation.worker.to_string()));
+        let mut commands = vec![self.inner.put(INVITATION, &hash, Some(&invitation), &Requester::default())?];
+        commands.extend(self.inner.audited(&requester, INVITATION.writer.action(true), invitation.worker.to_string()));
         let ledger = self.inner.shared.ledger();
         let now = now.min(self.inner.volatile.clocks.steady(&self.inner.clock));
         let (over, valid): (Vec<_>, Vec<_>) = ledger.invitations().partition(|(_, invitation)| now.since(invitation.expires_at) > KEPT_MS);
         if valid.len() >= INVITATIONS_MAX {
             return Err(EngineError::Conflict(format!("there are already {INVITATIONS_MAX} invitations, which is the limit. Revoke some")));
         }
-        commands.extend(over.iter().take(FORGOTTEN_MAX).map(|(hash, _)| self.inner.set(INVITATION, hash, None)));
+        commands.extend(over.iter().take(FORGOTTEN_MAX).map(|(hash, _)| self.inner.unset(INVITATION, hash)));
         self.inner.keep(commands).await?;
         // An older controller can't reach a worker that only dials out.
         let is_enough = self.inner.shared.current().level() >= level::WORKERS_DIAL_OUT;
@@ -128,14 +130,13 @@ impl WorkersApi for EngineHandle {
             *invitation.worker == *worker.0 || invited.as_ref().is_some_and(|invited| *invited.invitation == **hash)
         };
         let hashes: Vec<&str> = ledger.invitations().filter(is_void).take(FORGOTTEN_MAX).map(|(hash, _)| hash).collect();
-        let mut commands: Vec<Command> = hashes.iter().map(|hash| self.inner.set(INVITATION, hash, None)).collect();
+        let mut commands: Vec<Command> = hashes.iter().map(|hash| self.inner.unset(INVITATION, hash)).collect();
         if !hashes.is_empty() {
-            commands.push(self.inner.set(REVOKED, "", Some(refusals::with_revoked(&ledger, &hashes))));
+            commands.push(self.inner.put(REVOKED, "", Some(&refusals::with_revoked(&ledger, &hashes)), &Requester::default())?);
         }
         if let Some(invited) = &invited {
-            let revoked = serde_json::to_string(&InvitedWorker { key: None, ..invited.clone() });
-            let revoked = revoked.map_err(|error| EngineError::Conflict(format!("can't save it: {error}")))?;
-            commands.insert(0, self.inner.set(INVITED_WORKER, &worker.0, Some(revoked)));
+            let revoked = InvitedWorker { key: None, ..invited.clone() };
+            commands.insert(0, self.inner.put(INVITED_WORKER, &worker.0, Some(&revoked), &Requester::default())?);
         }
         if commands.is_empty() {
             let is_there = ledger.sessions().any(|session| session.worker == worker);
@@ -144,11 +145,11 @@ impl WorkersApi for EngineHandle {
         }
         // The next machine with this name must not inherit them.
         let labels = ledger.label_overrides(&worker).into_keys().filter(|_| invited.is_some());
-        let labels: Vec<Command> = labels.map(|name| self.inner.set(WORKER_LABELS, &format!("{worker}/{name}"), None)).collect();
+        let labels: Vec<Command> = labels.map(|name| self.inner.unset(WORKER_LABELS, &format!("{worker}/{name}"))).collect();
         if !labels.is_empty() {
             self.inner.keep(labels).await?;
         }
-        if let Some(audit) = self.inner.audited(&requester, "revoke_worker", worker.0) {
+        if let Some(audit) = self.inner.audited(&requester, INVITATION.writer.action(false), worker.0) {
             commands.insert(1, audit);
         }
         self.inner.propose_all(commands).await.map(drop)
@@ -174,11 +175,6 @@ impl EngineState {
         members.retain(|address| address != IN_PROCESS);
         members.extend(self.peers.own_address());
         members
-    }
-
-    fn set(&self, kind: &str, key: &str, value: Option<String>) -> Command {
-        let request = self.request(&Requester::default());
-        Command::Put { request, kind: kind.into(), key: key.into(), value: value.map(Into::into) }
     }
 }
 
@@ -230,7 +226,7 @@ impl EngineHandle {
     #[doc(hidden)]
     pub fn standing(&self) -> Standing {
         let ledger = self.inner.shared.current();
-        let has_invited = ledger.settings_of(INVITED_WORKER).next().is_some();
+        let has_invited = ledger.settings_of(INVITED_WORKER.name).next().is_some();
         Standing { leads: self.inner.is_licensed(), is_large_fleet: spared_beats(&ledger) > 0, has_invited }
     }
 

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use crate::orders::delivery::OrderBatch;
 use chrono_flow_engine::clock::Reading;
-use chrono_flow_ledger::{DRAINED, Effect, Ledger, OpenRun, Session};
+use chrono_flow_ledger::{Effect, Ledger, OpenRun, Session};
 use chrono_flow_model::level::{CALENDARS, level_max};
+use chrono_flow_model::settings::DRAINED;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{Overlap, SessionId};
 
@@ -32,7 +33,7 @@ impl Turns {
             }
         }
         if has_changed {
-            let names: BTreeSet<&str> = ledger.settings_of(DRAINED).map(|(name, _)| name).collect();
+            let names: BTreeSet<&str> = ledger.settings_of(DRAINED.name).map(|(name, _)| name).collect();
             let sessions = ledger.sessions().take_while(|_| !names.is_empty());
             self.drained = sessions.filter(|session| names.contains(&*session.worker.0)).map(|session| session.id).collect();
             self.viewed_until_boot_ms = i64::MIN;

@@ -11,8 +11,9 @@ use chrono_flow_engine::leases::{FRESH_MS, Leases, lease_ms, spared_beats};
 use chrono_flow_engine::placement::{Fleet, Health};
 use chrono_flow_engine::query::refusals::{self, Record, Records};
 use chrono_flow_engine::staging::Staging;
-use chrono_flow_ledger::{Command, DRAINED, INVITED_WORKER, Ledger, Session, WORKER_LABELS};
+use chrono_flow_ledger::{Command, Ledger, Session};
 use chrono_flow_model::level::OF_OLDEST_WORKER;
+use chrono_flow_model::settings::{DRAINED, INVITED_WORKER, WORKER_LABELS};
 use chrono_flow_model::{SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState};
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_rpc::services::wire::Heartbeat;
@@ -175,7 +176,7 @@ impl Workers {
     ) -> Fleet {
         let state = self.lock();
         let [has_invited, has_drained, has_labels] =
-            [INVITED_WORKER, DRAINED, WORKER_LABELS].map(|kind| ledger.settings_of(kind).next().is_some());
+            [INVITED_WORKER.name, DRAINED.name, WORKER_LABELS.name].map(|kind| ledger.settings_of(kind).next().is_some());
         let health = |session: &Arc<Session>| {
             let id = session.id;
             let heartbeat = state.sessions.get(&id)?.heartbeat.as_ref()?;
@@ -283,7 +284,7 @@ fn assigned_runs(ledger: &Ledger) -> BTreeMap<&WorkerId, u32> {
 /// The drained workers that have opened a session since their drain began.
 pub fn still_drained(ledger: &Ledger) -> BTreeSet<WorkerId> {
     // The setting is the index at which the drain began. Release 2 writes `true`.
-    let began = |worker: &WorkerId| ledger.setting(DRAINED, &worker.0).map(|index| index.parse().unwrap_or(0));
+    let began = |worker: &WorkerId| ledger.setting(DRAINED.name, &worker.0).map(|index| index.parse().unwrap_or(0));
     let later = ledger.sessions().filter(|session| began(&session.worker).is_some_and(|index| session.id.0 > index));
     later.map(|session| session.worker.clone()).collect()
 }

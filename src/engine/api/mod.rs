@@ -6,7 +6,8 @@
 //! - `error` and `requester` are for all topics.
 //! - `slot` holds the engine, and answers for it while the controller starts.
 //!
-//! Give a new method a default that refuses or finds nothing, because the engines of other programs don't have it.
+//! Give a new method a default that refuses or finds nothing, because the engines of other programs don't have it. Clippy checks
+//! that our own engine uses no default.
 
 mod calendars;
 mod clock;

@@ -8,13 +8,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use chrono_flow_ledger::Ledger;
+use chrono_flow_model::settings::{REFUSED, REVOKED};
 use chrono_flow_model::worker::{RefusalCause, WorkerRefusal};
 use chrono_flow_model::{UnixMs, WorkerId};
 
-/// The kind of settings for [`Record`], by the name of the worker.
-pub const REFUSED: &str = "refused worker";
-/// The kind of the setting with the hashes of the latest revoked invitations. A worker that shows one of them is no stranger.
-pub const REVOKED: &str = "revoked invitations";
 const REVOKED_MAX: usize = 100;
 /// Maximum number of refused workers, in all and for one invitation. The holder of an invitation can claim any name.
 pub const REFUSED_MAX: usize = 100;
@@ -54,7 +51,7 @@ impl Record {
     /// Whether this attempt must be stored.
     pub fn is_news(&self, ledger: &Ledger, worker: &WorkerId) -> bool {
         let now = self.refusal.tried_at;
-        let old = ledger.setting(REFUSED, &worker.0).and_then(|text| read(ledger, worker, text, now));
+        let old = ledger.setting(REFUSED.name, &worker.0).and_then(|text| read(ledger, worker, text, now));
         old.is_none_or(|old| old.age_ms(now) >= if old.refusal.reason == self.refusal.reason { RENEW_MS } else { CHANGE_MS })
     }
 
@@ -73,14 +70,14 @@ fn read(ledger: &Ledger, worker: &WorkerId, text: &str, now: UnixMs) -> Option<R
 
 /// The refusals that are not over.
 pub fn current(ledger: &Ledger, now: UnixMs) -> Records {
-    let stored = ledger.settings_of(REFUSED).map(|(name, text)| (WorkerId(name.to_owned()), text));
+    let stored = ledger.settings_of(REFUSED.name).map(|(name, text)| (WorkerId(name.to_owned()), text));
     stored.filter_map(|(worker, text)| read(ledger, &worker, text, now).map(|record| (worker, record))).collect()
 }
 
 /// The settings to write for new refusals. None deletes one that is over, which only the leader does.
 pub fn changes(ledger: &Ledger, new: Records, is_leader: bool, now: UnixMs) -> BTreeMap<WorkerId, Option<Record>> {
     let mut records = current(ledger, now);
-    let stored = ledger.settings_of(REFUSED).map(|(name, _)| WorkerId(name.to_owned()));
+    let stored = ledger.settings_of(REFUSED.name).map(|(name, _)| WorkerId(name.to_owned()));
     let mut changes: BTreeMap<_, _> = stored.filter(|worker| is_leader && !records.contains_key(worker)).map(|over| (over, None)).collect();
     for (worker, record) in new {
         if record.is_current(ledger, &worker, now) && record.fits(&worker, &records) {
@@ -102,7 +99,7 @@ pub fn with_revoked<'a>(ledger: &'a Ledger, hashes: &[&'a str]) -> String {
 }
 
 fn revoked(ledger: &Ledger) -> impl Iterator<Item = &str> {
-    ledger.setting(REVOKED, "").into_iter().flat_map(|hashes| hashes.split(' '))
+    ledger.setting(REVOKED.name, "").into_iter().flat_map(|hashes| hashes.split(' '))
 }
 
 #[cfg(test)]
@@ -122,7 +119,7 @@ mod tests {
         for (worker, record) in changes(ledger, new, true, UnixMs(at_ms)) {
             let (request, index) = (Request { id: Uuid::new_v4(), is_named: false }, ledger.applied() + 1);
             let value = record.map(|record| serde_json::to_string(&record).unwrap().into());
-            ledger.apply(index, vec![Command::Put { request, kind: REFUSED.into(), key: worker.0.into(), value }], &mut Vec::new());
+            ledger.apply(index, vec![Command::Put { request, kind: REFUSED.name.into(), key: worker.0.into(), value }], &mut Vec::new());
         }
     }
 
@@ -134,7 +131,7 @@ mod tests {
         assert_eq!([29_999, 30_000].map(|at_ms| attempt(&ledger, "w", None, at_ms).1.is_news(&ledger, &worker)), [false, true]);
         assert_eq!([299_999, 300_000].map(|at_ms| current(&ledger, UnixMs(at_ms)).len()), [1, 0]);
         store(&mut ledger, Records::new(), 300_000);
-        assert_eq!(ledger.settings_of(REFUSED).count(), 0);
+        assert_eq!(ledger.settings_of(REFUSED.name).count(), 0);
     }
 
     #[test]
@@ -143,7 +140,7 @@ mod tests {
         for (invitation, expected) in [(Some("hash"), OF_INVITATION_MAX), (None, REFUSED_MAX)] {
             let many = (0..500).map(|number| attempt(&ledger, &format!("{expected}-{number}"), invitation, 0)).collect();
             store(&mut ledger, many, 0);
-            assert_eq!(ledger.settings_of(REFUSED).count(), expected);
+            assert_eq!(ledger.settings_of(REFUSED.name).count(), expected);
         }
     }
 }

@@ -3,12 +3,13 @@
 //! A trouble does not say why a target fails, because only admins may see that.
 
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::notifications::health::{Condition, HEALTH, HEARTBEAT, Health, TARGET_FAILING};
+use chrono_flow_model::notifications::health::{Condition, HEARTBEAT, Health, TARGET_FAILING};
+use chrono_flow_model::settings::HEALTH;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{DeliveryState, Target, Trouble, UnixMs};
 
 pub fn health(ledger: &Ledger, target: &str) -> Option<Health> {
-    serde_json::from_str(ledger.setting(HEALTH, target)?).ok()
+    ledger.value(HEALTH, target)
 }
 
 /// The health of a `job` target, which needs no test. None for other kinds.

@@ -3,15 +3,14 @@
 
 use std::sync::Arc;
 
-use crate::audit::{DIGITS, NEWEST, RECORD};
+use crate::audit::DIGITS;
 use crate::command::{Audit, Change, Command, FlowCommand, Reply};
 use crate::maps::SettingKey;
 use crate::packed::PackedJob;
 use crate::state::{Ledger, RequestResult, setting_bytes};
 use chrono_flow_model::AuditRecord;
 use chrono_flow_model::rights::audit;
-
-use super::notifications::TARGET;
+use chrono_flow_model::settings::{AUDIT_NEWEST, AUDIT_RECORD, TARGET};
 
 /// Maximum number of records that wait for the database. Beyond that, the oldest are dropped, and a check of the audit reports the gap.
 const WAITING_MAX: u64 = 100_000;
@@ -78,7 +77,7 @@ impl Ledger {
         (record.number, record.previous) = (number + 1, hash.into());
         let text = record.seal();
         self.store_record(record.number, Some(text.into()));
-        self.store(NEWEST, "", Some(format!("{} {}", record.number, record.hash).into()));
+        self.store(AUDIT_NEWEST.name, "", Some(format!("{} {}", record.number, record.hash).into()));
         if let Some(old) = record.number.checked_sub(WAITING_MAX).filter(|old| self.audit.records.contains_key(old)) {
             self.store_record(old, None);
         }
@@ -102,24 +101,24 @@ impl Ledger {
 
     /// Like `keep`, without the index of the calendars. Returns the old text.
     pub(crate) fn store(&mut self, kind: &str, key: &str, new: Option<Arc<str>>) -> Option<Arc<str>> {
-        if let Some(number) = Some(key).filter(|key| kind == RECORD && key.len() == DIGITS).and_then(|key| key.parse().ok()) {
+        if let Some(number) = Some(key).filter(|key| kind == AUDIT_RECORD.name && key.len() == DIGITS).and_then(|key| key.parse().ok()) {
             return self.store_record(number, new);
         }
         let bytes = |text: &Option<Arc<str>>| text.as_ref().map_or(0, |text| setting_bytes(kind, key, text));
         self.configured_bytes += bytes(&new);
-        self.targets_len += usize::from(kind == TARGET && new.is_some());
+        self.targets_len += usize::from(kind == TARGET.name && new.is_some());
         let old = match new {
-            new if (kind, key) == (NEWEST, "") => std::mem::replace(&mut self.audit.newest, new),
+            new if (kind, key) == (AUDIT_NEWEST.name, "") => std::mem::replace(&mut self.audit.newest, new),
             Some(new) => self.settings.insert((kind.into(), key.into()), new),
             None => self.settings.remove(&SettingKey(kind, key)),
         };
         self.configured_bytes -= bytes(&old);
-        self.targets_len -= usize::from(kind == TARGET && old.is_some());
+        self.targets_len -= usize::from(kind == TARGET.name && old.is_some());
         old
     }
 
     fn store_record(&mut self, number: u64, new: Option<Arc<str>>) -> Option<Arc<str>> {
-        let bytes = |text: &Option<Arc<str>>| text.as_ref().map_or(0, |text| setting_bytes(RECORD, "", text) + DIGITS as u64);
+        let bytes = |text: &Option<Arc<str>>| text.as_ref().map_or(0, |text| setting_bytes(AUDIT_RECORD.name, "", text) + DIGITS as u64);
         self.configured_bytes += bytes(&new);
         let old = match new {
             Some(new) => self.audit.records.insert(number, new),
@@ -152,8 +151,12 @@ mod tests {
             let (actor, address, action, object) = Default::default();
             Command::Audit(Box::new(Audit { request, at: UnixMs(0), actor, address, action, object }))
         };
-        let put =
-            |request, value: Option<&str>| Command::Put { request, kind: TARGET.into(), key: "a".into(), value: value.map(Into::into) };
+        let put = |request, value: Option<&str>| Command::Put {
+            request,
+            kind: TARGET.name.into(),
+            key: "a".into(),
+            value: value.map(Into::into),
+        };
         apply(&|_| Command::Raise { level: 3 });
         assert_eq!([(); 2].map(|()| apply(&audit)), [(1, 1, false, true), (2, 2, false, true)]);
         assert_eq!(["{}", "{ }"].map(|text| apply(&|request| put(request, Some(text)))), [(2, 2, true, false); 2]);

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use crate::command::{Change, Effect, Reply, Request, Unfit, Write, Written};
 use crate::packed::{Definition, Head, PackedJob};
-use crate::state::{FOLDER, Ledger, OpenRun, RequestResult, Waiting, change_bytes, name_hash, setting_bytes};
-use crate::ties::LOCK;
+use crate::state::{Ledger, OpenRun, RequestResult, Waiting, change_bytes, name_hash, setting_bytes};
 use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::level::LARGE_CLUSTERS;
+use chrono_flow_model::settings::{FOLDER, LOCK};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Folder, JobId, JobRecord, Outcome, Overlap, Reason, RunId, RunState, SpecText, Trigger, UnixMs, limits};
 
@@ -297,11 +297,11 @@ impl Ledger {
         if self.lacks_room(added) {
             return Reply::Full;
         }
-        if *kind == *LOCK && value.is_none() && self.jobs_with_lock(&key).next().is_some() {
+        if *kind == *LOCK.name && value.is_none() && self.jobs_with_lock(&key).next().is_some() {
             self.remember(request, RequestResult::Unfit(Unfit::LockNamed));
             return Reply::Unfit(Unfit::LockNamed);
         }
-        if *kind == *FOLDER {
+        if *kind == *FOLDER.name {
             self.put_folder(turn, &key, value.as_deref());
         }
         let incidents = self.incidents_under(&kind, &key);

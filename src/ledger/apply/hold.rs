@@ -4,10 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Reply;
 use crate::state::Ledger;
+use chrono_flow_model::settings::RESTORED;
 use chrono_flow_model::{JobId, Reason, Run, UnixMs};
-
-/// The kind of the setting with [`Restored`].
-pub const RESTORED: &str = "restored";
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct Restored {
@@ -22,7 +20,7 @@ impl Ledger {
         if self.settings.is_empty() {
             return None;
         }
-        serde_json::from_str(self.setting(RESTORED, "")?).ok()
+        serde_json::from_str(self.setting(RESTORED.name, "")?).ok()
     }
 
     /// The time of the backup, while the ledger is on hold.
@@ -47,7 +45,7 @@ impl Ledger {
             return Reply::NotYet;
         }
         let Some(backup_at) = self.on_hold_since() else { return Reply::Refused };
-        self.keep(RESTORED, "", serde_json::to_string(&Restored { backup_at, resumed_after: after }).ok());
+        self.keep(RESTORED.name, "", serde_json::to_string(&Restored { backup_at, resumed_after: after }).ok());
         Reply::Done
     }
 }

@@ -4,19 +4,15 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::audit;
 use crate::command::{Import, Imported, Reply};
 use crate::maps::densely;
 use crate::packed::{Head, PackedJob};
 use crate::state::Ledger;
 use chrono_flow_model::JobId;
+use chrono_flow_model::settings::{AUDIT_NEWEST, SETTINGS_ORIGIN};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 
-use super::hold;
 use super::turn::Turn;
-
-/// The kind of the setting with the [`SettingsOrigin`]. It is imported last.
-pub const SETTINGS_ORIGIN: &str = "settings origin";
 
 #[derive(Serialize, Deserialize)]
 pub struct SettingsOrigin {
@@ -27,19 +23,15 @@ pub struct SettingsOrigin {
 }
 
 impl Ledger {
-    /// The kinds of settings that describe this ledger, and that the next one must not get.
-    #[doc(hidden)]
-    pub const OWN_KINDS: [&str; 4] = [audit::RECORD, audit::NEWEST, hold::RESTORED, SETTINGS_ORIGIN];
-
     #[doc(hidden)]
     pub fn settings_origin(&self) -> Option<SettingsOrigin> {
-        serde_json::from_str(self.setting(SETTINGS_ORIGIN, "")?).ok()
+        serde_json::from_str(self.setting(SETTINGS_ORIGIN.name, "")?).ok()
     }
 
     /// Whether the import of settings is over.
     #[doc(hidden)]
     pub fn has_its_settings(&self) -> bool {
-        self.has_begun || self.setting(SETTINGS_ORIGIN, "").is_some()
+        self.has_begun || self.setting(SETTINGS_ORIGIN.name, "").is_some()
     }
 
     pub(super) fn import_settings(&mut self, settings: Vec<(Box<str>, Box<str>, Box<str>)>) -> Reply {
@@ -47,7 +39,7 @@ impl Ledger {
             return Reply::Refused;
         }
         for (kind, key, value) in settings {
-            let is_set = if *kind == *audit::NEWEST { self.audit.newest.is_some() } else { self.setting(&kind, &key).is_some() };
+            let is_set = if *kind == *AUDIT_NEWEST.name { self.audit.newest.is_some() } else { self.setting(&kind, &key).is_some() };
             if !is_set {
                 self.keep(&kind, &key, Some(value.into()));
             }

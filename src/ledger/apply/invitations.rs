@@ -4,27 +4,23 @@ use std::collections::BTreeMap;
 
 use crate::command::Reply;
 use crate::state::Ledger;
+use chrono_flow_model::settings::{INVITATION, INVITED_WORKER};
 use chrono_flow_model::{Invitation, InvitedWorker, NotInvited, UnixMs, WorkerId};
-
-/// The kind of settings for invitations: `model::Invitation`, by the hash of the secret.
-pub const INVITATION: &str = "invitation";
-/// The kind of settings for invited workers: `model::InvitedWorker`, by name.
-pub const INVITED_WORKER: &str = "invited_worker";
 
 impl Ledger {
     pub fn invitation(&self, hash: &str) -> Option<Invitation> {
-        serde_json::from_str(self.setting(INVITATION, hash)?).ok()
+        self.value(INVITATION, hash)
     }
 
     /// All invitations, by hash.
     pub fn invitations(&self) -> impl Iterator<Item = (&str, Invitation)> {
-        self.settings_of(INVITATION).filter_map(|(hash, value)| Some((hash, serde_json::from_str(value).ok()?)))
+        self.settings_of(INVITATION.name).filter_map(|(hash, value)| Some((hash, serde_json::from_str(value).ok()?)))
     }
 
     /// All invitations, with the workers that have joined by them and were not revoked.
     pub fn invitations_with_workers(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
         let mut joined: BTreeMap<Box<str>, Vec<WorkerId>> = BTreeMap::new();
-        for (name, value) in self.settings_of(INVITED_WORKER) {
+        for (name, value) in self.settings_of(INVITED_WORKER.name) {
             if let Ok(InvitedWorker { key: Some(_), invitation, .. }) = serde_json::from_str(value) {
                 joined.entry(invitation).or_default().push(WorkerId(name.to_owned()));
             }
@@ -37,7 +33,7 @@ impl Ledger {
         if self.settings.is_empty() {
             return None;
         }
-        serde_json::from_str(self.setting(INVITED_WORKER, &worker.0)?).ok()
+        self.value(INVITED_WORKER, &worker.0)
     }
 
     /// Whether this worker was revoked.
@@ -76,9 +72,9 @@ impl Ledger {
             return Reply::Done;
         }
         invitation.uses_left = invitation.uses_left.saturating_sub(1);
-        self.keep(INVITATION, &hash, serde_json::to_string(&invitation).ok());
+        self.keep(INVITATION.name, &hash, serde_json::to_string(&invitation).ok());
         let invited = InvitedWorker { key: Some(key), limits: invitation.limits, invitation: hash, joined_at: at };
-        self.keep(INVITED_WORKER, &worker.0, serde_json::to_string(&invited).ok());
+        self.keep(INVITED_WORKER.name, &worker.0, serde_json::to_string(&invited).ok());
         Reply::Done
     }
 }
@@ -92,13 +88,13 @@ mod tests {
     fn an_invitation_lists_the_workers_that_joined_by_it_and_were_not_revoked() {
         let mut ledger = Ledger::default();
         let invitation = Invitation { worker: "w-*".into(), limits: WorkerLimits::default(), uses_left: 3, expires_at: UnixMs(9) };
-        ledger.keep(INVITATION, "hash", serde_json::to_string(&invitation).ok());
+        ledger.keep(INVITATION.name, "hash", serde_json::to_string(&invitation).ok());
         let (one, other) = (WorkerId("w-1".into()), WorkerId("w-2".into()));
         for worker in [&one, &other] {
             assert_eq!(ledger.join(UnixMs(1), "hash".into(), worker, "key".into()), Reply::Done);
         }
         let revoked = InvitedWorker { key: None, ..ledger.invited_worker(&one).unwrap() };
-        ledger.keep(INVITED_WORKER, &one.0, serde_json::to_string(&revoked).ok());
+        ledger.keep(INVITED_WORKER.name, &one.0, serde_json::to_string(&revoked).ok());
         assert_eq!(ledger.invitations_with_workers(), [(Invitation { uses_left: 1, ..invitation }, vec![other])]);
     }
 }

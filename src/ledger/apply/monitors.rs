@@ -7,11 +7,12 @@
 use std::sync::Arc;
 
 use crate::messages::{About, MONITORS_LEVEL, Message};
-use crate::state::{FOLDER, Ledger};
+use crate::state::Ledger;
 use chrono_flow_model::jobs::folder::lies_in;
+use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{ClusterTrouble, Event, JobId, Reason, Run, TargetKind, UnixMs};
 
-use super::notifications::{ALL, ANNOUNCEMENTS, TARGET};
+use super::notifications::ALL;
 
 /// An open incident at a target.
 pub(super) enum Incident {
@@ -44,7 +45,7 @@ impl Ledger {
 
     /// Parses only the targets that can have this kind, because each success asks.
     fn has_monitor(&self, kind: TargetKind) -> bool {
-        self.has_targets() && self.settings_of(TARGET).any(|(name, text)| text.contains(kind.name()) && self.is_monitor(name, kind))
+        self.has_targets() && self.settings_of(TARGET.name).any(|(name, text)| text.contains(kind.name()) && self.is_monitor(name, kind))
     }
 
     // ---- Healthchecks
@@ -93,10 +94,10 @@ impl Ledger {
 
     /// The incidents that a change of this setting can end.
     pub(super) fn incidents_under(&self, kind: &str, key: &str) -> Vec<Incident> {
-        if ![FOLDER, ANNOUNCEMENTS, TARGET].contains(&kind) || !self.has_monitor(TargetKind::Pagerduty) {
+        if ![FOLDER.name, ANNOUNCEMENTS.name, TARGET.name].contains(&kind) || !self.has_monitor(TargetKind::Pagerduty) {
             return Vec::new();
         }
-        let is_under = |job: &&JobId| kind != FOLDER || self.jobs.get(*job).is_some_and(|job| lies_in(job.head().name, key));
+        let is_under = |job: &&JobId| kind != FOLDER.name || self.jobs.get(*job).is_some_and(|job| lies_in(job.head().name, key));
         let mut incidents: Vec<Incident> =
             self.notifications.troubles.keys().filter(is_under).flat_map(|job| self.incidents_of(*job)).collect();
         for target in self.announcements().cluster_to.into_iter().filter(|target| self.is_monitor(target, TargetKind::Pagerduty)) {

@@ -15,18 +15,15 @@ use uuid::Uuid;
 use crate::command::{NotificationUpdate, Reply};
 use crate::messages::{About, MONITORS_LEVEL, Message};
 use crate::packed::PackedJob;
-use crate::state::{FOLDER, Ledger};
+use crate::state::Ledger;
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::notifications::rules::Overlaps;
 use chrono_flow_model::notifications::target::LIMITS_LEVEL;
+use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{
     Announcements, ClusterTrouble, DeliveryState, Event, JobId, JobTrouble, Notify, Rule, Run, RunId, RunState, Target, TargetKind, UnixMs,
 };
 
-/// The kind of settings for targets: `model::Target`, by name.
-pub const TARGET: &str = "target";
-/// The kind of setting for the notifications about all jobs and about the cluster: `model::Announcements`.
-pub const ANNOUNCEMENTS: &str = "announcements";
 /// Maximum number of waiting messages for one target, not counting those that count the others.
 const WAITING_MAX: u32 = 2_000;
 /// How many runs a message names. Further ones are counted.
@@ -36,13 +33,13 @@ pub(super) const ALL: &str = "";
 
 impl Ledger {
     pub fn target(&self, name: &str) -> Option<Target> {
-        serde_json::from_str(self.setting(TARGET, name)?).ok()
+        self.value(TARGET, name)
     }
 
     /// All targets, by name.
     pub fn targets(&self) -> impl Iterator<Item = (&str, Target)> {
         // Leaves out targets of a later version that this one can't read.
-        self.settings_of(TARGET).filter_map(|(name, text)| Some((name, serde_json::from_str(text).ok()?)))
+        self.settings_of(TARGET.name).filter_map(|(name, text)| Some((name, serde_json::from_str(text).ok()?)))
     }
 
     pub fn has_targets(&self) -> bool {
@@ -50,7 +47,7 @@ impl Ledger {
     }
 
     pub fn announcements(&self) -> Announcements {
-        self.setting(ANNOUNCEMENTS, "").and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+        self.setting(ANNOUNCEMENTS.name, "").and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
     }
 
     /// The delivery state of a target.
@@ -97,7 +94,7 @@ impl Ledger {
         let spec = job.unpack().spec;
         let mut layers = vec![(None, spec.notify)];
         for folder in folders_of(name) {
-            layers.extend(self.setting(FOLDER, folder).map(|text| (Some(folder), notify_of(text))));
+            layers.extend(self.setting(FOLDER.name, folder).map(|text| (Some(folder), notify_of(text))));
         }
         layers.push((Some(ALL), self.announcements().notify));
         // Below this level, other members would get a different ledger.

@@ -4,13 +4,12 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use crate::command::{Assign, Command, Effect, ForeignRun, Reply};
-use crate::labels::WORKER_LABELS;
 use crate::packed::{Head, PackedJob};
-use crate::state::{Assignment, DRAINED, Ledger, OpenRun, Session};
+use crate::state::{Assignment, Ledger, OpenRun, Session};
+use chrono_flow_model::settings::{DRAINED, INVITED_WORKER, WORKER_LABELS};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{JobSpec, OnWorkerLost, Origin, Outcome, Reason, RunId, RunState, SessionId, SpecText, Trigger, UnixMs, WorkerId};
 
-use super::invitations::INVITED_WORKER;
 use super::turn::Turn;
 
 impl Ledger {
@@ -164,9 +163,9 @@ impl Ledger {
         }
         let outputs: Vec<RunId> = self.outputs.iter().filter(|(_, output)| output.worker == *worker).map(|(run, _)| *run).collect();
         outputs.iter().for_each(|run| drop(self.outputs.remove(run)));
-        self.keep(DRAINED, &worker.0, None);
-        self.keep(INVITED_WORKER, &worker.0, None);
-        self.label_overrides(worker).keys().for_each(|name| self.keep(WORKER_LABELS, &format!("{worker}/{name}"), None));
+        self.keep(DRAINED.name, &worker.0, None);
+        self.keep(INVITED_WORKER.name, &worker.0, None);
+        self.label_overrides(worker).keys().for_each(|name| self.keep(WORKER_LABELS.name, &format!("{worker}/{name}"), None));
         self.forget_sessions(turn, &sessions)
     }
 

@@ -6,8 +6,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::UnixMs;
 
-/// The kind of settings for [`Health`], by the name of the target.
-pub const HEALTH: &str = "target health";
 /// The key for `heartbeat_url`. No target has this name.
 pub const HEARTBEAT: &str = "";
 /// The code of the trouble of a target that accepts no messages.

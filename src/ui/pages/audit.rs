@@ -1,13 +1,25 @@
 //! The page with the audit.
 
+use std::sync::LazyLock;
+
 use maud::{Markup, html};
 
 use crate::time::Clock;
 use crate::widgets::{calendar_link, icon, number, plural, prose, query_value, with_local_times};
+use chrono_flow_model::settings::{self, Action};
 use chrono_flow_model::{AuditRecord, UnixMs};
 
-/// The actions, each with its words before the object.
-const ACTIONS: &[(&str, &str)] = &[
+/// All actions, in the order of their words.
+static ACTIONS: LazyLock<Vec<Action>> = LazyLock::new(|| {
+    let mut all = OTHER_ACTIONS.to_vec();
+    all.extend(settings::of_users().flat_map(|users| [users.set, users.delete]));
+    all.sort_by_key(|(_, words)| *words);
+    all.dedup();
+    all
+});
+
+/// The actions that no kind of setting defines.
+const OTHER_ACTIONS: &[Action] = &[
     ("create_job", "create job"),
     ("change_job", "change job"),
     ("put_job", "apply job"),
@@ -16,32 +28,13 @@ const ACTIONS: &[(&str, &str)] = &[
     ("cancel_run", "cancel run"),
     ("cancel_flow", "cancel flow"),
     ("resume_flow", "resume flow"),
-    ("set_lock", "save lock"),
-    ("delete_lock", "delete lock"),
-    ("set_calendar", "save calendar"),
-    ("delete_calendar", "delete calendar"),
-    ("skip_run", "skip a run of job"),
-    ("undo_skip", "undo a skip of job"),
     ("start_backfill", "start a backfill of job"),
     ("pause_backfill", "pause a backfill of job"),
     ("resume_backfill", "resume a backfill of job"),
     ("cancel_backfill", "cancel a backfill of job"),
-    ("set_folder", "change folder"),
-    ("set_target", "save target"),
     ("test_target", "test target"),
-    ("delete_target", "delete target"),
-    ("set_notifications", "change notifications"),
-    ("make_token", "create token"),
-    ("revoke_token", "revoke token"),
     ("sign_in", "sign in"),
-    ("set_access_rule", "save access rule"),
-    ("delete_access_rule", "delete access rule"),
-    ("invite_worker", "invite worker"),
     ("join", "join as worker"),
-    ("label_worker", "change the labels of worker"),
-    ("drain_worker", "drain worker"),
-    ("undrain_worker", "end drain of worker"),
-    ("revoke_worker", "revoke worker"),
     ("forget_worker", "forget worker"),
     ("add_controller", "add controller"),
     ("remove_controller", "remove controller"),
@@ -120,7 +113,7 @@ fn form(filters: Filters, clock: &Clock) -> Markup {
                 "Action"
                 select name="action" {
                     option value="" { "any action" }
-                    @for (name, words) in ACTIONS { option value=(name) selected[*name == action] { (words) } }
+                    @for (name, words) in &*ACTIONS { option value=(name) selected[*name == action] { (words) } }
                     @if !is_known { option value=(action) selected { (action) } }
                 }
             }

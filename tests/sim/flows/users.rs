@@ -3,7 +3,8 @@
 
 use chrono_flow_engine::api::{JobChange, Requester as Asker};
 use chrono_flow_engine::released::Engine;
-use chrono_flow_ledger::{Command, FlowCommand, LOCK, Request, encode_entry};
+use chrono_flow_ledger::{Command, FlowCommand, Request, encode_entry};
+use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::{Edge, FanOut, JobId, JobSpec, Lock, Need, NodeId, On, Overlap, Per, Reason, RunId, WorkerId};
 use uuid::Uuid;
 
@@ -184,7 +185,7 @@ impl Sim {
 
     fn put_lock(&mut self, name: &str, lock: Option<Lock>) {
         let (request, value) = (self.users.request(), lock.map(|lock| serde_json::to_string(&lock).unwrap().into()));
-        self.propose(&[Command::Put { request, kind: LOCK.into(), key: name.into(), value }]);
+        self.propose(&[Command::Put { request, kind: LOCK.name.into(), key: name.into(), value }]);
     }
 
     pub fn drain(&mut self, id: NodeId, is_drained: bool) {

@@ -14,6 +14,7 @@ use chrono_flow_ledger::{CalendarCommand, Command, Ledger, Unfit};
 use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX, NAME_CHARS_MAX};
 use chrono_flow_model::schedule::{Agenda, Due, Entry, JobFires};
+use chrono_flow_model::settings::{CALENDAR, SKIP};
 use chrono_flow_model::{
     Backfill, BackfillAction, BackfillPreview, BackfillRequest, CalendarRevision, Job, JobId, RunId, SkipOrder, UnixMs,
 };
@@ -23,6 +24,7 @@ use super::flows::refusals::{Subject, refusal};
 /// More jobs are read on a separate thread.
 const FEW_JOBS: usize = 5_000;
 
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl CalendarsApi for EngineHandle {
     fn calendars(&self) -> Vec<Arc<CalendarRevision>> {
@@ -63,7 +65,7 @@ impl CalendarsApi for EngineHandle {
             calendar: calendar.clone().unwrap_or_default(),
         });
         if !is_dry_run {
-            let audit = self.inner.audited(&requester, if new.is_deleted { "delete_calendar" } else { "set_calendar" }, name.clone());
+            let audit = self.inner.audited(&requester, CALENDAR.writer.action(!new.is_deleted), name.clone());
             let (request, author, calendar) = (self.inner.request(&requester), requester.author, calendar.map(Box::new));
             let subject = Subject { calendar: Some(name.as_str().into()), ..Subject::default() };
             let write = CalendarCommand::Write { request, beyond: UnixMs::MIN, author, name, expected, calendar };
@@ -99,7 +101,7 @@ impl CalendarsApi for EngineHandle {
             SkipOrder { job_id: job.id, at, moved_from, author: requester.author.clone() }
         };
         let object = format!("job {} {}, due at {}", job.id, job.spec.name, order.at);
-        let audit = self.inner.audited(&requester, if is_undone { "undo_skip" } else { "skip_run" }, object);
+        let audit = self.inner.audited(&requester, SKIP.writer.action(!is_undone), object);
         let command = CalendarCommand::Skip { request, order: order.clone(), is_undone };
         self.inner.ask(Command::Calendar(command), audit, Subject { due: Some((order.at, is_undone)), ..Subject::default() }).await?;
         Ok(order)

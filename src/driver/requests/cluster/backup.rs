@@ -7,10 +7,11 @@ use crate::requests::audit::BACKUP;
 use crate::state::peers::keys;
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{BackupStart, ClockApi, EngineError, Requester};
-use chrono_flow_engine::query::recorded::open_runs::{self, LISTED_MAX, OPEN_RUNS};
+use chrono_flow_engine::query::recorded::open_runs::{self, LISTED_MAX};
 use chrono_flow_engine::query::recorded::{self, RECORDED_LEVEL};
 use chrono_flow_ledger::{Lane, Ledger};
 use chrono_flow_model::UnixMs;
+use chrono_flow_model::settings::OPEN_RUNS;
 use chrono_flow_rpc::auth::secret::ClusterSecret;
 
 /// The longest wait for the recorder, and the pause between checks.
@@ -57,11 +58,11 @@ async fn list_open_runs(engine: &EngineHandle, ledger: Ledger, at: UnixMs) -> Re
     let put = |runs| inner.put(OPEN_RUNS, "", runs, &Requester::default());
     let delete = put(None)?;
     inner.keep(vec![put(Some(&runs).filter(|runs| !runs.is_empty()))?]).await?;
-    let listed = inner.shared.current().setting(OPEN_RUNS, "").cloned();
+    let listed = inner.shared.current().setting(OPEN_RUNS.name, "").cloned();
     tokio::spawn(async move {
         tokio::time::sleep(LIST_KEPT).await;
         // A later backup may have its own list by now. If this one stays, the next backup replaces it.
-        if listed.zip(inner.shared.current().setting(OPEN_RUNS, "").cloned()).is_some_and(|(own, now)| Arc::ptr_eq(&own, &now)) {
+        if listed.zip(inner.shared.current().setting(OPEN_RUNS.name, "").cloned()).is_some_and(|(own, now)| Arc::ptr_eq(&own, &now)) {
             let _ = inner.keep(vec![delete]).await;
         }
     });

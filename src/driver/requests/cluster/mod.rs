@@ -10,6 +10,7 @@ use chrono_flow_engine::api::{BackupStart, ClusterApi, ClusterInfo, EngineError,
 use chrono_flow_model::{NodeId, UnixMs};
 use chrono_flow_rpc::services::peer::MembersWish;
 
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl ClusterApi for EngineHandle {
     async fn catch_up(&self) -> bool {

@@ -11,9 +11,10 @@ use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, FlowsApi, Relation, Requester, Triggered};
 use chrono_flow_engine::gate;
 use chrono_flow_engine::query::flow;
-use chrono_flow_ledger::{Command, FlowCommand, LOCK, Ledger, Reply};
+use chrono_flow_ledger::{Command, FlowCommand, Ledger, Reply};
 use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
+use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::{Flow, JobFlow, JobId, Lock, LockInfo, Reason, Run, RunId, RunState, UnixMs, Values};
 
 use refusals::{Subject, names, refusal};
@@ -24,6 +25,7 @@ const ROWS_WAIT: Duration = Duration::from_secs(2);
 const FEW_FLOWS: usize = 100;
 const LOCKS_MAX: usize = 10_000;
 
+#[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl FlowsApi for EngineHandle {
     async fn flow(&self, run: RunId) -> Result<Option<Flow>, EngineError> {
@@ -100,11 +102,11 @@ impl FlowsApi for EngineHandle {
             return Err(FlowError::new("invalid_value", cause, "Use a name such as `warehouse` or `billing/database`").at("name").into());
         }
         let ledger = self.inner.shared.ledger();
-        if lock.is_some() && ledger.lock(&name).is_none() && ledger.settings_of(LOCK).count() >= LOCKS_MAX {
+        if lock.is_some() && ledger.lock(&name).is_none() && ledger.settings_of(LOCK.name).count() >= LOCKS_MAX {
             return Err(EngineError::Conflict(format!("there are already {LOCKS_MAX} locks, which is the limit. Delete some")));
         }
         let put = self.inner.put(LOCK, &name, lock.as_ref(), &requester)?;
-        let audit = self.inner.audited(&requester, if lock.is_some() { "set_lock" } else { "delete_lock" }, name.clone());
+        let audit = self.inner.audited(&requester, LOCK.writer.action(lock.is_some()), name.clone());
         self.inner.ask(put, audit, Subject { locks: vec![name.into()], ..Subject::default() }).await
     }
 }

@@ -3,7 +3,7 @@
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
-use chrono_flow_ledger::{INVITATION, INVITED_WORKER, TOKEN};
+use chrono_flow_model::settings::{Backup, INVITATION, INVITED_WORKER, TOKEN, backup_of};
 use chrono_flow_model::{Invitation, InvitedWorker, Token, WorkerId};
 use chrono_flow_store::SettingRow;
 use chrono_flow_store::seal::{Keys, Opened};
@@ -17,10 +17,10 @@ pub struct Credentials {
 }
 
 pub fn list(opened: &Opened) -> Credentials {
-    let workers = of_kind::<InvitedWorker>(opened, INVITED_WORKER).filter(|(_, worker)| worker.key.is_some());
+    let workers = of_kind::<InvitedWorker>(opened, INVITED_WORKER.name).filter(|(_, worker)| worker.key.is_some());
     Credentials {
-        tokens: of_kind(opened, TOKEN).collect(),
-        invitations: of_kind(opened, INVITATION).map(|(_, invitation)| invitation).collect(),
+        tokens: of_kind(opened, TOKEN.name).collect(),
+        invitations: of_kind(opened, INVITATION.name).map(|(_, invitation)| invitation).collect(),
         workers: workers.map(|(name, _)| WorkerId(name)).collect(),
     }
 }
@@ -29,10 +29,9 @@ pub fn list(opened: &Opened) -> Credentials {
 pub fn without(keys: &Keys, mut rows: Vec<SettingRow>, salt: Uuid) -> Vec<SettingRow> {
     let opened = keys.open(&rows);
     let mut settings = opened.settings.clone();
-    settings.retain(|(kind, _), text| match &**kind {
-        TOKEN | INVITATION => false,
-        INVITED_WORKER => matches!(serde_json::from_str(text), Ok(InvitedWorker { key: None, .. })),
-        _ => true,
+    settings.retain(|(kind, _), text| {
+        let is_revoked = **kind == *INVITED_WORKER.name && matches!(serde_json::from_str(text), Ok(InvitedWorker { key: None, .. }));
+        is_revoked || backup_of(kind) != Backup::Credential
     });
     if let Some(change) = opened.place.and_then(|place| keys.change(&opened, &settings, place, None, salt)) {
         change.apply(&mut rows);

@@ -6,14 +6,11 @@ pub mod open_runs;
 
 use serde::Serialize;
 
-use crate::leases::KEEPS_RUNS;
-use chrono_flow_ledger::{AUDIT_NEWEST, DRAINED, INVITED_WORKER, Ledger, RESTORED, Restored, SETTINGS_ORIGIN, SettingsOrigin};
-use chrono_flow_model::notifications::health::HEALTH;
+use chrono_flow_ledger::{Ledger, Restored, SettingsOrigin};
+use chrono_flow_model::settings::{AUDIT_NEWEST, Backup, INVITED_WORKER, RESTORED, SETTINGS_ORIGIN, backup_of};
 use chrono_flow_model::{AuditRecord, Trouble, UnixMs, WorkerId, WorkerInfo};
 use chrono_flow_store::RestoreMark;
 use chrono_flow_store::seal::{self, Opened, Settings};
-
-use super::refusals::REFUSED;
 
 /// Below this level, a leader of an earlier version would leave outdated settings in the database.
 pub const RECORDED_LEVEL: u32 = 4;
@@ -24,9 +21,8 @@ const NAMED_MAX: usize = 20;
 /// For this time, a new ledger names the settings that it could not import, and the workers that have not returned.
 const MISSING_SHOWN_MS: i64 = 86_400_000;
 
-/// Every kind is recorded, except what this ledger has only observed.
 fn is_recorded(kind: &str) -> bool {
-    !Ledger::OWN_KINDS.contains(&kind) && ![REFUSED, HEALTH, KEEPS_RUNS].contains(&kind)
+    backup_of(kind) != Backup::Never
 }
 
 pub fn has_settings(ledger: &Ledger) -> bool {
@@ -40,16 +36,16 @@ pub fn settings(ledger: &Ledger) -> Settings {
 /// The settings of a new ledger, in the order of their import. `audit` is the newest record in the database.
 pub fn to_import(opened: Opened, mark: Option<RestoreMark>, audit: Option<&AuditRecord>) -> Vec<(Box<str>, Box<str>, Box<str>)> {
     let own = |kind: &str, text: String| (kind.into(), "".into(), text.into());
-    let restored = mark.map(|mark| own(RESTORED, json(&Restored { backup_at: mark.backup_at, resumed_after: None })));
+    let restored = mark.map(|mark| own(RESTORED.name, json(&Restored { backup_at: mark.backup_at, resumed_after: None })));
     // Each ledger counts its records from 1. The first one gets this hash as that of its predecessor.
-    let audit = audit.map(|newest| own(AUDIT_NEWEST, format!("0 {}", newest.hash)));
+    let audit = audit.map(|newest| own(AUDIT_NEWEST.name, format!("0 {}", newest.hash)));
     let origin = SettingsOrigin { ledger: opened.place.map(|(ledger, _)| ledger), missing: opened.missing };
-    let settings = opened.settings.into_iter().filter(|((kind, _), _)| **kind != *open_runs::OPEN_RUNS).map(|((kind, key), text)| {
-        // The value of a drain is an index of the lost ledger.
-        let text = if *kind == *DRAINED { "0" } else { &text }.into();
-        (kind, key, text)
+    let settings = opened.settings.into_iter().filter_map(|((kind, key), text)| match backup_of(&kind) {
+        Backup::Whole | Backup::Credential => Some((kind, key, Box::from(&*text))),
+        Backup::ResetTo(text) => Some((kind, key, text.into())),
+        Backup::NotImported | Backup::Never => None,
     });
-    restored.into_iter().chain(audit).chain(settings).chain([own(SETTINGS_ORIGIN, json(&origin))]).collect()
+    restored.into_iter().chain(audit).chain(settings).chain([own(SETTINGS_ORIGIN.name, json(&origin))]).collect()
 }
 
 fn json(value: &impl Serialize) -> String {
@@ -66,7 +62,7 @@ pub fn missing(ledger: &Ledger, now: UnixMs) -> Vec<String> {
 /// The invited workers of a backup that have not come to the resumed cluster. `takes_workers` is false for a server without a port.
 pub fn not_returned(ledger: &Ledger, known: &[WorkerInfo], takes_workers: bool, now: UnixMs) -> Option<Trouble> {
     ledger.restored()?.resumed_after.filter(|after| (0..MISSING_SHOWN_MS).contains(&now.since(*after)))?;
-    let invited = ledger.settings_of(INVITED_WORKER).map(|(name, _)| WorkerId(name.to_owned()));
+    let invited = ledger.settings_of(INVITED_WORKER.name).map(|(name, _)| WorkerId(name.to_owned()));
     let away = invited.filter(|id| !ledger.is_revoked(id) && !known.iter().any(|worker| worker.id == *id));
     let names = listed(&away.map(|id| id.0).collect::<Vec<_>>())?;
     let advice =

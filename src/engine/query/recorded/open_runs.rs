@@ -2,31 +2,28 @@
 
 use chrono_flow_ledger::Ledger;
 use chrono_flow_model::fates::step_of;
-use chrono_flow_model::{JobId, Outcome, Reason, Revision, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::settings::{OPEN_RUNS, RunAtBackup};
+use chrono_flow_model::{Outcome, Reason, Run, RunState, Trigger, UnixMs};
 use chrono_flow_store::RunRecord;
 use chrono_flow_store::seal::Opened;
 
-/// The kind of the setting. It exists only for a short time, and no ledger imports it.
-pub const OPEN_RUNS: &str = "runs at backup";
 /// About as many as fit into one entry.
 pub const LISTED_MAX: usize = 10_000;
 
-/// A format: instant, id, job with name and revision, trigger, attempt, and the previous attempt.
-type Listed = (UnixMs, RunId, JobId, String, Revision, Trigger, u32, Option<RunId>);
-
 /// The open and waiting runs that are due up to `at`, oldest first.
-pub fn list(ledger: &Ledger, at: UnixMs) -> Vec<Listed> {
+pub fn list(ledger: &Ledger, at: UnixMs) -> Vec<RunAtBackup> {
     let runs = ledger.open_runs().map(|run| run.to_run(ledger)).chain(ledger.waiting().map(|fire| fire.to_run(ledger)));
     let brief = |run: Run| (run.scheduled_at, run.id, run.job_id, run.job_name, run.job_revision, run.trigger, run.attempt, run.retry_of);
-    let mut listed: Vec<Listed> = runs.filter(|run| run.scheduled_at <= at || run.trigger == Trigger::Manual).map(brief).collect();
+    let mut listed: Vec<RunAtBackup> = runs.filter(|run| run.scheduled_at <= at || run.trigger == Trigger::Manual).map(brief).collect();
     listed.sort_by_key(|(at, ..)| *at);
     listed
 }
 
 /// The rows of the listed runs. They have the lowest index, so the report of a worker replaces them (PROTOCOL F1).
 pub fn rows(opened: &Opened, at: UnixMs) -> Vec<RunRecord> {
-    let listed = opened.settings.get(&(OPEN_RUNS.into(), "".into())).and_then(|text| serde_json::from_str::<Vec<Listed>>(text).ok());
-    let row = |(due, id, job, job_name, job_revision, trigger, attempt, retry_of): Listed| {
+    let listed =
+        opened.settings.get(&(OPEN_RUNS.name.into(), "".into())).and_then(|text| serde_json::from_str::<Vec<RunAtBackup>>(text).ok());
+    let row = |(due, id, job, job_name, job_revision, trigger, attempt, retry_of): RunAtBackup| {
         let mut run = Run { job_name, job_revision, attempt, retry_of, ..Run::blank(id, job, trigger, due, RunState::Skipped) };
         run.close(&Outcome::unstarted(RunState::Skipped, Some(Reason::Unknown), at));
         let fire = matches!(trigger, Trigger::Schedule | Trigger::CatchUp).then_some((step_of(due), 1));

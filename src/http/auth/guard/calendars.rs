@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use chrono_flow_engine::api::{CalendarChange, CalendarEffects, EngineError, FlowError, Requester};
 use chrono_flow_model::schedule::Agenda;
+use chrono_flow_model::settings::{CALENDAR, SKIP};
 use chrono_flow_model::text::alike::meant;
 use chrono_flow_model::{
     Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, CalendarRevision, Job, JobId, Role, RunId, SkipOrder,
@@ -48,7 +49,7 @@ impl EngineGuard {
 
     pub async fn set_calendar(&self, change: CalendarChange, requester: Requester) -> Outcome<CalendarEffects> {
         let name = self.calendar_meant(&change.name);
-        self.need(self.caller.rights.on_job(&name), Role::Editor, &format!("the calendar `{name}`"))?;
+        self.to_change(CALENDAR, &name)?;
         let effects = self.engine.get()?.set_calendar(CalendarChange { name, ..change }, requester).await;
         let mut effects = effects.map_err(|error| self.show_error(error))?;
         effects.skipped.retain(|moved| self.sees(moved.job_id));
@@ -74,7 +75,7 @@ impl EngineGuard {
     pub async fn skip(&self, job: JobId, at: Option<UnixMs>, is_undone: bool, requester: Requester) -> Outcome<SkipOrder> {
         if !self.caller.may_do_all() {
             self.catch_up().await;
-            self.need_on_job(job, Role::Operator)?;
+            self.need_on_job(job, SKIP.writer.right.role())?;
         }
         self.engine.get()?.skip(job, at, is_undone, requester).await
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::auth::caller::Caller;
 use chrono_flow_engine::api::{EngineApi, EngineError, EngineSlot};
+use chrono_flow_model::settings::{Right, Setting, Users};
 use chrono_flow_model::{Job, JobId, Role};
 use chrono_flow_store::HistoryReader;
 
@@ -62,6 +63,17 @@ impl EngineGuard {
         let own = self.on_job(id).ok_or(EngineError::NoSuchJob)?;
         let job = self.engine.read(|engine| engine.job(id)).ok_or(EngineError::NoSuchJob)?;
         self.need(Some(own), needed, &format!("the job `{}`", job.spec.name)).map(|()| job)
+    }
+
+    /// The engine, for a change of the setting with this name.
+    pub(super) fn to_change<V>(&self, kind: Setting<V, Users>, name: &str) -> Outcome<&dyn EngineApi> {
+        let (own, needed) = match kind.writer.right {
+            Right::Admin => return self.as_admin(),
+            Right::OnFolder(role) => (self.caller.rights.on_folder(name), role),
+            Right::OnName(role) => (self.caller.rights.on_job(name), role),
+        };
+        self.need(own, needed, &format!("the {} `{name}`", kind.name))?;
+        self.engine.get()
     }
 
     /// The engine, for a call that only admins may make.

@@ -8,6 +8,7 @@ use chrono_flow_engine::api::{Changed, Coming, EngineError, JobChange, JobList, 
 use chrono_flow_model::jobs::folder::{folders_of, lies_in};
 use chrono_flow_model::jobs::namer::Namer;
 use chrono_flow_model::notifications::target::HIDDEN;
+use chrono_flow_model::settings::FOLDER;
 use chrono_flow_model::{Folder, FolderInfo, Job, JobId, JobRecord, JobSpec, PausedBy, Revision, Role, Rule, SpecText, UnixMs};
 use chrono_flow_store::JobFilter;
 
@@ -139,7 +140,7 @@ impl EngineGuard {
         if !self.caller.may_do_all() {
             let known = self.engine.get()?.folders().await?.into_iter().find(|known| known.path == path);
             let old = known.map(|known| known.notify).unwrap_or_default();
-            let needed = if old == folder.notify { Role::Operator } else { Role::Editor };
+            let needed = if old == folder.notify { FOLDER.writer.right.role() } else { Role::Editor };
             self.need(self.caller.rights.on_folder(&path), needed, &format!("the folder `{path}`"))?;
             self.need_targets(Namer::Folder(path.as_str().into()), &folder.notify, Some(&old)).await?;
         }

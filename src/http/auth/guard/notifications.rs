@@ -2,6 +2,7 @@
 
 use chrono_flow_engine::api::{EngineError, Notifications, NotificationsChange, Requester};
 use chrono_flow_model::jobs::namer::{self, Namer};
+use chrono_flow_model::settings::{ANNOUNCEMENTS, TARGET};
 use chrono_flow_model::{DeliveryState, Notify, Role, Target, TargetKind, Trouble};
 
 use super::checks::{EngineGuard, Outcome};
@@ -17,7 +18,11 @@ impl EngineGuard {
     }
 
     pub async fn change_notifications(&self, change: NotificationsChange, requester: Requester) -> Outcome<()> {
-        self.as_admin()?.change_notifications(change, requester).await
+        let engine = match &change {
+            NotificationsChange::Target { name, .. } | NotificationsChange::DeleteUnnamed { name } => self.to_change(TARGET, name)?,
+            NotificationsChange::Announcements(_) => self.to_change(ANNOUNCEMENTS, "")?,
+        };
+        engine.change_notifications(change, requester).await
     }
 
     pub async fn test_target(&self, name: &str, requester: Requester) -> Outcome<()> {

@@ -2,6 +2,7 @@
 
 use chrono_flow_engine::api::{AuditEnd, Requester};
 use chrono_flow_model::rights::identity::granted;
+use chrono_flow_model::settings::{ACCESS, TOKEN};
 use chrono_flow_model::{AccessRule, Grant, Identity, Token};
 
 use super::checks::{EngineGuard, Outcome};
@@ -33,7 +34,7 @@ impl EngineGuard {
             Some(token) => token.session_of.is_some() && token.session_of == self.caller.token,
             None => self.caller.is_session && self.caller.token.as_deref() == Some(id),
         };
-        let engine = if is_own { self.engine.get()? } else { self.as_admin()? };
+        let engine = if is_own { self.engine.get()? } else { self.to_change(TOKEN, id)? };
         engine.put_token(id, token, requester).await
     }
 
@@ -42,7 +43,7 @@ impl EngineGuard {
     }
 
     pub async fn set_access_rule(&self, name: &str, rule: Option<AccessRule>, requester: Requester) -> Outcome<()> {
-        self.as_admin()?.set_access_rule(name, rule, requester).await
+        self.to_change(ACCESS, name)?.set_access_rule(name, rule, requester).await
     }
 
     pub fn audit(&self) -> AuditEnd {

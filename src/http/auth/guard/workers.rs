@@ -1,6 +1,7 @@
 //! Only admins manage workers and see their invitations.
 
 use chrono_flow_engine::api::Requester;
+use chrono_flow_model::settings::{DRAINED, INVITATION, WORKER_LABELS};
 use chrono_flow_model::worker::LabelChange;
 use chrono_flow_model::{Invitation, WorkerId, WorkerInfo};
 
@@ -12,11 +13,11 @@ impl EngineGuard {
     }
 
     pub async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Outcome<()> {
-        self.as_admin()?.drain_worker(worker, is_drained, requester).await
+        self.to_change(DRAINED, &worker.0)?.drain_worker(worker, is_drained, requester).await
     }
 
     pub async fn label_worker(&self, worker: WorkerId, change: LabelChange, requester: Requester) -> Outcome<()> {
-        self.as_admin()?.label_worker(worker, change, requester).await
+        self.to_change(WORKER_LABELS, &worker.0)?.label_worker(worker, change, requester).await
     }
 
     pub async fn forget_worker(&self, worker: WorkerId, requester: Requester) -> Outcome<()> {
@@ -24,7 +25,7 @@ impl EngineGuard {
     }
 
     pub async fn invite_worker(&self, invitation: Invitation, requester: Requester) -> Outcome<String> {
-        self.as_admin()?.invite_worker(invitation, requester).await
+        self.to_change(INVITATION, &invitation.worker)?.invite_worker(invitation, requester).await
     }
 
     pub fn invitations(&self) -> Vec<(Invitation, Vec<WorkerId>)> {
@@ -32,6 +33,6 @@ impl EngineGuard {
     }
 
     pub async fn revoke_worker(&self, worker: WorkerId, requester: Requester) -> Outcome<()> {
-        self.as_admin()?.revoke_worker(worker, requester).await
+        self.to_change(INVITATION, &worker.0)?.revoke_worker(worker, requester).await
     }
 }

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::apply::turn::Turn;
-use crate::calendars::{CALENDAR, MOVE, SKIP};
 use crate::command::{Decide, Effect, Reply, Skip, Unfit};
 use crate::state::Ledger;
+use chrono_flow_model::settings::{CALENDAR, MOVE, SKIP};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{JobId, Marks, Move, Reason, Run, SkipOrder, UnixMs, limits};
 
@@ -44,7 +44,7 @@ impl Ledger {
     }
 
     fn keep_move(&mut self, moved: &Move) {
-        self.keep(MOVE, &key(moved.job_id, moved.from), serde_json::to_string(moved).ok());
+        self.keep(MOVE.name, &key(moved.job_id, moved.from), serde_json::to_string(moved).ok());
     }
 
     pub(super) fn order_skip(&mut self, turn: &mut Turn, order: &SkipOrder, is_undone: bool) -> Reply {
@@ -63,14 +63,14 @@ impl Ledger {
         if is_undone {
             // Between edits, a fire can have got several orders.
             let of_fire = marks.skips.values().filter(|known| known.moved_from.unwrap_or(known.at) == origin);
-            of_fire.for_each(|known| self.keep(SKIP, &key(job, known.at), None));
+            of_fire.for_each(|known| self.keep(SKIP.name, &key(job, known.at), None));
         } else {
             // Another fire was due at this time before an edit. It stays skipped.
             let displaced = marks.skips.get(&order.at).and_then(|known| {
                 let at = known.moved_from.filter(|from| !marks.skips.contains_key(from))?;
                 Some(SkipOrder { at, moved_from: None, ..SkipOrder::clone(known) })
             });
-            displaced.iter().chain([order]).for_each(|order| self.keep(SKIP, &key(job, order.at), serde_json::to_string(order).ok()));
+            displaced.iter().chain([order]).for_each(|order| self.keep(SKIP.name, &key(job, order.at), serde_json::to_string(order).ok()));
         }
         turn.touch(Effect::Job(job));
         self.last_change = turn.index;
@@ -85,24 +85,24 @@ impl Ledger {
             self.keep_move(&Move { to, ..Move::clone(moved) });
             self.decide_skip(turn, &Skip { job, from: to, to, count: 1, reason: Reason::Deleted }, at);
         }
-        marks.skips.keys().for_each(|at| self.keep(SKIP, &key(job, *at), None));
+        marks.skips.keys().for_each(|at| self.keep(SKIP.name, &key(job, *at), None));
     }
 
     /// The instants after `from` are decided again (PROTOCOL H5).
     pub(crate) fn forget_moves_after(&mut self, from: UnixMs) {
         let early: Vec<String> = self.moves().filter(|it| it.from.min(it.to) > from).map(|it| key(it.job_id, it.from)).collect();
-        early.iter().for_each(|key| self.keep(MOVE, key, None));
+        early.iter().for_each(|key| self.keep(MOVE.name, key, None));
     }
 
     /// The kinds and keys of the revisions, moves and skips that no fire from `before` on depends on.
     #[doc(hidden)]
     pub fn marks_before(&self, before: UnixMs) -> impl Iterator<Item = (&'static str, String)> {
         let before = before.min(self.watermark);
-        let moves = self.moves().filter(move |it| it.from.max(it.to) < before).map(|it| (MOVE, key(it.job_id, it.from)));
+        let moves = self.moves().filter(move |it| it.from.max(it.to) < before).map(|it| (MOVE.name, key(it.job_id, it.from)));
         // The fire of a skip may have moved since.
         let is_over = move |at: UnixMs| before.since(at) > i64::from(limits::MOVE_DAYS_MAX + 2) * limits::DAY_MS;
         let skips = self.calendars.marks.values().flat_map(|marks| marks.skips.values()).filter(move |it| it.instants().all(is_over));
-        self.revisions_before(before).map(|key| (CALENDAR, key)).chain(moves).chain(skips.map(|it| (SKIP, key(it.job_id, it.at))))
+        self.revisions_before(before).map(|key| (CALENDAR.name, key)).chain(moves).chain(skips.map(|it| (SKIP.name, key(it.job_id, it.at))))
     }
 
     pub(super) fn forget_marks(&mut self, before: UnixMs) -> Reply {

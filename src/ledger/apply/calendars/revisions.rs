@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use crate::apply::turn::Turn;
-use crate::calendars::{CALENDAR, Calendars};
+use crate::calendars::Calendars;
 use crate::command::{Effect, Reply, Unfit};
 use crate::packed::PackedJob;
 use crate::state::Ledger;
 use chrono_flow_model::schedule::{Agenda, JobFires};
+use chrono_flow_model::settings::CALENDAR;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Calendar, CalendarRevision, Job, JobId, Revision, UnixMs, limits};
 
@@ -88,12 +89,12 @@ impl Ledger {
             author,
             name,
         };
-        self.keep(CALENDAR, &key(&new), serde_json::to_string(&new).ok());
+        self.keep(CALENDAR.name, &key(&new), serde_json::to_string(&new).ok());
         let mut bytes = 0;
         for old in self.calendar_revisions(&new.name).rev().skip(2).map(|old| key(old)).collect::<Vec<_>>() {
-            bytes += self.setting(CALENDAR, &old).map_or(0, |text| text.len());
+            bytes += self.setting(CALENDAR.name, &old).map_or(0, |text| text.len());
             if bytes > limits::OLD_CALENDARS_BYTES_MAX {
-                self.keep(CALENDAR, &old, None);
+                self.keep(CALENDAR.name, &old, None);
             }
         }
         if !mutation::is(Mutation::CalendarLeavesTimers) {
@@ -107,7 +108,7 @@ impl Ledger {
     pub(crate) fn bring_calendars_back(&mut self, from: UnixMs) {
         for early in self.calendars.revisions.clone().values().flat_map(|all| all.values()).filter(|it| it.effective_from > from) {
             let revision = CalendarRevision { effective_from: from, ..CalendarRevision::clone(early) };
-            self.keep(CALENDAR, &key(early), serde_json::to_string(&revision).ok());
+            self.keep(CALENDAR.name, &key(early), serde_json::to_string(&revision).ok());
         }
     }
 

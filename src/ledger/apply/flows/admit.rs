@@ -8,19 +8,20 @@ use crate::apply::turn::Turn;
 use crate::command::Effect;
 use crate::groups::GroupId;
 use crate::state::{Ledger, OpenRun};
-use crate::ties::{LOCK, Link, Ties};
+use crate::ties::{Link, Ties};
 use chrono_flow_model::level::FLOWS;
+use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{FanOut, JobId, Lock, Per, RunId, SessionId, Trigger, UnixMs, WorkerId};
 
 impl Ledger {
     pub fn lock(&self, name: &str) -> Option<Lock> {
-        serde_json::from_str(self.setting(LOCK, name)?).ok()
+        self.value(LOCK, name)
     }
 
     /// All locks, by name.
     pub fn locks(&self) -> impl Iterator<Item = (&str, Lock)> {
-        self.settings_of(LOCK).filter_map(|(name, text)| Some((name, serde_json::from_str(text).ok()?)))
+        self.settings_of(LOCK.name).filter_map(|(name, text)| Some((name, serde_json::from_str(text).ok()?)))
     }
 
     pub fn jobs_with_lock(&self, name: &str) -> impl Iterator<Item = JobId> {

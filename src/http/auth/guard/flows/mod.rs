@@ -3,6 +3,7 @@
 mod ties;
 
 use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, Relation, Requester, Triggered};
+use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::text::alike::meant;
 use chrono_flow_model::{Flow, JobFlow, JobId, Lock, LockInfo, LockUser, Role, Run, RunId, Step, UnixMs, Values};
 
@@ -98,8 +99,7 @@ impl EngineGuard {
     /// None deletes the lock.
     pub async fn set_lock(&self, name: String, lock: Option<Lock>, requester: Requester) -> Outcome<()> {
         let name = self.lock_meant(&name);
-        self.need(self.caller.rights.on_job(&name), Role::Editor, &format!("the lock `{name}`"))?;
-        self.engine.get()?.set_lock(name, lock, requester).await.map_err(|error| self.show_error(error))
+        self.to_change(LOCK, &name)?.set_lock(name, lock, requester).await.map_err(|error| self.show_error(error))
     }
 
     /// Leaves out the names of jobs that the caller may not see.
