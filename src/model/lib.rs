@@ -3,7 +3,7 @@
 //! - `jobs`, `runs`, `worker`: what runs, and where. `env_value`: a variable of a job. `fates`: counts of runs by their result.
 //! - `flows`: edges, fan-outs and locks. `calendars`: working days, moved and skipped fires, and backfills.
 //! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
-//! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them.
+//! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them. `variants`: lists those of an enum.
 //! - `schedule`: expressions and their fires. `level`: the version of the replicated formats.
 //! - `testing`: hooks for tests. Only they are not pure.
 //! - `ids`, `time`, `limits`, `text`: the basics. `form`: checks JSON against the schema of a type. `input`: reads text from people.
@@ -30,6 +30,7 @@ pub mod testing;
 pub mod text;
 pub mod time;
 pub mod trouble;
+pub mod variants;
 pub mod worker;
 
 pub use calendars::backfill::{Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, Only};

@@ -2,11 +2,13 @@
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use strum::VariantArray;
 
+use crate::variants::variants;
 use crate::{form, limits};
 
 /// The end of a parent after which a step runs.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum On {
     /// It has succeeded.
@@ -19,7 +21,7 @@ pub enum On {
 }
 
 impl On {
-    pub const ALL: [On; 3] = [On::Success, On::Failure, On::Done];
+    pub const ALL: [On; On::VARIANTS.len()] = variants();
 
     pub fn name(self) -> &'static str {
         match self {

@@ -4,14 +4,16 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
+use strum::VariantArray;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
 use crate::input::words;
 use crate::text::alike::folded;
+use crate::variants::variants;
 use crate::{JobId, UnixMs};
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, VariantArray)]
 pub enum SortBy {
     #[default]
     Name,
@@ -21,7 +23,7 @@ pub enum SortBy {
 }
 
 impl SortBy {
-    pub const ALL: [SortBy; 4] = [SortBy::Name, SortBy::NextRun, SortBy::Changed, SortBy::Id];
+    pub const ALL: [SortBy; SortBy::VARIANTS.len()] = variants();
 
     pub fn name(self) -> &'static str {
         match self {

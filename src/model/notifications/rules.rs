@@ -5,8 +5,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use strum::VariantArray;
 
 use crate::runs::ending;
+use crate::variants::variants;
 use crate::{Reason, Run, RunId, RunState, Trigger, UnixMs, limits};
 
 /// A run hangs if this many fires in a row were skipped because of it, and it was due this long ago. Less is an ordinary overlap.
@@ -14,7 +16,7 @@ const HUNG_SKIPS_MIN: u64 = 2;
 const HUNG_MS_MIN: i64 = 300_000;
 
 /// An event that can send a notification.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize, JsonSchema, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum Event {
     /// A run has failed, and has no retries left. With `after_failures`: so many runs in a row.
@@ -32,7 +34,7 @@ pub enum Event {
 }
 
 impl Event {
-    pub const ALL: [Event; 6] = [Event::Failure, Event::Recovery, Event::Missed, Event::Late, Event::LongRunning, Event::Overdue];
+    pub const ALL: [Event; Event::VARIANTS.len()] = variants();
 
     pub fn name(self) -> &'static str {
         match self {

@@ -7,7 +7,9 @@ use base64::engine::general_purpose::STANDARD;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use strum::VariantArray;
 
+use crate::variants::variants;
 use crate::{EnvValue, Misfit, Notify, UnixMs, limits};
 
 /// The prefix of a webhook's key in Standard Webhooks.
@@ -18,7 +20,7 @@ pub const HIDDEN: &str = "***";
 pub const LIMITS_LEVEL: u32 = 4;
 
 /// The kind of the target.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum TargetKind {
     /// Any server, with signed requests (Standard Webhooks).
@@ -128,16 +130,7 @@ pub struct DeliveryState {
 type Fields = (&'static [&'static str], &'static [&'static str]);
 
 impl TargetKind {
-    pub const ALL: [TargetKind; 8] = [
-        TargetKind::Webhook,
-        TargetKind::Slack,
-        TargetKind::Teams,
-        TargetKind::Pagerduty,
-        TargetKind::Ntfy,
-        TargetKind::Healthchecks,
-        TargetKind::Email,
-        TargetKind::Job,
-    ];
+    pub const ALL: [TargetKind; TargetKind::VARIANTS.len()] = variants();
 
     pub fn name(self) -> &'static str {
         match self {

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 
+use crate::variants::variants;
 use crate::{JobId, Membership, Revision, RunId, UnixMs, WorkerId};
 
 /// The state of a run.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum RunState {
     /// It waits for a previous run, a retry, a lock, a job in `needs`, or a worker.
@@ -34,18 +36,7 @@ pub enum RunState {
 }
 
 impl RunState {
-    pub const ALL: [RunState; 10] = [
-        RunState::Queued,
-        RunState::Staged,
-        RunState::Running,
-        RunState::Succeeded,
-        RunState::Failed,
-        RunState::TimedOut,
-        RunState::Cancelled,
-        RunState::Skipped,
-        RunState::Unreachable,
-        RunState::Lost,
-    ];
+    pub const ALL: [RunState; RunState::VARIANTS.len()] = variants();
 
     /// All states except `skipped`.
     pub fn launched() -> Vec<RunState> {
@@ -106,7 +97,7 @@ impl RunState {
 }
 
 /// What started a run.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum Trigger {
     /// The schedule of the job.
@@ -128,16 +119,7 @@ pub enum Trigger {
 }
 
 impl Trigger {
-    pub const ALL: [Trigger; 8] = [
-        Trigger::Schedule,
-        Trigger::Manual,
-        Trigger::Retry,
-        Trigger::CatchUp,
-        Trigger::After,
-        Trigger::FanOut,
-        Trigger::Resume,
-        Trigger::Backfill,
-    ];
+    pub const ALL: [Trigger; Trigger::VARIANTS.len()] = variants();
 
     pub fn name(self) -> &'static str {
         match self {
@@ -158,7 +140,7 @@ impl Trigger {
 }
 
 /// Why a run did not start, or did not end by itself.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema, VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum Reason {
     /// A previous run was still running (`overlap`).
@@ -204,28 +186,7 @@ pub enum Reason {
 }
 
 impl Reason {
-    pub const ALL: [Reason; 20] = [
-        Reason::Overlap,
-        Reason::Missed,
-        Reason::Superseded,
-        Reason::Revoked,
-        Reason::QueueFull,
-        Reason::Replaced,
-        Reason::Requested,
-        Reason::Drained,
-        Reason::WorkerRestarted,
-        Reason::WorkerLost,
-        Reason::Paused,
-        Reason::Deleted,
-        Reason::NoWorker,
-        Reason::Quarantined,
-        Reason::Unknown,
-        Reason::Upstream,
-        Reason::Halted,
-        Reason::Lock,
-        Reason::Needs,
-        Reason::Calendar,
-    ];
+    pub const ALL: [Reason; Reason::VARIANTS.len()] = variants();
 
     pub fn name(self) -> &'static str {
         match self {

@@ -1,7 +1,11 @@
 //! The six fields: their names, their values, and the names of values.
 
+use strum::VariantArray;
+
+use crate::variants::variants;
+
 /// A field of a cron expression. The variants are in the order of the expression.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, VariantArray)]
 pub enum Field {
     Second,
     Minute,
@@ -18,7 +22,7 @@ pub(super) const DAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "S
 pub(super) const LAST_DAY_OF_ALL_MONTHS: u8 = 28;
 
 impl Field {
-    pub const ALL: [Field; 6] = [Field::Second, Field::Minute, Field::Hour, Field::DayOfMonth, Field::Month, Field::DayOfWeek];
+    pub const ALL: [Field; Field::VARIANTS.len()] = variants();
 
     pub const fn name(self) -> &'static str {
         match self {

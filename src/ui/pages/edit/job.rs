@@ -6,10 +6,12 @@ use std::sync::LazyLock;
 use jiff::tz::TimeZoneDatabase;
 use maud::{Markup, html};
 use serde_json::{Map, Value};
+use strum::VariantArray;
 
 use crate::time::Clock;
 use crate::widgets::{icon, prose};
 use chrono_flow_model::text::deceives_after;
+use chrono_flow_model::variants::variants;
 
 use super::content::choices::{Choice, WHAT, WHEN};
 use super::content::field::{Field, TARGETS, fields_of, lies_in};
@@ -50,14 +52,14 @@ static ZONES: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
     names.filter(|name| name.split('/').next().is_some_and(|region| regions.contains(&region))).collect()
 });
 
-#[derive(Clone, Copy, PartialEq, Debug)]
+#[derive(Clone, Copy, PartialEq, Debug, VariantArray)]
 pub enum View {
     Form,
     Yaml,
 }
 
 impl View {
-    pub const ALL: [View; 2] = [View::Form, View::Yaml];
+    pub const ALL: [View; View::VARIANTS.len()] = variants();
 
     pub fn name(self) -> &'static str {
         match self {

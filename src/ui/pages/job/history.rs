@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use crate::charts::{RESULTS, last_day};
 use crate::time::Clock;
 use chrono_flow_model::fates::{start_of, step_of};
+use chrono_flow_model::variants::variants;
 use chrono_flow_model::{Fates, Run, RunId, RunState, Trigger, UnixMs};
+use strum::VariantArray;
 
-#[derive(Clone, Copy, PartialEq, Default)]
+#[derive(Clone, Copy, PartialEq, Default, VariantArray)]
 pub enum Period {
     Day,
     #[default]
@@ -16,7 +18,7 @@ pub enum Period {
 }
 
 impl Period {
-    pub const ALL: [Period; 3] = [Period::Day, Period::Week, Period::Month];
+    pub const ALL: [Period; Period::VARIANTS.len()] = variants();
 
     pub fn of_days(text: &str) -> Option<Period> {
         Period::ALL.into_iter().find(|period| text.parse() == Ok(period.days()))
