@@ -10,7 +10,7 @@ COPY src src
 # The workspace without its code. It changes only when a dependency does.
 RUN find src -type f ! -name Cargo.toml -delete && find src -type d -empty -delete \
  && for crate in src src/*/; do touch "$crate/lib.rs"; done \
- && echo 'fn main() {}' > src/main.rs
+ && echo 'fn main() {}' | tee src/main.rs > src/build.rs
 
 FROM rust:1.95-bookworm AS build
 ARG LTO=thin
@@ -25,6 +25,8 @@ RUN cargo build --profile dist --locked --bin chrono-flow
 COPY sql sql
 COPY packaging/systemd/chrono-flow.service packaging/systemd/
 COPY src src
+# The build does not get .git. To show the commit: --build-arg CHRONO_FLOW_COMMIT=$(git rev-parse HEAD)
+ARG CHRONO_FLOW_COMMIT=
 # The sources may have older timestamps than the layer above. Without `touch`, cargo would not rebuild them.
 RUN touch src/*.rs src/*/lib.rs \
  && cargo build --profile dist --locked --bin chrono-flow \

@@ -7,7 +7,7 @@
 //! - `main` is the executable. `program` runs the command or the role in the arguments, and `dispatch` a client command.
 //! - `cli`: the command line. `variables`: the environment. `config`: the settings of the roles.
 //! - `node` starts a role from its parts. `restore` fills an empty place from a backup. `upgrade` opens the data of release 1.
-//! - `released`: the public names.
+//! - `released`: the public names. `build` is the build script.
 
 pub mod cli;
 pub mod config;

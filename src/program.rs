@@ -12,6 +12,7 @@ use crate::{cli, dispatch, variables};
 use chrono_flow_agent::{guardian, http_request};
 use chrono_flow_client::completion;
 use chrono_flow_model::text::visible;
+use chrono_flow_platform::commit;
 use chrono_flow_platform::os::{memory, privacy};
 use chrono_flow_platform::telemetry;
 
@@ -23,6 +24,7 @@ pub fn main() -> ExitCode {
     if std::env::args_os().nth(1).is_some_and(|arg| arg == http_request::SUBCOMMAND) {
         return http_request::run_process();
     }
+    commit::set(env!("BUILT_FROM_COMMIT"));
     for (name, value) in variables::mended_variables() {
         // SAFETY: the process has only one thread so far.
         unsafe { std::env::set_var(name, value) };
@@ -65,6 +67,9 @@ pub fn main() -> ExitCode {
         let code = tell(Ok(concat!("chrono-flow ", env!("CARGO_PKG_VERSION")).into()));
         // Programs read all of standard output as the version.
         eprintln!("time zone data {}", chrono_flow_model::schedule::ZoneDataVersion::BUNDLED);
+        if let Some(commit) = commit::own() {
+            eprintln!("commit {commit}");
+        }
         return code;
     }
     if is_first("migrate") {

@@ -5,7 +5,7 @@
 //! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
 //! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them. `variants`: lists those of an enum.
 //! - `schedule`: expressions and their fires. `level`: the version of the replicated formats.
-//! - `testing`: hooks for tests. Only they are not pure.
+//! - `version`: that of the program. `testing`: hooks for tests. Only they are not pure.
 //! - `ids`, `time`, `limits`, `text`: the basics. `form`: checks JSON against the schema of a type. `input`: reads text from people.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
@@ -31,6 +31,7 @@ pub mod text;
 pub mod time;
 pub mod trouble;
 pub mod variants;
+pub mod version;
 pub mod worker;
 
 pub use calendars::backfill::{Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, Only};

@@ -1,13 +1,14 @@
 //! A worker as the API shows it, the reasons to refuse one, and the version of a node.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::text::shell::operand;
 use super::{ClusterId, NotInvited, UnixMs, WorkerId};
+
+pub use crate::version::NodeVersion;
 
 /// The name of the worker inside a server without `--role`.
 pub const OWN_WORKER: &str = "standalone";
@@ -62,6 +63,9 @@ pub struct WorkerInfo {
     /// The version of Chrono-Flow on the worker. null: unknown.
     #[serde(default)]
     pub version: Option<String>,
+    /// The commit of that version. null: unknown.
+    #[serde(default)]
+    pub git_commit: Option<String>,
     /// Whether the worker has joined by an invitation that is not revoked.
     #[serde(default)]
     pub invited: bool,
@@ -87,6 +91,7 @@ impl WorkerInfo {
             trouble: None,
             lease_expires_at: None,
             version: None,
+            git_commit: None,
             invited: false,
             refusal: None,
         }
@@ -196,31 +201,6 @@ impl RefusalCause {
             Self::OtherCluster(_) => "Correct its --controllers, or start it with an empty --data-dir.".into(),
             Self::OtherProtocol(_) => "Install the version of the controllers on it.".into(),
         }
-    }
-}
-
-/// The version of Chrono-Flow on a node.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct NodeVersion([u16; 3]);
-
-impl NodeVersion {
-    /// The version of this program.
-    pub const OWN: NodeVersion = NodeVersion([
-        number(env!("CARGO_PKG_VERSION_MAJOR")),
-        number(env!("CARGO_PKG_VERSION_MINOR")),
-        number(env!("CARGO_PKG_VERSION_PATCH")),
-    ]);
-}
-
-const fn number(digits: &str) -> u16 {
-    let Ok(number) = u16::from_str_radix(digits, 10) else { panic!("a part of the version is too large") };
-    number
-}
-
-impl fmt::Display for NodeVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [major, minor, patch] = self.0;
-        write!(f, "{major}.{minor}.{patch}")
     }
 }
 

@@ -478,6 +478,7 @@ fn heartbeat() -> Heartbeat {
         is_draining: false,
         trouble: Some("full".into()),
         version: None,
+        git_commit: None,
         level: None,
     }
 }

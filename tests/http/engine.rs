@@ -347,6 +347,7 @@ impl Engine for TestEngine {
         vec![WorkerInfo {
             id: WorkerId("worker-1".into()),
             version: None,
+            git_commit: None,
             invited: false,
             changed_labels: Vec::new(),
             refusal: None,
@@ -450,6 +451,7 @@ impl Engine for TestEngine {
             level: Some(2),
             time_zone_data: None,
             version: None,
+            git_commit: None,
         };
         ClusterInfo {
             cluster_id: CLUSTER,

@@ -59,7 +59,7 @@ impl PeerRequests for NoEngine {
         Err(Refusal::NotLeader { leader: None, address: None })
     }
     fn pulse(&self) -> Pulse {
-        Pulse { now: UnixMs(0), applied: 0, level: 1, zone_data: None, version: None }
+        Pulse { now: UnixMs(0), applied: 0, level: 1, zone_data: None, version: None, git_commit: None }
     }
 }
 

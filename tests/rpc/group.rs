@@ -82,7 +82,7 @@ impl PeerRequests for Engine {
     }
 
     fn pulse(&self) -> Pulse {
-        Pulse { now: NOW, applied: 7, level: 1, zone_data: None, version: None }
+        Pulse { now: NOW, applied: 7, level: 1, zone_data: None, version: None, git_commit: None }
     }
 }
 

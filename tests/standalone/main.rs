@@ -48,6 +48,7 @@ mod store_away;
 mod tls;
 mod traces;
 mod values;
+mod version;
 mod volumes;
 mod workload;
 mod zone_data;

@@ -205,6 +205,7 @@ impl Light {
             is_draining: false,
             trouble: None,
             version: Some(NodeVersion::OWN),
+            git_commit: None,
             level: Some(chrono_flow::level::level_max()),
         };
         ControllerRequest::Heartbeat { heartbeat }

@@ -11,6 +11,7 @@ use chrono_flow_model::level::level_max;
 use chrono_flow_model::limits::HEARTBEAT_MS;
 use chrono_flow_model::worker::NodeVersion;
 use chrono_flow_model::{SessionId, UnixMs, WorkerId};
+use chrono_flow_platform::commit;
 use chrono_flow_rpc::services::wire::{CloseSession, Grant, Heartbeat, OpenSession, PROTOCOL_VERSION, Report, RunReport};
 
 use super::requests::AgentStatus;
@@ -85,6 +86,7 @@ impl Caller {
             is_draining: status.is_draining,
             trouble: status.trouble.as_deref().map(str::to_owned),
             version: Some(NodeVersion::OWN),
+            git_commit: commit::own(),
             level: Some(level_max()),
         })
     }

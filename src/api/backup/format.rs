@@ -16,6 +16,8 @@ const FORMAT: u64 = 1;
 pub struct Head {
     /// The version of the server.
     pub version: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub git_commit: Option<String>,
     /// The backup has everything that was recorded up to this time.
     pub created_at: UnixMs,
     pub has_output: bool,

@@ -56,6 +56,8 @@ pub struct MemberInfo {
     pub time_zone_data: Option<String>,
     /// Its version of Chrono-Flow. null: unknown.
     pub version: Option<String>,
+    /// The commit of that version. null: unknown.
+    pub git_commit: Option<String>,
 }
 
 /// The database, as this controller sees it.

@@ -112,6 +112,8 @@ summaries! {
         // Release 2 does not send these two.
         version: Option<String>,
         refusal: Option<WorkerRefusal>,
+        // Release 3 does not send it.
+        git_commit: Option<String>,
     }
 
     ClusterSummary of ClusterInfo {
@@ -146,6 +148,8 @@ summaries! {
         level: Option<u32>,
         time_zone_data: Option<String>,
         version: Option<String>,
+        // Release 3 does not send it.
+        git_commit: Option<String>,
     }
 
     TroubleSummary of Trouble {

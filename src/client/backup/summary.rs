@@ -6,16 +6,18 @@ use serde_json::{Value, json};
 use crate::failure::Failure;
 use crate::screen::Screen;
 use chrono_flow_api::backup::{Contents, Head};
+use chrono_flow_model::version::with_commit;
 
 /// Without the secret.
 pub fn json(head: &Head, contents: &Contents) -> Value {
-    json!({"created_at": head.created_at, "version": head.version, "has_output": head.has_output, "contents": contents})
+    let Head { created_at, version, git_commit, has_output, .. } = head;
+    json!({"created_at": created_at, "version": version, "git_commit": git_commit, "has_output": has_output, "contents": contents})
 }
 
 pub fn show(screen: &Screen, head: &Head, contents: &Contents) -> Result<(), Failure> {
     screen.details(&[
         ("made", screen.when(head.created_at)),
-        ("version", head.version.clone()),
+        ("version", with_commit(Some(&head.version), head.git_commit.as_deref())),
         ("jobs", contents.jobs.to_string()),
         ("revisions", contents.revisions.to_string()),
         ("runs", contents.runs.to_string()),

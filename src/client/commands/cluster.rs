@@ -15,6 +15,7 @@ use crate::screen::{Screen, Waiting, note, or_empty};
 use chrono_flow_api::views::cluster::{ClockWaitView, ForgiveClock, NewMember, Resumed, Transfer};
 use chrono_flow_api::views::summaries::{ClusterSummary, DatabaseSummary, MemberSummary, RunSummary, TroubleSummary};
 use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::version::with_commit;
 
 /// The pause between checks of a new member, and between repeated requests.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
@@ -63,9 +64,9 @@ fn show(screen: &Screen, cluster: ClusterSummary) -> Result<(), Failure> {
         ])?;
         screen.line("")?;
     }
-    let row = |MemberSummary { id, address, role, reachable, applied, level, time_zone_data, version }| {
+    let row = |MemberSummary { id, address, role, reachable, applied, level, time_zone_data, version, git_commit }| {
         let reachable = if reachable { "yes" } else { "no" }.to_owned();
-        let version = version.unwrap_or_else(|| "unknown".into());
+        let version = with_commit(version.as_deref(), git_commit.as_deref());
         vec![id.to_string(), address, role, reachable, or_empty(applied), or_empty(level), or_empty(time_zone_data), version]
     };
     let heading = ["#ID", "ADDRESS", "ROLE", "REACHABLE", "#APPLIED", "#LEVEL", "TIME ZONES", "VERSION"];

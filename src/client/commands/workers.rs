@@ -14,6 +14,7 @@ use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::summaries::WorkerSummary;
 use chrono_flow_model::WorkerState;
 use chrono_flow_model::rights::invitation;
+use chrono_flow_model::version::with_commit;
 use chrono_flow_model::worker::LabelChange;
 
 use super::drain::wait_until_idle;
@@ -119,14 +120,15 @@ fn invitations(api: &Api, screen: &Screen) -> Outcome {
 }
 
 fn list(api: &Api, screen: &Screen) -> Outcome {
-    let row = |WorkerSummary { id, address, state, running, staged, slots, labels, lease_expires_at, trouble, version, refusal }| {
-        let [running, staged, slots] = [running, staged, slots].map(|count| count.to_string());
-        let refused = if state == WorkerState::Ready { "another worker is refused: " } else { "" };
-        let trouble = refusal.map(|refusal| format!("{refused}{}", refusal.reason)).or(trouble).unwrap_or_default();
-        let (lease, version) = (screen.when(lease_expires_at), version.unwrap_or_else(|| "unknown".into()));
-        let address = if address.is_empty() { "dials-out".into() } else { address };
-        vec![id.0, address, state.to_string(), running, staged, slots, pairs(&labels), lease, version, trouble]
-    };
+    let row =
+        |WorkerSummary { id, address, state, running, staged, slots, labels, lease_expires_at, trouble, version, refusal, git_commit }| {
+            let [running, staged, slots] = [running, staged, slots].map(|count| count.to_string());
+            let refused = if state == WorkerState::Ready { "another worker is refused: " } else { "" };
+            let trouble = refusal.map(|refusal| format!("{refused}{}", refusal.reason)).or(trouble).unwrap_or_default();
+            let (lease, version) = (screen.when(lease_expires_at), with_commit(version.as_deref(), git_commit.as_deref()));
+            let address = if address.is_empty() { "dials-out".into() } else { address };
+            vec![id.0, address, state.to_string(), running, staged, slots, pairs(&labels), lease, version, trouble]
+        };
     let heading = ["ID", "ADDRESS", "STATE", "#RUNNING", "#STAGED", "#SLOTS", "LABELS", "LEASE ENDS", "VERSION", "TROUBLE"];
     api.get("/workers")?.show_table(screen, &heading, row)
 }

@@ -79,8 +79,8 @@ async fn ask(inner: &EngineState, of: NodeId) -> NodeId {
     let sent = reading(&inner.clock);
     let Ok(Ok(pulse)) = tokio::time::timeout(PULSE_TIMEOUT, inner.peers.pulse(of)).await else { return of };
     let now = reading(&inner.clock);
-    let Pulse { applied, level, zone_data, version, .. } = pulse;
-    inner.pulses.lock().insert(of, Heard { at_boot_ms: now.boot_ms, applied, level, zone_data, version });
+    let Pulse { applied, level, zone_data, version, git_commit, .. } = pulse;
+    inner.pulses.lock().insert(of, Heard { at_boot_ms: now.boot_ms, applied, level, zone_data, version, git_commit });
     let rtt_ms = now.boot_ms - sent.boot_ms;
     let wall = if mutation::is(Mutation::ComparesAsAsked) { sent.wall + rtt_ms } else { now.wall };
     inner.volatile.clocks.sample(Source::Controller(of), pulse.now.since(wall).saturating_add(rtt_ms / 2), rtt_ms, now.boot_ms);

@@ -19,6 +19,7 @@ use chrono_flow_model::level::level_max;
 use chrono_flow_model::schedule::ZoneDataVersion;
 use chrono_flow_model::worker::NodeVersion;
 use chrono_flow_model::{NodeId, Trouble, UnixMs};
+use chrono_flow_platform::commit;
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_platform::os::shutdown::Shutdown;
 
@@ -82,6 +83,7 @@ impl EngineState {
         let is_this = member.id == status.node_id;
         let heard = self.pulses.of(member.id, self.clock.boot_ms());
         let version = if is_this { Some(NodeVersion::OWN) } else { heard.and_then(|heard| heard.version) };
+        let git_commit = if is_this { commit::own() } else { heard.and_then(|heard| heard.git_commit) };
         MemberInfo {
             id: member.id,
             address: member.address.clone(),
@@ -95,6 +97,7 @@ impl EngineState {
             level: if is_this { Some(level_max()) } else { heard.map(|heard| heard.level) },
             time_zone_data: self.zone_data_of(member.id, status).map(|version| version.to_string()),
             version: version.map(|version| version.to_string()),
+            git_commit: git_commit.map(|commit| commit.to_string()),
         }
     }
 

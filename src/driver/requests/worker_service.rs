@@ -169,6 +169,7 @@ impl EngineHandle {
             is_draining: false,
             trouble: None,
             version: None,
+            git_commit: None,
             level: None,
         };
         let grant = self.grant(*session, heartbeat).await?;

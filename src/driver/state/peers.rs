@@ -8,6 +8,7 @@ use async_trait::async_trait;
 
 use chrono_flow_model::NodeId;
 use chrono_flow_model::schedule::ZoneDataVersion;
+use chrono_flow_model::version::GitCommit;
 use chrono_flow_model::worker::NodeVersion;
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_rpc::auth::secret::ClusterSecret;
@@ -76,6 +77,7 @@ pub struct Heard {
     pub level: u32,
     pub zone_data: Option<ZoneDataVersion>,
     pub version: Option<NodeVersion>,
+    pub git_commit: Option<GitCommit>,
 }
 
 impl Pulses {

@@ -321,6 +321,7 @@ impl State {
             trouble: revoked.or_else(|| heartbeat.and_then(|heartbeat| heartbeat.trouble.clone())).or(quiet),
             lease_expires_at: seen.filter(|_| is_heard).map(|seen| seen.at + lease_ms()),
             version: heartbeat.and_then(|heartbeat| heartbeat.version).map(|version| version.to_string()),
+            git_commit: heartbeat.and_then(|heartbeat| heartbeat.git_commit).map(|commit| commit.to_string()),
             refusal: None,
         }
     }

@@ -40,6 +40,7 @@ use chrono_flow_engine::api::EngineSlot;
 use chrono_flow_http as http;
 use chrono_flow_ledger::Reply;
 use chrono_flow_model::{ClusterId, NodeId};
+use chrono_flow_platform::commit;
 use chrono_flow_platform::os::memory::give_back_memory;
 use chrono_flow_platform::os::shutdown::Shutdown;
 use chrono_flow_platform::tls::certificate::ShownCertificate;
@@ -174,7 +175,7 @@ async fn serve(config: ControllerConfig) -> Result<()> {
 fn greet(config: &ControllerConfig, server: &http::Server, listener: &Listener) -> Result<()> {
     let rpc = listener.local_addr().context("can't read the address of the listener")?;
     let (api, id) = (server.local_addr(), config.node_id);
-    log::info!("chrono-flow {}: controller {id} of {} starts", env!("CARGO_PKG_VERSION"), config.cluster.len());
+    log::info!("chrono-flow {}: controller {id} of {} starts", commit::version(), config.cluster.len());
     log::info!("  data  {}", config.data_dir.display());
     log::info!("  API   {}", server.url());
     super::greeting::pages(config.http.settings.public_url.as_deref(), &server.url(), api);

@@ -36,6 +36,7 @@ use chrono_flow_engine::api::{ClusterApi, EngineSlot};
 use chrono_flow_http as http;
 use chrono_flow_model::worker::OWN_WORKER;
 use chrono_flow_model::{ClusterId, NodeId, WorkerId};
+use chrono_flow_platform::commit;
 use chrono_flow_platform::os::memory::give_back_memory;
 use chrono_flow_platform::os::shutdown::Shutdown;
 use chrono_flow_platform::tls::certificate::ShownCertificate;
@@ -177,7 +178,7 @@ async fn wait_until_ready(engine: &EngineHandle, agent: &Agent, has_failed: impl
 
 fn greet(config: &StandaloneConfig, address: SocketAddr, url: &str, rpc: Option<&str>, data_dir: &Path, took: Duration) {
     let data_dir = std::fs::canonicalize(data_dir).unwrap_or_else(|_| data_dir.to_owned());
-    log::info!("chrono-flow {} is ready after {} ms", env!("CARGO_PKG_VERSION"), took.as_millis());
+    log::info!("chrono-flow {} is ready after {} ms", commit::version(), took.as_millis());
     log::info!("  data  {}", data_dir.display());
     log::info!("  API   {url}");
     greeting::pages(config.http.settings.public_url.as_deref(), url, address);

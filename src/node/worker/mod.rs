@@ -26,6 +26,7 @@ use crate::node::supervisor;
 use crate::upgrade;
 use chrono_flow_agent::guardian::Waiting;
 use chrono_flow_agent::{self as agent, Agent};
+use chrono_flow_platform::commit;
 
 use network::Network;
 
@@ -49,7 +50,7 @@ async fn serve(config: WorkerConfig, guardian: Waiting) -> Result<()> {
     let agent = Arc::new(agent.await.context("the worker can't start")?);
     log::info!(
         "chrono-flow {}: worker {} with {} slots connects to {}; data in {}",
-        env!("CARGO_PKG_VERSION"),
+        commit::version(),
         network.agent_config.worker,
         config.execution.slots,
         network.controllers().join(", "),

@@ -7,8 +7,10 @@ use uuid::Uuid;
 use super::wire::{Refusal, if_present};
 use chrono_flow_model::level::level_max;
 use chrono_flow_model::schedule::ZoneDataVersion;
+use chrono_flow_model::version::GitCommit;
 use chrono_flow_model::worker::NodeVersion;
 use chrono_flow_model::{ClusterId, NodeId, UnixMs};
+use chrono_flow_platform::commit;
 
 /// Maximum size of a chunk of a snapshot.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 1024 * 1024;
@@ -49,12 +51,21 @@ pub struct Pulse {
     pub zone_data: Option<ZoneDataVersion>,
     #[serde(deserialize_with = "if_present")]
     pub version: Option<NodeVersion>,
+    #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
+    pub git_commit: Option<GitCommit>,
 }
 
 impl Pulse {
     /// The pulse of this program.
     pub fn new(now: UnixMs, applied: u64) -> Pulse {
-        Pulse { now, applied, level: level_max(), zone_data: Some(ZoneDataVersion::BUNDLED), version: Some(NodeVersion::OWN) }
+        Pulse {
+            now,
+            applied,
+            level: level_max(),
+            zone_data: Some(ZoneDataVersion::BUNDLED),
+            version: Some(NodeVersion::OWN),
+            git_commit: commit::own(),
+        }
     }
 }
 

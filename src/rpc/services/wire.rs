@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use chrono_flow_model::version::GitCommit;
 use chrono_flow_model::worker::NodeVersion;
 use chrono_flow_model::{
     ClusterId, Epoch, NodeId, Origin, Outcome, OutputPart, RunId, SessionId, SpecText, UnixMs, Usage, Values, WorkerId,
@@ -300,6 +301,9 @@ pub struct Heartbeat {
     /// The highest level of jobs that the worker can run. Set only together with `version`.
     #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
     pub level: Option<u32>,
+    /// Set only together with `level`.
+    #[serde(deserialize_with = "if_present", skip_serializing_if = "Option::is_none")]
+    pub git_commit: Option<GitCommit>,
 }
 
 /// Reads an optional field at the end of a frame.

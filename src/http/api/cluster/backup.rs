@@ -17,6 +17,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::backup::{Head, Writer};
 use chrono_flow_api::views::cluster::Resumed;
+use chrono_flow_platform::commit;
 use chrono_flow_store::transfer::Dump;
 
 /// For this time, a client that reads nothing may keep a snapshot of the database open.
@@ -30,7 +31,8 @@ pub async fn create(context: Arc<Context>, request: Request) -> Answer {
     let place = context.backups.clone().try_acquire_owned();
     let place = place.map_err(|_| Problem::crowded("busy", "the server is already sending as many backups as it may"))?;
     let start = context.engine.begin_backup(context.caller.requester(None)).await?;
-    let head = Head { version: env!("CARGO_PKG_VERSION").into(), created_at: start.at, has_output, secret: start.secret };
+    let git_commit = commit::own().map(|commit| commit.to_string());
+    let head = Head { version: env!("CARGO_PKG_VERSION").into(), git_commit, created_at: start.at, has_output, secret: start.secret };
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
         let sent = tokio::select! {

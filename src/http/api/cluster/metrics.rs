@@ -11,6 +11,7 @@ use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_engine::api::{ClusterInfo, JobMeasures, Measures};
 use chrono_flow_model::{BackfillState, LockInfo, UnixMs, WorkerInfo, WorkerState};
+use chrono_flow_platform::commit;
 use chrono_flow_platform::telemetry::metrics;
 
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -62,6 +63,7 @@ impl Gauges {
 
     fn process(&self) -> Registered {
         let about = Opts::new("chrono_flow_build_info", "The version of this controller, and of its time zone data.");
+        let about = about.const_labels(commit::own().map(|commit| ("git_commit".to_owned(), commit.to_string())).into_iter().collect());
         let gauges = GaugeVec::new(about, &["version", "time_zone_data"])?;
         gauges.with_label_values(&[env!("CARGO_PKG_VERSION"), &chrono_flow_model::schedule::ZoneDataVersion::BUNDLED.to_string()]).set(1.0);
         self.0.register(Box::new(gauges))

@@ -2,6 +2,8 @@
 
 use maud::{Markup, html};
 
+use chrono_flow_model::version::with_commit;
+
 pub fn button(action: &str, field: &str, value: &str, word: &str) -> Markup {
     html! {
         form method="post" action="/ui/cluster" {
@@ -12,6 +14,6 @@ pub fn button(action: &str, field: &str, value: &str, word: &str) -> Markup {
 }
 
 /// The cell with the version of a node. Release 2 does not tell it.
-pub fn version(version: Option<&str>) -> Markup {
-    html! { td.muted { span.narrow { "version " } (version.unwrap_or("unknown")) } }
+pub fn version(version: Option<&str>, commit: Option<&str>) -> Markup {
+    html! { td.muted { span.narrow { "version " } (with_commit(version, commit)) } }
 }

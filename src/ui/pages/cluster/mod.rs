@@ -77,7 +77,7 @@ fn controllers(cluster: &ClusterInfo) -> Markup {
                         td { b { span.narrow { "Controller " } (member.id) } }
                         td { @match member.role { "leader" => b { "Leader" }, "learner" => "Catching up", _ => "Follower" } }
                         td { @if member.reachable { (mark("ready", "Ready")) } @else { (mark("unreachable", "Silent")) } }
-                        (version(member.version.as_deref()))
+                        (version(member.version.as_deref(), member.git_commit.as_deref()))
                         td.wide { @match member.applied { Some(applied) if applied < cluster.commit && member.role != "leader" => { (cluster.commit - applied) (plural(cluster.commit - applied, " entry behind", " entries behind")) } Some(_) => { "up to date" } None => {} } }
                         td.wide.muted { (member.address) }
                         td.wide.muted { (member.time_zone_data.as_deref().unwrap_or_default()) }

@@ -53,7 +53,7 @@ fn row(worker: &WorkerInfo, clock: &Clock) -> Markup {
                 }
             }
             td { @if worker.is_connected() { span.state { (squares(worker)) (worker.running) " of " (worker.slots) } } }
-            (version(worker.version.as_deref()))
+            (version(worker.version.as_deref(), worker.git_commit.as_deref()))
             td.muted.labels { @for (name, value) in &worker.labels { bdi { (name) "=" (value) } " " } }
             td.say { (note(worker, clock)) }
             td.end {
