@@ -1,5 +1,6 @@
-//! The entry point. `program.rs` has the code, so that it can use the private modules of the library.
+//! The entry point. `program` has the code, so that it can use the private modules of the library.
 
+#[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: chrono_flow::Allocator = chrono_flow::Allocator;
 

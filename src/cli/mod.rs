@@ -10,6 +10,7 @@ mod commands;
 mod flags;
 mod mistakes;
 mod restore;
+#[cfg(target_os = "linux")]
 mod settings;
 
 pub use commands::{CaCli, CaCommand, Cli, CliCommand, Healthcheck, HealthcheckCli, HealthcheckCommand, MigrateCli, MigrateCommand};

@@ -8,5 +8,6 @@
 pub mod commit;
 pub mod net;
 pub mod os;
+#[cfg(target_os = "linux")]
 pub mod telemetry;
 pub mod tls;

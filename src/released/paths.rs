@@ -57,7 +57,7 @@ pub mod agent {
 }
 
 pub mod client {
-    pub use crate::dispatch::run;
+    pub use crate::program::dispatch::run;
 
     pub mod completion {
         pub use crate::released::functions::{answer, man};

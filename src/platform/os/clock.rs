@@ -16,6 +16,11 @@ use serde::{Deserialize, Serialize};
 use crate::os::lock::Locked;
 use chrono_flow_model::UnixMs;
 
+#[cfg(target_os = "linux")]
+const BOOTTIME: ClockId = ClockId::Boottime;
+/// On macOS, this clock includes the time of sleep.
+#[cfg(not(target_os = "linux"))]
+const BOOTTIME: ClockId = ClockId::Monotonic;
 const MICROS_PER_MS: i64 = 1_000;
 const NANOS_PER_MICRO: u64 = 1_000;
 const NANOS_PER_MS: u64 = 1_000_000;
@@ -112,7 +117,7 @@ pub fn boottime_ms() -> u64 {
 
 /// Nanoseconds since boot, including suspension (CLOCK_BOOTTIME).
 pub fn boottime_ns() -> u64 {
-    nanos(ClockId::Boottime)
+    nanos(BOOTTIME)
 }
 
 /// The wall-clock time (CLOCK_REALTIME).

@@ -8,6 +8,7 @@
 pub mod clock;
 pub mod files;
 pub mod lock;
+#[cfg(target_os = "linux")]
 pub mod memory;
 pub mod movable;
 pub mod privacy;

@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::fs::Mode;
-use rustix::process::{DumpableBehavior, getegid, geteuid, set_dumpable_behavior, umask};
+use rustix::process::{getegid, geteuid, umask};
 
 use chrono_flow_model::text::shell::quoted;
 
@@ -41,7 +41,8 @@ pub fn umask_before() -> Option<Mode> {
 /// From now on, only root can read the memory and environment of this process, or trace it. It writes no core dump. An exec ends that.
 pub fn hide_memory() {
     // It can't fail for this value (PR_SET_DUMPABLE in prctl(2)).
-    let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable);
 }
 
 /// Creates a directory for this user alone, or restricts an existing one.

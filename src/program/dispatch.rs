@@ -39,7 +39,7 @@ fn dispatch(options: &ClientOptions, screen: &Screen, command: ClientCommand) ->
         ClientCommand::Worker(command) => commands::workers::run(&api()?, screen, command),
         ClientCommand::Cluster(command) => commands::cluster::run(&api()?, screen, command),
         ClientCommand::Backup(command) => backup::save::run(&api()?, screen, &command),
-        ClientCommand::Restore(command) => crate::restore::command::run(screen, &command),
+        ClientCommand::Restore(command) => super::server::restore(screen, &command),
         ClientCommand::Target(command) => commands::targets::run(&api()?, screen, command),
         ClientCommand::Token(command) => commands::tokens::run(&api()?, screen, command),
         ClientCommand::Access(command) => commands::access::run(&api()?, screen, command),
