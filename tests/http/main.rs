@@ -1,4 +1,4 @@
-//! Tests of the HTTP API with the real server, the real database, and a simulated engine.
+//! Tests of the HTTP API with the real server, the real database, and a simulated engine. `every_door` uses the whole program.
 
 #![recursion_limit = "256"] // For a complete job in one `json!`.
 
@@ -9,6 +9,7 @@ mod docs;
 mod doors;
 mod earlier;
 mod engine;
+mod every_door;
 mod finding;
 mod hostile;
 mod identity;

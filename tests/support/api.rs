@@ -45,20 +45,24 @@ impl Response {
     }
 }
 
-fn agent(patience: Duration) -> ureq::Agent {
-    ureq::Agent::config_builder().http_status_as_error(false).proxy(None).timeout_global(Some(patience)).build().into()
+fn agent(patience: Duration) -> ureq::config::ConfigBuilder<ureq::typestate::AgentScope> {
+    ureq::Agent::config_builder().http_status_as_error(false).proxy(None).timeout_global(Some(patience))
 }
 
 impl Api {
     /// A client for one server. Errors are not retried.
     pub fn new(address: &str) -> Api {
-        Api { agent: agent(PATIENCE), bases: vec![format!("http://{address}")] }
+        Api { agent: agent(PATIENCE).build().into(), bases: vec![format!("http://{address}")] }
+    }
+
+    pub fn without_redirects(self) -> Api {
+        Api { agent: agent(PATIENCE).max_redirects(0).build().into(), ..self }
     }
 
     /// A client for several servers. If one is down or returns 503, tries the next one, repeatedly. So requests must be idempotent.
     pub fn any_of(addresses: &[String]) -> Api {
         assert!(!addresses.is_empty(), "nobody to ask");
-        Api { agent: agent(TRY_TIME), bases: addresses.iter().map(|address| format!("http://{address}")).collect() }
+        Api { agent: agent(TRY_TIME).build().into(), bases: addresses.iter().map(|address| format!("http://{address}")).collect() }
     }
 
     #[track_caller]
@@ -96,7 +100,9 @@ impl Api {
             None if method == "POST" => self.agent.run(request.body("")?)?,
             None => self.agent.run(request.body(())?)?,
         };
-        let text = response.body_mut().with_config().limit(128 << 20).read_to_string()?;
+        let is_binary = response.body().mime_type() == Some("application/octet-stream");
+        let body = response.body_mut().with_config().limit(128 << 20);
+        let text = if is_binary { String::from_utf8_lossy(&body.read_to_vec()?).into_owned() } else { body.read_to_string()? };
         Ok(Response { status: response.status().as_u16(), headers: response.headers().clone(), text })
     }
 

@@ -1,0 +1,87 @@
+//! A valid request for each route and page.
+
+use serde_json::json;
+
+use super::objects::{Objects, chat, leap_day};
+
+pub enum Body {
+    Form(String),
+    Json(Option<String>),
+}
+
+/// A request that succeeds if the caller has the right.
+pub fn request(method: &str, pattern: &str, Objects { name, job, path }: &Objects) -> (String, Body) {
+    let target = path.clone();
+    let written = json!({"name": name, "schedule": "0 0 29 2 *", "command": "changed"});
+    let body = match (method, pattern) {
+        ("POST", "/cluster/forgive-clock") => json!({"until": "2030-01-01T00:00:00Z"}),
+        ("POST", "/jobs") => json!({"name": format!("{name}-new"), "command": "true"}),
+        ("POST", "/jobs/{id}/backfills") => leap_day(),
+        ("POST", "/jobs/batch") => json!({"jobs": []}),
+        ("PUT", "/jobs/{id}" | "/jobs/by-name/{name}") => written,
+        ("PATCH", "/folders/{path}") => json!({"pause": null}),
+        ("PUT", "/targets/{target}") => chat(),
+        ("PATCH", _) => json!({"is_enabled": false}),
+        ("PUT", "/folders/{path}") => json!({"pause": null}),
+        ("POST", "/notifications/compare") => json!({"target": "ops", "secrets": {"url": "https://example.com/guess"}}),
+        ("POST", "/schedules/preview") => json!({"schedule": "@daily"}),
+        ("POST", "/tokens") => json!({"name": "n", "grants": [{"role": "admin"}]}),
+        ("PUT", "/access/{rule}") => json!({"group": "ops", "grants": [{"role": "viewer"}]}),
+        ("POST", "/cluster/members") => json!({"id": 2, "address": "127.0.0.1:1"}),
+        ("POST", "/workers/{worker}/labels") => json!({"set": {"a": "c"}}),
+        ("POST", "/ui/cluster") => return (target, Body::Form("do=undrain&worker=standalone".into())),
+        ("POST", "/ui/cluster/invite") => return (target, Body::Form("worker=worker-9".into())),
+        ("POST", "/ui/cluster/labels") => return (format!("{target}?worker=standalone"), Body::Form("set=a%3Db".into())),
+        ("POST", "/ui/save") => return (target, Body::Form(format!("name=a/new-{job}&command=true"))),
+        ("POST", "/ui/import") => return (target, Body::Form("format=documents&text=name:+a/new&do=plan".into())),
+        ("POST", "/ui/folder") => return (format!("{target}?folder=a"), Body::Form("notify.after_failures=2".into())),
+        ("POST", "/ui/do") => return (target, Body::Form(format!("do=run&job={job}"))),
+        ("POST", "/ui/locks") => return (target, Body::Form(format!("name=a/new-{job}&max=1&per=cluster"))),
+        ("POST", "/ui/calendars") => return (target, Body::Form(format!("name=a/new-{job}"))),
+        ("POST", "/ui/targets") => return (target, Body::Form("test=starter".into())),
+        ("POST", "/ui/access") => return (target, Body::Form("kind=group&who=ops&role=viewer".into())),
+        ("POST", "/ui/tokens") => return (target, Body::Form("name=n&role=viewer".into())),
+        _ => json!({}),
+    };
+    let target = match pattern {
+        "/jobs/{id}/explain" => format!("{target}?at=2026-01-31T08:00:00Z"),
+        "/ui/cluster/forget" | "/ui/cluster/labels" | "/ui/cluster/revoke" => format!("{target}?worker=standalone"),
+        "/ui/cluster/remove" => format!("{target}?member=1"),
+        "/runs/search" => format!("{target}?text=e"),
+        "/ui/folder" => format!("{target}?folder=a"),
+        "/runs/{run}/output" => format!("{target}?follow=true"),
+        _ => target,
+    };
+    (target, Body::Json((method != "GET").then(|| body.to_string())))
+}
+
+/// Lists and other routes without a specific object. They are available to everybody with any right.
+pub fn is_list(method: &str, pattern: &str) -> bool {
+    let lists = [
+        "/jobs",
+        "/runs",
+        "/runs/search",
+        "/next",
+        "/folders",
+        "/workers",
+        "/cluster",
+        "/whoami",
+        "/schedules/preview",
+        "/fates",
+        "/metrics",
+        "/locks",
+        "/ui/locks",
+        "/calendars",
+        "/ui/calendars",
+        "/backfills",
+        "/targets",
+        "/targets/{target}",
+        "/notifications",
+    ];
+    let pages = ["/ui/", "/ui/jobs", "/ui/runs", "/ui/why", "/ui/cluster", "/ui/new", "/ui/preview"];
+    // These check each job by itself, and answer with its result.
+    if ["/jobs/batch", "/ui/import"].contains(&pattern) {
+        return true;
+    }
+    (method == "GET" || pattern == "/schedules/preview") && (lists.contains(&pattern) || pages.contains(&pattern))
+}
