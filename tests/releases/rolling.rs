@@ -139,5 +139,7 @@ fn a_worker_of_the_release_joins_new_controllers_by_the_short_form_of_an_invitat
     let server = format!("http://{}", cluster.http_address(cluster.wait_leader()));
     let said =
         String::from_utf8(invite.env_clear().args(["--server", &server, "worker", "invite", "next"]).output().unwrap().stderr).unwrap();
-    assert!(said.contains("worker-1 has an older version") && said.contains("the first 82 characters"), "{said}");
+    // Only release 2 needs the short form. Its workers name no version.
+    let is_release_2 = cluster.api_of(cluster.wait_leader()).get("/workers").json()[0]["version"].is_null();
+    assert_eq!(said.contains("worker-1 has an older version") && said.contains("the first 82 characters"), is_release_2, "{said}");
 }

@@ -126,6 +126,15 @@ fn docker_gets_every_file_that_the_program_includes() {
     }
 }
 
+#[test]
+fn each_difference_from_a_release_has_an_accepted_reason() {
+    let has_reason =
+        |line: &str| ["Corrected result", "New field", "New wording"].iter().any(|kind| line.contains(&format!(" @@ {kind}: ")));
+    for (path, text) in files("tests/releases/differences", "patch") {
+        assert_none(text.lines().filter(|line| line.starts_with("@@") && !has_reason(line)).map(|line| format!("{path}: {line}")));
+    }
+}
+
 /// If somebody renames a test that `scripts/changed` names, the script would silently run fewer tests.
 #[test]
 fn the_tests_for_a_changed_module_exist() {
