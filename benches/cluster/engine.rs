@@ -59,7 +59,9 @@ pub fn run(effort: Effort) -> Result<()> {
     let Ok(other) = std::env::var("CHRONO_FLOW_BENCH_OTHER") else { return Ok(()) };
     let mut pairs = Vec::new();
     for _ in 0..effort.pick(6, 1) {
-        let table = String::from_utf8(std::process::Command::new(&other).args(["quick", "engine"]).output()?.stdout)?;
+        // With the variable, the other bench would start itself without end.
+        let output = std::process::Command::new(&other).args(["quick", "engine"]).env_remove("CHRONO_FLOW_BENCH_OTHER").output()?;
+        let table = String::from_utf8(output.stdout)?;
         let theirs = table.split('|').skip_while(|cell| !cell.contains("ended, recorded")).nth(1).context("the other bench has failed")?;
         pairs.push((runtime.block_on(round(Duration::from_secs(3), true, &jobs))?.per_s, theirs.trim().parse()?));
     }
