@@ -228,7 +228,7 @@ impl Agent {
         self.fatal.clone()
     }
 
-    /// Lets the runs finish, and closes the session. See [`tasks::drain`].
+    /// Lets the runs finish, and closes the session. See [`cluster::tasks::drain`].
     pub async fn drain(&self) {
         cluster::tasks::drain(&self.shared, self.drain_ms).await;
     }
