@@ -11,12 +11,14 @@
 //! - `backfills` releases their instants.
 //! - `notify` sends notifications and traces.
 //! - `state`: what these tasks share. `volatile`: the part of it that is not in the ledger.
+//! - `occurrences` reads the work of each due time from the ledger and the history.
 //!
 //! This crate is internal, and promises nothing. Other programs use `chrono_flow`.
 
 mod backfills;
 mod monitor;
 pub mod notify;
+mod occurrences;
 mod orders;
 mod recorder;
 mod requests;

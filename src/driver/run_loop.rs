@@ -10,6 +10,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 
 use crate::notify::Mailer;
+use crate::occurrences::{needs, recall};
 use chrono_flow_consensus::{Applied, Handle, ProposeError};
 use chrono_flow_ledger::{Lane, Reply};
 use chrono_flow_model::SessionId;
@@ -99,6 +100,8 @@ pub fn assemble(config: EngineConfig, surroundings: Surroundings, shutdown: Shut
         Box::pin(settings::run(inner.clone(), shutdown.clone())),
         Box::pin(successes::run(inner.clone(), shutdown.clone())),
         Box::pin(coverage::run(inner.clone(), shutdown.clone())),
+        Box::pin(needs::run(inner.clone(), shutdown.clone())),
+        Box::pin(recall::run(inner.clone(), shutdown.clone())),
         Box::pin(release::run(inner.clone(), shutdown.clone())),
         Box::pin(tasks::cut_history(inner, config, shutdown)),
     ];

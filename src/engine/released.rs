@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::api::{
     AuditEnd, CalendarsApi, Changed, ClockApi, ClockWait, ClusterApi, ClusterInfo, Coming, EngineApi, EngineError, FlowsApi, JobChange,
-    JobList, JobsApi, LiveOutput, Measures, Notifications, NotificationsApi, NotificationsChange, Plan, Requester, RightsApi, RunsApi,
-    Triggered, WorkersApi,
+    JobList, JobsApi, LiveOutput, Measures, Notifications, NotificationsApi, NotificationsChange, OccurrencesApi, Plan, Requester,
+    RightsApi, RunsApi, Triggered, WorkersApi,
 };
 use chrono_flow_model::{
     AccessRule, Folder, FolderInfo, Invitation, Job, JobId, JobRecord, NodeId, PausedBy, Run, RunId, Token, UnixMs, WorkerId, WorkerInfo,
@@ -58,6 +58,7 @@ released_trait! {
     }
     FlowsApi {}
     CalendarsApi {}
+    OccurrencesApi {}
     WorkersApi {
         fn workers(&self) -> Vec<WorkerInfo>;
         async fn drain_worker(&self, worker: WorkerId, is_drained: bool, requester: Requester) -> Outcome<()>;

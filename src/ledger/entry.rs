@@ -4,10 +4,10 @@
 //! (`Command::Raise`). So members can be upgraded one by one, and each can go back until the level rises.
 
 use chrono_flow_model::jobs::folder::is_path;
-use chrono_flow_model::level::{CALENDARS, FLOWS, level_max};
+use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES, level_max};
 use chrono_flow_model::settings::{self, Setting, SettingValue};
 
-use super::command::{CalendarCommand, Change, Command, Fate, FlowCommand, NotificationUpdate, Request, WaitingFate};
+use super::command::{CalendarCommand, Change, Command, Fate, FlowCommand, NotificationUpdate, OccurrenceCommand, Request, WaitingFate};
 
 /// The first byte of every entry. A controller does not start if it can't read the version of an entry in its log.
 const ENTRY_VERSION: u8 = 5;
@@ -56,6 +56,13 @@ impl Command {
                 | CalendarCommand::Steer { .. }
                 | CalendarCommand::Covered { .. },
             ) => CALENDARS,
+            Command::Occurrence(
+                OccurrenceCommand::Repair { .. }
+                | OccurrenceCommand::Await { .. }
+                | OccurrenceCommand::Recall { .. }
+                | OccurrenceCommand::Remind { .. }
+                | OccurrenceCommand::Overdue { .. },
+            ) => OCCURRENCES,
             Command::SetParameters { .. } | Command::Audit(_) | Command::ForgetAudit { .. } | Command::Join { .. } => 3,
             Command::Tell(
                 NotificationUpdate::Runs { .. }

@@ -19,6 +19,7 @@
 //!
 //! - `state`: the ledger, with `packed` jobs and the `messages` to send. `command`: the ways to change it. `apply`: their rules.
 //! - `ties`: the edges and locks of jobs. `groups`: the flows and fan-outs that they lead to.
+//! - `occurrences`: the health of jobs, their alarms, and the work that others need.
 //! - `calendars`: working days, moves and skips. `backfills`: their cursors, and the last successes.
 //! - `entry` and `snapshot`: commands and state as bytes. `labels`: those of a worker, as admins have changed them.
 //! - `audit`: the records that wait for the database.
@@ -36,6 +37,7 @@ mod groups;
 mod labels;
 mod maps;
 mod messages;
+mod occurrences;
 mod packed;
 mod snapshot;
 mod state;
@@ -56,5 +58,8 @@ pub use ties::{Link, Ties};
 
 pub use apply::hold::Restored;
 pub use apply::import::SettingsOrigin;
+pub use apply::occurrences::selection::Selection;
 pub use calendars::Calendars;
+pub use command::{OccurrenceCommand, PastFlow, Repair, RepairAction};
+pub use occurrences::{Awaited, Detail, Healths, Needed, Remark};
 pub use state::SettingsMap;

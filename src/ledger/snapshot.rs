@@ -9,11 +9,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use chrono_flow_model::level::{CALENDARS, FLOWS, level_max};
+use chrono_flow_model::level::{CALENDARS, FLOWS, OCCURRENCES, level_max};
 use chrono_flow_model::notifications::rules::Overlaps;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{ClusterId, Epoch, JobId, JobRecord, Reason, Run, RunId, SessionId, Trigger, UnixMs};
 
+use super::groups::Round;
 use super::maps::densely;
 use super::messages::NotificationState;
 use super::packed::PackedJob;
@@ -171,7 +172,15 @@ impl Ledger {
         if self.level() < CALENDARS {
             return bytes;
         }
-        postcard::to_extend(&self.past, bytes).expect("the image is plain data")
+        let bytes = postcard::to_extend(&self.past, bytes).expect("the image is plain data");
+        if self.level() < OCCURRENCES {
+            return bytes;
+        }
+        let mut work = self.work.clone();
+        if mutation::is(Mutation::SnapshotWithoutHealth) {
+            work.health = Default::default();
+        }
+        postcard::to_extend(&(work, &self.flows.rounds), bytes).expect("the image is plain data")
     }
 
     fn open_image(&self, run: &OpenRun) -> OpenImage {
@@ -231,7 +240,11 @@ impl Ledger {
         }
         let (image, rest) = postcard::take_from_bytes::<ImageOfLevel4>(rest).map_err(malformed)?;
         (ledger.forgiven, ledger.notifications.overlaps) = (image.forgiven, image.overlaps.into_iter().collect());
-        if ledger.level() >= CALENDARS {
+        if ledger.level() >= OCCURRENCES {
+            let rounds: BTreeMap<RunId, Arc<Round>>;
+            (ledger.flows, ledger.past, ledger.work, rounds) = postcard::from_bytes(rest).map_err(malformed)?;
+            ledger.flows.rounds = rounds.into_iter().collect();
+        } else if ledger.level() >= CALENDARS {
             (ledger.flows, ledger.past) = postcard::from_bytes(rest).map_err(malformed)?;
         } else if ledger.level() >= FLOWS {
             ledger.flows = postcard::from_bytes(rest).map_err(malformed)?;

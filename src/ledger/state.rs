@@ -25,6 +25,7 @@ use super::command::{Lane, Unfit, Written};
 use super::groups::FlowState;
 use super::maps::{SettingKey, Tree};
 use super::messages::NotificationState;
+use super::occurrences::WorkState;
 use super::packed::PackedJob;
 
 pub type Jobs = OrdMap<JobId, PackedJob>;
@@ -92,6 +93,7 @@ pub struct Ledger {
     pub(super) flows: FlowState,
     pub(super) calendars: Calendars,
     pub(super) past: PastState,
+    pub(super) work: WorkState,
 }
 
 /// A decision with missing parts: all jobs up to `up_to` are decided up to `to`.

@@ -7,7 +7,7 @@ use super::packed::PackedJob;
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Ties {
     pub after: Vec<(Link, On)>,
-    /// Each with its `within_s`.
+    /// Each with its `within_s`, or 0.
     pub needs: Vec<(Link, u32)>,
     pub locks: Vec<Box<str>>,
     pub fan_out: Option<FanOut>,

@@ -83,6 +83,12 @@ impl RunId {
         self.0.as_u128() as u64
     }
 
+    /// The instant in the id: the due time of its run or flow.
+    #[doc(hidden)]
+    pub fn instant(self) -> UnixMs {
+        UnixMs((self.0.as_u128() >> 80) as i64)
+    }
+
     /// An id in the form of UUID version 7. Its 74 free bits come from `bits`.
     pub fn at(instant: UnixMs, bits: u128) -> RunId {
         let ms = (instant.0.clamp(0, (1 << 48) - 1)) as u128;

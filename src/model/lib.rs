@@ -1,6 +1,7 @@
 //! Types that all parts share: jobs, runs, workers, output, identifiers and instants. Pure: no clock, no IO, no randomness.
 //!
 //! - `jobs`, `runs`, `worker`: what runs, and where. `env_value`: a variable of a job. `fates`: counts of runs by their result.
+//! - `occurrences`: the work of a job for one due time, and its result.
 //! - `flows`: edges, fan-outs and locks. `calendars`: working days, moved and skipped fires, and backfills.
 //! - `rights`: callers and the audit. `notifications`: rules and targets. `trouble`: a problem of the cluster.
 //! - `settings`: the kinds of settings. `tables`: the rows of the database, as a backup has them. `variants`: lists those of an enum.
@@ -21,6 +22,7 @@ pub mod jobs;
 pub mod level;
 pub mod limits;
 pub mod notifications;
+pub mod occurrences;
 pub mod rights;
 pub mod runs;
 pub mod schedule;
@@ -52,6 +54,12 @@ pub use jobs::spec::{Action, CatchUp, HttpRequest, JobSpec, Method, OnWorkerLost
 pub use jobs::spec_text::SpecText;
 pub use notifications::rules::{ClusterTrouble, Event, JobTrouble, Notify, Rule};
 pub use notifications::target::{Announcements, DeliveryState, Target, TargetKind};
+pub use occurrences::cause::Cause;
+pub use occurrences::health::{JobHealth, Times, Undone};
+pub use occurrences::occurrence::{CauseStep, Occurrence};
+pub use occurrences::repair::{RepairRequest, Repaired};
+pub use occurrences::verdict::{Concern, OccurrenceResult, Verdict};
+pub use occurrences::wait::{Wait, WaitKind};
 pub use rights::access::{Grant, Rights, Role};
 pub use rights::audit::AuditRecord;
 pub use rights::identity::{AccessRule, Identity};

@@ -39,6 +39,23 @@ pub trait HistoryReader: Send + Sync + 'static {
         runs.retain(|run| run.flow.as_ref().is_some_and(|own| own.id == flow) && !(step.is_some() && run.is_part()));
         Ok(runs)
     }
+    /// The runs of these jobs for these due times, in any order, without parts. It may leave out those in `known`.
+    async fn runs_at(&self, times: &[(JobId, UnixMs)], _known: &[RunId]) -> Result<Vec<Run>> {
+        let mut runs = Vec::new();
+        for &(job, due) in times {
+            let filter = RunFilter { job: Some(job), states: Vec::new(), since: Some(due), until: Some(due + 1) };
+            runs.extend(self.runs(&filter, None, FLOW_RUNS_MAX).await?.into_iter().filter(|run| !run.is_part()));
+        }
+        Ok(runs)
+    }
+    /// The runs of these flows, in any order, without parts. The id of a flow has its due time.
+    async fn steps_of_flows(&self, flows: &[RunId]) -> Result<Vec<Run>> {
+        let mut runs = Vec::new();
+        for flow in flows {
+            runs.extend(self.runs_of_flow(*flow, flow.instant(), None).await?.into_iter().filter(|run| !run.is_part()));
+        }
+        Ok(runs)
+    }
     /// The latest run of a job in one of these states that is not a part or in a backfill. A part leads to its fan-out, so the others are
     /// not read.
     async fn last_whole_run(&self, job: JobId, states: Vec<RunState>, until: Option<UnixMs>) -> Result<Option<Run>> {

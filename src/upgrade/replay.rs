@@ -117,7 +117,13 @@ impl Replay<'_> {
             let is_taken_back = match run.trigger {
                 Trigger::Schedule | Trigger::CatchUp => run.scheduled_at > from,
                 Trigger::Retry => job.as_ref().is_none_or(|job| !job.is_enabled) && run.start_at > from,
-                Trigger::Manual | Trigger::After | Trigger::FanOut | Trigger::Resume | Trigger::Backfill => false,
+                Trigger::Manual
+                | Trigger::After
+                | Trigger::FanOut
+                | Trigger::Resume
+                | Trigger::Backfill
+                | Trigger::Repeat
+                | Trigger::MarkDone => false,
             };
             match (run.is_waiting, is_taken_back, job.is_none()) {
                 (_, false, false) => {}

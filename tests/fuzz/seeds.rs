@@ -286,6 +286,7 @@ fn run() -> Run {
         worker_id: Some(WorkerId("w".into())),
         decided_at: None,
         staged_at: None,
+        waits_for: None,
         cpu_ms: None,
         memory_peak_bytes: None,
         started_at: Some(AT),

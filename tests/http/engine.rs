@@ -160,6 +160,7 @@ pub fn run(number: u128, job: i64, state: RunState) -> Run {
         worker_id: has_started.then(|| WorkerId("worker-1".into())),
         decided_at: None,
         staged_at: None,
+        waits_for: None,
         cpu_ms: None,
         memory_peak_bytes: None,
         started_at: has_started.then_some(at),

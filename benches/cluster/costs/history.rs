@@ -115,6 +115,7 @@ fn row(n: usize, at: UnixMs, id: RunId) -> Run {
         worker_id: Some(WorkerId("worker-1".into())),
         decided_at: None,
         staged_at: None,
+        waits_for: None,
         cpu_ms: None,
         memory_peak_bytes: None,
         started_at: Some(at),

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use crate::http_request;
 use crate::runs::Launch;
 use crate::users::User;
-use chrono_flow_model::{EnvValue, JobSpec, WorkerId};
+use chrono_flow_model::flows::member::{DATE_VARIABLE, TIME_ZONE_VARIABLE};
+use chrono_flow_model::schedule::LocalClock;
+use chrono_flow_model::{EnvValue, JobSpec, WhenClosed, WorkerId};
 
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -48,7 +50,7 @@ impl Base {
         let parameters = parameters.iter().filter(|(name, _)| !env.get(*name).is_some_and(EnvValue::is_secret));
         let parameters = parameters.filter_map(|(name, value)| Some((name, EnvValue::from(value.clone()?))));
         let own: BTreeMap<&String, EnvValue> = env.iter().map(|(name, value)| (name, value.clone())).chain(parameters).collect();
-        let base = self.settings.iter().cloned().chain(run.map(|(name, value)| (name.to_string(), value)));
+        let base = self.settings.iter().cloned().chain(run.into_iter().chain(day(launch)).map(|(name, value)| (name.to_string(), value)));
         let base = base.filter(|(name, _)| !own.contains_key(name)).map(|(name, value)| (name, value.into()));
         let mut all: Vec<(String, EnvValue)> = base.collect();
         all.extend(own.into_iter().map(|(name, value)| (name.clone(), value)));
@@ -63,6 +65,13 @@ fn trace_parent(launch: &Launch) -> String {
     format!("00-{}-{:016x}-01", trace.simple(), launch.run.command_span())
 }
 
+/// The day of a run by its own job. For a step or a moved run, the leader sends it as parameters, and a guess would be wrong.
+fn day(launch: &Launch) -> impl Iterator<Item = (&'static str, String)> {
+    let clock = (launch.spec.after.is_empty() && launch.spec.when_closed == WhenClosed::Skip).then(|| LocalClock::of(&launch.spec));
+    clock.into_iter().flat_map(|clock| {
+        [(DATE_VARIABLE, clock.date(launch.origin.scheduled_at).to_string()), (TIME_ZONE_VARIABLE, clock.zone_name().to_owned())]
+    })
+}
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;

@@ -1,4 +1,5 @@
 //! Finds the jobs that name a deleted job, a missing lock or a missing calendar, and the workers that are too old for flows.
+//! It also reports an invariant that `apply` has found broken.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,9 +9,10 @@ use tokio::time::Instant;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::query::troubles::trouble;
 use chrono_flow_ledger::Ledger;
-use chrono_flow_model::Trouble;
 use chrono_flow_model::level::FLOWS;
+use chrono_flow_model::limits::FLOW_KEPT_MS;
 use chrono_flow_model::settings::LOCK;
+use chrono_flow_model::{Trouble, UnixMs};
 use chrono_flow_platform::os::lock::Locked;
 
 /// The pause between two looks. If a look takes long, the pause is this many times longer, up to a limit.
@@ -31,6 +33,7 @@ pub async fn watch(inner: &Arc<EngineState>) {
             lacking = inner.look_aside(ledger.clone(), super::calendars::missing).await;
             has_calendars = lacking.is_empty();
         }
+        let broken = broken_invariant(&ledger);
         // During an import, a parent may still come.
         let has_ties = ledger.has_begun() && ledger.tied_jobs().next().is_some();
         let mut found = if has_ties {
@@ -45,6 +48,7 @@ pub async fn watch(inner: &Arc<EngineState>) {
                 .means("Their working days are Monday to Friday, without holidays.")
                 .advise("Remove `calendar` from these jobs, or create the calendar again: chrono-flow calendar set NAME")
         }));
+        found.extend(broken);
         *inner.job_health.broken_ties.locked() = found;
         inner.clock.rest((began.elapsed() * REST).clamp(LOOK, REST_MAX)).await;
     }
@@ -78,4 +82,15 @@ fn troubles(ledger: &Ledger, old_workers: &[String]) -> Vec<Trouble> {
 fn listed(names: &[String]) -> Option<String> {
     let more = if names.len() > NAMED_MAX { format!(" and {} more", names.len() - NAMED_MAX) } else { String::new() };
     Some(names.chunks(NAMED_MAX).next()?.join(", ") + &more)
+}
+
+/// It lasts as long as a flow from that time could be resumed, and as long as one is open.
+fn broken_invariant(ledger: &Ledger) -> Option<Trouble> {
+    let lasts = |at: UnixMs| ledger.watermark().since(at) <= FLOW_KEPT_MS || ledger.open_flows().any(|(_, flow)| flow.scheduled_at <= at);
+    let (at, what) = ledger.broken_invariant().filter(|(at, _)| lasts(*at))?;
+    Some(
+        trouble("ledger_inconsistent", &format!("at {at}, the ledger was inconsistent: {what}"))
+            .means("This is a bug. A flow of that time may hang, or lack a step or a message.")
+            .advise("Check the occurrences of that time, and repeat those that are not done. Please report it."),
+    )
 }

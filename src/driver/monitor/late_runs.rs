@@ -10,9 +10,10 @@ use tokio::time::Instant;
 use crate::requests::notifications::put_health;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::query::target_health;
-use chrono_flow_ledger::{Command, Ledger, NotificationUpdate};
+use chrono_flow_ledger::{Command, Ledger, NotificationUpdate, OccurrenceCommand};
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::health::{self, Condition, Health};
-use chrono_flow_model::{Event, JobId, Rule, Run, RunId, UnixMs};
+use chrono_flow_model::{Event, JobId, On, Rule, Run, RunId, UnixMs};
 use chrono_flow_platform::os::shutdown::Shutdown;
 
 /// The pause between checks of the open runs. If a check takes long, the pause is this many times longer, up to a limit.
@@ -55,17 +56,57 @@ async fn call_monitor(inner: &EngineState) {
 
 async fn look(inner: &Arc<EngineState>) -> anyhow::Result<()> {
     let ledger = inner.shared.ledger();
-    if !ledger.has_targets() || ledger.open_runs_len() == 0 && ledger.waiting().next().is_none() {
+    if !ledger.has_targets() {
         return Ok(());
     }
     let now = inner.clock.wall();
     let overlaid = inner.clone();
-    let look = move |ledger: &Ledger| out_of_time(ledger, now, |run| overlaid.volatile.runs.overlay(run, false));
-    let runs = inner.look_aside(ledger, look).await;
-    if !runs.is_empty() {
-        inner.proposer.propose(vec![Command::Tell(NotificationUpdate::Runs { at: now, runs })]).await?;
+    let look = move |ledger: &Ledger| {
+        let runs = out_of_time(ledger, now, |run| overlaid.volatile.runs.overlay(run, false));
+        let steps = overdue_steps(ledger, now);
+        let jobs = Vec::from_iter(ledger.reminders(now).take(TOLD_MAX));
+        let commands = [
+            (!runs.is_empty()).then_some(Command::Tell(NotificationUpdate::Runs { at: now, runs })),
+            (!steps.is_empty()).then_some(Command::Occurrence(OccurrenceCommand::Overdue { at: now, steps })),
+            (!jobs.is_empty()).then_some(Command::Occurrence(OccurrenceCommand::Remind { at: now, jobs })),
+        ];
+        Vec::from_iter(commands.into_iter().flatten())
+    };
+    let commands = inner.look_aside(ledger, look).await;
+    if !commands.is_empty() {
+        inner.proposer.propose(commands).await?;
     }
     Ok(())
+}
+
+/// The steps of live flows that have passed their deadline before their turn. A step on a branch for failures has none until it runs.
+fn overdue_steps(ledger: &Ledger, now: UnixMs) -> Vec<(RunId, u32)> {
+    let mut deadlines: HashMap<JobId, Option<i64>> = HashMap::new();
+    let deadline_ms = |job: &JobId| {
+        let rule = ledger.rule_of(ledger.packed_job(*job)?)?;
+        (rule.on.contains(&Event::Overdue) && !ledger.was_told(*job, Event::Overdue)).then_some(rule.overdue_after_ms)
+    };
+    let mut found = Vec::new();
+    for (id, flow) in
+        ledger.open_flows().filter(|(id, flow)| ledger.level() >= OCCURRENCES && flow.resumes == 0 && ledger.backfill_of(*id).is_none())
+    {
+        let mut for_failure: Vec<bool> = Vec::new();
+        for (member, step) in flow.members.iter().zip(0..) {
+            let is_for_failure = member
+                .after
+                .iter()
+                .any(|edge| edge.on == On::Failure || edge.on == On::Success && for_failure.get(edge.step as usize) == Some(&true));
+            for_failure.push(is_for_failure);
+            if member.run.is_none()
+                && !is_for_failure
+                && deadlines.entry(member.job).or_insert_with_key(deadline_ms).is_some_and(|ms| now.since(flow.scheduled_at) > ms)
+            {
+                found.push((id, step));
+            }
+        }
+    }
+    found.truncate(TOLD_MAX);
+    found
 }
 
 /// Open runs with a problem that is not reported yet. `seen` adds the state that the worker has reported.

@@ -1,10 +1,10 @@
 //! The values for `/metrics`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::state::job_health::{Tally, seconds};
+use crate::occurrences::reader::Reader;
 use crate::state::shared::EngineState;
 use crate::turns::CHANGES_BYTES_MAX;
 use chrono_flow_engine::api::{JobMeasures, Measures};
@@ -12,7 +12,8 @@ use chrono_flow_engine::gate::lock_infos;
 use chrono_flow_engine::query::search;
 use chrono_flow_engine::query::troubles::Queue;
 use chrono_flow_ledger::{Ledger, OpenRun};
-use chrono_flow_model::{JobId, LockInfo, UnixMs};
+use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::{Concern, JobHealth, JobId, LockInfo, UnixMs};
 
 /// How late a scheduled run may be before its job is overdue.
 const BEHIND_MS: i64 = 30_000;
@@ -41,18 +42,21 @@ impl EngineState {
             measures.backfills = ledger.open_backfills().map(|open| open.progress.clone()).collect();
             measures.locks = self.look_aside(ledger.clone(), move |ledger| busiest_locks(ledger, now)).await;
             let inner = self.clone();
-            let jobs = self.look_aside(ledger.clone(), move |ledger| inner.choose(ledger, jobs_max)).await;
-            self.recall(&jobs).await;
+            let troubles = self.troubles_of_jobs(&ledger, jobs_max).await;
+            let troubled = troubles.keys().copied().collect();
+            let jobs = self.look_aside(ledger.clone(), move |ledger| inner.choose(ledger, troubled, jobs_max)).await;
+            // The next request goes on with the rest.
+            let _ = tokio::time::timeout(RECALL_WAIT, self.recall(&jobs)).await;
             let inner = self.clone();
-            measures.of_jobs = self.look_aside(ledger, move |ledger| inner.measure_jobs(ledger, &jobs)).await;
+            measures.of_jobs = self.look_aside(ledger, move |ledger| inner.measure_jobs(ledger, &jobs, &troubles)).await;
         }
         measures
     }
 
     /// Chooses the jobs to report, those with problems first.
-    fn choose(&self, ledger: &Ledger, jobs_max: usize) -> Vec<JobId> {
+    fn choose(&self, ledger: &Ledger, troubled: Vec<JobId>, jobs_max: usize) -> Vec<JobId> {
         let mut first = self.late(ledger, self.clock.wall());
-        first.extend(self.job_health.troubled(jobs_max));
+        first.extend(troubled);
         let others = ledger.jobs_after(JobId(i64::MIN)).map(|job| job.head().id).filter(|id| !first.contains(id));
         first.iter().copied().chain(others).take(jobs_max).collect()
     }
@@ -73,38 +77,53 @@ impl EngineState {
         ledger.open_runs().filter(is_late).map(|run| run.job).collect()
     }
 
-    /// Reads the last run of jobs from the database if they have not run since this controller started.
-    async fn recall(&self, jobs: &[JobId]) {
-        let unknown = self.job_health.unknown(jobs);
-        if unknown.is_empty() || !self.volatile.database.works() {
-            return;
+    /// The jobs in trouble. During an upgrade, the ledger does not have them yet, so the history stands in.
+    async fn troubles_of_jobs(&self, ledger: &Ledger, jobs_max: usize) -> BTreeMap<JobId, Arc<JobHealth>> {
+        let mut troubles = BTreeMap::from_iter(ledger.health().iter().take(jobs_max).map(|(job, health)| (job, health.clone())));
+        if (ledger.level() < OCCURRENCES || ledger.health().is_recalling())
+            && let Ok(Ok((earlier, _))) = tokio::time::timeout(RECALL_WAIT, Reader::strict(self).troubles(JobId(0), jobs_max as u32)).await
+        {
+            troubles.extend(earlier.into_iter().map(|(job, health)| (job, Arc::new(health))));
         }
-        if let Ok(Ok(runs)) = tokio::time::timeout(RECALL_WAIT, self.store.last_runs(&unknown)).await {
-            self.job_health.recall(unknown, &runs);
+        troubles
+    }
+
+    /// Reads the last successes that this controller has not seen, or can't judge from a single run.
+    async fn recall(&self, jobs: &[JobId]) {
+        for &job in jobs {
+            let Some(doubts) = self.job_health.doubts(job) else { continue };
+            let mut reader = Reader { is_from_ledger: !self.volatile.database.works(), ..Reader::lenient(self) };
+            if let Ok(done) = reader.newest_done(job, None).await {
+                self.job_health.recall(job, if reader.is_from_ledger { 0 } else { doubts }, done.as_ref());
+            }
         }
     }
 
-    fn measure_jobs(&self, ledger: &Ledger, jobs: &[JobId]) -> Vec<JobMeasures> {
+    fn measure_jobs(&self, ledger: &Ledger, jobs: &[JobId], troubles: &BTreeMap<JobId, Arc<JobHealth>>) -> Vec<JobMeasures> {
         let now = self.clock.wall();
         let late = self.late(ledger, now);
-        let measure = |(id, tally): (&JobId, Tally)| {
+        let measure = |id: &JobId| {
             let packed = ledger.packed_job(*id)?;
             let job = search::as_it_fires(ledger, packed);
-            let at = |seconds: u32| (seconds > 0).then(|| UnixMs::from_secs(seconds.into()));
-            let has_started = |run: &&Arc<OpenRun>| self.volatile.runs.has_started(run.id) && seconds(run.scheduled_at) >= tally.missed_s;
-            let is_missed = tally.missed_s > 0 && !ledger.open_runs_of(*id).any(|run| has_started(&run));
+            let missed = troubles.get(id).and_then(|health| health.missed());
+            let has_started = |run: &&Arc<OpenRun>| {
+                self.volatile.runs.has_started(run.id)
+                    && Some(run.scheduled_at) >= missed
+                    && troubles.get(id).and_then(|it| it.newest()).is_some_and(|it| it.verdict.concern() == Concern::Missed)
+            };
+            let is_missed = missed.is_some() && !ledger.open_runs_of(*id).any(|run| has_started(&run));
             // This fire is overdue and has no decision, so deciding has stopped.
             let undecided = search::next_run(ledger, &job, ledger.decided_up_to(*id)).filter(|due| now.since(*due) > BEHIND_MS);
             Some(JobMeasures {
                 id: *id,
                 is_overdue: job.spec.is_enabled && (is_missed || late.contains(id) || undecided.is_some()),
-                failures: tally.failures,
-                last_success_at: at(tally.last_success_s),
+                failures: troubles.get(id).map_or(0, |health| health.failures()),
+                last_success_at: self.job_health.last_success(*id),
                 next_run_at: search::next_run(ledger, &job, now),
                 name: job.spec.name.into(),
             })
         };
-        jobs.iter().zip(self.job_health.tallies(jobs)).filter_map(measure).collect()
+        jobs.iter().filter_map(measure).collect()
     }
 }
 

@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::backfills::history::state_with_flow;
+use crate::occurrences::reader::Reader;
 use crate::state::pace::Pace;
 use crate::state::shared::EngineState;
 use chrono_flow_engine::query::live_runs;
+use chrono_flow_engine::query::occurrences::live::Today;
 use chrono_flow_ledger::{CalendarCommand, Command, Ledger};
-use chrono_flow_model::{JobId, Run, RunState, Trigger, UnixMs};
+use chrono_flow_model::occurrences::history;
+use chrono_flow_model::{JobId, Occurrence, OccurrenceResult, RunState, Trigger, UnixMs};
 use chrono_flow_platform::os::shutdown::Shutdown;
-use chrono_flow_store::{RunCursor, RunFilter};
+use chrono_flow_store::RunFilter;
 
 const POLL: Duration = Duration::from_millis(250);
 /// Maximum number of jobs in one entry.
@@ -42,48 +44,29 @@ async fn supply(inner: &EngineState, ledger: &Ledger) -> anyhow::Result<()> {
         // Later instants come from a wrong clock (PROTOCOL H5).
         let until = ledger.decided_up_to(job) + 1;
         let stored = stored.iter().find(|(of, due)| *of == job && *due < until).map(|(_, due)| *due);
-        let filter = RunFilter { job: Some(job), states: vec![RunState::Succeeded], since: stored.map(|due| due + 1), until: Some(until) };
-        found.push((job, search(inner, ledger, job, filter).await?.or(stored)));
+        found.push((job, search(inner, job, stored.map(|due| due + 1), until).await?.or(stored)));
     }
     inner.proposer.propose(vec![Command::Calendar(CalendarCommand::Covered(found))]).await?;
     Ok(())
 }
 
-/// The due time of the newest matching run that was scheduled, and whose flow has succeeded.
-async fn search(inner: &EngineState, ledger: &Ledger, job: JobId, mut filter: RunFilter) -> anyhow::Result<Option<UnixMs>> {
-    let all = RunFilter { job: Some(job), ..RunFilter::default() };
-    let live = inner.look(ledger.clone(), move |ledger| live_runs::runs(ledger, &all, None, PASSED_MAX)).await;
-    let live: Vec<Run> = live.into_iter().map(|run| ledger.with_parameters(run)).collect();
+/// The newest due time in `since..until` whose scheduled run has succeeded with its flow. Backfills and whole repeats don't count.
+async fn search(inner: &EngineState, job: JobId, since: Option<UnixMs>, until: UnixMs) -> anyhow::Result<Option<UnixMs>> {
+    let mut reader = Reader::strict(inner);
+    let filter = RunFilter { job: Some(job), states: vec![RunState::Succeeded], since, until: Some(until) };
+    let of_ledger = filter.clone();
+    let live = inner.look(reader.ledger.clone(), move |ledger| live_runs::runs(ledger, &of_ledger, None, PASSED_MAX)).await;
+    let mut before = until;
     for _ in 0..PASSED_MAX {
-        let is_within = |due: &UnixMs| filter.since <= Some(*due) && Some(*due) < filter.until;
-        let stored = inner.store.runs(&filter, None, 1).await?;
-        let successes = live.iter().chain(&stored).filter(|run| run.state == RunState::Succeeded);
-        let Some(due) = successes.map(|run| run.scheduled_at).filter(is_within).max() else { break };
-        let mut runs = rows_at(inner, job, due).await?;
-        runs.extend(live.iter().filter(|run| run.scheduled_at == due).cloned());
-        runs.retain(|run| !run.is_part() && !run.is_backfill());
-        // A root that has outlived its ledger has lost its flow, so its later steps never ran (PROTOCOL C7).
-        runs.retain(|run| run.flow.is_some() || ledger.children_of(job).next().is_none());
-        if runs.iter().any(|run| matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp))
-            && let Some(run) = runs.iter().find(|run| run.state == RunState::Succeeded && !(run.has_parts() && run.error.is_some()))
-            && state_with_flow(inner, ledger, run).await? == RunState::Succeeded
-        {
+        let stored = inner.store.runs(&RunFilter { until: Some(before), ..filter.clone() }, None, 1).await?;
+        let Some(due) = live.iter().chain(&stored).map(|run| run.scheduled_at).filter(|due| *due < before).max() else { break };
+        let runs = reader.families_at([(job, due)]).await?.into_iter().flat_map(|family| family.runs);
+        let of_fire = runs.filter(|run| !run.is_backfill() && run.trigger != Trigger::Repeat).collect();
+        let is_covered = |it: &Occurrence| it.job_id == job && it.result == OccurrenceResult::Done && !it.is_manual && it.cause.is_none();
+        if history::families(of_fire, &Today(&reader.ledger)).iter().any(|family| family.occurrences.first().is_some_and(is_covered)) {
             return Ok(Some(due));
         }
-        filter.until = Some(due);
+        before = due;
     }
     Ok(None)
-}
-
-async fn rows_at(inner: &EngineState, job: JobId, due: UnixMs) -> anyhow::Result<Vec<Run>> {
-    let (filter, mut rows) =
-        (RunFilter { job: Some(job), states: RunState::launched(), since: Some(due), until: Some(due + 1) }, Vec::new());
-    loop {
-        let page = inner.store.runs(&filter, rows.last().map(RunCursor::of), PASSED_MAX as u32).await?;
-        let is_last = page.len() < PASSED_MAX;
-        rows.extend(page);
-        if is_last {
-            return Ok(rows);
-        }
-    }
 }

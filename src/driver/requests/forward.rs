@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::state::queue::Applied;
 use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::EngineError;
-use chrono_flow_ledger::{Command, FlowCommand, Reply, decode_entry, encode_entry};
+use chrono_flow_ledger::{Command, FlowCommand, OccurrenceCommand, Reply, decode_entry, encode_entry};
 use chrono_flow_model::NodeId;
 use chrono_flow_model::level::level_max;
 use chrono_flow_rpc::services::peer::{MembersWish, Proposed, Pulse};
@@ -161,6 +161,7 @@ impl EngineHandle {
                     | Join { .. }
                     | Resume { .. }
                     | Command::Flow(FlowCommand::Start { .. } | FlowCommand::Resume { .. })
+                    | Command::Occurrence(OccurrenceCommand::Repair(_))
             ) || matches!(command, Command::Calendar(command) if command.request().is_some())
         };
         if commands.len() > FORWARDED_MAX || !commands.iter().all(is_asked_for) {

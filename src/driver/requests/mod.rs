@@ -1,6 +1,6 @@
 //! Serves the calls of the API and of workers.
 //!
-//! - `jobs`, `runs`, `flows`, `calendars`, `workers`, `rights`, `notifications`, `clock` and `cluster` implement `engine::api`.
+//! - `jobs`, `runs`, `occurrences`, `flows`, `calendars`, `workers`, `rights`, `notifications`, `clock` and `cluster` implement `engine::api`.
 //! - `job_changes` writes the changes of jobs.
 //! - `worker_service`: heartbeats and sessions of workers. `reports`: the starts and ends of their runs.
 //! - `reads` makes a read current, `forward` brings a write to the leader, and `audit` adds its record. `settings` writes a setting.
@@ -14,6 +14,7 @@ pub mod forward;
 mod job_changes;
 mod jobs;
 pub mod notifications;
+mod occurrences;
 pub mod reads;
 mod reports;
 mod rights;

@@ -1,7 +1,6 @@
-//! Counts ended runs and tracks the health of each job, for `/metrics` and the log. Every controller tracks, because any of them may become
-//! the leader. Only the leader counts.
+//! Counts ended runs and tracks the last success of each job, for `/metrics` and the log. Every controller tracks, because any of them may
+//! become the leader. Only the leader counts.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use foldhash::{HashMap, HashSet};
@@ -10,7 +9,7 @@ use crate::volatile::timeline::Timeline;
 use chrono_flow_ledger::{Effect, Ledger};
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::runs::flow::flow_result;
-use chrono_flow_model::{JobId, Membership, Reason, Run, RunId, RunState, Trigger, Trouble, UnixMs};
+use chrono_flow_model::{JobId, Membership, Occurrence, Reason, Run, RunId, RunState, Trigger, Trouble, UnixMs};
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_platform::telemetry::metrics;
 
@@ -31,52 +30,37 @@ struct State {
     seen: u64,
     /// This node was the leader at the last look.
     led: bool,
-    jobs: HashMap<JobId, Tally>,
-    /// Jobs whose last run failed or did not start.
-    troubled: BTreeSet<JobId>,
+    jobs: HashMap<JobId, LastSuccess>,
     /// The first turn after each resume of an open flow, or in a flow of a backfill. The ledger does not keep these times.
     began_at: HashMap<(RunId, u32), UnixMs>,
 }
 
-/// The health of a job. Small, because every job has one: times are in seconds since 1970, and 0 means never.
+/// The newest occurrence of a job that is done as a whole. Small, because every job has one: times are in seconds since 1970.
 #[derive(Clone, Copy, Default)]
-pub struct Tally {
-    pub last_success_s: u32,
-    /// The last scheduled run that should have started but did not. 0 if a later one did.
-    pub missed_s: u32,
-    /// Failed runs since the last success, including retries.
-    pub failures: u32,
+struct LastSuccess {
+    due_s: u32,
+    /// 0 if there is none.
+    finished_s: u32,
+    /// Counts the changes that only the history can judge. 0: it is up to date.
+    doubts: u32,
 }
 
-pub fn seconds(at: UnixMs) -> u32 {
+fn seconds(at: UnixMs) -> u32 {
     u32::try_from(at.0 / 1_000).unwrap_or_default()
 }
 
-impl Tally {
-    fn note(&mut self, run: &Run) {
-        match run.state {
-            RunState::Skipped if ending::is_missed(run) => self.missed_s = seconds(run.scheduled_at),
-            RunState::Skipped | RunState::Cancelled => {}
-            RunState::Succeeded => {
-                self.failures = 0;
-                self.last_success_s = seconds(run.finished_at.unwrap_or(run.scheduled_at));
-            }
-            _ => self.failures = self.failures.saturating_add(1),
-        }
-        if run.started_at.is_some() && seconds(run.scheduled_at) >= self.missed_s {
-            self.missed_s = 0;
-        }
-    }
-}
-
 impl State {
-    fn note(&mut self, run: &Run) {
-        let tally = self.jobs.entry(run.job_id).or_default();
-        tally.note(run);
-        if tally.failures > 0 || tally.missed_s > 0 {
-            self.troubled.insert(run.job_id);
-        } else {
-            self.troubled.remove(&run.job_id);
+    fn note(&mut self, ledger: &Ledger, run: &Run) {
+        let has_edges = ledger.children_of(run.job_id).next().is_some() || ledger.parents_of(run.job_id).next().is_some();
+        if has_edges || run.flow.is_some() || run.is_backfill() {
+            for job in [run.job_id, ledger.root_of(run.job_id)] {
+                self.jobs.entry(job).and_modify(|last| last.doubts = last.doubts.saturating_add(1));
+            }
+        } else if let Some(finished_at) = run.finished_at.filter(|_| run.state == RunState::Succeeded) {
+            let last = self.jobs.entry(run.job_id).or_default();
+            if seconds(run.scheduled_at) >= last.due_s {
+                *last = LastSuccess { due_s: seconds(run.scheduled_at), finished_s: seconds(finished_at), doubts: 0 };
+            }
         }
     }
 }
@@ -99,6 +83,7 @@ impl JobHealth {
         let is_leader = std::mem::replace(&mut state.led, leads) && leads;
         if update.must_rebuild {
             state.jobs.retain(|job, _| ledger.has_job(*job));
+            state.jobs.values_mut().for_each(|last| last.doubts = last.doubts.saturating_add(1));
             return; // The effects in between are lost.
         }
         let mut touched = HashSet::default();
@@ -107,15 +92,13 @@ impl JobHealth {
                 Effect::Run(id) => drop(touched.insert(*id)),
                 Effect::Job(id) if !ledger.has_job(*id) => {
                     state.jobs.remove(id);
-                    state.troubled.remove(id);
                 }
                 _ => {}
             }
         }
         // A row that is written again with its late output is not a new end.
         let is_new = |run: &&Arc<Run>| run.state == RunState::Skipped || touched.contains(&run.id);
-        // A run that is retried has not failed yet.
-        let is_repeated = |run: &Run| ledger.open_runs_of(run.job_id).any(|open| open.retry_of == Some(run.id));
+
         let mut last_steps = HashMap::default();
         for run in ledger.unrecorded_after(seen).filter(is_new) {
             let place = ledger.membership(run.id);
@@ -123,8 +106,8 @@ impl JobHealth {
             let member = has_more.then(|| ledger.with_parameters(Run::clone(run)));
             let run = member.as_ref().unwrap_or(run);
             let has_job = state.jobs.contains_key(&run.job_id) || ledger.has_job(run.job_id);
-            if !run.is_part() && !run.is_backfill() && has_job && (run.state == RunState::Succeeded || !is_repeated(run)) {
-                state.note(run);
+            if !run.is_part() && has_job {
+                state.note(ledger, run);
             }
             if let Some(place) = place.filter(|place| place.resumes > 0 || run.is_backfill()) {
                 let first = state.began_at.entry((place.id, place.resumes)).or_insert(place.released_at);
@@ -145,31 +128,23 @@ impl JobHealth {
         state.began_at.retain(|(flow, _), _| ledger.group(*flow).is_some_and(|flow| flow.ended_at.is_none()));
     }
 
-    /// At most `jobs_max` jobs whose last run failed or did not start.
-    pub fn troubled(&self, jobs_max: usize) -> Vec<JobId> {
-        self.lock().troubled.iter().take(jobs_max).copied().collect()
+    pub fn last_success(&self, job: JobId) -> Option<UnixMs> {
+        self.lock().jobs.get(&job).filter(|last| last.finished_s > 0).map(|last| UnixMs::from_secs(last.finished_s.into()))
     }
 
-    /// The health of these jobs.
-    pub fn tallies(&self, jobs: &[JobId]) -> Vec<Tally> {
-        let state = self.lock();
-        jobs.iter().map(|job| state.jobs.get(job).copied().unwrap_or_default()).collect()
+    /// Set if the history must tell the last success of a job. Give it to `recall` with the answer.
+    pub fn doubts(&self, job: JobId) -> Option<u32> {
+        Some(self.lock().jobs.entry(job).or_insert(LastSuccess { doubts: 1, ..LastSuccess::default() }).doubts).filter(|doubts| *doubts > 0)
     }
 
-    /// Those of these jobs whose last run is not known.
-    pub fn unknown(&self, jobs: &[JobId]) -> Vec<JobId> {
-        let state = self.lock();
-        jobs.iter().filter(|job| !state.jobs.contains_key(job)).copied().collect()
-    }
-
-    /// Notes the last runs of these jobs, unless they have run in the meantime.
-    pub fn recall(&self, jobs: Vec<JobId>, runs: &[Run]) {
+    /// If the history has no success, the known one stays, because retention may have deleted it.
+    pub fn recall(&self, job: JobId, doubts: u32, done: Option<&Occurrence>) {
         let mut state = self.lock();
-        for run in runs.iter().filter(|run| !run.is_part() && !state.jobs.contains_key(&run.job_id)).collect::<Vec<_>>() {
-            state.note(run);
-        }
-        for job in jobs {
-            state.jobs.entry(job).or_default();
+        let Some(last) = state.jobs.get_mut(&job).filter(|last| last.doubts > 0) else { return };
+        last.doubts = last.doubts.saturating_sub(doubts);
+        if let Some(done) = done {
+            last.due_s = seconds(done.due_at);
+            last.finished_s = seconds(done.finished_at.unwrap_or(done.due_at));
         }
     }
 }

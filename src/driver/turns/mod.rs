@@ -16,7 +16,7 @@ use chrono_flow_engine::core::{Core, Settings, WORKERS_COME_MS};
 use chrono_flow_engine::placement::Fleet;
 use chrono_flow_engine::query::recorded::{IMPORTING, ON_HOLD};
 use chrono_flow_engine::timers;
-use chrono_flow_ledger::{CalendarCommand, Change, Command, Effect, FlowCommand, Ledger, Reply, Skip, encode_entry};
+use chrono_flow_ledger::{CalendarCommand, Change, Command, Effect, FlowCommand, Ledger, OccurrenceCommand, Reply, Skip, encode_entry};
 use chrono_flow_model::failpoint;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{ClusterId, NodeId, Reason, SessionId, UnixMs};
@@ -410,7 +410,12 @@ impl Turns {
             let wrong = || EngineError::NoLeader("the clock of the leader is wrong".into());
             self.queue.refuse_changes(&wrong());
             // The caller's clock may be ahead, too. The run would wait until then, and block its job.
-            let begins_run = |command: &Command| matches!(command, Command::Trigger { .. } | Command::Flow(FlowCommand::Resume { .. }));
+            let begins_run = |command: &Command| {
+                matches!(
+                    command,
+                    Command::Trigger { .. } | Command::Flow(FlowCommand::Resume { .. }) | Command::Occurrence(OccurrenceCommand::Repair(_))
+                )
+            };
             self.queue.refuse_if(|commands| commands.iter().any(begins_run), wrong);
             self.queue.fill(&mut entry, false);
             return entry;
@@ -476,6 +481,7 @@ impl Turns {
                     *after = Some(self.settings.staged_up_to(now.wall) + WORKERS_COME_MS)
                 }
                 Command::Flow(FlowCommand::Resume { at, .. }) => *at = now.wall,
+                Command::Occurrence(OccurrenceCommand::Repair(repair)) => repair.at = now.wall,
                 Command::ForgiveClock(forgive) => forgive.times = self.volatile.clocks.is_good().then_some((now.wall, beyond)),
                 _ => {}
             }

@@ -1,8 +1,8 @@
 //! The interface between the engine and the HTTP server. Every controller implements all of it: a follower forwards requests that only the
 //! leader can fulfil.
 //!
-//! - `jobs`, `runs`, `flows`, `calendars`, `workers`, `rights`, `notifications`, `clock` and `cluster` have one trait each. The files of
-//!   the same names in `driver::requests` implement them, and those in `http::auth::guard` check the caller's rights.
+//! - `jobs`, `runs`, `occurrences`, `flows`, `calendars`, `workers`, `rights`, `notifications`, `clock` and `cluster` have one trait each.
+//!   The files of the same names in `driver::requests` implement them, and those in `http::auth::guard` check the caller's rights.
 //! - `error` and `requester` are for all topics.
 //! - `slot` holds the engine, and answers for it while the controller starts.
 //!
@@ -16,6 +16,7 @@ mod error;
 mod flows;
 mod jobs;
 mod notifications;
+mod occurrences;
 mod requester;
 mod rights;
 mod runs;
@@ -37,6 +38,7 @@ pub use requester::Requester;
 pub use rights::AuditEnd;
 pub use runs::{LiveOutput, Triggered};
 
+pub use crate::query::occurrences::repair::RepairPlan;
 pub use crate::query::sorted::{SortedJobs, Sorting};
 pub use crate::query::spellings::Spellings;
 pub use clock::ClockApi;
@@ -44,6 +46,7 @@ pub use cluster::ClusterApi;
 pub use flows::{FlowsApi, Relation};
 pub use jobs::JobsApi;
 pub use notifications::NotificationsApi;
+pub use occurrences::{OccurrenceCursor, OccurrencePage, OccurrenceQuery, OccurrencesApi};
 pub use rights::RightsApi;
 pub use runs::RunsApi;
 pub use slot::{EngineApi, EngineSlot};

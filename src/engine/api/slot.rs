@@ -17,6 +17,7 @@ use super::error::EngineError;
 use super::flows::FlowsApi;
 use super::jobs::JobsApi;
 use super::notifications::NotificationsApi;
+use super::occurrences::OccurrencesApi;
 use super::rights::RightsApi;
 use super::runs::RunsApi;
 use super::workers::WorkersApi;
@@ -24,11 +25,14 @@ use chrono_flow_api::views::status::{ClusterInfo, MemberInfo};
 
 /// All topics.
 pub trait EngineApi:
-    ClockApi + JobsApi + RunsApi + FlowsApi + CalendarsApi + WorkersApi + RightsApi + NotificationsApi + ClusterApi
+    ClockApi + JobsApi + RunsApi + OccurrencesApi + FlowsApi + CalendarsApi + WorkersApi + RightsApi + NotificationsApi + ClusterApi
 {
 }
 
-impl<T: ClockApi + JobsApi + RunsApi + FlowsApi + CalendarsApi + WorkersApi + RightsApi + NotificationsApi + ClusterApi> EngineApi for T {}
+impl<T: ClockApi + JobsApi + RunsApi + OccurrencesApi + FlowsApi + CalendarsApi + WorkersApi + RightsApi + NotificationsApi + ClusterApi>
+    EngineApi for T
+{
+}
 
 #[derive(Default)]
 pub struct EngineSlot {

@@ -1,5 +1,6 @@
 //! Answers questions about the ledger. Pure, and nothing here changes it.
 //!
+//! - `occurrences`: their runs in the ledger, and the plans for repairs.
 //! - `search`: jobs by filter. `upcoming`: their next runs. `plan`: the next 24 hours. `due`: the runs that were due.
 //! - `live_runs`: runs that the database does not have yet. `namers`: everything that names a notification target.
 //! - `troubles`: what is wrong with the cluster. `spellings`: names in another Unicode form.
@@ -13,6 +14,7 @@ pub mod due;
 pub mod flow;
 pub mod live_runs;
 pub mod namers;
+pub mod occurrences;
 pub mod plan;
 pub mod recorded;
 pub mod refusals;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::audit::DIGITS;
-use crate::command::{Audit, Change, Command, FlowCommand, Reply};
+use crate::command::{Audit, Change, Command, FlowCommand, OccurrenceCommand, Reply};
 use crate::maps::SettingKey;
 use crate::packed::PackedJob;
 use crate::state::{Ledger, RequestResult, setting_bytes};
@@ -47,6 +47,7 @@ impl Ledger {
             Command::Put { request, .. } | Command::Flow(FlowCommand::Resume { request, .. }) => {
                 Before { job: None, is_repeated: self.has_made(request) }
             }
+            Command::Occurrence(OccurrenceCommand::Repair(repair)) => Before { job: None, is_repeated: self.has_made(&repair.request) },
             Command::Calendar(command) => Before { job: None, is_repeated: command.request().is_some_and(|it| self.has_made(&it)) },
             _ => Before::default(),
         }

@@ -7,7 +7,7 @@ use crate::command::{Change, Effect, Reply, Request, Unfit, Write, Written};
 use crate::packed::{Definition, Head, PackedJob};
 use crate::state::{Ledger, OpenRun, RequestResult, Waiting, change_bytes, name_hash, setting_bytes};
 use chrono_flow_model::jobs::folder::lies_in;
-use chrono_flow_model::level::LARGE_CLUSTERS;
+use chrono_flow_model::level::{LARGE_CLUSTERS, OCCURRENCES};
 use chrono_flow_model::settings::{FOLDER, LOCK};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Folder, JobId, JobRecord, Outcome, Overlap, Reason, RunId, RunState, SpecText, Trigger, UnixMs, limits};
@@ -135,13 +135,19 @@ impl Ledger {
         if (old_head.overlap == Overlap::Allow) != (head.overlap == Overlap::Allow) {
             self.reset_coverage(id);
         }
-        if old_head.is_enabled && !head.is_enabled {
+        let is_held = |name: &str| self.paused_until(name).is_some_and(|until| write.at < until);
+        let enters_pause = self.level() >= OCCURRENCES && is_held(head.name) && !is_held(old_head.name);
+        if old_head.is_enabled && !head.is_enabled || enters_pause {
             self.stop_backfills(turn, write.at, id, Reason::Paused);
+            // The steps after a paused step get runs, which tell it.
+            if self.root_of(id) == id {
+                self.tell_cut_off(write.at, id, None);
+            }
         }
         if old_head.name != head.name {
             self.rename_links(turn, write, id, old_head.name, head.name);
         }
-        if !definition.is_enabled {
+        if !definition.is_enabled || enters_pause {
             self.take_back(turn, write.at, id, Reason::Paused);
         }
         Reply::Written(Written { revision: head.revision, effective_from: head.effective_from, is_changed: true, ..written })
@@ -226,6 +232,7 @@ impl Ledger {
         self.take_back(turn, write.at, id, Reason::Deleted);
         self.stop_backfills(turn, write.at, id, Reason::Deleted);
         self.end_marks(turn, write.at, id);
+        self.tell_cut_off(write.at, id, None);
         let incidents = self.incidents_of(id);
         let hash = self.uncount(&old);
         self.names.remove(&(hash, id));
@@ -321,6 +328,17 @@ impl Ledger {
         let pause = value.and_then(|value| serde_json::from_str::<Folder>(value).ok()?.pause);
         let Some(until) = pause.map(|pause| pause.until.unwrap_or(UnixMs::MAX)) else { return };
         let now = self.watermark;
+        if self.level() >= OCCURRENCES {
+            let was_paused =
+                self.value(FOLDER, path).and_then(|folder| folder.pause).is_some_and(|pause| pause.until.is_none_or(|until| until > now));
+            if was_paused || until <= now {
+                return;
+            }
+            let roots = self.flows.children.iter().map(|(parent, _)| *parent).filter(|job| self.parents_of(*job).next().is_none());
+            for root in BTreeSet::from_iter(roots.filter(|job| self.jobs.get(job).is_some_and(|job| lies_in(job.head().name, path)))) {
+                self.tell_cut_off(now, root, Some(path));
+            }
+        }
         let open = self.open_of_job.keys().chain(&self.past.of_job).map(|(job, _)| *job);
         let jobs: BTreeSet<JobId> = open.chain(self.waiting.keys().map(|(job, ..)| *job)).collect();
         let lies_there = |job: &JobId| self.jobs.get(job).is_some_and(|job| lies_in(job.head().name, path));

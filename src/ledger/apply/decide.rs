@@ -3,7 +3,7 @@
 use crate::command::{Decide, Effect, Fate, Fire, Reply, Skip, WaitingFate};
 use crate::state::{Floor, Ledger, OpenRun, PartialDecision, Waiting, WaitingKind};
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{JobId, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs};
 
 use super::turn::Turn;
 
@@ -64,7 +64,11 @@ impl Ledger {
         complete(&mut row);
         let id = row.id;
         turn.touch(Effect::Decided(id, at));
-        self.leave_row(turn, row);
+        let row = self.leave_row(turn, row);
+        // A fire that a calendar closes or merges is no work of its own. A moved one can have the same instant.
+        if !matches!(skip.reason, Reason::Calendar | Reason::Superseded) {
+            self.queue_skip(turn, row, at);
+        }
         self.tell_end(id);
     }
 

@@ -6,6 +6,7 @@ use crate::command::{Closing, Effect, Reply, Request};
 use crate::groups::GroupId;
 use crate::packed::PackedJob;
 use crate::state::{Ledger, OpenRun, RequestResult};
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Backfill, Epoch, JobId, JobSpec, Outcome, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
 
@@ -138,6 +139,7 @@ impl Ledger {
             }
             turn.touch(Effect::Decided(next.id, outcome.finished_at));
             self.note_retry(run.id, next.id);
+            self.defer_end(turn, run.id, next.id);
             self.inherit_backfill(run.id, next.id, run.scheduled_at);
             self.open(turn, *next, None);
         } else {
@@ -163,15 +165,8 @@ impl Ledger {
             return Reply::Refused;
         }
         if row.state == RunState::Succeeded {
-            let is_next = |run: &&Arc<OpenRun>| run.retry_of == Some(row.id) && run.trigger == Trigger::Retry && run.assigned.is_none();
-            let (retry, member) = (self.open_runs_of(row.job_id).find(is_next).cloned(), self.member_of_row(&row));
-            if let Some(retry) = retry {
-                self.end(turn, &retry, &Outcome::unstarted(RunState::Skipped, Some(Reason::Superseded), at));
-                if self.membership(retry.id).is_none() {
-                    self.note_result(turn, (retry.job, retry.scheduled_at, retry.id), true, None, at);
-                }
-            }
-            member.and_then(|place| self.note_late_success(turn, place, &row));
+            let member = self.member_of_row(&row);
+            self.take_late_success(turn, at, &row, member);
             if member.is_none() && self.is_of_schedule(&row) {
                 self.cover_lone(turn, row.job_id, row.scheduled_at);
             }
@@ -188,6 +183,35 @@ impl Ledger {
         Reply::Done
     }
 
+    /// A lost run has succeeded (PROTOCOL F3). Its retry is dropped, unless a worker has it.
+    fn take_late_success(&mut self, turn: &mut Turn, at: UnixMs, row: &Run, member: Option<(GroupId, usize)>) {
+        let retry = self.open_runs_of(row.job_id).find(|run| run.retry_of == Some(row.id) && run.trigger == Trigger::Retry).cloned();
+        let has_ended =
+            |ledger: &mut Ledger, place: &(GroupId, usize)| ledger.flows.member_mut(*place).is_some_and(|member| member.end.is_some());
+        let judges = self.level() >= OCCURRENCES;
+        // A row is also written again when its output arrives.
+        let is_news =
+            member.is_none_or(|place| self.flows.member_mut(place).is_some_and(|it| it.last.is_some_and(|last| last.state != row.state)));
+
+        // The success counts if the retry never starts, so the flow goes on. The values of two tries of a part would be mixed.
+        if let Some(retry) = retry.as_ref().filter(|retry| judges && (retry.assigned.is_none() || !self.is_part(retry.id))) {
+            self.work.before_retry.get_mut(&retry.id).into_iter().for_each(|before| *before = Arc::new(row.clone()));
+            member.and_then(|place| self.note_late_success(turn, place, row));
+        }
+        if let Some(retry) = retry.as_ref().filter(|retry| retry.assigned.is_none()) {
+            self.end(turn, retry, &Outcome::unstarted(RunState::Skipped, Some(Reason::Superseded), at));
+            if self.membership(retry.id).is_none() {
+                self.note_result(turn, (retry.job, retry.scheduled_at, retry.id), true, None, at);
+            }
+        }
+        if !judges || retry.is_none() && is_news {
+            member.filter(|place| has_ended(self, place)).and_then(|place| self.note_late_success(turn, place, row));
+        }
+        if judges && retry.is_none() && is_news {
+            self.judge_late_success(turn, at, Arc::new(row.clone()), member);
+        }
+    }
+
     // ---- retries
 
     /// Decides whether another attempt follows, by the current revision of the job (PROTOCOL B6, D2). A paused job gets retries only for
@@ -197,7 +221,9 @@ impl Ledger {
         let job = (is_repeated && run.cancel.is_none() && !self.is_stray(run)).then(|| self.jobs.get(&run.job)).flatten();
         let is_on = |job: &&PackedJob| run.is_by_hand || !self.is_paused(job, outcome.finished_at) || mutation::is(Mutation::RetriesPaused);
         let Some(spec) = job.filter(is_on).map(|job| job.unpack().spec) else { return Next::Nothing };
-        let Some((losses, wait_ms)) = waits(run, self.attempts_before(run.id), outcome, &spec) else {
+        // Below level 7, a pause also counts when it is over.
+        let is_recalled = run.recalled.is_some_and(|reason| reason != Reason::Paused || self.level() < OCCURRENCES);
+        let Some((losses, wait_ms)) = waits(run, self.attempts_before(run.id), is_recalled, outcome, &spec) else {
             // A command that crashes its workers must not move to another one.
             let is_loss = outcome.state == RunState::Lost && run.dies_with_lease() && run.losses > 0;
             return if is_loss { Next::Quarantine } else { Next::Nothing };
@@ -235,7 +261,7 @@ enum Next {
 /// - An attempt that ended because its worker was stopped does not count.
 /// - With `on_worker_lost: retry`, the first two attempts that are lost with a worker don't count.
 /// - With `on_worker_lost: wait`, a lost attempt counts as failed if it has surely ended. Otherwise it is not repeated.
-fn waits(run: &OpenRun, attempts_before: u32, outcome: &Outcome, spec: &JobSpec) -> Option<(u32, i64)> {
+fn waits(run: &OpenRun, attempts_before: u32, is_recalled: bool, outcome: &Outcome, spec: &JobSpec) -> Option<(u32, i64)> {
     if outcome.state == RunState::Lost {
         let free = if outcome.reason == Some(Reason::Drained) { limits::WORKER_STOPS_MAX } else { limits::WORKER_LOSSES_FREE };
         let has_surely_ended = matches!(outcome.reason, Some(Reason::Drained | Reason::WorkerRestarted));
@@ -243,7 +269,7 @@ fn waits(run: &OpenRun, attempts_before: u32, outcome: &Outcome, spec: &JobSpec)
             let wait_ms = if run.losses == 0 { 0 } else { spec.retry.backoff_ms(run.losses + 1) };
             return Some((run.losses + 1, wait_ms));
         }
-        if !run.dies_with_lease() && !has_surely_ended || run.recalled.is_some() {
+        if !run.dies_with_lease() && !has_surely_ended || is_recalled {
             return None;
         }
     }

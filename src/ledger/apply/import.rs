@@ -9,6 +9,7 @@ use crate::maps::densely;
 use crate::packed::{Head, PackedJob};
 use crate::state::Ledger;
 use chrono_flow_model::JobId;
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::settings::{AUDIT_NEWEST, SETTINGS_ORIGIN};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 
@@ -81,6 +82,10 @@ impl Ledger {
         self.has_begun = import.begin.is_some() || mutation::is(Mutation::DecidesWhileImporting);
         if let Some(begin) = import.begin {
             (self.next_job, self.watermark) = (begin.next_job, begin.watermark);
+            if self.level() >= OCCURRENCES && !self.jobs.is_empty() {
+                self.work.health.is_recalling = true;
+                self.work.health.is_heir = true;
+            }
         }
         self.last_change = turn.index;
         Reply::Done

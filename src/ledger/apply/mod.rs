@@ -4,6 +4,7 @@
 //! - Runs: `decide` opens them, `sessions` assigns them, `parameters` keeps their values, and `ends` closes them.
 //! - `flows` opens runs after others, splits them into parts, and checks their locks.
 //! - `calendars` moves and skips fires, and opens runs for past instants.
+//! - `occurrences` judges the work that has ended, and repairs it.
 //! - `notifications` creates messages about them, and `monitors` those for PagerDuty and Healthchecks.
 //! - `forgive` lifts the wait after a wrong clock. `hold` keeps a restored cluster from running anything.
 
@@ -19,6 +20,7 @@ pub(super) mod import;
 pub(super) mod invitations;
 mod monitors;
 pub(super) mod notifications;
+pub(super) mod occurrences;
 mod parameters;
 mod sessions;
 mod turn;
@@ -26,7 +28,7 @@ mod turn;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use chrono_flow_model::level::CALENDARS;
+use chrono_flow_model::level::{CALENDARS, OCCURRENCES};
 use chrono_flow_model::{ClusterId, JobId, Outcome, Overlap, Reason, Run, RunId, RunState, SessionId, Trigger, UnixMs, limits};
 
 use super::command::{Command, Effect, Lane, Reply};
@@ -92,6 +94,9 @@ impl Ledger {
                 if before < CALENDARS && level >= CALENDARS {
                     self.jobs.clone().keys().for_each(|job| self.reset_coverage(*job));
                 }
+                if before < OCCURRENCES && level >= OCCURRENCES {
+                    self.begin_to_judge();
+                }
                 Reply::Done
             }
             Command::Put { request, kind, key, value } => self.put(turn, &request, kind, key, value),
@@ -104,6 +109,7 @@ impl Ledger {
             Command::Resume { after } => self.resume(after),
             Command::Flow(command) => self.apply_flow(turn, command),
             Command::Calendar(command) => self.apply_calendar(turn, command),
+            Command::Occurrence(command) => self.apply_occurrence(turn, command),
             Command::Tell(tell) => self.apply_tell(tell),
             Command::ForgetOutput { run } => {
                 // A row that is about to be written again still needs its output.
@@ -174,7 +180,8 @@ impl Ledger {
         self.open_of_job.remove(&(run.job, run.id));
         turn.touch(Effect::Run(run.id));
         turn.touch(Effect::Waiting(run.job));
-        self.leave_row(turn, row);
+        let row = self.leave_row(turn, row);
+        self.queue_end(turn, run, row);
     }
 
     fn wait(&mut self, turn: &mut Turn, waiting: Waiting) {
@@ -196,17 +203,20 @@ impl Ledger {
         self.keep_parameters(waiting.id);
         self.stop_waiting(turn, waiting);
         row.close(&Outcome::unstarted(state, Some(reason), at));
-        self.leave_row(turn, row);
+        let row = self.leave_row(turn, row);
+        self.queue_skip(turn, row, at);
         self.tell_end(waiting.id);
     }
 
     /// Creates a row for the database. It replaces an earlier row of the same run.
-    fn leave_row(&mut self, turn: &mut Turn, row: Run) {
+    fn leave_row(&mut self, turn: &mut Turn, row: Run) -> Arc<Run> {
+        let row = Arc::new(row);
         let place = turn.place();
         if let Some(older) = self.unrecorded_runs.insert(row.id, place) {
             self.unrecorded.remove(&older);
         }
-        self.unrecorded.insert(place, Arc::new(row));
+        self.unrecorded.insert(place, row.clone());
+        row
     }
 
     fn recorded(&mut self, turn: &mut Turn, lane: Lane, up_to: u64, without_output: &[RunId]) -> Reply {
@@ -296,7 +306,13 @@ impl Ledger {
     pub fn is_of_schedule(&self, run: &Run) -> bool {
         match run.trigger {
             Trigger::Schedule | Trigger::CatchUp => true,
-            Trigger::Manual | Trigger::After | Trigger::FanOut | Trigger::Resume | Trigger::Backfill => false,
+            Trigger::Manual
+            | Trigger::After
+            | Trigger::FanOut
+            | Trigger::Resume
+            | Trigger::Backfill
+            | Trigger::Repeat
+            | Trigger::MarkDone => false,
             Trigger::Retry => self.rounds().any(|round| {
                 let second = self.id_in_round(round, run.job_id, run.scheduled_at, 2);
                 (3..=run.attempt.min(ATTEMPTS_MAX)).fold(second, |id, attempt| retry_id(run.scheduled_at, id, attempt)) == run.id

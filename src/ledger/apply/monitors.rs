@@ -50,41 +50,43 @@ impl Ledger {
 
     // ---- Healthchecks
 
-    /// Reports a success, whatever the events of the rule are. Without that, the check goes down.
-    pub(super) fn ping_checks(&mut self, at: UnixMs, run: &Arc<Run>) {
-        let Some(rule) = self.has_monitor(TargetKind::Healthchecks).then(|| self.rule_for(run.job_id)).flatten() else { return };
-        for target in &rule.to {
-            if self.is_monitor(target, TargetKind::Healthchecks) && self.may_ping(run.id, target) {
-                self.collect(target, at, Event::Recovery, ALL, (run.clone(), 0));
-            }
-        }
+    /// The checks that a job reports to.
+    pub(super) fn checks_of(&self, job: JobId) -> Vec<Box<str>> {
+        let rule = self.has_monitor(TargetKind::Healthchecks).then(|| self.rule_for(job)).flatten();
+        rule.into_iter().flat_map(|rule| rule.to).filter(|target| self.is_monitor(target, TargetKind::Healthchecks)).collect()
     }
 
-    /// Reports a problem. A recovery needs no message of its own, because it is a success.
-    pub(super) fn fail_check(&mut self, target: &str, at: UnixMs, event: Event, run: (Arc<Run>, u32)) {
-        // Later successes must arrive after the problem, so they need a new message.
-        if event != Event::Recovery
-            && self.collect(target, at, event, ALL, run)
-            && let Some(successes) = self.notifications.open.get(&(target.into(), Event::Recovery, ALL.into())).copied()
+    /// Reports a problem. Returns the number of its message.
+    pub(super) fn fail_check(&mut self, target: &str, at: UnixMs, event: Event, run: (Arc<Run>, u32)) -> u64 {
+        let last = self.notifications.last;
+        let number = self.collect(target, at, event, ALL, run);
+        // Later successes must arrive after a new problem, so they need a new message.
+        if let Some(successes) =
+            self.notifications.open.get(&(target.into(), Event::Recovery, ALL.into())).copied().filter(|_| number > last)
         {
             self.notifications.seal(successes, self.level());
         }
+        number
     }
 
     // ---- PagerDuty
 
     /// Adds a message. If too many wait, it stays open, and the next one about its job replaces it.
-    pub(super) fn page(&mut self, target: Box<str>, at: UnixMs, about: About) {
+    pub(super) fn page(&mut self, target: Box<str>, at: UnixMs, about: About) -> u64 {
         let new = Message { id: uuid::Uuid::nil(), is_open: self.is_full(&target), target, at, about };
         let key = new.open_key();
         let open = key.as_ref().and_then(|key| self.notifications.open.get(key));
-        if let Some(open) = open.and_then(|number| self.notifications.messages.get_mut(number)).map(Arc::make_mut) {
+        if let Some(number) = open
+            && let Some(open) = self.notifications.messages.get_mut(number).map(Arc::make_mut)
+        {
             (open.at, open.about) = (at, new.about);
-            return;
+            self.work.details.remove(&(open.id, 0));
+            return *number;
         }
         let key = key.filter(|_| new.is_open);
         let number = self.add(new.target, at, new.about, key.is_some());
         self.notifications.open.extend(key.map(|key| (key, number)));
+        number
     }
 
     pub(super) fn incidents_of(&self, job: JobId) -> Vec<Incident> {

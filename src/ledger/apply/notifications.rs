@@ -13,11 +13,11 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use crate::command::{NotificationUpdate, Reply};
-use crate::messages::{About, MONITORS_LEVEL, Message};
+use crate::messages::{About, Message};
 use crate::packed::PackedJob;
 use crate::state::Ledger;
 use chrono_flow_model::jobs::folder::folders_of;
-use chrono_flow_model::notifications::rules::Overlaps;
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::target::LIMITS_LEVEL;
 use chrono_flow_model::settings::{ANNOUNCEMENTS, FOLDER, TARGET};
 use chrono_flow_model::{
@@ -121,85 +121,12 @@ impl Ledger {
         }
     }
 
-    /// Handles the end of a run that is not retried.
-    pub(super) fn tell_end(&mut self, id: RunId) {
-        let newest = self.unrecorded.last().map(|(_, run)| run).filter(|run| run.id == id);
-        let Some(run) = newest.or_else(|| self.unrecorded.get(self.unrecorded_runs.get(&id)?)).cloned() else { return };
-        // Below this level, other members would get a different ledger.
-        if self.level() < 3 || run.is_part() || self.is_part(id) || run.is_backfill() || self.backfill_of(id).is_some() {
-            return;
-        }
-        let at = run.finished_at.unwrap_or(run.scheduled_at);
-        // A root has succeeded only when its flow has.
-        let is_early = || self.open_flow_of(id).is_some_and(|(_, step, _)| step == 0) || self.has_failed_flow(run.job_id);
-        if run.state != RunState::Succeeded {
-            self.tell_result(at, &run);
-        } else if !is_early() {
-            self.tell_result(at, &run);
-            self.ping_checks(at, &run);
-        }
-        self.tell_root(at, &run);
-    }
-
-    pub(super) fn tell_result(&mut self, at: UnixMs, run: &Arc<Run>) {
-        let is_skipped_by_hung_run = Overlaps::concerns(run) && self.count_overlap(run, at);
-        let overlaps = (run.state != RunState::Skipped).then(|| self.notifications.overlaps.remove(&run.job_id)).flatten();
-        if is_skipped_by_hung_run || JobTrouble::may_concern(run, self.notifications.troubles.contains_key(&run.job_id)) {
-            self.tell_trouble(at, run, overlaps.is_some_and(|overlaps| overlaps.due == run.scheduled_at && overlaps.is_hung(at)));
-        }
-    }
-
-    /// Counts a run that was skipped because of an open one. Returns whether that one hangs.
-    fn count_overlap(&mut self, skipped: &Run, at: UnixMs) -> bool {
-        let job = skipped.job_id;
-        let flows = self.flows_of(job).map(|(_, flow)| flow.scheduled_at);
-        let Some(due) = flows.chain(self.open_runs_of(job).filter(|open| !self.stands_by(open)).map(|open| open.scheduled_at)).next()
-        else {
-            return false;
-        };
-        // A rule with `long_running` says itself how long a run may take.
-        let asks = |rule: Rule| rule.on.contains(&Event::Missed) && !rule.on.contains(&Event::LongRunning);
-        if self.level() < MONITORS_LEVEL || !self.rule_for(job).is_some_and(asks) {
-            return false;
-        }
-        let before = self.notifications.overlaps.get(&job).filter(|known| known.due == due).map_or(0, |known| known.count);
-        let overlaps = Overlaps { due, count: before.saturating_add(skipped.skipped_count.unwrap_or(1)) };
-        self.notifications.overlaps.insert(job, overlaps);
-        overlaps.is_hung(at)
-    }
-
-    fn tell_trouble(&mut self, at: UnixMs, run: &Arc<Run>, has_hung: bool) {
-        let mut trouble = self.notifications.troubles.get(&run.job_id).cloned().unwrap_or_default();
-        let Some(rule) = self.rule_for(run.job_id) else {
-            self.notifications.troubles.remove(&run.job_id);
-            return;
-        };
-        let failures_before = trouble.failures;
-        // Only this copy has the place in the flow, because a snapshot would drop it from a message.
-        let events = trouble.ended_after(&self.with_parameters(Run::clone(run)), &rule, has_hung);
-        let failures = failures_before.max(trouble.failures);
-        self.keep_trouble(run.job_id, trouble);
-        events.into_iter().for_each(|event| self.tell_jobs(at, event, &rule, run, failures));
-    }
-
-    /// A run that was reported as lost has succeeded.
-    pub(super) fn tell_correction(&mut self, run: &Run) {
-        let is_it = |trouble: &JobTrouble| trouble.run == Some(run.id);
-        if run.state == RunState::Succeeded && self.notifications.troubles.get(&run.job_id).is_some_and(is_it) {
-            self.tell_end(run.id);
-        }
-    }
-
     pub(super) fn forget_trouble(&mut self, job: JobId) {
         self.notifications.troubles.remove(&job);
         self.notifications.overlaps.remove(&job);
-    }
-
-    pub(super) fn keep_trouble(&mut self, job: JobId, trouble: JobTrouble) {
-        match trouble.is_over() {
-            true => drop(self.notifications.troubles.remove(&job)),
-            false => drop(self.notifications.troubles.insert(job, trouble)),
-        }
+        self.work.health.forget(job);
+        self.work.alarms.remove(&job);
+        self.work.deadlines.remove(&job);
     }
 
     pub(super) fn apply_tell(&mut self, tell: NotificationUpdate) -> Reply {
@@ -211,7 +138,7 @@ impl Ledger {
             NotificationUpdate::Cluster { at, troubles } => self.tell_cluster(at, troubles),
             NotificationUpdate::Seal { messages } => messages.into_iter().for_each(|number| self.notifications.seal(number, level)),
             NotificationUpdate::Arrived { messages } => {
-                for message in self.notifications.take(&messages, level) {
+                for message in self.take_messages(&messages) {
                     if let Some(delivery) = self.notifications.targets.get_mut(&message.target) {
                         (delivery.failing_since, delivery.trouble) = (None, None);
                     }
@@ -219,7 +146,7 @@ impl Ledger {
                 }
             }
             NotificationUpdate::GivenUp { messages } => {
-                for message in self.notifications.take(&messages, level) {
+                for message in self.take_messages(&messages) {
                     let delivery = self.notifications.targets.entry(message.target.clone()).or_default();
                     delivery.given_up = delivery.given_up.saturating_add(1);
                 }
@@ -239,6 +166,9 @@ impl Ledger {
             (run.started_at, run.state) = (started_at, RunState::Running);
         }
         let Some(rule) = self.rule_for(run.job_id) else { return };
+        if self.level() >= OCCURRENCES {
+            return self.tell_slow(at, id, run, event, rule);
+        }
         let mut trouble = self.notifications.troubles.get(&run.job_id).cloned().unwrap_or_default();
         let (events, failures) = (trouble.begin(event, &rule), trouble.failures);
         self.keep_trouble(run.job_id, trouble);
@@ -266,39 +196,58 @@ impl Ledger {
         }
     }
 
-    pub(super) fn tell_jobs(&mut self, at: UnixMs, event: Event, rule: &Rule, run: &Arc<Run>, failures: u32) {
-        for target in &rule.to {
-            let alone = || About::Jobs { event, folder: None, runs: vec![(run.clone(), failures)], count: 1 };
-            if self.is_monitor(target, TargetKind::Pagerduty) {
-                self.page(target.clone(), at, alone());
-            } else if self.is_monitor(target, TargetKind::Healthchecks) {
-                self.fail_check(target, at, event, (run.clone(), failures));
-            } else if let Some(folder) = if self.is_full(target) { Some(ALL) } else { rule.folder.as_deref() } {
-                self.collect(target, at, event, folder, (run.clone(), failures));
-            } else {
-                self.add(target.clone(), at, alone(), false);
-            }
+    /// Returns the number of the message that has taken the run.
+    pub(super) fn tell_target(
+        &mut self,
+        target: &str,
+        at: UnixMs,
+        event: Event,
+        folder: Option<&str>,
+        run: (Arc<Run>, u32),
+    ) -> Option<u64> {
+        let alone = |run| About::Jobs { event, folder: None, runs: vec![run], count: 1 };
+        if self.is_monitor(target, TargetKind::Pagerduty) {
+            Some(self.page(target.into(), at, alone(run)))
+        } else if self.is_monitor(target, TargetKind::Healthchecks) {
+            // A recovery needs no message of its own, because it is a success.
+            (event != Event::Recovery).then(|| self.fail_check(target, at, event, run))
+        } else if let Some(folder) = if self.is_full(target) { Some(ALL) } else { folder } {
+            Some(self.collect(target, at, event, folder, run))
+        } else {
+            Some(self.add(target.into(), at, alone(run), false))
         }
+    }
+
+    /// Removes messages, and returns them.
+    fn take_messages(&mut self, numbers: &[u64]) -> Vec<Arc<Message>> {
+        let messages = self.notifications.take(numbers, self.level());
+        for message in &messages {
+            let keys = Vec::from_iter(self.work.details.range((message.id, 0)..=(message.id, u32::MAX)).map(|(key, _)| *key));
+            keys.iter().for_each(|key| drop(self.work.details.remove(key)));
+        }
+        messages
     }
 
     pub(super) fn is_full(&self, target: &str) -> bool {
         self.notifications.targets.get(target).is_some_and(|delivery| delivery.waiting >= WAITING_MAX)
     }
 
-    /// Adds a run to the open message about a folder. Returns whether that needed a new message.
-    pub(super) fn collect(&mut self, target: &str, at: UnixMs, event: Event, folder: &str, run: (Arc<Run>, u32)) -> bool {
+    /// Adds a run to the open message about a folder. Returns the number of that message.
+    pub(super) fn collect(&mut self, target: &str, at: UnixMs, event: Event, folder: &str, run: (Arc<Run>, u32)) -> u64 {
         let key = (target.into(), event, folder.into());
-        let open = self.notifications.open.get(&key).and_then(|number| self.notifications.messages.get_mut(number)).map(Arc::make_mut);
-        if let Some(Message { about: About::Jobs { runs, count, .. }, .. }) = open {
+        if let Some(number) = self.notifications.open.get(&key)
+            && let Some(Message { about: About::Jobs { runs, count, .. }, .. }) =
+                self.notifications.messages.get_mut(number).map(Arc::make_mut)
+        {
             *count = count.saturating_add(1);
             if runs.len() < RUNS_MAX {
                 runs.push(run);
             }
-            return false;
+            return *number;
         }
         let number = self.add(target.into(), at, About::Jobs { event, folder: Some(folder.into()), runs: vec![run], count: 1 }, true);
         self.notifications.open.insert(key, number);
-        true
+        number
     }
 
     pub(super) fn add(&mut self, target: Box<str>, at: UnixMs, about: About, is_open: bool) -> u64 {

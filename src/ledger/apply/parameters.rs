@@ -10,7 +10,7 @@ use chrono_flow_model::{Run, RunId};
 type Parameters = BTreeMap<String, String>;
 
 /// The variables with which a target of kind `job` describes an event. They are about another job, so the run does not show them.
-const OF_EVENT: &str = "CHRONO_FLOW_EVENT";
+pub(super) const OF_EVENT: &str = "CHRONO_FLOW_EVENT";
 
 impl Ledger {
     /// The parameters that a manual run was given.

@@ -1,10 +1,11 @@
 //! The log entry that is being applied.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::command::Effect;
 use crate::groups::GroupId;
-use chrono_flow_model::{Epoch, RunId, UnixMs, Values};
+use chrono_flow_model::{Epoch, Run, RunId, UnixMs, Values};
 
 /// The position of a command in the log, and the effects so far.
 pub(crate) struct Turn<'a> {
@@ -18,11 +19,22 @@ pub(crate) struct Turn<'a> {
     pub backfills: BTreeMap<RunId, UnixMs>,
     /// The values of runs that are about to be closed.
     pub values: BTreeMap<(RunId, Epoch), Values>,
+    /// The ends that are not judged yet.
+    pub ended: Vec<Ended>,
+}
+
+/// The end of a run that no retry follows.
+pub(crate) struct Ended {
+    pub source: RunId,
+    /// The attempt that counts: that run, or the one before it.
+    pub row: Arc<Run>,
+    pub at: UnixMs,
+    pub is_by_hand: bool,
 }
 
 impl<'a> Turn<'a> {
     pub fn new(index: u64, effects: &'a mut Vec<Effect>) -> Turn<'a> {
-        Turn { index, row: 0, effects, unsettled: BTreeMap::new(), backfills: BTreeMap::new(), values: BTreeMap::new() }
+        Turn { index, row: 0, effects, unsettled: BTreeMap::new(), backfills: BTreeMap::new(), values: BTreeMap::new(), ended: Vec::new() }
     }
 
     pub fn unsettle(&mut self, group: GroupId, at: UnixMs) {

@@ -1,6 +1,7 @@
 //! The types of the fields `after`, `needs` and `fan_out` of a job.
 
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strum::VariantArray;
 
@@ -92,15 +93,41 @@ impl JsonSchema for Edge {
     }
 }
 
-/// A job that must have succeeded recently.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+/// A job whose work must be done first.
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize, JsonSchema)]
 pub struct Need {
     /// The name of the job.
     #[schemars(length(max = limits::NAME_CHARS_MAX), extend("format" = "name"))]
     pub job: Box<str>,
-    /// The maximum age of its last success, in seconds.
+    /// The maximum age of its last success, in seconds. Without it, its newest occurrence that is due by the run's own time must be done.
+    // 0 stands for none, because a release has this type.
+    #[serde(default, skip_serializing_if = "is_zero")]
     #[schemars(range(min = 1, max = limits::WITHIN_S_MAX))]
     pub within_s: u32,
+}
+
+fn is_zero(number: &u32) -> bool {
+    *number == 0
+}
+
+impl Need {
+    /// Whether it has no `within_s`.
+    pub fn is_by_due_time(&self) -> bool {
+        is_zero(&self.within_s)
+    }
+}
+
+impl Serialize for Need {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        // The binary format of the guardian can't leave out a field.
+        let has_age = !self.is_by_due_time() || !serializer.is_human_readable();
+        let mut need = serializer.serialize_struct("Need", 1 + usize::from(has_age))?;
+        need.serialize_field("job", &self.job)?;
+        if has_age {
+            need.serialize_field("within_s", &self.within_s)?;
+        }
+        need.end()
+    }
 }
 
 /// Splits each run into parts.

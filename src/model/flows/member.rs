@@ -18,6 +18,10 @@ pub const SHARD_VARIABLE: &str = "CHRONO_FLOW_SHARD";
 pub const SHARDS_VARIABLE: &str = "CHRONO_FLOW_SHARDS";
 /// It travels in the same way, also for a run without a flow.
 pub const LAST_SUCCESS_VARIABLE: &str = "CHRONO_FLOW_LAST_SUCCESS_AT";
+/// The day of a run. The leader sends these only if the worker can't tell them from the job and the due time.
+pub const DATE_VARIABLE: &str = "CHRONO_FLOW_DATE";
+pub const TIME_ZONE_VARIABLE: &str = "CHRONO_FLOW_TIME_ZONE";
+pub const MOVED_FROM_VARIABLE: &str = "CHRONO_FLOW_MOVED_FROM";
 
 /// The place of a run in a flow. A fan-out without edges is a flow of one step.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]

@@ -182,7 +182,7 @@ pub struct JobSpec {
     /// With `"overlap": "queue_all"`, `locks` or `needs`: how many runs may wait.
     #[schemars(range(min = 1, max = limits::QUEUE_MAX_MAX))]
     pub queue_max: u32,
-    /// A run waits until each of these jobs has succeeded recently, such as `{"job": "import", "within_s": 86400}`.
+    /// A run waits until the newest due work of each of these jobs is done, such as `{"job": "import"}`.
     #[schemars(length(max = limits::NEEDS_MAX))]
     pub needs: Vec<Need>,
     /// A run waits until it gets all these locks.

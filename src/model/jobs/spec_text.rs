@@ -14,7 +14,9 @@ use std::sync::{Arc, LazyLock};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 
-use crate::{EnvValue, JobId, JobSpec, Overlap};
+use crate::flows::member::{DATE_VARIABLE, MOVED_FROM_VARIABLE, TIME_ZONE_VARIABLE};
+use crate::level::OCCURRENCES;
+use crate::{EnvValue, JobId, JobSpec, Need, Overlap};
 
 use super::sparse;
 
@@ -49,7 +51,8 @@ fn level(spec: &JobSpec, fields: &Map<String, Value>) -> u32 {
     let of_env = if spec.env.values().any(EnvValue::is_secret) { 3 } else { 1 };
     let of_http = if spec.http.as_ref().is_some_and(|request| !request.secrets.is_empty()) { 4 } else { 1 };
     let of_schedule = if spec.schedule.as_deref().is_some_and(has_separators) { 6 } else { 1 };
-    fields.keys().map(|name| level_of_field(name)).max().unwrap_or(1).max(of_overlap).max(of_env).max(of_http).max(of_schedule)
+    let of_occurrences = if spec.needs.iter().any(Need::is_by_due_time) || spec.notify.remind_after_s.is_some() { OCCURRENCES } else { 1 };
+    fields.keys().map(|name| level_of_field(name)).chain([of_overlap, of_env, of_http, of_schedule, of_occurrences]).max().unwrap_or(1)
 }
 
 /// Whether `;` or line breaks separate expressions in a schedule. If all its words fit into one expression, a line break is a blank.
@@ -87,7 +90,18 @@ pub fn given_fields(spec: &JobSpec) -> Result<Map<String, Value>, serde_json::Er
 
 /// The level that a worker needs to run this job.
 pub fn level_of(spec: &JobSpec) -> u32 {
-    level(spec, &given_fields(spec).unwrap_or_default())
+    let fields = given_fields(spec).unwrap_or_default();
+    let runs_with_day = fields.iter().any(|(name, value)| name != "description" && names_day(value));
+    level(spec, &fields).max(if runs_with_day { OCCURRENCES } else { 1 })
+}
+
+fn names_day(value: &Value) -> bool {
+    match value {
+        Value::String(text) => [DATE_VARIABLE, TIME_ZONE_VARIABLE, MOVED_FROM_VARIABLE].iter().any(|name| text.contains(name)),
+        Value::Array(items) => items.iter().any(names_day),
+        Value::Object(fields) => fields.values().any(names_day),
+        _ => false,
+    }
 }
 
 /// The level in the mark of a text. 1 if there is no mark. Fails if this program does not know the mark.

@@ -3,7 +3,8 @@
 //! Each kind of problem is reported once for a job, and its end is reported once when a run shows that everything is fine again.
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeStruct;
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 use strum::VariantArray;
 
@@ -49,7 +50,7 @@ impl Event {
 }
 
 /// Notification rules. If a field is null, the setting of the folder applies, or of the folders above it.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(example = json!({"to": ["ops"], "after_failures": 3}))]
 pub struct Notify {
@@ -59,7 +60,7 @@ pub struct Notify {
     /// The events that send a notification. null: `failure`, `recovery`, `missed`, and each event whose time is set below.
     #[schemars(length(max = 6))]
     pub on: Option<Vec<Event>>,
-    /// How many runs must fail in a row before a `failure` is sent. null: 1.
+    /// How many occurrences must fail in a row before a `failure` is sent. null: 1.
     #[schemars(range(min = 1, max = limits::AFTER_FAILURES_MAX))]
     pub after_failures: Option<u32>,
     /// A run is `late` if it has not started this many seconds after it was due. null: 60.
@@ -71,6 +72,28 @@ pub struct Notify {
     /// A run is `overdue` if it has not ended this many seconds after it was due. null: 3600.
     #[schemars(range(min = 1, max = limits::NOTIFY_AFTER_S_MAX))]
     pub overdue_after_s: Option<u32>,
+    /// An alarm that has not ended is sent again after this many seconds. null: never.
+    #[schemars(range(min = 1, max = limits::NOTIFY_AFTER_S_MAX))]
+    pub remind_after_s: Option<u32>,
+}
+
+impl Serialize for Notify {
+    /// Without a reminder, the JSON is that of release 3, which refuses unknown fields.
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Notify { to, on, after_failures, late_after_s, long_running_after_s, overdue_after_s, remind_after_s } = self;
+        let has_reminder = remind_after_s.is_some() || !serializer.is_human_readable();
+        let mut notify = serializer.serialize_struct("Notify", 6 + usize::from(has_reminder))?;
+        notify.serialize_field("to", to)?;
+        notify.serialize_field("on", on)?;
+        notify.serialize_field("after_failures", after_failures)?;
+        notify.serialize_field("late_after_s", late_after_s)?;
+        notify.serialize_field("long_running_after_s", long_running_after_s)?;
+        notify.serialize_field("overdue_after_s", overdue_after_s)?;
+        if has_reminder {
+            notify.serialize_field("remind_after_s", remind_after_s)?;
+        }
+        notify.end()
+    }
 }
 
 /// The complete rule for a job, combined with those of its folders.
@@ -84,6 +107,7 @@ pub struct Rule {
     pub late_after_ms: i64,
     pub long_running_after_ms: i64,
     pub overdue_after_ms: i64,
+    pub remind_after_ms: Option<i64>,
 }
 
 impl Rule {
@@ -109,6 +133,7 @@ impl Rule {
             late_after_ms: ms(late, limits::LATE_AFTER_S_DEFAULT),
             long_running_after_ms: ms(long_running, limits::LONG_RUNNING_AFTER_S_DEFAULT),
             overdue_after_ms: ms(overdue, limits::OVERDUE_AFTER_S_DEFAULT),
+            remind_after_ms: first(|layer| layer.remind_after_s).map(|after_s| i64::from(after_s) * 1_000),
         })
     }
 
@@ -127,7 +152,7 @@ impl Rule {
     }
 }
 
-/// The problems of a job that a rule asks for.
+/// The problems of a job that were reported. From level 7 on, [`crate::JobHealth`] counts the failures and decides about their end.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct JobTrouble {
     /// The number of consecutive failures.

@@ -88,6 +88,10 @@ pub struct Part {
 pub fn flow_result(ends: impl IntoIterator<Item = (RunState, Option<Reason>)>) -> RunState {
     ends.into_iter().fold(RunState::Succeeded, |result, end| match end {
         (RunState::Succeeded, _) | (RunState::Skipped, Some(Reason::Upstream)) => result,
+        // A fan-out that lacks parts. Nobody has cancelled its flow.
+        (RunState::Cancelled, Some(Reason::Overlap | Reason::QueueFull | Reason::Superseded | Reason::Paused | Reason::Deleted)) => {
+            RunState::Failed
+        }
         (RunState::Cancelled, _) if result != RunState::Failed => RunState::Cancelled,
         _ => RunState::Failed,
     })

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use strum::VariantArray;
 
 use crate::variants::variants;
-use crate::{JobId, Membership, Revision, RunId, UnixMs, WorkerId};
+use crate::{JobId, Membership, Revision, RunId, UnixMs, Wait, WorkerId};
 
 /// The state of a run.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema, VariantArray)]
@@ -25,7 +25,7 @@ pub enum RunState {
     Failed,
     /// The command was stopped after `timeout_s`.
     TimedOut,
-    /// Somebody or a newer run stopped it.
+    /// Somebody or a newer run stopped it. A fan-out also ends like this if only some of its parts ran, and none failed.
     Cancelled,
     /// It never started. `reason` has the cause.
     Skipped,
@@ -116,6 +116,10 @@ pub enum Trigger {
     Resume,
     /// A backfill started it for a past instant.
     Backfill,
+    /// Somebody repeated its occurrence.
+    Repeat,
+    /// Somebody did the work by hand, and recorded that. No command ran.
+    MarkDone,
 }
 
 impl Trigger {
@@ -131,6 +135,8 @@ impl Trigger {
             Trigger::FanOut => "fan_out",
             Trigger::Resume => "resume",
             Trigger::Backfill => "backfill",
+            Trigger::Repeat => "repeat",
+            Trigger::MarkDone => "mark_done",
         }
     }
 
@@ -339,6 +345,10 @@ pub struct Run {
     /// The reason for the state, as a text for people. While the run is `staged`: why its start hangs. While it is `running`: the
     /// processes that can't be killed. In the answer to a manual run: what it waits for.
     pub error: Option<String>,
+    /// The thing that the run waits for, if it is a step, a part or in a backfill, or has `locks` or `needs`.
+    #[serde(default, with = "outside_ledger")]
+    #[schemars(with = "Option<Wait>")]
+    pub waits_for: Option<Box<Wait>>,
     /// The processor time of all processes of the run, in milliseconds. null: not known.
     #[serde(default, with = "outside_ledger")]
     #[schemars(with = "Option<u64>")]
@@ -386,6 +396,7 @@ impl Run {
             exit_code: None,
             signal: None,
             error: None,
+            waits_for: None,
             cpu_ms: None,
             memory_peak_bytes: None,
             output_bytes: 0,

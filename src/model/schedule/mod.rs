@@ -39,8 +39,8 @@ mod zone;
 
 use std::sync::Arc;
 
-use crate::UnixMs;
 use crate::jobs::spec_text::has_separators;
+use crate::{Date, JobSpec, UnixMs};
 
 pub use calendar::{Agenda, Due, Entry};
 pub use changes::ClockChange;
@@ -63,6 +63,38 @@ use zone::Zone;
 /// The time zone for an expression: `given`, or none if the expression names one itself, or otherwise the default.
 pub fn zone_of<'a>(expression: &str, given: Option<&'a str>, default: &'a str) -> Option<&'a str> {
     given.or(Some(default).filter(|_| !names_zone(expression)))
+}
+
+/// The clock in the time zone of a job.
+#[derive(Clone, Copy, Debug)]
+pub struct LocalClock(&'static Zone);
+
+impl LocalClock {
+    pub fn of(spec: &JobSpec) -> LocalClock {
+        let prefix =
+            spec.schedule.as_deref().filter(|text| names_zone(text)).and_then(|text| text.split_whitespace().next()?.split_once('='));
+        let named = prefix.and_then(|(_, name)| Zone::named(name));
+        LocalClock(named.or_else(|| Zone::named(&spec.time_zone)).unwrap_or_else(Zone::utc))
+    }
+
+    pub fn zone_name(self) -> &'static str {
+        self.0.name()
+    }
+
+    pub fn date(self, at: UnixMs) -> Date {
+        Date(self.reading_s(at).div_euclid(86_400) as i32)
+    }
+
+    /// Date and time without the zone, such as `2026-12-18 02:00`. It has seconds unless they are 0.
+    pub fn date_and_time(self, at: UnixMs) -> String {
+        let of_day = self.reading_s(at).rem_euclid(86_400);
+        let seconds = if of_day % 60 == 0 { String::new() } else { format!(":{:02}", of_day % 60) };
+        format!("{} {:02}:{:02}{seconds}", self.date(at), of_day / 3_600, of_day / 60 % 60)
+    }
+
+    fn reading_s(self, at: UnixMs) -> i64 {
+        second(at) + self.0.stretch_at(second(at)).offset
+    }
 }
 
 /// Whether an expression begins with its own time zone.

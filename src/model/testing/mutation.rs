@@ -176,6 +176,20 @@ pub enum Mutation {
     SkipsForBackfill,
     /// PROTOCOL J6: every end of a scheduled run counts as its last success.
     CoversAnyEnd,
+    /// PROTOCOL K1: a flow is done although a step was skipped.
+    SkippedStepIsDone,
+    /// PROTOCOL K1: in the history, a try that never started replaces the one before it.
+    UnstartedTryCounts,
+    /// PROTOCOL K2: a success ends a trouble although a later occurrence has failed.
+    AnySuccessRecovers,
+    /// PROTOCOL K2: snapshots lack the health of jobs.
+    SnapshotWithoutHealth,
+    /// PROTOCOL K3: a failure is not told if its retry never starts.
+    LeavesFailureToRetry,
+    /// PROTOCOL K4: a flow can be resumed although another repair has its due time.
+    RepairsTwice,
+    /// PROTOCOL K5: any occurrence that is done meets a need.
+    NeedsAnyDay,
 }
 
 /// Whether this bug is turned on.

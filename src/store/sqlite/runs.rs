@@ -252,6 +252,7 @@ fn read(row: &Row<'_>) -> Result<Run> {
         flow: decode_flow(row.get(26)?).map_err(|_| bad("flow"))?,
         moved_from: row.get::<_, Option<i64>>(27)?.map(UnixMs),
         backfill_id: row.get::<_, Option<Vec<u8>>>(28)?.map(|id| uuid(&id).map(RunId)).transpose()?,
+        waits_for: None,
         cpu_ms: row.get::<_, Option<i64>>(24)?.map(unsigned).transpose()?,
         memory_peak_bytes: row.get::<_, Option<i64>>(25)?.map(unsigned).transpose()?,
     })

@@ -275,6 +275,8 @@ fn started_by<'a>(page: &RunPage<'a>) -> &'a str {
         Trigger::CatchUp => "the schedule, late (catch-up of a missed run)",
         Trigger::After => "the end of the steps before it",
         Trigger::FanOut => "its fan-out",
+        Trigger::Repeat => "a repeat of its due time",
+        Trigger::MarkDone => "a mark by hand",
         Trigger::Resume => "a resume of its flow",
         Trigger::Backfill => "a backfill",
     }

@@ -177,6 +177,7 @@ pub fn run(number: u64, job: JobId, scheduled_at: UnixMs, state: RunState) -> Ru
         worker_id: Some(WorkerId("worker-1".into())),
         decided_at: None,
         staged_at: None,
+        waits_for: None,
         cpu_ms: None,
         memory_peak_bytes: None,
         started_at: Some(scheduled_at + 3),

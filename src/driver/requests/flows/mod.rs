@@ -11,7 +11,7 @@ use crate::state::shared::{EngineHandle, EngineState};
 use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, FlowsApi, Relation, Requester, Triggered};
 use chrono_flow_engine::gate;
 use chrono_flow_engine::query::flow;
-use chrono_flow_ledger::{Command, FlowCommand, Ledger, Reply};
+use chrono_flow_ledger::{Command, Ledger, Reply};
 use chrono_flow_model::jobs::folder::is_path;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
 use chrono_flow_model::settings::LOCK;
@@ -52,12 +52,10 @@ impl FlowsApi for EngineHandle {
     }
 
     async fn resume_flow(&self, flow: &Flow, from: Option<JobId>, requester: Requester) -> Result<(), EngineError> {
-        let resume = FlowCommand::Resume { at: self.request_time().await?, request: self.inner.request(&requester), flow: flow.id, from };
+        let resume = self.inner.resume_command(self.request_time().await?, flow, from, &requester).await?;
         let first = names(&self.inner.shared.current(), from).pop().map_or(String::new(), |name| format!(", from {name}"));
         let audit = self.inner.audited(&requester, "resume_flow", object(flow) + &first);
-        self.inner
-            .ask(Command::Flow(resume), audit, Subject { has_succeeded: flow.state == RunState::Succeeded, ..Subject::default() })
-            .await
+        self.inner.ask(resume, audit, Subject { has_succeeded: flow.state == RunState::Succeeded, ..Subject::default() }).await
     }
 
     async fn cancel_flow(&self, flow: &Flow, requester: Requester) -> Result<(), EngineError> {
@@ -123,7 +121,7 @@ impl EngineState {
             Ok(Some(row)) => Ok(row.flow.map(|place| (place.id, row.scheduled_at))),
             _ if due.is_some() => Ok(None),
             // It may be the id of a flow, whose upper 48 bits are the due time.
-            Ok(None) => Ok(Some((run, UnixMs((run.0.as_u128() >> 80) as i64)))),
+            Ok(None) => Ok(Some((run, run.instant()))),
             Err(error) => Err(error.into()),
         }
     }

@@ -85,16 +85,34 @@ pub fn refusal(ledger: &Ledger, unfit: Unfit, subject: &Subject) -> FlowError {
         }
         Unfit::LockNamed => FlowError::new("lock_named", format!("jobs name the lock `{}`", lock(0)), "Remove it from their `locks` first")
             .about(names(ledger, ledger.jobs_with_lock(lock(0)))),
-        Unfit::NotKept if subject.has_succeeded => {
-            FlowError::new("not_resumable", "the flow has succeeded, so there is nothing to resume", "Start a new run with `flow`")
-        }
+        Unfit::NotKept if subject.has_succeeded => FlowError::new(
+            "not_resumable",
+            "the flow has succeeded, so there is nothing to resume",
+            "To run the same time again: chrono-flow run repeat RUN",
+        ),
         Unfit::NotKept => {
             let (days, size) = (limits::FLOW_KEPT_MS / 86_400_000, limits::KEPT_FLOWS_BYTES_MAX >> 20);
             let cause =
                 format!("the flow is no longer kept. Flows are kept for {days} days, within {size} MiB for all, and not in backups");
-            FlowError::new("not_resumable", cause, "Start a new run with `flow`")
+            FlowError::new("not_resumable", cause, "To run the same time again: chrono-flow run repeat RUN")
         }
         Unfit::StillOpen => FlowError::new("flow_open", "the flow is still running", "Wait for its end, or cancel it"),
+        Unfit::OccurrenceOpen => FlowError::new(
+            "occurrence_open",
+            "the work for this time is running, or can still go on by itself",
+            "Wait for its end, or cancel it",
+        ),
+        Unfit::Outdated(newer) => {
+            FlowError::new("not_resumable", format!("the later flow {newer} for the same time has done other steps"), "Resume that one")
+        }
+        Unfit::RepairedMeanwhile => {
+            FlowError::new("repaired_meanwhile", "another repair of this time has just ended", "Look at its result first")
+        }
+        Unfit::ParentNotDone => FlowError::new(
+            "parent_not_done",
+            "a parent of this step has not ended as `after` demands",
+            "Repeat from that parent, or mark it as done",
+        ),
         Unfit::NoSuchStep => FlowError::no_such_step(),
         Unfit::Overlaps => {
             FlowError::new("flow_overlaps", "another run of the root is open, and its `overlap` forbids a second one", "Wait for its end")

@@ -12,10 +12,10 @@ use crate::command::{Effect, Reply, Request, Unfit};
 use crate::groups::{Group, derived_id};
 use crate::maps::within;
 use crate::state::{Ledger, OpenRun, RequestResult};
-use chrono_flow_model::runs::flow::flow_result;
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{
-    Backfill, BackfillAction, BackfillState, JobId, Outcome, Reason, Revision, RunId, RunState, Trigger, UnixMs, limits,
+    Backfill, BackfillAction, BackfillState, JobId, Outcome, Reason, Revision, RunId, RunState, Trigger, UnixMs, Verdict, limits,
 };
 
 impl Ledger {
@@ -87,7 +87,10 @@ impl Ledger {
         instants: &[(UnixMs, Option<UnixMs>)],
     ) -> Reply {
         let fits = |open: &&Arc<OpenBackfill>| open.progress.cursor == span.start && instants.len().max(1) <= self.room_of(open);
-        let Some(job) = self.open_backfill(id).filter(fits).map(|open| open.progress.job_id) else { return Reply::Refused };
+        let Some(&Backfill { job_id: job, only, .. }) = self.open_backfill(id).filter(fits).map(|open| &open.progress) else {
+            return Reply::Refused;
+        };
+        let instants = &Vec::from_iter(instants.iter().copied().filter(|(due, _)| !self.is_taken_from_backfill(only, job, *due)));
         self.change_backfill(turn, at, id, |open| {
             let stays = instants.last().map(|(due, _)| due).filter(|last| **last > span.start && mutation::is(Mutation::CursorStaysOnLast));
             open.progress.cursor = stays.copied().unwrap_or(span.end);
@@ -162,7 +165,11 @@ impl Ledger {
     }
 
     pub(crate) fn note_flow_end(&mut self, turn: &mut Turn, at: UnixMs, id: RunId, flow: &Group) {
-        let is_success = flow_result(flow.ends().map(|end| (end.state, end.reason))) == RunState::Succeeded;
+        let is_success = if self.level() >= OCCURRENCES {
+            !Verdict::of_flow(&self.flows.verdicts(id, flow)).has_work_left()
+        } else {
+            flow.state() == RunState::Succeeded
+        };
         let started_at = flow.ends().filter_map(|end| end.started_at).min().filter(|_| flow.resumes == 0);
         self.note_result(turn, (flow.job(), flow.scheduled_at, id), is_success, started_at, at);
         if is_success {
@@ -220,6 +227,7 @@ impl Ledger {
         }
         self.past.of_job.remove(&(ended.job_id, id));
         self.past.open.remove(&id);
+        self.report_backfill(at, &ended);
         self.past.ended.insert(id, Arc::new(ended));
         Some(())
     }

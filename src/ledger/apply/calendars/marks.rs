@@ -24,6 +24,9 @@ impl Ledger {
         if let Some((_, moved_from)) = self.past.members.get(&run.id) {
             return *moved_from;
         }
+        if let Some(from) = self.membership(run.id).and_then(|place| self.flows.rounds.get(&place.id)?.moved_from) {
+            return Some(from);
+        }
         let moved = self.calendars.marks.get(&run.job_id)?.moves_to.get(&run.scheduled_at)?;
         let is_beside = self.rounds().any(|round| self.id_in_round(round, run.job_id, run.scheduled_at, 0) == run.id);
         (!is_beside).then_some(moved.from)

@@ -2,10 +2,11 @@
 //!
 //! - `revisions` stores calendars, and `marks` the moves and skips of single fires.
 //! - `backfill` moves the cursor of a backfill, and `precedence` lets live fires go first.
-//! - `coverage` keeps the value of `CHRONO_FLOW_LAST_SUCCESS_AT`.
+//! - `coverage` keeps the value of `CHRONO_FLOW_LAST_SUCCESS_AT`. `day` finds that of `CHRONO_FLOW_DATE`.
 
 mod backfill;
 mod coverage;
+mod day;
 mod marks;
 mod precedence;
 mod revisions;

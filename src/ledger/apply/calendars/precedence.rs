@@ -33,12 +33,13 @@ impl Ledger {
         }
     }
 
-    /// Whether a run or a flow of a backfill blocks the job. Its fires then wait, whatever `overlap` says.
+    /// Whether a run or a flow of a backfill or a repeat blocks the job. Its fires then wait, whatever `overlap` says.
     pub fn is_held_by_backfill(&self, job: JobId) -> bool {
-        if self.past.members.is_empty() || !self.is_strict(job) || mutation::is(Mutation::SkipsForBackfill) {
+        if self.past.members.is_empty() && self.flows.rounds.is_empty() || !self.is_strict(job) || mutation::is(Mutation::SkipsForBackfill)
+        {
             return false;
         }
         let runs = self.open_runs_of(job).filter(|run| !self.stands_by(run)).map(|run| run.id);
-        runs.chain(self.flows_of(job).map(|(flow, _)| flow)).any(|id| self.backfill_of(id).is_some())
+        runs.chain(self.flows_of(job).map(|(flow, _)| flow)).any(|id| self.backfill_of(id).is_some() || self.repeat_of(id).is_some())
     }
 }

@@ -7,12 +7,13 @@ use uuid::Uuid;
 use crate::apply::turn::Turn;
 use crate::command::Effect;
 use crate::groups::GroupId;
+use crate::occurrences::Awaited;
 use crate::state::{Ledger, OpenRun};
 use crate::ties::{Link, Ties};
 use chrono_flow_model::level::FLOWS;
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{FanOut, JobId, Lock, Per, RunId, SessionId, Trigger, UnixMs, WorkerId};
+use chrono_flow_model::{FanOut, JobId, Lock, OccurrenceResult, Per, RunId, SessionId, Trigger, UnixMs, Verdict, WorkerId};
 
 impl Ledger {
     pub fn lock(&self, name: &str) -> Option<Lock> {
@@ -81,7 +82,20 @@ impl Ledger {
     pub fn unmet_need(&self, run: &OpenRun, now: UnixMs) -> Option<&(Link, u32)> {
         let ties = self.ties(run.job).filter(|_| run.trigger != Trigger::Retry && !self.is_part(run.id))?;
         let is_recent = |at: UnixMs, within_s: u32| now.since(at) <= i64::from(within_s) * 1000 || mutation::is(Mutation::NeedsAnyAge);
-        ties.needs.iter().find(|(link, within_s)| !self.last_success(link.id).is_some_and(|at| is_recent(at, *within_s)))
+        ties.needs.iter().find(|(link, within_s)| match within_s {
+            0 => !self.is_done_for(run.id, link.id),
+            _ => !self.last_success(link.id).is_some_and(|at| is_recent(at, *within_s)),
+        })
+    }
+
+    /// Whether the occurrence of a job that a run waits for is done (PROTOCOL K5).
+    fn is_done_for(&self, run: RunId, job: JobId) -> bool {
+        let is_done = |verdict: Verdict| verdict.result == OccurrenceResult::Done;
+        if mutation::is(Mutation::NeedsAnyDay) {
+            return self.needed().verdicts(job).any(|(_, verdict)| is_done(verdict));
+        }
+        let Some(Awaited { due: Some(due), verdict: Some(verdict) }) = self.needed().awaited(run, job) else { return false };
+        is_done(verdict) && !self.is_open_at(job, due)
     }
 
     pub(crate) fn note_success(&mut self, turn: &mut Turn, job: JobId, at: UnixMs) {

@@ -41,17 +41,27 @@ impl Ledger {
         }
     }
 
-    fn open_flow(&mut self, root: &OpenRun, jobs: &BTreeSet<JobId>) {
+    /// The pending steps of a new flow, by today's edges.
+    #[doc(hidden)]
+    pub fn new_steps(&self, root: JobId, has_later_steps: bool) -> Vec<Arc<Member>> {
+        self.members_for(root, None, &reached([root], |job| self.children_of(job).filter(move |_| has_later_steps)))
+    }
+
+    fn members_for(&self, root: JobId, run: Option<RunId>, jobs: &BTreeSet<JobId>) -> Vec<Arc<Member>> {
         // A manual flow can begin in the middle. It then ignores the edges from other branches.
-        let is_whole = self.ties(root.job).is_none_or(|ties| ties.after.is_empty());
+        let is_whole = self.ties(root).is_none_or(|ties| ties.after.is_empty());
         let member = |(job, after): (JobId, Vec<StepEdge>)| {
-            let is_root = job == root.job;
+            let is_root = job == root;
             let mut parents = self.ties(job).filter(|_| !is_root).into_iter().flat_map(|ties| &ties.after).map(|(link, _)| link);
             let missing_parent = parents.find(|link| !jobs.contains(&link.id) && (is_whole || !self.has_job(link.id)));
             let missing_parent = missing_parent.map(|link| link.name.clone());
-            Arc::new(Member { after, missing_parent, run: is_root.then_some(root.id), ..self.pending(job) })
+            Arc::new(Member { after, missing_parent, run: run.filter(|_| is_root), ..self.pending(job) })
         };
-        let members: Vec<Arc<Member>> = self.in_order(jobs).into_iter().map(member).collect();
+        self.in_order(jobs).into_iter().map(member).collect()
+    }
+
+    fn open_flow(&mut self, root: &OpenRun, jobs: &BTreeSet<JobId>) {
+        let members = self.members_for(root.job, Some(root.id), jobs);
         let id = derived_id(root.scheduled_at, root.id, "flow");
         let (steps, released_at) = (members.len() as u32, root.start_at);
         let membership =

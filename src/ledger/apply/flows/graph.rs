@@ -10,7 +10,7 @@ use crate::packed::PackedJob;
 use crate::state::Ledger;
 use crate::ties::Ties;
 use chrono_flow_model::jobs::folder::{lies_in, split};
-use chrono_flow_model::{JobFlow, JobId, JobStep, StepEdge, UnixMs};
+use chrono_flow_model::{JobFlow, JobId, JobStep, StepEdge, UnixMs, limits};
 
 impl Ledger {
     pub fn ties(&self, job: JobId) -> Option<&Arc<Ties>> {
@@ -81,6 +81,39 @@ impl Ledger {
         if is_seen { format!("`{name}`") } else { "a job of another folder".into() }
     }
 
+    /// The job that all ancestors of this one go back to, or the job itself.
+    #[doc(hidden)]
+    pub fn root_of(&self, job: JobId) -> JobId {
+        // The limit ends a circle in a database that somebody has changed by hand.
+        std::iter::successors(Some(job), |job| self.parents_of(*job).next()).take(limits::STEPS_MAX + 1).last().unwrap_or(job)
+    }
+
+    /// Whether a run of this job for that time surely had later steps.
+    pub(crate) fn had_steps_at(&self, job: JobId, due: UnixMs) -> bool {
+        self.children_of(job).any(|child| self.jobs.get(&child).is_some_and(|child| child.head().effective_from < due))
+            && self.parents_of(job).next().is_none()
+    }
+
+    /// The flow that a root would have started at this time, by today's edges. Steps that did not exist yet have no job.
+    #[doc(hidden)]
+    pub fn steps_at(&self, root: JobId, due: UnixMs) -> Vec<JobStep> {
+        if !self.had_steps_at(root, due) {
+            return Vec::new();
+        }
+        let step = |(id, after): (JobId, Vec<StepEdge>)| {
+            let head = self.jobs.get(&id).map(PackedJob::head).filter(|head| head.created_at < due);
+            JobStep {
+                job_id: head.map(|head| head.id),
+                job_name: head.map(|head| head.name.to_owned()),
+                after,
+                deleted_parents: Vec::new(),
+                is_paused: false,
+                fan_out: None,
+            }
+        };
+        self.in_order(&reached([root], |job| self.children_of(job))).into_iter().map(step).collect()
+    }
+
     /// The parents that still exist.
     pub fn parents_of(&self, job: JobId) -> impl Iterator<Item = JobId> {
         self.ties(job).into_iter().flat_map(|ties| ties.parents()).filter(|parent| self.has_job(*parent))
@@ -121,6 +154,7 @@ impl Ledger {
         for other in old.iter().flat_map(|old| old.links()).map(|link| link.id).chain(job.is_none().then_some(id)) {
             if !self.is_needed(other) {
                 self.flows.successes.remove(&other);
+                self.work.needed.forget_job(other);
             }
         }
     }

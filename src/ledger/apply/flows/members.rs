@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use crate::apply::turn::Turn;
-use crate::groups::{End, Group, GroupId};
+use crate::groups::{End, Group, GroupId, Round, RoundKind};
 use crate::state::{Ledger, OpenRun};
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Membership, Outcome, Reason, RunId, RunState, Trigger, UnixMs};
 
@@ -26,6 +27,12 @@ impl Ledger {
     /// Whether a group has released this run, or the first of its attempts.
     pub fn is_released(&self, run: RunId) -> bool {
         self.ticket(run) > 0
+    }
+
+    /// The repeat or mark that a run or a flow belongs to.
+    pub(crate) fn repeat_of(&self, id: RunId) -> Option<&Arc<Round>> {
+        let round = self.flows.rounds.get(&self.membership(id).map_or(id, |place| place.id))?;
+        matches!(round.kind, RoundKind::Repeat | RoundKind::MarkDone { .. }).then_some(round)
     }
 
     pub(super) fn ticket(&self, run: RunId) -> u64 {
@@ -64,7 +71,11 @@ impl Ledger {
         let Outcome { state, reason, started_at, finished_at, .. } = *outcome;
         self.free_locks(run);
         self.flows.waited_since.remove(&run.id);
-        let is_live = || run.trigger != Trigger::Backfill && self.backfill_of(run.id).is_none();
+        let is_live = || {
+            run.trigger != Trigger::Backfill
+                && self.backfill_of(run.id).is_none()
+                && !self.repeat_of(run.id).is_some_and(|round| round.is_overtaken)
+        };
         if state == RunState::Succeeded && self.is_needed(run.job) && is_live() && !self.is_part(run.id) && !self.is_stray_part(run) {
             self.note_success(turn, run.job, finished_at);
         }
@@ -83,11 +94,20 @@ impl Ledger {
                 self.stop_group(turn, finished_at, id, (RunState::Skipped, Reason::Upstream));
             }
         }
+        let judges = self.level() >= OCCURRENCES;
         let Some(member) = self.flows.member_mut(seat.place()).filter(|member| member.open_run() == Some(run.id)) else { return };
         let end = End { run: run.id, attempt: run.attempt, state, reason, started_at, finished_at };
         // A retry that is skipped leaves the failure before it, unless that has turned out to be a success (PROTOCOL F3).
         let stays_failed = run.trigger == Trigger::Retry && state == RunState::Skipped && reason != Some(Reason::Superseded);
-        member.end = member.last.replace(end).filter(|_| stays_failed).or(Some(end));
+        let is_next_try = run.trigger == Trigger::Retry || seat.membership.part.is_some();
+        match member.last.filter(|last| judges && is_next_try && last.verdict().result.has_run() && !end.verdict().result.has_run()) {
+            // A try that never started replaces nothing (PROTOCOL K1). Only a cancellation still decides about the edges.
+            Some(before) => {
+                member.last = Some(End { attempt: end.attempt, ..before });
+                member.end = Some(if state == RunState::Cancelled && before.state != RunState::Succeeded { end } else { before });
+            }
+            None => member.end = member.last.replace(end).filter(|_| stays_failed).or(Some(end)),
+        }
         turn.unsettle(id, finished_at);
     }
 
@@ -105,13 +125,13 @@ impl Ledger {
 
     /// Whether a run is a member of a group of a lost ledger (PROTOCOL C7). A retry would lack its values and its shard.
     pub(crate) fn is_stray(&self, run: &OpenRun) -> bool {
-        let is_step =
-            matches!(run.trigger, Trigger::After | Trigger::Resume) || !run.is_by_hand && run.ties().is_some_and(|it| !it.after.is_empty());
+        let is_step = matches!(run.trigger, Trigger::After | Trigger::Resume | Trigger::Repeat)
+            || !run.is_by_hand && run.ties().is_some_and(|it| !it.after.is_empty());
         let has_lost_backfill = run.trigger == Trigger::Backfill && self.backfill_of(run.id).is_none();
         is_step && self.membership(run.id).is_none() || has_lost_backfill || self.is_stray_part(run)
     }
 
-    fn is_stray_part(&self, run: &OpenRun) -> bool {
+    pub(crate) fn is_stray_part(&self, run: &OpenRun) -> bool {
         self.membership(run.id).is_none() && (run.trigger == Trigger::FanOut || run.ties().is_some_and(|ties| ties.fan_out.is_some()))
     }
 

@@ -4,10 +4,10 @@
 //! runs opened or closed behind its back.
 //!
 //! - Configuration: `graph` reads the edges between jobs, and `bind` checks and writes them.
-//! - Groups: `begin` opens them, `members` follows their runs, `release` opens the next ones, and `result` ends them. `resume` keeps and
-//!   reopens flows. `values` hands text from step to step.
+//! - Groups: `begin` opens them, `members` follows their runs, `release` opens the next ones, and `result` ends them. `resume` keeps
+//!   flows with work left. `values` hands text from step to step.
 //! - `overlap` and `admit` check whether a run may get a worker.
-//! - `roots` notifies the targets of a root about its flow.
+//! - `roots` stretches the run of a root over its flow, for messages.
 
 mod admit;
 mod begin;
@@ -21,7 +21,7 @@ mod resume;
 mod roots;
 mod values;
 
-use crate::command::{FlowCommand, Reply};
+use crate::command::{FlowCommand, Repair, RepairAction, Reply};
 use crate::state::Ledger;
 use chrono_flow_model::level::FLOWS;
 
@@ -33,7 +33,10 @@ impl Ledger {
             _ if self.level() < FLOWS => return Reply::Refused,
             FlowCommand::Start { run } => self.start_flow(run),
             FlowCommand::Values(runs) => turn.values.extend(runs.into_iter().map(|(run, epoch, values)| ((run, epoch), values))),
-            FlowCommand::Resume { at, request, flow, from } => return self.resume_flow(turn, at, &request, flow, from),
+            FlowCommand::Resume { at, request, flow, from } => {
+                let action = RepairAction::Resume { from };
+                return self.repair(turn, Repair { at, request, flow, action, past: None, checked_at: None, is_overtaken: false });
+            }
             FlowCommand::Succeeded { job, at } => self.note_success(turn, job, at),
             FlowCommand::Spread { at, runs } => runs.into_iter().for_each(|(run, window)| self.spread(turn, at, run, window)),
             FlowCommand::Admit { at, runs } => runs.into_iter().for_each(|(run, session)| self.admit(turn, at, run, session)),

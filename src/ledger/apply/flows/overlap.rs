@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::apply::turn::Turn;
 use crate::groups::{Group, GroupId};
 use crate::state::{Ledger, OpenRun};
-use chrono_flow_model::level::CALENDARS;
+use chrono_flow_model::level::{CALENDARS, OCCURRENCES};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{JobId, Overlap, Reason, RunId, RunState, UnixMs};
 
@@ -74,8 +74,9 @@ impl Ledger {
 
     /// Decides about a member that was just released. Returns the reason if it is skipped. Otherwise it waits at the gate.
     pub(super) fn meet_overlap(&mut self, turn: &mut Turn, at: UnixMs, run: &OpenRun) -> Option<Reason> {
-        // A backfill is never skipped, and makes no other run skip (PROTOCOL J5).
-        let is_live = |run: &OpenRun| self.backfill_of(run.id).is_none();
+        // A repair is never skipped, and makes no other run skip (PROTOCOL J5, K4).
+        let is_resumed = |run: &OpenRun| self.level() >= OCCURRENCES && self.membership(run.id).is_some_and(|place| place.resumes > 0);
+        let is_live = |run: &OpenRun| self.backfill_of(run.id).is_none() && !is_resumed(run);
         let ahead: Vec<Arc<OpenRun>> = self.ahead_of(run).into_iter().filter(|other| is_live(run) && is_live(other)).cloned().collect();
         let spec = ahead.first().and_then(|_| self.job(run.job))?.spec;
         match spec.overlap {

@@ -1,16 +1,11 @@
-//! Notifications about a flow. For them, the run of a root lasts until its flow ends, and fails when a step does.
-//!
-//! Invariants:
-//! - A target that a step reports its failure to does not also get it from the root.
-//! - The targets of the root get no output of a step, and no name from another folder.
+//! The run of a root, stretched over its flow: it can be late or take too long until the flow ends.
 
 use std::sync::Arc;
 
 use crate::groups::Group;
 use crate::state::Ledger;
-use chrono_flow_model::runs::ending;
 use chrono_flow_model::runs::flow::flow_result;
-use chrono_flow_model::{Event, JobId, Reason, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Run, RunId, RunState, Trigger, UnixMs};
 
 impl Ledger {
     /// The row of an open run or flow that can be late, or take too long.
@@ -35,49 +30,6 @@ impl Ledger {
         Some((place.id, place.step as usize, self.group(place.id).filter(|flow| flow.ended_at.is_none())?.clone()))
     }
 
-    /// Whether the last failure of a root was that of a later step. A success of the root alone does not end it.
-    pub(crate) fn has_failed_flow(&self, job: JobId) -> bool {
-        let failed = self.notifications.troubles.get(&job).filter(|trouble| trouble.failures > 0).and_then(|trouble| trouble.run);
-        let is_root = || self.children_of(job).next().is_some() && self.parents_of(job).next().is_none();
-        failed.is_some_and(|id| self.group(id).is_some() && is_root())
-    }
-
-    /// Reports the end of a step by the rule of its root.
-    pub(crate) fn tell_root(&mut self, at: UnixMs, step: &Run) -> Option<()> {
-        let (id, _, flow) = self.open_flow_of(step.id)?;
-        let is_intended = matches!(step.reason, Some(Reason::Upstream | Reason::Paused | Reason::Superseded));
-        if step.state.is_failure() || step.state == RunState::Skipped && !is_intended {
-            self.fail_root(at, id, &flow, step);
-        }
-        let result = result_of(&flow)?;
-        let root = Arc::new(self.root_row(&flow, RunState::Succeeded, Some(at))?);
-        // If the root has not reported the failure of this flow, its own success still ends its own problems.
-        if result == RunState::Succeeded || result == RunState::Failed && !self.has_failed_flow(root.job_id) {
-            self.tell_result(at, &root);
-        }
-        (result == RunState::Succeeded).then(|| self.ping_checks(at, &root))
-    }
-
-    fn fail_root(&mut self, at: UnixMs, id: RunId, flow: &Group, step: &Run) -> Option<()> {
-        let (mut rule, root) = (self.rule_for(flow.job())?, self.root_row(flow, RunState::Failed, Some(at))?);
-        let event = if step.state.is_failure() { Some(Event::Failure) } else { ending::is_missed(step).then_some(Event::Missed) };
-        if let Some(own) = self.rule_for(step.job_id).filter(|own| event.is_some_and(|event| own.on.contains(&event))) {
-            rule.to.retain(|target| !own.to.contains(target));
-        }
-        let mut trouble = self.notifications.troubles.get(&root.job_id).cloned().unwrap_or_default();
-        if rule.to.is_empty() || trouble.run == Some(id) {
-            return None;
-        }
-        let reason = step.reason.map_or(String::new(), |reason| format!(" ({})", reason.name()));
-        let cause = format!("later in its flow, {} {}{reason}", self.name_for(root.job_id, &step.job_name), step.state.in_the_past());
-        let root = Arc::new(Run { error: Some(cause), ..root });
-        let events = trouble.ended(&root, &rule);
-        events.into_iter().for_each(|event| self.tell_jobs(at, event, &rule, &root, trouble.failures));
-        trouble.run = Some(id);
-        self.keep_trouble(root.job_id, trouble);
-        Some(())
-    }
-
     /// Whether the success of a run may turn a check green. A step leaves the checks of its root to the end of the flow, and says nothing
     /// after a failed ancestor.
     pub(crate) fn may_ping(&self, run: RunId, target: &str) -> bool {
@@ -91,7 +43,7 @@ impl Ledger {
     }
 
     /// The run of a root, stretched over its flow. None unless the root has succeeded, because it reports everything else itself.
-    fn root_row(&self, flow: &Group, state: RunState, finished_at: Option<UnixMs>) -> Option<Run> {
+    pub(crate) fn root_row(&self, flow: &Group, state: RunState, finished_at: Option<UnixMs>) -> Option<Run> {
         let root = flow.members.first().filter(|root| root.has_succeeded())?;
         let end = root.end?;
         let trigger = match (flow.resumes, end.attempt) {
@@ -110,9 +62,4 @@ impl Ledger {
             ..Run::blank(end.run, root.job, trigger, flow.scheduled_at, state)
         })
     }
-}
-
-/// None while a step has not ended.
-fn result_of(flow: &Group) -> Option<RunState> {
-    flow.members.iter().all(|member| member.end.is_some()).then(|| flow_result(flow.ends().map(|end| (end.state, end.reason))))
 }

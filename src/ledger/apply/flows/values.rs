@@ -6,6 +6,7 @@ use crate::apply::turn::Turn;
 use crate::groups::{Group, GroupId, Member};
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::flows::member::{FLOW_ID_VARIABLE, LAST_SUCCESS_VARIABLE, SHARD_VARIABLE, SHARDS_VARIABLE};
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{On, Outcome, RunId, RunState, StepEdge, UnixMs, Values, limits};
 
@@ -15,6 +16,9 @@ impl Ledger {
         let mut given = self.parameters(run).map(|given| Values::clone(given));
         if let Some(due) = self.open.get(&run).and_then(|run| self.covered_up_to(self.coverage_source(run)?)) {
             given.get_or_insert_default().insert(LAST_SUCCESS_VARIABLE.into(), due.to_string());
+        }
+        if let Some(day) = self.open.get(&run).and_then(|run| self.day_variables(run)) {
+            given.get_or_insert_default().extend(day);
         }
         let Some(place) = self.membership(run) else { return given };
         let mut variables = given.unwrap_or_default();
@@ -27,6 +31,9 @@ impl Ledger {
 
     /// Keeps the values of a successful attempt with its step.
     pub(crate) fn take_values(&mut self, run: RunId, values: Values, outcome: &mut Outcome) {
+        // An earlier attempt may have brought its values late (PROTOCOL F3).
+        let step = self.flows.seats.get(&run).map(|seat| seat.place()).filter(|(id, _)| id.step.is_none() && self.level() >= OCCURRENCES);
+        step.and_then(|place| self.flows.member_mut(place)).into_iter().for_each(|step| step.values.clear());
         if let Some(place) = self.membership(run).filter(|_| outcome.state == RunState::Succeeded)
             && !self.merge_values(place.id, place.step, values)
         {
@@ -75,9 +82,11 @@ impl Ledger {
             let of_whole = self.parameters(run.id).into_iter().flat_map(|given| Values::clone(given));
             return Some(Ok(of_whole.filter(|(name, _)| declared.contains_key(name)).collect()));
         }
+        let earlier = self.flows.rounds.get(&place.id).and_then(|round| round.parameters.get(&place.step));
+        let given = |name: &str| earlier.into_iter().chain(flow.parameters.as_deref()).find_map(|given| given.get(name)).cloned();
         let value = |name: String| {
             let writers = nearest_writers(flow, place.step as usize, &name);
-            let Some(first) = writers.first() else { return Some(Ok((name.clone(), flow.parameters.as_ref()?.get(&name)?.clone()))) };
+            let Some(first) = writers.first() else { return Some(Ok((name.clone(), given(&name)?))) };
             let named = |member: &Member| self.name_for(run.job, &member.name);
             let split = writers.iter().find(|writer| writer.values[&name].is_none());
             Some(match (split, writers.iter().find(|other| other.values[&name] != first.values[&name])) {

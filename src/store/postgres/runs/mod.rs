@@ -293,6 +293,7 @@ fn read(row: &Row) -> Outcome<Run> {
         flow: decode_flow(row.try_get(26)?).map_err(|_| bad("flow"))?,
         moved_from: row.try_get::<_, Option<i64>>(27)?.map(UnixMs),
         backfill_id: row.try_get::<_, Option<Uuid>>(28)?.map(RunId),
+        waits_for: None,
         cpu_ms: row.try_get::<_, Option<i64>>(24)?.map(unsigned).transpose()?,
         memory_peak_bytes: row.try_get::<_, Option<i64>>(25)?.map(unsigned).transpose()?,
     })

@@ -123,6 +123,8 @@ fn word(trigger: Trigger) -> &'static str {
         Trigger::CatchUp => "Catch-up",
         Trigger::After => "Earlier step",
         Trigger::FanOut => "Fan-out",
+        Trigger::Repeat => "Repeat",
+        Trigger::MarkDone => "Marked as done",
         Trigger::Resume => "Resume",
         Trigger::Backfill => "Backfill",
     }

@@ -1,5 +1,4 @@
-//! Groups: lists of members that are released by a rule, and have one result (PROTOCOL I). A flow releases its steps by their edges, and a
-//! fan-out its parts by a window. Nothing is counted: the next release follows from the states of the members.
+//! The groups of the ledger, their members, and the places of runs in them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,16 +9,18 @@ use uuid::Uuid;
 
 use chrono_flow_model::{JobId, Membership, Reason, Revision, RunId, RunState, StepEdge, UnixMs, Values, WorkerId};
 
-use super::maps::within;
-use super::messages::read_map;
-use super::ties::Ties;
+use crate::maps::within;
+use crate::messages::read_map;
+use crate::ties::Ties;
+
+use super::round::{Broken, Round};
 
 /// The approximate size of a member in memory, without its texts and edges.
 const MEMBER_BYTES: usize = 250;
 
 /// The part of the ledger for flows and locks. A format of level 5, except for the indexes, which are built anew from a snapshot.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
-pub(super) struct FlowState {
+pub(crate) struct FlowState {
     /// The groups of flows that are open, or can be resumed.
     #[serde(deserialize_with = "read_map")]
     pub groups: OrdMap<GroupId, Arc<Group>>,
@@ -36,6 +37,10 @@ pub(super) struct FlowState {
     /// The last success of each job that another one needs.
     #[serde(deserialize_with = "read_map")]
     pub successes: OrdMap<JobId, UnixMs>,
+
+    /// A snapshot has these in the part of level 7.
+    #[serde(skip)]
+    pub rounds: OrdMap<RunId, Arc<Round>>,
 
     #[serde(skip)]
     pub ties: OrdMap<JobId, Arc<Ties>>,
@@ -59,7 +64,7 @@ pub(super) struct FlowState {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub(super) struct GroupId {
+pub(crate) struct GroupId {
     pub flow: RunId,
     /// The step that has fanned out. None for the flow itself.
     pub step: Option<u32>,
@@ -96,6 +101,7 @@ pub struct Member {
     /// Set when the member has ended for good.
     pub end: Option<End>,
     /// The newest attempt that has ended, also from before a resume. Unlike `end`, it follows a late outcome (PROTOCOL F3).
+    /// From level 7 on, a retry that never started changes only its number.
     pub last: Option<End>,
     /// None for a name on which the parts disagree.
     pub values: BTreeMap<String, Option<String>>,
@@ -113,7 +119,7 @@ pub struct End {
 
 /// The place of a run in its group. Its retries share it.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
-pub(super) struct Seat {
+pub(crate) struct Seat {
     pub membership: Membership,
     /// The order of release, for `overlap`. 0 for a root that was launched.
     pub ticket: u64,
@@ -142,8 +148,13 @@ impl GroupId {
 }
 
 impl Group {
-    pub(super) fn new(scheduled_at: UnixMs, members: Vec<Arc<Member>>) -> Group {
+    #[doc(hidden)]
+    pub fn new(scheduled_at: UnixMs, members: Vec<Arc<Member>>) -> Group {
         Group { scheduled_at, members, window: None, failures_max: None, parameters: None, stop: None, resumes: 0, ended_at: None }
+    }
+
+    pub(crate) fn member(&self, number: usize) -> Result<&Arc<Member>, Broken> {
+        self.members.get(number).ok_or(Broken("a step or a part is missing"))
     }
 
     /// The root of a flow, or the job of all parts.
@@ -155,7 +166,7 @@ impl Group {
         self.members.iter().filter_map(|member| member.end)
     }
 
-    pub(super) fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         let of_member = |member: &Arc<Member>| MEMBER_BYTES + member.name.len() + size_of_val(&member.after[..]) + member.values_bytes();
         let parameters = self.parameters.iter().flat_map(|given| given.iter()).map(|(name, value)| name.len() + value.len());
         self.members.iter().map(of_member).chain(parameters).sum::<usize>() as u64
@@ -172,17 +183,36 @@ impl Member {
     }
 
     /// Makes the member pending again, unless it has succeeded and need not run anew.
-    pub(super) fn reopen(&mut self, is_anew: bool) {
+    pub(crate) fn reopen(&mut self, is_anew: bool) {
         self.end = self.last.filter(|last| last.state == RunState::Succeeded && !is_anew);
         self.run = self.end.map(|end| end.run);
     }
 
-    pub(super) fn values_bytes(&self) -> usize {
+    pub(crate) fn values_bytes(&self) -> usize {
         self.values.iter().map(|(name, value)| name.len() + value.as_ref().map_or(0, String::len)).sum()
     }
 }
 
 impl FlowState {
+    /// A group that must exist.
+    pub fn group(&self, id: GroupId) -> Result<&Arc<Group>, Broken> {
+        self.groups.get(&id).ok_or(Broken("a flow or a fan-out is missing"))
+    }
+
+    pub fn round(&self, flow: RunId) -> Arc<Round> {
+        self.rounds.get(&flow).cloned().unwrap_or_default()
+    }
+
+    pub fn round_mut(&mut self, flow: RunId) -> &mut Round {
+        Arc::make_mut(self.rounds.entry(flow).or_default())
+    }
+
+    /// The open and kept flows of a root for one due time. The ids of flows begin with that time.
+    pub fn at(&self, root: JobId, due: UnixMs) -> impl Iterator<Item = (RunId, &Arc<Group>)> {
+        let same_time = self.groups.range(GroupId::of_flow(RunId::at(due, 0))..=GroupId::of_flow(RunId::at(due, u128::MAX)));
+        same_time.filter(move |(id, group)| id.step.is_none() && group.job() == root).map(|(id, group)| (id.flow, group))
+    }
+
     pub fn group_mut(&mut self, id: GroupId) -> Option<&mut Group> {
         self.groups.get_mut(&id).map(Arc::make_mut)
     }
@@ -209,7 +239,7 @@ impl FlowState {
 }
 
 /// An id that every controller derives from another one.
-pub(super) fn derived_id(scheduled_at: UnixMs, from: RunId, name: &str) -> RunId {
+pub(crate) fn derived_id(scheduled_at: UnixMs, from: RunId, name: &str) -> RunId {
     RunId::at(scheduled_at, Uuid::new_v5(&from.0, name.as_bytes()).as_u128())
 }
 

@@ -1,4 +1,9 @@
 //! The commands of the ledger, their replies, and their effects.
+//!
+//! - `request`: its id, and its refusals. `occurrences`: the commands of level 7.
+
+mod occurrences;
+mod request;
 
 use std::collections::BTreeMap;
 
@@ -11,6 +16,9 @@ use chrono_flow_model::{
 };
 
 use super::packed::Definition;
+
+pub use occurrences::{OccurrenceCommand, PastFlow, Repair, RepairAction};
+pub use request::{Request, Unfit};
 
 /// A change of the ledger. The order of variants and fields is a format (see `entry`): never change existing ones, and add new variants at
 /// the end, with a new level.
@@ -173,6 +181,8 @@ pub enum Command {
     Flow(FlowCommand),
     /// Level 6.
     Calendar(CalendarCommand),
+    /// Level 7.
+    Occurrence(OccurrenceCommand),
 }
 
 /// The commands for calendars, skips, backfills and the last success (PROTOCOL J).
@@ -264,48 +274,6 @@ pub enum FlowCommand {
     Spread { at: UnixMs, runs: Vec<(RunId, u32)> },
     /// Assigns runs that wait at the gate.
     Admit { at: UnixMs, runs: Vec<(RunId, SessionId)> },
-}
-
-/// The reason why a request about flows, locks or calendars is refused. A number is a position in the list of its field.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Unfit {
-    NoSuchParent(u32),
-    NoSuchNeed(u32),
-    NoSuchLock(u32),
-    /// This parent comes after the job.
-    Cycle(JobId),
-    TwoRoots(JobId, JobId),
-    TooManySteps,
-    TooManyEdges,
-    TooManyShards,
-    /// This dependant of the job still has its new name for a deleted job.
-    NameOfDeleted(JobId),
-    HasChildren,
-    LockNamed,
-    /// The flow has succeeded, or is too old to be resumed.
-    NotKept,
-    StillOpen,
-    NoSuchStep,
-    /// The `overlap` of the root forbids resuming now.
-    Overlaps,
-    /// Level 6, like the next ones.
-    NoSuchCalendar,
-    CalendarNamed,
-    TooManyCalendars,
-    /// The fire to skip has its fate.
-    TooLate,
-    TooManySkips,
-    BackfillOverlaps(RunId),
-    TooManyBackfills,
-    BackfillEnded,
-}
-
-/// The id of a client's request, by which repetitions are recognized (PROTOCOL A3).
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct Request {
-    pub id: Uuid,
-    /// The client chose the id, and may repeat the request for a day. Otherwise only the controller repeats it, for a few minutes.
-    pub is_named: bool,
 }
 
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]

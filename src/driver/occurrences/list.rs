@@ -1,0 +1,246 @@
+//! Lists of occurrences. They go through the list of runs, so they need no table of their own.
+//!
+//! The occurrences of a root and its steps stand at the position of their lowest run. Later tries have higher ones, so none moves while a
+//! client turns the pages.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::try_join_all;
+use uuid::Uuid;
+
+use chrono_flow_engine::api::{EngineError, OccurrenceCursor, OccurrencePage, OccurrenceQuery};
+use chrono_flow_engine::query::live_runs;
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::jobs::folder::lies_in;
+use chrono_flow_model::occurrences::history::Family;
+use chrono_flow_model::{JobId, Occurrence, OccurrenceResult, Run, RunId, RunState, UnixMs};
+use chrono_flow_store::{RunCursor, RunFilter, Scan};
+
+use super::reader::{Found, Reader, flow_of};
+
+/// A page ends after this many runs. Each read doubles, up to the maximum.
+const PAGE_RUNS_MAX: usize = 30_000;
+const READ_RUNS_MIN: usize = 8;
+const READ_RUNS_MAX: usize = 2_000;
+/// Up to this many jobs of a folder are read by their own lists.
+const LISTS_MAX: usize = 64;
+
+/// The runs that a list goes through.
+struct Source {
+    /// None for all jobs.
+    jobs: Option<BTreeSet<JobId>>,
+    filter: RunFilter,
+}
+
+impl Source {
+    fn has(&self, run: &Run) -> bool {
+        let is_stand_in = flow_of(run) == Some(run.id);
+        self.has_job(run.job_id)
+            && !run.is_part()
+            && !is_stand_in
+            && (self.filter.states.is_empty() || self.filter.states.contains(&run.state))
+    }
+
+    fn has_job(&self, job: JobId) -> bool {
+        self.jobs.as_ref().is_none_or(|jobs| jobs.contains(&job))
+    }
+}
+
+fn shows(query: &OccurrenceQuery, ledger: &Ledger, job: JobId) -> bool {
+    let is_in = |folder: &String| ledger.packed_job(job).is_some_and(|job| lies_in(job.head().name, folder));
+    query.job.is_none_or(|wanted| wanted == job)
+        && query.folder.iter().all(is_in)
+        && query.within.as_ref().is_none_or(|folders| folders.iter().any(is_in))
+}
+
+/// An occurrence with one of these results has a run in one of these states. Empty for all states.
+fn states_for(results: &[OccurrenceResult], lacks_steps: bool) -> Vec<RunState> {
+    match results {
+        [OccurrenceResult::Done] => vec![RunState::Succeeded],
+        _ if results.is_empty()
+            || lacks_steps
+            || results.iter().any(|it| !matches!(it, OccurrenceResult::Failed | OccurrenceResult::Missed)) =>
+        {
+            Vec::new()
+        }
+        _ => RunState::ALL.into_iter().filter(|state| state.is_final() && *state != RunState::Succeeded).collect(),
+    }
+}
+
+impl Reader<'_> {
+    pub async fn page(&mut self, query: &OccurrenceQuery) -> Result<OccurrencePage, EngineError> {
+        let source = self.source(query).await;
+        let now = self.inner.clock.wall();
+        let limit = query.limit.max(1);
+        // A page that has ended within a family begins with its run again.
+        let above = |run: RunCursor| RunCursor { id: RunId(Uuid::from_u128(run.id.0.as_u128().saturating_add(1))), ..run };
+        let mut top = query.after.map(|after| if after.shown > 0 { above(after.run) } else { after.run });
+        let mut occurrences = self.skipped_across(query).await?;
+        let mut rows = (limit + limit / 8).max(READ_RUNS_MIN);
+        let mut rows_read = 0;
+        let next = 'page: loop {
+            let (families, end) = self.read(query, &source, top, rows).await?;
+            for (run, family) in families {
+                let root = family.occurrences.first().map(|root| root.job_id).unwrap_or_default();
+                let before = query.after.filter(|after| after.run == run).map_or(0, |after| after.shown);
+                for (shown, occurrence) in family.occurrences.into_iter().enumerate().skip(before as usize) {
+                    let is_coming = occurrence.due_at > now && !occurrence.is_manual && !occurrence.result.has_run();
+                    if is_coming || !self.matches(query, &occurrence) {
+                        continue;
+                    } else if occurrences.len() >= limit {
+                        break 'page Some(OccurrenceCursor { run: if shown == 0 { above(run) } else { run }, shown: shown as u32 });
+                    }
+                    occurrences.extend(self.without_repaired(occurrence, root).await?.filter(|it| Some(it.due_at) >= query.since));
+                }
+            }
+            rows_read += rows;
+            if end.is_none() || rows_read >= PAGE_RUNS_MAX || occurrences.len() >= limit {
+                break end.map(|run| OccurrenceCursor { run, shown: 0 });
+            }
+            top = end;
+            rows = (2 * rows).min(READ_RUNS_MAX);
+        };
+        occurrences.sort_by_key(|occurrence| Reverse(occurrence.due_at));
+        Ok(OccurrencePage { occurrences, next, is_from_ledger: self.is_from_ledger })
+    }
+
+    fn matches(&self, query: &OccurrenceQuery, occurrence: &Occurrence) -> bool {
+        shows(query, &self.ledger, occurrence.job_id) && (query.results.is_empty() || query.results.contains(&occurrence.result))
+    }
+
+    /// The times of one job that were skipped together with times from `until` on. Their row has the last of them.
+    async fn skipped_across(&mut self, query: &OccurrenceQuery) -> Result<Vec<Occurrence>, EngineError> {
+        let (Some(job), Some(until), None) = (query.job, query.until, query.after) else { return Ok(Vec::new()) };
+        let root = self.ledger.root_of(job);
+        let filter = RunFilter { job: Some(root), states: vec![RunState::Skipped], since: Some(until), until: None };
+        let later = self.stored(self.inner.store.runs(&filter, None, READ_RUNS_MAX as u32)).await?;
+        let Some(row) = later.into_iter().find(|run| run.skipped_from.is_some_and(|from| from < until)) else { return Ok(Vec::new()) };
+        let Some(skipped) = self.family_with(row.id).await?.of(job).filter(|it| self.matches(query, it)).cloned() else {
+            return Ok(Vec::new());
+        };
+        let left = self.without_repaired(skipped, root).await?;
+        Ok(Vec::from_iter(left.filter(|it| it.first_due_at.unwrap_or(it.due_at) < until && Some(it.due_at) >= query.since)))
+    }
+
+    async fn source(&self, query: &OccurrenceQuery) -> Source {
+        let shown = match query.job {
+            Some(job) => Some(vec![job]),
+            None if query.folder.is_none() && query.within.is_none() => None,
+            None => {
+                let query = query.clone();
+                let few = move |ledger: &Ledger| {
+                    Vec::from_iter(ledger.all_jobs().keys().copied().filter(|job| shows(&query, ledger, *job)).take(LISTS_MAX + 1))
+                };
+                Some(self.inner.look_aside(self.ledger.clone(), few).await).filter(|jobs| jobs.len() <= LISTS_MAX)
+            }
+        };
+        // A step has an occurrence for each of its root's.
+        let jobs = shown.map(|jobs| BTreeSet::from_iter(jobs.into_iter().flat_map(|job| [job, self.ledger.root_of(job)])));
+        let states = states_for(&query.results, jobs.is_some());
+        Source { jobs, filter: RunFilter { job: None, states, since: query.since, until: query.until } }
+    }
+
+    /// The families whose positions are among the next runs, newest first, and the end of those runs.
+    async fn read(
+        &mut self,
+        query: &OccurrenceQuery,
+        source: &Source,
+        top: Option<RunCursor>,
+        rows: usize,
+    ) -> Result<(Vec<(RunCursor, Family)>, Option<RunCursor>), EngineError> {
+        let (mut found, end) = self.next_runs(source, top, rows).await?;
+        let is_within = |position: RunCursor| Some(position) >= end && top.is_none_or(|top| position < top);
+        let is_related = |run: &Run| {
+            run.flow.is_some() || shows(query, &self.ledger, run.job_id) || self.ledger.children_of(run.job_id).next().is_some()
+        };
+        found.runs.retain(|_, run| is_within(RunCursor::of(run)) && is_related(run));
+
+        // Only the first and the last instant can have more runs than were read.
+        let is_whole =
+            |run: &&Run| source.filter.states.is_empty() && [top, end].iter().flatten().all(|edge| edge.scheduled_at != run.scheduled_at);
+        found.times = found.runs.values().filter(is_whole).map(|run| (run.job_id, run.scheduled_at)).collect();
+        found.flows = found.runs.values().filter(|run| source.jobs.is_none() && is_whole(run)).filter_map(flow_of).collect();
+
+        let families = self.complete(found, BTreeSet::new()).await?.into_iter();
+        let placed =
+            families.filter_map(|family| Some((family.runs.iter().filter(|run| source.has(run)).map(RunCursor::of).min()?, family)));
+        let mut placed = Vec::from_iter(placed.filter(|(position, _)| is_within(*position)));
+        placed.sort_unstable_by_key(|(position, _)| Reverse(*position));
+        Ok((placed, end))
+    }
+
+    /// At least the runs from `top` down to the returned position. None: down to the oldest.
+    async fn next_runs(&mut self, source: &Source, top: Option<RunCursor>, rows: usize) -> Result<(Found, Option<RunCursor>), EngineError> {
+        let lists = source.jobs.as_ref().map_or(vec![None], |jobs| jobs.iter().copied().map(Some).collect());
+        let filter_of = |job| RunFilter { job, ..source.filter.clone() };
+        let filters = Vec::from_iter(lists.iter().copied().map(filter_of));
+        let of_ledger =
+            move |ledger: &Ledger| Vec::from_iter(filters.iter().flat_map(|filter| live_runs::runs(ledger, filter, top, rows + 1)));
+        let mut live = self.inner.look(self.ledger.clone(), of_ledger).await;
+        live.sort_unstable_by_key(|run| Reverse(RunCursor::of(run)));
+        let live_end = (live.len() > rows).then(|| RunCursor::of(&live[rows - 1]));
+        live.truncate(rows);
+
+        let store = &self.inner.store;
+        let scanning = async {
+            let mut scan = Scan::new(&source.filter, top, rows, &lists);
+            loop {
+                let reads = scan.reads();
+                if reads.is_empty() {
+                    return Ok(scan.finish());
+                }
+                let filters = Vec::from_iter(reads.iter().map(|read| filter_of(read.job)));
+                let queries =
+                    Vec::from_iter(reads.iter().zip(&filters).map(|(read, filter)| store.runs(filter, Some(read.after), read.rows as u32)));
+                let results = try_join_all(queries).await?;
+                reads.into_iter().zip(results).for_each(|(read, runs)| scan.take(read, runs, |_| true));
+            }
+        };
+        let stored = self.stored(scanning).await?;
+        let mut found = Found::default();
+        self.add_stored(&mut found, stored.runs);
+        self.add_live(&mut found, live);
+        Ok((found, live_end.max(stored.end)))
+    }
+
+    /// The newest occurrence of a job that is done as a whole, and was due after `after`.
+    pub async fn newest_done(&mut self, job: JobId, after: Option<UnixMs>) -> Result<Option<Occurrence>, EngineError> {
+        let mut query = OccurrenceQuery {
+            job: Some(job),
+            results: vec![OccurrenceResult::Done],
+            since: after.map(|after| after + 1),
+            limit: 1,
+            ..OccurrenceQuery::default()
+        };
+        let mut found = self.page(&query).await?.occurrences;
+        if found.iter().any(|it| it.is_partial) {
+            query.limit = READ_RUNS_MAX;
+            found = self.page(&query).await?.occurrences;
+        }
+        Ok(found.into_iter().find(|it| !it.is_partial))
+    }
+
+    /// See `OccurrencesApi::last_occurrences`.
+    pub async fn last(&mut self, jobs: &[JobId]) -> Result<Vec<Occurrence>, EngineError> {
+        let now = self.inner.clock.wall();
+        let asked = Vec::from_iter(BTreeSet::from_iter(jobs.iter().flat_map(|job| [*job, self.ledger.root_of(*job)])));
+        let mut found = Found::default();
+        let stored = self.stored(self.inner.store.last_runs_before(&asked, now.max(self.ledger.watermark()) + 1)).await?;
+        self.add_stored(&mut found, stored);
+        let live = self.inner.look(self.ledger.clone(), move |ledger| live_runs::last_runs(ledger, &asked, now)).await;
+        self.add_live(&mut found, live);
+
+        // A missed time has no launched run.
+        let troubled = |job: &JobId| Some((*job, self.ledger.health().of(*job)?.newest()?.times.last));
+        let troubled = BTreeSet::from_iter(jobs.iter().filter_map(troubled));
+        let times = troubled.iter().flat_map(|(job, due)| [(*job, *due), (self.ledger.root_of(*job), *due)]).collect();
+        let mut all = Vec::from_iter(self.complete(found, times).await?.into_iter().flat_map(|family| family.occurrences));
+        let is_urgent = |it: &Occurrence| {
+            it.result == OccurrenceResult::Open || troubled.contains(&(it.job_id, it.due_at)) && it.result != OccurrenceResult::Excused
+        };
+        all.sort_by_key(|it| (is_urgent(it), it.due_at, it.is_repaired));
+        let mut last = BTreeMap::from_iter(all.into_iter().map(|it| (it.job_id, it)));
+        Ok(jobs.iter().filter_map(|job| last.remove(job)).collect())
+    }
+}

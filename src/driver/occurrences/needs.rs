@@ -1,0 +1,147 @@
+//! Finds the occurrences that runs wait for with `needs`, without `within_s` (PROTOCOL K5). The ledger then follows their results.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::state::pace::Pace;
+use crate::state::shared::EngineState;
+use chrono_flow_engine::api::OccurrenceQuery;
+use chrono_flow_ledger::{Awaited, Command, Ledger, OccurrenceCommand};
+use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::schedule::{Agenda, Due, JobFires};
+use chrono_flow_model::{Concern, Job, JobId, Occurrence, OccurrenceResult, RunId, Trigger, UnixMs, Verdict};
+use chrono_flow_platform::os::shutdown::Shutdown;
+
+use super::reader::Reader;
+
+/// The pause between checks for new runs, and the one before those that still wait are looked up again.
+const POLL: Duration = Duration::from_millis(100);
+const AGAIN: Duration = Duration::from_secs(1);
+/// A run that the ledger can answer for must not wait long behind one that asks the database.
+const HISTORY_WAIT: Duration = Duration::from_secs(1);
+/// The search passes over at most this many times that `overlap` has skipped.
+const PASSED_MAX: usize = 1_000;
+const RUNS_PER_ENTRY_MAX: usize = 1_000;
+
+/// The need of all runs with the same times.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Question {
+    job: JobId,
+    /// The time of the waiting run before any move, and the previous such time of its job.
+    time: UnixMs,
+    previous: Option<UnixMs>,
+}
+
+pub async fn run(inner: Arc<EngineState>, shutdown: Shutdown) {
+    let mut pace = Pace::new(&inner, &shutdown);
+    let mut renewed_at = Instant::now();
+    while !shutdown.is_requested() {
+        let ledger = inner.is_licensed().then(|| inner.shared.current());
+        if ledger.is_some_and(|ledger| ledger.level() >= OCCURRENCES && ledger.needed_jobs().next().is_some()) {
+            let renews = renewed_at.elapsed() >= AGAIN;
+            if let Err(error) = supply(&inner, renews).await {
+                log::debug!("can't look up the occurrences for `needs` yet: {error}");
+            }
+            renewed_at = if renews { Instant::now() } else { renewed_at };
+        }
+        pace.next(POLL).await;
+    }
+}
+
+async fn supply(inner: &EngineState, renews: bool) -> anyhow::Result<()> {
+    let mut reader = Reader::strict(inner);
+    let mut found = Vec::new();
+    for (question, runs) in inner.look(reader.ledger.clone(), move |ledger| questions(ledger, renews)).await {
+        let awaited = answer(&mut reader, question).await;
+        // An outage of the database takes back nothing that it has told.
+        let is_news = |run: &RunId| {
+            reader
+                .ledger
+                .needed()
+                .awaited(*run, question.job)
+                .is_none_or(|known| known != awaited && (awaited.verdict.is_some() || !reader.is_from_ledger))
+        };
+        found.extend(runs.into_iter().filter(is_news).map(|run| (run, question.job, awaited)));
+    }
+    for entry in found.chunks(RUNS_PER_ENTRY_MAX) {
+        inner.proposer.propose(vec![Command::Occurrence(OccurrenceCommand::Await(entry.to_vec()))]).await?;
+    }
+    Ok(())
+}
+
+fn questions(ledger: &Ledger, renews: bool) -> BTreeMap<Question, Vec<RunId>> {
+    let mut questions: BTreeMap<Question, Vec<RunId>> = BTreeMap::new();
+    let is_at_gate = |id: RunId| !ledger.is_part(id) && !ledger.is_spread(id);
+    for run in ledger.open_runs().filter(|run| run.assigned.is_none() && run.trigger != Trigger::Retry && is_at_gate(run.id)) {
+        let needs = ledger.ties(run.job).into_iter().flat_map(|ties| &ties.needs).filter(|(_, within_s)| *within_s == 0);
+        for job in needs.map(|(link, _)| link.id).filter(|job| renews || ledger.needed().awaited(run.id, *job).is_none()) {
+            let Some((root, time)) = ledger.day_of(run) else { continue };
+            let previous = agenda(ledger, &root).newest_run(time - 1).map(origin);
+            questions.entry(Question { job, time, previous }).or_default().push(run.id);
+        }
+    }
+    questions
+}
+
+fn agenda(ledger: &Ledger, root: &Job) -> Agenda {
+    ledger.agenda(root, JobFires::since_ever(root).unwrap_or_else(|_| JobFires::never()))
+}
+
+fn origin(due: Due) -> UnixMs {
+    due.moved_from.unwrap_or(due.at)
+}
+
+async fn answer(reader: &mut Reader<'_>, Question { job, mut time, previous }: Question) -> Awaited {
+    let mut awaited = Awaited { due: None, verdict: None };
+    let Some(root) = reader.ledger.job(reader.ledger.root_of(job)) else { return awaited };
+    let agenda = agenda(&reader.ledger, &root);
+    let mut is_bounded = false;
+    for _ in 0..PASSED_MAX {
+        let Some(due) = agenda.newest_run(time).filter(|due| !is_bounded || Some(origin(*due)) > previous) else { break };
+        awaited = Awaited { due: Some(due.at), verdict: verdict_at(reader, job, due.at).await };
+
+        // Before the last edit, the schedule may have had other times. One of them counts if it is in the same period.
+        if due.moved_from.is_none() && due.at <= root.effective_from {
+            let period_began = agenda.newest_run(due.at - 1).map(origin).filter(|_| awaited.verdict.is_none()).unwrap_or(due.at);
+            if let Some(other) =
+                newest_between(reader, job, period_began + 1, time).await.filter(|it| it.due_at <= time && it.moved_from.is_none())
+            {
+                awaited = Awaited { due: Some(other.due_at), verdict: Some(other.verdict()) };
+            }
+        }
+        match awaited.verdict {
+            Some(verdict) if verdict.result == OccurrenceResult::Excused && verdict.concern() == Concern::GaveWay => is_bounded = true,
+            // The calendar was different at that time.
+            Some(verdict) if verdict.cause == Some(chrono_flow_model::Cause::Calendar) => {}
+            _ => break,
+        }
+        time = due.moved_from.or(awaited.due).unwrap_or(due.at) - 1;
+    }
+    awaited
+}
+
+async fn verdict_at(reader: &mut Reader<'_>, job: JobId, due: UnixMs) -> Option<Verdict> {
+    let ledger = &reader.ledger;
+    match ledger.needed().result(job, due) {
+        Some(verdict) => Some(verdict),
+        None if ledger.is_open_at(job, due) || due > ledger.decided_up_to(ledger.root_of(job)) => Some(Verdict::OPEN),
+        None => Some(newest_between(reader, job, due, due).await?.verdict()),
+    }
+}
+
+/// The newest scheduled occurrence in the history from `first` to `last`.
+async fn newest_between(reader: &mut Reader<'_>, job: JobId, first: UnixMs, last: UnixMs) -> Option<Occurrence> {
+    if reader.is_from_ledger || first > last {
+        return None;
+    }
+    let query =
+        OccurrenceQuery { job: Some(job), since: Some(first), until: Some(last + 1), limit: PASSED_MAX, ..OccurrenceQuery::default() };
+    let Ok(Ok(page)) = tokio::time::timeout(HISTORY_WAIT, reader.page(&query)).await else {
+        reader.is_from_ledger = true;
+        return None;
+    };
+    page.occurrences.into_iter().filter(|it| !it.is_manual).max_by_key(|it| (it.due_at.min(last), it.result.has_run()))
+}

@@ -1,0 +1,176 @@
+//! Lists occurrences, and starts their repairs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+
+use crate::occurrences::reader::Reader;
+use crate::state::shared::{EngineHandle, EngineState};
+use chrono_flow_engine::api::{EngineError, FlowError, OccurrencePage, OccurrenceQuery, OccurrencesApi, RepairPlan, Requester};
+use chrono_flow_engine::query::occurrences::repair::{Objection, Planner};
+use chrono_flow_engine::query::recorded::ON_HOLD;
+use chrono_flow_ledger::{Command, FlowCommand, OccurrenceCommand, Repair, RepairAction, Unfit};
+use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::{Flow, JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, UnixMs};
+
+use super::flows::refusals::{Subject, names, refusal};
+
+/// A resume works without the database. It waits this long for what the history knows.
+const HISTORY_WAIT: Duration = Duration::from_secs(2);
+
+#[deny(clippy::missing_trait_methods)]
+#[async_trait]
+impl OccurrencesApi for EngineHandle {
+    async fn occurrences(&self, query: OccurrenceQuery) -> Result<OccurrencePage, EngineError> {
+        Reader::lenient(&self.inner).page(&query).await
+    }
+
+    async fn occurrences_with(&self, run: RunId) -> Result<Vec<Occurrence>, EngineError> {
+        self.inner.catch_up().await;
+        Ok(Reader::lenient(&self.inner).family_with(run).await?.occurrences)
+    }
+
+    async fn last_occurrences(&self, jobs: &[JobId]) -> Result<Vec<Occurrence>, EngineError> {
+        Reader::lenient(&self.inner).last(jobs).await
+    }
+
+    fn jobs_in_trouble(&self, job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {
+        let ledger = self.inner.shared.current();
+        match job {
+            Some(job) => Vec::from_iter(ledger.health().of(job).map(|health| (job, health.clone()))),
+            None => ledger.health().iter().map(|(job, health)| (job, health.clone())).collect(),
+        }
+    }
+
+    async fn plan_repair(&self, run: RunId, asked: RepairRequest, requester: &Requester) -> Result<RepairPlan, EngineError> {
+        let now = self.request_time().await?;
+        let request = self.inner.request(requester);
+        self.inner.catch_up().await;
+        let mut reader = Reader { wants_parts: true, ..Reader::strict(&self.inner) };
+        if reader.ledger.on_hold_since().is_some() {
+            return Err(EngineError::Conflict(ON_HOLD.into()));
+        }
+        let family = reader.family_with(run).await?;
+        let (row, root) = family.run(run).zip(family.occurrences.first()).ok_or(EngineError::NoSuchRun)?;
+        if reader.ledger.has_repaired(&request) {
+            return Ok(RepairPlan { run, root: root.clone(), command: None, selected: Vec::new(), stale: Vec::new(), paused: Vec::new() });
+        }
+        reader.wants_parts = false;
+        let is_overtaken = reader.newest_done(root.job_id, Some(root.due_at)).await?.is_some();
+        let plan = Planner { ledger: &reader.ledger, family: &family, root, now }.plan(row, asked, request, &requester.author);
+        let plan = plan.map_err(|objection| in_words(&reader, objection))?;
+        Ok(RepairPlan { command: plan.command.map(|command| Repair { is_overtaken, ..command }), ..plan })
+    }
+
+    async fn repair(&self, plan: RepairPlan, requester: Requester) -> Result<Repaired, EngineError> {
+        let RepairPlan { run, root, command, stale, paused, .. } = plan;
+        let flow_id = command.as_ref().map(|repair| repair.flow).or(root.flow_id).unwrap_or(run);
+        if let Some(repair) = command {
+            let step = names(&self.inner.shared.current(), repair.action.job()).pop().unwrap_or_default();
+            let (action, extent) = match &repair.action {
+                RepairAction::MarkDone { .. } => ("mark_done", ""),
+                RepairAction::RepeatOnly(_) => ("repeat_run", ", without later steps"),
+                RepairAction::RepeatFrom(_) | RepairAction::Resume { .. } => ("repeat_run", ""),
+            };
+            let object = format!("job {} {step}{extent}, due at {}, run {run}", repair.action.job().unwrap_or_default(), root.due_at);
+            let audit = self.inner.audited(&requester, action, object);
+            self.inner.ask(Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair))), audit, Subject::default()).await?;
+        }
+        // The repair has begun, so a failure to read it must not look like a refusal.
+        let now = self.occurrences_with(run).await.unwrap_or_default().into_iter().next();
+        let open = || Occurrence {
+            result: OccurrenceResult::Open,
+            cause: None,
+            step: None,
+            finished_at: None,
+            text: chrono_flow_model::Verdict::OPEN.sentence(None),
+            ..root
+        };
+        Ok(Repaired { occurrence: now.unwrap_or_else(open), flow_id, stale, paused })
+    }
+}
+
+impl EngineState {
+    /// The command that resumes a flow. Fails if another repair has done its work.
+    pub(super) async fn resume_command(
+        &self,
+        at: UnixMs,
+        flow: &Flow,
+        from: Option<JobId>,
+        requester: &Requester,
+    ) -> Result<Command, EngineError> {
+        let request = self.request(requester);
+        let root = flow.steps.first().and_then(|root| root.job_id).unwrap_or_default();
+        let mut reader = Reader::strict(self);
+        let reading = async {
+            let families = reader.families_at([(root, flow.scheduled_at)]).await?;
+            let is_own = |run: &chrono_flow_model::Run| run.flow.as_ref().is_some_and(|place| place.id == flow.id);
+            let own = families.iter().find(|family| family.runs.iter().any(is_own)).and_then(|family| family.of(root)).cloned();
+            Ok::<_, EngineError>((own, reader.newest_done(root, Some(flow.scheduled_at)).await?.is_some()))
+        };
+        let (own, is_overtaken) = tokio::time::timeout(HISTORY_WAIT, reading).await.ok().and_then(Result::ok).unwrap_or_default();
+        let done = own.filter(|it| it.result == OccurrenceResult::Done && it.flow_id != Some(flow.id) && !reader.ledger.has_made(&request));
+        if let Some(done) = done {
+            let cause = format!("a later repair has done the work for this time, in run {}", done.run_id);
+            return Err(FlowError::new("not_resumable", cause, "To do it once more: chrono-flow run repeat RUN").into());
+        }
+        if reader.ledger.level() < OCCURRENCES {
+            return Ok(Command::Flow(FlowCommand::Resume { at, request, flow: flow.id, from }));
+        }
+        let repair =
+            Repair { at, request, flow: flow.id, action: RepairAction::Resume { from }, past: None, checked_at: None, is_overtaken };
+        Ok(Command::Occurrence(OccurrenceCommand::Repair(Box::new(repair))))
+    }
+}
+
+fn in_words(reader: &Reader, objection: Objection) -> FlowError {
+    const REPEAT_ALL: &str = "Repeat the whole flow, without `from` and `only`";
+    match objection {
+        Objection::Open => refusal(&reader.ledger, Unfit::OccurrenceOpen, &Subject::default()),
+        Objection::SeveralTimes(count) => FlowError::new(
+            "several_times",
+            format!("this run stands for {count} skipped times"),
+            "A backfill runs them: chrono-flow job backfill JOB",
+        ),
+        Objection::JobDeleted => {
+            FlowError::new("job_deleted", "the job of this work was deleted", "Create it again, and backfill the time")
+        }
+        Objection::NoSuchStep => FlowError::new("no_such_step", "the job is not a step of this flow", "Give the current name of a step"),
+        Objection::StepsUnknown => FlowError::new(
+            "history_unknown",
+            "the history has no runs of the other steps for this time",
+            "Repeat or backfill the whole flow",
+        ),
+        Objection::ValueGone(step, name) => FlowError::new(
+            "values_gone",
+            format!("the value that earlier steps wrote for `{name}` is no longer kept, and this step needs it"),
+            REPEAT_ALL,
+        )
+        .about(vec![step]),
+        Objection::ValueMissing(step, name) => {
+            let advice = "Give the value that the command would have written. It may be empty";
+            FlowError::new("value_missing", format!("the next step needs a value for `{name}`"), advice).at("values").about(vec![step])
+        }
+        Objection::ValueUnused(name) => {
+            FlowError::new("invalid_value", format!("no later step has the parameter `{name}`"), "Check the name, or leave it out")
+                .at("values")
+        }
+        Objection::DoneAlready(left) if left.is_empty() => {
+            FlowError::new("done_already", "this work is done, or was not needed", "There is nothing to mark")
+        }
+        Objection::DoneAlready(left) => FlowError::new(
+            "done_already",
+            "this step has no work left, but others have",
+            "Mark the run of such a step: chrono-flow flow show RUN",
+        )
+        .about(left),
+        Objection::IsPart => {
+            FlowError::new("is_part", "this run is one part of a fan-out", "Mark the run of the whole fan-out: chrono-flow flow show RUN")
+        }
+        Objection::MayStillRun(worker) => {
+            let cause = format!("the command may still be running on {worker}, which does not respond");
+            FlowError::new("may_still_run", cause, "Wait for that worker. If it is gone for good: chrono-flow worker forget NAME")
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! Occurrences, the health of jobs, and repairs.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+
+use crate::query::occurrences::repair::RepairPlan;
+use chrono_flow_model::{JobHealth, JobId, Occurrence, OccurrenceResult, RepairRequest, Repaired, RunId, UnixMs};
+use chrono_flow_store::RunCursor;
+
+use super::error::EngineError;
+use super::requester::Requester;
+
+#[async_trait]
+pub trait OccurrencesApi: Send + Sync + 'static {
+    /// A page of the occurrences that are due by now, newest first.
+    async fn occurrences(&self, _query: OccurrenceQuery) -> Result<OccurrencePage, EngineError> {
+        Ok(OccurrencePage::default())
+    }
+    /// The occurrences of a root and its steps that this run belongs to. That of the root comes first.
+    async fn occurrences_with(&self, _run: RunId) -> Result<Vec<Occurrence>, EngineError> {
+        Ok(Vec::new())
+    }
+    /// The occurrence that stands for each job in a list: its newest that was not excused, or the one that keeps it in trouble.
+    async fn last_occurrences(&self, _jobs: &[JobId]) -> Result<Vec<Occurrence>, EngineError> {
+        Ok(Vec::new())
+    }
+    /// The health of this job, or of all, if they are in trouble. It needs no database.
+    fn jobs_in_trouble(&self, _job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {
+        Vec::new()
+    }
+    /// Checks a repair, and finds the steps that it affects. It changes nothing.
+    async fn plan_repair(&self, _run: RunId, _request: RepairRequest, _requester: &Requester) -> Result<RepairPlan, EngineError> {
+        unsupported()
+    }
+    async fn repair(&self, _plan: RepairPlan, _requester: Requester) -> Result<Repaired, EngineError> {
+        unsupported()
+    }
+}
+
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct OccurrenceQuery {
+    pub job: Option<JobId>,
+    /// Only jobs that are now in this folder or below.
+    pub folder: Option<String>,
+    /// The folders that the caller may see. None for all.
+    pub within: Option<Vec<String>>,
+    /// Empty for all results.
+    pub results: Vec<OccurrenceResult>,
+    /// Due at or after this instant.
+    pub since: Option<UnixMs>,
+    /// Due before this instant.
+    pub until: Option<UnixMs>,
+    pub after: Option<OccurrenceCursor>,
+    pub limit: usize,
+}
+
+/// A position in a list of occurrences. Those of a root and its steps share the position of their lowest run.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct OccurrenceCursor {
+    pub run: RunCursor,
+    /// The number of occurrences at this run that earlier pages have. 0: the next page begins below the run.
+    pub shown: u32,
+}
+
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct OccurrencePage {
+    pub occurrences: Vec<Occurrence>,
+    /// None for the last page. A page that took long can be short or empty, and still have a next one.
+    pub next: Option<OccurrenceCursor>,
+    /// The database was down, so older occurrences are missing.
+    pub is_from_ledger: bool,
+}
+
+fn unsupported<T>() -> Result<T, EngineError> {
+    Err(EngineError::Conflict("this server can't repair occurrences".into()))
+}

@@ -1,0 +1,57 @@
+//! The runs of occurrences that only the ledger has. Pure.
+
+use std::collections::BTreeSet;
+
+use chrono_flow_ledger::{End, Ledger, Member};
+use chrono_flow_model::occurrences::history::Edges;
+use chrono_flow_model::{JobId, JobStep, Run, RunId, RunState, Trigger, UnixMs};
+
+/// The edges of a ledger.
+pub struct Today<'a>(pub &'a Ledger);
+
+impl Edges for Today<'_> {
+    fn has_parents(&self, job: JobId) -> bool {
+        self.0.parents_of(job).next().is_some()
+    }
+
+    fn steps_at(&self, root: JobId, due: UnixMs) -> Vec<JobStep> {
+        self.0.steps_at(root, due)
+    }
+}
+
+/// The open, waiting and unrecorded runs of these jobs and times, and of these flows. Open parts are left out.
+pub fn runs(ledger: &Ledger, times: &BTreeSet<(JobId, UnixMs)>, flows: &BTreeSet<RunId>) -> Vec<Run> {
+    let is_wanted = |id: RunId, job: JobId, due: UnixMs| {
+        times.contains(&(job, due)) || ledger.membership(id).is_some_and(|place| flows.contains(&place.id))
+    };
+    let open = ledger.open_runs().filter(|run| is_wanted(run.id, run.job, run.scheduled_at) && !ledger.is_part(run.id));
+    let waiting = ledger.waiting().filter(|fire| times.contains(&(fire.job, fire.scheduled_at)));
+    let ended = ledger.unrecorded().filter(|(_, run)| is_wanted(run.id, run.job_id, run.scheduled_at));
+    let open = open.map(|run| run.to_run(ledger)).chain(waiting.map(|fire| fire.to_run(ledger)));
+    open.chain(ended.map(|(_, run)| Run::clone(run))).collect()
+}
+
+/// Stand-ins for the steps of a flow whose turn has not come, or whose row can't be read. The first kind has the id of the flow.
+pub fn stand_ins(ledger: &Ledger, id: RunId, has_row: impl Fn(RunId) -> bool) -> Vec<Run> {
+    let Some(flow) = ledger.group(id) else { return Vec::new() };
+    let stand_in = |(member, step): (&Member, u32)| {
+        let trigger = match step {
+            0 if ledger.is_of_due_time(id, flow) => Trigger::Schedule,
+            0 => Trigger::Manual,
+            _ => Trigger::After,
+        };
+        let pending = Run {
+            job_name: member.name.to_string(),
+            flow: flow.place_of(id, step).map(Box::new),
+            ..Run::blank(id, member.job, trigger, flow.scheduled_at, RunState::Queued)
+        };
+        match member.counted() {
+            Some(End { run: id, attempt, state, reason, started_at, finished_at }) => {
+                Run { id, attempt, state, reason, started_at, finished_at: Some(finished_at), ..pending }
+            }
+            None => pending,
+        }
+    };
+    let steps = flow.members.iter().map(|member| &**member).zip(0..);
+    steps.filter(|(member, _)| member.run.is_none() || member.counted().is_some_and(|end| !has_row(end.run))).map(stand_in).collect()
+}

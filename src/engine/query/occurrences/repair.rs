@@ -1,0 +1,324 @@
+//! Plans a repeat or a mark: finds the flow to open, and checks that each step will have its values (PROTOCOL K4). Pure.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use chrono_flow_ledger::{End, Group, Ledger, Member, PastFlow, Repair, RepairAction, Request, Selection};
+use chrono_flow_model::occurrences::history::{Family, parts_of};
+use chrono_flow_model::{
+    JobId, Occurrence, OccurrenceResult, On, OnWorkerLost, Reason, RepairRequest, Run, RunId, RunState, Trigger, UnixMs, Values, WorkerId,
+};
+
+/// A repair that was checked, and has not begun.
+#[derive(Clone, Debug)]
+pub struct RepairPlan {
+    /// The run that the request names.
+    pub run: RunId,
+    pub root: Occurrence,
+    /// None if the ledger has this request already.
+    pub command: Option<Repair>,
+    /// The steps that it runs or marks. The caller needs the role `operator` on each.
+    pub selected: Vec<String>,
+    pub stale: Vec<String>,
+    pub paused: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub enum Objection {
+    Open,
+    /// The run stands for this many skipped times.
+    SeveralTimes(u64),
+    JobDeleted,
+    NoSuchStep,
+    /// The history lacks the runs of some steps.
+    StepsUnknown,
+    /// A step, and its parameter.
+    ValueGone(String, String),
+    ValueMissing(String, String),
+    ValueUnused(String),
+    /// With the steps that have work left.
+    DoneAlready(Vec<String>),
+    IsPart,
+    MayStillRun(WorkerId),
+}
+
+pub struct Planner<'a> {
+    pub ledger: &'a Ledger,
+    /// With all parts of the flow that counts.
+    pub family: &'a Family,
+    pub root: &'a Occurrence,
+    pub now: UnixMs,
+}
+
+impl Planner<'_> {
+    pub fn plan(&self, run: &Run, asked: RepairRequest, request: Request, author: &str) -> Result<RepairPlan, Objection> {
+        let root = self.root;
+        if root.result == OccurrenceResult::Open {
+            return Err(Objection::Open);
+        } else if let Some(count) = run.skipped_count {
+            return Err(Objection::SeveralTimes(count));
+        } else if self.counted(root.job_id).and_then(|run| run.flow.as_ref()).is_some_and(|place| place.step > 0) {
+            return Err(Objection::StepsUnknown);
+        }
+        let action = match asked {
+            RepairRequest::Repeat => RepairAction::RepeatFrom(root.job_id),
+            RepairRequest::RepeatFrom(job) => RepairAction::RepeatFrom(job),
+            RepairRequest::RepeatOnly(job) => RepairAction::RepeatOnly(job),
+            RepairRequest::MarkDone { reason, values } => {
+                self.check_mark(run)?;
+                RepairAction::MarkDone { job: run.job_id, note: format!("{author} marked it as done: {reason}"), values }
+            }
+        };
+        if action.job().is_some_and(|job| !self.ledger.has_job(job)) {
+            return Err(Objection::JobDeleted);
+        }
+
+        // A whole repeat is a new flow by today's edges. Any other repair goes on in the flow that counts.
+        let counting = root.flow_id.filter(|_| action != RepairAction::RepeatFrom(root.job_id));
+        let id = counting.unwrap_or(RunId::at(root.due_at, request.id.as_u128()));
+        let kept = self.ledger.group(id);
+        let flow = match (kept, counting) {
+            (Some(kept), _) => Group::clone(kept),
+            (None, Some(_)) => self.recorded_flow(id)?,
+            (None, None) => self.new_flow(&action)?,
+        };
+        if flow.members.iter().all(|member| Some(member.job) != action.job()) {
+            return Err(Objection::NoSuchStep);
+        }
+        let selections = action.select(&flow);
+        let past = kept.is_none().then(|| self.past(&flow, &selections, &action)).transpose()?;
+        if let RepairAction::MarkDone { job, values, .. } = &action {
+            self.check_values(&flow, &selections, past.as_ref(), *job, values)?;
+        }
+
+        let names = |is_so: &dyn Fn(&Member, Selection) -> bool| {
+            Vec::from_iter(flow.members.iter().zip(&selections).filter(|(step, it)| is_so(step, **it)).map(|(step, _)| self.name(step)))
+        };
+        let is_marked = |step: &Member| matches!(action, RepairAction::MarkDone { job, .. } if job == step.job);
+        Ok(RepairPlan {
+            run: run.id,
+            root: root.clone(),
+            selected: names(&|_, selection| selection.is_selected()),
+            stale: names(&|step, selection| selection == Selection::Stale && !self.is_needless(step.job)),
+            paused: names(&|step, selection| {
+                selection.is_selected() && step.job != root.job_id && !is_marked(step) && self.is_paused(step.job)
+            }),
+            command: Some(Repair {
+                at: self.now,
+                request,
+                flow: id,
+                action,
+                past,
+                checked_at: Some(self.ledger.applied()),
+                is_overtaken: false,
+            }),
+        })
+    }
+
+    fn name(&self, step: &Member) -> String {
+        self.ledger.packed_job(step.job).map_or(&*step.name, |job| job.head().name).to_owned()
+    }
+
+    fn is_paused(&self, job: JobId) -> bool {
+        self.ledger
+            .packed_job(job)
+            .map(|job| job.head())
+            .is_some_and(|job| !job.is_enabled || self.ledger.paused_until(job.name) > Some(self.now))
+    }
+
+    fn is_needless(&self, job: JobId) -> bool {
+        self.family.of(job).is_some_and(|it| it.cause == Some(chrono_flow_model::Cause::NotNeeded))
+    }
+
+    /// The run of a step that counts.
+    fn counted(&self, job: JobId) -> Option<&Run> {
+        self.family.run(self.family.of(job)?.run_id).filter(|run| run.job_id == job)
+    }
+
+    /// Whether the work of a step itself is done, whatever came after it.
+    fn is_done(&self, job: JobId) -> bool {
+        let is_own = |it: &Occurrence| it.step.is_none() && it.result != OccurrenceResult::Done;
+        self.counted(job).is_some_and(|run| run.state == RunState::Succeeded) && !self.family.of(job).is_some_and(is_own)
+    }
+
+    fn check_mark(&self, run: &Run) -> Result<(), Objection> {
+        if run.is_part() {
+            return Err(Objection::IsPart);
+        } else if self.is_done(run.job_id) || self.is_needless(run.job_id) {
+            let left = self.family.occurrences.iter().filter(|it| it.job_id != self.root.job_id && it.verdict().has_work_left());
+            return Err(Objection::DoneAlready(left.map(|it| it.job_name.clone()).collect()));
+        }
+        // Only its worker can end such a command, and that is silent.
+        let outlives_lease = self.ledger.packed_job(run.job_id).is_some_and(|job| job.head().on_worker_lost == OnWorkerLost::Wait);
+        let lost = self.family.runs.iter().filter(|it| it.job_id == run.job_id && it.reason == Some(Reason::WorkerLost) && outlives_lease);
+        let is_silent = |worker: &WorkerId| self.ledger.ended_sessions().any(|session| session.worker == *worker);
+        lost.filter_map(|it| it.worker_id.clone()).find(is_silent).map_or(Ok(()), |worker| Err(Objection::MayStillRun(worker)))
+    }
+
+    /// A flow for an occurrence that has none, or that runs anew as a whole.
+    fn new_flow(&self, action: &RepairAction) -> Result<Group, Objection> {
+        let root = self.counted(self.root.job_id).ok_or(Objection::StepsUnknown)?;
+        let had_steps = !self.root.is_manual || root.flow.as_ref().is_some_and(|place| place.steps > 1);
+        let mut steps = self.ledger.new_steps(root.job_id, had_steps);
+        let is_whole = action.job() == Some(root.job_id) && (steps.len() == 1 || !matches!(action, RepairAction::RepeatOnly(_)));
+        if !is_whole {
+            return Err(if steps.iter().any(|step| Some(step.job) == action.job()) {
+                Objection::StepsUnknown
+            } else {
+                Objection::NoSuchStep
+            });
+        }
+        // That links the new run to the occurrence.
+        let attempts = self.family.runs.iter().filter(|run| run.job_id == root.job_id && !run.is_part()).map(|run| run.attempt);
+        Arc::make_mut(&mut steps[0]).last = Some(End { attempt: attempts.max().unwrap_or(1), ..end_of(root) });
+        Ok(self.group(steps, root))
+    }
+
+    fn recorded_flow(&self, id: RunId) -> Result<Group, Objection> {
+        let root = self.counted(self.root.job_id).ok_or(Objection::StepsUnknown)?;
+        let step = |run: &Run| {
+            // Release 3 has stored successes that lack parts.
+            let state = if run.state == RunState::Succeeded && !self.is_done(run.job_id) { RunState::Cancelled } else { run.state };
+            member_of(run, End { state, ..end_of(run) })
+        };
+        let steps = Vec::from_iter(self.family.occurrences.iter().filter_map(|it| self.counted(it.job_id)).map(step));
+        if root.flow.as_ref().is_none_or(|place| place.steps as usize != steps.len()) {
+            return Err(Objection::StepsUnknown);
+        }
+        let rounds = self.family.runs.iter().filter_map(|run| run.flow.as_ref()).filter(|place| place.id == id).map(|place| place.resumes);
+        Ok(Group { resumes: rounds.max().unwrap_or(0), ..self.group(steps, root) })
+    }
+
+    fn group(&self, members: Vec<Arc<Member>>, with_parameters: &Run) -> Group {
+        let mut parameters = with_parameters.parameters.clone();
+        // The history does not tell given values from defaults. Those of a root were never meant for later steps.
+        if members.iter().any(|member| !member.after.is_empty()) {
+            let declared = self.declared(with_parameters.job_id);
+            let is_handed_on = |name: &String, value: &String| {
+                members.iter().skip(1).any(|it| self.counted(it.job).is_some_and(|run| run.parameters.get(name) == Some(value)))
+            };
+            parameters
+                .retain(|name, value| declared.get(name) != Some(&Some(value.clone())) || self.root.is_manual && is_handed_on(name, value));
+        }
+        Group { parameters: (!parameters.is_empty()).then(|| Arc::new(parameters)), ..Group::new(self.root.due_at, members) }
+    }
+
+    fn declared(&self, job: JobId) -> BTreeMap<String, Option<String>> {
+        self.ledger.job(job).map(|job| job.spec.parameters).unwrap_or_default()
+    }
+
+    fn past(&self, flow: &Group, selections: &[Selection], action: &RepairAction) -> Result<PastFlow, Objection> {
+        let Occurrence { moved_from, is_manual, .. } = *self.root;
+        let mut past = PastFlow { steps: flow.clone(), parts: BTreeMap::new(), parameters: BTreeMap::new(), moved_from, is_manual };
+        // The values of the steps that don't run again went with the flow.
+        let has_lost_values = flow.members.iter().zip(selections).any(|(step, it)| step.has_succeeded() && !it.is_selected());
+        for ((step, selection), number) in flow.members.iter().zip(selections).zip(0..) {
+            let Some(run) = self.counted(step.job).filter(|_| step.end.is_some()) else { continue };
+            if run.has_parts() && !step.has_succeeded() {
+                let parts = Vec::from_iter(parts_of(run, &self.family.runs).values().map(|part| member_of(part, end_of(part))));
+                if run.flow.as_ref().and_then(|place| place.parts) == Some(parts.len() as u32) {
+                    past.parts.insert(number, self.group(parts, run));
+                }
+            }
+            if number == 0 || !has_lost_values {
+                continue;
+            }
+            let (known, mut gone) = self.earlier_parameters(flow, step, run);
+            if let RepairAction::MarkDone { job, values, .. } = action {
+                gone.retain(|name| !values.contains_key(name) && *job != step.job && !self.is_for_failure_of(flow, step, *job));
+            }
+            // A later resume can run any step that has work left.
+            if let Some(name) = gone.pop().filter(|_| selection.is_selected() || !step.has_succeeded() && !self.is_needless(step.job)) {
+                return Err(Objection::ValueGone(self.name(step), name));
+            }
+            past.parameters.extend((!known.is_empty()).then_some((number, known)));
+        }
+        Ok(past)
+    }
+
+    fn is_for_failure_of(&self, flow: &Group, step: &Member, parent: JobId) -> bool {
+        step.after.iter().any(|edge| edge.on == On::Failure && flow.members.get(edge.step as usize).is_some_and(|it| it.job == parent))
+    }
+
+    /// The parameters that a step had or would have had, and the names of those that the history can't tell.
+    fn earlier_parameters(&self, flow: &Group, step: &Member, run: &Run) -> (Values, Vec<String>) {
+        let has_started = |run: &&Run| run.started_at.is_some() && run.trigger != Trigger::MarkDone;
+        let is_unchanged = self.ledger.packed_job(step.job).is_some_and(|job| job.head().revision == run.job_revision);
+        // A parent that fails writes no values. So its roll-back gets what the parent was given.
+        let failing = step.after.iter().filter(|edge| edge.on == On::Failure && step.after.len() == 1);
+        let parent = failing.filter_map(|edge| self.counted(flow.members.get(edge.step as usize)?.job)).find(has_started);
+        let of_parent = |name: &String| {
+            parent?
+                .parameters
+                .get(name)
+                .filter(|value| parent.is_some_and(|it| self.declared(it.job_id).get(name) != Some(&Some((*value).clone()))))
+        };
+
+        let mut known = Values::new();
+        let mut gone = Vec::new();
+        for (name, default) in self.declared(step.job) {
+            match if has_started(&run) { run.parameters.get(&name) } else { of_parent(&name) } {
+                Some(value) => drop(known.insert(name, value.clone())),
+                None if has_started(&run) && (is_unchanged || default.is_some()) => {}
+                None => gone.push(name),
+            }
+        }
+        (known, gone)
+    }
+
+    /// The values of a mark must be those that later steps need.
+    fn check_values(
+        &self,
+        flow: &Group,
+        selections: &[Selection],
+        past: Option<&PastFlow>,
+        marked: JobId,
+        values: &Values,
+    ) -> Result<(), Objection> {
+        let later = || {
+            flow.members
+                .iter()
+                .zip(0..)
+                .zip(selections)
+                .filter(|((step, _), it)| it.is_selected() && step.job != marked)
+                .map(|(step, _)| step)
+        };
+        if let Some(name) = values.keys().find(|name| later().all(|(step, _)| !self.declared(step.job).contains_key(*name))) {
+            return Err(Objection::ValueUnused(name.clone()));
+        }
+        // A step further on can still get its values from a step in between.
+        let is_next = |step: &Member| {
+            let mut parents = step.after.iter().filter_map(|edge| flow.members.get(edge.step as usize));
+            parents.all(|parent| parent.job == marked || parent.has_succeeded()) && step.after.iter().all(|edge| edge.on != On::Failure)
+        };
+        for (step, number) in later().filter(|(step, _)| is_next(step)) {
+            let given = [Some(values), flow.parameters.as_deref(), past.and_then(|past| past.parameters.get(&number))];
+            let has_source = |name: &String| {
+                given.iter().flatten().any(|it| it.contains_key(name)) || flow.members.iter().any(|it| it.values.contains_key(name))
+            };
+            if let Some((name, _)) = self.declared(step.job).into_iter().find(|(name, default)| default.is_none() && !has_source(name)) {
+                return Err(Objection::ValueMissing(self.name(step), name));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn end_of(run: &Run) -> End {
+    let Run { id, attempt, state, reason, started_at, .. } = *run;
+    End { run: id, attempt, state, reason, started_at, finished_at: run.finished_at.unwrap_or(run.scheduled_at) }
+}
+
+fn member_of(run: &Run, end: End) -> Arc<Member> {
+    Arc::new(Member {
+        job: run.job_id,
+        name: run.job_name.as_str().into(),
+        revision: run.job_revision,
+        worker: run.flow.as_ref().and_then(|place| place.worker.clone()),
+        after: run.flow.as_ref().map(|place| place.after.clone()).unwrap_or_default(),
+        run: Some(run.id),
+        end: Some(end),
+        last: Some(end),
+        ..Member::default()
+    })
+}

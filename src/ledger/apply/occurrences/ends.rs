@@ -1,0 +1,259 @@
+//! Finds the occurrences that the end of a run or of a flow decides (PROTOCOL K1, K3).
+
+use std::sync::Arc;
+
+use crate::apply::turn::{Ended, Turn};
+use crate::groups::{Broken, Group, GroupId};
+use crate::state::{Ledger, OpenRun, blank};
+use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Cause, Concern, JobId, OccurrenceResult, Reason, Run, RunId, RunState, Trigger, UnixMs, Verdict};
+
+use super::judge::judge;
+use super::work::{Origin, Work};
+
+impl Ledger {
+    /// Queues the end of an attempt. A retry that never started leaves the attempt before it.
+    pub(crate) fn queue_end(&mut self, turn: &mut Turn, run: &OpenRun, row: Arc<Run>) {
+        if self.level() < OCCURRENCES || row.is_part() || self.is_part(run.id) {
+            return;
+        }
+        self.work.needed.forget_run(run.id);
+        let before = (run.trigger == Trigger::Retry).then(|| self.work.before_retry.remove(&run.id)).flatten();
+        let before = before.filter(|_| !Verdict::of_run(&row).result.has_run() && !mutation::is(Mutation::LeavesFailureToRetry));
+        let at = row.finished_at.unwrap_or(row.scheduled_at);
+        if !self.is_stray_part(run) {
+            turn.ended.push(Ended { source: run.id, row: before.unwrap_or(row), at, is_by_hand: run.is_by_hand });
+        }
+    }
+
+    /// Queues the end of fires that never had an open run.
+    pub(crate) fn queue_skip(&self, turn: &mut Turn, row: Arc<Run>, at: UnixMs) {
+        if self.level() >= OCCURRENCES {
+            turn.ended.push(Ended { source: row.id, is_by_hand: row.trigger == Trigger::Manual, row, at });
+        }
+    }
+
+    /// Takes back the end that was just queued, because a retry follows.
+    pub(crate) fn defer_end(&mut self, turn: &mut Turn, ended: RunId, retry: RunId) {
+        if let Some(ended) = turn.ended.pop_if(|last| last.source == ended) {
+            self.work.before_retry.insert(retry, ended.row);
+        }
+    }
+
+    pub(crate) fn judge_ends(&mut self, turn: &mut Turn) {
+        for ended in std::mem::take(&mut turn.ended) {
+            let Some((id, step)) = self.membership(ended.source).map(|place| (place.id, place.step)) else {
+                judge_lone(self, turn, ended);
+                continue;
+            };
+            let judged = FlowJudge::new(self, ended.at, id).and_then(|mut flow| flow.step_ended(turn, step, ended.row));
+            self.check(ended.at, judged);
+        }
+    }
+
+    /// Judges a flow that has ended. Returns whether it has work left to resume.
+    pub(crate) fn end_round(&mut self, turn: &mut Turn, at: UnixMs, id: RunId) -> Result<bool, Broken> {
+        let mut judge = FlowJudge::new(self, at, id)?;
+        let verdict = Verdict::of_flow(&judge.verdicts);
+        let counts = judge.counts();
+        judge.flow_ended(turn)?;
+
+        let flow = judge.flow;
+        if self.flows.round(id).has_run {
+            self.flows.round_mut(id).ended_in = turn.index;
+        }
+        if flow.resumes > 0 || self.backfill_of(id).is_some() {
+            self.repair_ended(turn, (flow.job(), flow.scheduled_at), counts.then_some(verdict));
+        }
+        let is_needless = !counts && self.flows.round(id).is_recalled;
+        Ok((verdict.has_work_left() || flow.state() != RunState::Succeeded) && !is_needless)
+    }
+
+    /// A lost run has turned out to be a success (PROTOCOL F3). That changes its occurrence, unless a later try has replaced it.
+    pub(crate) fn judge_late_success(&mut self, turn: &mut Turn, at: UnixMs, row: Arc<Run>, member: Option<(GroupId, usize)>) {
+        if let Some((id, step)) = member.filter(|(id, _)| id.step.is_none()) {
+            let judged = FlowJudge::new(self, at, id.flow).and_then(|mut flow| flow.step_corrected(turn, step as u32, row));
+            return self.check(at, judged);
+        }
+        let is_blamed = self.health().of(row.job_id).is_some_and(|health| health.blames(row.id));
+        if is_blamed
+            || self
+                .needed()
+                .verdicts(row.job_id)
+                .any(|(run, verdict)| run == row.id && verdict.cause == Some(Cause::Lost) && verdict.step == 0)
+        {
+            let is_by_hand = !self.is_of_schedule(&row) && !row.is_backfill();
+            judge_lone(self, turn, Ended { source: row.id, is_by_hand, row, at });
+        }
+    }
+}
+
+/// Judges a run without a flow.
+fn judge_lone(ledger: &mut Ledger, turn: &mut Turn, Ended { row, source, at, is_by_hand }: Ended) {
+    let job = row.job_id;
+    let due = row.scheduled_at;
+    let verdict = Verdict::of_run(&row);
+    // The backfill of a lost ledger has no id.
+    let backfill = ledger.backfill_of(source).or((row.trigger == Trigger::Backfill).then_some(source));
+    let is_manual = is_by_hand && backfill.is_none();
+    let has_steps = ledger.had_steps_at(job, due);
+    let work = Work {
+        source,
+        origin: backfill.map_or(Origin::Live, Origin::Backfill),
+        is_manual,
+        is_partial: is_manual && (ledger.children_of(job).next().is_some() || ledger.parents_of(job).next().is_some()),
+        // A root that has outlived its ledger has lost its later steps (PROTOCOL C7).
+        ..Work::of(row, if has_steps && !is_manual && verdict == Verdict::DONE { Verdict::NO_RECORD } else { verdict }, at)
+    };
+    judge(ledger, turn, &work);
+    if backfill.is_some() {
+        ledger.repair_ended(turn, (job, due), verdict.result.has_run().then_some(verdict));
+    } else if has_steps && !is_manual && !verdict.result.has_run() {
+        judge_steps_of_skipped(ledger, turn, &work);
+    }
+}
+
+/// A skipped root starts no flow, but each of its steps has an occurrence.
+fn judge_steps_of_skipped(ledger: &mut Ledger, turn: &mut Turn, root: &Work) {
+    let steps = ledger.steps_at(root.job(), root.due());
+    let unstarted = if root.verdict.result == OccurrenceResult::Unknown {
+        root.verdict
+    } else {
+        Verdict::new(OccurrenceResult::Missed, Cause::Upstream)
+    };
+    let tries = steps.iter().map(|step| (if step.after.is_empty() { root.verdict } else { unstarted }, &step.after[..]));
+    for (step, verdict) in steps.iter().zip(Verdict::of_steps(tries)).skip(1) {
+        let Some(job) = step.job_id else { continue };
+        let run = Run {
+            reason: Some(Reason::Upstream),
+            error: Some("the root of its flow was skipped".into()),
+            finished_at: Some(root.at),
+            skipped_from: root.run.skipped_from,
+            skipped_count: root.run.skipped_count,
+            ..blank(root.run.id, job, ledger.jobs.get(&job), Trigger::After, root.due(), RunState::Skipped)
+        };
+        let blame = Some((root.job(), root.verdict));
+        // The parameters of the root are not for the targets of a step.
+        let source = RunId(uuid::Uuid::nil());
+        judge(ledger, turn, &Work { source, root: root.job(), blame, ..Work::of(Arc::new(run), verdict, root.at) });
+    }
+}
+
+/// Judges each step of a flow once in a round, and the root for all of them.
+struct FlowJudge<'a> {
+    ledger: &'a mut Ledger,
+    at: UnixMs,
+    id: RunId,
+    flow: Arc<Group>,
+    verdicts: Vec<Verdict>,
+}
+
+impl<'a> FlowJudge<'a> {
+    fn new(ledger: &'a mut Ledger, at: UnixMs, id: RunId) -> Result<FlowJudge<'a>, Broken> {
+        let flow = ledger.flows.group(GroupId::of_flow(id))?.clone();
+        Ok(FlowJudge { verdicts: ledger.flows.verdicts(id, &flow), ledger, at, id, flow })
+    }
+
+    /// A repair that never started replaces nothing.
+    fn counts(&self) -> bool {
+        let is_repair = self.flow.resumes > 0 || self.ledger.backfill_of(self.id).is_some();
+        !is_repair || self.ledger.flows.round(self.id).has_run
+    }
+
+    fn verdict(&self, step: u32) -> Result<Verdict, Broken> {
+        self.verdicts.get(step as usize).copied().ok_or(Broken("a run has no step in its flow"))
+    }
+
+    /// The verdict on the flow, if its open steps succeed.
+    fn so_far(&self) -> Verdict {
+        Verdict::of_flow(&Vec::from_iter(self.verdicts.iter().map(|step| if *step == Verdict::OPEN { Verdict::DONE } else { *step })))
+    }
+
+    fn step_ended(&mut self, turn: &mut Turn, step: u32, row: Arc<Run>) -> Result<(), Broken> {
+        let verdict = self.verdict(step)?;
+        self.ledger.flows.round_mut(self.id).has_run |= verdict.result.has_run();
+        if !self.counts() {
+            return Ok(());
+        }
+        // Whether a branch was needless shows only at the end of the flow.
+        if step > 0 && verdict != Verdict::NOT_NEEDED {
+            self.judge_step(turn, step, Some(row.clone()))?;
+        }
+        // The targets of the root hear of a failure at once, because another branch can take hours.
+        let is_decisive =
+            verdict.has_work_left() && self.so_far().concern() == Concern::Failure && self.verdicts.iter().any(|it| it.result.has_run());
+        if is_decisive || self.verdicts.len() == 1 {
+            self.judge_root(turn, self.so_far(), (step == 0).then_some(row))?;
+        }
+        Ok(())
+    }
+
+    fn flow_ended(&mut self, turn: &mut Turn) -> Result<(), Broken> {
+        let verdict = Verdict::of_flow(&self.verdicts);
+        if !self.counts() {
+            // A backfill reports also the times that it could not start.
+            return if self.flow.resumes == 0 { self.judge_root(turn, verdict, None) } else { Ok(()) };
+        }
+        (1..self.verdicts.len() as u32).try_for_each(|step| self.judge_step(turn, step, None))?;
+        self.judge_root(turn, verdict, None)
+    }
+
+    fn step_corrected(&mut self, turn: &mut Turn, step: u32, row: Arc<Run>) -> Result<(), Broken> {
+        let is_replaced = self.ledger.newer_flow(self.id, &self.flow).is_some();
+        if self.verdict(step)?.result != OccurrenceResult::Done || is_replaced {
+            return Ok(());
+        }
+        self.ledger.flows.round_mut(self.id).judged.retain(|judged| ![0, step].contains(judged));
+        if step > 0 {
+            self.judge_step(turn, step, Some(row))?;
+        }
+        // If later steps were skipped, the targets that now get the recovery of the step must hear of those.
+        let verdict = Verdict::of_flow(&self.verdicts);
+        let due = self.flow.scheduled_at;
+        let is_current = self.ledger.health().of(self.flow.job()).is_some_and(|health| health.left().any(|times| times.contains(due)));
+        if verdict != Verdict::OPEN && (is_current || !verdict.has_work_left()) { self.judge_root(turn, verdict, None) } else { Ok(()) }
+    }
+
+    /// The job with the cause for a verdict on the root.
+    fn blame(&self, verdict: Verdict) -> Result<(JobId, Verdict), Broken> {
+        Ok((self.flow.member(verdict.step as usize)?.job, verdict))
+    }
+
+    fn judge_step(&mut self, turn: &mut Turn, step: u32, row: Option<Arc<Run>>) -> Result<(), Broken> {
+        let verdict = self.verdict(step)?;
+        if self.ledger.flows.round_mut(self.id).judged.insert(step) || verdict == Verdict::NOT_NEEDED {
+            let mut work = Work::of_step(self.ledger, self.at, (self.id, step), verdict, row)?;
+            let is_stopped = self.flow.stop.is_some() && verdict.concern() == Concern::GaveWay;
+            if is_stopped || matches!(verdict.cause, Some(Cause::Upstream | Cause::NotNeeded | Cause::Deleted)) {
+                work.blame = Some(self.blame(self.so_far())?);
+            }
+            judge(self.ledger, turn, &work);
+        }
+        Ok(())
+    }
+
+    fn judge_root(&mut self, turn: &mut Turn, verdict: Verdict, row: Option<Arc<Run>>) -> Result<(), Broken> {
+        if !self.ledger.flows.round_mut(self.id).judged.insert(0) {
+            return Ok(());
+        }
+        let is_stretched = self.verdicts.len() > 1 && (verdict.step > 0 || !verdict.has_work_left());
+        let mut work = Work::of_step(self.ledger, self.at, (self.id, 0), verdict, row.filter(|_| !is_stretched))?;
+        if is_stretched {
+            let run = Arc::make_mut(&mut work.run);
+            // The pause before a resume is no running time.
+            run.started_at = run.started_at.filter(|_| self.flow.resumes == 0);
+            run.finished_at = Some(self.at);
+            if let Some(cause) = verdict.cause {
+                // The targets of the root get no output of a step, and no name from another folder.
+                let step = self.flow.member(verdict.step as usize)?;
+                let name = self.ledger.jobs.get(&step.job).map_or(&*step.name, |job| job.head().name);
+                run.state = RunState::Failed;
+                run.error = Some(format!("later in its flow, {} {}", self.ledger.name_for(run.job_id, name), cause.words()));
+                work.blame = Some(self.blame(verdict)?);
+            }
+        }
+        judge(self.ledger, turn, &work);
+        Ok(())
+    }
+}

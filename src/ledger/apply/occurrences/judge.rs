@@ -1,0 +1,120 @@
+//! Gives the result of an occurrence to `needs` and to the health of its job. Messages are the changes of that health (PROTOCOL K2, K3).
+
+use std::sync::Arc;
+
+use crate::apply::turn::Turn;
+use crate::command::Effect;
+use crate::occurrences::Remark;
+use crate::state::Ledger;
+use chrono_flow_model::notifications::rules::Overlaps;
+use chrono_flow_model::{Cause, Concern, Event, Reason, RunId, Undone, Verdict};
+
+use super::alarms::Alarms;
+use super::work::{Origin, Work};
+
+/// The report of a backfill names this many times.
+const NAMED_MAX: usize = 20;
+
+pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
+    let job = work.job();
+    if work.verdict != Verdict::DONE && !ledger.has_job(job) {
+        return;
+    }
+    let is_unstarted_backfill = matches!(work.origin, Origin::Backfill(_)) && job == work.root && !work.verdict.result.has_run();
+    if ledger.is_needed(job) && !work.is_manual && !is_unstarted_backfill {
+        ledger.work.needed.note(job, work.times(), work.run.id, work.verdict);
+        turn.touch(Effect::Waiting(job));
+    }
+
+    // A flow that is done also ends the trouble of the steps that it did not need.
+    let was_needless = work.verdict == Verdict::NOT_NEEDED && work.blame.is_some_and(|(_, flow)| !flow.has_work_left());
+    let concern = if was_needless { Concern::Success } else { work.verdict.concern() };
+    if concern != Concern::GaveWay && work.verdict.result.has_run() && ledger.notifications.overlaps.contains_key(&job) {
+        ledger.notifications.overlaps.remove(&job);
+    }
+    match (concern, work.origin) {
+        (Concern::Success, _) => succeed(ledger, work),
+        (Concern::Failure | Concern::Missed, Origin::Backfill(id)) => keep_for_report(ledger, id, work),
+        (_, Origin::Backfill(_)) | (Concern::Nothing, _) => {}
+        (Concern::Failure, _) => fail(ledger, work, Event::Failure),
+        // No later fire does the work of a repair.
+        (Concern::Missed, _) | (Concern::GaveWay, Origin::Repair { .. }) => fail(ledger, work, Event::Missed),
+        (Concern::GaveWay, Origin::Live) => give_way(ledger, work),
+    }
+    set_deadline(ledger, work);
+
+    let done = (concern == Concern::Success && !work.is_partial).then(|| work.due());
+    let oldest_open = ledger.oldest_open(job, work.root);
+    ledger.work.health.keep_order(job, done, oldest_open);
+}
+
+fn succeed(ledger: &mut Ledger, work: &Work) {
+    let job = work.job();
+    let failures = ledger.health().failures(job);
+    let ended = ledger.work.health.succeed(job, work.due(), work.is_partial);
+    if !work.is_partial && ledger.work.deadlines.get(&job).is_some_and(|(_, report)| report.run.scheduled_at <= work.due()) {
+        ledger.work.deadlines.remove(&job);
+    }
+    if ledger.health().of(job).is_none() {
+        Alarms(ledger).succeed(work, ended.as_deref(), failures);
+    }
+}
+
+fn fail(ledger: &mut Ledger, work: &Work, event: Event) {
+    if work.origin == (Origin::Repair { is_overtaken: true }) || ledger.health().is_overtaken(work.job(), work.due()) {
+        return Alarms(ledger).tell_once(work, event);
+    }
+    let undone = Undone { times: work.times(), verdict: work.verdict, run: work.run.id, is_partial: work.is_partial, repaired: None };
+    ledger.work.health.fail(work.job(), undone);
+    Alarms(ledger).raise(work, event);
+}
+
+/// Counts an occurrence that `overlap` has skipped or stopped. If no work of the job gets to its end for long, it hangs.
+fn give_way(ledger: &mut Ledger, work: &Work) {
+    let job = work.job();
+    let oldest_open = ledger.oldest_open(job, work.root);
+    let first = Overlaps { due: oldest_open.map_or(work.due(), |open| open.min(work.due())), count: 0 };
+    let mut row = ledger.notifications.overlaps.get(&job).copied().unwrap_or(first);
+    row.count = row.count.saturating_add(work.times().count);
+    ledger.notifications.overlaps.insert(job, row);
+    if !row.is_hung(work.at) {
+        return;
+    }
+    // A rule with `long_running` says itself how long a run may take. A run that is replaced never gets that far.
+    let has_own_limit =
+        work.verdict.cause != Some(Cause::Replaced) && ledger.rule_for(work.root).is_some_and(|rule| rule.on.contains(&Event::LongRunning));
+    if !has_own_limit {
+        fail(ledger, work, Event::Missed);
+    }
+}
+
+/// A backfill opens no alarm. It reports its failures at its end.
+fn keep_for_report(ledger: &mut Ledger, backfill: RunId, work: &Work) {
+    if ledger.open_backfill(backfill).is_none() || !ledger.has_targets() {
+        return;
+    }
+    let first = work.report(ledger).with(Remark::Backfill { count: 0, times: Vec::new() });
+    let report = ledger.work.of_backfills.entry((backfill, work.job())).or_insert_with(|| Arc::new(first));
+    if let Some(Remark::Backfill { count, times }) = &mut Arc::make_mut(report).detail.remark {
+        *count = count.saturating_add(1);
+        times.extend((times.len() < NAMED_MAX).then(|| work.due()));
+    }
+}
+
+/// `overdue_after_s` means "done by then". So it also holds for a flow that has ended early, if nobody has heard of that.
+fn set_deadline(ledger: &mut Ledger, work: &Work) {
+    let job = work.job();
+    let is_left_out = match work.verdict.cause {
+        Some(Cause::Upstream) => true,
+        // The pause of the root itself excuses all.
+        Some(Cause::Paused) => work.verdict.step > 0 || job != work.root && work.run.reason == Some(Reason::Paused),
+        _ => false,
+    };
+    if !is_left_out || work.origin != Origin::Live || ledger.is_in_trouble(job, None) || ledger.work.deadlines.contains_key(&job) {
+        return;
+    }
+    if let Some(rule) = ledger.rule_for(job).filter(|rule| rule.on.contains(&Event::Overdue)) {
+        let report = Arc::new(work.report(ledger));
+        ledger.work.deadlines.insert(job, (work.due() + rule.overdue_after_ms, report));
+    }
+}

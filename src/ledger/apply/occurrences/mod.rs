@@ -1,0 +1,75 @@
+//! Occurrences (PROTOCOL K). Each end of a run is queued in its turn, and judged after its command. So no way to end a run can forget that.
+//!
+//! - `ends` finds the `work` that has got a result. `judge` gives that to health and `needs`, and `alarms` tells the targets.
+//! - `clock` has the messages that only the time causes.
+//! - `repair` opens a flow for another round, with the steps of a `selection`.
+//! - `inherit` takes over earlier troubles. `below_7` has the rules for messages in clusters of a lower level.
+
+mod alarms;
+mod below_7;
+mod clock;
+mod ends;
+mod inherit;
+mod judge;
+mod repair;
+pub(crate) mod selection;
+mod work;
+
+use std::sync::Arc;
+
+use crate::apply::turn::Turn;
+use crate::command::{Effect, OccurrenceCommand, Reply};
+use crate::groups::Broken;
+use crate::messages::Message;
+use crate::occurrences::{Awaited, Detail, Healths, Needed};
+use crate::state::Ledger;
+use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::{JobId, RunId, UnixMs};
+
+#[doc(hidden)]
+impl Ledger {
+    pub fn health(&self) -> &Healths {
+        &self.work.health
+    }
+
+    pub fn needed(&self) -> &Needed {
+        &self.work.needed
+    }
+
+    /// The detail for the run at this place of a message. Messages from below level 7 have none.
+    pub fn detail(&self, message: &Message, place: usize) -> Option<&Arc<Detail>> {
+        self.work.details.get(&(message.id, place as u32))
+    }
+
+    /// The last invariant that `apply` has found broken, with the time.
+    pub fn broken_invariant(&self) -> Option<(UnixMs, &str)> {
+        self.work.broken.as_ref().map(|(at, what)| (*at, &**what))
+    }
+
+    pub(crate) fn check(&mut self, at: UnixMs, result: Result<(), Broken>) {
+        if let Err(Broken(what)) = result
+            && self.level() >= OCCURRENCES
+        {
+            self.work.broken = Some((at, what.into()));
+        }
+    }
+
+    pub(super) fn apply_occurrence(&mut self, turn: &mut Turn, command: OccurrenceCommand) -> Reply {
+        match command {
+            _ if self.level() < OCCURRENCES => return Reply::Refused,
+            OccurrenceCommand::Repair(repair) => return self.repair(turn, *repair),
+            OccurrenceCommand::Await(runs) => runs.into_iter().for_each(|(run, job, awaited)| self.await_need(turn, run, job, awaited)),
+            OccurrenceCommand::Recall { jobs, is_last } => inherit::from_history(self, jobs, is_last),
+            OccurrenceCommand::Remind { at, jobs } => jobs.into_iter().for_each(|job| clock::remind(self, at, job)),
+            OccurrenceCommand::Overdue { at, steps } => steps.into_iter().for_each(|(flow, step)| clock::overdue(self, at, flow, step)),
+        }
+        Reply::Done
+    }
+
+    fn await_need(&mut self, turn: &mut Turn, run: RunId, job: JobId, awaited: Awaited) {
+        if let Some(waiting) = self.open.get(&run) {
+            turn.touch(Effect::Waiting(waiting.job));
+            self.work.needed.wait(run, job, awaited);
+        }
+    }
+}

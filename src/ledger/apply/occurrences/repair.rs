@@ -1,0 +1,163 @@
+//! Opens a flow for another round. Resumes, repeats and marks differ only in the steps that they select (PROTOCOL I9, K4).
+
+use std::sync::Arc;
+
+use crate::apply::turn::Turn;
+use crate::command::{PastFlow, Repair, RepairAction, Reply, Request, Unfit};
+use crate::groups::{Group, GroupId, Round, RoundKind};
+use crate::state::{Ledger, RequestResult};
+use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{JobId, Only, RunId, UnixMs, Verdict, limits};
+
+use super::selection::Selection;
+
+impl Ledger {
+    pub(crate) fn repair(&mut self, turn: &mut Turn, repair: Repair) -> Reply {
+        if let Some(result) = self.result_of(&repair.request) {
+            return result.reply();
+        }
+        if repair.past.is_some() && (!self.has_begun || self.on_hold_since().is_some()) {
+            return Reply::NotYet;
+        }
+        let request = repair.request;
+        let result = match check(self, &repair) {
+            Ok(flow) => {
+                reopen(self, turn, flow, repair);
+                RequestResult::Resumed
+            }
+            Err(unfit) => RequestResult::Unfit(unfit),
+        };
+        self.remember(&request, result);
+        result.reply()
+    }
+
+    /// Whether this request has begun a repair before (PROTOCOL A3).
+    #[doc(hidden)]
+    pub fn has_repaired(&self, request: &Request) -> bool {
+        self.has_made(request) && matches!(self.requests.get(&request.id), Some((_, RequestResult::Resumed)))
+    }
+
+    /// Once an occurrence is done, none of its earlier flows can be resumed. `verdict` is None if the repair never started.
+    pub(super) fn repair_ended(&mut self, turn: &Turn, occurrence @ (root, due): (JobId, UnixMs), verdict: Option<Verdict>) {
+        self.work.repairs.note(turn.index, occurrence, verdict);
+        if verdict.is_none_or(Verdict::has_work_left) || mutation::is(Mutation::RepairsTwice) {
+            return;
+        }
+        let ended = self.flows.at(root, due).filter_map(|(id, flow)| Some((flow.ended_at?, id)));
+        for (ended_at, id) in Vec::from_iter(ended.filter(|kept| self.flows.kept.contains(kept))) {
+            self.stop_keeping(ended_at, id);
+            self.forget_flow(id);
+        }
+    }
+
+    /// Whether a backfill must pass over a time, because another repair has taken it since the leader read the history.
+    pub(crate) fn is_taken_from_backfill(&self, only: Only, job: JobId, due: UnixMs) -> bool {
+        let repaired = self.work.repairs.verdict((job, due));
+        match only {
+            _ if self.level() < OCCURRENCES => false,
+            Only::All => false,
+            Only::Missing => repaired.is_some() || self.is_open_at(job, due),
+            Only::Failed => repaired.is_some_and(|verdict| !verdict.has_work_left()) || self.is_open_at(job, due),
+        }
+    }
+
+    /// The kept flow that has replaced this one as the result of its occurrence.
+    pub(super) fn newer_flow(&self, id: RunId, flow: &Group) -> Option<(RunId, &Arc<Group>)> {
+        let has_run = |id: RunId, flow: &Group| self.flows.round(id).ended_in > 0 || flow.ends().any(|end| end.verdict().result.has_run());
+        let started = self.flows.at(flow.job(), flow.scheduled_at).filter(|(other, flow)| has_run(*other, flow));
+        started.max_by_key(|(other, flow)| (self.flows.round(*other).ended_in, flow.ended_at)).filter(|(newest, _)| *newest != id)
+    }
+}
+
+/// The flow to open, if the repair may begin.
+fn check(ledger: &Ledger, repair: &Repair) -> Result<Group, Unfit> {
+    let flow = match (ledger.group(repair.flow), &repair.past) {
+        (Some(kept), _) => {
+            let is_old = repair.at.since(kept.ended_at.ok_or(Unfit::StillOpen)?) > limits::FLOW_KEPT_MS;
+            if is_old && matches!(repair.action, RepairAction::Resume { .. }) {
+                return Err(Unfit::NotKept);
+            }
+            Group::clone(kept)
+        }
+        (None, Some(past)) => past.steps.clone(),
+        (None, None) => return Err(Unfit::NotKept),
+    };
+    let named = repair.action.job().map(|job| flow.members.iter().find(|member| member.job == job).ok_or(Unfit::NoSuchStep)).transpose()?;
+    if matches!(repair.action, RepairAction::RepeatFrom(_) | RepairAction::RepeatOnly(_))
+        && named.is_some_and(|step| flow.broken_edge(step).is_some())
+    {
+        return Err(Unfit::ParentNotDone);
+    }
+    let marks = usize::from(matches!(repair.action, RepairAction::MarkDone { .. }));
+    let runs_nothing = marks > 0 && repair.action.select(&flow).into_iter().filter(|step| step.is_selected()).count() == marks;
+    if !runs_nothing && ledger.jobs.get(&flow.job()).is_some_and(|root| ledger.is_blocked(flow.job(), root.head().overlap)) {
+        return Err(Unfit::Overlaps);
+    }
+    if ledger.level() >= OCCURRENCES && !mutation::is(Mutation::RepairsTwice) {
+        check_other_repairs(ledger, repair, &flow)?;
+    }
+    Ok(flow)
+}
+
+/// One repair of an occurrence runs at a time, and none repeats the work of another one unasked.
+fn check_other_repairs(ledger: &Ledger, repair: &Repair, flow: &Group) -> Result<(), Unfit> {
+    if ledger.is_open_at(flow.job(), flow.scheduled_at) {
+        return Err(Unfit::OccurrenceOpen);
+    }
+    if repair.checked_at.is_some_and(|index| ledger.work.repairs.may_follow(index, (flow.job(), flow.scheduled_at))) {
+        return Err(Unfit::RepairedMeanwhile);
+    }
+    let successes = |id: RunId| {
+        let members = ledger.flows.groups_of(id).flat_map(|(_, group)| &group.members);
+        Vec::from_iter(members.map(|member| (member.job, member.counted().is_some_and(|end| !end.verdict().has_work_left()))))
+    };
+    match ledger.newer_flow(repair.flow, flow).filter(|_| matches!(repair.action, RepairAction::Resume { .. })) {
+        Some((newer, _)) if successes(newer) != successes(repair.flow) => Err(Unfit::Outdated(newer)),
+        _ => Ok(()),
+    }
+}
+
+fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair) {
+    let Repair { at, flow: id, action, past, is_overtaken, .. } = repair;
+    let mut round = Round { has_run: false, is_overtaken, is_recalled: false, ..Round::clone(&ledger.flows.round(id)) };
+    match (ledger.group(id).and_then(|kept| kept.ended_at), past) {
+        (Some(ended_at), _) => ledger.stop_keeping(ended_at, id),
+        (None, Some(PastFlow { parts, parameters, moved_from, is_manual, .. })) => {
+            ledger.flows.groups.extend(parts.into_iter().map(|(step, parts)| (GroupId::of_parts(id, step), Arc::new(parts))));
+            round = Round { is_recalled: true, is_scheduled: !is_manual, parameters, moved_from, ..round };
+        }
+        (None, None) => {}
+    }
+    round.kind = if matches!(action, RepairAction::Resume { .. }) { RoundKind::Resume } else { RoundKind::Repeat };
+    round.judged.clear();
+
+    let selections = action.select(&flow);
+    for ((member, selection), step) in flow.members.iter_mut().zip(selections).zip(0..) {
+        if !selection.is_selected() {
+            round.judged.extend((step > 0).then_some(step));
+            continue;
+        }
+        let member = Arc::make_mut(member);
+        member.reopen(selection == Selection::Anew);
+        if selection == Selection::Anew {
+            member.values.clear();
+            ledger.flows.groups.remove(&GroupId::of_parts(id, step));
+        }
+        match &action {
+            RepairAction::MarkDone { job, note, values } if *job == member.job => {
+                round.kind = RoundKind::MarkDone { step, note: note.clone() };
+                member.values.extend(values.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
+                ledger.flows.groups.remove(&GroupId::of_parts(id, step));
+            }
+            // The values of a step count only if its own edges hold. A mark needs none.
+            RepairAction::MarkDone { values, .. } => round.parameters.entry(step).or_default().extend(values.clone()),
+            _ => {}
+        }
+    }
+    if ledger.level() >= OCCURRENCES {
+        ledger.flows.rounds.insert(id, Arc::new(round));
+    }
+    ledger.flows.begin(GroupId::of_flow(id), Group { stop: None, ended_at: None, resumes: flow.resumes.saturating_add(1), ..flow });
+    turn.unsettle(GroupId::of_flow(id), at);
+}

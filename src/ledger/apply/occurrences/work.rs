@@ -1,0 +1,179 @@
+//! An occurrence that has got a result, as health and messages need it.
+
+use std::sync::Arc;
+
+use crate::groups::{Broken, End, Group, GroupId, RoundKind, derived_id};
+use crate::occurrences::{Detail, Report};
+use crate::state::{Ledger, blank};
+use chrono_flow_model::{JobId, Membership, Run, RunId, RunState, Times, Trigger, UnixMs, Values, Verdict};
+
+#[derive(Clone)]
+pub(super) struct Work {
+    /// The run that counts. For a root whose own run has succeeded, it is stretched over the flow.
+    pub run: Arc<Run>,
+    /// The run whose parameters and place the ledger still has. It differs if a retry never started.
+    pub source: RunId,
+    pub verdict: Verdict,
+    pub at: UnixMs,
+    pub origin: Origin,
+    pub is_manual: bool,
+    pub is_partial: bool,
+    /// The first job of its flow, or its own job.
+    pub root: JobId,
+    /// Its flow and its step.
+    pub place: Option<(RunId, u32)>,
+    /// For a root: the step with the cause. For a step that another one kept from running: the verdict on the root, with that step.
+    pub blame: Option<(JobId, Verdict)>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Origin {
+    Live,
+    Repair { is_overtaken: bool },
+    Backfill(RunId),
+}
+
+impl Work {
+    /// The work of a scheduled run without a flow.
+    pub fn of(run: Arc<Run>, verdict: Verdict, at: UnixMs) -> Work {
+        Work {
+            source: run.id,
+            root: run.job_id,
+            run,
+            verdict,
+            at,
+            origin: Origin::Live,
+            is_manual: false,
+            is_partial: false,
+            place: None,
+            blame: None,
+        }
+    }
+
+    /// The work of a step. Without `row`, the run has only what the flow knows of it.
+    pub fn of_step(ledger: &Ledger, at: UnixMs, (id, step): (RunId, u32), verdict: Verdict, row: Option<Arc<Run>>) -> Result<Work, Broken> {
+        let flow = ledger.flows.group(GroupId::of_flow(id))?;
+        let member = flow.member(step as usize)?;
+        let round = ledger.flows.round(id);
+        let root = flow.job();
+        let is_manual = !ledger.is_of_due_time(id, flow);
+        let lacks_steps = ledger.parents_of(root).next().is_some() || flow.members.len() == 1 && ledger.children_of(root).next().is_some();
+        let origin = match ledger.backfill_of(id) {
+            _ if flow.resumes > 0 => Origin::Repair { is_overtaken: round.is_overtaken },
+            Some(backfill) => Origin::Backfill(backfill),
+            None => Origin::Live,
+        };
+        let trigger = match (origin, &round.kind) {
+            (_, RoundKind::Repeat) => Trigger::Repeat,
+            (Origin::Repair { .. }, _) => Trigger::Resume,
+            _ if member.counted().is_some_and(|end| end.attempt > 1) => Trigger::Retry,
+            _ if step > 0 => Trigger::After,
+            (Origin::Backfill(_), _) => Trigger::Backfill,
+            _ if is_manual => Trigger::Manual,
+            _ => Trigger::Schedule,
+        };
+        let run = row.unwrap_or_else(|| {
+            // A step without a run leads to that of its root.
+            let of_root = flow.members.first().and_then(|root| root.run).unwrap_or(id);
+            let pending = blank(of_root, member.job, ledger.jobs.get(&member.job), trigger, flow.scheduled_at, RunState::Queued);
+            Arc::new(match member.counted() {
+                Some(End { run: id, attempt, state, reason, started_at, finished_at }) => {
+                    Run { id, attempt, state, reason, started_at, finished_at: Some(finished_at), ..pending }
+                }
+                None => pending,
+            })
+        });
+        let source = member.run.unwrap_or(id);
+        Ok(Work {
+            source,
+            origin,
+            is_manual,
+            is_partial: is_manual && lacks_steps,
+            root,
+            place: Some((id, step)),
+            ..Work::of(run, verdict, at)
+        })
+    }
+
+    pub fn job(&self) -> JobId {
+        self.run.job_id
+    }
+
+    pub fn due(&self) -> UnixMs {
+        self.run.scheduled_at
+    }
+
+    pub fn times(&self) -> Times {
+        Times { first: self.run.skipped_from.unwrap_or(self.due()), last: self.due(), count: self.run.skipped_count.unwrap_or(1) }
+    }
+
+    pub fn report(&self, ledger: &Ledger) -> Report {
+        let own = ledger.with_parameters(Run { id: self.source, ..Run::clone(&self.run) });
+        let mut detail = Detail {
+            parameters: own.parameters,
+            flow: own.flow.map(|place| *place),
+            backfill: own.backfill_id,
+            moved_from: own.moved_from,
+            ..Detail::of(self.verdict)
+        };
+        // The run is recorded, or its turn has not come.
+        if let (None, Some((id, step))) = (&detail.flow, self.place)
+            && let Some(flow) = ledger.group(id)
+        {
+            detail.flow = flow.place_of(id, step);
+            detail.backfill = ledger.backfill_of(id);
+            if step == 0 {
+                let defaults = ledger.jobs.get(&self.root).into_iter().flat_map(|job| job.parameters());
+                let given = flow.parameters.iter().flat_map(|given| Values::clone(given));
+                detail.parameters = defaults.filter_map(|(name, default)| Some((name, default?))).chain(given).collect();
+                detail.parameters.retain(|name, _| !name.starts_with(crate::apply::parameters::OF_EVENT));
+            }
+        }
+        Report { run: self.run.clone(), detail }
+    }
+}
+
+impl Group {
+    /// The place of a step that has no run at hand.
+    #[doc(hidden)]
+    pub fn place_of(&self, id: RunId, step: u32) -> Option<Membership> {
+        let after = self.members.get(step as usize)?.after.clone();
+        let steps = self.members.len() as u32;
+        Some(Membership {
+            id,
+            step,
+            steps,
+            after,
+            part: None,
+            parts: None,
+            worker: None,
+            resumes: self.resumes,
+            released_at: self.scheduled_at,
+        })
+    }
+}
+
+#[doc(hidden)]
+impl Ledger {
+    /// Whether a flow is for a time of the schedule, and not for a manual run.
+    pub fn is_of_due_time(&self, id: RunId, flow: &Group) -> bool {
+        let due = flow.scheduled_at;
+        let is_fire = || self.rounds().any(|round| derived_id(due, self.id_in_round(round, flow.job(), due, 1), "flow") == id);
+        self.backfill_of(id).is_some() || self.flows.rounds.get(&id).is_some_and(|round| round.is_scheduled) || is_fire()
+    }
+
+    /// Whether the work of a job for this time can still go on by itself.
+    pub fn is_open_at(&self, job: JobId, due: UnixMs) -> bool {
+        let root = self.root_of(job);
+        let is_pending = |flow: &Group| root == job || flow.members.iter().any(|member| member.job == job && member.end.is_none());
+        self.open_of_job.range((job, RunId::at(due, 0))..=(job, RunId::at(due, u128::MAX))).next().is_some()
+            || self.waiting_of(root).any(|fire| fire.scheduled_at == due)
+            || self.flows.open_of(root).any(|(_, flow)| flow.scheduled_at == due && is_pending(flow))
+    }
+
+    /// The due time of the oldest open run of a job, or of the oldest open flow of its root.
+    pub(super) fn oldest_open(&self, job: JobId, root: JobId) -> Option<UnixMs> {
+        let run = self.open_runs_of(job).find(|run| !self.stands_by(run)).map(|run| run.scheduled_at);
+        run.into_iter().chain(self.flows_of(root).next().map(|(_, flow)| flow.scheduled_at)).min()
+    }
+}

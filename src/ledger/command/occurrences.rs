@@ -1,0 +1,86 @@
+//! The commands for repairs, health and `needs` (PROTOCOL K). Formats of level 7.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::groups::Group;
+use crate::occurrences::Awaited;
+use chrono_flow_model::{JobHealth, JobId, RunId, UnixMs, Values};
+
+use super::request::Request;
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub enum OccurrenceCommand {
+    Repair(Box<Repair>),
+    /// For runs at the gate: a job in their `needs`, and its occurrence that counts.
+    Await(Vec<(RunId, JobId, Awaited)>),
+    /// The troubles in the history from before this ledger judged. They send no message.
+    Recall {
+        jobs: Vec<(JobId, JobHealth)>,
+        is_last: bool,
+    },
+    /// The reminders or deadlines of these jobs are due.
+    Remind {
+        at: UnixMs,
+        jobs: Vec<JobId>,
+    },
+    /// These steps of open flows are overdue, and their turn has not come.
+    Overdue {
+        at: UnixMs,
+        steps: Vec<(RunId, u32)>,
+    },
+}
+
+/// Opens a flow that has ended for another round (PROTOCOL K4).
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct Repair {
+    /// The leader sets its own time.
+    pub at: UnixMs,
+    pub request: Request,
+    pub flow: RunId,
+    pub action: RepairAction,
+    /// Set if the ledger does not keep the flow.
+    pub past: Option<PastFlow>,
+    /// The index of the ledger that the request was checked with. None if it depends on no check.
+    pub checked_at: Option<u64>,
+    /// The history has a later occurrence that is done.
+    pub is_overtaken: bool,
+}
+
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub enum RepairAction {
+    /// Runs the steps that did not succeed. With `from`, also that step and all after it.
+    Resume {
+        from: Option<JobId>,
+    },
+    RepeatFrom(JobId),
+    RepeatOnly(JobId),
+    MarkDone {
+        job: JobId,
+        note: String,
+        values: Values,
+    },
+}
+
+/// A flow as the history has it, or a new one for a past time.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+pub struct PastFlow {
+    pub steps: Group,
+    /// The fan-outs with work left, by step.
+    pub parts: BTreeMap<u32, Group>,
+    /// The parameters that each step had. They stand in for the values of steps that don't run again.
+    pub parameters: BTreeMap<u32, Values>,
+    pub moved_from: Option<UnixMs>,
+    pub is_manual: bool,
+}
+
+impl RepairAction {
+    /// The step that the request names.
+    pub fn job(&self) -> Option<JobId> {
+        match self {
+            RepairAction::Resume { from } => *from,
+            RepairAction::RepeatFrom(job) | RepairAction::RepeatOnly(job) | RepairAction::MarkDone { job, .. } => Some(*job),
+        }
+    }
+}

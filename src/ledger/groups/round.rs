@@ -1,0 +1,44 @@
+//! The current go at a flow: its first one, or a repair.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use chrono_flow_model::{UnixMs, Values};
+
+/// An invariant of the ledger that does not hold. `apply` goes on, and the cluster gets a trouble.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Broken(pub &'static str);
+
+/// A format of level 7.
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Round {
+    pub kind: RoundKind,
+    /// The steps that health has taken in, and those that a repair has not selected. The root stands for the whole flow.
+    pub judged: BTreeSet<u32>,
+    /// A command of this round was tried. Until then, a repair replaces nothing.
+    pub has_run: bool,
+    /// A later occurrence was done when the repair began.
+    pub is_overtaken: bool,
+    /// The flow came from the history for this round.
+    pub is_recalled: bool,
+
+    // These stay for later rounds. See `PastFlow`.
+    pub is_scheduled: bool,
+    pub parameters: BTreeMap<u32, Values>,
+    pub moved_from: Option<UnixMs>,
+    /// The index at which the last round ended that had run. It orders the flows of one due time, without a clock.
+    pub ended_in: u64,
+}
+
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub(crate) enum RoundKind {
+    #[default]
+    First,
+    Resume,
+    Repeat,
+    MarkDone {
+        step: u32,
+        note: String,
+    },
+}

@@ -1,0 +1,57 @@
+//! The rules by which the members of a group get their turn (PROTOCOL I1, I3).
+
+use chrono_flow_model::runs::flow::is_failed_part;
+use chrono_flow_model::testing::mutation::{self, Mutation};
+use chrono_flow_model::{Reason, RunId, RunState, StepEdge};
+
+use super::state::{Group, Member};
+
+impl Group {
+    /// After more than `failures_max` failures, no further part starts.
+    pub(crate) fn halt_if_failing(&mut self) {
+        let is_beyond = |max: u32| self.ends().filter(|end| is_failed_part(end.state, end.reason)).count() > max as usize;
+        if self.stop.is_none() && self.failures_max.is_some_and(is_beyond) && !mutation::is(Mutation::NeverHalts) {
+            self.stop = Some((RunState::Skipped, Reason::Halted));
+        }
+    }
+
+    pub(crate) fn open_runs(&self) -> Vec<RunId> {
+        self.members.iter().filter_map(|member| member.open_run()).collect()
+    }
+
+    /// The number of members that may open beside `open` others. A stopped group has no limit, because its members end at once.
+    pub(crate) fn room(&self, open: usize) -> usize {
+        let window = self.window.filter(|_| self.stop.is_none() && !mutation::is(Mutation::NoWindow));
+        window.map_or(usize::MAX, |window| (window.max(1) as usize).saturating_sub(open))
+    }
+
+    /// The next pending member whose ancestors have all ended.
+    ///
+    /// `over` is the state of one pass: for each member so far, whether it and its ancestors have ended. After a resume, a step can have
+    /// ended before its parents.
+    pub(crate) fn next_ready(&self, over: &mut Vec<bool>) -> Option<usize> {
+        while let Some(member) = self.members.get(over.len()) {
+            let is_over = |edge: &StepEdge| over.get(edge.step as usize) != Some(&false);
+            let is_free =
+                member.after.iter().all(is_over) || mutation::is(Mutation::ReleasesAtFirstParent) && member.after.iter().any(is_over);
+            if is_free && member.run.is_none() {
+                return Some(over.len());
+            }
+            over.push(is_free && member.end.is_some());
+        }
+        None
+    }
+
+    /// The first parent that has not ended as its edge demands, with its end.
+    pub(crate) fn broken_edge(&self, member: &Member) -> Option<(&Member, RunState)> {
+        member.after.iter().find_map(|edge| {
+            let parent = self.members.get(edge.step as usize)?;
+            let end = parent.end?.state;
+            (!edge.on.holds(end)).then_some((&**parent, end))
+        })
+    }
+
+    pub(crate) fn has_all_ended(&self) -> bool {
+        self.members.iter().all(|member| member.end.is_some())
+    }
+}

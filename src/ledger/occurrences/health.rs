@@ -1,0 +1,83 @@
+//! The health of all jobs in trouble (PROTOCOL K2).
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
+
+use crate::messages::read_map;
+use chrono_flow_model::{JobHealth, JobId, Undone, UnixMs};
+
+#[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
+pub struct Healths {
+    #[serde(deserialize_with = "read_map")]
+    jobs: OrdMap<JobId, Arc<JobHealth>>,
+    /// The newest due time that is done, as long as an older occurrence of the job can still fail.
+    #[serde(deserialize_with = "read_map")]
+    ahead: OrdMap<JobId, UnixMs>,
+    /// The history may have troubles that this ledger has not seen.
+    pub(crate) is_recalling: bool,
+    /// Those troubles may have been told by a lost ledger.
+    pub(crate) is_heir: bool,
+}
+
+impl Healths {
+    /// None unless the job is in trouble.
+    pub fn of(&self, job: JobId) -> Option<&Arc<JobHealth>> {
+        self.jobs.get(&job)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (JobId, &Arc<JobHealth>)> {
+        self.jobs.iter().map(|(job, health)| (*job, health))
+    }
+
+    pub fn is_recalling(&self) -> bool {
+        self.is_recalling
+    }
+
+    pub fn failures(&self, job: JobId) -> u32 {
+        self.of(job).map_or(0, |health| health.failures())
+    }
+
+    pub(crate) fn is_overtaken(&self, job: JobId, due: UnixMs) -> bool {
+        self.ahead.get(&job).is_some_and(|done| *done > due) || self.of(job).is_some_and(|health| health.is_overtaken(due))
+    }
+
+    pub(crate) fn fail(&mut self, job: JobId, undone: Undone) {
+        Arc::make_mut(self.jobs.entry(job).or_default()).fail(undone);
+    }
+
+    /// Returns the trouble that this success has ended.
+    pub(crate) fn succeed(&mut self, job: JobId, due: UnixMs, is_partial: bool) -> Option<Arc<JobHealth>> {
+        // Looks first, because a write copies a part of the map.
+        self.of(job)?;
+        let health = Arc::make_mut(self.jobs.get_mut(&job)?);
+        health.succeed(due, is_partial);
+        if health.newest().is_some() { None } else { self.jobs.remove(&job) }
+    }
+
+    /// Remembers the newest success of a job until its older work has ended.
+    pub(crate) fn keep_order(&mut self, job: JobId, done: Option<UnixMs>, oldest_open: Option<UnixMs>) {
+        let known = self.ahead.get(&job).copied();
+        match known.max(done) {
+            Some(newest) if self.is_recalling || oldest_open.is_some_and(|open| open < newest) => drop(self.ahead.insert(job, newest)),
+            _ if known.is_some() => drop(self.ahead.remove(&job)),
+            _ => {}
+        }
+    }
+
+    /// Takes over a trouble from the past, unless the ledger knows better. Returns whether it did.
+    pub(crate) fn inherit(&mut self, job: JobId, health: JobHealth) -> bool {
+        let is_current = health.newest().is_some_and(|newest| self.ahead.get(&job).is_none_or(|done| *done < newest.times.last));
+        let is_new = is_current && self.of(job).is_none();
+        if is_new {
+            self.jobs.insert(job, Arc::new(health));
+        }
+        is_new
+    }
+
+    pub(crate) fn forget(&mut self, job: JobId) {
+        self.jobs.remove(&job);
+        self.ahead.remove(&job);
+    }
+}

@@ -1,0 +1,163 @@
+//! The health of a job in trouble. It follows from the job's occurrences in the order of their due times (PROTOCOL K2). Pure.
+
+use serde::{Deserialize, Serialize};
+
+use crate::testing::mutation::{self, Mutation};
+use crate::{RunId, UnixMs};
+
+use super::occurrence::Occurrence;
+use super::verdict::{Concern, Verdict};
+
+/// A job keeps this many undone occurrences. Older ones are only counted.
+const KEPT_MAX: usize = 16;
+
+/// Due times in a row. A format.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Times {
+    pub first: UnixMs,
+    pub last: UnixMs,
+    pub count: u64,
+}
+
+impl Times {
+    pub fn one(at: UnixMs) -> Times {
+        Times { first: at, last: at, count: 1 }
+    }
+
+    pub fn contains(self, at: UnixMs) -> bool {
+        (self.first..=self.last).contains(&at)
+    }
+}
+
+/// An occurrence with work left, or several that were missed together. A format.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Undone {
+    pub times: Times,
+    pub verdict: Verdict,
+    pub run: RunId,
+    /// See [`Occurrence::is_partial`].
+    pub is_partial: bool,
+    /// The last of its times that a backfill has done. So no time is subtracted twice.
+    pub repaired: Option<UnixMs>,
+}
+
+/// A format.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct JobHealth {
+    /// By due time.
+    undone: Vec<Undone>,
+    /// The newest due time that was done since the trouble began.
+    done: Option<UnixMs>,
+    /// The undone times before those in `undone`. Repairs of them are not subtracted.
+    earlier: Option<Times>,
+    /// The failures in a row before those in `undone`.
+    earlier_failures: u32,
+}
+
+impl JobHealth {
+    /// A trouble of which only the newest occurrence and the number of failures are known.
+    pub fn inherited(newest: Undone, failures: u32) -> JobHealth {
+        JobHealth { undone: vec![newest], earlier_failures: failures.saturating_sub(1), ..JobHealth::default() }
+    }
+
+    /// The health after these occurrences, the oldest first.
+    pub fn after<'a>(occurrences: impl IntoIterator<Item = &'a Occurrence>) -> JobHealth {
+        let mut health = JobHealth::default();
+        for it in occurrences {
+            let times = Times { first: it.first_due_at.unwrap_or(it.due_at), last: it.due_at, count: it.count };
+            match it.verdict().concern() {
+                Concern::Success => health.succeed(it.due_at, it.is_partial),
+                Concern::Failure | Concern::Missed => {
+                    health.fail(Undone { times, verdict: it.verdict(), run: it.run_id, is_partial: it.is_partial, repaired: None });
+                }
+                Concern::GaveWay | Concern::Nothing => {}
+            }
+            if health.newest().is_none() {
+                health = JobHealth::default();
+            }
+        }
+        health
+    }
+
+    /// The undone occurrences since the newest success.
+    fn current(&self) -> impl DoubleEndedIterator<Item = &Undone> {
+        self.undone.iter().filter(|it| Some(it.times.last) > self.done)
+    }
+
+    /// The newest cause of the trouble. None when the trouble is over.
+    pub fn newest(&self) -> Option<&Undone> {
+        self.current().next_back()
+    }
+
+    /// The number of occurrences that have failed since the newest success.
+    pub fn failures(&self) -> u32 {
+        let kept = self.current().filter(|it| it.verdict.concern() == Concern::Failure).count();
+        self.earlier_failures.saturating_add(kept as u32)
+    }
+
+    /// The newest due time, if it was missed, or gave way to a run that hangs.
+    pub fn missed(&self) -> Option<UnixMs> {
+        self.newest().filter(|it| it.verdict.concern() != Concern::Failure).map(|it| it.times.last)
+    }
+
+    /// The times of this trouble that are still not done, the oldest first.
+    pub fn left(&self) -> impl Iterator<Item = Times> {
+        self.earlier.into_iter().chain(self.undone.iter().map(|it| it.times)).filter(|times| times.count > 0)
+    }
+
+    /// Whether a later due time is done.
+    pub fn is_overtaken(&self, due: UnixMs) -> bool {
+        self.done > Some(due)
+    }
+
+    /// Whether the result of this run counts for an undone occurrence.
+    pub fn blames(&self, run: RunId) -> bool {
+        self.undone.iter().any(|it| it.run == run && it.verdict.step == 0)
+    }
+
+    pub fn fail(&mut self, new: Undone) {
+        let due = new.times.last;
+        if self.done == Some(due) {
+            // A repeat has undone that success.
+            self.done = Some(due - 1);
+        }
+        match self.undone.binary_search_by_key(&due, |it| it.times.last) {
+            Ok(place) => self.undone[place] = Undone { times: self.undone[place].times, ..new },
+            Err(_) if self.earlier.is_some_and(|earlier| earlier.contains(due)) => {}
+            Err(place) => self.undone.insert(place, new),
+        }
+        if self.undone.len() > KEPT_MAX {
+            self.drop_oldest();
+        }
+    }
+
+    fn drop_oldest(&mut self) {
+        // Without a whole occurrence, a partial success would end the trouble.
+        let is_only_whole = self.undone[1..].iter().all(|it| it.is_partial) && !self.undone[0].is_partial;
+        let Undone { times, verdict, .. } = self.undone.remove(usize::from(is_only_whole));
+        let is_in_row = verdict.concern() == Concern::Failure && Some(times.last) > self.done;
+        self.earlier_failures = self.earlier_failures.saturating_add(is_in_row.into());
+        self.earlier = Some(self.earlier.map_or(times, |earlier| Times {
+            first: earlier.first.min(times.first),
+            last: earlier.last.max(times.last),
+            count: earlier.count.saturating_add(times.count),
+        }));
+    }
+
+    /// A success ends the trouble only if no later occurrence is undone. A partial one makes up only for other partial ones.
+    pub fn succeed(&mut self, due: UnixMs, is_partial: bool) {
+        if is_partial {
+            self.undone.retain(|it| !it.is_partial || it.times.last > due);
+            return;
+        }
+        if self.undone.first().is_some_and(|oldest| oldest.times.first <= due) {
+            self.earlier_failures = 0;
+        }
+        for it in self.undone.iter_mut().filter(|it| it.times.contains(due) && it.repaired < Some(due)) {
+            it.times.count = it.times.count.saturating_sub(1);
+            it.repaired = Some(due);
+        }
+        self.undone.retain(|it| it.times.count > 0 || it.repaired.is_none());
+        self.done = self.done.max(Some(if mutation::is(Mutation::AnySuccessRecovers) { UnixMs::MAX } else { due }));
+    }
+}

@@ -1,0 +1,249 @@
+//! Puts runs together as occurrences, and finds the tries that count (PROTOCOL K1). Pure.
+//!
+//! - A **round** is one go at the work, with its retries: the first one, or a repair.
+//! - A **line** is a run without a flow, or one flow with all its rounds. Backfills and whole repeats begin new lines.
+//! - A **family** has all lines of one root for one due time, or for one manual run.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use crate::testing::mutation::{self, Mutation};
+use crate::{JobId, JobStep, Reason, Run, RunId, RunState, Trigger, UnixMs};
+
+use super::cause::Cause;
+use super::occurrence::{CauseStep, Occurrence};
+use super::verdict::{OccurrenceResult, Verdict};
+
+/// The edges between today's jobs. They stand in where a root has no flow on record.
+pub trait Edges {
+    fn has_parents(&self, job: JobId) -> bool;
+    /// The flow that a root would have started at this time, with the root first. Empty if it had no later steps.
+    fn steps_at(&self, root: JobId, due: UnixMs) -> Vec<JobStep>;
+}
+
+/// The occurrences of a root and its steps for one due time.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Family {
+    /// That of the root comes first, if the history has it.
+    pub occurrences: Vec<Occurrence>,
+    /// All their runs.
+    pub runs: Vec<Run>,
+}
+
+impl Family {
+    pub fn of(&self, job: JobId) -> Option<&Occurrence> {
+        self.occurrences.iter().find(|occurrence| occurrence.job_id == job)
+    }
+
+    pub fn run(&self, id: RunId) -> Option<&Run> {
+        self.runs.iter().find(|run| run.id == id)
+    }
+}
+
+/// Whether the verdict on this run depends on the runs of its parts. All other parts need not be read.
+pub fn needs_parts(run: &Run) -> bool {
+    let may_lack_parts = run.state == RunState::Succeeded && run.error.is_some();
+    run.has_parts() && (may_lack_parts || matches!(run.state, RunState::Skipped | RunState::Cancelled))
+}
+
+/// `runs` must have each run once. With a run, it needs the others of its job and due time, and the steps of its flow.
+pub fn families(runs: Vec<Run>, edges: &impl Edges) -> Vec<Family> {
+    let places = places(&runs);
+    let mut families: BTreeMap<FamilyId, Vec<(RunId, Run)>> = BTreeMap::new();
+    for ((family, line), run) in places.into_iter().zip(runs) {
+        families.entry(family).or_insert_with(|| Vec::with_capacity(1)).push((line, run));
+    }
+    let family = |(id, mut runs): (FamilyId, Vec<(RunId, Run)>)| {
+        runs.sort_by_key(|(line, run)| (*line, round_of(run), run.attempt));
+        let lines = runs.chunk_by(|one, other| one.0 == other.0).map(|line| Line::of(line.iter().map(|(_, run)| run).collect()));
+        let occurrences = lines.max_by_key(Line::rank).map(|line| line.occurrences(id, edges)).unwrap_or_default();
+        Family { occurrences, runs: runs.into_iter().map(|(_, run)| run).collect() }
+    };
+    families.into_iter().map(family).collect()
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum FamilyId {
+    Scheduled(JobId, UnixMs),
+    Manual(RunId),
+    /// Times that were skipped together, or a flow whose root is no longer on record.
+    Apart(RunId),
+}
+
+/// The family and the line of each run.
+fn places(runs: &[Run]) -> Vec<(FamilyId, RunId)> {
+    let has_retries = runs.iter().any(|run| run.retry_of.is_some());
+    let by_id: HashMap<RunId, &Run> = runs.iter().filter(|_| has_retries).map(|run| (run.id, run)).collect();
+    let roots = runs.iter().filter(|run| step_of(run) == 0 && !run.is_part());
+    let roots: HashMap<RunId, &Run> = roots.filter_map(|run| Some((run.flow.as_ref()?.id, run))).collect();
+    let place = |run: &Run| {
+        let flow = run.flow.as_ref().map(|place| place.id);
+        let root = flow.map_or(Some(run), |flow| roots.get(&flow).copied());
+        // The limit ends a circle in a damaged history.
+        let first = std::iter::successors(root, |run| by_id.get(&run.retry_of?).copied()).take(runs.len()).last();
+        let line = flow.or(first.map(|first| first.id)).unwrap_or(run.id);
+        let family = match first {
+            Some(first) if first.trigger == Trigger::Manual => FamilyId::Manual(first.id),
+            Some(first) if first.skipped_count.is_none() => FamilyId::Scheduled(first.job_id, first.scheduled_at),
+            _ => FamilyId::Apart(line),
+        };
+        (family, line)
+    };
+    runs.iter().map(place).collect()
+}
+
+fn step_of(run: &Run) -> u32 {
+    run.flow.as_ref().map_or(0, |place| place.step)
+}
+
+fn round_of(run: &Run) -> u32 {
+    run.flow.as_ref().map_or(0, |place| place.resumes)
+}
+
+/// Whether a try replaces the ones before it. One that never started doesn't.
+fn counts(run: &Run) -> bool {
+    let never_started = matches!(Verdict::of_run(run).result, OccurrenceResult::Missed | OccurrenceResult::Excused);
+    !never_started || mutation::is(Mutation::UnstartedTryCounts)
+}
+
+/// The try that counts for each part of a fan-out, by the number of the part. `runs` are in the order of [`Family::runs`].
+pub fn parts_of<'a>(whole: &Run, runs: impl IntoIterator<Item = &'a Run>) -> BTreeMap<u32, &'a Run> {
+    let mut parts: BTreeMap<u32, &Run> = BTreeMap::new();
+    let Some(own) = &whole.flow else { return parts };
+    for run in runs {
+        let place = run.flow.as_ref().filter(|place| place.id == own.id && place.step == own.step && place.resumes <= own.resumes);
+        let Some(number) = place.and_then(|place| place.part).filter(|number| Some(*number) < own.parts) else { continue };
+        // A first attempt shows that a repair has selected the part anew.
+        if counts(run) || run.retry_of.is_none() || parts.get(&number).is_none_or(|earlier| !counts(earlier)) {
+            parts.insert(number, run);
+        }
+    }
+    parts
+}
+
+struct Line<'a> {
+    /// The runs of the rounds that count, in their order.
+    runs: Vec<&'a Run>,
+    /// The try that counts for each step.
+    steps: BTreeMap<u32, &'a Run>,
+}
+
+impl<'a> Line<'a> {
+    fn of(mut runs: Vec<&'a Run>) -> Line<'a> {
+        let first_round = runs.first().map(|run| round_of(run));
+        let repairs = runs.iter().filter(|run| Some(round_of(run)) > first_round);
+        let started: BTreeSet<u32> = repairs.filter(|run| counts(run)).map(|run| round_of(run)).collect();
+        runs.retain(|run| Some(round_of(run)) == first_round || started.contains(&round_of(run)));
+
+        let mut steps: BTreeMap<u32, &Run> = BTreeMap::new();
+        for run in runs.iter().filter(|run| !run.is_part()) {
+            if counts(run) || steps.get(&step_of(run)).is_none_or(|earlier| round_of(earlier) < round_of(run)) {
+                steps.insert(step_of(run), run);
+            }
+        }
+        Line { runs, steps }
+    }
+
+    /// The line with the highest rank gives the result: an open one, or the last that has started, or else the fire itself.
+    fn rank(&self) -> (u8, Option<UnixMs>) {
+        let repairs = self.runs.iter().filter(|run| is_repair(run));
+        let repaired_at =
+            repairs.filter_map(|run| run.flow.as_ref().map(|place| place.released_at).or(run.decided_at).or(run.finished_at)).max();
+        let any = |is_so: fn(&Run) -> bool| self.runs.iter().any(|run| is_so(run));
+        let class = match () {
+            () if any(|run| !run.state.is_final()) => 4,
+            () if any(counts) => 3,
+            () if repaired_at.is_some() => 0,
+            // A moved fire can land on the instant of a closed one.
+            () if any(|run| matches!(run.reason, Some(Reason::Calendar | Reason::Superseded))) => 1,
+            () => 2,
+        };
+        (class, repaired_at)
+    }
+
+    fn verdict(&self, run: &Run) -> Verdict {
+        // The attempt before this one would count.
+        if run.trigger == Trigger::Retry && !counts(run) {
+            return Verdict::NO_RECORD;
+        }
+        let own = Verdict::of_run(run);
+        if !needs_parts(run) {
+            return own;
+        }
+        own.with_parts(parts_of(run, self.runs.iter().copied()).values().map(|part| Verdict::of_run(part)))
+    }
+
+    fn occurrences(&self, family: FamilyId, edges: &impl Edges) -> Vec<Occurrence> {
+        let Some(first) = self.steps.values().next().copied() else { return Vec::new() };
+        let recorded = first.flow.as_ref().map_or(1, |place| place.steps);
+        let mut planned = if recorded == 1 { edges.steps_at(first.job_id, first.scheduled_at) } else { Vec::new() };
+        let is_manual = matches!(family, FamilyId::Manual(_));
+        let is_partial = is_manual && (!planned.is_empty() || edges.has_parents(first.job_id));
+        if is_manual || first.flow.is_some() {
+            planned.clear();
+        }
+
+        let verdicts = self.verdicts(first, recorded, &planned);
+        let own = self.steps.iter().filter_map(|(step, run)| {
+            let verdict = if *step == 0 { Verdict::of_flow(&verdicts) } else { *verdicts.get(*step as usize)? };
+            Some(self.occurrence(run, verdict))
+        });
+        let without_runs = planned.into_iter().zip(&verdicts).skip(1).filter_map(|(step, verdict)| {
+            let of_root = self.occurrence(first, *verdict);
+            Some(Occurrence { job_id: step.job_id?, job_name: step.job_name?, parameters: BTreeMap::new(), started_at: None, ..of_root })
+        });
+        own.chain(without_runs).map(|occurrence| Occurrence { is_manual, is_partial, moved_from: first.moved_from, ..occurrence }).collect()
+    }
+
+    /// The verdicts on the recorded steps, and on the planned ones that a root without a flow has not started.
+    fn verdicts(&self, root: &Run, recorded: u32, planned: &[JobStep]) -> Vec<Verdict> {
+        let tries = (0..recorded).map(|step| match self.steps.get(&step) {
+            Some(run) => (self.verdict(run), run.flow.as_ref().map_or(&[][..], |place| &place.after)),
+            None => (Verdict::NO_RECORD, &[][..]),
+        });
+        let unstarted = match Verdict::of_run(root) {
+            verdict @ Verdict { result: OccurrenceResult::Open | OccurrenceResult::Unknown, .. } => verdict,
+            // The root has outlived the ledger that had its flow (PROTOCOL C7).
+            Verdict::DONE => Verdict::NO_RECORD,
+            _ => Verdict::new(OccurrenceResult::Missed, Cause::Upstream),
+        };
+        Verdict::of_steps(tries.chain(planned.iter().skip(1).map(|step| (unstarted, &step.after[..]))))
+    }
+
+    fn occurrence(&self, run: &Run, verdict: Verdict) -> Occurrence {
+        let own = || self.runs.iter().filter(|other| step_of(run) == 0 || step_of(other) == step_of(run));
+        let last_round = own().map(|run| round_of(run)).max();
+        let last = || own().filter(|run| Some(round_of(run)) == last_round);
+        let culprit = self.steps.get(&verdict.step);
+        let step = (verdict.step > 0).then(|| CauseStep {
+            number: verdict.step,
+            job_id: culprit.map(|run| run.job_id),
+            job_name: culprit.map(|run| run.job_name.clone()),
+            run_id: culprit.map(|run| run.id),
+        });
+        Occurrence {
+            job_id: run.job_id,
+            job_name: run.job_name.clone(),
+            due_at: run.scheduled_at,
+            moved_from: None,
+            result: verdict.result,
+            cause: verdict.cause,
+            text: verdict.sentence(culprit.map(|run| &*run.job_name)),
+            // A step that waits for its turn has the id of its flow.
+            run_id: self.steps.get(&0).filter(|_| run.flow.as_ref().is_some_and(|place| place.id == run.id)).map_or(run.id, |root| root.id),
+            flow_id: run.flow.as_ref().map(|place| place.id),
+            step,
+            is_manual: false,
+            is_partial: false,
+            is_repaired: own().any(|run| is_repair(run)),
+            parameters: run.parameters.clone(),
+            started_at: last().filter_map(|run| run.started_at).min(),
+            finished_at: last().filter_map(|run| run.finished_at).max().filter(|_| verdict != Verdict::OPEN),
+            count: run.skipped_count.unwrap_or(1),
+            first_due_at: run.skipped_from,
+        }
+    }
+}
+
+fn is_repair(run: &Run) -> bool {
+    round_of(run) > 0 || run.is_backfill()
+}

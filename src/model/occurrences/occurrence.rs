@@ -1,0 +1,79 @@
+//! An occurrence as users read it.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{JobId, RunId, UnixMs};
+
+use super::cause::Cause;
+use super::verdict::{OccurrenceResult, Verdict};
+
+/// The work of one job for one due time, with all its attempts, parts, later steps and repairs.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Occurrence {
+    /// The job.
+    pub job_id: JobId,
+    /// The name of the job at that time.
+    pub job_name: String,
+    /// When the work was due. For several skipped times: the last one.
+    pub due_at: UnixMs,
+    /// If a calendar has moved it to `due_at`: its time by the schedule.
+    pub moved_from: Option<UnixMs>,
+    /// The result.
+    pub result: OccurrenceResult,
+    /// The cause for the result, as a code for programs. null: it is open, or its commands have succeeded.
+    pub cause: Option<Cause>,
+    /// The result and its cause, as a sentence for people.
+    pub text: String,
+    /// The run of this job that counts. For a step without a run, that of its root.
+    pub run_id: RunId,
+    /// The flow or fan-out that counts.
+    pub flow_id: Option<RunId>,
+    /// For a root: the later step that has the cause.
+    pub step: Option<CauseStep>,
+    /// Whether somebody started it by hand, and not for a time of the schedule.
+    pub is_manual: bool,
+    /// Whether it was started without other steps of its flow. Its success ends no alarm about the flow.
+    pub is_partial: bool,
+    /// Whether a resume, a repeat, a backfill or a mark has given the result.
+    pub is_repaired: bool,
+    /// The parameters of the run that counts.
+    pub parameters: BTreeMap<String, String>,
+    /// When its first command started. After a repair: the first command of that.
+    pub started_at: Option<UnixMs>,
+    /// When its last run ended. For a root, that includes the later steps.
+    pub finished_at: Option<UnixMs>,
+    /// The number of due times. More than 1 for times that were skipped together, without those that have run since.
+    pub count: u64,
+    /// If `count` is more than 1: the first of these times.
+    pub first_due_at: Option<UnixMs>,
+}
+
+/// The step that has the cause for the result of a root.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CauseStep {
+    /// The number of the step in its flow.
+    pub number: u32,
+    /// The job. null, like name and run: the caller may not see it, or the history lacks it.
+    pub job_id: Option<JobId>,
+    /// The name of the job.
+    pub job_name: Option<String>,
+    /// Its run that counts.
+    pub run_id: Option<RunId>,
+}
+
+impl Occurrence {
+    pub fn verdict(&self) -> Verdict {
+        Verdict { result: self.result, cause: self.cause, step: self.step.as_ref().map_or(0, |step| step.number) }
+    }
+
+    /// Removes all that names the step with the cause.
+    pub fn hide_step(&mut self) {
+        if let Some(step) = &mut self.step {
+            *step = CauseStep { number: step.number, job_id: None, job_name: None, run_id: None };
+            self.text = self.verdict().sentence(None);
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! The requests to repeat an occurrence, or to mark it as done, and their answer.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{JobId, RunId, Values};
+
+use super::occurrence::Occurrence;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum RepairRequest {
+    /// Runs all steps again.
+    Repeat,
+    /// Runs this step again, and all after it.
+    RepeatFrom(JobId),
+    RepeatOnly(JobId),
+    /// Records the work of the run's own step as done. `values` go to later steps.
+    MarkDone {
+        reason: String,
+        values: Values,
+    },
+}
+
+/// A repair that has begun.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct Repaired {
+    /// The occurrence of the root, just after the request.
+    pub occurrence: Occurrence,
+    /// The flow that has the runs of the repair. The repair of a single job is a flow of one step.
+    pub flow_id: RunId,
+    /// The later steps that keep their old results, although a step before them runs again.
+    pub stale: Vec<String>,
+    /// The selected steps that are paused, and so are skipped.
+    pub paused: Vec<String>,
+}

@@ -1,0 +1,213 @@
+//! Judges work: a try, a fan-out, the steps of a flow, and a whole flow (PROTOCOL K1). The ledger and the history both ask here. Pure.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantArray};
+
+use crate::testing::mutation::{self, Mutation};
+use crate::variants::variants;
+use crate::{On, Reason, Run, RunState, StepEdge, Trigger};
+
+use super::cause::{Cause, Intent};
+
+/// The result of an occurrence.
+// The order of the variants is a format.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize, JsonSchema, VariantArray, IntoStaticStr)]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum OccurrenceResult {
+    /// It can still go on by itself.
+    Open,
+    /// All that had to run has succeeded.
+    Done,
+    /// Something failed, timed out or was lost, and no retry will come.
+    Failed,
+    /// Something ran and nothing failed, but some of the work was skipped, cancelled or replaced.
+    Incomplete,
+    /// Nothing ran, and nobody asked for that.
+    Missed,
+    /// Nothing ran, as asked.
+    Excused,
+    /// The record can't say.
+    Unknown,
+}
+
+use OccurrenceResult::{Done, Excused, Failed, Incomplete, Missed, Open, Unknown};
+
+impl OccurrenceResult {
+    pub const ALL: [OccurrenceResult; OccurrenceResult::VARIANTS.len()] = variants();
+
+    /// The name in JSON.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    pub fn from_name(name: &str) -> Option<OccurrenceResult> {
+        OccurrenceResult::ALL.into_iter().find(|result| result.name() == name)
+    }
+
+    /// Whether it has ended, and at least one command was tried.
+    pub fn has_run(self) -> bool {
+        matches!(self, Done | Failed | Incomplete)
+    }
+
+    /// Whether it has ended with work left.
+    pub fn is_undone(self) -> bool {
+        matches!(self, Failed | Incomplete | Missed)
+    }
+}
+
+/// A result with its cause. A format.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Verdict {
+    pub result: OccurrenceResult,
+    pub cause: Option<Cause>,
+    /// The number of the step that has the cause. 0: the job itself.
+    pub step: u32,
+}
+
+/// The effect of a verdict on the health of its job.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Concern {
+    Success,
+    Failure,
+    Missed,
+    /// It is a problem only if it keeps happening.
+    GaveWay,
+    Nothing,
+}
+
+impl Verdict {
+    pub const OPEN: Verdict = Verdict { result: Open, cause: None, step: 0 };
+    pub const DONE: Verdict = Verdict { result: Done, cause: None, step: 0 };
+    pub const NOT_NEEDED: Verdict = Verdict::new(Excused, Cause::NotNeeded);
+    pub const NO_RECORD: Verdict = Verdict::new(Unknown, Cause::NoRecord);
+
+    pub const fn new(result: OccurrenceResult, cause: Cause) -> Verdict {
+        Verdict { result, cause: Some(cause), step: 0 }
+    }
+
+    /// The verdict on one try, if no other follows.
+    pub fn of_try(state: RunState, reason: Option<Reason>, has_started: bool) -> Verdict {
+        match state {
+            RunState::Queued | RunState::Staged | RunState::Running | RunState::Unreachable => Verdict::OPEN,
+            RunState::Succeeded => Verdict::DONE,
+            RunState::Failed => Verdict::new(Failed, Cause::Failed),
+            RunState::TimedOut => Verdict::new(Failed, Cause::TimedOut),
+            RunState::Lost => Verdict::new(Failed, Cause::Lost),
+            RunState::Cancelled | RunState::Skipped => match reason.map_or(Cause::Requested, Cause::of) {
+                Cause::Restored => Verdict::new(Unknown, Cause::Restored),
+                cause if has_started => Verdict::new(Incomplete, cause),
+                cause if cause.intent() == Intent::Unwanted => Verdict::new(Missed, cause),
+                cause => Verdict::new(Excused, cause),
+            },
+        }
+    }
+
+    pub fn of_run(run: &Run) -> Verdict {
+        match Verdict::of_try(run.state, run.reason, run.started_at.is_some()) {
+            Verdict::DONE if run.trigger == Trigger::MarkDone => Verdict::new(Done, Cause::MarkedDone),
+            verdict => verdict,
+        }
+    }
+
+    /// Corrects the verdict on the run of a fan-out by those on its parts. A cancellation hides their failures, and release 3 has stored
+    /// successes that lack parts.
+    pub fn with_parts(self, parts: impl Iterator<Item = Verdict> + Clone) -> Verdict {
+        if matches!(self.result, Open | Failed | Unknown) {
+            return self;
+        }
+        if parts.clone().any(|part| part.result == Failed) {
+            return Verdict::new(Failed, Cause::Failed);
+        }
+        let has_run = parts.clone().any(|part| part.result.has_run());
+        match parts.into_iter().find(|part| part.result != Done && !part.is_drained_part()) {
+            Some(lacking) if has_run => Verdict { result: Incomplete, cause: self.cause.or(lacking.cause), step: 0 },
+            _ => self,
+        }
+    }
+
+    /// Whether the worker of this part was drained before its turn. Such a part doesn't count.
+    pub fn is_drained_part(self) -> bool {
+        self == Verdict::new(Missed, Cause::WorkerStopped)
+    }
+
+    /// Judges each step by its own last try and by its parents, which come before it.
+    pub fn of_steps<'a>(tries: impl IntoIterator<Item = (Verdict, &'a [StepEdge])>) -> Vec<Verdict> {
+        let mut steps: Vec<Verdict> = Vec::new();
+        for (own, after) in tries {
+            let rules_out = |edge: &StepEdge| match (edge.on, steps.get(edge.step as usize)) {
+                (On::Failure, Some(parent)) => !matches!(parent.result, Failed | Open | Unknown),
+                (On::Success, Some(parent)) => *parent == Verdict::NOT_NEEDED,
+                (On::Done, _) | (_, None) => false,
+            };
+            let verdict = match (steps.first(), own.cause) {
+                _ if !matches!(own.result, Missed | Excused) => own,
+                _ if after.iter().any(rules_out) => Verdict::NOT_NEEDED,
+                (Some(root), Some(Cause::Upstream)) if root.result == Excused => *root,
+                // Nobody asked to leave out the steps after a deleted one.
+                (Some(_), Some(Cause::Deleted)) => Verdict::new(Missed, Cause::Deleted),
+                _ => own,
+            };
+            steps.push(verdict);
+        }
+        steps
+    }
+
+    /// The verdict on a root, from the result of [`Verdict::of_steps`].
+    pub fn of_flow(steps: &[Verdict]) -> Verdict {
+        let numbered = || steps.iter().zip(0..).map(|(verdict, step)| Verdict { step, ..*verdict });
+        let first = |result| numbered().find(|step| step.result == result);
+        if first(Open).is_some() {
+            return Verdict::OPEN;
+        }
+        if let Some(decisive) = first(Failed).or_else(|| first(Unknown)) {
+            return decisive;
+        }
+        if !steps.iter().any(|step| step.result.has_run()) {
+            return steps.first().copied().unwrap_or(Verdict::NO_RECORD);
+        }
+        let lacking = numbered().filter(|step| step.has_work_left() && !mutation::is(Mutation::SkippedStepIsDone));
+        let lacking = lacking.map(|step| Verdict { result: Incomplete, ..step });
+        // A step that only followed another one explains nothing.
+        let culprit = lacking.min_by_key(|step| (step.cause == Some(Cause::Upstream), step.intent()));
+        culprit.or_else(|| numbered().find(|step| step.cause == Some(Cause::MarkedDone))).unwrap_or(Verdict::DONE)
+    }
+
+    /// Whether this step keeps its flow from being done.
+    pub fn has_work_left(self) -> bool {
+        self.result != Done && self.cause != Some(Cause::NotNeeded)
+    }
+
+    pub fn concern(self) -> Concern {
+        match (self.result, self.intent()) {
+            (Done, _) => Concern::Success,
+            (Failed, _) | (Incomplete, Intent::Unwanted) => Concern::Failure,
+            (Missed, _) => Concern::Missed,
+            (Incomplete | Excused, Intent::GaveWay) => Concern::GaveWay,
+            (Incomplete | Excused | Open | Unknown, _) => Concern::Nothing,
+        }
+    }
+
+    fn intent(self) -> Intent {
+        match self.cause {
+            // The owner of a later step has asked for these, but the root's has not.
+            Some(Cause::Overlap | Cause::QueueFull | Cause::Deleted) if self.step > 0 => Intent::Unwanted,
+            cause => cause.map_or(Intent::Asked, Cause::intent),
+        }
+    }
+
+    /// The verdict as a sentence. `step_name` is that of the step with the cause, if the reader may see it.
+    pub fn sentence(self, step_name: Option<&str>) -> String {
+        let Some(cause) = self.cause else {
+            return if self.result == Done { "All its work is done." } else { "It has not ended." }.to_owned();
+        };
+        let is_stopped = matches!(cause, Cause::Requested | Cause::Replaced | Cause::WorkerStopped);
+        match (self.step, step_name) {
+            (0, _) if self.result == Incomplete && !is_stopped => format!("A part of it {}.", cause.words()),
+            (0, _) => format!("It {}.", cause.words()),
+            (_, Some(name)) => format!("Its step `{name}` {}.", cause.words()),
+            (_, None) => format!("A later step {}.", cause.words()),
+        }
+    }
+}
