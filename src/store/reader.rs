@@ -111,8 +111,13 @@ pub trait HistoryReader: Send + Sync + 'static {
     async fn audit(&self, before: Option<(u64, u64)>, limit: u32) -> Result<Vec<AuditRecord>>;
     /// The audit records of each of these folders, in any order: the last `AUDIT_OF_FOLDER_MAX` up to `at`, and as many after it.
     async fn audit_of_folders(&self, folders: &[String], at: UnixMs) -> Result<Vec<AuditRecord>>;
-    /// The audit records about starting or cancelling this run, oldest first, at most `AUDIT_OF_RUN_MAX`.
+    /// The audit records about starting, cancelling, repeating or marking this run, oldest first, at most `AUDIT_OF_RUN_MAX`.
     async fn audit_of_run(&self, run: RunId) -> Result<Vec<AuditRecord>>;
+}
+
+/// The names of the states in which runs are recorded.
+pub(super) fn final_states() -> Vec<&'static str> {
+    RunState::ALL.into_iter().filter(|state| state.is_final()).map(RunState::name).collect()
 }
 
 /// Replaces each part among the last runs of jobs.

@@ -265,6 +265,14 @@ impl HistoryReader for PostgresStore {
         with_session!(self, CALL_MS_MAX, |session| runs::of_flow(&session, flow, due, step))
     }
 
+    async fn runs_at(&self, times: &[(JobId, UnixMs)], known: &[RunId]) -> Result<Vec<Run>> {
+        with_session!(self, CALL_MS_MAX, |session| runs::at_times(&session, times, known))
+    }
+
+    async fn steps_of_flows(&self, flows: &[RunId]) -> Result<Vec<Run>> {
+        with_session!(self, CALL_MS_MAX, |session| runs::steps_of_flows(&session, flows))
+    }
+
     async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>> {
         let query = |jobs: Vec<JobId>| async move { self.last_runs_before(&jobs, UnixMs(i64::MAX)).await };
         if let [job] = jobs { self.last_runs.of(*job, query).await } else { query(jobs.to_vec()).await }

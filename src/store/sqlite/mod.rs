@@ -135,6 +135,17 @@ impl HistoryReader for SqliteStore {
         self.read(move |connection| runs::of_flow(connection, flow, step)).await
     }
 
+    async fn runs_at(&self, times: &[(JobId, UnixMs)], known: &[RunId]) -> Result<Vec<Run>> {
+        let times = times.to_vec();
+        let known = known.to_vec();
+        self.read(move |connection| runs::at_times(connection, &times, &known)).await
+    }
+
+    async fn steps_of_flows(&self, flows: &[RunId]) -> Result<Vec<Run>> {
+        let flows = flows.to_vec();
+        self.read(move |connection| runs::steps_of_flows(connection, &flows)).await
+    }
+
     async fn last_runs(&self, jobs: &[JobId]) -> Result<Vec<Run>> {
         let jobs = jobs.to_vec();
         super::reader::without_parts(self, self.read(move |connection| runs::last_of_each(connection, &jobs, None)).await?).await

@@ -5,13 +5,14 @@
 //! history.
 
 use rusqlite::{CachedStatement, Connection, Row, params};
+use serde_json::json;
 use uuid::Uuid;
 
 use crate::aside::Aside;
 use crate::codec::{decode_flow, decode_parameters, encode_figure, encode_flow, encode_parameters};
 use crate::counts::{Counts, Replaced};
 use crate::position::{signed, unsigned};
-use crate::reader::FLOW_RUNS_MAX;
+use crate::reader::{FLOW_RUNS_MAX, final_states};
 use crate::{RecordBatch, Recorded, Result, Retention, RunCursor, RunFilter, RunRecord, Step, StoreError};
 use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 
@@ -132,6 +133,16 @@ pub(super) fn of_flow(connection: &Connection, flow: RunId, step: Option<JobId>)
     connection.prepare_cached(text)?.query_and_then(params![flow.0.as_bytes(), value], read)?.collect()
 }
 
+pub(super) fn at_times(connection: &Connection, times: &[(JobId, UnixMs)], known: &[RunId]) -> Result<Vec<Run>> {
+    let times = Vec::from_iter(times.iter().map(|(job, due)| [job.0, due.0]));
+    let lists = [json!(times), json!(final_states()), json!(known)].map(|list| list.to_string());
+    connection.prepare_cached(sql!("run_list_at_times"))?.query_and_then(lists, read)?.collect()
+}
+
+pub(super) fn steps_of_flows(connection: &Connection, flows: &[RunId]) -> Result<Vec<Run>> {
+    connection.prepare_cached(sql!("run_list_of_flows"))?.query_and_then([json!(flows).to_string()], read)?.collect()
+}
+
 pub(super) fn list(connection: &Connection, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
     let part = if filter.job.is_some() { sql!("run_list_of_job_and_state") } else { sql!("run_list_of_state") };
     list_by(connection, part, filter, after, limit)
@@ -173,7 +184,7 @@ pub(super) fn last_of_each(connection: &Connection, jobs: &[JobId], until: Optio
 }
 
 pub(super) fn deleted_up_to(connection: &Connection) -> Result<Option<UnixMs>> {
-    let states = serde_json::json!(RunState::ALL.map(RunState::name)).to_string();
+    let states = json!(RunState::ALL.map(RunState::name)).to_string();
     let up_to: Option<i64> = connection.prepare_cached(sql!("meta_deleted_up_to"))?.query_row([states], |row| row.get(0))?;
     Ok(up_to.filter(|up_to| *up_to != i64::MIN).map(UnixMs))
 }
@@ -290,6 +301,17 @@ mod tests {
                 assert_eq!(searches, if states.is_empty() { RunState::ALL.len() } else { states.len() }, "{plan:#?}");
                 assert!(!plan.iter().any(|step| step.starts_with("SCAN") || step.contains("TEMP B-TREE")), "{plan:#?}");
             }
+        }
+    }
+
+    #[test]
+    fn the_runs_of_occurrences_are_chosen_by_an_index_alone() {
+        for (text, parameters, search) in [
+            (sql!("run_list_at_times"), 3, "COVERING INDEX runs_job_state (job_id=? AND state=? AND scheduled_at=?)"),
+            (sql!("run_list_of_flows"), 1, "COVERING INDEX runs_flow (flow_id=?)"),
+        ] {
+            let plan = plan(text, parameters).join("\n");
+            assert!(plan.contains(search) && plan.contains("SEARCH runs USING PRIMARY KEY (id=?)"), "{plan}");
         }
     }
 

@@ -67,3 +67,16 @@ pub async fn the_audit_of_a_folder_has_the_nearest_records<H: Harness>() {
     found.sort_by_key(|record| (record.ledger, record.number));
     assert_eq!(found, expected);
 }
+
+pub async fn the_audit_of_a_run_has_its_repairs<H: Harness>() {
+    let (_harness, store) = open_fresh::<H>().await;
+    let run = RunId::at(UnixMs(7), 1);
+    let repairs = [(1, "repeat_run"), (2, "mark_done")].map(|(number, action)| AuditRecord {
+        number,
+        action: action.into(),
+        object: format!("job 1 a, due at {}, run {run}", run.instant()).into(),
+        ..AuditRecord::default()
+    });
+    store.record_audit(repairs.to_vec()).await.unwrap();
+    assert_eq!(store.audit_of_run(run).await.unwrap(), repairs);
+}

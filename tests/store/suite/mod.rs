@@ -9,6 +9,7 @@ pub mod durability;
 pub mod history;
 pub mod jobs;
 pub mod lanes;
+pub mod occurrences;
 pub mod output;
 pub mod retention;
 pub mod settings;
@@ -53,7 +54,10 @@ macro_rules! promises {
     };
     ($(#[$attribute:meta])? $harness:ty) => {
         $crate::suite::promises! { @areas [$(#[$attribute])?] $harness:
-            audit: [the_audit_reads_back_newest_first_and_shows_tampering, the_audit_of_a_folder_has_the_nearest_records]
+            audit: [
+                the_audit_reads_back_newest_first_and_shows_tampering, the_audit_of_a_folder_has_the_nearest_records,
+                the_audit_of_a_run_has_its_repairs,
+            ]
             backfills: [
                 a_backfill_of_twenty_years_is_kept_from_its_end, a_correction_keeps_the_move_and_the_backfill,
                 a_backfill_says_nothing_about_its_job, the_history_knows_up_to_when_it_is_deleted,
@@ -89,6 +93,7 @@ macro_rules! promises {
                 an_older_ledger_cannot_write, a_lane_advances_with_its_rows_and_never_goes_back, lost_commits_are_noticed,
                 a_store_from_before_the_claim_needs_all_jobs_rewritten,
             ]
+            occurrences: [the_runs_of_due_times_are_found_without_parts_and_known_ones, the_steps_of_flows_are_found_without_parts]
             output: [
                 output_reads_back_from_any_offset, a_page_written_again_is_replaced, holes_stay_holes,
                 long_output_is_read_in_bounded_pieces,

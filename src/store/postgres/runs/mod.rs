@@ -14,7 +14,7 @@ use crate::aside::Aside;
 use crate::codec::{decode_flow, decode_parameters, encode_page};
 use crate::counts::{Counts, Replaced};
 use crate::position::{signed, unsigned};
-use crate::reader::FLOW_RUNS_MAX;
+use crate::reader::{FLOW_RUNS_MAX, final_states};
 use crate::{OutputRecord, RecordBatch, Recorded, RunCursor, RunFilter, Step, StoreError};
 use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, Trigger, UnixMs, WorkerId};
 
@@ -203,6 +203,24 @@ pub(super) async fn run(session: &Session, id: RunId) -> Outcome<Option<Run>> {
 pub(super) async fn of_flow(session: &Session, flow: RunId, due: UnixMs, step: Option<JobId>) -> Outcome<Vec<Run>> {
     let (text, value) = step.map_or((sql!("run_list_of_flow"), FLOW_RUNS_MAX.into()), |job| (sql!("run_list_of_step"), job.0));
     session.alone(text, &[&flow.0, &value, &days::bound(due)]).await?.iter().map(read).collect()
+}
+
+pub(super) async fn at_times(session: &Session, times: &[(JobId, UnixMs)], known: &[RunId]) -> Outcome<Vec<Run>> {
+    let (jobs, due): (Vec<i64>, Vec<i64>) = times.iter().map(|(job, due)| (job.0, due.0)).unzip();
+    let days = Vec::from_iter(times.iter().map(|(_, due)| days::bound(*due)));
+    let known = Vec::from_iter(known.iter().map(|run| run.0));
+    let values: Values<'_> = &[&jobs, &due, &days, &partitions(&days), &final_states(), &known];
+    session.alone(sql!("run_list_at_times"), values).await?.iter().map(read).collect()
+}
+
+pub(super) async fn steps_of_flows(session: &Session, flows: &[RunId]) -> Outcome<Vec<Run>> {
+    let (ids, days): (Vec<Uuid>, Vec<i32>) = flows.iter().map(|flow| (flow.0, days::bound(flow.instant()))).unzip();
+    session.alone(sql!("run_list_of_flows"), &[&ids, &days, &partitions(&days)]).await?.iter().map(read).collect()
+}
+
+/// The partitions that can have runs for these days, each once.
+fn partitions(days: &[i32]) -> Vec<i32> {
+    Vec::from_iter(BTreeSet::from_iter(days.iter().copied().chain([UNDATED])))
 }
 
 pub(super) async fn list(session: &Session, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Outcome<Vec<Run>> {
