@@ -65,9 +65,9 @@ impl AuditRecord {
         String::from_utf8(text).unwrap_or_default()
     }
 
-    /// The run that was started or cancelled. For `cancel_run`, it is the object. For `run_job`, it comes after the job.
+    /// The run that was started, cancelled, repeated or marked. For `cancel_run`, it is the object. Otherwise it comes after the job.
     pub fn run(&self) -> Option<RunId> {
-        let is_of_run = matches!(&*self.action, "run_job" | "cancel_run");
+        let is_of_run = matches!(&*self.action, "run_job" | "cancel_run" | "repeat_run" | "mark_done");
         self.object.rsplit(' ').next().filter(|_| is_of_run)?.parse().ok().map(RunId)
     }
 
