@@ -14,7 +14,6 @@ use chrono_flow_ui::Clock;
 use super::auth::caller::Caller;
 use super::auth::guard::{EngineGuard, StoreGuard};
 use super::auth::refusals::Refusals;
-use super::cache::concerns::Concerns;
 use super::cache::forms::RecentForms;
 use super::cache::refreshes::Refreshes;
 use super::limits::budget::Budget;
@@ -46,7 +45,6 @@ impl Deref for Context {
 /// State that all callers share.
 pub struct ServerState {
     pub refreshes: Refreshes,
-    pub concerns: Concerns,
     pub recent_forms: RecentForms,
     pub settings: Settings,
     pub site: Site,
@@ -83,7 +81,6 @@ impl Context {
             bodies,
             answers,
             refreshes: Refreshes::default(),
-            concerns: Concerns::default(),
             recent_forms: RecentForms::default(),
             stopping,
         };

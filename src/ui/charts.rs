@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 
 use chrono_flow_model::fates::{start_of, step_of};
+use chrono_flow_model::runs::ending::note;
 use chrono_flow_model::{Fates, Run, RunState, UnixMs};
 
 use super::time::Clock;
-use super::widgets::{note, number, plural, prose, word};
+use super::widgets::{number, plural, prose, word};
 
 /// The number of five-minute steps in 24 hours.
 pub const DAY: i32 = 288;

@@ -4,9 +4,8 @@ use linkify::{LinkFinder, LinkKind};
 use maud::{Markup, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use chrono_flow_model::runs::ending::is_of_request;
 use chrono_flow_model::schedule::foreign_warning;
-use chrono_flow_model::{Fates, Reason, Run, RunState, Trouble};
+use chrono_flow_model::{Cause, Fates, Run, RunState, Trouble, Verdict};
 
 use super::time::Clock;
 
@@ -37,10 +36,10 @@ pub fn state(state: RunState) -> Markup {
     mark(state.name(), word(state))
 }
 
-/// Whether a calendar or a user has skipped the run.
+/// Whether a calendar or a user has skipped the run, or another run does its work.
 pub fn is_intended(run: &Run) -> bool {
-    let has_moved_onto_another = run.reason == Some(Reason::Superseded) && run.error.is_some();
-    run.state == RunState::Skipped && (has_moved_onto_another || matches!(run.reason, Some(Reason::Calendar | Reason::Requested)))
+    let cause = run.reason.and(Verdict::of_run(run).cause);
+    run.state == RunState::Skipped && matches!(cause, Some(Cause::Calendar | Cause::Requested | Cause::Superseded))
 }
 
 /// The class and the icon of a run.
@@ -49,7 +48,7 @@ pub fn look(run: &Run) -> &'static str {
 }
 
 pub fn result(run: &Run) -> Markup {
-    mark(look(run), word(run.state))
+    mark(look(run), if Verdict::of_run(run).cause == Some(Cause::MarkedDone) { "Marked as done" } else { word(run.state) })
 }
 
 /// Shows a sentence of the API with its times in the reader's zone.
@@ -195,62 +194,6 @@ pub fn plural<N: PartialEq + From<u8>>(count: N, one: &'static str, other: &'sta
 pub fn query_value(text: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
     utf8_percent_encode(text, ESCAPED).to_string()
-}
-
-/// Explains the end of a run if its state is not enough. `backticks` mark code.
-pub fn note(run: &Run) -> String {
-    let count = run.skipped_count.filter(|count| *count > 1).map(|count| format!("{count} runs: ")).unwrap_or_default();
-    // The error of these reasons says the same, with more detail.
-    let detailed = [Reason::NoWorker, Reason::WorkerLost, Reason::Deleted, Reason::Upstream, Reason::Lock, Reason::Needs];
-    let reason = run.reason.filter(|reason| run.error.is_none() || run.has_parts() || !(detailed.contains(reason) || is_intended(run)));
-    let ending = match (run.state, run.exit_code, run.signal) {
-        (RunState::TimedOut, ..) => Some("it reached its time limit".to_owned()),
-        (RunState::Failed, Some(code), _) => (!is_of_request(run.error.as_deref())).then(|| format!("exit code {code}")),
-        // In the other states, the signal is the one that the worker has sent.
-        (RunState::Failed, None, Some(signal)) => Some(format!("ended by signal {signal}{}", signal_meaning(signal))),
-        _ => None,
-    };
-    let parts = [reason.map(|reason| in_words(reason).to_owned()), ending, run.error.clone()];
-    count + &parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
-}
-
-pub fn in_words(reason: Reason) -> &'static str {
-    match reason {
-        Reason::Overlap => "the previous run was still running",
-        Reason::Missed => "it could not start in time",
-        Reason::QueueFull => "too many runs were already waiting",
-        Reason::Superseded => "a newer run took its place",
-        Reason::Replaced => "a newer run stopped it",
-        Reason::Requested => "somebody stopped it",
-        Reason::Drained => "its worker was stopped or drained",
-        Reason::WorkerRestarted => "its worker was restarted",
-        Reason::WorkerLost => "its worker did not come back",
-        Reason::Paused => "the job or its folder was paused",
-        Reason::Deleted => "the job was deleted",
-        Reason::Revoked => "the job was paused or deleted",
-        Reason::NoWorker => "no worker could take it",
-        Reason::Unknown => "the server was restored from an earlier backup, so it may have run",
-        Reason::Quarantined => "its workers died several times",
-        Reason::Upstream => "an earlier step did not end as this one needs",
-        Reason::Halted => "too many other parts had failed",
-        Reason::Lock => "it did not get its locks in time",
-        Reason::Needs => "a job that it needs did not succeed in time",
-        Reason::Calendar => "its calendar was closed",
-    }
-}
-
-/// The numbers are those of signal(7) for x86 and ARM.
-fn signal_meaning(signal: i32) -> &'static str {
-    match signal {
-        1 => " (SIGHUP)",
-        2 => " (SIGINT)",
-        6 => " (SIGABRT, it aborted)",
-        9 => " (SIGKILL)",
-        11 => " (SIGSEGV, it crashed)",
-        13 => " (SIGPIPE, it wrote to a closed pipe)",
-        15 => " (SIGTERM)",
-        _ => "",
-    }
 }
 
 pub fn input(name: &str, label: &str, value: &str, hint: &str) -> Markup {

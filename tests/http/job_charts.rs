@@ -91,7 +91,7 @@ fn the_charts_of_a_frequent_job_cover_the_whole_period_and_name_their_sample() {
     let runs = (0..2_500).map(|number| took_s(ago(number * 1_000, RunState::Succeeded), if number < 2_375 { 1 } else { 45 }));
     record(&server, runs.chain([retry(&recovered), recovered.clone(), failed.clone()]).collect());
     let page = server.get("/ui/jobs/1?days=30").text();
-    says(&page, &["2,502 due · 2,501 succeeded · 1 failed", "at most 45 s", "a sample of", "the last 20 of every 24 h"]);
+    says(&page, &["2,502 due · 2,501 succeeded · 1 failed", "at most 45.0 s", "a sample of", "the last 20 of every 24 h"]);
     assert!(rows(&page) == 30 && !page.contains("No runs"), "{page}");
     assert!(page.contains(&failed.id.to_string()) && !page.contains(&recovered.id.to_string()));
 }

@@ -1,5 +1,6 @@
 //! Tests that the overview says what went wrong, and since when.
 
+use chrono_flow::model::ending::sentence;
 use chrono_flow::model::{OutputPart, Reason, Run, RunId, RunState, Stream, Trigger};
 use serde_json::json;
 
@@ -28,14 +29,14 @@ fn each_way_to_go_wrong_has_its_sentence() {
     let ended = |state, signal, error: Option<&str>| Run { signal, error: error.map(str::to_owned), ..run(1, 1, state) };
     let no_worker = ended(RunState::Skipped, None, Some("no connected worker has the labels `host=web-1`"));
     for (run, sentence) in [
-        (failed(1), "It failed after 1 ms: exit code 3."),
-        (ended(RunState::TimedOut, Some(15), None), "It was stopped after 1 ms: it reached its time limit."),
-        (ended(RunState::Failed, Some(11), None), "It failed after 1 ms: ended by signal 11 (SIGSEGV, it crashed)."),
-        (Run { error: Some("HTTP 503".into()), ..failed(1) }, "It failed after 1 ms: HTTP 503."),
+        (failed(1), "It ran on worker-1, and failed after 1 ms with exit code 3."),
+        (ended(RunState::TimedOut, Some(15), None), "was stopped after 1 ms, because it had reached <code>timeout_s</code>."),
+        (ended(RunState::Failed, Some(11), None), "was ended by signal 11 after 1 ms."),
+        (Run { error: Some("HTTP 503".into()), ..failed(1) }, "and failed after 1 ms: HTTP 503."),
         (Run { started_at: None, ..ended(RunState::Failed, None, Some("no file a`b")) }, "It could not start: no file a`b."),
         (
             Run { reason: Some(Reason::NoWorker), ..no_worker },
-            "It was skipped: no connected worker has the labels <code>host=web-1</code>.",
+            "no worker could take it: no connected worker has the labels <code>host=web-1</code>.",
         ),
     ] {
         let page = overview(&[run]);
@@ -46,18 +47,18 @@ fn each_way_to_go_wrong_has_its_sentence() {
 #[test]
 fn a_failing_job_says_since_when_and_counts_a_run_with_retries_once() {
     let page = overview(&[failed(1), run(2, 1, RunState::Succeeded), failed(3), failed(4), retry(&failed(4), RunState::Failed)]);
-    assert!(page.contains("Attempt 2 failed") && page.contains("2 runs in a row, since 14:13:23"), "{page}");
+    assert!(page.contains("Due today, 14:13:24") && page.contains("2 times are not done, since 14:13:23"), "{page}");
     let many: Vec<Run> = (2..50).map(failed).collect();
-    assert!(overview(&many).contains("The history has no success."));
-    assert!(overview(&[&many[..], &[run(1, 1, RunState::Succeeded)]].concat()).contains("No success since 14:13:21"));
+    assert!(overview(&many).contains("48 times are not done"));
+    assert!(overview(&[&many[..], &[run(1, 1, RunState::Succeeded)]].concat()).contains("not done, since 14:13:22"));
 }
 
 #[test]
 fn an_entry_follows_the_runs_of_its_job() {
     let server = TestServer::start();
     server.create("job", json!({}));
-    let skipped = Run { reason: Some(Reason::Overlap), ..run(3, 1, RunState::Skipped) };
-    let steps = [(failed(1), "Since 14:13:21"), (failed(2), "2 runs in a row"), (skipped, "3 runs in a row")];
+    let skipped = Run { reason: Some(Reason::Missed), ..run(3, 1, RunState::Skipped) };
+    let steps = [(failed(1), "Due today, 14:13:21"), (failed(2), "2 times are not done"), (skipped, "3 times are not done")];
     for (run, text) in steps.into_iter().chain([(run(4, 1, RunState::Succeeded), "All is well")]) {
         server.record(&[run]);
         assert!((0..2).all(|_| server.get("/ui/").text().contains(text)), "{text}");
@@ -72,7 +73,7 @@ fn a_job_that_failed_last_week_still_needs_attention() {
 }
 
 #[test]
-fn a_failure_shows_its_last_line_and_the_retry_that_follows() {
+fn a_failure_shows_its_last_line_unless_a_retry_follows() {
     let server = TestServer::start();
     server.create("job", json!({}));
     let bytes = format!("{}\n10 %\r\x1b[31m<disk> is full\x1b[0m\r\n \n", "x".repeat(10_000)).into_bytes();
@@ -80,10 +81,10 @@ fn a_failure_shows_its_last_line_and_the_retry_that_follows() {
     server.record_output(bad.id, vec![OutputPart { offset: 0, stream: Stream::Stderr, bytes }]);
     server.record(std::slice::from_ref(&bad));
     let page = server.get("/ui/").text();
-    assert!(page.contains("<bdi>&lt;disk&gt; is full</bdi>") && !page.contains("A retry follows"), "{page}");
+    assert!(page.contains("<bdi>&lt;disk&gt; is full</bdi>"), "{page}");
     let next = retry(&bad, RunState::Queued);
     server.engine.state().live.insert(next.id, next);
-    assert!(server.get("/ui/").text().contains("A retry follows"));
+    assert!(server.get("/ui/").text().contains("All is well"));
 }
 
 #[test]
@@ -103,4 +104,22 @@ fn times_are_in_the_zone_of_the_browser_unless_the_reader_has_chosen_one() {
         let page = server.send("GET", "/ui/", &["cache-control: max-age=1", &format!("cookie: {cookies}")], "").text();
         assert!(page.contains(&format!("All times are in {zone}.")), "{cookies}: {page}");
     }
+}
+
+#[test]
+fn a_sentence_names_only_the_cause_that_its_row_knows() {
+    let group = |state, reason, error: Option<&str>| Run {
+        reason,
+        error: error.map(str::to_owned),
+        worker_id: None,
+        exit_code: None,
+        ..run(1, 1, state)
+    };
+    let mark = Run { trigger: Trigger::MarkDone, ..group(RunState::Succeeded, None, Some("ann marked it as done: paid.")) };
+    let partial = group(RunState::Cancelled, Some(Reason::Overlap), Some("1 of 2 parts did not run"));
+    let drained = Run { reason: Some(Reason::Drained), ..run(1, 1, RunState::Cancelled) };
+    assert_eq!(sentence(&mark), "No command ran, and ann marked it as done: paid.");
+    assert_eq!(sentence(&partial), "It is incomplete, because a previous run was still running: 1 of 2 parts did not run.");
+    assert_eq!(sentence(&drained), "It was cancelled, because its worker was stopped or drained.");
+    assert_eq!(sentence(&group(RunState::Failed, None, None)), "It failed.");
 }

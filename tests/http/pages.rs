@@ -370,5 +370,5 @@ fn intended_skips_and_backfills_are_no_trouble_and_hide_none() {
     let offers = |number| server.get(&format!("/ui/runs/{}", run(number, 1, RunState::Skipped).id)).text().contains("Backfill this run");
     assert_eq!([4, 10].map(offers), [false; 2], "a backfill would not run these times");
     server.record(&[run(1, 1, RunState::Failed)]);
-    assert!(server.get("/ui/").text().contains("It failed"));
+    assert!(server.get("/ui/").text().contains("state failed"));
 }

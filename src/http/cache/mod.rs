@@ -1,7 +1,6 @@
 //! What the server remembers for a short time, for all callers.
 //!
-//! - `refreshes`: pages that browsers refresh. `forms`: the responses to recent forms. `concerns`: the failing jobs of the overview.
+//! - `refreshes`: pages that browsers refresh. `forms`: the responses to recent forms.
 
-pub mod concerns;
 pub mod forms;
 pub mod refreshes;

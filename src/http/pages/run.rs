@@ -10,6 +10,7 @@ use crate::message::problem::Problem;
 use crate::message::query::{Query, not_allowed};
 use crate::message::reply::Answer;
 use crate::message::request::Request;
+use crate::why::is_worth_resuming;
 use chrono_flow_model::{BackfillRequest, JobRecord, Only, Overlap, Run, RunId, RunState};
 use chrono_flow_store::RunFilter;
 use chrono_flow_ui::{self as ui, Goal, Place, RunPage, Search, Sheet};
@@ -52,7 +53,11 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let audit = context.store.audit_of_run(id).await.unwrap_or_default();
     let (earlier, output) = (waits_for(&context, &run).await, output.as_ref().map_err(String::as_str));
     let (spec, job, of_instant) = (spec.as_ref(), job.as_ref(), &of_instant(&context, &run).await);
-    let flow = if run.flow.is_some() { context.engine.flow(id).await.map_err(|error| error.to_string()) } else { Ok(None) };
+    let occurrences = &context.engine.occurrences_with(id).await.unwrap_or_default();
+    let mut flow = if run.flow.is_some() { context.engine.flow(id).await.map_err(|error| error.to_string()) } else { Ok(None) };
+    if let Ok(Some(flow)) = &mut flow {
+        flow.is_resumable = is_worth_resuming(flow, occurrences);
+    }
     let flow = flow.as_ref().map(Option::as_ref).map_err(String::as_str);
     let moved = job.zip(run.moved_from).and_then(|(job, from)| context.engine.agenda(job, None)?.marks().moves_from.get(&from).cloned());
     let move_cause = moved.as_ref().map(|moved| moved.cause.as_str());
@@ -72,6 +77,7 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
         is_open_to_backfill,
         find,
         flow,
+        occurrences,
     };
     let main = ui::run(&page, &visit.clock);
     visit.show("runs", &format!("{}, {}", run.job_name, visit.clock.when(run.scheduled_at)), &main)
@@ -89,7 +95,7 @@ async fn of_instant(context: &Context, run: &Run) -> Vec<Run> {
 /// The open run before this one, if `overlap` lets this one wait for it.
 async fn waits_for(context: &Context, run: &Run) -> Option<Run> {
     let spec = context.engine.job(run.job_id)?.spec;
-    // A run at the gate has the cause of its wait in `error`.
+    // A run at the gate has the cause of its wait in `waits_for`.
     let is_gated = run.is_backfill() || run.flow.is_some() || !spec.locks.is_empty() || !spec.needs.is_empty();
     if run.state != RunState::Queued || run.attempt > 1 || spec.overlap == Overlap::Allow || is_gated {
         return None;

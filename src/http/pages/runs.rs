@@ -14,10 +14,10 @@ use crate::message::reply::Answer;
 use crate::message::request::Request;
 use chrono_flow_model::{JobId, Run, RunId, RunState};
 use chrono_flow_store::{JobFilter, RunSelection};
-use chrono_flow_ui::pages::overview::attention::BAD;
 use chrono_flow_ui::pages::runs::{Choices, Filters};
 use chrono_flow_ui::{self as ui, RunsPage};
 
+use super::jobs::health;
 use super::visit::Visit;
 
 pub const PARAMETERS: &[&str] = &["show", "text", "job", "folder", "worker", "trigger", "since", "until", "backfill", "cursor"];
@@ -113,9 +113,9 @@ fn states(show: &str) -> Result<Vec<RunState>, Problem> {
     Ok(match show {
         "" => Vec::new(),
         "running" => vec![RunState::Running, RunState::Unreachable],
-        "failed" => vec![RunState::Failed, RunState::TimedOut, RunState::Lost],
+        "failed" => RunState::ALL.into_iter().filter(|state| state.is_failure()).collect(),
         "skipped" => vec![RunState::Skipped],
-        "bad" => BAD.to_vec(),
+        "bad" => health::bad_states(),
         _ => return Err(not_allowed("show", show, "running, failed, skipped, bad")),
     })
 }

@@ -57,6 +57,7 @@ async fn content(visit: &mut Visit<'_>, query: &Query) -> Result<Markup, Problem
     };
     let told = why::of(visit.context, job.id, instant).await?;
     let backfill = told.as_ref().and_then(|told| told.backfill.as_ref()).map(|offer| (offer.from, offer.until));
+    let occurrence = told.as_ref().and_then(|told| told.occurrence.as_ref());
     let told = told.as_ref().map(|told| ui::Explained {
         answer: &told.answer,
         evidence: &told.evidence,
@@ -72,7 +73,7 @@ async fn content(visit: &mut Visit<'_>, query: &Query) -> Result<Markup, Problem
     let is_exact = query::instant(&local, &visit.clock.present()) == Ok(instant);
     let at = newest.map_or(at.to_owned(), |at| at.to_string());
     let at = if is_exact && at.ends_with('Z') { &local } else { &at };
-    Ok(page(&WhyPage { at, told: told.as_ref(), backfill, skipped: &skipped, ..asked }, &visit.clock))
+    Ok(page(&WhyPage { at, told: told.as_ref(), backfill, occurrence, skipped: &skipped, ..asked }, &visit.clock))
 }
 
 /// The names of some jobs that contain this text. The page also works without them.

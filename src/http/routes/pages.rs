@@ -2,7 +2,7 @@
 
 use crate::message::query;
 use crate::pages::files::{export, import};
-use crate::pages::jobs::{backfill, buttons, confirm, edit, folder, job, list, start};
+use crate::pages::jobs::{backfill, buttons, confirm, edit, folder, job, list, repair, start};
 use crate::pages::rights::{access, audit, sign_in, tokens};
 use crate::pages::{assets, calendars, cluster, locks, overview, plan, preferences, run, runs, targets, why};
 use chrono_flow_model::Role;
@@ -40,6 +40,8 @@ pub const PAGES: &[Route] = &[
     page("GET", "/ui/export", VIEWER, &["folder", "job", "download"], by!(export::read)),
     page("GET", "/ui/runs", VIEWER, runs::PARAMETERS, by!(runs::read)),
     page("GET", "/ui/runs/{run}", VIEWER, run::PARAMETERS, by!(run::read)),
+    page("GET", "/ui/runs/{run}/repeat", OPERATOR, &[], by!(repair::ask_to_repeat)),
+    page("GET", "/ui/runs/{run}/mark-done", OPERATOR, &[], by!(repair::ask_to_mark)),
     page("GET", "/ui/locks", VIEWER, &["lock"], by!(locks::read)),
     page("POST", "/ui/locks", EDITOR, &[], by!(locks::change)),
     page("GET", "/ui/calendars", VIEWER, &["calendar", "year", "day"], by!(calendars::read)),

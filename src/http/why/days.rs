@@ -11,7 +11,7 @@ use chrono_flow_model::limits::{DAY_MS, MOVE_DAYS_MAX};
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::schedule::{Agenda, Entry};
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::{CalendarRevision, Date, Job, Move, Reason, Run, RunState, UnixMs};
+use chrono_flow_model::{CalendarRevision, Date, Job, Reason, Run, RunState, UnixMs};
 
 use super::facts::{Facts, MINUTE_MS};
 
@@ -26,9 +26,7 @@ impl Facts {
         let (last, mut marks, mut skips) = (self.last_meant(), agenda.marks().clone(), Vec::new());
         for entry in agenda.clone().walk(self.now.max(fires_after).max(asked - REACH_MS), last) {
             match entry {
-                Entry::Moved(moved) => {
-                    marks.add(&Arc::new(Move { cause: moved.cause.replace("the run moved", "the run will move"), ..Move::clone(&moved) }))
-                }
+                Entry::Moved(moved) => marks.add(&Arc::new(agenda.coming_move(moved.from, moved.to))),
                 Entry::Skipped { fires, reason, cause } if fires.next_after(asked - 1).is_some() => skips.push((fires, reason, cause)),
                 _ => {}
             }
@@ -77,9 +75,17 @@ impl Facts {
         Some(format!("That day's run of {} {fate}, because {cause}.", self.at))
     }
 
+    /// The last run of a backfill for the instant.
+    pub fn backfilled(&self) -> Option<&Run> {
+        let meant = self.at..=self.last_meant();
+        let later = self.runs.iter().filter(|run| run.is_backfill() && !run.is_part() && meant.contains(&run.scheduled_at));
+        later.max_by_key(|run| (run.finished_at.unwrap_or(UnixMs::MAX), run.attempt))
+    }
+
     /// The past time in which the job did not run. Only the engine knows whether a backfill would fill it.
     pub fn gap(&self) -> Option<BackfillOffer> {
         let (from, last) = match self.run() {
+            Some(run) if run.skipped_count.is_none() && self.occurrence().is_some_and(|it| it.result.has_run()) => return None,
             Some(run) if run.state == RunState::Skipped => (run.skipped_from.unwrap_or(run.scheduled_at), run.scheduled_at),
             Some(_) => return None,
             None => (self.due()?, self.at),
@@ -91,7 +97,7 @@ impl Facts {
 /// Puts a move before the answer, and a backfill after it.
 pub fn explain_days(facts: &Facts, explanation: &mut Explanation) {
     if let Some(moved) = &facts.days.moved {
-        let cause = moved.cause.strip_prefix("the ").map_or(moved.cause.clone(), |rest| format!("The {rest}"));
+        let cause = ending::capital(&moved.cause);
         explanation.answer = if moved.to == facts.at { format!("{cause}. {}", explanation.answer) } else { format!("{cause}.") };
         explanation.evidence.push(format!("Its time by the schedule is {}, and by the calendar {}.", moved.from, moved.to));
     }
@@ -103,9 +109,7 @@ pub fn explain_days(facts: &Facts, explanation: &mut Explanation) {
         explanation.advice.push(format!("It starts after that run. To stop the backfill: `chrono-flow backfill cancel {backfill}`."));
         explanation.blocked_by = Some(other.clone());
     }
-    let meant = facts.at..=facts.last_meant();
-    let later = facts.runs.iter().filter(|run| run.is_backfill() && !run.is_part() && meant.contains(&run.scheduled_at));
-    if let Some(run) = later.max_by_key(|run| (run.finished_at.unwrap_or(UnixMs::MAX), run.attempt)) {
+    if let Some(run) = facts.backfilled() {
         explain_backfill(explanation, run);
     }
 }
@@ -115,7 +119,6 @@ fn explain_backfill(explanation: &mut Explanation, run: &Run) {
     explanation.answer += &format!(" A backfill {deed}. {}", ending::sentence(run));
     let start = run.started_at.map_or(String::new(), |at| format!(", started at {at}"));
     explanation.evidence.push(format!("The run of the backfill: {}{start}.", run.id));
-    explanation.advice.retain(|advice| !advice.starts_with("To run it now"));
     explanation.advice.extend(run.backfill_id.map(|id| format!("To see the backfill: `chrono-flow backfill show {id}`.")));
 }
 

@@ -9,6 +9,7 @@ use chrono_flow_model::{Job, JobSpec, RunState, Trigger, UnixMs, WorkerInfo};
 use super::days::{explain_days, explain_left_out, explain_neighbors};
 use super::facts::{Facts, MINUTE_MS, Present, job_of};
 use super::flow::{explain_absent_step, explain_deleted_links, parents};
+use super::occurrence::explain_occurrence;
 use super::pause::{explain_folder_pause, who_paused};
 use super::run::explain_run;
 
@@ -26,6 +27,7 @@ pub fn explain(facts: &Facts) -> Explanation {
         explain_missing_labels(&mut explanation, &job.spec, workers);
     }
     explain_days(facts, &mut explanation);
+    explain_occurrence(facts, &mut explanation);
     explanation
 }
 
@@ -39,6 +41,7 @@ fn explain_history(facts: &Facts) -> Explanation {
         run: facts.run().cloned(),
         blocked_by: None,
         backfill: None,
+        occurrence: None,
     };
     // Manual runs and members of flows use the newest revision, even before that is in force for the schedule.
     let manual = facts.run().filter(|run| run.trigger == Trigger::Manual || run.flow.is_some());

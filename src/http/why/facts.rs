@@ -5,7 +5,9 @@ use std::sync::Arc;
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::runs::flow::Flow;
 use chrono_flow_model::schedule::{Agenda, JobFires};
-use chrono_flow_model::{AuditRecord, CalendarRevision, Job, JobRecord, Move, PausedBy, Reason, Run, Trigger, UnixMs, WorkerInfo};
+use chrono_flow_model::{
+    AuditRecord, CalendarRevision, Job, JobRecord, Move, Occurrence, PausedBy, Reason, Run, Trigger, UnixMs, WorkerInfo,
+};
 
 /// An instant without seconds stands for its whole minute.
 pub const MINUTE_MS: i64 = 60_000;
@@ -32,6 +34,8 @@ pub struct Facts {
     pub folder_changes: Vec<AuditRecord>,
     /// None if the job is deleted, or if the engine does not know the time.
     pub present: Option<Present>,
+    /// The occurrences of the root and its steps for the instant, as the caller may see them.
+    pub occurrences: Vec<Occurrence>,
     /// The flow of the instant, as the caller may see it.
     pub flow: Option<Flow>,
     /// The last flow of a root before the instant.
@@ -123,8 +127,16 @@ impl Facts {
     /// The last attempt. A worker may have reported a run of the time that a restore has left unknown. A run that has moved here
     /// counts more than the fire whose place it took.
     pub fn run(&self) -> Option<&Run> {
-        let rank = |run: &&Run| (run.attempt, run.reason != Some(Reason::Unknown), run.moved_from.is_some());
+        // The steps of a repeated flow begin with attempt 1 again.
+        let flow = self.occurrence().and_then(|it| it.flow_id);
+        let counts = |run: &Run| run.flow.as_ref().is_some_and(|place| Some(place.id) == flow);
+        let rank = |run: &&Run| (counts(run), run.attempt, run.reason != Some(Reason::Unknown), run.moved_from.is_some());
         self.runs.iter().filter(|run| self.is_about(run)).max_by_key(rank)
+    }
+
+    pub fn occurrence(&self) -> Option<&Occurrence> {
+        let job = self.records.first()?.id;
+        self.occurrences.iter().find(|it| it.job_id == job)
     }
 
     /// The folders whose pauses can explain this instant. The job may have moved since.

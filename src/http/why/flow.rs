@@ -17,7 +17,7 @@ pub fn parents(spec: &JobSpec) -> String {
     }))
 }
 
-/// Adds the state of the parts and of the other steps, and offers to resume.
+/// Adds the state of the parts and of the other steps.
 pub fn explain_member(explanation: &mut Explanation, run: &Run, flow: &Flow) {
     if let Some(step) = step_of(flow, run.job_id) {
         explain_parts(explanation, &step.parts);
@@ -32,9 +32,6 @@ pub fn explain_member(explanation: &mut Explanation, run: &Run, flow: &Flow) {
         });
         let bad = Some(listed(bad)).filter(|bad| !bad.is_empty()).map_or(String::new(), |bad| format!(": {bad}"));
         explanation.evidence.push(format!("Its flow has {} steps, and the state `{}`{bad}.", flow.steps.len(), flow.state.name()));
-    }
-    if flow.is_resumable {
-        explanation.advice.push(format!("To repeat what did not succeed: `chrono-flow run resume {}`.", run.id));
     }
     explanation.advice.push(show(run));
 }
@@ -62,7 +59,7 @@ fn kind_of(part: &Part) -> (&'static str, Option<&'static str>) {
         (RunState::Staged | RunState::Running, _) => ("are starting or running", None),
         (RunState::Unreachable, _) => ("are on a silent worker", Some("To see the silent workers: `chrono-flow worker list`.")),
         (RunState::Succeeded, _) => ("succeeded", None),
-        (RunState::Failed | RunState::TimedOut | RunState::Lost, _) => ("failed", None),
+        _ if state.is_failure() => ("failed", None),
         (RunState::Cancelled, _) => ("were cancelled", None),
         (_, Some(Reason::Halted)) => ("were halted after more than `failures_max` failures", None),
         (_, Some(Reason::Drained)) => (

@@ -3,7 +3,7 @@
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::text::shell::operand;
-use chrono_flow_model::{CatchUp, JobRecord, JobSpec, Reason, Run, RunState};
+use chrono_flow_model::{CatchUp, JobRecord, JobSpec, Reason, Run, RunState, Trigger, WaitKind};
 
 use super::days::show_calendar;
 use super::facts::Facts;
@@ -21,10 +21,10 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
         }
         _ => ending::sentence(run),
     };
-    if run.started_at.is_some() && !run.has_parts() {
+    if run.started_at.is_some() && !run.has_parts() && run.trigger != Trigger::MarkDone {
         explanation.advice.push(output);
     }
-    if let Some(started) = run.started_at {
+    if let Some(started) = run.started_at.filter(|_| run.trigger != Trigger::MarkDone) {
         let (since, event) = ending::released_at(run).map_or((run.scheduled_at, "it was due"), |at| (at.min(started), "its turn came"));
         explanation.evidence.push(format!("It started at {started}, {} after {event}.", ending::span(started.since(since))));
     }
@@ -44,29 +44,33 @@ pub fn explain_run(facts: &Facts, explanation: &mut Explanation, run: &Run, spec
     }
 }
 
-/// Advises on the `locks` and `needs` that the cause of a wait names.
+/// Advises on the `locks` and `needs` that a run waits for, or has waited for in vain.
 fn advise_on_wait(explanation: &mut Explanation, run: &Run, spec: &JobSpec) {
-    let is_named = |name: &str| run.error.as_ref().is_some_and(|cause| cause.contains(&format!("`{name}`")));
-    for lock in spec.locks.iter().filter(|lock| is_named(lock)) {
+    let wait = run.waits_for.as_deref();
+    let kind = wait.map(|wait| wait.kind);
+    let is_any_lock = run.reason == Some(Reason::Lock) || kind == Some(WaitKind::Turn);
+    let is_full = |name: &str| wait.is_some_and(|wait| wait.locks.iter().any(|full| full == name));
+    for lock in spec.locks.iter().filter(|lock| is_any_lock || is_full(lock)) {
         explanation.advice.push(format!("To see the holders and the queue: `chrono-flow lock show {}`.", operand(lock)));
     }
-    for need in spec.needs.iter().filter(|need| is_named(&need.job)) {
+    for need in spec.needs.iter().filter(|_| run.reason == Some(Reason::Needs) || kind == Some(WaitKind::Needs)) {
         explanation.advice.push(format!("To check the job that it needs: `chrono-flow why {}`.", operand(&need.job)));
     }
 }
 
 fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &JobSpec) -> String {
-    let flag = if facts.has_later_steps { " --flow" } else { "" };
-    let run_now = format!("To run it now: `chrono-flow job run {}{flag}`.", run.job_id);
     match run.reason {
         Some(reason @ (Reason::Lock | Reason::Needs | Reason::QueueFull)) if run.error.is_some() => {
             advise_on_wait(explanation, run, spec);
             let limit = match reason {
                 Reason::Lock => "Raise `wait_max_s` or `priority` of the job, or `max` of the lock.",
+                Reason::Needs if spec.needs.iter().all(|need| need.is_by_due_time()) => {
+                    "Repair the job that it needs, or raise `wait_max_s`."
+                }
                 Reason::Needs => "Raise `wait_max_s`, or `within_s` in `needs`.",
                 _ => "Run the job less often, or raise `queue_max`.",
             };
-            explanation.advice.extend([limit.to_owned(), run_now]);
+            explanation.advice.push(limit.to_owned());
         }
         Some(Reason::Overlap | Reason::QueueFull) => {
             let turn = ending::released_at(run).unwrap_or(facts.at);
@@ -77,7 +81,7 @@ fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &
                     && other.finished_at.is_none_or(|at| at >= turn)
             };
             explanation.blocked_by = facts.runs.iter().find(goes_on).cloned();
-            explanation.advice = vec![run_now, "To let it wait for the previous run: `--overlap queue_one`.".to_owned()];
+            explanation.advice = vec!["To let it wait for the previous run: `--overlap queue_one`.".to_owned()];
             if let Some(other) = &explanation.blocked_by {
                 let until = other.finished_at.map_or("is still running".to_owned(), |at| format!("ended at {at}"));
                 explanation.evidence.push(format!("The run of {} {until}: {}.", other.scheduled_at, other.id));
@@ -91,7 +95,6 @@ fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &
             }
         }
         Some(Reason::Missed) => {
-            explanation.advice.push(run_now);
             if spec.catch_up == CatchUp::None {
                 explanation.advice.push("To start missed runs late: `--catch-up last`.".to_owned());
             }
@@ -107,17 +110,12 @@ fn explain_skip(facts: &Facts, explanation: &mut Explanation, run: &Run, spec: &
                 ));
             }
         }
-        Some(Reason::Calendar) => explanation.advice.extend(spec.calendar.as_deref().map(show_calendar).into_iter().chain([run_now])),
-        Some(Reason::Requested) => explanation.advice.push(run_now),
+        Some(Reason::Calendar) => explanation.advice.extend(spec.calendar.as_deref().map(show_calendar)),
         Some(Reason::Unknown) => {
-            explanation.advice =
-                vec!["Check whether the original server has run it, and whether it still runs on a worker.".to_owned(), run_now]
+            explanation.advice = vec!["Check whether the original server has run it, and whether it still runs on a worker.".to_owned()]
         }
-        Some(Reason::NoWorker) => {
-            explanation.advice = vec!["To see the workers and their labels: `chrono-flow worker list`.".to_owned(), run_now]
-        }
+        Some(Reason::NoWorker) => explanation.advice = vec!["To see the workers and their labels: `chrono-flow worker list`.".to_owned()],
         Some(Reason::Paused) => {
-            explanation.advice.push(run_now);
             // A pause of the job takes back runs that are decided already. So its revision counts only after their instants.
             let took_it_back = |record: &&JobRecord| {
                 record.effective_from >= facts.at && run.finished_at.is_some_and(|at| record.updated_at <= at) && is_paused(record)

@@ -28,6 +28,8 @@ const OTHER_ACTIONS: &[Action] = &[
     ("cancel_run", "cancel run"),
     ("cancel_flow", "cancel flow"),
     ("resume_flow", "resume flow"),
+    ("repeat_run", "repeat job"),
+    ("mark_done", "mark as done"),
     ("start_backfill", "start a backfill of job"),
     ("pause_backfill", "pause a backfill of job"),
     ("resume_backfill", "resume a backfill of job"),
@@ -148,7 +150,7 @@ fn object(record: &AuditRecord, clock: &Clock) -> Markup {
     let job = record.object.strip_prefix("job ").and_then(|rest| rest.split_once(' '));
     let has_times = record.action.contains("skip") || record.action.ends_with("_backfill");
     let timed = job.filter(|_| has_times).and_then(|(id, rest)| Some((id, rest.rsplit_once(", ")?)));
-    let job = job.filter(|_| record.action.ends_with("_job"));
+    let job = job.filter(|_| record.action.ends_with("_job") || run.is_some());
     let token = record.object.split_once(' ').filter(|_| record.action.ends_with("_token") || &*record.action == "sign_in");
     html! {
         @if let Some((id, name)) = job {

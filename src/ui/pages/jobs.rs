@@ -9,9 +9,10 @@ use crate::time::Clock;
 use crate::widgets::{button, icon, mark, name, number, plural, prose, query_value, state};
 use chrono_flow_model::jobs::folder::{folders_of, lies_in};
 use chrono_flow_model::jobs::order::{JobOrder, SortBy, name_key};
-use chrono_flow_model::{FolderInfo, Job, Run, UnixMs};
+use chrono_flow_model::{FolderInfo, Job, Occurrence, Run, UnixMs};
 
 use super::job::{in_short, schedule};
+use super::occurrences;
 
 pub struct JobRow<'a> {
     pub job: &'a Job,
@@ -22,6 +23,8 @@ pub struct JobRow<'a> {
     pub has_deleted_link: bool,
     /// The latest run that has started.
     pub last: Option<Run>,
+    /// The occurrence that stands for the job.
+    pub occurrence: Option<Occurrence>,
     /// Its scheduled runs in the last 24 hours.
     pub day: Day,
     /// The steps of `day` whose skips are all on purpose.
@@ -30,7 +33,7 @@ pub struct JobRow<'a> {
 
 pub struct JobsPage<'a> {
     pub folders: &'a [FolderInfo],
-    /// The folders with a job that has failed, and has not succeeded since.
+    /// The folders with a job in trouble.
     pub failing: BTreeSet<&'a str>,
     pub order: JobOrder,
     /// Whether this is the first page of the list.
@@ -71,7 +74,7 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
                     input type="hidden" name="folder" value=(page.folder);
                     input type="search" name="name" value=(page.name) placeholder="Name contains" aria-label="Name contains";
                     input name="label" value=(page.label) placeholder="Label, such as team=ops" aria-label="Label";
-                    (choice("last", "Last run", LAST, page.last))
+                    (choice("last", "Last result", LAST, page.last))
                     (choice("paused", "Paused", PAUSED, page.paused))
                     (choice("sort", "Order", ORDERS, &page.order.to_string()))
                     button.unscripted { "Filter" }
@@ -105,9 +108,9 @@ pub fn jobs(page: &JobsPage, clock: &Clock) -> Markup {
 }
 
 const LAST: &[(&str, &str)] = &[
-    ("", "Any last run"),
-    ("bad", "Failed, timed out or lost"),
-    ("succeeded", "Succeeded"),
+    ("", "Any last result"),
+    ("bad", "Needs attention"),
+    ("succeeded", "Done"),
     ("running", "Running"),
     ("failed", "Failed with an error"),
     ("timed_out", "Timed out"),
@@ -228,7 +231,7 @@ fn table(page: &JobsPage, clock: &Clock) -> Markup {
                 tr {
                     th { input type="checkbox" aria-label="Select all on this page"; }
                     (sorter(page, SortBy::Name, "Job"))
-                    th { "Last run" }
+                    th { "Last result" }
                     th.schedule { "Schedule" }
                     th { span.hidden { "Last 24 hours" } (hours.axis()) }
                     (sorter(page, SortBy::NextRun, &format!("Next run, {}", clock.zone_words())))
@@ -241,13 +244,7 @@ fn table(page: &JobsPage, clock: &Clock) -> Markup {
                     tr {
                         td { input type="checkbox" name="job" value=(job.id) aria-label={ "Select " (job.spec.name) }; }
                         td.job { (name(job.id, &job.spec.name)) }
-                        td {
-                            @match &row.last {
-                                _ if row.is_paused => { (mark("paused", "Paused")) }
-                                Some(run) => { (state(run.state)) }
-                                None => {}
-                            }
-                        }
+                        td { (last_result(row, clock)) }
                         td.short.schedule title=[job.spec.schedule.as_deref()] {
                             (prose(schedule(&job.spec, row.in_words.as_deref(), clock).as_deref().unwrap_or("No schedule")))
                             @let ties = in_short(&job.spec).join(" · ");
@@ -264,5 +261,17 @@ fn table(page: &JobsPage, clock: &Clock) -> Markup {
                 }
             }
         }
+    }
+}
+
+fn last_result(row: &JobRow, clock: &Clock) -> Markup {
+    let open = row.last.as_ref().filter(|run| !run.state.is_final());
+    html! {
+        @if row.is_paused { (mark("paused", "Paused")) " " }
+        // A pause ends no trouble.
+        @if let Some(it) = row.occurrence.as_ref().filter(|it| !row.is_paused || it.result.is_undone()) {
+            (open.filter(|run| run.id == it.run_id).map_or_else(|| occurrences::result(it.verdict()), |run| state(run.state)))
+            br; small { (occurrences::day(it, clock)) }
+        } @else if let Some(run) = row.last.as_ref().filter(|_| !row.is_paused) { (state(run.state)) }
     }
 }

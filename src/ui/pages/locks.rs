@@ -2,8 +2,9 @@
 
 use maud::{Markup, html};
 
-use crate::time::{Clock, span};
+use crate::time::Clock;
 use crate::widgets::{input, listed, lock_link, mark, name, name_at, number, plural, select};
+use chrono_flow_model::runs::ending::span;
 use chrono_flow_model::{Job, LockInfo, LockUser, Per};
 
 /// A page lists this many holders, waiting runs and jobs.

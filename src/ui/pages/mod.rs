@@ -2,6 +2,7 @@
 //!
 //! - `overview`, `jobs`, `job`, `runs`, `run`, `locks`, `plan`, `why`, `cluster`, `targets` and `audit`: the pages with these names.
 //! - `calendars`: their list and their days. `coming`: the next runs of a job, with skips and moves. `backfills`: their progress.
+//! - `occurrences`: the results of due times. `repair`: the forms that repeat one, or mark it as done.
 //! - `files`: importing and exporting. `flow`: the pictures of flows and fan-outs.
 //! - `edit`: the form of a job. `access`: signing in, tokens and access rules. `confirm`: asks before an action.
 
@@ -18,8 +19,10 @@ pub mod flow;
 pub mod job;
 pub mod jobs;
 pub mod locks;
+pub mod occurrences;
 pub mod overview;
 pub mod plan;
+pub mod repair;
 pub mod run;
 pub mod runs;
 pub mod targets;

@@ -3,15 +3,15 @@
 use maud::{Markup, html};
 
 use crate::output::{Sheet, lines};
-use crate::time::{Clock, span};
-use crate::widgets::{button, icon, lock_link, look, note, prose, result, word};
+use crate::time::Clock;
+use crate::widgets::{button, icon, lock_link, look, prose, result, word};
 use chrono_flow_model::jobs::spec::{HttpRequest, RequestPart, url_without_secrets};
-use chrono_flow_model::runs::ending::size;
+use chrono_flow_model::runs::ending::{note, size, span};
 use chrono_flow_model::text::shell::quoted;
-use chrono_flow_model::{AuditRecord, Flow, Job, JobSpec, Only, Run, RunState, Step, Trigger, UnixMs};
+use chrono_flow_model::{AuditRecord, Flow, Job, JobSpec, Occurrence, OccurrenceResult, Only, Run, RunState, Step, Trigger, UnixMs};
 
 use super::runs::{attempts, place, turn};
-use super::{backfills, flow};
+use super::{backfills, flow, occurrences};
 
 /// With more attempts, only the story links to them.
 const ATTEMPT_TABS_MAX: usize = 4;
@@ -40,9 +40,15 @@ pub struct RunPage<'a> {
     pub find: &'a str,
     /// The flow or fan-out that it belongs to, or the reason why that can't be read.
     pub flow: Result<Option<&'a Flow>, &'a str>,
+    /// Those of the root and its steps that the reader may see, in the order of the steps.
+    pub occurrences: &'a [Occurrence],
 }
 
 impl<'a> RunPage<'a> {
+    fn occurrence(&self) -> Option<&'a Occurrence> {
+        self.occurrences.iter().find(|it| it.job_id == self.run.job_id)
+    }
+
     /// The flow, with the number and the step of the run.
     fn step(&self) -> Option<(&'a Flow, usize, &'a Step)> {
         let (flow, number) = (self.flow.ok()??, self.run.flow.as_ref()?.step as usize);
@@ -72,7 +78,7 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
                         @if let Some(whole) = page.step().and_then(|(.., step)| step.run.as_ref()) { " of " a href={ "/ui/runs/" (whole.id) } { "a fan-out" } }
                     }
                 }
-                (actions(page))
+                (actions(page, clock))
             }
             @if !run.parameters.is_empty() {
                 p.given { span.muted { "Parameters" } @for (name, value) in &run.parameters { " " code { (name) "=" bdi { (value) } } } }
@@ -81,6 +87,9 @@ pub fn run(page: &RunPage, clock: &Clock) -> Markup {
                 div.notice { (icon("arrow")) p { b { "Moved from " (clock.when(from)) } @if let Some(cause) = page.move_cause { ": " bdi { (prose(cause)) } } "." } }
             }
             div data-live="held" { (held(page, clock)) }
+            div data-live="occurrence" {
+                @if let Some(own) = page.occurrence() { (occurrences::notice(own, Some(run), clock)) }
+            }
             div data-live="flow" {
                 @if let Err(why) = page.flow { div.notice.skipped { (icon("skipped")) p { "Can’t read the flow of this run now: " (why) } } }
                 @if let Some((whole, own, _)) = page.step() { (flow::of_run(whole, run, own, clock.now())) }
@@ -125,7 +134,7 @@ fn later<'a>(page: &RunPage<'a>) -> impl Iterator<Item = &'a Run> + use<'a> {
     attempts::later(page.run, page.of_instant.iter())
 }
 
-fn actions(page: &RunPage) -> Markup {
+fn actions(page: &RunPage, clock: &Clock) -> Markup {
     let run = page.run;
     html! {
         div.actions {
@@ -133,26 +142,49 @@ fn actions(page: &RunPage) -> Markup {
             @if page.step().is_some_and(|(flow, ..)| flow.is_resumable && flow.steps.len() == 1) {
                 (button("resume_flow", "run", run.id, "primary", &html! { "Resume the fan-out" }))
             }
-            // A manual run would get the present time.
-            @if run.is_backfill() {
-                @if let Some(root) = page.step().map_or(page.job.map(|job| job.id), |(flow, ..)| flow.steps[0].job_id) {
-                    (backfills::offer(root, run.scheduled_at, run.scheduled_at.plus_secs(1), Only::All))
-                }
-            } @else if let Some(job) = page.job {
-                @let step = run.flow.as_ref().filter(|place| place.steps > 1).map(|place| place.step);
-                @let label = match (job.spec.fan_out, step) {
-                    (None, None) => "Run the job again",
-                    (None, Some(_)) => "Run only this job again",
-                    (Some(_), None) => "Run all parts again",
-                    (Some(_), Some(_)) => "Run only this job again, all parts",
-                };
+            @if let Some(job) = page.job {
+                (repairs(page, clock))
                 @if page.is_open_to_backfill { (backfills::offer(job.id, run.skipped_from.unwrap_or(run.scheduled_at), run.scheduled_at.plus_secs(1), Only::Missing)) }
-                @if step == Some(0) { (button("again_flow", "run", run.id, "", &html! { (icon("run")) "Run the flow again" })) }
-                (button("again", "run", run.id, "", &html! { (icon("run")) (label) }))
-                @if !job.spec.parameters.is_empty() {
-                    a.button.other-parameters href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Run again with other parameters…" }
+                @if run.trigger == Trigger::Manual && run.flow.is_none() { (again(run, job)) }
+                @else if !run.is_backfill() {
+                    details.menu.others.again data-needs="operator" {
+                        summary.button { "Run again for now" }
+                        div { p.muted { "A new run for the present time. It does not do the work for " (clock.with_day(run.scheduled_at)) "." } (again(run, job)) }
+                    }
                 }
             }
+        }
+    }
+}
+
+/// The links to the repairs that keep the due time. A resume does less work, so it is the main action where there is one.
+fn repairs(page: &RunPage, clock: &Clock) -> Markup {
+    let run = page.run;
+    let has_ended = page.occurrences.iter().all(|it| it.result != OccurrenceResult::Open);
+    let Some(own) = page.occurrence().filter(|_| has_ended && run.skipped_count.is_none()) else { return html! {} };
+    let is_main = own.result.is_undone() && !page.step().is_some_and(|(flow, ..)| flow.is_resumable);
+    html! {
+        a.button.primary[is_main] data-needs="operator" href={ "/ui/runs/" (run.id) "/repeat" } { "Repeat for " (clock.with_day(own.due_at)) "…" }
+        @if own.verdict().has_work_left() && own.step.is_none() && !run.is_part() {
+            a.button data-needs="operator" href={ "/ui/runs/" (run.id) "/mark-done" } { "Mark as done…" }
+        }
+    }
+}
+
+/// The buttons for a new manual run.
+fn again(run: &Run, job: &Job) -> Markup {
+    let step = run.flow.as_ref().filter(|place| place.steps > 1).map(|place| place.step);
+    let label = match (job.spec.fan_out, step) {
+        (None, None) => "Run the job again",
+        (None, Some(_)) => "Run only this job again",
+        (Some(_), None) => "Run all parts again",
+        (Some(_), Some(_)) => "Run only this job again, all parts",
+    };
+    html! {
+        @if step == Some(0) { (button("again_flow", "run", run.id, "", &html! { (icon("run")) "Run the flow again" })) }
+        (button("again", "run", run.id, "", &html! { (icon("run")) (label) }))
+        @if !job.spec.parameters.is_empty() {
+            a.button data-needs="operator" href={ "/ui/jobs/" (job.id) "/run?from=" (run.id) } { "Run again with other parameters…" }
         }
     }
 }
@@ -194,19 +226,17 @@ fn request(http: &HttpRequest) -> String {
 /// Says that a run does not start now, which a user expects after “Run now”, or that a later attempt has the result.
 fn held(page: &RunPage, clock: &Clock) -> Markup {
     let run = page.run;
-    let is_gated =
-        run.is_backfill() || run.flow.is_some() || page.spec.is_some_and(|spec| !spec.locks.is_empty() || !spec.needs.is_empty());
     html! {
         @if let Some(earlier) = page.waits_for {
             div.notice.queued role="status" {
                 (icon("queued"))
                 p { b { "This run waits" } " until " a href={ "/ui/runs/" (earlier.id) } { "the run of " (clock.when(earlier.scheduled_at)) } " has ended, as the job’s " code { "overlap" } " says." }
             }
-        } @else if let (RunState::Queued, Some(wait), true) = (run.state, &run.error, is_gated) {
-            div.notice.queued role="status" { (icon("queued")) p { b { "This run has not started" } ": " (prose(wait)) "." } }
+        } @else if let Some(wait) = &run.waits_for {
+            div.notice.queued role="status" { (icon("queued")) p { b { "This run has not started" } ": it waits for " (prose(&wait.text)) "." } }
         } @else if run.state == RunState::Skipped && run.trigger == Trigger::Manual {
             div.notice.skipped role="status" { (icon("skipped")) p { b { "This run was skipped" } ": " (prose(&note(run))) ". It will not start later." } }
-        } @else if let Some(last) = later(page).last() {
+        } @else if let Some(last) = later(page).last().filter(|_| page.occurrence().is_none_or(|own| !own.is_repaired)) {
             div class={ "notice " (last.state.name()) } role="status" {
                 (icon(last.state.name()))
                 p { "This is not the last attempt. " b { (attempts::result(last)) } "." }
@@ -303,7 +333,7 @@ fn story(page: &RunPage, clock: &Clock) -> Markup {
             @if run.retry_of.is_some() && !run.is_backfill() { (step(run.scheduled_at, html! { "Due" })) }
             @for other in attempts::earlier(run, page.of_instant) { (other_attempt(other, clock)) }
             @for (at, what) in preparation(run) { (step(at, what)) }
-            @if let Some(started) = run.started_at {
+            @if let Some(started) = run.started_at.filter(|_| run.trigger != Trigger::MarkDone) {
                 li.running {
                     (icon("running"))
                     time { (clock.exactly(started)) }

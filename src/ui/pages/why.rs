@@ -2,11 +2,12 @@
 
 use maud::{Markup, html};
 
-use crate::time::{Clock, span};
-use crate::widgets::{icon, note, prose, query_value, with_local_times};
-use chrono_flow_model::{JobId, Only, Run, UnixMs};
+use crate::time::Clock;
+use crate::widgets::{icon, prose, query_value, with_local_times};
+use chrono_flow_model::runs::ending::{note, span};
+use chrono_flow_model::{JobId, Occurrence, Only, Run, UnixMs};
 
-use super::backfills;
+use super::{backfills, occurrences};
 
 /// An explanation from the API.
 pub struct Explained<'a> {
@@ -30,6 +31,7 @@ pub struct WhyPage<'a> {
     pub trouble: Option<&'a str>,
     /// The backfill that makes up for the explained run: `from` and `until`.
     pub backfill: Option<(UnixMs, UnixMs)>,
+    pub occurrence: Option<&'a Occurrence>,
     /// Recent skips of the job.
     pub skipped: &'a [Run],
 }
@@ -82,6 +84,7 @@ fn answer(told: &Explained, page: &WhyPage, clock: &Clock) -> Markup {
             h2 #answer { (with_local_times(told.answer, clock)) }
             @if let (Some(skipped), Some(running)) = (told.run, told.blocked_by) { (overlap(skipped, running, clock)) }
         }
+        @if let Some(it) = page.occurrence { p.lead { (occurrences::result(it.verdict())) " " (occurrences::day(it, clock)) } }
         div.actions {
             @if let Some(run) = told.run { a.button href={ "/ui/runs/" (run.id) } { "Show this run" } }
             @if let Some(run) = told.blocked_by { a.button href={ "/ui/runs/" (run.id) } { "Show the run of " (clock.when(run.scheduled_at)) } }

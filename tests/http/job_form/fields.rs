@@ -119,7 +119,7 @@ fn edges_needs_locks_and_a_fan_out_have_controls_of_their_own() {
     ];
     let refused = new(&server).press("add_row", "after").with(&typed).save();
     let errors = refused.errors();
-    assert!(errors.len() == 2 && errors[0].contains("last success of import") && errors[1].starts_with("Shards"), "{errors:#?}");
+    assert!(errors.len() == 1 && errors[0].starts_with("Shards"), "{errors:#?}");
     let rest = [("needs[0].value", "2 h"), ("fan_out.shards", "8")];
     refused.with(&rest).saves();
     let job = server.get("/jobs/4").json();
@@ -127,6 +127,11 @@ fn edges_needs_locks_and_a_fan_out_have_controls_of_their_own() {
     assert_eq!((&job["needs"], &job["locks"]), (&json!([{"job": "import", "within_s": 7_200}]), &json!(["db"])));
     let page = Page::open(&server, "/ui/jobs/4/edit");
     typed.iter().chain(&rest).for_each(|(name, text)| assert_eq!(page.value(name), *text));
+    page.with(&[("needs[0].value", ""), ("notify.remind_after_s", "4 h")]).saves();
+    let job = server.get("/jobs/4").json();
+    assert_eq!((&job["needs"], &job["notify"]["remind_after_s"]), (&json!([{"job": "import"}]), &json!(14_400)));
+    assert_eq!(Page::open(&server, "/ui/jobs/4/edit").value("needs[0].value"), "");
+    assert!(server.get("/ui/jobs/4").text().contains("for its newest due time"));
 }
 
 #[test]

@@ -97,7 +97,8 @@ fn a_folder_says_what_it_inherits_and_keeps_its_pause() {
         open().with(&[("notify.to", "of-a"), ("notify.on", "late"), ("notify.after_failures", "0"), ("notify.overdue_after_s", "x")]);
     let refused = page.save();
     assert_eq!((refused.errors().len(), refused.sent()), (2, page.sent()));
-    refused.with(&[("notify.after_failures", ""), ("notify.overdue_after_s", "2 h")]).saves();
+    refused.with(&[("notify.after_failures", ""), ("notify.overdue_after_s", "2 h"), ("notify.remind_after_s", "4 h")]).saves();
+    assert_eq!(server.get("/folders/a%2Fb").json()["notify"]["remind_after_s"], 14_400);
     let stored = || {
         let folder = server.get("/folders/a%2Fb").json();
         json!([folder["pause"]["reason"], folder["notify"]["to"], folder["notify"]["on"], folder["notify"]["overdue_after_s"]])

@@ -45,6 +45,7 @@ pub async fn of(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Expla
         facts = read(context, id, due.unwrap_or(at)).await?.unwrap_or(facts);
         if facts.run().is_none() {
             facts.flow = root.as_ref().and_then(|(_, root)| root.flow.clone());
+            facts.occurrences.extend(root.iter().flat_map(|(_, root)| root.occurrences.clone()));
             facts.root = root;
         }
     }
@@ -109,6 +110,16 @@ async fn first_in_minute(context: &Context, job: JobId, at: UnixMs) -> Result<Op
     Ok(history::page(&context.store, &context.engine, &minute, None, RUNS_MAX).await?.runs.last().map(|run| run.scheduled_at))
 }
 
+/// Adds the occurrences of the instant. While the database is down, they may be missing.
+async fn read_occurrences(context: &Context, facts: &mut Facts) {
+    // A backfill takes its time out of those that were skipped together.
+    let single = facts.run().filter(|run| run.skipped_count.is_none());
+    let part = || facts.runs.iter().find(|run| run.scheduled_at == facts.at && run.is_part());
+    if let Some(run) = single.or(facts.backfilled()).or(facts.run()).or_else(part).map(|run| run.id) {
+        facts.occurrences = context.engine.occurrences_with(run).await.unwrap_or_default();
+    }
+}
+
 /// Adds the facts about flows. While the database is down, a flow may be missing.
 async fn read_flows(context: &Context, id: JobId, facts: &mut Facts) {
     let steps = context.engine.job_flow(id).steps;
@@ -153,6 +164,7 @@ async fn read(context: &Context, id: JobId, at: UnixMs) -> Result<Option<Facts>,
     if let Some(horizon) = history::horizon(&context.engine, facts.now).filter(|_| fires_again && is_forgiven) {
         facts.drop_forgiven(horizon);
     }
+    read_occurrences(context, &mut facts).await;
     read_flows(context, id, &mut facts).await;
     if facts.run().is_some_and(|run| run.state == RunState::Queued && run.attempt == 1) {
         facts.held_by = holder(context, id).await;

@@ -17,7 +17,7 @@ use crate::pages::visit::Visit;
 use chrono_flow_engine::api::JobChange;
 use chrono_flow_model::{BackfillAction, Folder, JobId, JobRecord, JobSpec, Pause, Revision, Role, Run, RunId, RunState};
 
-use super::{backfill, confirm, start};
+use super::{backfill, confirm, repair, start};
 
 /// How many revisions of a job are searched for one.
 const VERSIONS_MAX: u32 = 1_000;
@@ -32,12 +32,20 @@ pub async fn act(context: Arc<Context>, request: Request) -> Answer {
     // The name of a folder may end with a space.
     let folder = form.get("folder");
     match (one("do").unwrap_or_default(), folder) {
-        ("pause", Some(path)) => pause_folder(&context, path, pause(&context, one("reason"), one("until"), one("zone"))?).await?,
+        ("pause", Some(path)) => {
+            let pause = pause(&context, one("reason"), one("until"), one("zone"))?;
+            let warnings = folders::pause_warnings(&context, path).await;
+            if !warnings.is_empty() && one("sure").is_none() {
+                return confirm::pause(&visit, form, &warnings);
+            }
+            pause_folder(&context, path, pause).await?
+        }
         ("resume", Some(path)) => pause_folder(&context, path, None).await?,
         ("cancel", None) => drop(context.engine.cancel(run()?, context.caller.requester(None)).await?),
         (action @ ("again" | "again_flow"), None) => return run_again(&context, run()?, action == "again_flow").await,
         ("cancel_flow", None) => drop(context.engine.cancel_flow(run()?, context.caller.requester(None)).await?),
         (action @ ("resume_flow" | "resume_from"), None) => return resume(&context, run()?, action == "resume_from").await,
+        ("repeat" | "repeat_from" | "repeat_only" | "mark_done", None) => return repair::submit(&context, run()?, form).await,
         ("start" | "start_flow", None) => return start::submit(&context, form).await,
         (action @ ("skip" | "undo_skip"), None) => {
             let at = visit.clock.read_typed(form.text("at")).map_err(|why| Problem::invalid_parameter("at", why))?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::api::lookup;
 use crate::context::Context;
+use crate::message::form::Form;
 use crate::message::problem::Problem;
 use crate::message::reply::Answer;
 use crate::message::request::Request;
@@ -17,7 +18,8 @@ use chrono_flow_ui::{self as ui, Question};
 const NAMES_SHOWN: usize = 20;
 /// How many failures a report lists. This is more than the jobs of one page.
 const FAILURES_SHOWN: usize = 100;
-const ORPHANED: &str = "They stay, but no longer run by themselves until you change them.";
+const ORPHANED: &str = "They stay, but no longer run by themselves until you change them. Their root does not wait for them, so it \
+    can be done, and its last success moves on.";
 
 /// `GET /ui/jobs/{id}/delete`
 pub async fn deletion(context: Arc<Context>, request: Request) -> Answer {
@@ -68,6 +70,22 @@ pub fn ask(visit: &Visit, action: &str, ids: &[JobId], back: &str, are_parents: 
         back,
     };
     visit.show("jobs", verb, &ui::confirm(&question))
+}
+
+/// Asks before the pause of a folder that would drop runs for good.
+pub fn pause(visit: &Visit, form: &Form, warnings: &[String]) -> Answer {
+    let sent = ["do", "folder", "reason", "until", "zone"].map(|name| (name, form.get(name).unwrap_or_default().to_owned()));
+    let question = Question {
+        title: "Pause the folder?",
+        text: &warnings.join(". "),
+        names: &[],
+        action: "/ui/do",
+        fields: &[&sent[..], &[("sure", "yes".to_owned()), (ui::BACK, form.back.clone())]].concat(),
+        yes: "Pause anyway",
+        no: "Cancel",
+        back: &form.back,
+    };
+    visit.show("jobs", "Pause", &ui::confirm(&question))
 }
 
 /// Names the jobs for which an action failed, and the `held` runs, which are skipped or wait. If the action failed for all `total` jobs,

@@ -4,6 +4,7 @@ use futures::future::try_join_all;
 
 use crate::message::problem::Problem;
 use crate::pages::visit::Visit;
+use chrono_flow_engine::api::OccurrenceQuery;
 use chrono_flow_model::fates::{STEP_MS, start_of, step_of};
 use chrono_flow_model::{Job, JobId, Run, RunState, Scope, UnixMs};
 use chrono_flow_store::{RunFilter, StoreError};
@@ -14,6 +15,9 @@ use super::skips;
 
 /// A period with this many runs gets a sample. A week of runs every five minutes has fewer.
 const RUNS_MAX: u32 = 2_100;
+/// The page of a root reads its newest flows up to about this many steps, and at least this many flows.
+const STEPS_MAX: usize = 4_000;
+const FLOWS_MIN: usize = 8;
 /// With a sample: how many runs without success are read for marks.
 const PROBLEMS_MAX: u32 = 150;
 /// A sample divides the period into this many parts at most, and reads this many runs of each.
@@ -37,6 +41,13 @@ pub async fn read(visit: &Visit<'_>, job: &Job, period: Period) -> Result<Histor
     history.intended.extend(history.runs.iter().filter(|run| is_intended(run)).flat_map(steps));
     for step in history.runs.iter().filter(|run| run.state == RunState::Skipped && !is_intended(run)).flat_map(steps) {
         history.intended.remove(&step);
+    }
+    let engine = &visit.context.engine;
+    let steps = engine.job_flow(job.id).steps.len();
+    if steps > 1 && job.spec.after.is_empty() {
+        let limit = (STEPS_MAX / steps).max(FLOWS_MIN);
+        let flows = OccurrenceQuery { job: Some(job.id), since: Some(from), limit, ..OccurrenceQuery::default() };
+        history.add_flows(&engine.occurrences(flows).await?.occurrences);
     }
     Ok(history)
 }

@@ -13,7 +13,7 @@ use crate::message::query::not_allowed;
 use crate::message::reply::Answer;
 use crate::message::request::Request;
 use crate::pages::visit::Visit;
-use chrono_flow_model::limits::FLOW_KEPT_MS;
+use chrono_flow_engine::api::OccurrenceQuery;
 use chrono_flow_model::{Event, Job, JobSpec, WorkerState};
 use chrono_flow_store::RunFilter;
 use chrono_flow_ui::pages::job::{History, Period, Ties, as_yaml};
@@ -58,6 +58,8 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
         }
     };
     let ((runs, history), mut last_runs) = futures::try_join!(runs, lookup::last_runs(context, std::slice::from_ref(job)))?;
+    let newest = OccurrenceQuery { job: Some(job.id), limit: RUNS_SHOWN as usize, ..OccurrenceQuery::default() };
+    let occurrences = if tab == Tab::Runs { context.engine.occurrences(newest).await?.occurrences } else { Vec::new() };
     let ahead = schedules::of_job(context, job, NEXT_RUNS_SHOWN);
     let workers = context.engine.workers();
     let mut backfills = context.engine.backfills(Some(job.id));
@@ -71,11 +73,13 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
         clock_changes: ahead.clock_changes.into_iter().map(|change| change.in_words).collect(),
         paused_by: context.engine.paused_by(&job.spec.name),
         runs: &runs,
+        occurrence: context.engine.last_occurrences(&[job.id]).await?.pop(),
+        occurrences: &occurrences,
         last: last_runs.newest.remove(&job.id),
         workers: workers.iter().filter(|worker| worker.state == WorkerState::Ready && worker.matches(&job.spec)).count(),
         rule: context.engine.notification_rule(job.id),
         history,
-        ties: ties(visit, job).await,
+        ties: ties(visit, job),
     };
     Ok(match tab {
         Tab::Runs => ui::job(&page, &visit.clock),
@@ -84,16 +88,15 @@ async fn content(visit: &Visit<'_>, job: &Job, tab: Tab, period: Period) -> Resu
     })
 }
 
-async fn ties(visit: &Visit<'_>, job: &Job) -> Ties {
+fn ties(visit: &Visit<'_>, job: &Job) -> Ties {
     let (engine, spec) = (&visit.context.engine, &job.spec);
     let names = spec.after.iter().map(|edge| &edge.job).chain(spec.needs.iter().map(|need| &need.job));
     let linked = names.filter_map(|name| Some((name.clone(), engine.job_named(name)?.id))).collect();
     let flow = engine.job_flow(job.id);
-    let failed_flows = if flow.steps.len() > 1 { engine.failed_flows(Some(job.id), visit.now() - FLOW_KEPT_MS).await } else { None };
     let reports = |root| engine.notification_rule(root).is_some_and(|rule| rule.on.contains(&Event::Failure));
     let root = flow.steps.iter().find(|step| step.after.is_empty() && step.deleted_parents.is_empty());
     let reporting_root = root.filter(|root| !spec.after.is_empty() && root.job_id.is_none_or(reports)).cloned();
-    Ties { flow, failed_flows, reporting_root, linked, deleted: engine.deleted_links(job.id) }
+    Ties { flow, reporting_root, linked, deleted: engine.deleted_links(job.id) }
 }
 
 /// The fields that differ from their defaults.

@@ -1,6 +1,6 @@
 //! `/ui/jobs`: finds jobs by the filters of the page.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use maud::Markup;
@@ -17,9 +17,12 @@ use chrono_flow_api::views::jobs::{after_pause, in_words, next_fires};
 use chrono_flow_engine::api::{SortedJobs, Sorting};
 use chrono_flow_model::jobs::folder::folders_of;
 use chrono_flow_model::jobs::order::Place;
-use chrono_flow_model::{JobId, RunState, Scope};
+use chrono_flow_model::{Job, JobId, RunState, Scope};
 use chrono_flow_store::{JobFilter, RunFilter, StoreError};
+use chrono_flow_ui::pages::occurrences::{as_state, recount};
 use chrono_flow_ui::{self as ui, JobRow, JobsPage};
+
+use super::health;
 
 /// How many jobs a page shows.
 const JOBS_SHOWN: u32 = 50;
@@ -30,7 +33,6 @@ const LOOKED_AT_MAX: usize = 5_000;
 /// If the ledger has this many runs with a state, or the database this many jobs, the state is common.
 const LIVE_RUNS_MAX: usize = 2_000;
 const FAILING_MAX: usize = 10_000;
-const FAILURES: [RunState; 4] = [RunState::Failed, RunState::TimedOut, RunState::Lost, RunState::Unreachable];
 /// How many searches one page makes to find out which commas belong to a label.
 const LABEL_SEARCHES_MAX: usize = 10;
 
@@ -55,12 +57,15 @@ async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
         within: None,
     };
     let asked = sorting::read(query, filter, visit.now(), JOBS_SHOWN)?;
-    let (page, next) = find(context, asked.clone(), &last).await?;
+    let failing = Vec::from_iter(health::jobs_in_trouble(visit).await?.into_iter().map(|(job, _)| job));
+    let (page, next) = find(context, asked.clone(), &last, &failing).await?;
     let scopes: Vec<Scope> = page.jobs.iter().map(|job| Scope::Job(job.id)).collect();
-    let (mut last_runs, days, failing) =
-        futures::try_join!(lookup::last_runs(context, &page.jobs), visit.last_days(&scopes), failing_jobs(context, &FAILURES))?;
+    let (mut last_runs, days, flows) =
+        futures::try_join!(lookup::last_runs(context, &page.jobs), visit.last_days(&scopes), health::undone_flows(visit))?;
+    let occurrences = context.engine.last_occurrences(&Vec::from_iter(page.jobs.iter().map(|job| job.id))).await?;
     let mut rows = Vec::new();
-    for (job, day) in page.jobs.iter().zip(days) {
+    for (job, mut day) in page.jobs.iter().zip(days) {
+        flows.iter().filter(|flow| flow.job_id == job.id).for_each(|flow| recount(&mut day.steps, flow));
         let paused_by = context.engine.paused_by(&job.spec.name);
         let next = next_fires(job, context.engine.agenda(job, None), visit.now(), after_pause(visit.now(), paused_by.as_ref()), 1)
             .first()
@@ -74,6 +79,7 @@ async fn content(visit: &Visit<'_>, query: &Query) -> Result<Markup, Problem> {
             is_paused,
             has_deleted_link,
             last: last_runs.newest.remove(&job.id),
+            occurrence: occurrences.iter().find(|it| it.job_id == job.id).cloned(),
             intended: super::skips::intended(context, job, &day.steps),
             day,
         });
@@ -123,26 +129,27 @@ async fn labels(context: &Context, text: &str) -> Result<Vec<(String, Option<Str
 
 /// A page of matching jobs, and the position after which the next page begins. The filter by the `last` run checks possible jobs one after
 /// the other. If that takes too many, the page ends early, even if it is empty.
-async fn find(context: &Context, mut asked: Sorting, last: &str) -> Result<(SortedJobs, Option<Place>), Problem> {
+async fn find(context: &Context, mut asked: Sorting, last: &str, failing: &[JobId]) -> Result<(SortedJobs, Option<Place>), Problem> {
     let states = match last {
-        "" => {
+        "" | "bad" => {
+            asked.among = (last == "bad").then(|| failing.iter().copied().collect());
             let page = context.engine.sorted_jobs(asked).await?;
             let next = page.places.last().filter(|_| page.has_more).cloned();
             return Ok((page, next));
         }
-        "bad" => FAILURES.to_vec(),
         name => vec![RunState::from_name(name).ok_or_else(|| not_allowed("last", name, "a state"))?],
     };
     let (limit, mut found, mut seen) = (asked.limit, SortedJobs::default(), 0);
     asked.among = candidates(context, &states).await?;
+    asked.among.iter_mut().for_each(|among| among.extend(failing));
     // Most candidates match.
     asked.limit = if asked.among.is_some() { 2 * (limit + 1) } else { JOBS_AT_ONCE };
     while seen < LOOKED_AT_MAX {
         let page = context.engine.sorted_jobs(asked.clone()).await?;
         for (some, places) in page.jobs.chunks(limit + 1).zip(page.places.chunks(limit + 1)) {
-            let last = lookup::last_runs(context, some).await?.newest;
+            let last = last_states(context, some).await?;
             for (job, place) in some.iter().zip(places) {
-                if last.get(&job.id).is_some_and(|run| states.contains(&run.state)) {
+                if last.get(&job.id).is_some_and(|state| states.contains(state)) {
                     if found.jobs.len() == limit {
                         return Ok((found, asked.after));
                     }
@@ -158,6 +165,14 @@ async fn find(context: &Context, mut asked: Sorting, last: &str) -> Result<(Sort
         (seen, asked.limit) = (seen + page.jobs.len(), JOBS_AT_ONCE);
     }
     Ok((found, asked.after))
+}
+
+/// The state of each job's last run. A success counts only if all the work is done.
+async fn last_states(context: &Context, jobs: &[Job]) -> Result<HashMap<JobId, RunState>, Problem> {
+    let mut states = HashMap::from_iter(lookup::last_runs(context, jobs).await?.newest.into_iter().map(|(job, run)| (job, run.state)));
+    let succeeded = Vec::from_iter(states.iter().filter(|(_, state)| **state == RunState::Succeeded).map(|(job, _)| *job));
+    states.extend(context.engine.last_occurrences(&succeeded).await?.iter().map(|it| (it.job_id, as_state(it))));
+    Ok(states)
 }
 
 /// The jobs whose last run may have one of these states. None if the states are so common that any job can have them.

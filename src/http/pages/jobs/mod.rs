@@ -3,6 +3,7 @@
 //! - `list`: all jobs. `job`: one job. `edit`: its form. `folder`: the notifications of a folder. `offers`: the lists in both forms.
 //! - `history`: reads the runs of a job for its charts. `start`: runs it with parameters.
 //! - `backfill`: runs it for past times. `skips`: finds its runs that are skipped or moved on purpose.
+//! - `health`: finds the jobs and flows with work left. `repair`: repeats that work, or marks it as done.
 //! - `buttons`: actions on jobs, runs and folders. `confirm`: asks before them, and reports failures.
 
 pub mod backfill;
@@ -10,9 +11,11 @@ pub mod buttons;
 pub mod confirm;
 pub mod edit;
 pub mod folder;
+pub mod health;
 mod history;
 pub mod job;
 pub mod list;
 mod offers;
+pub mod repair;
 mod skips;
 pub mod start;

@@ -14,13 +14,15 @@ use crate::context::Context;
 use crate::message::problem::Problem;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_engine::api::FailedFlows;
 use chrono_flow_model::fates::start_of;
-use chrono_flow_model::{JobId, Reason, Run, RunState, Scope};
+use chrono_flow_model::{JobId, Occurrence, Reason, Run, RunState, Scope};
 use chrono_flow_store::{JobFilter, RunFilter};
-use chrono_flow_ui::pages::overview::attention::BAD;
+use chrono_flow_ui::pages::occurrences::{as_state, recount};
 use chrono_flow_ui::pages::runs::attempts;
 use chrono_flow_ui::{self as ui, Overview, last_day};
 
+use super::jobs::health;
 use super::visit::Visit;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -43,9 +45,11 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
     let engine = &visit.context.engine;
     let jobs = engine.jobs(&JobFilter::default(), None, 1).await?;
-    let recent = bad_runs(visit).await?;
-    let (attention, marks) = (attention::find(visit, &recent).await?, marks(visit, &recent).await);
-    let day = visit.last_days(&[Scope::All]).await?.remove(0);
+    let attention = attention::find(visit).await?;
+    let marks = marks(visit, &bad_runs(visit).await?).await;
+    let mut day = visit.last_days(&[Scope::All]).await?.remove(0);
+    let flows = health::undone_flows(visit).await?;
+    flows.iter().for_each(|flow| recount(&mut day.steps, flow));
     let running = RunFilter { states: vec![RunState::Running], ..RunFilter::default() };
     let running = engine.live_runs(&running, None, RUNNING_SHOWN).await;
     let running_jobs: Vec<JobId> = running.iter().map(|run| run.job_id).collect();
@@ -67,12 +71,17 @@ async fn content(visit: &Visit<'_>) -> Result<Markup, Problem> {
         day: &day,
         marks: &marks,
         unexplained: unexplained(visit.context).await,
-        failed_flows: engine.failed_flows(None, visit.now() - 24 * HOUR_MS).await,
+        failed_flows: failed(&flows),
         next: &next,
         cluster: &engine.cluster(),
         workers: &engine.workers(),
     };
     Ok(ui::overview(&page, &visit.clock))
+}
+
+fn failed(flows: &[Occurrence]) -> Option<FailedFlows> {
+    let ends = flows.iter().filter(|flow| as_state(flow).is_failure()).map(|flow| (flow.finished_at.unwrap_or(flow.due_at), flow.run_id));
+    Some(FailedFlows { count: ends.clone().count() as i64, newest: ends.max()? })
 }
 
 /// Whether a run without success gets no mark.
@@ -82,7 +91,7 @@ fn is_calm(run: &Run) -> bool {
 
 /// The newest runs of the last day that did not succeed. Flows and calendars skip runs all the time, which must not hide older failures.
 async fn bad_runs(visit: &Visit<'_>) -> Result<Vec<Run>, Problem> {
-    let mut filter = RunFilter { states: BAD.to_vec(), since: Some(visit.now() - 24 * HOUR_MS), ..RunFilter::default() };
+    let mut filter = RunFilter { states: health::bad_states(), since: Some(visit.now() - 24 * HOUR_MS), ..RunFilter::default() };
     let mut runs = visit.runs(&filter, TROUBLE_LOOKED_AT).await?;
     if runs.len() >= TROUBLE_LOOKED_AT as usize && runs.iter().any(is_calm) {
         filter.states.retain(|state| *state != RunState::Skipped);

@@ -7,10 +7,11 @@ use serde_json::{Map, Value};
 use crate::time::Clock;
 use crate::widgets::{icon, plural, prose};
 use chrono_flow_model::form;
+use chrono_flow_model::runs::ending::capital;
 
 use super::content::field::{Field, TARGETS, Widget, lies_in};
 use super::content::fill::text_of;
-use super::content::mistake::{Mistake, capital, sentence};
+use super::content::mistake::{Mistake, sentence};
 use super::content::typed::{SECRET, Typed, UNSET};
 use super::offers::Offers;
 
@@ -293,7 +294,7 @@ fn link_detail(detail: Option<&str>, name: &str, text: &str, invalid: Option<&st
                 @for (value, words) in ends.into_iter().chain(other) { option value=(value) selected[value == text] { (words) } }
             }
         } @else if detail.is_some() {
-            input name=(name) value=(text) placeholder="Such as 24 h" aria-label="Maximum age of the success" aria-invalid=[invalid] autocomplete="off";
+            input name=(name) value=(text) placeholder="By due time" aria-label="Maximum age of the success" aria-invalid=[invalid] autocomplete="off";
         }
     }
 }

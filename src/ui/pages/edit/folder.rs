@@ -6,11 +6,12 @@ use serde_json::{Map, Value, json};
 
 use crate::time::Clock;
 use crate::widgets::{prose, query_value};
+use chrono_flow_model::runs::ending::capital;
 use chrono_flow_model::{JobSpec, Notify};
 
 use super::content::field::{Field, TARGETS, fields_of, lies_in};
 use super::content::fill::fill_all;
-use super::content::mistake::{Mistake, capital};
+use super::content::mistake::Mistake;
 use super::content::read::{Input, read_all};
 use super::content::typed::Typed;
 use super::controls::Controls;

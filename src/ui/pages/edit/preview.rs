@@ -10,9 +10,10 @@ use crate::time::Clock;
 use crate::widgets::{plural, prose, schedule_warning};
 use chrono_flow_api::views::jobs::plan::Plan;
 use chrono_flow_model::UnixMs;
+use chrono_flow_model::runs::ending::capital;
 
 use super::content::field::lies_in;
-use super::content::mistake::{capital, sentence};
+use super::content::mistake::sentence;
 use super::content::yaml::YAML;
 use super::controls::Controls;
 

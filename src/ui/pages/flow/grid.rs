@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 
-use crate::time::span;
-use crate::widgets::{icon, in_words, mark, number, plural, word};
+use crate::widgets::{icon, mark, number, plural, word};
+use chrono_flow_model::runs::ending::{because, span};
 use chrono_flow_model::runs::flow::is_failed_part;
 use chrono_flow_model::{Part, Reason, Run, RunState};
 
@@ -55,7 +55,7 @@ fn cell(at: usize, part: &Part, is_each_worker: bool) -> Markup {
         (part.state.map_or(PENDING, word))
         @if let Some(took) = &took { " after " (took) }
         @if let Some(worker) = worker { " on " (worker) }
-        @if let Some(reason) = part.reason { ": " (in_words(reason)) }
+        @if let Some(reason) = part.reason { ": " (because(reason)) }
     };
     html! {
         li class=(class) {

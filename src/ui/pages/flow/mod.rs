@@ -10,10 +10,11 @@ mod time_line;
 
 use maud::{Markup, html};
 
-use crate::time::{Clock, span};
+use crate::time::Clock;
 use crate::widgets::{button, icon, listed, mark, name_at, number, plural, state, word};
 use chrono_flow_api::views::runs::FailedFlows;
-use chrono_flow_model::{FanOut, Flow, JobFlow, JobId, JobStep, Run, RunState, Step, UnixMs};
+use chrono_flow_model::runs::ending::span;
+use chrono_flow_model::{FanOut, Flow, JobFlow, JobId, JobStep, Run, RunState, Step, Trigger, UnixMs, Verdict};
 
 use picture::{HIDDEN, Node, STEPS_DRAWN, parents, picture};
 use time_line::{NOT_NEEDED, PENDING, time_line, times};
@@ -90,7 +91,7 @@ pub fn of_run(flow: &Flow, run: &Run, own: usize, now: UnixMs) -> Markup {
             header {
                 h2 #flow { "Flow" }
                 @if flow.state == RunState::Lost { (mark("lost", "The history lacks some steps")) } @else { (state(flow.state)) }
-                @if flow.resumes > 0 { span.muted { "resumed " (flow.resumes) (plural(flow.resumes, " time", " times")) } }
+                @if flow.resumes > 0 { span.muted { "after " (flow.resumes) (plural(flow.resumes, " repair", " repairs")) } }
                 div.actions {
                     @if !flow.state.is_final() { (button("cancel_flow", "run", run.id, "", &html! { "Cancel the flow" })) }
                     @if flow.is_resumable {
@@ -112,14 +113,12 @@ pub fn of_run(flow: &Flow, run: &Run, own: usize, now: UnixMs) -> Markup {
 
 /// For each step, whether it was skipped only because a failure did not happen.
 fn unneeded(flow: &Flow) -> Vec<bool> {
-    let state = |at: u32| flow.steps.get(at as usize).and_then(|step| step.state);
-    let mut found = Vec::new();
-    for step in &flow.steps {
-        let mut broken = step.after.iter().filter(|edge| !state(edge.step).is_some_and(|end| edge.on.holds(end))).peekable();
-        let is_well = |at: u32| state(at) == Some(RunState::Succeeded) || found.get(at as usize) == Some(&true);
-        found.push(step.state == Some(RunState::Skipped) && broken.peek().is_some() && broken.all(|edge| is_well(edge.step)));
-    }
-    found
+    let own = |step: &Step| match (&step.run, step.state) {
+        (Some(run), _) => Verdict::of_run(run),
+        (None, state) => state.map_or(Verdict::OPEN, |state| Verdict::of_try(state, None, state != RunState::Skipped)),
+    };
+    let verdicts = Verdict::of_steps(flow.steps.iter().map(|step| (own(step), &step.after[..])));
+    verdicts.into_iter().map(|verdict| verdict == Verdict::NOT_NEEDED).collect()
 }
 
 /// Names the steps that have succeeded after a failure, such as a clean-up. A user may expect that a resume repeats them.
@@ -148,6 +147,7 @@ fn node_of_run<'a>(step: &'a Step, is_unneeded: bool, flow: &Flow, now: UnixMs) 
     let ran = times(step, now).filter(|_| step.run.as_ref().is_some_and(|run| run.started_at.is_some()));
     let words = match (step.state.map(word), ran) {
         _ if is_unneeded => NOT_NEEDED.to_owned(),
+        _ if step.run.as_ref().is_some_and(|run| run.trigger == Trigger::MarkDone) => "Marked as done".to_owned(),
         (None, _) if flow.state.is_final() => "Not in the history".to_owned(),
         (None, _) => PENDING.to_owned(),
         (Some(word), _) if good > 0 && good == step.parts.len() => format!("{word} · all {good}"),

@@ -2,8 +2,8 @@
 
 use maud::{Markup, html};
 
-use crate::time::span;
-use crate::widgets::{mark, name_at, note, prose, word};
+use crate::widgets::{mark, name_at, prose, word};
+use chrono_flow_model::runs::ending::{note, span};
 use chrono_flow_model::{Flow, Step, UnixMs};
 
 use super::picture::{HIDDEN, Node};

@@ -27,7 +27,10 @@ pub fn backfill(page: &BackfillPage, clock: &Clock) -> Markup {
         main #main.prose.parameters {
             nav.crumbs aria-label="Folder" { (crumbs(&job.spec.name)) " " a href={ "/ui/jobs/" (job.id) } { bdi { (split(&job.spec.name).1) } } " /" }
             h1 { "Backfill" }
-            p.lead { "Runs the job for past times of its schedule, the oldest first. Scheduled runs go first." }
+            p.lead {
+                "Runs the job for past times of its schedule, the oldest first. Scheduled runs go first. A command finds its day in "
+                code { "CHRONO_FLOW_DATE" } ", while " code { "date" } " gives today."
+            }
             (command(job))
             @if let Some(Err(why)) = page.preview { div.notice.failed role="alert" { (icon("failed")) p { (with_local_times(why, clock)) } } }
             div.halves.first data-needs="operator" {

@@ -8,8 +8,9 @@ use maud::{Markup, html};
 
 use crate::charts::RESULTS;
 use crate::time::Clock;
-use crate::widgets::{is_intended, look, note, number, word};
+use crate::widgets::{is_intended, look, number, word};
 use chrono_flow_model::fates::{start_of, step_of};
+use chrono_flow_model::runs::ending::note;
 use chrono_flow_model::{Fates, Run, RunState, UnixMs};
 
 use super::history::{History, Period, sum};

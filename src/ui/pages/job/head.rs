@@ -4,12 +4,15 @@ use maud::{Markup, html};
 
 use crate::pages::calendars::when_closed;
 use crate::pages::coming::Exception;
-use crate::pages::flow::{after, failures};
-use crate::time::{Clock, span};
+use crate::pages::flow::after;
+use crate::pages::occurrences;
+use crate::time::Clock;
 use crate::widgets::{button, calendar_link, icon, linked, mark, plural, prose, query_value, schedule_warning, state};
+use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::jobs::folder::{folders_of, split};
+use chrono_flow_model::runs::ending::span;
 use chrono_flow_model::text::shell::quoted;
-use chrono_flow_model::{Action, Backfill, Event, Job, JobSpec, PausedBy, Rule, Run, RunState, UnixMs, form};
+use chrono_flow_model::{Action, Backfill, Event, Job, JobSpec, Occurrence, PausedBy, Rule, Run, RunState, UnixMs, form};
 
 use super::history::History;
 use super::ties::{Ties, has_later_steps};
@@ -32,6 +35,9 @@ pub struct JobPage<'a> {
     pub runs: &'a [Run],
     /// The latest run that was not skipped.
     pub last: Option<Run>,
+    /// The occurrence that stands for the job, and its newest ones.
+    pub occurrence: Option<Occurrence>,
+    pub occurrences: &'a [Occurrence],
     /// The number of workers that take runs, and have the labels that the job needs.
     pub workers: usize,
     /// The notifications, with inherited ones. It has no targets if the reader may not know them.
@@ -66,8 +72,10 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
                     Some(run) if run.state == RunState::Running => {
                         (mark("running", &format!("Running for {}", span(clock.now().since(run.started_at.unwrap_or(run.scheduled_at))))))
                     }
-                    Some(run) => { (state(run.state)) }
-                    None => {}
+                    last => {
+                        @if let Some(it) = &page.occurrence { (occurrences::result(it.verdict())) " " (occurrences::day(it, clock)) }
+                        @else if let Some(run) = last { (state(run.state)) }
+                    }
                 }
             }
             (actions(job, has_later_steps(&page.ties.flow, job.id)))
@@ -86,7 +94,9 @@ pub fn head(page: &JobPage, clock: &Clock, tab: Tab) -> Markup {
         }
         (schedule_warning(spec.schedule.as_deref()))
         (page.ties.warning())
-        div data-live="failed-flows" { (failures(page.ties.failed_flows, "7 days", clock)) }
+        div data-live="undone" {
+            @if let Some(it) = page.occurrence.as_ref().filter(|it| it.result.is_undone()) { (occurrences::notice(it, None, clock)) }
+        }
         (facts(page, clock))
         nav.tabs aria-label="This job" {
             @for (place, name, path) in [(Tab::Runs, "Runs", ""), (Tab::Definition, "Definition", "/definition"), (Tab::Changes, "Changes", "/changes")] {
@@ -177,7 +187,7 @@ fn facts(page: &JobPage, clock: &Clock) -> Markup {
             }
             div {
                 dt { "Limits" }
-                dd { @match spec.timeout_s { Some(s) => { "Stops after " (duration(s)) } None => { "No time limit" } } }
+                dd { @match spec.timeout_s { Some(s) => { "Stops after " (Unit::Seconds.show(s.into())) } None => { "No time limit" } } }
                 dd.muted { @match spec.retry.max_attempts { 1 => { "No retries" } attempts => { "Up to " (attempts) " attempts" } } }
             }
             div { dt { "If it is still running" } (choice("overlap", &value_name(spec.overlap))) }
@@ -225,13 +235,8 @@ fn notified(rule: Option<&Rule>) -> Markup {
             }
         }
         dd.muted { "Of " (rule.on.iter().map(event).collect::<Vec<_>>().join(", ")) }
+        @if let Some(ms) = rule.remind_after_ms { dd.muted { "Reminds every " (Unit::Seconds.show(ms / 1_000)) } }
     }
-}
-
-/// A duration without the parts that are zero.
-fn duration(seconds: u32) -> String {
-    let parts = [(seconds / 3_600, "h"), (seconds / 60 % 60, "min"), (seconds % 60, "s")];
-    parts.iter().filter(|(count, _)| *count > 0).map(|(count, unit)| format!("{count} {unit}")).collect::<Vec<_>>().join(" ")
 }
 
 /// The name of a value of an enum in the API.

@@ -1,12 +1,13 @@
 //! The runs of one job in a period.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use crate::charts::{RESULTS, last_day};
+use crate::pages::occurrences::{as_state, recount};
 use crate::time::Clock;
 use chrono_flow_model::fates::{start_of, step_of};
 use chrono_flow_model::variants::variants;
-use chrono_flow_model::{Fates, Run, RunId, RunState, Trigger, UnixMs};
+use chrono_flow_model::{Fates, Occurrence, OccurrenceResult, Run, RunId, RunState, Trigger, UnixMs};
 use strum::VariantArray;
 
 #[derive(Clone, Copy, PartialEq, Default, VariantArray)]
@@ -59,6 +60,8 @@ pub struct History {
     pub is_cut: bool,
     /// Stands for the runs if they are too many to read.
     pub sample: Option<Sample>,
+    /// For a root: from this time on, its runs and counts stand for their flows.
+    pub flows_since: Option<UnixMs>,
 }
 
 /// The last runs of each part of a period.
@@ -70,6 +73,26 @@ pub struct Sample {
 }
 
 impl History {
+    /// Gives each success of a root the result and the duration of its flow. `flows` are newest first.
+    pub fn add_flows(&mut self, flows: &[Occurrence]) {
+        self.flows_since = flows.last().map(|oldest| oldest.due_at);
+        let by_time: HashMap<UnixMs, &Occurrence> = flows.iter().map(|flow| (flow.due_at, flow)).collect();
+        let mut succeeded = HashSet::new();
+        let sampled = self.sample.iter_mut().flat_map(|sample| &mut sample.runs);
+        for run in self.runs.iter_mut().chain(sampled).filter(|run| run.state == RunState::Succeeded) {
+            let Some(flow) = by_time.get(&run.scheduled_at) else { continue };
+            succeeded.insert(flow.due_at);
+            run.state = as_state(flow);
+            run.error = flow.cause.map(|_| flow.text.clone());
+            // The time until a repair is no part of the duration.
+            let took_ms = flow.started_at.zip(flow.finished_at).map(|(start, end)| end.since(start));
+            run.finished_at = run.started_at.zip(took_ms).map(|(start, ms)| start + ms);
+        }
+        for flow in flows.iter().filter(|it| it.result != OccurrenceResult::Done && (it.step.is_some() || succeeded.contains(&it.due_at))) {
+            recount(self.counted.as_deref_mut().unwrap_or_default(), flow);
+        }
+    }
+
     /// The counts in which a run that has recovered has succeeded.
     fn settled(&self) -> impl Iterator<Item = (i32, Fates)> {
         self.counted.iter().flatten().map(|(step, fates)| (*step, fates.after_retries()))

@@ -22,7 +22,7 @@ use crate::widgets::{self, icon, number, plural, query_value};
 use chrono_flow_model::JobId;
 use chrono_flow_model::fates::start_of;
 
-use super::{backfills, coming, flow, runs};
+use super::{backfills, coming, flow, occurrences, runs};
 
 pub use backfill::{BackfillPage, backfill};
 pub use head::{JobPage, Tab, schedule};
@@ -44,7 +44,7 @@ pub fn job(page: &JobPage, clock: &Clock) -> Markup {
                 @if history.counted.is_none() {
                     div.notice.skipped { (icon("skipped")) p { "The database is unreachable, so the counts and older runs are missing." } }
                 }
-                @if page.runs.is_empty() && chart.is_none() {
+                @if page.runs.is_empty() && page.occurrences.is_empty() && chart.is_none() {
                     @if history.counted.is_some() { (no_runs(page, clock)) }
                 } @else {
                     header.sum {
@@ -58,8 +58,9 @@ pub fn job(page: &JobPage, clock: &Clock) -> Markup {
                     @if let Some(chart) = chart { p.muted { (remarks(history, clock)) } (chart) }
                     div.columns {
                         section aria-labelledby="newest" {
-                            h2 #newest { "Newest runs" }
-                            (runs::table(page.runs, clock, false))
+                            h2 #newest { "History" }
+                            @if !page.occurrences.is_empty() { (occurrences::table(page.occurrences, page.runs, clock)) }
+                            details.fold.first open[page.occurrences.is_empty()] { summary { "Newest runs" } (runs::table(page.runs, clock, false)) }
                             p { a href={ "/ui/runs?job=" (id) } { "All runs of this job" } }
                         }
                         (plots::plots(history, clock))
@@ -102,6 +103,7 @@ fn remarks(history: &History, clock: &Clock) -> Markup {
     let (recovered, by_hand) = (history.recovered(), history.by_hand() as i64);
     html! {
         @if let Some((first, _)) = history.counted.iter().flatten().next() { "The numbers count the scheduled runs since " (clock.when(start_of(*first))) ". " }
+        @if let Some(since) = history.flows_since { "Since " (clock.when(since)) ", results include the later steps. " }
         @if recovered > 0 { (number(recovered)) " succeeded only after a retry. " }
         @if history.sample.is_some() { "The chart has only scheduled runs, too. " }
         @else if by_hand > 0 { "The chart has " (number(by_hand)) (plural(by_hand, " run that was", " runs that were")) " started by hand or by an event. " }

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 
 use crate::pages::runs::turn;
-use crate::time::{Clock, rough, span};
+use crate::time::{Clock, rough};
 use crate::widgets::number;
+use chrono_flow_model::runs::ending::span;
 use chrono_flow_model::{Run, RunState, UnixMs};
 
 use super::history::History;
@@ -24,7 +25,6 @@ const STEPS_MS: [i64; 25] = [
 ];
 /// The lines of a logarithmic scale.
 const POWERS_MS: [i64; 10] = [1, 10, 100, 1_000, 10_000, 60_000, 600_000, 3_600_000, DAY_MS, 30 * DAY_MS];
-const FAILURES: [RunState; 2] = [RunState::Failed, RunState::TimedOut];
 
 struct Dot {
     at: UnixMs,
@@ -59,17 +59,17 @@ impl Scale {
 
 pub fn plots(history: &History, clock: &Clock) -> Markup {
     let runs = history.sample.as_ref().map_or(&history.runs, |sample| &sample.runs);
-    let dots = |ms: fn(&Run) -> Option<i64>, red: &[RunState]| {
+    let dots = |ms: fn(&Run) -> Option<i64>, marks_failures: bool| {
         let mut dots: Vec<Dot> = runs
             .iter()
-            .filter_map(|run| Some(Dot { at: run.scheduled_at, ms: ms(run)?.max(0), has_failed: red.contains(&run.state) }))
+            .filter_map(|run| Some(Dot { at: run.scheduled_at, ms: ms(run)?.max(0), has_failed: marks_failures && run.state.is_failure() }))
             .collect();
         dots.sort_unstable_by_key(|dot| dot.ms);
         dots
     };
     // The end of a lost run is not known, and a retry is always late.
-    let took = dots(|run| Some(run.finished_at.filter(|_| run.state != RunState::Lost)?.since(run.started_at?)), &FAILURES);
-    let late = dots(|run| Some(run.started_at.filter(|_| run.attempt == 1)?.since(turn(run))), &[]);
+    let took = dots(|run| Some(run.finished_at.filter(|_| run.state != RunState::Lost)?.since(run.started_at?)), true);
+    let late = dots(|run| Some(run.started_at.filter(|_| run.attempt == 1)?.since(turn(run))), false);
     let Some(from) = took.iter().chain(&late).map(|dot| dot.at).min() else { return html! {} };
     let times = (from, history.period.bounds(clock).1.max(from + 1));
     html! {

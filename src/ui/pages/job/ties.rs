@@ -6,14 +6,12 @@ use maud::{Markup, html};
 
 use crate::pages::flow::{condition, spread};
 use crate::widgets::{NAMES_LISTED, icon, listed, lock_link, plural};
-use chrono_flow_api::views::runs::FailedFlows;
 use chrono_flow_model::input::numbers::Unit;
 use chrono_flow_model::{JobFlow, JobId, JobSpec, JobStep};
 
 #[derive(Default)]
 pub struct Ties {
     pub flow: JobFlow,
-    pub failed_flows: Option<FailedFlows>,
     /// The root of this step, if its rule reports failures, or if the reader may not know that.
     pub reporting_root: Option<JobStep>,
     /// The jobs in `after` and `needs` that the reader may see.
@@ -62,7 +60,13 @@ impl Ties {
                 }
             }
             @if !spec.needs.is_empty() {
-                div { dt { "Needs a success of" } @for need in &spec.needs { dd { (self.link(&need.job)) " within " (duration(need.within_s)) } } (wait) }
+                div {
+                    dt { "Needs a success of" }
+                    @for need in &spec.needs {
+                        dd { (self.link(&need.job)) @if need.is_by_due_time() { " for its newest due time" } @else { " within " (duration(need.within_s)) } }
+                    }
+                    (wait)
+                }
             }
             @if !spec.locks.is_empty() {
                 div {

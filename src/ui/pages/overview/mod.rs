@@ -7,18 +7,19 @@ pub mod attention;
 use maud::{Markup, html};
 
 use crate::charts::{Day, density};
-use crate::time::{Clock, rough, span};
+use crate::time::{Clock, rough};
 use crate::widgets::{self, button, icon, mark, name, plural};
 use chrono_flow_api::views::jobs::plan::{Coming, Plan};
 use chrono_flow_api::views::runs::FailedFlows;
 use chrono_flow_api::views::status::ClusterInfo;
+use chrono_flow_model::runs::ending::span;
 use chrono_flow_model::{Backfill, JobId, Run, WorkerInfo, WorkerState};
 
 use attention::Concern;
 
 pub struct Overview<'a> {
     pub has_jobs: bool,
-    /// The last failure of each job that has not succeeded since, newest first.
+    /// The newest undone run of each job in trouble, newest first.
     pub trouble: &'a [Run],
     /// The history behind each of `trouble`, in the same order.
     pub concerns: &'a [Concern],
@@ -129,7 +130,7 @@ fn trouble(page: &Overview, clock: &Clock) -> Markup {
                         }
                     }
                 }
-                @if page.has_more_trouble { p { a href="/ui/jobs?last=bad" { "Show all jobs whose last run failed" } } }
+                @if page.has_more_trouble { p { a href="/ui/jobs?last=bad" { "Show all jobs that need attention" } } }
             } @else if page.cluster.troubles.is_empty() && page.unexplained == 0 && page.failed_flows.is_none() {
                 p.muted { "All is well: no job is failing." }
             } @else {

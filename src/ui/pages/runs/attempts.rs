@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use chrono_flow_model::{Run, RunState};
+use chrono_flow_model::{Cause, Run, RunState, Trigger};
 
 /// The attempts after `run`, in their order. If `known` has a run twice, the first one counts.
 pub fn later<'a>(run: &'a Run, known: impl Iterator<Item = &'a Run> + Clone) -> impl Iterator<Item = &'a Run> {
@@ -21,15 +21,10 @@ pub fn earlier<'a>(run: &'a Run, known: &'a [Run]) -> Vec<&'a Run> {
 /// A link such as `Attempt 2 succeeded`.
 pub fn result(attempt: &Run) -> Markup {
     let result = match attempt.state {
-        RunState::Queued | RunState::Staged => "waits to start",
-        RunState::Running => "is running",
-        RunState::Unreachable => "is unreachable",
-        RunState::Succeeded => "succeeded",
-        RunState::Failed => "failed",
-        RunState::TimedOut => "timed out",
-        RunState::Cancelled => "was cancelled",
-        RunState::Skipped => "was skipped",
-        RunState::Lost => "was lost",
+        _ if attempt.trigger == Trigger::MarkDone => Cause::MarkedDone.words().to_owned(),
+        RunState::Queued | RunState::Staged => "waits to start".to_owned(),
+        state if state.is_final() => state.in_the_past(),
+        state => format!("is {}", state.name()),
     };
     html! { a href={ "/ui/runs/" (attempt.id) } { "Attempt " (attempt.attempt) " " (result) } }
 }

@@ -3,9 +3,10 @@
 use maud::{Markup, html};
 
 use crate::pages::backfills::runs_link;
-use crate::time::{Clock, span};
-use crate::widgets::{name, note, plural, prose, result};
-use chrono_flow_model::{Run, RunState, UnixMs};
+use crate::time::Clock;
+use crate::widgets::{name, plural, prose, result};
+use chrono_flow_model::runs::ending::{note, released_at, span};
+use chrono_flow_model::{Run, RunState, UnixMs, Values};
 
 use super::attempts;
 
@@ -40,7 +41,8 @@ pub fn with_retries(runs: &[Run], retries: &[Run], clock: &Clock, has_jobs: bool
 
 /// `last` is the last attempt after this one.
 fn row(run: &Run, last: Option<&Run>, clock: &Clock, has_jobs: bool) -> Markup {
-    let said = [origin(run, clock), place(run), parameters(run), prose(&note(run)), last.map(attempts::result).unwrap_or_default()];
+    let said =
+        [origin(run, clock), place(run), parameters(&run.parameters), prose(&note(run)), last.map(attempts::result).unwrap_or_default()];
     let said: Vec<Markup> = said.into_iter().filter(|part| !part.0.is_empty()).collect();
     html! {
         tr.recovered[last.is_some_and(|last| last.state == RunState::Succeeded)] {
@@ -71,10 +73,7 @@ fn origin(run: &Run, clock: &Clock) -> Markup {
 
 /// The instant from which a run is late. A step or a part first waits for its turn.
 pub fn turn(run: &Run) -> UnixMs {
-    run.flow
-        .as_ref()
-        .filter(|place| place.step > 0 || place.part.is_some())
-        .map_or(run.scheduled_at, |place| place.released_at.max(run.scheduled_at))
+    released_at(run).map_or(run.scheduled_at, |at| at.max(run.scheduled_at))
 }
 
 /// Tells a fan-out from its parts. Empty for other runs.
@@ -90,9 +89,9 @@ pub fn place(run: &Run) -> Markup {
 }
 
 /// The page of the run has the whole values, and the empty ones.
-fn parameters(run: &Run) -> Markup {
+pub fn parameters(values: &Values) -> Markup {
     html! {
-        @for (index, (name, value)) in run.parameters.iter().filter(|(_, value)| !value.is_empty()).enumerate() {
+        @for (index, (name, value)) in values.iter().filter(|(_, value)| !value.is_empty()).enumerate() {
             @let start: String = value.chars().take(VALUE_CHARS_SHOWN).collect();
             @if index > 0 { " " }
             code.parameters { (name) "=" bdi { (start) } @if start.len() < value.len() { "…" } }

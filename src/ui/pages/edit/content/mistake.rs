@@ -3,6 +3,7 @@
 use crate::time::Clock;
 use chrono_flow_model::UnixMs;
 use chrono_flow_model::input::numbers::Unit;
+use chrono_flow_model::runs::ending::capital;
 
 use super::field::{Field, Widget};
 
@@ -51,9 +52,4 @@ impl Mistake {
 /// Adds the capital letter and the full stop.
 pub fn sentence(text: &str) -> String {
     capital(text) + if text.ends_with(['.', '?']) { "" } else { "." }
-}
-
-pub fn capital(text: &str) -> String {
-    let mut chars = text.chars();
-    chars.next().map_or(String::new(), |first| first.to_uppercase().chain(chars).collect())
 }

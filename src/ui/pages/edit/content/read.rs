@@ -117,7 +117,7 @@ fn read_links(field: &Field, detail: Option<&str>, typed: &Typed, mistakes: &mut
         let mut wrong = |why: &str| mistakes.push(Mistake::at(format!("{}[{index}]", field.path), why));
         match (name, detail, text) {
             ("", ..) => wrong("a row lacks the name of its job"),
-            (_, Some("within_s"), "") => wrong(&format!("say how old the last success of `{name}` may be, such as `24 h`")),
+            (_, Some("within_s"), "") => links.push(json!({"job": name})),
             (_, None, _) | (.., "") => links.push(json!(name)),
             (_, Some(detail), _) => links.push(json!({"job": name, detail: number(text)})),
         }

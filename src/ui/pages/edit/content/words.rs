@@ -3,10 +3,10 @@
 use serde_json::Value;
 
 use chrono_flow_model::form;
+use chrono_flow_model::runs::ending::capital;
 
 use super::field::{Field, Widget};
 use super::fill::text_of;
-use super::mistake::capital;
 
 /// The path of a field, its label, the text of the empty field, and its hint.
 #[rustfmt::skip]
@@ -35,6 +35,7 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
     ("notify.late_after_s", "Late after", "1 min", "From the due time to the start."),
     ("notify.long_running_after_s", "Too long after", "1 h", "From the start to the end."),
     ("notify.overdue_after_s", "Overdue after", "1 h", "From the due time to the end."),
+    ("notify.remind_after_s", "Remind after", "Never", "Repeats the message while the trouble lasts."),
     ("timeout_s", "Stop a run after", "No limit", "Such as `10 min` or `1 h 30 min`."),
     ("kill_grace_s", "Time to stop", "", "From SIGTERM to SIGKILL."),
     ("success_exit_codes", "Exit codes of success", "", "Such as `0, 24`."),
@@ -44,7 +45,7 @@ const FIELDS: &[(&str, &str, &str, &str)] = &[
     ("overlap", "If the last run is still going", "", ""),
     ("queue_max", "Runs that may wait", "", "If all runs wait, and for locks and needed jobs."),
     ("locks", "Locks", "Name of a lock", "A run waits until it gets all of them. The page “Locks” creates one."),
-    ("needs", "Jobs that must have succeeded", "Name of a job", "A run waits until the last success of each is at most this old."),
+    ("needs", "Jobs that must have succeeded", "Name of a job", "A run waits until the newest due time of each is done. With an age, such as `24 h`, any success within it is enough."),
     ("priority", "Priority", "", "A higher one gets locks and slots first."),
     ("wait_max_s", "Wait at most", "", "Then the run is skipped."),
     ("fan_out.each_worker", "On each worker", "", "One part on each worker with the labels."),
@@ -111,6 +112,7 @@ const SUMMARIES: &[(&str, &str, &str)] = &[
     ("notify.late_after_s", "", "late after {}"),
     ("notify.long_running_after_s", "", "too long after {}"),
     ("notify.overdue_after_s", "", "overdue after {}"),
+    ("notify.remind_after_s", "", "reminds after {}"),
     ("timeout_s", "no limit", "stops after {}"),
     ("kill_grace_s", "", "{} to stop"),
     ("success_exit_codes", "", "succeeds with {}"),

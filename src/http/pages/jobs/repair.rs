@@ -1,0 +1,60 @@
+//! `/ui/runs/{run}/repeat` and `/ui/runs/{run}/mark-done`: the repairs that keep the due time.
+
+use std::sync::Arc;
+
+use maud::Markup;
+
+use crate::api::lookup::{self, history};
+use crate::context::Context;
+use crate::message::form::Form;
+use crate::message::problem::Problem;
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use crate::pages::visit::Visit;
+use chrono_flow_model::flows::values;
+use chrono_flow_model::{JobFlow, RepairRequest, Role, RunId};
+use chrono_flow_ui::Clock;
+use chrono_flow_ui::pages::repair::{RepairPage, mark_done, repeat};
+
+/// `GET /ui/runs/{run}/repeat`
+pub async fn ask_to_repeat(context: Arc<Context>, request: Request) -> Answer {
+    ask(&context, request, "Repeat", repeat).await
+}
+
+/// `GET /ui/runs/{run}/mark-done`
+pub async fn ask_to_mark(context: Arc<Context>, request: Request) -> Answer {
+    ask(&context, request, "Mark as done", mark_done).await
+}
+
+async fn ask(context: &Arc<Context>, request: Request, title: &str, form: fn(&RepairPage, &Clock) -> Markup) -> Answer {
+    let run = history::run(&context.store, &context.engine, request.run_id()?).await?.ok_or_else(Problem::no_such_run)?;
+    let (job, _) = lookup::load(context, run.job_id).await?;
+    if context.caller.rights.on_job(&job.spec.name) < Some(Role::Operator) {
+        return Err(Problem::forbidden(format!("this needs the role `operator` on the job `{}`", job.spec.name)));
+    }
+    let occurrences = context.engine.occurrences_with(run.id).await?;
+    let is_alone = occurrences.iter().any(|it| it.is_manual) && run.flow.as_ref().is_none_or(|place| place.steps == 1);
+    let flow = if is_alone { JobFlow::default() } else { context.engine.job_flow(job.id) };
+    let visit = Visit::of(context, &request.headers).about(&job.spec);
+    visit.show("runs", title, &form(&RepairPage { run: &run, occurrences: &occurrences, flow: &flow }, &visit.clock))
+}
+
+/// Begins the repair that the form describes, and leads to its first run.
+pub async fn submit(context: &Context, id: RunId, form: &Form) -> Answer {
+    let job = history::run(&context.store, &context.engine, id).await?.ok_or_else(Problem::no_such_run)?.job_id;
+    let request = match form.text("do") {
+        "repeat_from" => RepairRequest::RepeatFrom(job),
+        "repeat_only" => RepairRequest::RepeatOnly(job),
+        "mark_done" => {
+            let values = values::parse(form.text("values").as_bytes(), &[]);
+            let values = values.map_err(|why| Problem::unprocessable("invalid_value", format!("the values are not valid: {why}")))?;
+            RepairRequest::MarkDone { reason: form.text("reason").to_owned(), values }
+        }
+        _ => RepairRequest::Repeat,
+    };
+    let is_whole = request == RepairRequest::Repeat;
+    let root = context.engine.repair(id, request, context.caller.requester(None)).await?.occurrence;
+    // The repair has begun, so a failure to read it must not look like a refusal.
+    let steps = if is_whole { Vec::new() } else { context.engine.occurrences_with(id).await.unwrap_or_default() };
+    Ok(reply::redirect(&format!("/ui/runs/{}", steps.iter().find(|it| it.job_id == job).unwrap_or(&root).run_id)))
+}

@@ -1,0 +1,41 @@
+//! Adds the result of all the work for the instant, and the repair that fits it.
+
+use chrono_flow_api::views::runs::Explanation;
+use chrono_flow_model::text::shell::operand;
+use chrono_flow_model::{Cause, Flow, Occurrence, OccurrenceResult, Run, Verdict};
+
+use super::facts::Facts;
+
+/// Whether a flow can be resumed, and no other flow does its work, or has done it. `occurrences` are in the order of the steps.
+pub fn is_worth_resuming(flow: &Flow, occurrences: &[Occurrence]) -> bool {
+    let is_replaced = |it: &Occurrence| it.flow_id != Some(flow.id) && matches!(it.result, OccurrenceResult::Done | OccurrenceResult::Open);
+    flow.is_resumable && !occurrences.first().is_some_and(is_replaced)
+}
+
+pub fn explain_occurrence(facts: &Facts, explanation: &mut Explanation) {
+    let own = facts.occurrence();
+    explanation.occurrence = own.cloned();
+    let Some(run) = facts.run() else { return };
+    let of_run = Verdict::of_run(run);
+    if let Some(own) = own.filter(|own| own.result != of_run.result) {
+        explanation.answer += &format!(" The result for this time is `{}`. {}", own.result.name(), own.text);
+    }
+    advise(facts, explanation, run, own.map_or(of_run, Occurrence::verdict));
+}
+
+fn advise(facts: &Facts, explanation: &mut Explanation, run: &Run, verdict: Verdict) {
+    let is_open = verdict == Verdict::OPEN || facts.occurrences.iter().any(|it| it.result == OccurrenceResult::Open);
+    let has_work_left = verdict.has_work_left() && verdict != Verdict::new(OccurrenceResult::Excused, Cause::Superseded);
+    // Times that were skipped together take a backfill.
+    let can_repair = has_work_left && !is_open && run.skipped_count.is_none() && facts.present.is_some() && facts.at <= facts.now;
+    if facts.flow.as_ref().is_some_and(|flow| is_worth_resuming(flow, &facts.occurrences)) {
+        explanation.advice.push(format!("To repeat what did not succeed: `chrono-flow run resume {}`.", run.id));
+    } else if can_repair {
+        let culprit = facts.occurrences.first().and_then(|root| root.step.as_ref()?.job_name.as_deref());
+        let from = culprit.map_or(String::new(), |name| format!(" --from {}", operand(name)));
+        explanation.advice.push(format!("To run it for this time: `chrono-flow run repeat {}{from}`.", run.id));
+    }
+    if can_repair && verdict.result == OccurrenceResult::Failed && verdict.step == 0 {
+        explanation.advice.push(format!("If somebody did the work by hand: `chrono-flow run mark-done {} --reason TEXT`.", run.id));
+    }
+}

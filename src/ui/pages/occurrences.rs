@@ -1,0 +1,113 @@
+//! Occurrences as marks, notices and rows, and in the counts of runs.
+
+use maud::{Markup, html};
+
+use crate::time::Clock;
+use crate::widgets::{icon, mark, number, prose};
+use chrono_flow_model::fates::step_of;
+use chrono_flow_model::runs::ending::{capital, note, span};
+use chrono_flow_model::{Cause, Concern, Fates, Occurrence, OccurrenceResult, Run, RunState, Verdict};
+
+use super::runs::parameters;
+
+/// The class and the icon of a result.
+fn look(result: OccurrenceResult) -> &'static str {
+    match result {
+        OccurrenceResult::Open => "running",
+        OccurrenceResult::Done => "succeeded",
+        OccurrenceResult::Failed => "failed",
+        OccurrenceResult::Incomplete | OccurrenceResult::Missed => "skipped",
+        OccurrenceResult::Excused => "intended",
+        OccurrenceResult::Unknown => "lost",
+    }
+}
+
+pub fn result(verdict: Verdict) -> Markup {
+    let word = match verdict.cause {
+        Some(Cause::MarkedDone) => "marked as done",
+        Some(Cause::NotNeeded) => "not needed",
+        _ => verdict.result.name(),
+    };
+    mark(look(verdict.result), &capital(word))
+}
+
+/// The state that stands for an occurrence among runs: in counts, charts and filters.
+pub fn as_state(occurrence: &Occurrence) -> RunState {
+    match occurrence.result {
+        OccurrenceResult::Open => RunState::Running,
+        OccurrenceResult::Done => RunState::Succeeded,
+        OccurrenceResult::Incomplete if occurrence.verdict().concern() != Concern::Failure => RunState::Cancelled,
+        OccurrenceResult::Failed | OccurrenceResult::Incomplete => RunState::Failed,
+        OccurrenceResult::Missed | OccurrenceResult::Excused => RunState::Skipped,
+        OccurrenceResult::Unknown => RunState::Lost,
+    }
+}
+
+/// The counts know only the command of a root. This replaces its success by the result of its flow.
+pub fn recount(counted: &mut [(i32, Fates)], flow: &Occurrence) {
+    let Some((_, fates)) = counted.iter_mut().find(|(step, _)| *step == step_of(flow.due_at) && !flow.is_manual) else { return };
+    if fates.succeeded > 0 {
+        fates.succeeded -= 1;
+        fates.count(as_state(flow), false, 1);
+    } else {
+        fates.recovered = (fates.recovered - 1).max(0);
+    }
+}
+
+fn took(occurrence: &Occurrence) -> Option<String> {
+    Some(span(occurrence.finished_at?.since(occurrence.started_at?)))
+}
+
+/// The due time, and the duration of all the work.
+pub fn day(occurrence: &Occurrence, clock: &Clock) -> Markup {
+    html! { span.muted { time { (clock.with_day(occurrence.due_at)) } @if let Some(took) = took(occurrence) { " · " (took) } } }
+}
+
+/// `shown` is the run of the page, which needs no link.
+pub fn notice(occurrence: &Occurrence, shown: Option<&Run>, clock: &Clock) -> Markup {
+    let step = occurrence.step.as_ref().and_then(|step| step.run_id);
+    let run = step.unwrap_or(occurrence.run_id);
+    html! {
+        div class={ "notice " (look(occurrence.result)) } data-result=(occurrence.result.name()) {
+            (icon(look(occurrence.result)))
+            p {
+                b { "The work for " (clock.with_day(occurrence.due_at)) ": " (occurrence.result.name()) }
+                @if let Some(took) = took(occurrence) { ", after " (took) } ". "
+                @if occurrence.cause.is_some() { (prose(&occurrence.text)) " " }
+                @if occurrence.is_partial { "It ran without the other steps of its flow. " }
+                @if shown.is_none_or(|shown| shown.id != run) {
+                    a href={ "/ui/runs/" (run) } { @if step.is_some() { "Show that step" } @else { "Show the run that counts" } }
+                }
+            }
+        }
+    }
+}
+
+/// `runs` add details, such as an exit code.
+pub fn table(occurrences: &[Occurrence], runs: &[Run], clock: &Clock) -> Markup {
+    html! {
+        table.rows.occurrences {
+            thead { tr { th { "Due, " (clock.zone_words()) } th { "Result" } th.num { "Took" } th.say { span.hidden { "Note" } } } }
+            tbody {
+                @for it in occurrences {
+                    @let run = runs.iter().find(|run| run.id == it.run_id && it.step.is_none() && it.cause != Some(Cause::NotNeeded));
+                    @let note = run.filter(|run| run.skipped_count.is_none()).map(note).filter(|note| !note.is_empty());
+                    tr {
+                        td { a.name href={ "/ui/runs/" (it.run_id) } { time { (clock.with_day(it.due_at)) } } }
+                        td {
+                            (result(it.verdict()))
+                            @if it.is_repaired { span.muted { " · repair" } } @else if it.is_manual { span.muted { " · manual" } }
+                        }
+                        td.num { (took(it).unwrap_or_default()) }
+                        td.say {
+                            @if let Some(first) = it.first_due_at { (number(it.count as i64)) " times since " (clock.when(first)) ". " }
+                            @if let Some(from) = it.moved_from { "Moved from " (clock.when(from)) ". " }
+                            @if let Some(note) = note { (prose(&note)) " " } @else if it.cause.is_some() { (prose(&it.text)) " " }
+                            (parameters(&it.parameters))
+                        }
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The forms that repeat an occurrence, or mark it as done.
+
+use maud::{Markup, html};
+
+use crate::time::Clock;
+use crate::widgets::{button, input, listed};
+use chrono_flow_model::{Cause, JobFlow, JobStep, Occurrence, Run};
+
+use super::occurrences::notice;
+
+pub struct RepairPage<'a> {
+    pub run: &'a Run,
+    /// Those of the root and its steps that the reader may see.
+    pub occurrences: &'a [Occurrence],
+    /// The flow as it is now. Empty if the run was started without other steps.
+    pub flow: &'a JobFlow,
+}
+
+impl RepairPage<'_> {
+    /// All steps after that of the run.
+    fn later_steps(&self) -> Vec<&JobStep> {
+        let mut reached = Vec::new();
+        let mut later = Vec::new();
+        for step in &self.flow.steps {
+            let follows = step.after.iter().any(|edge| reached.get(edge.step as usize) == Some(&true));
+            reached.push(follows || step.job_id == Some(self.run.job_id));
+            later.extend(follows.then_some(step));
+        }
+        later
+    }
+
+    fn was_needed(&self, step: &JobStep) -> bool {
+        !self.occurrences.iter().any(|it| Some(it.job_id) == step.job_id && it.cause == Some(Cause::NotNeeded))
+    }
+
+    fn around(&self, title: &str, content: &Markup, clock: &Clock) -> Markup {
+        // A repair runs a paused root.
+        let paused = self.flow.steps.iter().filter(|step| step.is_paused && !step.after.is_empty()).collect();
+        html! {
+            main #main.start {
+                nav.crumbs aria-label="Folder" { a href={ "/ui/jobs/" (self.run.job_id) } { bdi { (self.run.job_name) } } " /" }
+                h1 { (title) " for " (clock.with_day(self.run.scheduled_at)) }
+                @if let Some(first) = self.occurrences.first() { (notice(first, None, clock)) }
+                (named("These steps are paused, and will not run", paused))
+                (content)
+                p { a href={ "/ui/runs/" (self.run.id) } { "Back to the run" } }
+            }
+        }
+    }
+}
+
+fn named(words: &str, steps: Vec<&JobStep>) -> Markup {
+    let names = listed(steps.iter().map(|step| step.job_name.as_deref().unwrap_or("a hidden step").to_owned()));
+    html! { @if !steps.is_empty() { p { (words) ": " b { bdi { (names) } } "." } } }
+}
+
+pub fn repeat(page: &RepairPage, clock: &Clock) -> Markup {
+    let place = page.run.flow.as_ref().filter(|place| place.steps > 1);
+    let is_step = place.is_some_and(|place| place.step > 0);
+    let later = page.later_steps();
+    let stale = later.iter().copied().filter(|step| page.was_needed(step)).collect();
+    let choice = |action, class, label: &str| button(action, "run", page.run.id, class, &html! { (label) });
+    let content = html! {
+        p { "The work runs again with the same due time and parameters, also where it has succeeded. It uses the current version of each job." }
+        div.actions {
+            @if is_step { (choice("repeat_from", "primary", "Repeat from this step")) }
+            (choice("repeat", if is_step { "" } else { "primary" }, if page.flow.steps.len() > 1 { "Repeat the whole flow" } else { "Repeat" }))
+            @if place.is_some() && !later.is_empty() { (choice("repeat_only", "", "Repeat only this step")) }
+        }
+        @if place.is_some() { (named("If you repeat only this step, these keep their old results, and are stale", stale)) }
+    };
+    page.around("Repeat", &content, clock)
+}
+
+pub fn mark_done(page: &RepairPage, clock: &Clock) -> Markup {
+    let has_later_steps = !page.later_steps().is_empty();
+    let content = html! {
+        p {
+            "This records that somebody did the work of " b { bdi { (page.run.job_name) } } " by hand. Its command does not run."
+            @if has_later_steps { " The steps that wait for its success then start." }
+        }
+        form.fields method="post" action="/ui/do" {
+            input type="hidden" name="run" value=(page.run.id);
+            (input("reason", "Reason", "", "Say how the work was done. The history shows it with your name."))
+            @if has_later_steps {
+                div.field {
+                    label { "Values for later steps" textarea.mono name="values" rows="3" aria-describedby="values-hint" spellcheck="false" {} }
+                    small #values-hint { "One " code { "NAME=value" } " on each line, as the command would have written them." }
+                }
+            }
+            p.actions { button.primary name="do" value="mark_done" { "Mark as done" } }
+        }
+    };
+    page.around("Mark as done", &content, clock)
+}
