@@ -1,7 +1,7 @@
 //! A simulated guardian with its processes, in virtual time. It has exactly the guarantees of `agent::guardian`.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use chrono_flow_agent::runs::{Ending, Exit, Launch, Token};
 use chrono_flow_model::Epoch;
@@ -48,6 +48,7 @@ pub struct Process {
     pub kill_at_ms: Option<i64>,
     ignores_term: bool,
     has_exited: bool,
+    seen_exit: Arc<OnceLock<Exit>>,
 }
 
 /// All times are the BOOTTIME of the machine.
@@ -76,6 +77,8 @@ pub struct KeptRun {
 pub struct Started {
     pub launch: Arc<Launch>,
     pub epoch: Epoch,
+    /// Set when it exits.
+    pub exit: Arc<OnceLock<Exit>>,
 }
 
 impl Default for Guardian {
@@ -94,9 +97,9 @@ impl Default for Guardian {
     }
 }
 
-/// Parses a command: duration in milliseconds, percentage of failures, bytes of output.
-pub fn habit(command: &str) -> [u64; 3] {
-    let mut numbers = command.split(' ').map(|number| number.parse().expect("a habit"));
+/// Parses a command: duration in milliseconds, percentage of failures, bytes of output. All jobs without a command have one habit.
+pub fn habit(launch: &Launch) -> [u64; 3] {
+    let mut numbers = launch.spec.command.as_deref().unwrap_or("200 20 0").split(' ').map(|number| number.parse().expect("a habit"));
     std::array::from_fn(|_| numbers.next().expect("three numbers"))
 }
 
@@ -152,12 +155,13 @@ impl Guardian {
                         self.tell(boot_ms, random, Notice::TooLate { token });
                         continue;
                     }
-                    started.push(Started { launch: launch.clone(), epoch });
+                    let process = Process::new(launch.clone(), boot_ms, random);
+                    started.push(Started { launch: launch.clone(), epoch, exit: process.seen_exit.clone() });
                     if self.keep_ms > 0 {
                         let time_out_ms = launch.spec.timeout_s.map(|timeout_s| boot_ms + i64::from(timeout_s) * 1_000);
                         self.kept.insert(token, KeptRun { launch: launch.clone(), time_out_ms, notices: Vec::new() });
                     }
-                    self.processes.insert(token, Process::new(launch, boot_ms, random));
+                    self.processes.insert(token, process);
                     self.tell(boot_ms, random, Notice::Spawned { token });
                 }
                 Order::Stop { token, grace_ms, why } => self.stop(boot_ms, random, token, Some(grace_ms), why),
@@ -189,6 +193,7 @@ impl Guardian {
             }
             if !process.has_exited && process.ends_at_ms <= boot_ms {
                 process.has_exited = true;
+                process.seen_exit.get_or_init(|| process.exit);
                 notices.push(Notice::Exited { token: *token, exit: process.exit });
             }
             let is_gone = process.has_exited && process.ends_at_ms + process.lingers_ms <= boot_ms;
@@ -223,12 +228,21 @@ impl Guardian {
 
 impl Process {
     fn new(launch: Arc<Launch>, boot_ms: i64, random: &mut Random) -> Process {
-        let [lasts_ms, fail_percent, _] = habit(launch.spec.command.as_deref().unwrap_or_default());
+        let [lasts_ms, fail_percent, _] = habit(&launch);
         let lasts_ms = (lasts_ms / 2 + random.below(lasts_ms + 1)) as i64;
         let exit = if random.chance(fail_percent) { Exit::Code(1) } else { Exit::Code(0) };
         let lingers_ms = if random.chance(5) { random.below(2_000) as i64 } else { 0 };
         let ends_at_ms = boot_ms + lasts_ms;
-        Process { launch, ends_at_ms, exit, lingers_ms, kill_at_ms: None, ignores_term: random.chance(25), has_exited: false }
+        Process {
+            launch,
+            ends_at_ms,
+            exit,
+            lingers_ms,
+            kill_at_ms: None,
+            ignores_term: random.chance(25),
+            has_exited: false,
+            seen_exit: Arc::default(),
+        }
     }
 
     /// Whether the process and all its children have ended by themselves.

@@ -16,7 +16,7 @@ pub struct History {
     /// The newest row of each run, with its index.
     pub rows: BTreeMap<RunId, (u64, Run)>,
     /// Runs that were given up as lost, even if their outcome changed later.
-    lost: BTreeSet<RunId>,
+    pub lost: BTreeSet<RunId>,
     /// Runs of a clock that was forgiven, with the instant up to which they still count.
     forgiven: BTreeMap<RunId, UnixMs>,
 }

@@ -21,6 +21,7 @@ mod mutations;
 mod network;
 mod outside;
 mod plots;
+mod promises;
 mod restoring;
 mod shrink;
 mod sim;

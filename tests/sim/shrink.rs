@@ -34,11 +34,13 @@ pub struct Storm {
     pub flows_every: u64,
     /// The same for calendars and backfills. These histories have only their own flows.
     pub calendars_every: u64,
+    /// The cluster has only one controller.
+    pub is_single: bool,
 }
 
 impl Storm {
     pub fn with(focus: Option<Trouble>) -> Storm {
-        Storm { ms: STORM_MS, kinds: kinds(), focus, flows_every: 0, calendars_every: 0 }
+        Storm { ms: STORM_MS, kinds: kinds(), focus, flows_every: 0, calendars_every: 0, is_single: false }
     }
 
     /// Reads CHRONO_FLOW_TROUBLES, CHRONO_FLOW_STORM_MS, CHRONO_FLOW_FOCUS, CHRONO_FLOW_SIM_FLOWS and CHRONO_FLOW_SIM_CALENDARS.

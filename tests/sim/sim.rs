@@ -16,6 +16,7 @@ use crate::faults::Trouble;
 use crate::mending::Mend;
 use crate::network::{Message, Network, Packet, Place};
 use crate::plots::Moment;
+use crate::promises::Observer;
 use crate::random::Random;
 use crate::shrink::Storm;
 use crate::store::{Client, State};
@@ -53,6 +54,8 @@ pub struct Sim {
     pub store: Arc<Mutex<State>>,
     pub witness: Witness,
     pub users: Users,
+    /// Only in the histories of `promises`.
+    pub observer: Option<Observer>,
     pub troubles_at_ms: u64,
     pub mends: BTreeMap<u64, Vec<Mend>>,
     pub had_clock_trouble: bool,
@@ -76,7 +79,13 @@ impl Sim {
     pub fn new(seed: u64, storm: &Storm) -> Sim {
         let focus = storm.focus;
         let mut random = Random(seed);
-        let count = if seed.is_multiple_of(5) { 5 } else { 3 };
+        let count = if storm.is_single {
+            1
+        } else if seed.is_multiple_of(5) {
+            5
+        } else {
+            3
+        };
         let founders: Vec<NodeId> = (1..=count).collect();
         let store = Arc::new(Mutex::new(State::new(random.next())));
         let snapshot_entries = random.pick(&[30, 100, 400]);
@@ -118,6 +127,7 @@ impl Sim {
             store,
             witness: Witness::new((focus == Some(Trouble::StopsStore)).then_some(FEW_UNRECORDED), has_flows, has_calendars),
             users,
+            observer: None,
             troubles_at_ms: now_ms + 3_000,
             mends: BTreeMap::new(),
             had_clock_trouble: false,
@@ -260,6 +270,7 @@ impl Sim {
         for index in 0..self.workers.len() {
             self.pump_worker(index);
         }
+        self.observe();
     }
 
     fn next_due_ms(&self) -> u64 {
@@ -351,6 +362,8 @@ impl Sim {
                 self.witness.started(self.now_ms, &started, &alive);
                 self.check_is_on(&started.launch);
                 self.check_locks(index, &started.launch);
+                let now = self.now();
+                self.observer.iter_mut().for_each(|observer| observer.started(now, &started));
             }
             Event::NotStarted(run, epoch) => {
                 self.trace("not started", run.0.as_u64_pair().1, epoch);

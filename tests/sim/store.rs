@@ -30,6 +30,8 @@ type Place = (u64, u64);
 pub struct State {
     random: Random,
     pub is_down: bool,
+    /// Calls take no time, so a long list needs no long simulation.
+    pub is_instant: bool,
     /// Disconnected controllers. Their calls get no answer.
     pub cut_off: BTreeSet<NodeId>,
     pub latency_ms_max: u64,
@@ -74,6 +76,7 @@ impl State {
         State {
             random: Random(seed),
             is_down: false,
+            is_instant: false,
             cut_off: BTreeSet::new(),
             latency_ms_max: 4,
             fail_percent: 0,
@@ -201,6 +204,9 @@ impl Client {
             let random = &mut state.random;
             (random.below(latency_ms + 1), random.below(latency_ms + 1), random.chance(percent), random.chance(percent))
         };
+        if self.lock().is_instant {
+            return work(&mut self.lock().kept);
+        }
         tokio::time::sleep(Duration::from_millis(there_ms)).await;
         let (is_down, is_cut) = {
             let state = self.lock();
@@ -271,17 +277,19 @@ impl Store for Client {
         self.call(|kept| Ok(kept.rows.get(&id).map(|(_, run)| run.clone()))).await
     }
     async fn runs(&self, filter: &RunFilter, after: Option<RunCursor>, limit: u32) -> Result<Vec<Run>> {
-        if after.is_some() || filter.job.is_none() && filter.until.is_none() {
-            return not_here();
-        }
         let span = filter.since.unwrap_or(UnixMs::MIN)..filter.until.unwrap_or(UnixMs::MAX);
         let fits = |run: &&Run| {
             filter.job.is_none_or(|job| run.job_id == job)
                 && span.contains(&run.scheduled_at)
+                && after.is_none_or(|after| RunCursor::of(run) < after)
                 && (filter.states.is_empty() || filter.states.contains(&run.state))
         };
-        // Ids begin with the due time.
-        self.call(|kept| Ok(kept.rows.values().rev().map(|(_, run)| run).filter(fits).take(limit as usize).cloned().collect())).await
+        self.call(|kept| {
+            let mut runs = Vec::from_iter(kept.rows.values().map(|(_, run)| run).filter(fits));
+            runs.sort_by_key(|run| RunCursor::of(run));
+            Ok(runs.into_iter().rev().take(limit as usize).cloned().collect())
+        })
+        .await
     }
     async fn last_runs(&self, _: &[JobId]) -> Result<Vec<Run>> {
         not_here()
@@ -310,8 +318,12 @@ impl Store for Client {
     async fn unexplained(&self, _: UnixMs, _: UnixMs, _: u32) -> Result<Vec<Unexplained>> {
         not_here()
     }
-    async fn failing_jobs(&self, _: &[RunState], _: JobId, _: u32) -> Result<Vec<JobId>> {
-        not_here()
+    async fn failing_jobs(&self, states: &[RunState], after: JobId, limit: u32) -> Result<Vec<JobId>> {
+        self.call(|kept| {
+            let failed = kept.rows.values().filter(|(_, run)| run.job_id > after && states.contains(&run.state));
+            Ok(BTreeSet::from_iter(failed.map(|(_, run)| run.job_id)).into_iter().take(limit as usize).collect())
+        })
+        .await
     }
     async fn usual_ms(&self, _: &[JobId], _: JobId, _: u32) -> Result<Vec<(JobId, u64)>> {
         not_here()

@@ -120,6 +120,9 @@ impl Sim {
     pub fn use_it(&mut self) {
         self.users.next_ms = self.now_ms + 50 + self.users.random.below(1_500);
         let Some(id) = self.some_controller() else { return };
+        if self.observer.is_some() {
+            return self.use_everything(id);
+        }
         if self.job_named(LONG).is_none() {
             self.create_long(id);
         }

@@ -123,6 +123,20 @@ pub enum Check {
     /// Only scheduled runs get a last success. It leaves no gap, and never goes back (J6).
     TimeIsCovered,
 
+    // ---- occurrences
+    /// Nothing shows, announces or releases a success unless all of that work has succeeded (K1).
+    GreenMeansDone,
+    /// Work that stays undone reaches the targets of its job (K3).
+    NotDoneIsTold,
+    /// An alarm ends only with its cause (K2).
+    AlarmEndsWithCause,
+    /// Commands, occurrences and metrics agree, also after a restart (K1).
+    OneAnswer,
+    /// No repair repeats work that is done or running, unless somebody asks for that (K4).
+    DoneOnce,
+    /// A command knows its day, and `needs` waits for the work of that time (K5).
+    RightDay,
+
     // ---- workers
     /// No run starts twice (D1).
     RunStartsOnce,

@@ -469,7 +469,7 @@ impl Worker {
                     Record::Accepted { epoch, .. } => Some(*epoch),
                     _ => None,
                 });
-                agent.outputs.insert(token, habit(launch.spec.command.as_deref().unwrap_or_default())[2]);
+                agent.outputs.insert(token, habit(&launch)[2]);
                 agent.values.insert(token, written(&launch));
                 let epoch = epoch.expect("what starts was accepted");
                 let order = Order::Spawn { token, launch, epoch, not_after_ms: not_after_us / 1_000 };

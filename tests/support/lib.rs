@@ -19,6 +19,7 @@ pub mod netns;
 pub mod node;
 pub mod port;
 pub mod postgres;
+pub mod promises;
 pub mod provider;
 pub mod random;
 pub mod reverse_proxy;

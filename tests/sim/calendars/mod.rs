@@ -19,7 +19,7 @@ use crate::suite::live_in;
 pub use coverage::LAST_SUCCESS;
 pub use days::START_MS;
 pub use oracle::{Counts, Oracle};
-pub use users::is_dated;
+pub use users::{any, change_days, is_dated};
 
 /// A short history, for the deliberate bugs.
 pub fn live(seed: u64) -> Outcome {

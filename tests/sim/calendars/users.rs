@@ -33,12 +33,12 @@ pub fn is_dated(name: &str) -> bool {
     name.contains(PREFIX)
 }
 
-fn any<T>(random: &mut Random, items: impl IntoIterator<Item = T>) -> Option<T> {
+pub fn any<T>(random: &mut Random, items: impl IntoIterator<Item = T>) -> Option<T> {
     let mut items = Vec::from_iter(items);
     (!items.is_empty()).then(|| items.swap_remove(random.below(items.len() as u64) as usize))
 }
 
-fn change_days(calendar: &mut Calendar, random: &mut Random, now: UnixMs) {
+pub fn change_days(calendar: &mut Calendar, random: &mut Random, now: UnixMs) {
     let soon = UnixMs(now.0 / 1_000 * 1_000) + random.below(16) as i64 * 500;
     let mut window = Window { from: soon, until: soon + random.pick(&[1_000, 2_500, 6_000]), reason: String::new() };
     match random.below(10) {

@@ -35,8 +35,8 @@ pub struct Member {
     /// The newest attempt since the member was pending.
     pub run: Option<RunId>,
     pub end: Option<End>,
-    /// The end of the attempt before a retry.
-    pub failure: Option<End>,
+    /// The end of the last attempt that has started.
+    pub tried: Option<End>,
     pub values: Values,
     /// The attempt that `end` is from, or the one before a retry.
     pub ended: Option<RunId>,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_ledger::{Change, Command, Effect, FlowCommand, Ledger, OpenRun, Reply, Write};
-use chrono_flow_model::{Epoch, JobId, Membership, Overlap, Reason, Run, RunId, RunState, Trigger, UnixMs, Values};
+use chrono_flow_model::{Epoch, JobId, Membership, Overlap, Run, RunId, RunState, Trigger, UnixMs, Values};
 use uuid::Uuid;
 
 use crate::calendars::LAST_SUCCESS;
@@ -94,6 +94,11 @@ impl Oracle {
         let mut touched = BTreeSet::from_iter(self.request(command, reply));
         let started = if let Command::Flow(FlowCommand::Start { run }) = command { after.open_run(*run).map(|run| run.id) } else { None };
         let ids = effects.iter().filter_map(|effect| if let Effect::Run(run) = effect { Some(*run) } else { None }).chain(started);
+        match command {
+            Command::Close { runs, .. } => runs.iter().for_each(|closing| _ = self.corrected(closing.run, applied)),
+            Command::Correct { run, .. } => _ = self.corrected(run.id, applied),
+            _ => {}
+        }
         let (mut seen, mut released) = (BTreeSet::new(), Vec::new());
         for id in ids.filter(|id| seen.insert(*id)) {
             let (old, new, place) = (before.open_run(id), after.open_run(id), after.membership(id));
@@ -123,11 +128,7 @@ impl Oracle {
             }
             touched.extend(self.members.get(&id).map(|(flow, _)| *flow));
         }
-        match command {
-            Command::Close { runs, .. } => runs.iter().for_each(|closing| _ = self.corrected(closing.run, applied)),
-            Command::Correct { run, .. } => _ = self.corrected(run.id, applied),
-            _ => {}
-        }
+
         released.iter().for_each(|(flow, run)| self.flows[flow].check_release(run, self.jobs.specs.get(&run.job_id).map(|it| &**it)));
         for id in touched {
             let flow = &self.flows[&id];
@@ -181,7 +182,8 @@ impl Oracle {
         check!(ResumeKeepsSuccesses, place.resumes == 0 || !member.has_succeeded(), "{run:?} repeats {member:?}");
         check!(MemberRunsOnce, is_next && !member.has_succeeded(), "{run:?} repeats {member:?}");
         check!(PartOnItsWorker, member.worker.is_none() || member.worker == place.worker, "{place:?} was {member:?}");
-        *member = Member { run: Some(run.id), failure: member.end, ended: member.ended, worker: place.worker.clone(), ..Member::default() };
+        let tried = member.tried.filter(|_| run.trigger == Trigger::Retry || place.part.is_some());
+        *member = Member { run: Some(run.id), tried, ended: member.ended, worker: place.worker.clone(), ..Member::default() };
         self.members.insert(run.id, (place.id, place.part));
     }
 
@@ -240,11 +242,16 @@ impl Oracle {
             check_eq!(RightValues, values, None, "{run:?} fails, and its ancestors agree");
         }
         let member = flow.member(run.job_id, part);
-        // A retry that is skipped leaves the failure before it.
-        member.end = member.failure.filter(|_| is_skipped && run.reason != Some(Reason::Superseded)).or(Some((run.state, run.reason)));
-        if !is_skipped || run.trigger != Trigger::Retry {
-            member.ended = Some(run.id);
+        let own = (run.state, run.reason);
+        let has_run = run.started_at.is_some() || !matches!(run.state, RunState::Skipped | RunState::Cancelled);
+        // A try that never started leaves the one before it. A cancellation still decides about the edges.
+        if let Some(before) = member.tried.filter(|_| !has_run) {
+            member.end = Some(if is_skipped || before.0 == RunState::Succeeded { before } else { own });
+            return;
         }
+        member.end = Some(own);
+        member.tried = has_run.then_some(own);
+        member.ended = Some(run.id);
         if run.state != RunState::Lost {
             member.values = self.written.remove(&run.id).unwrap_or_default();
         }
@@ -256,19 +263,22 @@ impl Oracle {
         let run = applied.after.run(id).filter(|run| run.state == RunState::Succeeded)?;
         let step = self.flows.get_mut(flow)?.step(run.job_id);
         let member = part.map_or(Some(&mut step.whole), |part| step.parts.get_mut(part as usize))?;
-        if member.end.is_some() && member.ended == Some(id) {
-            (member.values, member.is_corrected) = (self.written.remove(&id)?, true);
+        let retry = member.run.and_then(|run| applied.before.open_run(run)).filter(|run| run.trigger == Trigger::Retry);
+        let counts = member.end.is_some() || retry.is_some_and(|retry| retry.assigned.is_none() || part.is_none());
+        if counts && member.ended == Some(id) {
+            member.values = self.written.remove(&id)?;
+            member.is_corrected = member.end.is_some();
+            member.tried = Some((RunState::Succeeded, None));
             self.counts.corrected += 1;
         }
         Some(())
     }
 
     /// A command has started.
-    pub fn started(&mut self, Started { launch, epoch }: &Started) {
+    pub fn started(&mut self, Started { launch, epoch, .. }: &Started) {
         let Some(expected) = self.expected.remove(&(launch.run, *epoch)) else { return };
         let mut given = launch.spec.parameters.clone();
-        given.remove("CHRONO_FLOW_FLOW_ID");
-        given.remove(LAST_SUCCESS);
+        given.retain(|name, _| !["CHRONO_FLOW_FLOW_ID", "CHRONO_FLOW_DATE", "CHRONO_FLOW_TIME_ZONE", LAST_SUCCESS].contains(&&**name));
         check_eq!(RightValues, given, expected, "the parameters of {launch:?}");
         self.written.insert(launch.run, written(launch));
         self.counts.steps += u64::from(launch.origin.trigger == Trigger::After);

@@ -76,7 +76,7 @@ impl Retired {
                     Notice::Stopping { why, .. } => KeptEvent::Stopping(why),
                     Notice::Exited { exit, .. } => KeptEvent::Exited { exit, at: now.wall(), is_last: true },
                     Notice::GroupGone { .. } => {
-                        runs.captured(*theirs, captured(habit(run.launch.spec.command.as_deref().unwrap_or_default())[2]));
+                        runs.captured(*theirs, captured(habit(&run.launch)[2]));
                         runs.kept_event(now, *theirs, KeptEvent::Wrote(Ok(written(&run.launch))));
                         KeptEvent::Gone { at: now.wall(), usage: None }
                     }

@@ -1,0 +1,141 @@
+//! The end of a history: all work ends, and users look at the results before and after a restart.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chrono_flow_engine::api::{ClusterApi, OccurrenceQuery, OccurrencesApi};
+use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::{BackfillAction, JobId, JobSpec, RunState};
+use chrono_flow_test_support::promises::{Look, Ms, Shown, Story};
+use serde_json::json;
+use tokio::sync::oneshot;
+
+use crate::disk::Loss;
+use crate::sim::Sim;
+
+use super::coverage::{Coverage, fields_set};
+use super::jobs::TARGETS;
+use super::observer::Observer;
+
+const END_MS_MAX: u64 = 400_000;
+/// Some histories go on until a job counts as hanging.
+const LONG_EVERY: u64 = 59;
+const LONG_MS: u64 = 320_000;
+
+impl Sim {
+    pub(super) async fn end_story(&mut self) -> (Story, Coverage) {
+        self.is_calm = true;
+        self.heal();
+        self.await_leader().await;
+        self.remove_wiped().await;
+        if self.seed.is_multiple_of(LONG_EVERY) {
+            self.run_until(self.now_ms + LONG_MS).await;
+        }
+        self.let_work_end().await;
+        self.store.lock().unwrap().is_instant = true;
+        let query = OccurrenceQuery { until: Some(self.now()), limit: 1_000, ..OccurrenceQuery::default() };
+        let before = self.look(query.clone()).await;
+        for id in self.members() {
+            self.crash(id, Loss::Everything, self.now_ms + 20);
+        }
+        let after = self.look(OccurrenceQuery { limit: 30, ..query }).await;
+
+        let mut observer = self.observer.take().unwrap();
+        let coverage = coverage(&observer);
+        self.complete(&mut observer);
+        (Story { looks: vec![before, after], targets: TARGETS.map(String::from).into(), ..observer.story }, coverage)
+    }
+
+    async fn await_leader(&mut self) {
+        let until_ms = self.now_ms + 20_000;
+        while self.leader().is_none() || !self.witness.ledger.has_begun() {
+            self.run_until(self.now_ms + 20).await;
+            check!(LeaderElected, self.now_ms < until_ms, "no leader within 20 s");
+        }
+    }
+
+    /// Pauses all schedules, and waits until nothing has happened for some seconds.
+    async fn let_work_end(&mut self) {
+        let until_ms = self.now_ms + END_MS_MAX;
+        let mut quiet_s = 0;
+        while quiet_s < 3 {
+            self.await_leader().await;
+            let leader = self.leader().unwrap();
+            let ledger = self.witness.ledger.clone();
+            let jobs = ledger.jobs_after(JobId(0)).map(|job| job.unpack());
+            let roots = Vec::from_iter(jobs.filter(|job| job.spec.is_enabled && job.spec.after.is_empty()));
+            let open = (ledger.open_runs().next(), ledger.waiting().next(), ledger.open_flows().next(), ledger.open_backfills().next());
+            check!(RunsEnd, self.now_ms < until_ms, "work never ends: {open:?}");
+            let is_back = self.workers.iter().all(|worker| worker.commands().next().is_none());
+            let is_quiet = matches!(open, (None, None, None, None)) && roots.is_empty() && ledger.unrecorded_len() == 0 && is_back;
+            quiet_s = if is_quiet { quiet_s + 1 } else { 0 };
+
+            if (until_ms - self.now_ms) % 10_000 < 1_000 {
+                self.open_gates(leader);
+            }
+            roots.into_iter().for_each(|job| self.write_job(job.id, JobSpec { is_enabled: false, ..job.spec }));
+            ledger.open_backfills().for_each(|backfill| self.steer(leader, backfill.progress.id, BackfillAction::Resume));
+            self.run_until(self.now_ms + 1_000).await;
+        }
+    }
+
+    async fn look(&mut self, mut query: OccurrenceQuery) -> Look {
+        self.await_leader().await;
+        let ledger = &self.witness.ledger;
+        let with_health = ledger.jobs_after(JobId(0)).filter(|_| ledger.level() >= OCCURRENCES);
+        let mut look = Look { failures: with_health.map(|job| (job.head().id.0, 0)).collect(), ..Look::default() };
+        let (reply, mut answer) = oneshot::channel();
+        self.ask(self.leader().unwrap(), async move |engine, _| {
+            engine.catch_up().await;
+            look.failures.extend(engine.jobs_in_trouble(None).iter().map(|(job, health)| (job.0, u64::from(health.failures()))));
+            loop {
+                let page = engine.occurrences(query.clone()).await.expect("a page of occurrences");
+                look.occurrences.extend(page.occurrences.iter().map(|it| Shown::of(&json!(it))));
+                query.after = page.next;
+                if page.next.is_none() {
+                    return drop(reply.send(look));
+                }
+            }
+        });
+        for _ in 0..END_MS_MAX / 20 {
+            self.run_until(self.now_ms + 20).await;
+            if let Ok(look) = answer.try_recv() {
+                return look;
+            }
+        }
+        violated!(OneAnswer, "the list of occurrences has no end")
+    }
+
+    /// Adds the answers to calls, the runs that were given up, and the gaps in the record.
+    fn complete(&self, Observer { story, requests, runs, .. }: &mut Observer) {
+        story.calls.extend(requests.iter().filter_map(|request| request.lock().unwrap().call.take()));
+        let history = &self.witness.history;
+        for (command, run) in story.commands.iter_mut().zip(runs) {
+            let has_own_end = history.rows.get(run).is_some_and(|(_, row)| matches!(row.state, RunState::Succeeded | RunState::Failed));
+            command.was_given_up = !has_own_end || history.lost.contains(run);
+        }
+        for (_, row) in self.store.lock().unwrap().undone.iter().filter_map(|run| history.rows.get(run)) {
+            story.gaps.push(row.skipped_from.unwrap_or(row.scheduled_at).0..=row.scheduled_at.0);
+        }
+        story.gaps.extend(self.witness.earlier.last().map(|run| Ms::MIN..=run.instant().0));
+        // These times are still to come, or have come twice (PROTOCOL H4, H5).
+        story.gaps.extend(self.witness.were_clocks_wrong.then_some(Ms::MIN..=Ms::MAX - 1));
+    }
+}
+
+/// A call about no job meets all flows.
+fn coverage(observer: &Observer) -> Coverage {
+    let roots = observer.story.roots();
+    let mut flows: BTreeMap<i64, BTreeSet<String>> = BTreeMap::new();
+    for (job, versions) in &observer.story.jobs {
+        flows.entry(roots[job]).or_default().extend(versions.iter().flat_map(|it| fields_set(&it.spec)));
+    }
+    let mut coverage = Coverage::default();
+    for (root, mut features) in flows {
+        let requests = observer.requests.iter().map(|request| request.lock().unwrap());
+        features.extend(
+            requests.filter(|it| it.is_accepted && it.job.is_none_or(|job| roots.get(&job.0) == Some(&root))).map(|it| it.route.into()),
+        );
+        coverage.flows.push(features);
+    }
+    coverage
+}

@@ -1,0 +1,103 @@
+//! Histories in which all features meet, judged by the oracle of the four promises (PROTOCOL K).
+//!
+//! - `jobs` writes random jobs, and `users` makes random calls. `coverage` counts which of them have met.
+//! - `observer` notes what users can know. `ending` lets all work end, and looks at the results.
+
+mod coverage;
+mod ending;
+mod jobs;
+mod observer;
+mod users;
+
+use std::panic::catch_unwind;
+
+use chrono_flow_test_support::promises::{Finding, Promise, Story};
+
+use crate::calendars;
+use crate::faults::{Trouble, kinds};
+use crate::random::{Random, seeds};
+use crate::shrink::Storm;
+use crate::sim::Sim;
+use crate::violation::Check;
+
+use coverage::Coverage;
+pub use observer::Observer;
+
+/// Midnight comes after 20 s.
+const START_MS: u64 = calendars::START_MS + 15_000;
+const STORM_MS: u64 = 32_000;
+/// Other seeds have one controller, which takes a third of the time.
+const CLUSTER_EVERY: u64 = 3;
+/// These need a second controller to cut off, or to compare clocks with.
+const OF_CLUSTERS: [Trouble; 6] = {
+    use Trouble::*;
+    [CutsOneWay, HearsOnlyTheOldLeader, ControllersClock, StartsByAnotherTime, SetsClockWhileAsking, WipesController]
+};
+
+pub fn live(seed: u64) -> Coverage {
+    let (story, coverage) = history(seed);
+    let findings = story.findings();
+    let Some(first) = findings.first() else { return coverage };
+    let check = match first.promise {
+        Promise::GreenMeansDone => Check::GreenMeansDone,
+        Promise::NotDoneIsTold => Check::NotDoneIsTold,
+        Promise::AlarmEndsWithCause => Check::AlarmEndsWithCause,
+        Promise::OneAnswer => Check::OneAnswer,
+        Promise::DoneOnce => Check::DoneOnce,
+        Promise::RightDay => Check::RightDay,
+    };
+    findings.iter().for_each(|finding| eprintln!("seed {seed}: {finding:?}"));
+    check.fail(format_args!("{}", evidence(&story, first)))
+}
+
+fn history(seed: u64) -> (Story, Coverage) {
+    let mut given = Storm { is_single: !seed.is_multiple_of(CLUSTER_EVERY), ..Storm::of_environment() };
+    given.kinds.retain(|kind| !given.is_single || !OF_CLUSTERS.contains(kind));
+    // Some faults happen only as the focus.
+    let focus = given.focus.or(seed.is_multiple_of(2).then(|| Random(seed).pick(&Vec::from_iter(kinds()))));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().expect("a runtime");
+    runtime.block_on(async {
+        let mut sim = Sim::new(seed, &Storm { focus, calendars_every: 1, ..given });
+        sim.now_ms = START_MS;
+        sim.troubles_at_ms = START_MS + 5_000;
+        sim.witness.calendars = None;
+        sim.observer = Some(Observer::default());
+        sim.run_until(sim.now_ms + STORM_MS).await;
+        sim.end_story().await
+    })
+}
+
+/// All that users know about the job and the due time of a finding.
+fn evidence(story: &Story, finding: &Finding) -> String {
+    let Finding { job, due, .. } = *finding;
+    let mut lines = vec![format!("{finding:?}")];
+    lines.extend(story.jobs[&job].iter().map(|it| format!("Version at {}: {}", it.at, it.spec)));
+    lines.extend(story.calls.iter().filter(|it| it.times.contains(&due)).map(|it| format!("{it:?}")));
+    lines.extend(story.commands.iter().filter(|it| it.due == due).map(|it| format!("{it:?}")));
+    lines.extend(story.messages.iter().filter(|it| it.due == due || it.job == job).map(|it| format!("{it:?}")));
+    lines.extend(story.looks[0].occurrences.iter().filter(|it| it.due == due || it.job == job).map(|it| format!("{it:?}")));
+    lines.extend(story.looks.iter().map(|look| format!("Failures: {:?}", look.failures.get(&job))));
+    lines.join("\n")
+}
+
+#[test]
+fn the_four_promises_hold_where_all_features_meet() {
+    const SEEDS: u64 = 60;
+    let mut coverage = Coverage::default();
+    let mut failed = Vec::new();
+    for seed in seeds(SEEDS) {
+        match catch_unwind(|| live(seed)) {
+            Ok(more) => coverage.flows.extend(more.flows),
+            Err(panic) => failed.push((seed, Check::of_panic(panic.as_ref()))),
+        }
+    }
+    println!("{}", coverage.report());
+    assert!(failed.is_empty(), "repeat each with CHRONO_FLOW_SEED: {failed:?}");
+    let missing = coverage.missing();
+    assert!(seeds(SEEDS).count() < SEEDS as usize || missing.is_empty(), "add these to the workload, or give a reason: {missing:?}");
+}
+
+#[test]
+fn one_seed_gives_one_story() {
+    assert!(format!("{:?}", history(3).0) == format!("{:?}", history(3).0));
+}

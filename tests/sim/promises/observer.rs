@@ -1,0 +1,147 @@
+//! Notes what users can know: the versions of their jobs, their calls, what commands did, and the messages.
+//!
+//! Targets need a real network. So a message counts as arrived when the ledger has it, and the observer does the part of the sender.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, OnceLock};
+
+use chrono_flow_agent::runs::{Exit, Launch};
+use chrono_flow_ledger::{self as ledger, About, Ledger, NotificationUpdate, OccurrenceCommand, encode_entry};
+use chrono_flow_model::schedule::LocalClock;
+use chrono_flow_model::{Event, JobId, Revision, RunId, UnixMs};
+use chrono_flow_test_support::promises::{Ask, Call, Command, End, Message, Ms, Story, Version, ms};
+use serde_json::{Value, json};
+use uuid::Uuid;
+
+use crate::clocks::DAY;
+use crate::guardian::Started;
+use crate::sim::Sim;
+
+use super::jobs::CHECK;
+
+const SENDS_EVERY_MS: u64 = 2_000;
+
+#[derive(Default)]
+pub struct Observer {
+    pub(super) story: Story,
+    pub(super) requests: Vec<Arc<Mutex<Request>>>,
+    /// The run of each command in the story.
+    pub(super) runs: Vec<RunId>,
+    /// With their places in the story.
+    alive: Vec<(usize, Arc<Launch>, Arc<OnceLock<Exit>>)>,
+    revisions: BTreeMap<JobId, Revision>,
+    heard: BTreeSet<(Uuid, usize)>,
+    applied: u64,
+    sends_at_ms: u64,
+}
+
+pub struct Request {
+    pub route: &'static str,
+    pub job: Option<JobId>,
+    /// Its meaning for the oracle. A refusal removes it.
+    pub call: Option<Call>,
+    pub is_accepted: bool,
+}
+
+impl Observer {
+    pub fn started(&mut self, now: UnixMs, Started { launch, exit, .. }: &Started) {
+        let variable = |name: &str| launch.spec.parameters.get(&format!("CHRONO_FLOW_{name}")).cloned().flatten();
+        let number = |name| variable(name).map(|text| text.parse().unwrap());
+        let due = launch.origin.scheduled_at;
+        self.alive.push((self.runs.len(), launch.clone(), exit.clone()));
+        self.runs.push(launch.run);
+        self.story.commands.push(Command {
+            job: launch.origin.job.0,
+            due: due.0,
+            moved_from: variable("MOVED_FROM").as_deref().map(ms),
+            // The worker adds the date of a plain job.
+            date: variable("DATE").or_else(|| Some(LocalClock::of(&launch.spec).date(due).to_string())),
+            flow: variable("FLOW_ID"),
+            shard: number("SHARD").zip(number("SHARDS")),
+            started: now.0,
+            ..Command::default()
+        });
+    }
+
+    fn watch_commands(&mut self, now: UnixMs) {
+        self.alive.retain(|(place, launch, exit)| {
+            let command = &mut self.story.commands[*place];
+            command.ended = now.0;
+            if let Some(Exit::Code(code)) = exit.get() {
+                let is_success = launch.spec.success_exit_codes.iter().any(|it| i32::from(*it) == *code);
+                command.end = if is_success { End::Succeeded } else { End::Failed };
+            }
+            // A process that is killed with its machine drops its end.
+            exit.get().is_none() && Arc::strong_count(exit) > 1
+        });
+    }
+
+    fn watch_jobs(&mut self, now: UnixMs, ledger: &Ledger) {
+        let mut note = |job: JobId, spec| self.story.jobs.entry(job.0).or_default().push(Version { at: now.0, spec });
+        for job in ledger.jobs_after(JobId(0)) {
+            let head = job.head();
+            if self.revisions.insert(head.id, head.revision) != Some(head.revision) {
+                note(head.id, json!(job.unpack().spec));
+            }
+        }
+        self.revisions.extract_if(.., |job, _| !ledger.has_job(*job)).for_each(|(job, _)| note(job, Value::Null));
+    }
+
+    fn watch_messages(&mut self, now: UnixMs, ledger: &Ledger) {
+        for (_, message) in ledger.messages() {
+            let About::Jobs { event, runs, .. } = &message.about else { continue };
+            for (_, (run, _)) in runs.iter().enumerate().filter(|(place, _)| self.heard.insert((message.id, *place))) {
+                let is_ping = *message.target == *CHECK && *event == Event::Recovery;
+                self.story.messages.push(Message {
+                    at: now.0,
+                    target: message.target.to_string(),
+                    event: if is_ping { "ping" } else { event.name() }.into(),
+                    job: run.job_id.0,
+                    due: run.scheduled_at.0,
+                    is_of_backfill: ledger.detail(message, run).is_some_and(|detail| detail.backfill.is_some() && detail.is_notice()),
+                });
+            }
+        }
+    }
+}
+
+impl Sim {
+    pub fn now(&self) -> UnixMs {
+        DAY + self.now_ms as i64
+    }
+
+    pub fn observe(&mut self) {
+        let now = self.now();
+        let Some(observer) = &mut self.observer else { return };
+        let ledger = &self.witness.ledger;
+        observer.watch_commands(now);
+        if observer.story.calls.is_empty() && self.workers.iter().any(|worker| worker.is_leaving()) {
+            observer.story.calls.push(Call { at: now.0, ask: Ask::Drain, job: None, times: Ms::MIN..=Ms::MAX });
+        }
+        if ledger.has_begun() && std::mem::replace(&mut observer.applied, ledger.applied()) != ledger.applied() {
+            observer.watch_jobs(now, ledger);
+            observer.watch_messages(now, ledger);
+        }
+        if self.now_ms >= observer.sends_at_ms {
+            observer.sends_at_ms = self.now_ms + SENDS_EVERY_MS;
+            self.send_messages();
+        }
+    }
+
+    /// Closes the messages that collect runs, removes the others, and asks for reminders.
+    fn send_messages(&mut self) -> Option<()> {
+        let at = self.now();
+        let ledger = &self.witness.ledger;
+        let numbers = |is_open| ledger.messages().filter(|(_, it)| it.is_open == is_open).map(|(number, _)| number).collect();
+        let mut commands = Vec::new();
+        if ledger.messages().next().is_some() {
+            let updates = [NotificationUpdate::Seal { messages: numbers(true) }, NotificationUpdate::Arrived { messages: numbers(false) }];
+            commands.extend(updates.map(ledger::Command::Tell));
+        }
+        commands.extend(ledger.reminders(at).map(|job| ledger::Command::Occurrence(OccurrenceCommand::Remind { at, jobs: vec![job] })));
+        let leader = self.leader().filter(|_| !commands.is_empty())?;
+        let node = self.controllers[&leader].life.as_ref()?.node.clone();
+        self.ask(leader, async move |_, _| drop(node.propose(encode_entry(&commands)).await));
+        Some(())
+    }
+}

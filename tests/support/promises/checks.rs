@@ -1,0 +1,249 @@
+//! Compares what users were shown and told with the truth.
+
+use std::collections::BTreeSet;
+
+use super::story::{Ask, Command, End, Look, Message, Ms, Shown, Story};
+use super::truth::{Proof, Truth, list};
+
+/// A job hangs if its occurrences give way for this long.
+const HANGS_MS: Ms = 300_000;
+const GAVE_WAY: [&str; 4] = ["overlap", "queue_full", "replaced", "superseded"];
+const ASKED: [&str; 4] = ["paused", "calendar", "requested", "deleted"];
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Promise {
+    GreenMeansDone,
+    NotDoneIsTold,
+    AlarmEndsWithCause,
+    OneAnswer,
+    /// No work is done twice, unless somebody asks for that.
+    DoneOnce,
+    /// A command knows its day, and `needs` waits for the work of that time.
+    RightDay,
+}
+
+use Promise::*;
+
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Finding {
+    pub promise: Promise,
+    pub text: &'static str,
+    pub job: i64,
+    pub due: Ms,
+}
+
+impl Story {
+    pub fn findings(&self) -> Vec<Finding> {
+        let truth = Truth::of(self);
+        let look = self.looks.first().expect("at least one look");
+        let mut checks = Checks { truth: &truth, look, shown: look.occurrences.iter().collect(), findings: BTreeSet::new() };
+        self.commands.iter().for_each(|command| checks.command(command));
+        (0..self.messages.len()).for_each(|number| checks.message(&self.messages[number], &self.messages[..number]));
+        look.occurrences.iter().for_each(|shown| checks.occurrence(shown));
+        self.jobs.keys().filter(|job| truth.deleted_at(**job).is_none()).for_each(|job| checks.health(*job));
+        self.looks.iter().for_each(|other| checks.same(other));
+        checks.findings.into_iter().collect()
+    }
+}
+
+struct Checks<'a> {
+    truth: &'a Truth<'a>,
+    look: &'a Look,
+    shown: BTreeSet<&'a Shown>,
+    findings: BTreeSet<Finding>,
+}
+
+impl<'a> Checks<'a> {
+    fn demand(&mut self, holds: bool, promise: Promise, (job, due): (i64, Ms), text: &'static str) {
+        if !holds && (promise == GreenMeansDone || self.truth.is_on_record(due)) {
+            self.findings.insert(Finding { promise, text, job, due });
+        }
+    }
+
+    /// Newest first.
+    fn shown_of(&self, job: i64) -> Vec<&'a Shown> {
+        self.shown.iter().rev().copied().filter(|it| it.job == job).collect()
+    }
+
+    fn is_green(&self, job: i64, due: Ms, proof: Proof) -> bool {
+        self.truth.is_done(job, due, proof) || self.truth.is_asked(&[Ask::RunAlone], job, due) && self.truth.has_succeeded(job, due, proof)
+    }
+
+    fn command(&mut self, command: &Command) {
+        let truth = self.truth;
+        let work @ (job, due) = (command.job, command.due);
+        let root = truth.root(job);
+        let has_run = self.shown_of(job).iter().any(|it| it.due == due && ["done", "failed", "incomplete"].contains(&&*it.result));
+        let is_selected_anew = job != root && self.shown_of(root).iter().any(|it| it.due == due && it.is_repaired);
+        self.demand(has_run || is_selected_anew, OneAnswer, work, "a command ran, and no occurrence says so");
+
+        for (parent, _) in truth.edges[&job].iter().filter(|(_, on)| *on == "success" && !truth.is_asked(&[Ask::RunAlone], job, due)) {
+            let is_free = truth.has_succeeded(*parent, due, Proof::By(command.started));
+            self.demand(is_free, GreenMeansDone, work, "a step started without the success of its parent");
+        }
+
+        let is_earlier = |it: &&&Command| it.started < command.started && it.shard == command.shard && !it.was_given_up;
+        for earlier in truth.tries(job, due).iter().filter(is_earlier) {
+            self.demand(earlier.ended <= command.started, DoneOnce, work, "the same work ran twice at once");
+            let was_done = earlier.end == End::Succeeded && earlier.flow.is_some() && earlier.flow == command.flow
+                || truth.is_done(root, due, Proof::Certain(command.started));
+            self.demand(!was_done || truth.is_asked(&[Ask::Redo, Ask::RedoOnly], job, due), DoneOnce, work, "work was done again, unasked");
+        }
+
+        let time = command.moved_from.unwrap_or(due);
+        let date = |zone| jiff::Timestamp::from_millisecond(time).and_then(|it| it.in_tz(zone)).ok().map(|it| it.date().to_string());
+        let zones = truth.specs(root).chain(truth.specs(job).filter(|_| truth.is_asked(&[Ask::RunAlone], job, due)));
+        let knows_day = zones.map(|spec| date(spec["time_zone"].as_str().unwrap_or("UTC"))).any(|date| date == command.date);
+        self.demand(knows_day, RightDay, work, "a command got the wrong date");
+        self.needs(command, time);
+    }
+
+    fn needs(&mut self, command: &Command, time: Ms) {
+        let truth = self.truth;
+        let of_versions = truth.specs(command.job).map(|spec| {
+            let by_due_time = list(&spec["needs"]).iter().filter(|need| need["within_s"].is_null());
+            BTreeSet::from_iter(by_due_time.filter_map(|need| truth.ids.get(need["job"].as_str()?).copied()))
+        });
+        for needed in of_versions.reduce(|one, other| &one & &other).unwrap_or_default() {
+            let mut earlier = self.shown_of(needed);
+            earlier.retain(|it| !it.is_manual && it.moved_from.unwrap_or(it.due) <= time);
+            earlier.sort_by_key(|it| -it.moved_from.unwrap_or(it.due));
+            let is_done = |it: &Shown| truth.is_done(needed, it.due, Proof::By(command.started));
+            // A repair hides whether the time was passed over before.
+            let is_passed =
+                |it: &Shown| it.is_repaired || it.result == "excused" && (it.cause == "calendar" || GAVE_WAY.contains(&&*it.cause));
+            let awaited = earlier.into_iter().find(|it| is_done(it) || !is_passed(it));
+            let has_gap = truth.story.gaps.iter().any(|gap| *gap.start() <= time && awaited.is_none_or(|it| it.due <= *gap.end()));
+            self.demand(awaited.is_some_and(is_done) || has_gap, RightDay, (command.job, command.due), "`needs` was met by the wrong time");
+        }
+    }
+
+    /// Whether the work of this message, or newer work, was done. A flow that is done also covers the steps that it did not need.
+    fn is_over(&self, told: &Message, at: Ms) -> bool {
+        let truth = self.truth;
+        let is_alone = |due| truth.is_asked(&[Ask::RunAlone], told.job, due);
+        let marked = truth.story.calls.iter().filter(|call| call.ask == Ask::MarkDone).map(|call| *call.times.start());
+        truth.tries.keys().map(|(_, due)| *due).chain(marked).filter(|due| *due >= told.due).any(|due| {
+            truth.is_done(told.job, due, Proof::By(at))
+                || !truth.is_needed(told.job) && truth.is_done(truth.root(told.job), due, Proof::By(at))
+                || is_alone(told.due) && self.is_green(told.job, due, Proof::By(at))
+        })
+    }
+
+    fn message(&mut self, message: &Message, before: &[Message]) {
+        let truth = self.truth;
+        let work @ (job, due) = (message.job, message.due);
+        if ["recovery", "ping"].contains(&&*message.event) {
+            let is_green = |job| self.is_green(job, due, Proof::By(message.at));
+            let is_true = is_green(job) || !truth.is_needed(job) && truth.flow(job).any(is_green);
+            self.demand(is_true, GreenMeansDone, work, "a success was announced for work that was not done");
+        }
+        if message.event == "recovery" {
+            let alarm =
+                before.iter().rev().filter(|it| it.job == job && it.target == message.target).take_while(|it| it.event != "recovery");
+            for told in alarm.filter(|it| is_problem(it) && !it.is_of_backfill) {
+                self.demand(self.is_over(told, message.at), AlarmEndsWithCause, (job, told.due), "an older success ended the alarm");
+            }
+        }
+        if message.event == "failure" && !message.is_of_backfill && self.look.failures.get(&job) == Some(&0) {
+            self.demand(self.is_over(message, Ms::MAX), AlarmEndsWithCause, work, "the metric has forgotten a failure");
+        }
+    }
+
+    /// Each target must have had an open alarm at `since` or later. One about another job of the flow may name the cause.
+    fn demand_told(&mut self, work @ (job, due): (i64, Ms), event: &str, since: Ms, text: &'static str) {
+        let truth = self.truth;
+        for target in truth.targets(job, event) {
+            let has_heard = truth.flow(job).any(|about| {
+                let heard = truth.story.messages.iter().rev().filter(|it| it.job == about && it.target == *target);
+                heard.take_while(|it| it.event != "recovery" || it.at >= since.min(due)).any(is_problem)
+            });
+            let root = truth.root(job);
+            let root_waits = event == "missed" && truth.after_failures(root) > 1 && job != root;
+            let is_left_to_root = root_waits && truth.rules(root, "to").any(|to| list(to).iter().any(|it| it == target));
+            self.demand(has_heard || is_left_to_root, NotDoneIsTold, work, text);
+        }
+    }
+
+    fn occurrence(&mut self, shown: &Shown) {
+        let truth = self.truth;
+        let work @ (job, due) = (shown.job, shown.due);
+        let covered = || truth.flow(job).filter(|step| *step == job || job == truth.root(job));
+        if shown.result == "done" {
+            let proof = if truth.is_on_record(due) { Proof::Last } else { Proof::By(Ms::MAX) };
+            return self.demand(self.is_green(job, due, proof), GreenMeansDone, work, "it is shown as done, and is not");
+        }
+        self.demand(!["open", "unknown"].contains(&&*shown.result), OneAnswer, work, "work that has ended has no result");
+        if !shown.is_repaired {
+            let has_failed = covered().any(|step| truth.failed_at(step, due).is_some());
+            self.demand(!has_failed || shown.result == "failed", OneAnswer, work, "a command failed for good, and the result hides it");
+        }
+        let any_spec = |is_so: fn(&serde_json::Value) -> bool| truth.flow(job).flat_map(|it| truth.specs(it)).any(is_so);
+        let is_true = match &*shown.cause {
+            "paused" => any_spec(|spec| spec["is_enabled"] == false) || truth.is_asked(&[Ask::PauseFolder], job, due),
+            "requested" => truth.is_asked(&[Ask::Cancel], job, due),
+            "calendar" => any_spec(|spec| spec["calendar"].is_string()),
+            "deleted" => truth.flow(job).any(|it| truth.deleted_at(it).is_some()),
+            "overlap" | "replaced" => any_spec(|spec| spec["overlap"].as_str().is_some_and(|it| it != "allow")),
+            "not_needed" => !truth.is_needed(job),
+            _ => true,
+        };
+        self.demand(is_true, NotDoneIsTold, work, "it has an excuse that nobody gave");
+        // A repair that never started replaces nothing, so only its root reports it.
+        let is_of_unstarted_repair = shown.is_repaired && job != truth.root(job) && truth.tries(truth.root(job), due).is_empty();
+        let since = truth.tries(job, due).first().map_or(due - 4_000, |first| first.started);
+        if is_failure(shown) && truth.after_failures(job) == 1 {
+            self.demand_told(work, "failure", since, "a failure was not told");
+        } else if shown.result == "missed" && !is_of_unstarted_repair {
+            self.demand_told(work, "missed", since, "missed work was not told");
+        }
+    }
+
+    /// Checks the occurrences of a job since its newest success.
+    fn health(&mut self, job: i64) {
+        let truth = self.truth;
+        let shown = self.shown_of(job);
+        let may_end_trouble = |it: &Shown| it.result == "done" || it.cause == "not_needed" || it.is_repaired;
+        let after_gaps = truth.story.gaps.iter().map(|gap| *gap.end()).max();
+        let since_success = Vec::from_iter(shown.iter().take_while(|it| !may_end_trouble(it) && Some(it.due) > after_gaps));
+        let failed = Vec::from_iter(since_success.iter().filter(|it| is_failure(it) && !it.is_manual));
+        if let Some(oldest) = failed.last().filter(|_| failed.len() >= truth.after_failures(job)) {
+            self.demand_told((job, oldest.due), "failure", oldest.due, "failures in a row were not told");
+        }
+        if let Some((newest, metric)) = shown.iter().find(|it| it.result != "excused").zip(self.look.failures.get(&job)) {
+            let is_well = newest.result == "done" && !newest.is_manual && Some(newest.due) > after_gaps;
+            let agrees = if is_well { *metric == 0 } else { *metric >= failed.len() as u64 };
+            self.demand(agrees, OneAnswer, (job, newest.due), "the metric and the occurrences disagree");
+        }
+        let has_own_limit = truth.rules(truth.root(job), "long_running_after_s").any(|it| !it.is_null());
+        for row in shown.split(|it| !GAVE_WAY.contains(&&*it.cause)).filter(|_| !has_own_limit) {
+            if let [newest, _, .., oldest] = row
+                && newest.due - oldest.due > HANGS_MS
+            {
+                self.demand_told((job, newest.due), "missed", oldest.due, "a job that keeps giving way was not told");
+            }
+        }
+    }
+
+    fn same(&mut self, other: &'a Look) {
+        for odd in &self.shown ^ &other.occurrences.iter().collect() {
+            self.demand(false, OneAnswer, (odd.job, odd.due), "two looks show different occurrences");
+        }
+        for (job, failures) in &other.failures {
+            self.demand(
+                self.look.failures.get(job) == Some(failures),
+                AlarmEndsWithCause,
+                (*job, Ms::MAX),
+                "two looks show different metrics",
+            );
+        }
+    }
+}
+
+fn is_problem(message: &Message) -> bool {
+    ["failure", "missed"].contains(&&*message.event)
+}
+
+fn is_failure(shown: &Shown) -> bool {
+    shown.result == "failed" || shown.result == "incomplete" && !ASKED.contains(&&*shown.cause) && !GAVE_WAY.contains(&&*shown.cause)
+}

@@ -1,0 +1,136 @@
+//! All that the users of one history know.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use serde_json::Value;
+
+/// Milliseconds since 1970.
+pub type Ms = i64;
+
+/// Each list is in the order of time. No name goes to a second job.
+#[derive(Default, Debug)]
+pub struct Story {
+    /// By the id of the job.
+    pub jobs: BTreeMap<i64, Vec<Version>>,
+    /// The `notify` of top folders.
+    pub folders: BTreeMap<String, Value>,
+    /// The targets whose messages are all in `messages`.
+    pub targets: Vec<String>,
+    /// Those that were accepted, or got no answer.
+    pub calls: Vec<Call>,
+    pub commands: Vec<Command>,
+    pub messages: Vec<Message>,
+    /// Taken after all work has ended and all messages have arrived: by several ways, or before and after a restart.
+    pub looks: Vec<Look>,
+    /// The due times whose records an operator has given up, as by a restore. For these, only a false success is a finding.
+    pub gaps: Vec<RangeInclusive<Ms>>,
+}
+
+#[derive(Debug)]
+pub struct Version {
+    pub at: Ms,
+    /// As in the API. null: the job was deleted.
+    pub spec: Value,
+}
+
+#[derive(Clone, Debug)]
+pub struct Call {
+    pub at: Ms,
+    pub ask: Ask,
+    /// None for a call about a folder or a worker.
+    pub job: Option<i64>,
+    /// The due times that it is about.
+    pub times: RangeInclusive<Ms>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Ask {
+    /// A manual run without the other steps of its flow.
+    RunAlone,
+    /// A repeat, a resume with `from`, or a backfill with `only: all`.
+    Redo,
+    /// A repeat with `only`.
+    RedoOnly,
+    MarkDone,
+    /// A cancellation or a skip.
+    Cancel,
+    PauseFolder,
+    /// A worker is drained, stopped or forgotten.
+    Drain,
+}
+
+/// A command that has started, with its `CHRONO_FLOW_` variables.
+#[derive(Clone, Default, Debug)]
+pub struct Command {
+    pub job: i64,
+    pub due: Ms,
+    pub moved_from: Option<Ms>,
+    pub date: Option<String>,
+    pub flow: Option<String>,
+    /// Its number, and the number of parts.
+    pub shard: Option<(u32, u32)>,
+    pub started: Ms,
+    pub ended: Ms,
+    pub end: End,
+    /// Its run was given up or stopped before its end was known, so its work may be tried again.
+    pub was_given_up: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub enum End {
+    Succeeded,
+    Failed,
+    #[default]
+    Killed,
+}
+
+/// One of the `runs` of a message.
+#[derive(Debug)]
+pub struct Message {
+    pub at: Ms,
+    pub target: String,
+    /// As in `notify.on`, or `ping`.
+    pub event: String,
+    pub job: i64,
+    pub due: Ms,
+    pub is_of_backfill: bool,
+}
+
+#[derive(Default, Debug)]
+pub struct Look {
+    pub occurrences: Vec<Shown>,
+    /// The metric `chrono_flow_job_failures`, by job.
+    pub failures: BTreeMap<i64, u64>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Shown {
+    pub job: i64,
+    pub due: Ms,
+    pub moved_from: Option<Ms>,
+    pub result: String,
+    pub cause: String,
+    pub is_manual: bool,
+    pub is_repaired: bool,
+}
+
+impl Shown {
+    /// Reads an item of `GET /occurrences`.
+    pub fn of(json: &Value) -> Shown {
+        Shown {
+            job: json["job_id"].as_i64().expect("a job"),
+            due: ms(json["due_at"].as_str().expect("a due time")),
+            moved_from: json["moved_from"].as_str().map(ms),
+            result: json["result"].as_str().expect("a result").into(),
+            cause: json["cause"].as_str().unwrap_or_default().into(),
+            is_manual: json["is_manual"] == true,
+            is_repaired: json["is_repaired"] == true,
+        }
+    }
+}
+
+/// Reads a time in RFC 3339.
+pub fn ms(text: &str) -> Ms {
+    text.parse::<jiff::Timestamp>().expect("a time").as_millisecond()
+}
