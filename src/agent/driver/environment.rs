@@ -72,6 +72,7 @@ fn day(launch: &Launch) -> impl Iterator<Item = (&'static str, String)> {
         [(DATE_VARIABLE, clock.date(launch.origin.scheduled_at).to_string()), (TIME_ZONE_VARIABLE, clock.zone_name().to_owned())]
     })
 }
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -109,6 +110,28 @@ mod tests {
         assert_eq!((get("CHRONO_FLOW_ATTEMPT"), get("CHRONO_FLOW_JOB_ID")), (vec!["2".to_owned()], vec!["7".to_owned()]));
         assert_eq!(get("DAY"), ["2026-01-31"]);
         assert_eq!(get("TRACEPARENT"), ["00-00000000000000000000000000000001-0000000000000001-01"]);
-        assert_eq!(all.len(), 7 + 7 + 2);
+        assert_eq!(all.len(), 7 + 9 + 2);
+    }
+
+    #[test]
+    fn the_date_is_that_of_the_zone_of_the_job_unless_the_leader_sends_it() {
+        let day_of = |spec: JobSpec| {
+            let origin = Arc::new(origin_in_tests("a"));
+            let launch = Launch { run: RunId(uuid::Uuid::from_u128(1)), origin, spec: Arc::new(spec), ends_with_lease: false };
+            let all = Base::of_this_user(&WorkerId("w".into())).of_run(&launch).into_iter();
+            Vec::from_iter(all.filter(|(name, _)| ["CHRONO_FLOW_DATE", "CHRONO_FLOW_TIME_ZONE"].contains(&&**name)).map(|(_, value)| value))
+        };
+        let utc = JobSpec::new("a", "@daily", "env");
+        assert_eq!(day_of(utc.clone()), ["2026-09-21".into(), "UTC".into()]);
+        assert_eq!(
+            day_of(JobSpec { time_zone: "Pacific/Auckland".into(), ..utc.clone() }),
+            ["2026-09-22".into(), "Pacific/Auckland".into()]
+        );
+
+        let step = JobSpec { after: serde_json::from_str(r#"[{"job": "root"}]"#).unwrap(), ..utc.clone() };
+        assert_eq!(day_of(step), [], "only the leader knows the zone of its root");
+        let sent =
+            [(DATE_VARIABLE, "2026-09-19"), (TIME_ZONE_VARIABLE, "Asia/Tokyo")].map(|(name, value)| (name.into(), Some(value.into())));
+        assert_eq!(day_of(JobSpec { parameters: sent.into(), ..utc }), ["2026-09-19".into(), "Asia/Tokyo".into()]);
     }
 }

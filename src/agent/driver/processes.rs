@@ -141,6 +141,8 @@ impl Driver {
                 if !is_last {
                     self.parts.runs.left_processes(token);
                 }
+                // Rounded up, so that an exit never seems earlier than the signal that caused it.
+                self.parts.runs.exit_time(token, (at.boot_ms as i64 + 1) * 1000);
                 self.parts.runs.exited(timer::now(), token, end.into(), at.wall);
             }
             Some(Notice::Hangs { token, hang }) => {

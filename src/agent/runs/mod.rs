@@ -171,6 +171,8 @@ struct Live {
     /// The time of the timeout. None if there is no limit, before the start (unless that hangs), and when the run is already being stopped.
     time_out_at_us: Option<i64>,
     linger_until_us: Option<i64>,
+    /// Set when its session has ended. Up to this time, nobody has stopped it for that.
+    leased_until_us: Option<i64>,
     ending: Option<Ending>,
     exit: Option<(Exit, UnixMs)>,
     /// The limit that the run has reached, as an error message.

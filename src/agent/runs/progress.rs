@@ -165,6 +165,23 @@ impl Runs {
         }
     }
 
+    /// Notes when the main process has ended by the guardian's clock. Call it before [`Runs::exited`].
+    ///
+    /// After a freeze, this process meets its deadlines and the guardian's notices in any order. Only their times tell which came first.
+    pub(crate) fn exit_time(&mut self, token: Token, exit_us: i64) {
+        let lease_end_us = self.lease_end_us;
+        let Some((_, _, live)) = self.live(token).filter(|(_, _, live)| live.exit.is_none()) else { return };
+        let is_after_lease = live.ends_with_lease() && exit_us >= live.leased_until_us.unwrap_or(lease_end_us);
+        let has_no_other_cause = match live.ending {
+            None | Some(Ending::LeaseOver) => true,
+            Some(Ending::TimedOut) => live.time_out_at_us.is_some_and(|at_us| exit_us < at_us),
+            Some(_) => false,
+        };
+        if has_no_other_cause {
+            live.ending = is_after_lease.then_some(Ending::LeaseOver);
+        }
+    }
+
     /// The main process has ended.
     pub fn exited(&mut self, now: Now, token: Token, exit: Exit, at: UnixMs) {
         let is_lease_over = now.boot_us >= self.lease_end_us;
@@ -405,6 +422,7 @@ impl Live {
             hang: None,
             time_out_at_us: None,
             linger_until_us: None,
+            leased_until_us: None,
             ending: None,
             exit: None,
             exceeded: None,

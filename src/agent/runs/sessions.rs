@@ -27,6 +27,7 @@ impl Runs {
     /// Ends the open session. Runs that have not started are dropped first, each with a tombstone (PROTOCOL C1).
     pub fn lapse(&mut self, now: Now) {
         self.previous = self.session.take().or(self.previous);
+        let leased_until_us = self.lease_end_us.min(now.boot_us);
         self.permit_end_us = i64::MIN;
         self.lease_end_us = i64::MIN;
         for run in self.queue.runs().collect::<Vec<_>>() {
@@ -37,6 +38,9 @@ impl Runs {
         let is_bound = |run: &RunId| matches!(self.held.get(run), Some(Held { phase: Phase::Live(live), .. }) if live.ends_with_lease());
         // A kept run lives on the lease of the last process until a session opens.
         for run in self.tokens.values().copied().filter(|run| is_bound(run) && !self.unconfirmed.contains(run)).collect::<Vec<_>>() {
+            if let Some(Held { phase: Phase::Live(live), .. }) = self.held.get_mut(&run) {
+                live.leased_until_us.get_or_insert(leased_until_us);
+            }
             self.stop(run, Ending::LeaseOver, u64::MAX);
         }
     }

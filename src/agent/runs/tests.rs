@@ -1,5 +1,6 @@
 //! Tests of the run table with a simulated clock.
 
+mod frozen;
 mod hanging;
 mod remains;
 
