@@ -48,7 +48,8 @@ impl EngineHandle {
     /// Notes the starts in a report, and closes the runs that have ended. Any controller accepts starts, but only the leader accepts ends.
     pub async fn report(&self, report: Report) -> Result<ReportAck, Refusal> {
         self.check_report(&report)?;
-        let Report { worker, runs, usage, values, .. } = report;
+        let Report { worker, session, runs, usage, values, .. } = report;
+        let ended = Vec::from_iter(runs.iter().filter(|it| matches!(it.event, RunEvent::Ended { .. })).map(|it| it.run));
         let ledger = self.inner.shared.current();
         let mut usage = usage.into_iter();
         let note = |run| self.note_event(&ledger, &worker, run, usage.next().flatten());
@@ -61,6 +62,10 @@ impl EngineHandle {
         // The ledger has forgotten the runs whose ends are still pending. Only the database knows them.
         for end in ends.iter_mut().filter(|end| end.pending().is_some()) {
             Box::pin(self.correct(&worker, end, &values)).await?;
+        }
+        let taken = ended.into_iter().zip(&ends).filter(|(_, end)| end.pending().is_none()).map(|(run, _)| run);
+        if self.inner.volatile.workers.took_results(session, taken) {
+            self.inner.shared.wake();
         }
         Ok(ReportAck { term, closed_at: ends.iter().map(End::acknowledgement).collect() })
     }

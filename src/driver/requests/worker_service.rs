@@ -1,6 +1,6 @@
 //! The service for workers: checks each caller, and handles sessions and heartbeats. `reports` handles the rest.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use tarpc::context::Context;
 use tarpc::server::Serve as _;
@@ -13,7 +13,7 @@ use chrono_flow_ledger::{Command, ForeignRun, Reply, Request};
 use chrono_flow_model::settings::KEEPS_RUNS;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::worker::RefusalCause;
-use chrono_flow_model::{ClusterId, Origin, SessionId, UnixMs, WorkerId, limits};
+use chrono_flow_model::{ClusterId, Origin, RunId, SessionId, UnixMs, WorkerId, limits};
 use chrono_flow_rpc::link::Io;
 use chrono_flow_rpc::served::Served;
 use chrono_flow_rpc::services::wire::{
@@ -155,6 +155,8 @@ impl EngineHandle {
             self.check_newer(request.data_dir, request.previous)?;
             return Err(Refusal::Busy { what: "another worker is connecting".into() });
         };
+        let retried = self.with_waiting_retry(request.adopted.iter().chain(&request.to_report));
+        self.inner.volatile.workers.await_results(*session, retried, self.inner.clock.boot_ms());
         let (keep_ms, kept) = request.keeping.map(|keeping| (keeping.keep_ms, keeping.kept)).unwrap_or_default();
         self.note_keeping(*session, request.data_dir, keep_ms).await?;
         let heartbeat = Heartbeat {
@@ -176,6 +178,16 @@ impl EngineHandle {
         self.check_kept(&kept)?;
         log::info!("worker {} has joined with {} slots (session {session})", request.worker, request.slots);
         Ok(SessionOpened { cluster: self.inner.cluster, session: *session, grant })
+    }
+
+    /// Those of these runs that are closed, and whose retry has no worker yet.
+    fn with_waiting_retry<'a>(&self, runs: impl Iterator<Item = &'a RunRef>) -> BTreeSet<RunId> {
+        let ledger = self.inner.shared.current();
+        let closed = BTreeSet::from_iter(runs.map(|of| of.run).filter(|run| ledger.open_run(*run).is_none()));
+        if closed.is_empty() {
+            return closed;
+        }
+        ledger.open_runs().filter(|run| run.assigned.is_none()).filter_map(|run| run.retry_of).filter(|run| closed.contains(run)).collect()
     }
 
     /// Commits how long commands outlive this worker, before its first grant (PROTOCOL D3). Also deletes that for forgotten workers.

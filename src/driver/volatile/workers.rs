@@ -14,11 +14,14 @@ use chrono_flow_engine::staging::Staging;
 use chrono_flow_ledger::{Command, Ledger, Session};
 use chrono_flow_model::level::OF_OLDEST_WORKER;
 use chrono_flow_model::settings::{DRAINED, INVITED_WORKER, WORKER_LABELS};
-use chrono_flow_model::{SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState};
+use chrono_flow_model::{RunId, SessionId, UnixMs, WorkerId, WorkerInfo, WorkerState};
 use chrono_flow_platform::os::lock::Locked;
 use chrono_flow_rpc::services::wire::Heartbeat;
 
 use super::clocks::Clocks;
+
+/// The longest time that a returning worker gets no runs, because it has not reported its lost ones.
+const RESULTS_WAIT_MS: i64 = 5_000;
 
 pub struct Workers {
     state: Mutex<State>,
@@ -34,8 +37,15 @@ struct State {
     /// Sessions that ended although their workers had not announced a stop.
     vanished: BTreeSet<SessionId>,
     stopping: BTreeSet<SessionId>,
+    returning: BTreeMap<SessionId, Returning>,
     /// Refusals that the ledger does not have yet.
     refused: Records,
+}
+
+/// A worker that has come back with runs that were given up as lost.
+struct Returning {
+    unreported: BTreeSet<RunId>,
+    until_boot_ms: i64,
 }
 
 struct Seen {
@@ -70,12 +80,30 @@ impl Workers {
         }
         self.clocks.forget_worker(id);
         state.stopping.remove(&id);
+        state.returning.remove(&id);
         if state.sessions.remove(&id).and_then(|seen| seen.heartbeat).is_some_and(|heartbeat| !heartbeat.is_draining) {
             state.vanished.insert(id);
         }
         if ledger.any_session(id).is_none() {
             state.vanished.remove(&id);
         }
+    }
+
+    /// Gives a new session no runs until it has reported these lost ones. A late success makes a retry needless (PROTOCOL F3).
+    pub(crate) fn await_results(&self, session: SessionId, unreported: BTreeSet<RunId>, now_boot_ms: i64) {
+        if !unreported.is_empty() {
+            self.lock().returning.insert(session, Returning { unreported, until_boot_ms: now_boot_ms + RESULTS_WAIT_MS });
+        }
+    }
+
+    /// The ledger has the ends of these runs. Returns true if the session can get runs from now on.
+    pub(crate) fn took_results(&self, session: SessionId, runs: impl Iterator<Item = RunId>) -> bool {
+        let mut state = self.lock();
+        let Some(returning) = state.returning.get_mut(&session) else { return false };
+        for run in runs {
+            returning.unreported.remove(&run);
+        }
+        returning.unreported.is_empty() && state.returning.remove(&session).is_some()
     }
 
     /// A worker refused an order. It gets no more work until its next heartbeat. Returns whether this has changed.
@@ -202,7 +230,11 @@ impl Workers {
         sessions.extend(ledger.sessions().filter_map(health));
         let is_unheard =
             |health: &&Health| health.takes_work && !health.answers && !state.leases.is_surely_fresh(health.session.id, now_boot_ms);
-        Fleet { unheard: sessions.values().filter(is_unheard).map(|health| health.session.id).collect(), ..Fleet::new(sessions) }
+        let returning = state.returning.iter().filter(|(_, it)| now_boot_ms < it.until_boot_ms).map(|(id, _)| *id);
+        Fleet {
+            unheard: sessions.values().filter(is_unheard).map(|health| health.session.id).chain(returning).collect(),
+            ..Fleet::new(sessions)
+        }
     }
 
     /// Sessions whose workers have announced a stop.
