@@ -4,10 +4,12 @@
 //!   `calendars`.
 //! - `measures`: the values for `/metrics`. `refusals`: notes why workers are refused.
 //! - `late_runs` and `trouble_alerts` create notifications, `deliveries` keeps track of them, and `notifications` sends one.
+//! - `job_targets` starts the job of a `job` target for a message.
 
 mod broken_ties;
 mod calendars;
 mod deliveries;
+mod job_targets;
 pub mod late_runs;
 pub mod measures;
 pub mod notifications;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use crate::notify::{self, Background, Delivered, Letter, Progress, Setback};
 use crate::state::shared::EngineState;
 use chrono_flow_engine::api::Requester;
-use chrono_flow_ledger::{About, Command, Ledger, Message, Reply, Request};
+use chrono_flow_ledger::{About, Ledger, Message};
 use chrono_flow_model::rights::actor;
-use chrono_flow_model::{Event, Run, RunId, Target, TargetKind};
+use chrono_flow_model::{Event, Run, Target, TargetKind};
 use chrono_flow_platform::os::shutdown::Shutdown;
 
 /// How many bytes at the end of the output are searched for its last lines.
@@ -59,35 +59,12 @@ impl EngineState {
             return Ok(Delivered::Needless);
         };
         let letter = self.letter(&ledger, &message, &target).await;
-        let requester = Requester { author: actor::of_target(name), address: "notification".into(), key: None };
-        self.hand_over(&ledger, &target, &letter, &requester, &cause(&message), progress).await
-    }
-
-    /// Sends a letter. If that starts a job, the audit names `requester` and `cause`.
-    pub async fn hand_over(
-        &self,
-        ledger: &Ledger,
-        target: &Target,
-        letter: &Letter,
-        requester: &Requester,
-        cause: &str,
-        progress: &mut Progress,
-    ) -> Result<Delivered, Setback> {
         if target.kind != TargetKind::Job {
-            return self.mailer.attempt(target, letter, progress, self.clock.wall()).await;
+            return self.mailer.attempt(&target, &letter, progress, self.clock.wall()).await;
         }
-        let name = target.job.as_deref().unwrap_or_default();
-        let job = ledger.job_named(name).ok_or_else(|| Setback::away(format!("there is no job `{name}`")))?.head().id;
-        // The job runs only once, even if the message is sent several times.
-        let (request, run) = (Request { id: letter.id, is_named: true }, RunId::at(letter.at, letter.id.as_u128()));
-        let trigger = Command::Trigger { at: self.clock.wall(), request, job, run, session: None };
-        let parameters = notify::environment(letter).into_iter().collect();
-        let audit = self.audited(requester, "run_job", format!("job {job} {name}, for {cause}, run {run}"));
-        match self.propose_all([trigger].into_iter().chain(audit).chain([Command::SetParameters { run, parameters }]).collect()).await {
-            Ok(Reply::Triggered { .. }) => Ok(Delivered::Fully),
-            Ok(_) => Err(Setback::away(format!("the job `{name}` did not start"))),
-            Err(error) => Err(Setback::away(error.to_string())),
-        }
+        let requester = Requester { author: actor::of_target(name), address: "notification".into(), key: None };
+        let run = self.trigger_for(&target, &letter, &requester, &cause(&message)).await?;
+        self.await_start(&target, run).await.map(|()| Delivered::Fully)
     }
 
     async fn letter(&self, ledger: &Ledger, message: &Message, target: &Target) -> Letter {
@@ -103,7 +80,11 @@ impl EngineState {
             }
         }
         let public_url = self.mailer.settings.public_url.as_deref();
-        notify::letter(message, &Background { public_url, output, is_in_trouble }).for_target(ledger, &message.target, target.kind)
+        notify::letter_from(ledger, message, &Background { public_url, output, is_in_trouble }).for_target(
+            ledger,
+            &message.target,
+            target.kind,
+        )
     }
 
     /// The first failed part of a fan-out, which has no output of its own.

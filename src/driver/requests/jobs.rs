@@ -155,6 +155,7 @@ impl JobsApi for EngineHandle {
     }
 
     async fn set_folder(&self, path: String, folder: Folder, requester: Requester) -> Result<(), EngineError> {
+        self.inner.check_level_of_rule(&folder.notify).await?;
         let old = |ledger: &Ledger| ledger.value(FOLDER, &path)?.notify.to;
         self.inner.check_targets(Namer::Folder(path.as_str().into()), folder.notify.to.as_deref(), old).await?;
         let value = (folder != Folder::default()).then_some(&folder);

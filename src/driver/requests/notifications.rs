@@ -14,10 +14,11 @@ use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_engine::query::target_health;
 use chrono_flow_ledger::{Command, Ledger, Request};
 use chrono_flow_model::jobs::namer::{self, Namer};
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::health::{Condition, Health};
 use chrono_flow_model::notifications::target;
 use chrono_flow_model::settings::{ANNOUNCEMENTS, HEALTH, TARGET};
-use chrono_flow_model::{Target, limits};
+use chrono_flow_model::{Notify, Target, TargetKind, limits};
 use chrono_flow_platform::os::lock::Locked;
 
 /// The pause between checks for names that reach no target. If a check takes long, the pause is this many times longer, up to a limit.
@@ -41,6 +42,7 @@ impl NotificationsApi for EngineHandle {
         let name = match change {
             NotificationsChange::Target { name, target: Some(target) } => return self.inner.set_target(&name, &target, requester).await,
             NotificationsChange::Announcements(all) => {
+                self.inner.check_level_of_rule(&all.notify).await?;
                 let of_jobs = |ledger: &Ledger| ledger.announcements().notify.to;
                 self.inner.check_targets(Namer::AllJobs, all.notify.to.as_deref(), of_jobs).await?;
                 self.inner.check_targets(Namer::Cluster, Some(&all.cluster_to), |ledger| Some(ledger.announcements().cluster_to)).await?;
@@ -68,8 +70,12 @@ impl NotificationsApi for EngineHandle {
             return Err(EngineError::Conflict(ON_HOLD.into()));
         }
         let letter = notify::test(Uuid::new_v4(), self.inner.clock.wall(), name, self.inner.mailer.settings.public_url.as_deref());
-        let mut progress = Progress::default();
-        let sending = self.inner.hand_over(&ledger, &target, &letter, &requester, "a test", &mut progress);
+        let sending = async {
+            match target.kind {
+                TargetKind::Job => self.inner.trigger_for(&target, &letter, &requester, "a test").await.map(|_| Delivered::Fully),
+                _ => self.inner.mailer.attempt(&target, &letter, &mut Progress::default(), self.inner.clock.wall()).await,
+            }
+        };
         let late = |_| Err(Setback::away(format!("no response within {} s", TEST_MAX.as_secs())));
         let (condition, why) = match tokio::time::timeout(TEST_MAX, sending).await.unwrap_or_else(late) {
             Ok(Delivered::Fully | Delivered::Needless) => (Condition::Works, None),
@@ -95,22 +101,33 @@ impl EngineState {
         Notifications { targets, announcements: ledger.announcements() }
     }
 
+    /// Refuses a field of a setting that an older controller would ignore.
+    async fn need_level(&self, field: &str, needs: u32) -> Result<(), EngineError> {
+        let until = Instant::now() + LEVEL_WAIT;
+        while self.shared.current().level() < needs {
+            if Instant::now() >= until {
+                return Err(EngineError::Conflict(format!(
+                    "`{field}` needs a newer version on all controllers (level {needs}, the cluster has {}). Upgrade and start all of them",
+                    self.shared.current().level()
+                )));
+            }
+            tokio::time::sleep(LEVEL_LOOK).await;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn check_level_of_rule(&self, notify: &Notify) -> Result<(), EngineError> {
+        if notify.remind_after_s.is_some() { self.need_level("remind_after_s", OCCURRENCES).await } else { Ok(()) }
+    }
+
     async fn set_target(&self, name: &str, target: &Target, requester: Requester) -> Result<(), EngineError> {
         let ledger = self.shared.ledger();
         if ledger.target(name).is_none() && ledger.targets().count() >= limits::TARGETS_MAX {
             let why = format!("there are already {} targets, which is the limit. Delete some", limits::TARGETS_MAX);
             return Err(EngineError::Conflict(why));
         }
-        // An older controller would ignore the limit.
-        let (needs, until) = (target::LIMITS_LEVEL, Instant::now() + LEVEL_WAIT);
-        while !target.folders.is_empty() && self.shared.current().level() < needs {
-            if Instant::now() >= until {
-                return Err(EngineError::Conflict(format!(
-                    "`folders` needs a newer version on all controllers (level {needs}, the cluster has {}). Upgrade and start all of them",
-                    self.shared.current().level()
-                )));
-            }
-            tokio::time::sleep(LEVEL_LOOK).await;
+        if !target.folders.is_empty() {
+            self.need_level("folders", target::LIMITS_LEVEL).await?;
         }
         // The old health still applies if messages take the same way.
         let way = |target: &Target| Target { output_lines: 0, folders: Vec::new(), ..target.clone() };

@@ -23,6 +23,8 @@ pub struct VolatileState {
     pub runs: Runs,
     pub timeline: Timeline,
     pub database: Database,
+    /// Held while a message starts a job, so that two messages never find the same job free.
+    pub job_targets: tokio::sync::Mutex<()>,
 }
 
 impl VolatileState {
@@ -34,6 +36,7 @@ impl VolatileState {
             runs: Runs::default(),
             timeline: Timeline::default(),
             database: Database::default(),
+            job_targets: tokio::sync::Mutex::default(),
         }
     }
 }
