@@ -12,7 +12,7 @@ use chrono_flow_model::schedule::{Entry, JobFires};
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{Epoch, Job, JobId, Move, RunId, SessionId, Trigger, UnixMs};
 
-use super::gate::{self, Coming, Gate};
+use super::gate::{self, Coming, Gate, Leader};
 pub use super::placement::MANUAL_WAIT_MS;
 use super::placement::{self, Fleet, FleetIndex};
 use super::policy::{self, Span};
@@ -237,8 +237,9 @@ impl Core {
         self.plan_rulings(ledger, now, fleet, &mut others);
         self.plan_unassigned(ledger, now, fleet, &mut others);
         let is_new = self.leads_since.is_none_or(|since| now.since(since) < WORKERS_COME_MS);
+        let leader = Leader { lookahead_ms: self.settings.lookahead_ms, is_new };
         let coming = Coming { staging: &self.staging, timers: &self.timers };
-        others.extend(self.gate.plan(ledger, now, self.settings.lookahead_ms, is_new, (fleet, coming), FATES_PER_ENTRY_MAX));
+        others.extend(self.gate.plan(ledger, now, leader, fleet, coming, FATES_PER_ENTRY_MAX));
         TurnCommands { first, takes_changes, others }
     }
 

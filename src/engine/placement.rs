@@ -25,6 +25,7 @@ const FEW_WORKERS: usize = 8;
 pub struct Fleet {
     pub sessions: HashMap<SessionId, Health>,
     /// Workers that this node has last heard as a follower, some seconds ago. Runs wait for their next heartbeat (PROTOCOL C3).
+    /// Also those that have returned with the results of lost runs. Runs wait for that report.
     pub unheard: BTreeSet<SessionId>,
     pub index: FleetIndex,
 }
@@ -36,6 +37,7 @@ pub struct FleetIndex {
     labelled: foldhash::HashMap<String, foldhash::HashMap<String, Vec<SessionId>>>,
     /// All folders in invitations.
     folders: Option<BTreeSet<Box<str>>>,
+    has_older_workers: Option<bool>,
     takers: foldhash::HashMap<Demand, BinaryHeap<Reverse<Rank>>>,
 }
 
@@ -121,7 +123,10 @@ impl FleetIndex {
         job: &JobSpec,
         level: u32,
     ) -> &mut BinaryHeap<Reverse<Rank>> {
-        let FleetIndex { labelled, folders, takers } = self;
+        let FleetIndex { labelled, folders, has_older_workers, takers } = self;
+        // The stored level of a job does not cover the variables that it names.
+        let has_older_workers = *has_older_workers.get_or_insert_with(|| sessions.values().any(|health| health.level < level_max()));
+        let level = if has_older_workers { level.max(level_of(job)) } else { level };
         let folders = folders.get_or_insert_with(|| sessions.values().flat_map(Health::folders).cloned().collect());
         let folder = folders_of(&job.name).find_map(|folder| folders.get(folder)).cloned();
         let demand = (job.worker_selector.clone(), folder, level);
@@ -383,6 +388,14 @@ mod tests {
         assert!(why("x", &[]).1.starts_with("no connected worker may run jobs without a folder"));
         assert!(why("b/x", &[("gpu", "yes")]).1.contains("has the labels gpu=yes"));
         assert_eq!(why("a/x", &[]).0, Reason::Missed);
+    }
+
+    #[test]
+    fn the_index_keeps_a_job_that_names_its_date_from_older_workers() {
+        let mut fleet = fleet(&[(1, 1, true, &[]), (2, 1, true, &[])]);
+        fleet.sessions.get_mut(&SessionId(1)).unwrap().level = 6;
+        let jobs = ["true", "echo $CHRONO_FLOW_DATE"].map(|command| JobSpec::new("x", "@daily", command));
+        assert_eq!(jobs.map(|job| fleet.best(&job, 1).unwrap().id.0), [1, 2]);
     }
 
     #[test]

@@ -8,12 +8,15 @@ use chrono_flow_model::schedule::JobFires;
 use chrono_flow_model::testing::mutation::{self, Mutation};
 use chrono_flow_model::{BackfillState, CatchUp, Job, JobId, Overlap, Reason, RunId, Trigger, UnixMs};
 
+use super::gate::is_behind_parts;
 use super::placement::Fleet;
 
 /// The first level whose members can read a delayed fire (`Fate::Delay`).
 const DELAY_LEVEL: u32 = 3;
 /// The longest period of a frequent job.
 const FREQUENT_MS: i64 = 10_000;
+/// A leader that meets a fire this long after its instant was away at that time.
+const OVERDUE_MS: i64 = 1_000;
 
 /// The fates of one job's fires, for a `Decide`.
 #[derive(Default, Debug)]
@@ -78,6 +81,7 @@ impl Span<'_> {
         let mut is_blocked = ledger.is_blocked(job.id, overlap);
         let mut queued = ledger.waiting_of(job.id).count();
         let last_due = launches.iter().map(|(at, _)| *at).rfind(|at| *at <= now);
+        let is_backlog = launches.first().is_some_and(|(at, _)| begins_backlog(job, *at, now));
         for (scheduled_at, trigger) in launches {
             let fire = |fate| Fire { job: job.id, scheduled_at, trigger, fate };
             if !is_blocked && !leaves_gap(ledger, job, scheduled_at, now) {
@@ -91,6 +95,10 @@ impl Span<'_> {
             }
             let reason = match overlap {
                 _ if scheduled_at > now || ledger.is_held_by_backfill(job.id) => None,
+                _ if is_backlog && queued < backlog_max(job) => {
+                    queued += 1;
+                    None
+                }
                 Overlap::Allow => None,
                 Overlap::Skip => Some(Reason::Overlap),
                 Overlap::QueueOne | Overlap::QueueAll if queued >= queue_max(job) => Some(Reason::QueueFull),
@@ -134,6 +142,21 @@ fn queue_max(job: &Job) -> usize {
     if job.spec.overlap == Overlap::QueueAll { job.spec.queue_max as usize } else { 1 }
 }
 
+/// Whether the fires of an outage run in turn, although `overlap` has no queue for them. Fires that come due meanwhile meet `overlap`.
+fn catches_up_in_turn(job: &Job) -> bool {
+    job.spec.catch_up == CatchUp::All && matches!(job.spec.overlap, Overlap::Skip | Overlap::QueueOne)
+}
+
+/// Whether this fire and the due ones after it are such fires.
+fn begins_backlog(job: &Job, scheduled_at: UnixMs, now: UnixMs) -> bool {
+    catches_up_in_turn(job) && now.since(scheduled_at) > OVERDUE_MS
+}
+
+/// How many of them may wait: the late ones, and a queue of those within `start_deadline_s`.
+fn backlog_max(job: &Job) -> usize {
+    job.spec.catch_up_max as usize + job.spec.queue_max as usize
+}
+
 /// The start time of a fire: its instant, plus up to `jitter_s`. The same fire always gets the same delay (PROTOCOL B11).
 fn start_at(ledger: &Ledger, job: &Job, scheduled_at: UnixMs) -> UnixMs {
     let has_jitter = job.spec.jitter_s > 0 && ledger.level() >= DELAY_LEVEL;
@@ -151,21 +174,23 @@ pub fn resolve(ledger: &Ledger, id: JobId, fleet: &mut Fleet, now: UnixMs) -> Ve
     if ledger.is_held_by_backfill(id) {
         job.spec.overlap = Overlap::QueueAll; // PROTOCOL J5
     }
-    let is_free = job.spec.overlap == Overlap::Allow || !ledger.has_open(id);
-    let ruled = if is_free {
-        let_go_on(ledger, &job, &waiting, fleet, now)
-    } else {
-        rule_while_open(&job, &waiting, ledger.has_unreachable(id), now)
-    };
+    // Beside an open fan-out, `overlap` would skip the parts of a fire that is caught up.
+    let is_caught_up = |fire: &&Waiting| fire.kind == WaitingKind::Queued || begins_backlog(&job, fire.scheduled_at, now);
+    let awaits_parts = catches_up_in_turn(&job) && waiting.iter().any(is_caught_up) && ledger.fan_outs_of(id).next().is_some();
+    let is_free = job.spec.overlap == Overlap::Allow || !ledger.has_open(id) && !awaits_parts;
+    let ruled = if is_free { let_go_on(ledger, &job, &waiting, fleet, now) } else { rule_while_open(ledger, &job, &waiting, now) };
     ruled.into_iter().map(|(fire, fate)| (id, fire.scheduled_at, fire.id, fate)).collect()
 }
 
 /// Decides about due fires while a run is open: they are skipped, queued, or replace the run. An unreachable run can't be replaced, because
 /// its worker can't be told to end it (PROTOCOL B8).
-fn rule_while_open<'a>(job: &Job, waiting: &[&'a Waiting], is_unreachable: bool, now: UnixMs) -> Vec<(&'a Waiting, WaitingFate)> {
-    let mut queued = waiting.iter().filter(|fire| fire.kind == WaitingKind::Queued).count();
+fn rule_while_open<'a>(ledger: &Ledger, job: &Job, waiting: &[&'a Waiting], now: UnixMs) -> Vec<(&'a Waiting, WaitingFate)> {
+    let is_unreachable = ledger.has_unreachable(job.id);
+    let queued_at_gate = ledger.open_runs_of(job.id).filter(|run| is_behind_parts(ledger, run) && !ledger.stands_by(run)).count();
+    let mut queued = queued_at_gate + waiting.iter().filter(|fire| fire.kind == WaitingKind::Queued).count();
     let due = |fire: &&&Waiting| fire.kind == WaitingKind::Deferred && fire.scheduled_at <= now;
     let newest = waiting.iter().rfind(due).map(|fire| fire.id);
+    let is_backlog = waiting.iter().find(due).is_some_and(|fire| begins_backlog(job, fire.scheduled_at, now));
     let mut ruled = Vec::new();
     for fire in waiting.iter().copied() {
         let is_due = due(&&fire);
@@ -180,6 +205,10 @@ fn rule_while_open<'a>(job: &Job, waiting: &[&'a Waiting], is_unreachable: bool,
                 _ => continue,
             },
             _ if !is_due => continue,
+            _ if is_backlog && fire.trigger != Trigger::Manual && queued < backlog_max(job) => {
+                queued += 1;
+                WaitingFate::Queue
+            }
             Overlap::Skip => WaitingFate::Skip { reason: Reason::Overlap },
             Overlap::QueueOne | Overlap::QueueAll if queued >= queue_max(job) => WaitingFate::Skip { reason: Reason::QueueFull },
             Overlap::QueueOne | Overlap::QueueAll => {

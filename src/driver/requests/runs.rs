@@ -12,6 +12,7 @@ use chrono_flow_engine::core::MANUAL_WAIT_MS;
 use chrono_flow_engine::gate;
 use chrono_flow_engine::query::live_runs;
 use chrono_flow_ledger::{Command, FlowCommand, Ledger, Reply, WaitingKind};
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::{JobId, Reason, Run, RunId, RunState, UnixMs, WorkerInfo, WorkerState};
 use chrono_flow_store::{RunCursor, RunFilter};
 
@@ -113,7 +114,11 @@ impl EngineHandle {
             return run;
         }
         let EngineState { volatile, clock, .. } = &*self.inner;
-        let run = Run { error: gate::wait_of(ledger, run.id, clock.wall()).or(run.error), ..run };
+        let now = clock.wall();
+        let for_upgrade =
+            || gate::wait_for_upgrade(ledger, run.id, now).filter(|_| !volatile.workers.below(ledger, OCCURRENCES).is_empty());
+        let wait = gate::wait_of(ledger, run.id, now).or_else(for_upgrade);
+        let run = Run { error: wait.as_ref().map(gate::clause).or(run.error), waits_for: wait.map(Box::new), ..run };
         let assigned = ledger.open_run(run.id).and_then(|open| open.assigned.as_ref());
         volatile.runs.overlay(run, assigned.is_some_and(|assigned| volatile.workers.is_silent(assigned.session, clock.boot_ms())))
     }

@@ -3,9 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chrono_flow_ledger::{Ledger, OpenRun};
-use chrono_flow_model::{Lock, LockInfo, LockUser, Per, RunId, UnixMs};
+use chrono_flow_model::jobs::spec_text::level_of;
+use chrono_flow_model::level::OCCURRENCES;
+use chrono_flow_model::{JobId, Lock, LockInfo, LockUser, Per, RunId, Trigger, UnixMs, Verdict, Wait, WaitKind};
 
 use super::gaps::{fire_in_the_way, last_places};
+use super::parallel::{is_behind_parts, room_for_parts};
 use super::places::{Places, rank};
 
 /// A text names this many holders of a lock.
@@ -47,46 +50,117 @@ fn is_waiting(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> bool {
     run.assigned.is_none() && run.start_at <= now && ledger.is_gated(run) && !ledger.is_spread(run.id)
 }
 
-/// A clause about a run at the gate, such as "it waits for the lock `db`, held by `backup`". It names no job of another folder.
-pub fn wait_of(ledger: &Ledger, run: RunId, now: UnixMs) -> Option<String> {
-    let run = ledger.open_run(run).filter(|run| is_waiting(ledger, run, now))?;
-    Some(format!("it waits for {}", awaited(ledger, run, now)))
+/// The wait of a run at the gate. It names no job of another folder.
+pub fn wait_of(ledger: &Ledger, run: RunId, now: UnixMs) -> Option<Wait> {
+    ledger.open_run(run).filter(|run| is_waiting(ledger, run, now)).map(|run| awaited(ledger, run, now))
 }
 
-pub(super) fn awaited(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> String {
+/// The wait of a due run that does not pass the gate, if older workers can't take it.
+pub fn wait_for_upgrade(ledger: &Ledger, run: RunId, now: UnixMs) -> Option<Wait> {
+    let run = ledger.open_run(run).filter(|run| run.assigned.is_none() && run.start_at <= now && !ledger.is_gated(run))?;
+    new_feature(ledger, run).map(|_| for_worker(ledger, run))
+}
+
+/// A clause such as "it waits for the lock `db`, held by `backup`".
+pub fn clause(wait: &Wait) -> String {
+    format!("it waits for {}", wait.text)
+}
+
+pub(super) fn awaited(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Wait {
+    for_earlier_run(ledger, run)
+        .or_else(|| for_live_runs(ledger, run, now))
+        .or_else(|| for_need(ledger, run, now))
+        .or_else(|| for_locks(ledger, run))
+        .unwrap_or_else(|| for_worker(ledger, run))
+}
+
+fn wait(kind: WaitKind, text: impl Into<String>) -> Wait {
+    Wait { kind, text: text.into(), locks: Vec::new() }
+}
+
+fn for_earlier_run(ledger: &Ledger, run: &OpenRun) -> Option<Wait> {
     if !ledger.ahead_of(run).is_empty() {
-        return "an earlier run of the job (`overlap`)".into();
+        return Some(wait(WaitKind::Overlap, "an earlier run of the job (`overlap`)"));
     }
+    let is_full = if ledger.is_part(run.id) { room_for_parts(ledger, run.job) == Some(0) } else { is_behind_parts(ledger, run) };
+    is_full.then(|| wait(WaitKind::Overlap, "the parts of another run of the job (`parallel_max`)"))
+}
+
+fn for_live_runs(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Option<Wait> {
     if let Some(other) = ledger.yields_to(run, now) {
-        return other.into();
+        return Some(wait(WaitKind::Backfill, other));
     }
-    let filled = ledger.stands_by(run).then(|| last_places(ledger, run, &mut Places::default()));
-    if let Some(((job, next), took_ms)) = filled.and_then(|locks| fire_in_the_way(ledger, run, &locks, now)) {
-        let name = ledger.name_for(run.job, ledger.packed_job(job).map_or("", |job| job.head().name));
-        let took_s = (took_ms / 1000).max(1);
-        return format!("a gap between live runs: a run takes about {took_s} s, and {name} is due at {next}");
-    }
-    if let Some((link, within_s)) = ledger.unmet_need(run, now) {
-        let last = match ledger.last_success(link.id).filter(|at| *at > UnixMs::MIN) {
-            _ if !ledger.has_job(link.id) => "that job was deleted".into(),
-            Some(at) => format!("the last one was at {at}"),
-            None if ledger.last_success(link.id).is_none() => "the database has not told the last one yet".into(),
-            None => "none is known".into(),
-        };
-        return format!("a success of `{}` that is at most {within_s} s old, and {last}", link.name);
-    }
-    let locks = ledger.locks_for(run);
-    let any = if ledger.backfill_of(run.id).is_some() {
-        "a slot that live runs don't need while it runs, at a matching worker of this version"
-    } else {
-        "a worker"
+    let filled = ledger.stands_by(run).then(|| last_places(ledger, run, &mut Places::default()))?;
+    let ((job, next), took_ms) = fire_in_the_way(ledger, run, &filled, now)?;
+    let name = ledger.name_for(run.job, ledger.packed_job(job).map_or("", |job| job.head().name));
+    let took_s = (took_ms / 1000).max(1);
+    Some(wait(WaitKind::Backfill, format!("a gap between live runs: a run takes about {took_s} s, and {name} is due at {next}")))
+}
+
+fn for_need(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Option<Wait> {
+    let (link, within_s) = ledger.unmet_need(run, now)?;
+    let text = match within_s {
+        0 => format!("the work of `{}`{}", link.name, needed_occurrence(ledger, run, link.id)),
+        _ => format!("a success of `{}` that is at most {within_s} s old, and {}", link.name, last_success(ledger, link.id)),
     };
-    let worker = ledger.bound_to(run.id).map_or(any.into(), |worker| format!("the worker {worker}"));
-    let full: Vec<String> = locks.iter().filter_map(|name| full_lock(ledger, run, name)).collect();
-    match (full.is_empty(), locks.is_empty()) {
-        (false, _) => full.join(", and for "),
-        (true, false) => format!("its turn at `{}`, which an earlier run may have reserved, and for {worker}", locks.join("`, `")),
-        (true, true) => worker,
+    Some(wait(WaitKind::Needs, text))
+}
+
+fn needed_occurrence(ledger: &Ledger, run: &OpenRun, job: JobId) -> String {
+    if !ledger.has_job(job) {
+        return ", but that job was deleted".into();
+    }
+    let Some(awaited) = ledger.needed().awaited(run.id, job) else { return ", whose due time is still being looked up".into() };
+    let Some(due) = awaited.due else { return ", but that job has no due time at or before that of this run".into() };
+    // A repair opens an occurrence again.
+    match if ledger.is_open_at(job, due) { Some(Verdict::OPEN) } else { awaited.verdict } {
+        Some(verdict) => format!(" due at {due}, whose result is `{}`", verdict.result.name()),
+        None => format!(" due at {due}, of which no run is known"),
+    }
+}
+
+fn last_success(ledger: &Ledger, job: JobId) -> String {
+    match ledger.last_success(job) {
+        _ if !ledger.has_job(job) => "that job was deleted".into(),
+        None => "the database has not told the last one yet".into(),
+        Some(at) if at > UnixMs::MIN => format!("the last one was at {at}"),
+        Some(_) => "none is known".into(),
+    }
+}
+
+fn for_locks(ledger: &Ledger, run: &OpenRun) -> Option<Wait> {
+    let locks = Some(ledger.locks_for(run)).filter(|locks| !locks.is_empty())?;
+    let (full, texts): (Vec<String>, Vec<String>) =
+        locks.iter().filter_map(|name| Some((name.to_string(), full_lock(ledger, run, name)?))).unzip();
+    if !full.is_empty() {
+        return Some(Wait { kind: WaitKind::Lock, text: texts.join(", and for "), locks: full });
+    }
+    let worker = for_worker(ledger, run).text;
+    Some(wait(WaitKind::Turn, format!("its turn at `{}`, which an earlier run may have reserved, and for {worker}", locks.join("`, `"))))
+}
+
+fn for_worker(ledger: &Ledger, run: &OpenRun) -> Wait {
+    let version = new_feature(ledger, run).map(|it| format!(" with an upgraded version, because {it}")).unwrap_or_default();
+    match ledger.bound_to(run.id) {
+        Some(worker) => wait(WaitKind::OwnWorker, format!("the worker {worker}{version}")),
+        None if ledger.backfill_of(run.id).is_some() => {
+            wait(WaitKind::Worker, "a slot that live runs don't need while it runs, at a matching worker of this version")
+        }
+        None => wait(WaitKind::Worker, format!("a worker{version}")),
+    }
+}
+
+/// The reason why a run needs a worker of level 7.
+fn new_feature(ledger: &Ledger, run: &OpenRun) -> Option<&'static str> {
+    let job = ledger.packed_job(run.job)?;
+    if run.trigger == Trigger::Repeat {
+        Some("older ones can't run a repeat")
+    } else if job.level() >= OCCURRENCES {
+        Some("older ones don't know all fields of the job")
+    } else if level_of(&job.unpack().spec) >= OCCURRENCES {
+        Some("older ones don't set CHRONO_FLOW_DATE, CHRONO_FLOW_TIME_ZONE or CHRONO_FLOW_MOVED_FROM")
+    } else {
+        None
     }
 }
 

@@ -5,10 +5,11 @@ use crate::requests::flows::refusals::{Subject, refusal};
 use crate::state::shared::EngineHandle;
 use chrono_flow_engine::api::{CalendarsApi, EngineError, FlowError, Requester};
 use chrono_flow_engine::query::calendars::backfill::{first_left_out, instants};
+use chrono_flow_engine::query::calendars::warnings::warnings;
 use chrono_flow_engine::query::recorded::ON_HOLD;
 use chrono_flow_ledger::{CalendarCommand, Command, Ledger, Unfit};
 use chrono_flow_model::limits::{BACKFILL_INSTANTS_MAX, PREVIEW_FIRES_MAX};
-use chrono_flow_model::{Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, Job, JobId, Only, RunId, UnixMs};
+use chrono_flow_model::{Backfill, BackfillAction, BackfillPreview, BackfillRequest, BackfillState, Job, JobId, RunId, UnixMs};
 
 /// The number of instants in one look at the history.
 const INSTANTS_MAX: usize = 2_000;
@@ -61,21 +62,6 @@ fn check(ledger: &Ledger, job: &Job, &BackfillRequest { from, until, .. }: &Back
         return Ok(());
     };
     Err(error.into())
-}
-
-fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: UnixMs) -> Vec<String> {
-    let is_paused = !job.spec.is_enabled || ledger.paused_until(&job.spec.name).is_some_and(|until| until > now);
-    let is_before = |start: &UnixMs| request.from < *start;
-    let warnings = [
-        (request.until > now + 60_000).then(|| "`until` is in the future, so the backfill ends now.".into()),
-        (request.parallel_max > 1 && ledger.is_strict(job.id)).then(|| "The `overlap` of the job allows only one run at a time.".into()),
-        is_paused.then(|| "The job is paused. The backfill runs it anyway, but skips later steps that are paused.".into()),
-        ledger.children_of(job.id).next().map(|_| "Each run starts the later steps of its flow.".into()),
-        job.spec.starts_at.filter(is_before).map(|start| format!("The job has no instants before its `starts_at`, {start}.")),
-        (request.only == Only::Missing && is_before(&job.created_at))
-            .then(|| format!("The job was created at {}. Earlier instants count as missing, unless a backfill ran them.", job.created_at)),
-    ];
-    warnings.into_iter().flatten().collect()
 }
 
 pub async fn start(engine: &EngineHandle, job: JobId, asked: BackfillRequest, requester: Requester) -> Result<Backfill, EngineError> {

@@ -51,7 +51,9 @@ pub fn view(ledger: &Ledger, backfill: &Backfill, has_database: bool, now: UnixM
         BackfillState::Running if backfill.open == 0 && backfill.only != Only::All && !has_database => {
             Some("it waits for the database, because it reads the history".into())
         }
-        BackfillState::Running if runs().all(|run| run.assigned.is_none()) => runs().find_map(|run| gate::wait_of(ledger, run.id, now)),
+        BackfillState::Running if runs().all(|run| run.assigned.is_none()) => {
+            runs().find_map(|run| gate::wait_of(ledger, run.id, now)).as_ref().map(gate::clause)
+        }
         _ => backfill.cause.clone(),
     };
     Backfill { job_name, cause, ..backfill.clone() }

@@ -1,0 +1,120 @@
+//! How long a run may wait at the gate: `wait_max_s` for locks and `needs`, and then `start_deadline_s` for a worker.
+
+use chrono_flow_ledger::{Ledger, OpenRun, Ties};
+use chrono_flow_model::{Backfill, BackfillState, CatchUp, JobId, JobSpec, Per, Trigger, UnixMs};
+
+use super::gaps::is_patient;
+
+/// The time that the database gets to answer for `needs`, however small `wait_max_s` is.
+const LOOK_UP_MS: i64 = 2_000;
+
+/// The observations of this leader about a run. A new leader begins them anew, which only makes it more patient with workers.
+#[derive(Default)]
+pub struct Waited {
+    /// The wait up to this time does not count for `wait_max_s`.
+    excused_until: Option<UnixMs>,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, Default)]
+enum Phase {
+    #[default]
+    Unseen,
+    Blocked,
+    /// Since this time, it needs only a worker.
+    Free(UnixMs),
+}
+
+impl Waited {
+    /// The run waits for more than a worker.
+    pub fn block(&mut self) {
+        self.phase = Phase::Blocked;
+    }
+
+    /// The same, but `wait_max_s` begins anew at this time.
+    pub fn excuse(&mut self, until: UnixMs) {
+        self.block();
+        self.excused_until = Some(until);
+    }
+
+    pub fn reaches_wait_max(&mut self, ledger: &Ledger, run: &OpenRun, ties: &Ties, now: UnixMs) -> bool {
+        let grace_ms = if lacks_look_up(ledger, run, ties) { LOOK_UP_MS } else { 0 };
+        let limit_ms = (i64::from(ties.wait_max_s) * 1000).max(grace_ms);
+        let is_over = |excused: Option<UnixMs>| now.since(ledger.waits_since(run).max(excused.unwrap_or(UnixMs::MIN))) >= limit_ms;
+        // A look at all siblings is costly, so it comes only at the limit.
+        if is_over(self.excused_until) {
+            self.excused_until = self.excused_until.max(last_turn_of_sibling(ledger, run, now));
+        }
+        is_over(self.excused_until)
+    }
+
+    /// The run needs only a worker. Returns for how many milliseconds that has been so.
+    pub fn unblock(&mut self, ledger: &Ledger, run: &OpenRun, now: UnixMs) -> i64 {
+        let since = match self.phase {
+            Phase::Unseen => free_at_the_latest(ledger, run, now),
+            Phase::Blocked => now,
+            Phase::Free(since) => since,
+        };
+        self.phase = Phase::Free(since);
+        now.since(since.max(run.start_at))
+    }
+}
+
+/// Whether the leader has not looked up one of the `needs` of a run yet.
+fn lacks_look_up(ledger: &Ledger, run: &OpenRun, ties: &Ties) -> bool {
+    ties.needs.iter().any(|(link, within_s)| match within_s {
+        0 => run.trigger != Trigger::Retry && !ledger.is_part(run.id) && ledger.needed().awaited(run.id, link.id).is_none(),
+        _ => ledger.last_success(link.id).is_none(),
+    })
+}
+
+/// The last time that another part of the same fan-out had the locks that this one waits for.
+fn last_turn_of_sibling(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> Option<UnixMs> {
+    let is_shared = || ledger.locks_for(run).iter().any(|name| ledger.lock(name).unwrap_or_default().per == Per::Cluster);
+    let place = ledger.membership(run.id).filter(|place| place.part.is_some() && (place.worker.is_none() || is_shared()))?;
+    let turns = ledger.parts_of(place.id, place.step)?.members.iter().filter_map(|part| {
+        let is_holder = part.open_run().and_then(|id| ledger.open_run(id)).is_some_and(|run| run.assigned.is_some());
+        if is_holder { Some(now) } else { part.last.filter(|last| last.started_at.is_some()).map(|last| last.finished_at.min(now)) }
+    });
+    turns.max()
+}
+
+/// The latest time at which the wait of a run can have ended, if this leader has not seen it wait.
+fn free_at_the_latest(ledger: &Ledger, run: &OpenRun, now: UnixMs) -> UnixMs {
+    if run.epoch > 0 {
+        return run.start_at; // A worker has given it back.
+    }
+    if ledger.is_released(run.id) {
+        return now;
+    }
+    match ledger.ties(run.job) {
+        Some(ties) if ties.waits() => now.min(run.start_at.plus_secs(ties.wait_max_s.into())),
+        _ => run.start_at,
+    }
+}
+
+/// Whether the occurrence that a run needs may still get done by itself: it is open, or a running backfill has it ahead.
+pub fn is_under_way(ledger: &Ledger, run: &OpenRun, needed: JobId) -> bool {
+    let Some(awaited) = ledger.needed().awaited(run.id, needed) else { return true };
+    let Some(due) = awaited.due else { return false };
+    let has_it_ahead = |it: &Backfill| it.state == BackfillState::Running && (it.cursor..it.until).contains(&due);
+    ledger.is_open_at(needed, due) || ledger.backfills_of(ledger.root_of(needed)).any(|open| has_it_ahead(&open.progress))
+}
+
+/// Whether a run is skipped if it does not start within `start_deadline_s` after its wait. Others start late, as `catch_up` allows. A
+/// shard always does, because it waits for the slots of its siblings.
+pub fn has_deadline(ledger: &Ledger, run: &OpenRun, spec: &JobSpec) -> bool {
+    let is_punctual = spec.catch_up == CatchUp::None && !is_patient(ledger, run);
+    ledger.bound_to(run.id).is_some() || is_punctual && (is_fire(run) || run.trigger == Trigger::After)
+}
+
+/// Whether a run may still start after `start_deadline_s`.
+pub fn may_start_late(ledger: &Ledger, run: &OpenRun, spec: &JobSpec, waited_ms: i64, now: UnixMs) -> bool {
+    let is_newer = |other: &OpenRun| other.trigger == Trigger::Schedule && other.scheduled_at > run.scheduled_at && other.start_at <= now;
+    let is_overtaken = || is_fire(run) && spec.catch_up == CatchUp::Last && ledger.open_runs_of(run.job).any(|other| is_newer(other));
+    !has_deadline(ledger, run, spec) && waited_ms <= i64::from(spec.catch_up_window_s) * 1000 && !is_overtaken()
+}
+
+fn is_fire(run: &OpenRun) -> bool {
+    matches!(run.trigger, Trigger::Schedule | Trigger::CatchUp)
+}

@@ -1,0 +1,93 @@
+//! Warns of a backfill that may not do what its author expects.
+
+use std::collections::BTreeSet;
+
+use chrono_flow_ledger::Ledger;
+use chrono_flow_model::flows::member::DATE_VARIABLE;
+use chrono_flow_model::{BackfillRequest, Job, JobSpec, Only, UnixMs};
+
+/// A warning names this many jobs.
+const NAMED_MAX: usize = 10;
+/// In a shell, the name of a program can follow these words.
+const PREFIXES: [&str; 10] = ["if", "then", "else", "do", "{", "(", "env", "exec", "command", "busybox"];
+
+pub fn warnings(ledger: &Ledger, job: &Job, request: &BackfillRequest, now: UnixMs) -> Vec<String> {
+    let steps = Vec::from_iter(ledger.later_steps(job.id).into_iter().filter_map(|step| ledger.job(step)));
+    let all = || [job].into_iter().chain(&steps);
+    let is_paused = |job: &&Job| !job.spec.is_enabled || ledger.paused_until(&job.spec.name).is_some_and(|until| until > now);
+    let is_before = |start: &UnixMs| request.from < *start;
+    let warnings = [
+        (request.until > now + 60_000).then(|| "`until` is in the future, so the backfill ends now.".into()),
+        (request.parallel_max > 1 && ledger.is_strict(job.id)).then(|| "The `overlap` of the job allows only one run at a time.".into()),
+        is_paused(&job).then(|| "The job is paused. The backfill runs it anyway.".into()),
+        ledger.children_of(job.id).next().map(|_| "Each run starts the later steps of its flow.".into()),
+        job.spec.starts_at.filter(is_before).map(|start| format!("The job has no instants before its `starts_at`, {start}.")),
+        (request.only == Only::Missing && is_before(&job.created_at))
+            .then(|| format!("The job was created at {}. Earlier instants count as missing, unless a backfill ran them.", job.created_at)),
+        names(ledger, job, steps.iter().filter(is_paused)).map(paused_steps),
+        names(ledger, job, all().filter(|job| uses_today(&job.spec))).map(wrong_day),
+        names(ledger, job, all().filter(|job| job.spec.needs.iter().any(|need| !need.is_by_due_time()))).map(needs_by_age),
+    ];
+    warnings.into_iter().flatten().collect()
+}
+
+fn paused_steps(steps: String) -> String {
+    format!(
+        "The backfill skips the steps that are paused: {steps}. Those times will be `incomplete`, and no longer missing. \
+         Resume the steps first, or run another backfill with `only: failed` afterwards."
+    )
+}
+
+fn wrong_day(jobs: String) -> String {
+    format!(
+        "The command of {jobs} calls `date`, which gives today's date in every run of the backfill. \
+         For the due time, use ${DATE_VARIABLE} or $CHRONO_FLOW_SCHEDULED_AT."
+    )
+}
+
+fn needs_by_age(jobs: String) -> String {
+    format!(
+        "The `needs` of {jobs} has `within_s`, which is judged by the present: one recent success lets all times run, and \
+         backfills of the needed job don't count. Without `within_s`, each time waits for the work that was due then."
+    )
+}
+
+/// Lists jobs as the users of the root may see them. None if there is no job.
+fn names<'a>(ledger: &Ledger, root: &Job, jobs: impl Iterator<Item = &'a Job>) -> Option<String> {
+    let names = BTreeSet::from_iter(jobs.map(|job| ledger.name_for(root.id, &job.spec.name)));
+    let more = if names.len() > NAMED_MAX { " and others" } else { "" };
+    (!names.is_empty()).then(|| Vec::from_iter(names.into_iter().take(NAMED_MAX)).join(", ") + more)
+}
+
+/// Whether a command asks the clock for the date, and never names its due time.
+fn uses_today(spec: &JobSpec) -> bool {
+    let texts = || spec.command.iter().chain(spec.exec.iter().flatten()).chain(&spec.stdin);
+    texts().any(|text| calls_date(text)) && !texts().any(|text| text.contains(DATE_VARIABLE) || text.contains("CHRONO_FLOW_SCHEDULED_AT"))
+}
+
+fn calls_date(script: &str) -> bool {
+    let commands = script.split("$(").flat_map(|part| part.split([';', '|', '&', '`', '\n']));
+    let mut programs =
+        commands.filter_map(|command| command.split_whitespace().find(|word| !word.contains('=') && !PREFIXES.contains(word)));
+    programs
+        .any(|word| word.trim_start_matches('(').split([')', '>']).next().is_some_and(|name| name == "date" || name.ends_with("bin/date")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_call_of_date_without_the_due_time_is_warned_of() {
+        let warns = |command| uses_today(&JobSpec::new("a", "@daily", command));
+        for command in ["load --day=$(date +%F)", "x `/bin/date`", "echo \"$(date)\"", "a && TZ=UTC date>day", "if a; then date -I; fi"] {
+            assert!(warns(command), "{command}");
+        }
+        for command in
+            ["update --date x", "psql -c 'select max(date) from t'", "date -d $CHRONO_FLOW_DATE", "date; x $CHRONO_FLOW_SCHEDULED_AT"]
+        {
+            assert!(!warns(command), "{command}");
+        }
+        assert!(uses_today(&JobSpec { exec: Some(["sh", "-c", "date +%F"].map(Into::into).into()), ..JobSpec::default() }));
+    }
+}
