@@ -58,8 +58,9 @@ impl OccurrencesApi for EngineHandle {
         }
         reader.wants_parts = false;
         let is_overtaken = reader.newest_done(root.job_id, Some(root.due_at)).await?.is_some();
+        let field = if matches!(asked, RepairRequest::RepeatOnly(_)) { "only" } else { "from" };
         let plan = Planner { ledger: &reader.ledger, family: &family, root, now }.plan(row, asked, request, &requester.author);
-        let plan = plan.map_err(|objection| in_words(&reader, objection))?;
+        let plan = plan.map_err(|objection| in_words(&reader, objection, field))?;
         Ok(RepairPlan { command: plan.command.map(|command| Repair { is_overtaken, ..command }), ..plan })
     }
 
@@ -124,7 +125,8 @@ impl EngineState {
     }
 }
 
-fn in_words(reader: &Reader, objection: Objection) -> FlowError {
+/// `field` is the one that names a step.
+fn in_words(reader: &Reader, objection: Objection, field: &str) -> FlowError {
     const REPEAT_ALL: &str = "Repeat the whole flow, without `from` and `only`";
     match objection {
         Objection::Open => refusal(&reader.ledger, Unfit::OccurrenceOpen, &Subject::default()),
@@ -136,7 +138,7 @@ fn in_words(reader: &Reader, objection: Objection) -> FlowError {
         Objection::JobDeleted => {
             FlowError::new("job_deleted", "the job of this work was deleted", "Create it again, and backfill the time")
         }
-        Objection::NoSuchStep => FlowError::new("no_such_step", "the job is not a step of this flow", "Give the current name of a step"),
+        Objection::NoSuchStep => FlowError::no_such_step().at(field),
         Objection::StepsUnknown => FlowError::new(
             "history_unknown",
             "the history has no runs of the other steps for this time",
