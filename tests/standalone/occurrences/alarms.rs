@@ -1,0 +1,179 @@
+//! Undone work of a single job is told, and only a success ends its alarm.
+
+use serde_json::json;
+
+use super::site::{Site, assert_has, not_done, past_days, subject};
+use crate::server::eventually;
+
+/// A scheduled run of `a/sync` has failed, and its retry waits.
+fn in_backoff() -> (Site, i64) {
+    let site = Site::new("{name: a/sync, overlap: replace, retry: {max_attempts: 5, backoff_s: 600}, notify: {to: [ops]}}");
+    site.set("a/sync", "fail");
+    let due = site.fire("a/sync");
+    eventually("the retry waits", || site.list("/runs?trigger=retry").pop());
+    assert_eq!(site.occurrence("a/sync", due)["result"], "open");
+    site.hears("ops", &[]);
+    (site, due)
+}
+
+#[track_caller]
+fn assert_told(site: &Site, due: i64) {
+    assert_eq!(site.hears("ops", &["a/sync failure"])["runs"][0]["exit_code"], 1);
+    site.ends("a/sync", due, "failed failed");
+    site.has_metric("a/sync", "failures", 1);
+}
+
+#[test]
+fn a_failure_is_told_if_the_next_fire_replaces_its_retry() {
+    let (site, due) = in_backoff();
+    site.fire("a/sync");
+    assert_told(&site, due);
+}
+
+#[test]
+fn a_failure_is_told_if_a_pause_drops_its_retry() {
+    let (site, due) = in_backoff();
+    site.pause("a");
+    assert_told(&site, due);
+}
+
+#[test]
+fn a_failure_is_told_if_its_retry_gets_no_lock() {
+    let site = Site::new(
+        "{lock: db}
+         {name: holder, locks: [db]}
+         {name: a/sync, locks: [db], wait_max_s: 1, retry: {max_attempts: 2, backoff_s: 0}, notify: {to: [ops], on: [failure, recovery]}}",
+    );
+    site.set("holder", "hold");
+    site.set("a/sync", "hold");
+    site.set("a/sync", "fail");
+    let due = site.run("a/sync");
+    site.wait_starts("a/sync", 1);
+    site.run("holder");
+    site.waits_for("holder", "db");
+    site.clear("a/sync", "hold");
+    assert_told(&site, due);
+    assert_eq!(site.started("a/sync"), [due]);
+}
+
+#[test]
+fn after_failures_counts_neither_attempts_nor_repeats() {
+    let site = Site::new("{name: sync, retry: {max_attempts: 2, backoff_s: 0}, notify: {to: [ops], after_failures: 2}}");
+    site.set("sync", "fail");
+    let due = site.run_to("sync", "failed");
+    site.repeat("sync", due);
+    site.ends("sync", due, "failed");
+    assert_eq!(site.started("sync"), [due; 4]);
+    site.hears("ops", &[]);
+    site.run_to("sync", "failed");
+    site.hears("ops", &["sync failure"]);
+    site.has_metric("sync", "failures", 2);
+}
+
+#[test]
+fn a_recovery_names_the_times_that_are_still_not_done() {
+    let site = Site::new("{name: sync, notify: {to: [ops]}}");
+    site.set("sync", "fail");
+    let [first, second, third] = [(); 3].map(|()| site.fire_to("sync", "failed"));
+    site.clear("sync", "fail");
+    site.repeat("sync", second);
+    site.ends("sync", second, "done");
+    site.hears("ops", &["sync failure"]);
+    site.fire_to("sync", "done");
+    let recovery = site.hears("ops", &["sync recovery"]);
+    assert_eq!(not_done(&recovery), [first, third]);
+    assert_has(&recovery["text"], "Still not done");
+}
+
+#[test]
+fn a_failure_after_a_newer_success_is_told_once_and_opens_no_alarm() {
+    let site = Site::new("{name: sync, parameters: {WHO: null}, notify: {to: [ops]}}");
+    site.set("sync", "hold-ann");
+    let older = site.run_for("sync", "ann");
+    site.wait_starts("sync", 1);
+    site.run_to("sync", "done");
+    site.set("sync", "fail");
+    site.clear("sync", "hold-ann");
+    site.ends("sync", older, "failed");
+    site.hears("ops", &["sync failure"]);
+    site.has_metric("sync", "failures", 0);
+    site.clear("sync", "fail");
+    site.run_to("sync", "done");
+    site.hears("ops", &[]);
+}
+
+#[test]
+fn reminders_repeat_an_alarm_until_it_ends() {
+    let site = Site::new(
+        "{name: sync, notify: {to: [ops], remind_after_s: 1}}
+         {name: other, notify: {to: [team], remind_after_s: 1}}",
+    );
+    site.set("sync", "fail");
+    site.run_to("sync", "failed");
+    let messages = site.messages("ops", 3);
+    assert!(messages.iter().all(|it| subject(it) == "sync failure"), "{messages:?}");
+    assert_has(&messages[2]["data"]["text"], "reminder");
+    site.clear("sync", "fail");
+    site.run_to("sync", "done");
+    assert_eq!(subject(site.messages("ops", 1).last().unwrap()), "sync recovery");
+
+    // The reminder of a later alarm shows that another one would have come by now.
+    site.set("other", "fail");
+    site.run("other");
+    site.messages("team", 2);
+    site.hears("ops", &[]);
+}
+
+#[test]
+fn a_backfill_reports_its_failures_once_and_opens_no_alarm() {
+    let site = Site::new("{name: sync, notify: {to: [ops]}}");
+    let days = past_days(&site, "sync", 1);
+    site.set("sync", "fail");
+    assert_eq!(site.backfill("sync", &days, "missing"), "failed");
+    assert_eq!(not_done(&site.hears("ops", &["sync failure"])), days);
+    site.has_metric("sync", "failures", 0);
+    site.clear("sync", "fail");
+    site.backfill("sync", &days, "failed");
+    assert_eq!(site.done("sync"), days);
+    site.run_to("sync", "done");
+    site.hears("ops", &[]);
+}
+
+#[test]
+fn a_backfill_ends_an_alarm_only_with_the_newest_failed_time() {
+    let site = Site::new("{name: sync, notify: {to: [ops]}}");
+    site.set("sync", "fail");
+    let [older, newer] = [(); 2].map(|()| site.fire_to("sync", "failed"));
+    site.clear("sync", "fail");
+    site.backfill("sync", &[older], "failed");
+    site.hears("ops", &["sync failure"]);
+    site.has_metric("sync", "failures", 1);
+    site.backfill("sync", &[older, newer], "failed");
+    assert!(not_done(&site.hears("ops", &["sync recovery"])).is_empty());
+    assert_eq!(site.done("sync"), [older, newer]);
+}
+
+#[test]
+fn a_check_gets_no_success_for_a_part_of_the_work() {
+    let site = Site::new(
+        "{name: sum, overlap: skip, fan_out: {shards: 2}}
+         {name: root}
+         {name: step, after: [root], is_enabled: false}",
+    );
+    let check = site.target("check", "healthchecks");
+    for job in ["sum", "root"] {
+        site.patch(job, json!({"notify": {"to": ["check"]}}));
+    }
+    site.set("sum.1", "hold");
+    site.run("sum");
+    eventually("the other shard ends", || site.list("/runs?state=succeeded").pop());
+    site.run_to("sum", "incomplete overlap");
+    site.run_to("root", "incomplete paused");
+    site.ends("root", site.run_with("root", json!({})), "done");
+    site.wait_delivered("check");
+    assert!(check.taken().is_empty(), "{:?}", check.taken());
+
+    site.patch("step", json!({"is_enabled": true}));
+    site.run_to("root", "done");
+    assert!(check.url().ends_with(&eventually("a ping arrives", || check.taken().pop()).path));
+}

@@ -1,0 +1,99 @@
+//! A fan-out is done only if all its parts are.
+
+use std::process::{Child, Stdio};
+
+use serde_json::{Value, json};
+
+use super::site::{NEVER, Site};
+use crate::server::eventually;
+
+#[test]
+fn a_resumed_shard_waits_for_the_same_shard_of_a_newer_run() {
+    let site = Site::new("{name: sum, overlap: skip, fan_out: {shards: 2}, parameters: {WHO: null}, notify: {to: [ops]}}");
+    site.set("sum.1", "fail");
+    let older = site.run_for("sum", "ann");
+    site.ends("sum", older, "failed");
+    site.clear("sum.1", "fail");
+    site.set("sum.1", "hold-bob");
+    site.run_for("sum", "bob");
+    site.wait_starts("sum.1", 2);
+    site.resume("sum", older);
+    site.hears("ops", &["sum failure"]);
+    assert_eq!(site.occurrence("sum", older)["result"], "open");
+
+    site.clear("sum.1", "hold-bob");
+    site.ends("sum", older, "done");
+    assert_eq!([site.notes("sum.0"), site.notes("sum.1")], [["ann", "bob"], ["bob", "ann"]]);
+    site.hears("ops", &["sum recovery"]);
+}
+
+#[test]
+fn a_run_without_its_hung_shard_is_no_success_for_anybody() {
+    let site = Site::new(
+        "{name: sum, overlap: skip, fan_out: {shards: 2}, notify: {to: [ops]}}
+         {name: recent, needs: [{job: sum, within_s: 3600}], wait_max_s: 0}
+         {name: same-day, needs: [{job: sum}], wait_max_s: 0}",
+    );
+    site.set("sum.1", "fail");
+    site.run_to("sum", "failed");
+    site.set("sum.1", "hold");
+    site.run("sum");
+    eventually("the other shard ends", || (site.list("/runs?state=succeeded").len() == 2).then_some(()));
+    let due = site.fire_to("sum", "incomplete overlap");
+    assert_ne!(site.job("sum")["last_run"]["state"], "succeeded");
+    site.run_to("recent", "missed needs");
+    site.fire_to("same-day", "missed needs");
+    site.hears("ops", &["sum failure"]);
+    assert_eq!(site.metric("sum", "last_success_timestamp_seconds"), None);
+    assert_eq!(site.backfills_for("sum", due), ["failed", "all"]);
+}
+
+struct Worker(Child);
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        let _ = self.0.kill().and(self.0.wait());
+    }
+}
+
+#[test]
+fn a_drain_excuses_a_part_before_its_turn_but_not_after_its_failure() {
+    let site = Site::new(
+        "{name: dump, fan_out: {each_worker: true}, notify: {to: [ops]}}
+         {name: pack, after: [dump]}",
+    );
+    let mut command = site.client().command("export PATH", "--role worker --data-dir worker");
+    command.env("CHRONO_FLOW_INVITATION", site.client().ok("worker invite w1").trim()).stderr(Stdio::null());
+    let _worker = Worker(command.spawn().unwrap());
+    eventually("the worker is ready", || site.list("/workers").into_iter().find(|it| it["id"] == "w1" && it["state"] == "ready"));
+    site.set("dump.1", "fail");
+    let due = site.run_to("dump", "failed");
+    site.admin.send("POST /workers/w1/drain", Value::Null, 204);
+    site.resume("dump", due);
+    site.ends("dump", due, "failed");
+    assert_eq!(site.started("pack"), NEVER);
+    site.hears("ops", &["dump failure"]);
+
+    let next = site.run_to("dump", "done");
+    assert_eq!([site.started("dump.1"), site.done("pack")], [[due], [next]]);
+    site.hears("ops", &["dump recovery"]);
+}
+
+#[test]
+fn a_fan_out_that_a_pause_has_cut_short_is_not_missing() {
+    let site = Site::new("{name: a/sum, fan_out: {shards: 4, parallel_max: 1}, notify: {to: [ops]}}");
+    site.set("a/sum.1", "hold");
+    let due = site.fire("a/sum");
+    site.wait_starts("a/sum.1", 1);
+    site.pause("a");
+    site.clear("a/sum.1", "hold");
+    site.ends("a/sum", due, "incomplete paused");
+    site.unpause("a");
+    assert_eq!(site.backfills_for("a/sum", due), ["failed", "all"]);
+    assert_eq!(site.why("a/sum", due)["backfill"], json!(null));
+
+    site.resume("a/sum", due);
+    site.ends("a/sum", due, "done");
+    assert_eq!([0, 1, 2, 3].map(|part| site.started(&format!("a/sum.{part}"))), [[due]; 4]);
+    site.hears("ops", &[]);
+}

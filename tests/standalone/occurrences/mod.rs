@@ -1,0 +1,16 @@
+//! Tests of occurrences. They compare results with the work that commands really did, and with the messages that arrived.
+//!
+//! `site` is their server. The topics are `alarms`, `days`, `fan_outs`, `flows`, `lists`, `marks`, `needs`, `repairs` and `restarts`.
+//! `promises` has a random history.
+
+mod alarms;
+mod days;
+mod fan_outs;
+mod flows;
+mod lists;
+mod marks;
+mod needs;
+mod promises;
+mod repairs;
+mod restarts;
+mod site;

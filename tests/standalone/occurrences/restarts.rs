@@ -1,0 +1,100 @@
+//! A restart or a restore ends no alarm, and guesses no result.
+
+use serde_json::json;
+
+use super::site::{NEVER, Site, assert_has};
+use crate::server::eventually;
+
+#[test]
+fn a_restart_changes_no_metric_and_repeats_no_message() {
+    let mut site = Site::new(
+        "{name: sync, notify: {to: [ops]}}
+         {name: far, worker_selector: {zone: moon}, start_deadline_s: 1, catch_up: none, notify: {to: [ops]}}",
+    );
+    site.run_to("sync", "done");
+    site.set("sync", "fail");
+    for _ in 0..3 {
+        site.run_to("sync", "failed");
+    }
+    site.fire_to("far", "missed");
+    site.hears("ops", &["far missed", "sync failure"]);
+    let last_success = |site: &Site| {
+        site.has_metric("sync", "failures", 3);
+        site.has_metric("far", "overdue", 1);
+        eventually("the last success is known", || site.metric("sync", "last_success_timestamp_seconds"))
+    };
+    let before = last_success(&site);
+    site.server.stop();
+    site.start_again();
+    assert_eq!(last_success(&site), before);
+
+    site.run_to("sync", "failed");
+    site.has_metric("sync", "failures", 4);
+    site.clear("sync", "fail");
+    site.run_to("sync", "done");
+    site.hears("ops", &["sync recovery"]);
+}
+
+#[test]
+fn a_failing_job_keeps_its_metric_behind_many_older_jobs() {
+    let mut site = Site::new("");
+    for batch in 0..3 {
+        let jobs = Vec::from_iter((0..400).map(|number| json!({"name": format!("old-{batch}-{number}"), "command": "true"})));
+        site.admin.send("POST /jobs/batch", json!({"jobs": jobs}), 200);
+    }
+    site.add("{name: sync}");
+    site.set("sync", "fail");
+    site.run_to("sync", "failed");
+    site.server.stop();
+    site.start_again();
+    site.has_metric("sync", "failures", 1);
+}
+
+#[test]
+fn a_pause_that_has_ended_costs_a_lost_run_no_retry() {
+    let mut site = Site::new("{name: sync, on_worker_lost: retry, retry: {max_attempts: 2, backoff_s: 0}}");
+    site.set("sync", "hold");
+    let due = site.fire("sync");
+    site.wait_starts("sync", 1);
+    site.patch("sync", json!({"is_enabled": false}));
+    site.patch("sync", json!({"is_enabled": true}));
+    site.server.kill();
+    site.server.wait_exit();
+    site.clear("sync", "hold");
+    site.start_again();
+    site.ends("sync", due, "done");
+    assert_eq!(site.started("sync"), [due; 2]);
+}
+
+#[test]
+fn a_restored_server_keeps_its_alarms_and_repeats_no_step_without_its_values() {
+    let mut site = Site::new(
+        "{name: bill, notify: {to: [ops]}}
+         {name: pay, after: [bill]}
+         {name: mail, after: [pay], parameters: {WHO: null}}",
+    );
+    site.set_values("bill", "WHO=ann\n");
+    site.set("pay", "fail");
+    let [_, due] = [(); 2].map(|()| site.run_to("bill", "failed"));
+    site.hears("ops", &["bill failure"]);
+    site.restore();
+    site.has_metric("bill", "failures", 2);
+    site.clear("pay", "fail");
+    assert_has(site.ask("repeat", "bill", due, json!({"from": "pay"}), 409), "WHO");
+    site.repeat("bill", due);
+    site.hears("ops", &["bill recovery"]);
+    assert_eq!(site.notes("mail"), ["ann"]);
+}
+
+#[test]
+fn no_backfill_guesses_about_a_flow_that_was_open_in_the_backup() {
+    let mut site = Site::new("{name: bill}\n{name: pay, after: [bill]}\n{name: mail, after: [pay]}");
+    site.set("pay", "hold");
+    let due = site.fire("bill");
+    site.wait_starts("pay", 1);
+    site.restore();
+    assert_eq!(site.ask_backfill("bill", &[due], json!({"only": "failed"}), 409)["code"], "history_unknown");
+    assert_eq!(site.ask_backfill("bill", &[due], json!({"only": "missing"}), 201)["total"], 0);
+    site.ends("bill", due, "unknown");
+    assert_eq!(site.done("pay"), NEVER);
+}
