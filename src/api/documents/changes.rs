@@ -7,7 +7,7 @@ use chrono_flow_model::jobs::spec::url_without_secrets;
 use chrono_flow_model::notifications::target::HIDDEN;
 use chrono_flow_model::{Action, Calendar, JobSpec};
 
-use super::fields::{cut, some_of};
+use super::fields::{cut, need_in_words, some_of};
 
 /// The longest value in a plan.
 const SHOWN_CHARS_MAX: usize = 120;
@@ -150,7 +150,7 @@ fn masked(value: &Value, schema: &Value) -> Value {
 /// The lines that say where a new job runs, and what it waits for.
 pub fn flow_lines(job: &JobSpec) -> Vec<String> {
     let parts = job.fan_out.map(|fan_out| fan_out.shards.map_or("on each worker".to_owned(), |shards| format!("{shards} shards")));
-    let needs: Vec<String> = job.needs.iter().map(|need| format!("{} within {} s", need.job, need.within_s)).collect();
+    let needs: Vec<String> = job.needs.iter().map(need_in_words).collect();
     let all = [
         ("fan_out", parts.unwrap_or_default()),
         ("needs", needs.join(", ")),

@@ -45,10 +45,7 @@ impl Export {
 
     /// Adds an object in the form of the API.
     pub fn add(&mut self, kind: &Kind, thing: &Value, now: UnixMs) {
-        if kind.is_job() && is_over(thing, now) {
-            self.over += 1;
-            return;
-        }
+        self.over += usize::from(kind.is_job() && is_over(thing, now));
         let (Some(document), name) = (kind.document(thing), kind.name_of(thing)) else { return };
         if !self.sees_secrets && kind.is_job() && hides(&document, kind.schema()) {
             self.refused = Some(name.to_owned());
@@ -74,7 +71,7 @@ impl Export {
 
     /// Whether nothing was found.
     pub fn is_empty(&self) -> bool {
-        self.texts.is_empty() && self.over == 0
+        self.texts.is_empty()
     }
 
     /// Fails if the text would lack the secrets of a job.
@@ -91,7 +88,7 @@ impl Export {
             notes.push(format!("nobody can read the secrets of {}. For another server, replace `***` with them", hidden.join(", ")));
         }
         if over > 0 {
-            notes.push(format!("not exported: {over} (one-time jobs whose time has passed)"));
+            notes.push(format!("one-time jobs whose time has passed: {over}. Another server creates only those that other jobs name"));
         }
         Ok(Exported { text, count: texts.len(), notes })
     }

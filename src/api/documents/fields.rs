@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use crate::views::fields::field;
-use chrono_flow_model::{JobSpec, On};
+use chrono_flow_model::{JobSpec, Need, On};
 
 /// The longest message. A message can repeat a line of the input.
 pub const MESSAGE_CHARS_MAX: usize = 1_000;
@@ -45,6 +45,11 @@ pub fn some_of(names: impl IntoIterator<Item = String>) -> String {
 /// An edge as `--after` takes it: `a` or `b:done`.
 pub fn edge_in_words((job, on): (&str, &str)) -> String {
     if on == On::Success.name() { job.to_owned() } else { format!("{job}:{on}") }
+}
+
+/// For example `import within 3600 s`.
+pub fn need_in_words(need: &Need) -> String {
+    if need.is_by_due_time() { format!("{} by due time", need.job) } else { format!("{} within {} s", need.job, need.within_s) }
 }
 
 /// For example `after a, b:done`.

@@ -19,8 +19,8 @@ use chrono_flow_model::notifications::target::HIDDEN;
 use chrono_flow_model::schedule::{self, Agenda, JobFires, Schedule};
 use chrono_flow_model::settings::{Document, of_users};
 use chrono_flow_model::{
-    AccessRule, Announcements, Calendar, DeliveryState, Folder, FolderInfo, Job, JobId, JobSpec, Lock, LockInfo, Marks, Misfit, Target,
-    TargetKind, UnixMs, form,
+    AccessRule, Announcements, Calendar, DeliveryState, Folder, FolderInfo, Job, JobId, JobSpec, Lock, LockInfo, Marks, Misfit, Notify,
+    Target, TargetKind, UnixMs, form,
 };
 
 use super::calendars::Calendars;
@@ -40,6 +40,9 @@ pub const AFTER: &str = field!(JobSpec, after);
 pub const NEEDS: &str = field!(JobSpec, needs);
 pub const LOCKS: &str = field!(JobSpec, locks);
 pub const DELETED_LINKS: &str = field!(JobSummary, deleted_links);
+/// The path of the reminder in a setting.
+pub const NOTIFY: &str = field!(Folder, notify);
+pub const REMINDER: &str = field!(Notify, remind_after_s);
 
 type Settle = fn(&str, Map<String, Value>, &Value, &World) -> Result<Value, Wrong>;
 
@@ -321,6 +324,11 @@ impl Kind {
     pub fn runs(&self, whole: &Value, there: &Value, now: UnixMs, calendars: &Calendars, marks: &Marks) -> String {
         if self.is_job() { runs_of_job(whole, there, now, calendars, marks) } else { String::new() }
     }
+}
+
+/// Whether a `PUT` of a setting leaves its reminder as it is. Clients of release 3 don't know that field, so only null removes it.
+pub fn keeps_reminder(fields: &Map<String, Value>) -> bool {
+    fields.get(NOTIFY).is_none_or(|notify| notify.get(REMINDER).is_none())
 }
 
 fn read<T: DeserializeOwned>(fields: Map<String, Value>, schema: &Value) -> Result<T, Wrong> {

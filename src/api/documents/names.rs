@@ -1,18 +1,21 @@
-//! Matches the names in documents to the existing objects: exactly first, and then in Unicode's normal form C. Pure.
+//! Reads the names in documents, and matches them to the existing objects: exactly first, and then in Unicode's normal form C. Pure.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
+use crate::views::fields::field;
+use chrono_flow_model::Edge;
 use chrono_flow_model::input::tree::Place;
+use chrono_flow_model::input::words;
 use chrono_flow_model::jobs::folder::lies_in;
 use chrono_flow_model::limits::NAME_CHARS_MAX;
 use chrono_flow_model::text::alike::composed;
 
 use super::fields::cut;
-use super::kinds::Kind;
+use super::kinds::{AFTER, CALENDAR, Kind, LOCK, LOCKS, NEEDS};
 
 /// The key of a kind, and a name.
 type Name = (&'static str, String);
@@ -61,4 +64,28 @@ impl<'a> Names<'a> {
 
 pub fn lies_in_any_form(name: &str, folder: &str) -> bool {
     lies_in(&composed(name), &composed(folder))
+}
+
+/// The names in `after` and `needs`.
+pub fn linked_jobs(job: &Map<String, Value>) -> Vec<String> {
+    [names(job.get(AFTER)), names(job.get(NEEDS))].concat()
+}
+
+/// The locks and the calendar of a job: the key of the kind, and the name in Unicode's normal form C.
+pub fn named_shared(job: &Map<String, Value>) -> Vec<(&'static str, String)> {
+    let calendar = job.get(CALENDAR).filter(|name| !name.is_null()).map(|name| (CALENDAR, composed(&text(name))));
+    names(job.get(LOCKS)).iter().map(|name| (LOCK, composed(name))).chain(calendar).collect()
+}
+
+fn text(name: &Value) -> String {
+    name.as_str().map_or_else(|| name.to_string(), str::to_owned)
+}
+
+/// The names in a list, even if it is not normalized yet.
+pub fn names(list: Option<&Value>) -> Vec<String> {
+    match list {
+        None | Some(Value::Null) => Vec::new(),
+        Some(Value::Array(items)) => items.iter().map(|item| text(item.get(field!(Edge, job)).unwrap_or(item))).collect(),
+        Some(other) => words::list(&text(other)).map(str::to_owned).collect(),
+    }
 }

@@ -1,12 +1,13 @@
 //! Compares the documents with the server, and plans the necessary changes. Pure.
 
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::views::fields::field;
+use crate::views::fields::{field, fields};
 use crate::views::summaries::JobSummary;
 use chrono_flow_model::form::shorten;
 use chrono_flow_model::input::fields::{self, Relative};
@@ -19,14 +20,15 @@ use chrono_flow_model::{Calendar, Folder, JobId, JobSpec, Marks, Revision, UnixM
 use super::calendars::Calendars;
 use super::changes::{Change, action_lines, calendar_lines, differences, flow_lines};
 use super::fields::{carriage_return, cut, size};
-use super::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK, LOCKS, NEEDS, World, Wrong};
-use super::names::{Names, There, lies_in_any_form};
+use super::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK, LOCKS, NEEDS, NOTIFY, REMINDER, World, Wrong};
+use super::names::{Names, There, lies_in_any_form, linked_jobs};
 
 /// The longest name in a message. Valid names are shorter.
 const NAME_CHARS_MAX: usize = 300;
 /// A document of this size can't be valid, and is refused before it is copied. Below it, the error names the field that is too large.
 const DOCUMENT_BYTES_MAX: usize = 4 * limits::BODY_BYTES_MAX;
 const PAUSE: &str = field!(Folder, pause);
+const AT: &str = field!(JobSpec, at);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Action {
@@ -76,6 +78,8 @@ pub struct Changes {
     pub spare: Vec<Step>,
     /// The errors about objects that can't be pruned.
     pub undeletable: Vec<String>,
+    /// The jobs that documents name in `after` or `needs`.
+    linked: HashSet<String>,
     calendars_before: Calendars,
     pub calendars_after: Calendars,
 }
@@ -85,6 +89,7 @@ impl Changes {
         let (mut plan, mut names) = (Changes::default(), Names::of(there));
         there.iter().filter(|((key, _), _)| *key == CALENDAR).for_each(|((_, name), fields)| plan.calendars_before.add(name, fields));
         plan.calendars_after = plan.calendars_before.clone();
+        plan.linked = documents.iter().flat_map(|document| linked_jobs(&document.fields)).map(|name| composed(&name)).collect();
         // Calendars come first, because the next runs of jobs go by them.
         let (calendars, others): (Vec<_>, Vec<_>) = documents.iter().partition(|document| Kind::of(&document.fields).key == CALENDAR);
         for document in calendars.into_iter().chain(others) {
@@ -106,7 +111,25 @@ impl Changes {
             left.sort_by_key(|(name, _)| *name);
             plan.steps.extend(left.into_iter().map(|(name, there)| Step::delete(kind, name, there)));
         }
+        plan.warn_of_renames();
         plan
+    }
+
+    /// A new job with the action of a pruned one is probably that job under a new name.
+    fn warn_of_renames(&mut self) {
+        let action =
+            |job: &Map<String, Value>| fields!(JobSpec, command, exec, http).iter().find_map(|name| job.get(*name)).map(Value::to_string);
+        let pruned = self.steps.iter().filter(|step| step.action == Action::Delete && step.kind.is_job());
+        let mut pruned: HashMap<String, &str> = pruned.filter_map(|step| Some((action(step.there.as_object()?)?, &*step.name))).collect();
+        for step in self.steps.iter().filter(|step| step.creates_job()) {
+            let Some(old) = action(&step.fields).and_then(|action| pruned.remove(&action)) else { continue };
+            let why = format!(
+                "job `{}` seems to replace `{old}`. As a new job, it has no history, and its last success is reset for `needs` and \
+                 CHRONO_FLOW_LAST_SUCCESS_AT. To keep them, rename the job before you apply: chrono-flow job edit JOB --name NAME",
+                step.name
+            );
+            self.warnings.extend(step.place.clone().map(|place| (place, why)));
+        }
     }
 
     /// Corrects the next runs of changed jobs by the moves and skips that the server remembers.
@@ -125,12 +148,16 @@ impl Changes {
         let read = normalize(kind, &mut fields, world).map(|warnings| {
             self.warnings.extend(warnings.iter().map(|Wrong { path, why }| (document.place_of(path), about(why))));
         });
-        let is_over = |fields: &Map<String, Value>| {
-            let at = fields.get(field!(JobSpec, at)).and_then(Value::as_str).and_then(|at| at.parse::<UnixMs>().ok());
-            kind.is_job() && there.is_null() && at.is_some_and(|at| at <= world.now)
-        };
-        if read.is_ok() && is_over(&fields) {
-            return self.over.push(name.to_owned());
+        let at = fields.get(AT).and_then(Value::as_str).and_then(|at| at.parse::<UnixMs>().ok());
+        if read.is_ok() && kind.is_job() && at.is_some_and(|at| at <= world.now) {
+            let has_times = [AT, AFTER, field!(JobSpec, schedule)].iter().any(|name| !there[name].is_null());
+            if !has_times && self.linked.contains(&composed(name)) {
+                fields.shift_remove(AT);
+                let why = "its only time has passed. Other jobs name it, so it is saved without `at`, and runs only by hand";
+                self.warnings.push((document.place_of(AT), about(why)));
+            } else if there.is_null() {
+                return self.over.push(name.to_owned());
+            }
         }
         let whole = match read.and_then(|()| kind.settle(name, &fields, there, world)) {
             Ok(whole) => whole,
@@ -181,13 +208,18 @@ impl Changes {
             return;
         }
         let runs = |whole: &Value, calendars| kind.runs(whole, there, world.now, calendars, &Marks::default());
+        let mut fields = short(&whole);
+        // The server keeps a reminder that the request does not name.
+        if kind.is_setting && !there[NOTIFY][REMINDER].is_null() {
+            fields.entry(NOTIFY).or_insert(Value::Null)[REMINDER] = whole[NOTIFY][REMINDER].clone();
+        }
         let steps = if is_unchanged { &mut self.spare } else { &mut self.steps };
         steps.push(Step {
             action: if is_new { Action::Create } else { Action::Change },
             kind,
             name: name.to_owned(),
             place: Some(document.place.clone()),
-            fields: short(&whole),
+            fields,
             there: there.clone(),
             changes,
             runs_before: before.map(|before| runs(&before.unwrap_or_else(Value::Object), &self.calendars_before)).unwrap_or_default(),

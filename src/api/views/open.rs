@@ -12,6 +12,12 @@ pub enum Open<T> {
     Unknown(String),
 }
 
+impl<T: Copy> Open<T> {
+    pub fn known(&self) -> Option<T> {
+        if let Open::Known(value) = self { Some(*value) } else { None }
+    }
+}
+
 impl<T: PartialEq> PartialEq<T> for Open<T> {
     fn eq(&self, other: &T) -> bool {
         matches!(self, Open::Known(value) if value == other)

@@ -6,12 +6,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use chrono_flow_model::{JobId, Run, RunId, UnixMs};
+use chrono_flow_model::{JobId, Occurrence, Run, RunId, UnixMs};
 
 use super::calendars::BackfillOffer;
 
 /// Marks a page of runs that stopped early, and has the instant at which it stopped.
 pub const SEARCHED_TO_HEADER: &str = "x-chrono-flow-searched-to";
+pub const MARK_REASON_CHARS_MAX: usize = 500;
 
 /// The parameters of a manual run.
 #[derive(Serialize, Deserialize, JsonSchema)]
@@ -50,6 +51,33 @@ pub struct ResumeFlow {
     #[serde(default)]
     #[schemars(length(min = 1, max = chrono_flow_model::limits::NAME_CHARS_MAX))]
     pub from: Option<String>,
+}
+
+/// Options for repeating an occurrence. Without any, all its steps run again.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(example = json!({"from": null}))]
+pub struct RepeatRun {
+    /// The name of a step. It runs again with all steps after it.
+    #[serde(default)]
+    #[schemars(length(min = 1, max = chrono_flow_model::limits::NAME_CHARS_MAX))]
+    pub from: Option<String>,
+    /// The name of a step. It runs again alone.
+    #[serde(default)]
+    #[schemars(length(min = 1, max = chrono_flow_model::limits::NAME_CHARS_MAX))]
+    pub only: Option<String>,
+}
+
+/// Work that somebody did by hand.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[schemars(example = json!({"reason": "loaded by hand", "values": {"ROWS": "120"}}))]
+pub struct MarkDone {
+    /// How the work was done, in one line.
+    #[schemars(length(min = 1, max = MARK_REASON_CHARS_MAX))]
+    pub reason: String,
+    /// The values that the command would have written for later steps.
+    #[serde(default)]
+    #[schemars(schema_with = "chrono_flow_model::jobs::spec::env")]
+    pub values: BTreeMap<String, String>,
 }
 
 /// The result of a search in the output of runs.
@@ -120,6 +148,14 @@ pub struct Explanation<R = Run> {
     pub blocked_by: Option<R>,
     /// The time for a backfill that would run the skipped or missed runs. null: a backfill would run nothing.
     pub backfill: Option<BackfillOffer>,
+    /// The work for that time, with all its steps and repairs. null: the history has none.
+    #[serde(default, deserialize_with = "if_known")]
+    pub occurrence: Option<Occurrence>,
+}
+
+/// A cause that only a newer server knows must not make the whole explanation unreadable.
+fn if_known<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Occurrence>, D::Error> {
+    Ok(serde_json::from_value(serde_json::Value::deserialize(deserializer)?).ok())
 }
 
 /// Flows that have failed although their root has succeeded. The balance of fires does not show them.

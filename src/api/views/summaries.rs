@@ -10,8 +10,8 @@ use serde::de::IgnoredAny;
 use crate::views::status::{ClusterInfo, DatabaseInfo, MemberInfo};
 use chrono_flow_model::worker::WorkerRefusal;
 use chrono_flow_model::{
-    AccessRule, FolderInfo, Grant, JobId, JobSpec, NodeId, Notify, Pause, Reason, Role, Run, RunId, RunState, Target, TargetKind, Trigger,
-    Trouble, UnixMs, WorkerId, WorkerInfo, WorkerState,
+    AccessRule, Cause, FolderInfo, Grant, JobId, JobSpec, NodeId, Notify, Occurrence, OccurrenceResult, Pause, Reason, Repaired, Role, Run,
+    RunId, RunState, Target, TargetKind, Trigger, Trouble, UnixMs, Wait, WaitKind, WorkerId, WorkerInfo, WorkerState,
 };
 
 use super::fields::fields;
@@ -30,7 +30,7 @@ macro_rules! summaries {
     )+};
 }
 
-pub type JobSummary = JobView<SpecSummary>;
+pub type JobSummary = JobView<SpecSummary, OccurrenceSummary>;
 
 summaries! {
     SpecSummary of JobSpec {
@@ -66,6 +66,38 @@ summaries! {
         memory_peak_bytes: Option<u64>,
         output_bytes: u64,
         skipped_count: Option<u64>,
+        waits_for: Option<WaitSummary>,
+    }
+
+    WaitSummary of Wait {
+        kind: Open<WaitKind>,
+        text: String,
+    }
+
+    OccurrenceSummary of Occurrence {
+        job_name: String,
+        due_at: UnixMs,
+        moved_from: Option<UnixMs>,
+        result: Open<OccurrenceResult>,
+        cause: Option<Open<Cause>>,
+        text: String,
+        run_id: RunId,
+        flow_id: Option<RunId>,
+        is_manual: bool,
+        is_partial: bool,
+        is_repaired: bool,
+        parameters: BTreeMap<String, String>,
+        started_at: Option<UnixMs>,
+        finished_at: Option<UnixMs>,
+        count: u64,
+        first_due_at: Option<UnixMs>,
+    }
+
+    RepairedSummary of Repaired {
+        occurrence: OccurrenceSummary,
+        flow_id: RunId,
+        stale: Vec<String>,
+        paused: Vec<String>,
     }
 
     FolderSummary of FolderInfo {

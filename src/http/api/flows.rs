@@ -12,7 +12,7 @@ use crate::message::request::Request;
 use chrono_flow_api::views::fields::fields;
 use chrono_flow_api::views::runs::ResumeFlow;
 use chrono_flow_engine::api::{EngineError, FlowError};
-use chrono_flow_model::LockInfo;
+use chrono_flow_model::{JobId, LockInfo};
 
 use super::lookup;
 
@@ -34,13 +34,19 @@ pub async fn of_run(context: Arc<Context>, request: Request) -> Answer {
 pub async fn resume(context: Arc<Context>, mut request: Request) -> Answer {
     let (run, requester) = (request.run_id()?, context.caller.requester(request.key()?));
     let ResumeFlow { from } = json::read(request.object_or_none().await?, &context.present())?;
-    let mut step = None;
-    if let Some(name) = from {
-        context.engine.catch_up().await;
-        let job = context.engine.job_named(&context.engine.job_meant(&name).await);
-        step = Some(job.ok_or_else(|| EngineError::from(FlowError::no_such_step()))?.id);
-    }
+    let step = match from {
+        Some(name) => Some(step_named(&context, &name, "from").await?),
+        None => None,
+    };
     reply::json(StatusCode::ACCEPTED, &context.engine.resume_flow(run, step, requester).await?)
+}
+
+/// The job that this field of a request names as a step.
+pub async fn step_named(context: &Context, name: &str, field: &str) -> Result<JobId, EngineError> {
+    context.engine.catch_up().await;
+    let job = context.engine.job_named(&context.engine.job_meant(name).await);
+    let cause = format!("the job in `{field}` is not a step of this flow");
+    job.map(|job| job.id).ok_or_else(|| FlowError { cause, ..FlowError::no_such_step() }.at(field).into())
 }
 
 /// `GET /locks`

@@ -1,6 +1,6 @@
 //! The handlers of the JSON API. The pages call their functions too.
 //!
-//! - `jobs`, `runs`, `flows` (with locks), `calendars`, `cluster`, `rights` and `targets` (of notifications) have the handlers.
+//! - `jobs`, `runs`, `occurrences`, `flows` (with locks), `calendars`, `cluster`, `rights` and `targets` have the handlers.
 //! - `lookup` has the reads that they share.
 
 pub mod calendars;
@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod flows;
 pub mod jobs;
 pub mod lookup;
+pub mod occurrences;
 pub mod rights;
 pub mod runs;
 pub mod targets;

@@ -11,6 +11,7 @@ use crate::message::problem::Problem;
 use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::documents::kinds::keeps_reminder;
 use chrono_flow_api::documents::settings;
 use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
 use chrono_flow_engine::api::{EngineError, NotificationsChange};
@@ -136,7 +137,13 @@ pub fn same_secrets(context: &Context, CompareSecrets { target, secrets }: Compa
 
 /// `PUT /notifications`
 pub async fn announce(context: Arc<Context>, mut request: Request) -> Answer {
-    let all = json::read(request.object().await?, &context.present())?;
+    let fields = request.object().await?;
+    let keeps_reminder = keeps_reminder(&fields);
+    let mut all: Announcements = json::read(fields, &context.present())?;
+    if keeps_reminder {
+        context.engine.catch_up().await;
+        all.notify.remind_after_s = context.engine.notifications().announcements.notify.remind_after_s;
+    }
     reply::json(StatusCode::OK, &set_announcements(&context, all).await?)
 }
 

@@ -12,7 +12,7 @@ use crate::api::jobs::{self, batch, folders, plan, schedules, why};
 use crate::api::rights::{access, audit, tokens};
 use crate::api::runs::fates::{self, FatesView};
 use crate::api::runs::{self, output, search};
-use crate::api::{flows, targets};
+use crate::api::{flows, occurrences, targets};
 use crate::context::Context;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
@@ -21,22 +21,23 @@ use chrono_flow_api::views::cluster::{
     ClockWaitView, ForgiveClock, InvitationView, ListedInvitation, NewInvitation, NewMember, Resumed, Transfer,
 };
 use chrono_flow_api::views::jobs::batch::{BatchResults, NewJobs};
-use chrono_flow_api::views::jobs::{JobView, Next, Preview};
+use chrono_flow_api::views::jobs::{FolderChanged, JobView, Next, Preview};
 use chrono_flow_api::views::rights::{NewToken, TokenView, WhoAmI};
-use chrono_flow_api::views::runs::{CancelRun, Explanation, OutputSearch, ResumeFlow, StartRun};
+use chrono_flow_api::views::runs::{CancelRun, Explanation, MarkDone, OutputSearch, RepeatRun, ResumeFlow, StartRun};
 use chrono_flow_api::views::targets::{CompareSecrets, SameSecrets, TargetView};
 use chrono_flow_engine::api::{ClusterInfo, Coming, Plan};
 use chrono_flow_model::worker::LabelChange;
 use chrono_flow_model::{
     AccessRule, Announcements, AuditRecord, Backfill, BackfillPreview, BackfillRequest, Calendar, Flow, Folder, FolderInfo, JobFlow,
-    JobSpec, Lock, LockInfo, Run, SkipOrder, Target, WorkerInfo, form,
+    JobSpec, Lock, LockInfo, Occurrence, Repaired, Run, SkipOrder, Target, WorkerInfo, form,
 };
 
 use super::openapi;
 use super::route::{ADMIN, ANYONE, Content, EDITOR, OPERATOR, Route, VIEWER, by, route};
 use Content::{Json, Page};
 
-const JOB_FILTERS: &[&str] = &["name", "enabled", "label", "folder", "sort", "limit", "cursor"];
+const JOB_FILTERS: &[&str] = &["name", "enabled", "label", "folder", "sort", "last_occurrence", "limit", "cursor"];
+const OCCURRENCE_FILTERS: &[&str] = &["result", "folder", "since", "until", "limit", "cursor"];
 const RUN_FILTERS: &[&str] = &["state", "since", "until", "folder", "job_name", "worker", "trigger", "backfill", "limit", "cursor"];
 const KEY: &[&str] = &["Idempotency-Key"];
 const GUARDED: &[&str] = &["If-Match", "Idempotency-Key"];
@@ -81,6 +82,7 @@ pub const ROUTES: &[Route] = &[
         .reads(form::schema_of::<NewJobs>)
         .answers(&[(200, Json(form::schema_of::<BatchResults>))]),
     route("GET", "/jobs/by-name/{name}", VIEWER, "Returns the job with this name.", by!(jobs::read_by_name))
+        .takes(&["last_occurrence"])
         .answers(&[(200, Json(job))])
         .fails(&[404]),
     route("PUT", "/jobs/by-name/{name}", EDITOR, "Creates the job with this name, or replaces it.", by!(jobs::put_by_name))
@@ -88,7 +90,10 @@ pub const ROUTES: &[Route] = &[
         .reads(job_body_by_name)
         .answers(&[(200, Json(job)), (201, Json(job))])
         .fails(&[404, 409, 412]),
-    route("GET", "/jobs/{id}", VIEWER, "Returns a job.", by!(jobs::read)).answers(&[(200, Json(job))]).fails(&[404]),
+    route("GET", "/jobs/{id}", VIEWER, "Returns a job.", by!(jobs::read))
+        .takes(&["last_occurrence"])
+        .answers(&[(200, Json(job))])
+        .fails(&[404]),
     route("PUT", "/jobs/{id}", EDITOR, "Replaces a job. Fields that are left out take their defaults.", by!(jobs::replace))
         .heeds(GUARDED)
         .reads(job_body)
@@ -156,12 +161,12 @@ pub const ROUTES: &[Route] = &[
     route("PUT", "/folders/{path}", OPERATOR, "Replaces the settings of a folder: its pause and its notifications.", by!(folders::replace))
         .heeds(KEY)
         .reads(form::schema_of::<Folder>)
-        .answers(&[(200, Json(form::schema_of::<FolderInfo>))])
+        .answers(&[(200, Json(form::schema_of::<FolderChanged>))])
         .fails(&[409]),
     route("PATCH", "/folders/{path}", OPERATOR, "Changes the settings of a folder by a merge patch (RFC 7396).", by!(folders::patch))
         .heeds(KEY)
         .reads(form::schema_of::<Folder>)
-        .answers(&[(200, Json(form::schema_of::<FolderInfo>))])
+        .answers(&[(200, Json(form::schema_of::<FolderChanged>))])
         .fails(&[409]),
     route("DELETE", "/folders/{path}", OPERATOR, "Removes the settings of a folder. Its jobs stay.", by!(folders::clear))
         .heeds(KEY)
@@ -203,6 +208,26 @@ pub const ROUTES: &[Route] = &[
         .heeds(KEY)
         .reads(form::schema_of::<ResumeFlow>)
         .answers(&[(202, Json(form::schema_of::<Flow>))])
+        .fails(&[404, 409]),
+    route("GET", "/occurrences", VIEWER, "Lists the occurrences of all jobs, newest first.", by!(occurrences::list))
+        .takes(OCCURRENCE_FILTERS)
+        .answers(&[(200, Page(form::schema_of::<Occurrence>))]),
+    route("GET", "/jobs/{id}/occurrences", VIEWER, "Lists the occurrences of a job, newest first.", by!(occurrences::list_of_job))
+        .takes(OCCURRENCE_FILTERS)
+        .answers(&[(200, Page(form::schema_of::<Occurrence>))])
+        .fails(&[404]),
+    route("GET", "/runs/{run}/occurrence", VIEWER, "Returns the occurrence of its job that a run belongs to.", by!(occurrences::of_run))
+        .answers(&[(200, Json(form::schema_of::<Occurrence>))])
+        .fails(&[404]),
+    route("POST", "/runs/{run}/repeat", OPERATOR, "Runs the same due time again, with the same parameters.", by!(occurrences::repeat))
+        .heeds(KEY)
+        .reads(form::schema_of::<RepeatRun>)
+        .answers(&[(202, Json(form::schema_of::<Repaired>))])
+        .fails(&[404, 409]),
+    route("POST", "/runs/{run}/mark-done", OPERATOR, "Records work as done by hand, and starts later steps.", by!(occurrences::mark_done))
+        .heeds(KEY)
+        .reads(form::schema_of::<MarkDone>)
+        .answers(&[(202, Json(form::schema_of::<Repaired>))])
         .fails(&[404, 409]),
     route("GET", "/locks", VIEWER, "Lists locks with their holders and queues.", by!(flows::locks))
         .answers(&[(200, Page(form::schema_of::<LockInfo>))]),

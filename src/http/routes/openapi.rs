@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use chrono_flow_model::{RunState, Trigger, limits};
+use chrono_flow_model::{OccurrenceResult, RunState, Trigger, limits};
 use chrono_flow_ui::output::TEXT_CHARS_MAX;
 
 use super::route::{Content, Route};
@@ -163,6 +163,11 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
             let states: Vec<&str> = RunState::ALL.map(RunState::name).to_vec();
             ("Only runs in these states. Repeatable.", json!({"type": "array", "items": {"enum": states}}), json!(["failed"]))
         }
+        "result" => {
+            let results = json!({"type": "array", "items": {"enum": OccurrenceResult::ALL.map(OccurrenceResult::name)}});
+            ("Only occurrences with these results. Repeatable.", results, json!(["failed"]))
+        }
+        "last_occurrence" => ("Adds `last_occurrence` to each job that has one.", json!({"type": "boolean"}), json!(true)),
         "job_name" => ("Only runs whose job had this name at that time.", json!({"type": "string", "minLength": 1}), json!("backup")),
         "trigger" => ("Only runs with this trigger.", json!({"enum": Trigger::ALL.map(Trigger::name)}), json!("manual")),
         "text" => {
@@ -190,9 +195,9 @@ fn parameter(pattern: &str, name: &str, place: &str) -> Value {
         "since" | "until" => {
             let at = json!({"type": "string", "format": "date-time"});
             let about = if name == "since" {
-                "Only runs that were due at or after this time."
+                "Only those that were due at or after this time."
             } else {
-                "Only runs that were due before this time."
+                "Only those that were due before this time."
             };
             (about, at, json!("2026-01-31T00:00:00Z"))
         }

@@ -53,7 +53,12 @@ impl Objects {
                 api.create(json!({"name": format!("{}-step", self.name), "after": [self.name], "command": "false"}));
                 let run = id(of_job("run", json!({"flow": true})));
                 eventually("the flow has failed", || (api.get(&format!("/runs/{run}/flow")).json()["state"] == "failed").then_some(()));
-                run
+                // Only the step has work left.
+                if pattern.ends_with("/mark-done") {
+                    id(api.get(&format!("/runs/{run}/flow")).json()["steps"][1]["run"].clone())
+                } else {
+                    run
+                }
             }
             "{backfill}" => {
                 let backfill = id(of_job("backfills", leap_day()));

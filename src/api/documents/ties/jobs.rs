@@ -4,13 +4,12 @@ use std::collections::HashMap;
 
 use serde_json::{Map, Value};
 
-use crate::documents::kinds::{AFTER, CALENDAR, DELETED_LINKS, Kind, LOCK, LOCKS, NEEDS};
-use crate::documents::names::There;
+use crate::documents::kinds::{AFTER, DELETED_LINKS, Kind, NEEDS};
+use crate::documents::names::{There, named_shared, names};
 use crate::documents::plan::{Action, Step};
 use crate::views::fields::field;
-use chrono_flow_model::input::words;
 use chrono_flow_model::text::alike::composed;
-use chrono_flow_model::{Edge, FanOut, JobSpec};
+use chrono_flow_model::{FanOut, JobSpec};
 
 /// Jobs are positions in the list of nodes.
 #[derive(Default)]
@@ -58,30 +57,6 @@ impl Node {
     /// Whether its document creates it, or changes its parents.
     pub fn moves(&self) -> bool {
         self.new.as_ref().is_some_and(|new| self.old.as_ref().is_none_or(|old| old.after != new.after))
-    }
-}
-
-/// The names in `after` and `needs`.
-pub fn linked_jobs(job: &Map<String, Value>) -> Vec<String> {
-    [names(job.get(AFTER)), names(job.get(NEEDS))].concat()
-}
-
-/// The locks and the calendar of a job: the key of the kind, and the name in Unicode's normal form C.
-pub fn named_shared(job: &Map<String, Value>) -> Vec<(&'static str, String)> {
-    let calendar = job.get(CALENDAR).filter(|name| !name.is_null()).map(|name| (CALENDAR, composed(&text(name))));
-    names(job.get(LOCKS)).iter().map(|name| (LOCK, composed(name))).chain(calendar).collect()
-}
-
-fn text(name: &Value) -> String {
-    name.as_str().map_or_else(|| name.to_string(), str::to_owned)
-}
-
-/// The names in a list, even if it is not normalized yet.
-fn names(list: Option<&Value>) -> Vec<String> {
-    match list {
-        None | Some(Value::Null) => Vec::new(),
-        Some(Value::Array(items)) => items.iter().map(|item| text(item.get(field!(Edge, job)).unwrap_or(item))).collect(),
-        Some(other) => words::list(&text(other)).map(str::to_owned).collect(),
     }
 }
 

@@ -9,5 +9,5 @@ pub mod graph;
 mod jobs;
 mod order;
 
-pub use jobs::{linked_jobs, named_shared};
+pub use super::names::{linked_jobs, named_shared};
 pub use order::arrange;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::documents::changes::{Change, differences};
 use crate::documents::kinds::{AFTER, DELETED_LINKS, NEEDS};
-use crate::documents::names::There;
+use crate::documents::names::{There, linked_jobs, named_shared};
 use crate::documents::plan::{Action, Changes, Step};
 use crate::views::fields::field;
 use crate::views::summaries::JobSummary;
@@ -17,7 +17,7 @@ use chrono_flow_model::JobSpec;
 
 use super::check::{self, Refusals};
 use super::graph;
-use super::jobs::{self, Node, linked_jobs, named_shared};
+use super::jobs::{self, Node};
 
 const IS_ENABLED: &str = field!(JobSpec, is_enabled);
 

@@ -14,7 +14,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use chrono_flow_model::schedule::{self, Agenda, ClockChange, Entry};
-use chrono_flow_model::{Job, JobId, JobSpec, PausedBy, Revision, Run, RunId, RunState, UnixMs, WhenClosed, form, limits};
+use chrono_flow_model::{
+    FolderInfo, Job, JobId, JobSpec, Occurrence, PausedBy, Revision, Run, RunId, RunState, UnixMs, WhenClosed, form, limits,
+};
 
 use self::shown_spec::ShownSpec;
 use super::calendars::{Exception, exceptions};
@@ -28,7 +30,7 @@ pub const CLOCK_CHANGE_MS: i64 = 2 * 3_600_000;
 
 /// A job with its state.
 #[derive(Serialize, Deserialize, JsonSchema)]
-pub struct JobView<Spec> {
+pub struct JobView<Spec, Last = Occurrence> {
     /// The id of the job. It is never reused.
     pub id: JobId,
     #[serde(flatten)]
@@ -51,12 +53,17 @@ pub struct JobView<Spec> {
     pub next_fire_at: Option<UnixMs>,
     /// The folder pause that applies to the job.
     pub paused_by: Option<PausedBy>,
-    /// Whether the job has had its last run, because `at` or `ends_at` has passed.
+    /// Whether the job has had its last run, because `at` or `ends_at` has passed. false while a run waits for its start, and for
+    /// 30 days after a pause has dropped the run for `at`.
     #[serde(default)] // Release 1 does not send it.
     #[schemars(!default)]
     pub is_done: bool,
     /// The newest run that was not skipped.
     pub last_run: Option<LastRun>,
+    /// The newest occurrence that was not excused, or the one that keeps the job in trouble. Only with `?last_occurrence=true`, and only
+    /// if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_occurrence: Option<Last>,
     /// The names in `after` and `needs` whose jobs were deleted. Saving this job binds them to new jobs with these names. Only if
     /// there are any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -108,6 +115,7 @@ impl<'a> JobView<ShownSpec<'a>> {
     pub fn new(job: &'a Job, agenda: Option<Agenda>, last_run: Option<&Run>, now: UnixMs, paused_by: Option<PausedBy>) -> Self {
         let next_fire_at = next_fires(job, agenda, now, after_pause(now, paused_by.as_ref()), 1).first().copied();
         let is_paused = !job.spec.is_enabled || paused_by.is_some();
+        let is_waiting = last_run.is_some_and(|run| matches!(run.state, RunState::Queued | RunState::Staged));
         let is_bounded = job.spec.at.is_some() || job.spec.ends_at.is_some();
         JobView {
             id: job.id,
@@ -120,8 +128,9 @@ impl<'a> JobView<ShownSpec<'a>> {
             effective_from: job.effective_from,
             next_fire_at,
             paused_by,
-            is_done: !is_paused && is_bounded && next_fire_at.is_none(),
+            is_done: !is_paused && is_bounded && next_fire_at.is_none() && !is_waiting,
             last_run: last_run.map(LastRun::from),
+            last_occurrence: None,
             deleted_links: Vec::new(),
             pending_revocations: 0,
             warnings: Vec::new(),
@@ -178,6 +187,16 @@ pub fn after_pause(now: UnixMs, pause: Option<&PausedBy>) -> UnixMs {
 pub fn next_fires(job: &Job, agenda: Option<Agenda>, now: UnixMs, after: UnixMs, count: usize) -> Vec<UnixMs> {
     let Some(agenda) = agenda.filter(|_| job.spec.is_enabled && after < UnixMs::MAX) else { return Vec::new() };
     agenda.runs(now.max(job.effective_from), after.max(job.effective_from)).map(|due| due.at).take(count).collect()
+}
+
+/// The response to a change of a folder.
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct FolderChanged<Info = FolderInfo> {
+    #[serde(flatten)]
+    pub folder: Info,
+    /// The one-time jobs that lose their run by a new pause. Only if there are any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// The response to the deletion of a job, if some of its runs may still start.

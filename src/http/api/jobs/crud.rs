@@ -1,5 +1,6 @@
 //! `/jobs`: reads and writes jobs. They come from the ledger. The last runs come from the database, if it is available.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use hyper::StatusCode;
@@ -7,7 +8,7 @@ use hyper::header::{ETAG, HeaderName, LINK, LOCATION};
 use serde_json::{Map, Value};
 use warp::reply::Response;
 
-use crate::api::lookup;
+use crate::api::lookup::{self, LastRuns};
 use crate::context::Context;
 use crate::message::job_json;
 use crate::message::problem::Problem;
@@ -20,8 +21,8 @@ use chrono_flow_api::views::jobs::{Deleted, JobView, agenda_warnings, warnings};
 use chrono_flow_engine::api::{Changed, EngineError, JobChange, Requester};
 use chrono_flow_model::schedule::Agenda;
 use chrono_flow_model::text::alike::same;
-use chrono_flow_model::{Job, JobId, Misfit, Revision, Run, UnixMs, WhenClosed};
-use chrono_flow_store::JobFilter;
+use chrono_flow_model::{Cause, Job, JobId, Misfit, Revision, UnixMs, WhenClosed, limits};
+use chrono_flow_store::{JobFilter, RunFilter};
 
 use super::sorting;
 
@@ -48,8 +49,11 @@ pub async fn list(context: Arc<Context>, request: Request) -> Answer {
     };
     let last_runs = lookup::last_runs(&context, &jobs).await?;
     let now = context.now_to_show();
-    let views: Vec<_> =
-        jobs.iter().map(|job| view(&context, job, context.engine.agenda(job, None), last_runs.newest.get(&job.id), now)).collect();
+    let mut views = Vec::with_capacity(jobs.len());
+    for job in &jobs {
+        views.push(view(&context, job, context.engine.agenda(job, None), &last_runs, now).await);
+    }
+    add_occurrences(&context, query, &mut views).await?;
     let mut response = reply::json(StatusCode::OK, &views)?;
     response.headers_mut().insert(TOTAL_COUNT, total.into());
     if let Some(next) = next.map(|cursor| query.with_cursor(&cursor)) {
@@ -69,24 +73,35 @@ pub async fn create(context: Arc<Context>, mut request: Request) -> Answer {
 /// `GET /jobs/{id}`
 pub async fn read(context: Arc<Context>, request: Request) -> Answer {
     let (job, is_current) = lookup::load(&context, request.job_id()?).await?;
-    answer_read(&context, job, is_current).await
+    answer_read(&context, &request.query, job, is_current).await
 }
 
 /// `GET /jobs/by-name/{name}`
 pub async fn read_by_name(context: Arc<Context>, request: Request) -> Answer {
     let is_current = context.engine.catch_up().await;
     let job = context.engine.job_named(request.path_value()).ok_or_else(|| lookup::absent(is_current))?;
-    answer_read(&context, job, is_current).await
+    answer_read(&context, &request.query, job, is_current).await
 }
 
-async fn answer_read(context: &Context, job: Job, is_current: bool) -> Answer {
+async fn answer_read(context: &Context, query: &Query, job: Job, is_current: bool) -> Answer {
     let last_runs = lookup::last_runs(context, std::slice::from_ref(&job)).await?;
-    let mut view = view(context, &job, context.engine.agenda(&job, None), last_runs.newest.get(&job.id), context.now_to_show());
+    let mut view = view(context, &job, context.engine.agenda(&job, None), &last_runs, context.now_to_show()).await;
     view.pending_revocations = context.engine.pending(job.id);
+    add_occurrences(context, query, std::slice::from_mut(&mut view)).await?;
     let mut response = reply::json(StatusCode::OK, &view)?;
     tag(&mut response, job.revision);
     reply::mark(&mut response, is_current, last_runs.is_from_ledger);
     Ok(response)
+}
+
+/// Occurrences cost more than last runs, so only clients that ask get them.
+async fn add_occurrences(context: &Context, query: &Query, views: &mut [JobView<ShownSpec<'_>>]) -> Result<(), Problem> {
+    if query.boolean("last_occurrence")? == Some(true) {
+        let jobs: Vec<JobId> = views.iter().map(|view| view.id).collect();
+        let mut last: HashMap<_, _> = context.engine.last_occurrences(&jobs).await?.into_iter().map(|it| (it.job_id, it)).collect();
+        views.iter_mut().for_each(|view| view.last_occurrence = last.remove(&view.id));
+    }
+    Ok(())
 }
 
 /// `PUT /jobs/{id}`
@@ -222,7 +237,7 @@ async fn answer_changed(context: &Context, changed: Changed) -> Answer {
     // A new job has no runs, so the database is not asked.
     let last_runs = lookup::last_runs(context, if changed.is_new { &[] } else { std::slice::from_ref(&job) }).await?;
     let agenda = context.engine.agenda(&job, None);
-    let mut view = view(context, &job, agenda.clone(), last_runs.newest.get(&job.id), context.now_to_show());
+    let mut view = view(context, &job, agenda.clone(), &last_runs, context.now_to_show()).await;
     view.pending_revocations = changed.pending;
     view.warnings = warnings(job.spec.schedule.as_deref());
     view.warnings.extend(warnings_of_days(context, &job, agenda).await);
@@ -245,10 +260,23 @@ async fn warnings_of_days(context: &Context, job: &Job, agenda: Option<Agenda>) 
     agenda.map_or(Vec::new(), |agenda| agenda_warnings(job, &agenda, old.as_ref(), context.now_to_show()))
 }
 
-fn view<'a>(context: &Context, job: &'a Job, agenda: Option<Agenda>, last_run: Option<&Run>, now: UnixMs) -> JobView<ShownSpec<'a>> {
+async fn view<'a>(context: &Context, job: &'a Job, agenda: Option<Agenda>, last_runs: &LastRuns, now: UnixMs) -> JobView<ShownSpec<'a>> {
+    let last_run = last_runs.newest.get(&job.id);
     let has_links = !job.spec.after.is_empty() || !job.spec.needs.is_empty();
     let deleted_links = if has_links { context.engine.deleted_links(job.id) } else { Vec::new() };
-    JobView { deleted_links, ..JobView::new(job, agenda, last_run, now, context.engine.paused_by(&job.spec.name)) }
+    let view = JobView::new(job, agenda, last_run, now, context.engine.paused_by(&job.spec.name));
+    let is_done = view.is_done && (last_run.is_some() || last_runs.is_from_ledger || !is_dropped(context, job, now).await);
+    JobView { deleted_links, is_done, ..view }
+}
+
+/// Whether a pause has dropped the run of a one-time job. Older jobs cost no query, because there can be very many without a run.
+async fn is_dropped(context: &Context, job: &Job, now: UnixMs) -> bool {
+    if job.spec.at.is_none_or(|at| now.since(at) > i64::from(limits::HISTORY_DAYS_DEFAULT) * limits::DAY_MS) {
+        return false;
+    }
+    let filter = RunFilter { job: Some(job.id), ..RunFilter::default() };
+    let newest = lookup::history::page(&context.store, &context.engine, &filter, None, 1).await;
+    newest.is_ok_and(|page| page.runs.iter().any(|run| run.reason.map(Cause::of) == Some(Cause::Paused)))
 }
 
 fn tag(response: &mut Response, revision: Revision) {

@@ -12,8 +12,12 @@ use crate::message::problem::Problem;
 use crate::message::query::folder_path;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
+use chrono_flow_api::documents::kinds::keeps_reminder;
+use chrono_flow_api::views::jobs::FolderChanged;
+use chrono_flow_engine::api::Requester;
 use chrono_flow_model::jobs::folder::lies_in;
-use chrono_flow_model::{Folder, FolderInfo, Misfit, Notify};
+use chrono_flow_model::{Folder, FolderInfo, Misfit, Notify, Run, RunState, limits};
+use chrono_flow_store::{RunFilter, RunSelection};
 
 /// `GET /folders`
 pub async fn list(context: Arc<Context>, request: Request) -> Answer {
@@ -38,9 +42,14 @@ pub async fn read(context: Arc<Context>, request: Request) -> Answer {
 /// `PUT /folders/{path}`
 pub async fn replace(context: Arc<Context>, mut request: Request) -> Answer {
     let path = folder_path(request.path_value(), "path")?;
-    let folder = checked(&context, request.object().await?)?;
-    context.engine.set_folder(path.clone(), folder, context.caller.requester(request.key()?)).await?;
-    reply::json(StatusCode::OK, &find(&context, path).await?)
+    let fields = request.object().await?;
+    let keeps_reminder = keeps_reminder(&fields);
+    let mut folder = checked(&context, fields)?;
+    context.engine.catch_up().await;
+    if keeps_reminder {
+        folder.notify.remind_after_s = set_on(&context, &path).await?.notify.remind_after_s;
+    }
+    change(&context, path, folder, context.caller.requester(request.key()?)).await
 }
 
 /// `PATCH /folders/{path}`: fields that are not in the patch don't change.
@@ -52,8 +61,26 @@ pub async fn patch(context: Arc<Context>, mut request: Request) -> Answer {
     let mut fields = set.as_object().cloned().unwrap_or_default();
     json::merge(&mut fields, patch);
     let folder = checked(&context, fields)?;
-    context.engine.set_folder(path.clone(), folder, context.caller.requester(request.key()?)).await?;
-    reply::json(StatusCode::OK, &find(&context, path).await?)
+    change(&context, path, folder, context.caller.requester(request.key()?)).await
+}
+
+async fn change(context: &Context, path: String, folder: Folder, requester: Requester) -> Answer {
+    let warnings = if folder.pause.is_some() { pause_warnings(context, &path).await } else { Vec::new() };
+    context.engine.set_folder(path.clone(), folder, requester).await?;
+    reply::json(StatusCode::OK, &FolderChanged { folder: find(context, path).await?, warnings })
+}
+
+/// Names the one-time jobs whose waiting run a pause of this folder would drop. No later fire makes up for it.
+pub async fn pause_warnings(context: &Context, path: &str) -> Vec<String> {
+    let filter = RunFilter { states: vec![RunState::Queued, RunState::Staged], ..RunFilter::default() };
+    let selection = RunSelection { folder: Some(path.to_owned()), ..RunSelection::of(filter) };
+    let waiting = context.engine.scan_live(&selection, None, limits::PAGE_ROWS_MAX as usize).await.runs;
+    let warning = |run: &Run| {
+        let spec = context.engine.job(run.job_id)?.spec;
+        let is_dropped = spec.at == Some(run.moved_from.unwrap_or(run.scheduled_at)) && context.engine.paused_by(&spec.name).is_none();
+        is_dropped.then(|| format!("The pause drops the only run of `{}`. To run it later: chrono-flow run repeat {}", spec.name, run.id))
+    };
+    waiting.iter().filter(|run| !run.is_part()).filter_map(warning).collect()
 }
 
 pub fn checked(context: &Context, fields: Map<String, Value>) -> Result<Folder, Problem> {

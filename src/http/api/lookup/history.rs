@@ -100,8 +100,7 @@ pub async fn select(
 pub async fn retries(store: &StoreGuard, engine: &EngineGuard, runs: &[Run], is_from_ledger: bool) -> Vec<Run> {
     let has_none =
         |run: &Run| engine.job(run.job_id).is_some_and(|job| job.revision == run.job_revision && job.spec.retry.max_attempts == 1);
-    let may_have_one =
-        |run: &&Run| run.state == RunState::Lost || matches!(run.state, RunState::Failed | RunState::TimedOut) && !has_none(run);
+    let may_have_one = |run: &&Run| run.state == RunState::Lost || run.state.is_failure() && !has_none(run);
     let mut fires: Vec<_> = runs.iter().filter(may_have_one).map(|run| (run.scheduled_at, run.job_id)).collect();
     fires.sort_unstable();
     fires.dedup();

@@ -6,5 +6,5 @@ pub mod history;
 mod jobs;
 mod names;
 
-pub use jobs::{absent, last_runs, load, revisions};
+pub use jobs::{LastRuns, absent, last_runs, load, revisions};
 pub use names::{folder, path_value};

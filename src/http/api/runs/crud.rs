@@ -14,16 +14,16 @@ use crate::message::query::Query;
 use crate::message::reply::{self, Answer};
 use crate::message::request::Request;
 use chrono_flow_api::views::runs::{CancelRun, RunNow, SEARCHED_TO_HEADER, StartRun};
-use chrono_flow_model::{Job, JobId, form};
+use chrono_flow_model::{Job, JobId, form, level};
 
 use super::selection;
 
 /// Says that an earlier request with this Idempotency-Key created the run.
 const REPLAYED: HeaderName = HeaderName::from_static("idempotency-replayed");
 
-/// Refuses parameters that the job does not declare.
-fn check_declared(given: &BTreeMap<String, String>, job: &Job) -> Result<(), Problem> {
-    let known: Vec<&str> = job.spec.parameters.keys().map(String::as_str).collect();
+/// Refuses parameters that none of these jobs declares.
+fn check_declared(given: &BTreeMap<String, String>, jobs: &[Job]) -> Result<(), Problem> {
+    let known: Vec<&str> = jobs.iter().flat_map(|job| job.spec.parameters.keys()).map(String::as_str).collect();
     match given.keys().find(|name| !known.contains(&name.as_str())) {
         Some(name) => Err(form::unknown("parameters", name, &known).into()),
         None => Ok(()),
@@ -36,7 +36,11 @@ pub async fn run_now(context: Arc<Context>, mut request: Request) -> Answer {
     let StartRun { run: RunNow { parameters }, flow } = json::read(request.object_or_none().await?, &context.present())?;
     if !parameters.is_empty() {
         let (job, _) = lookup::load(&context, id).await?;
-        check_declared(&parameters, &job)?;
+        // An older leader would hand the root the parameters that it does not declare.
+        let mut jobs =
+            if flow && context.engine.cluster().level >= level::OCCURRENCES { context.engine.later_steps(id) } else { Vec::new() };
+        jobs.push(job);
+        check_declared(&parameters, &jobs)?;
     }
     let triggered = match flow {
         true => context.engine.trigger_flow(id, parameters, requester).await?,

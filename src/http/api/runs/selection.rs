@@ -29,14 +29,19 @@ pub async fn read(context: &Context, query: &Query, job: Option<JobId>, now: &Zo
 }
 
 fn states(query: &Query) -> Result<Vec<RunState>, Problem> {
-    let mut states = Vec::new();
-    for name in query.all("state").flat_map(|names| names.split(',')) {
-        let state = choose("state", name, &RunState::ALL, RunState::name)?;
-        if !states.contains(&state) {
-            states.push(state);
+    choices(query, "state", &RunState::ALL, RunState::name)
+}
+
+/// The values of a parameter that can be repeated, or have a list.
+pub fn choices<T: Copy + PartialEq>(query: &Query, parameter: &str, all: &[T], name: fn(T) -> &'static str) -> Result<Vec<T>, Problem> {
+    let mut chosen = Vec::new();
+    for typed in query.all(parameter).flat_map(|names| names.split(',')) {
+        let value = choose(parameter, typed, all, name)?;
+        if !chosen.contains(&value) {
+            chosen.push(value);
         }
     }
-    Ok(states)
+    Ok(chosen)
 }
 
 fn choose<T: Copy>(parameter: &str, typed: &str, all: &[T], name: fn(T) -> &'static str) -> Result<T, Problem> {

@@ -131,7 +131,7 @@ impl EngineGuard {
         backfill
     }
 
-    fn sees_calendar(&self, name: &str) -> bool {
+    pub(super) fn sees_calendar(&self, name: &str) -> bool {
         let rights = &self.caller.rights;
         name.rsplit_once('/').map_or(rights.somewhere().is_some(), |(folder, _)| rights.overlap(folder))
     }

@@ -53,10 +53,11 @@ impl EngineGuard {
     }
 
     pub(super) fn need(&self, own: Option<Role>, needed: Role, on: &str) -> Outcome<()> {
-        if own >= Some(needed) {
-            return Ok(());
-        }
-        Err(EngineError::Forbidden(format!("this needs the role `{}` on {on}, which {} does not have", needed.name(), self.caller.name)))
+        if own >= Some(needed) { Ok(()) } else { Err(self.lacks(needed, on)) }
+    }
+
+    pub(super) fn lacks(&self, needed: Role, on: &str) -> EngineError {
+        EngineError::Forbidden(format!("this needs the role `{}` on {on}, which {} does not have", needed.name(), self.caller.name))
     }
 
     pub(super) fn need_on_job(&self, id: JobId, needed: Role) -> Outcome<Job> {

@@ -1,6 +1,7 @@
 //! The state of the cluster, without what it tells of the jobs of others. Only admins change its members, or back it up.
 
-use chrono_flow_engine::api::{BackupStart, ClusterInfo, Measures, Requester};
+use chrono_flow_api::documents::fields::some_of;
+use chrono_flow_engine::api::{BackupStart, ClusterInfo, Measures, Relation, Requester};
 use chrono_flow_model::{NodeId, Trouble, UnixMs};
 use chrono_flow_store::transfer::Dump;
 use chrono_flow_store::{JobFilter, StoreError};
@@ -8,11 +9,8 @@ use chrono_flow_store::{JobFilter, StoreError};
 use super::checks::{EngineGuard, Outcome};
 
 /// The troubles that name or count the jobs or settings of any folder.
-const TROUBLES_OF_JOBS: [&str; 11] = [
-    "parent_deleted",
+const TROUBLES_OF_JOBS: [&str; 8] = [
     "lock_missing",
-    "calendar_ends",
-    "calendar_ended",
     "calendar_missing",
     "settings_unreadable",
     "settings_missing",
@@ -36,10 +34,25 @@ impl EngineGuard {
 
     pub fn cluster(&self) -> ClusterInfo {
         let mut cluster = self.engine.cluster();
-        cluster.troubles.retain(|trouble| self.sees_all() || !TROUBLES_OF_JOBS.contains(&trouble.code));
+        if !self.sees_all() {
+            cluster.troubles = cluster.troubles.into_iter().filter_map(|trouble| self.own_part(trouble)).collect();
+        }
         cluster.database = cluster.database.filter(|_| self.sees_all());
         self.show_target_troubles(&mut cluster.troubles);
         cluster
+    }
+
+    /// The part of a trouble that a caller with roles on some folders may see.
+    fn own_part(&self, trouble: Trouble) -> Option<Trouble> {
+        match trouble.code {
+            "parent_deleted" => {
+                let all = self.engine.read(|engine| engine.related(Relation::Orphans));
+                let own = some_of(all.iter().filter(|name| self.sees_name(name)).map(|name| format!("`{name}`")));
+                (!own.is_empty()).then(|| Trouble { summary: format!("Some jobs depend on deleted jobs: {own}."), ..trouble })
+            }
+            "calendar_ends" | "calendar_ended" => self.sees_calendar(trouble.subject.as_ref()?).then_some(trouble),
+            code => (!TROUBLES_OF_JOBS.contains(&code)).then_some(trouble),
+        }
     }
 
     pub fn readiness(&self) -> Readiness {

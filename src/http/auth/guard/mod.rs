@@ -4,7 +4,7 @@
 //! - `checks` has `EngineGuard`. `jobs`, `runs`, `workers`, `rights`, `notifications`, `clock` and `cluster` have its methods, one file for
 //!   each trait of `engine::api`. `plan` keeps the plan that callers share. `spellings` finds names in another Unicode form.
 //! - `flows` has those for flows and locks, and checks the edges and locks of a job.
-//! - `calendars` has those for calendars, skips and backfills.
+//! - `calendars` has those for calendars, skips and backfills. `occurrences` has those for occurrences, health and repairs.
 //! - `history` has `StoreGuard`, which only reads.
 //!
 //! Invariants:
@@ -23,6 +23,7 @@ mod flows;
 mod history;
 mod jobs;
 mod notifications;
+mod occurrences;
 mod plan;
 mod rights;
 mod runs;

@@ -5,7 +5,7 @@ mod ties;
 use chrono_flow_engine::api::{EngineError, FailedFlows, FlowError, Relation, Requester, Triggered};
 use chrono_flow_model::settings::LOCK;
 use chrono_flow_model::text::alike::meant;
-use chrono_flow_model::{Flow, JobFlow, JobId, Lock, LockInfo, LockUser, Role, Run, RunId, Step, UnixMs, Values};
+use chrono_flow_model::{Flow, Job, JobFlow, JobId, Lock, LockInfo, LockUser, Role, Run, RunId, Step, UnixMs, Values};
 
 use super::checks::{EngineGuard, Outcome};
 
@@ -66,6 +66,11 @@ impl EngineGuard {
             (step.job_id, step.job_name, step.deleted_parents, step.is_paused, step.fan_out) = Default::default();
         }
         flow
+    }
+
+    /// The descendants of a job that the caller may see.
+    pub fn later_steps(&self, job: JobId) -> Vec<Job> {
+        self.related(Relation::Later(job)).iter().filter_map(|name| self.job_named(name)).collect()
     }
 
     /// The jobs that name this one in `after` or `needs`.
@@ -131,16 +136,16 @@ impl EngineGuard {
     }
 
     /// The refusal has none of the names, because the caller may not see them.
-    fn need_on_all(&self, names: &[String], needed: Role, on: &str) -> Outcome<()> {
+    pub(super) fn need_on_all(&self, names: &[String], needed: Role, on: &str) -> Outcome<()> {
         names.iter().try_for_each(|name| self.need(self.caller.rights.on_job(name), needed, on))
     }
 
     /// Another controller may have just changed an edge.
-    async fn need_current(&self) -> Outcome<()> {
+    pub(super) async fn need_current(&self) -> Outcome<()> {
         self.catch_up().await.then_some(()).ok_or_else(|| EngineError::NoLeader("can't check the rights on other steps now".into()))
     }
 
-    fn hides(&self, job: Option<JobId>) -> bool {
+    pub(super) fn hides(&self, job: Option<JobId>) -> bool {
         !job.map_or(self.sees_all(), |job| self.sees(job))
     }
 

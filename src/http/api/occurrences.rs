@@ -1,0 +1,97 @@
+//! `/occurrences`, those of a job or a run, and their repairs.
+
+use std::sync::Arc;
+
+use hyper::StatusCode;
+use hyper::header::LINK;
+
+use crate::context::Context;
+use crate::message::json;
+use crate::message::problem::Problem;
+use crate::message::query::{Query, not_allowed};
+use crate::message::reply::{self, Answer};
+use crate::message::request::Request;
+use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
+use chrono_flow_engine::api::{OccurrenceCursor, OccurrenceQuery};
+use chrono_flow_model::{JobId, Misfit, OccurrenceResult, RepairRequest};
+
+use super::flows::step_named;
+use super::lookup;
+use super::lookup::history::{self, Cursor};
+use super::runs::selection::choices;
+
+/// `GET /occurrences`
+pub async fn list(context: Arc<Context>, request: Request) -> Answer {
+    answer_page(&context, &request.query, None, "/occurrences").await
+}
+
+/// `GET /jobs/{id}/occurrences`: also works for deleted jobs.
+pub async fn list_of_job(context: Arc<Context>, request: Request) -> Answer {
+    let id = request.job_id()?;
+    answer_page(&context, &request.query, Some(id), &format!("/jobs/{id}/occurrences")).await
+}
+
+/// `GET /runs/{run}/occurrence`
+pub async fn of_run(context: Arc<Context>, request: Request) -> Answer {
+    let run = history::run(&context.store, &context.engine, request.run_id()?).await?.ok_or_else(Problem::no_such_run)?;
+    let own = context.engine.occurrences_with(run.id).await?.into_iter().find(|occurrence| occurrence.job_id == run.job_id);
+    let absent = || Problem::new(StatusCode::NOT_FOUND, "no_occurrence", "the flow that counts for this time has no run of this job");
+    reply::json(StatusCode::OK, &own.ok_or_else(absent)?)
+}
+
+/// `POST /runs/{run}/repeat`
+pub async fn repeat(context: Arc<Context>, mut request: Request) -> Answer {
+    let run = request.run_id()?;
+    let requester = context.caller.requester(request.key()?);
+    let RepeatRun { from, only } = json::read(request.object_or_none().await?, &context.present())?;
+    let repair = match (from, only) {
+        (None, None) => RepairRequest::Repeat,
+        (Some(name), None) => RepairRequest::RepeatFrom(step_named(&context, &name, "from").await?),
+        (None, Some(name)) => RepairRequest::RepeatOnly(step_named(&context, &name, "only").await?),
+        (Some(_), Some(_)) => return Err(Misfit::value("only", "`from` too", "one of `from` and `only`").into()),
+    };
+    reply::json(StatusCode::ACCEPTED, &context.engine.repair(run, repair, requester).await?)
+}
+
+/// `POST /runs/{run}/mark-done`
+pub async fn mark_done(context: Arc<Context>, mut request: Request) -> Answer {
+    let run = request.run_id()?;
+    let requester = context.caller.requester(request.key()?);
+    let MarkDone { reason, values } = json::read(request.object_or_none().await?, &context.present())?;
+    reply::json(StatusCode::ACCEPTED, &context.engine.repair(run, RepairRequest::MarkDone { reason, values }, requester).await?)
+}
+
+async fn answer_page(context: &Context, query: &Query, job: Option<JobId>, path: &str) -> Answer {
+    let now = context.present();
+    let asked = OccurrenceQuery {
+        job,
+        folder: lookup::folder(context, query).await?,
+        within: None,
+        results: choices(query, "result", &OccurrenceResult::ALL, OccurrenceResult::name)?,
+        since: query.instant("since", &now)?,
+        until: query.instant("until", &now)?,
+        after: query.one("cursor")?.map(read_cursor).transpose()?,
+        limit: query.limit()? as usize,
+    };
+    let is_current = context.engine.catch_up().await;
+    let page = context.engine.occurrences(asked).await?;
+    if job.is_some_and(|job| page.occurrences.is_empty() && !context.engine.job_existed(job)) {
+        return Err(lookup::absent(is_current));
+    }
+    let mut response = reply::json(StatusCode::OK, &page.occurrences)?;
+    if let Some(OccurrenceCursor { run, shown }) = page.next {
+        let next = query.with_cursor(&format!("o{shown}.{}", Cursor::After(run)));
+        reply::set(&mut response, LINK, &format!("<{path}?{next}>; rel=\"next\""));
+    }
+    reply::mark(&mut response, is_current, page.is_from_ledger);
+    Ok(response)
+}
+
+fn read_cursor(text: &str) -> Result<OccurrenceCursor, Problem> {
+    let read = || {
+        let (shown, run) = text.strip_prefix('o')?.split_once('.')?;
+        let Cursor::After(run) = history::read_cursor(run).ok()? else { return None };
+        Some(OccurrenceCursor { run, shown: shown.parse().ok()? })
+    };
+    read().ok_or_else(|| not_allowed("cursor", text, "a cursor from the `Link` header of this list"))
+}

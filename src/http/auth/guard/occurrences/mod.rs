@@ -1,0 +1,49 @@
+//! Restricts occurrences and health to the jobs that the caller may see. `repairs` checks repeats and marks.
+
+mod repairs;
+
+use std::sync::Arc;
+
+use chrono_flow_engine::api::{EngineError, OccurrencePage, OccurrenceQuery};
+use chrono_flow_model::{JobHealth, JobId, Occurrence, RunId};
+
+use super::checks::{EngineGuard, Outcome};
+
+impl EngineGuard {
+    pub async fn occurrences(&self, query: OccurrenceQuery) -> Outcome<OccurrencePage> {
+        // The cursor would tell of its runs.
+        if query.job.is_some_and(|job| !self.sees(job)) {
+            return Ok(OccurrencePage::default());
+        }
+        let page = self.engine.get()?.occurrences(OccurrenceQuery { within: self.within(), ..query }).await?;
+        Ok(OccurrencePage { occurrences: self.show_occurrences(page.occurrences), ..page })
+    }
+
+    /// Those of a root and its steps that the caller may see, so the first need not be the root's. Empty if there is none.
+    pub async fn occurrences_with(&self, run: RunId) -> Outcome<Vec<Occurrence>> {
+        match self.engine.get()?.occurrences_with(run).await {
+            Err(EngineError::NoSuchRun) => Ok(Vec::new()),
+            all => Ok(self.show_occurrences(all?)),
+        }
+    }
+
+    pub async fn last_occurrences(&self, jobs: &[JobId]) -> Outcome<Vec<Occurrence>> {
+        Ok(self.show_occurrences(self.engine.get()?.last_occurrences(jobs).await?))
+    }
+
+    pub fn jobs_in_trouble(&self, job: Option<JobId>) -> Vec<(JobId, Arc<JobHealth>)> {
+        let mut jobs = self.engine.read(|engine| engine.jobs_in_trouble(job));
+        jobs.retain(|(job, _)| self.sees(*job));
+        jobs
+    }
+
+    fn show_occurrences(&self, mut occurrences: Vec<Occurrence>) -> Vec<Occurrence> {
+        occurrences.retain(|occurrence| self.sees(occurrence.job_id));
+        for occurrence in &mut occurrences {
+            if occurrence.step.as_ref().is_some_and(|step| self.hides(step.job_id)) {
+                occurrence.hide_step();
+            }
+        }
+        occurrences
+    }
+}

@@ -1,0 +1,76 @@
+//! A repeat or a mark needs the role `operator` on the job of its run, and on all steps that it selects.
+
+use crate::auth::guard::checks::{EngineGuard, Outcome};
+use chrono_flow_api::views::runs::MARK_REASON_CHARS_MAX;
+use chrono_flow_engine::api::{EngineError, FlowError, Requester};
+use chrono_flow_model::flows::values;
+use chrono_flow_model::limits::VALUES_BYTES_MAX;
+use chrono_flow_model::{Occurrence, RepairRequest, Repaired, Role, RunId, Values};
+
+const SELECTED: &str = "all steps that would run";
+
+impl EngineGuard {
+    /// If the caller may not see the root, the answer has the occurrence of the run's own job.
+    pub async fn repair(&self, run: RunId, request: RepairRequest, requester: Requester) -> Outcome<Repaired> {
+        if let RepairRequest::MarkDone { reason, values } = &request {
+            check_mark(reason, values)?;
+        }
+        let engine = self.engine.get()?;
+        if self.caller.rights.everywhere() >= Some(Role::Operator) {
+            let plan = engine.plan_repair(run, request, &requester).await?;
+            return engine.repair(plan, requester).await;
+        }
+
+        let before = self.occurrence_to_repair(run, &request).await?;
+        let plan = engine.plan_repair(run, request, &requester).await.map_err(|error| self.show_objection(error))?;
+        self.need_on_all(&plan.selected, Role::Operator, SELECTED)?;
+        let Repaired { occurrence, flow_id, mut stale, paused } =
+            engine.repair(plan, requester).await.map_err(|error| self.show_error(error))?;
+        stale.retain(|name| self.sees_name(name));
+        let occurrence = match self.show_occurrences(vec![occurrence]).pop() {
+            Some(root) => root,
+            // The repair has begun, so a failure to read it must not look like a refusal.
+            None => {
+                self.occurrences_with(run).await.unwrap_or_default().into_iter().find(|it| it.job_id == before.job_id).unwrap_or(before)
+            }
+        };
+        Ok(Repaired { occurrence, flow_id, stale, paused })
+    }
+
+    /// Checks the rights that need no plan, because its objections tell of the steps. Returns the occurrence of the run's job.
+    async fn occurrence_to_repair(&self, run: RunId, request: &RepairRequest) -> Outcome<Occurrence> {
+        self.need_current().await?;
+        let job = self.run_seen(run).await?.job_id;
+        self.need(self.on_job(job), Role::Operator, "the job of this run")?;
+        match request {
+            RepairRequest::Repeat => {}
+            RepairRequest::RepeatFrom(step) | RepairRequest::RepeatOnly(step) => self.need(self.on_job(*step), Role::Operator, SELECTED)?,
+            // The check of the values would confirm a guess of a later step's parameter.
+            RepairRequest::MarkDone { values, .. } if !values.is_empty() => self.need_flow(job).await?,
+            RepairRequest::MarkDone { .. } => {}
+        }
+        self.occurrences_with(run).await?.into_iter().find(|it| it.job_id == job).ok_or(EngineError::NoSuchRun)
+    }
+
+    /// Objections about values name a parameter of their step.
+    fn show_objection(&self, error: EngineError) -> EngineError {
+        match self.show_error(error) {
+            EngineError::Flow(error) if error.has_hidden && matches!(error.code, "values_gone" | "value_missing") => {
+                self.lacks(Role::Operator, SELECTED)
+            }
+            error => error,
+        }
+    }
+}
+
+fn check_mark(reason: &str, given: &Values) -> Outcome<()> {
+    if reason.trim().is_empty() || reason.chars().count() > MARK_REASON_CHARS_MAX || reason.contains(char::is_control) {
+        let cause = format!("`reason` must be one line of 1 to {MARK_REASON_CHARS_MAX} characters");
+        return Err(FlowError::new("invalid_value", cause, "Say how the work was done").at("reason").into());
+    }
+    if !values::are_valid(given) {
+        let cause = format!("`values` must have valid names, one line for each value, and at most {VALUES_BYTES_MAX} bytes together");
+        return Err(FlowError::new("invalid_value", cause, "A name has letters, digits, `_`, `.` and `-`").at("values").into());
+    }
+    Ok(())
+}
