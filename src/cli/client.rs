@@ -10,8 +10,8 @@ use clap::{Parser, Subcommand};
 use chrono_flow_client::cli::JOB_HELP;
 pub use chrono_flow_client::cli::{
     AccessCommand, Apply, AuditCommand, BackfillCommand, Backup, CalendarCommand, CalendarImport, CalendarSet, ClientOptions,
-    ClusterCommand, FlowCommand, FolderCommand, Format, ImportCommand, ImportFrom, JobBackfill, JobCommand, JobFields, JobList, JobSkip,
-    LockCommand, RunCommand, RunGrep, RunList, SERVER_DEFAULT, ScheduleCommand, ScheduleDays, ServiceCommand, Shell, StreamName,
+    ClusterCommand, FlowCommand, FolderCommand, Format, ImportCommand, ImportFrom, JobBackfill, JobCommand, JobFields, JobHistory, JobList,
+    JobSkip, LockCommand, RunCommand, RunGrep, RunList, SERVER_DEFAULT, ScheduleCommand, ScheduleDays, ServiceCommand, Shell, StreamName,
     TOKEN_VARIABLE, TargetCommand, TokenCommand, WorkerCommand,
 };
 

@@ -90,6 +90,7 @@ impl Ask {
     }
 }
 
+#[derive(Clone)]
 pub struct ApiResponse {
     headers: HeaderMap,
     pub text: String,

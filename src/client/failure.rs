@@ -69,6 +69,14 @@ impl Failure {
         matches!(self, Failure::Refused(problem) if problem.code == code)
     }
 
+    /// For a route or a parameter that older servers lack.
+    pub fn or_server_is_older(self) -> Failure {
+        if self.is("no_such_path") || self.is("unknown_parameter") {
+            return Failure::Failed("the server is too old for this command. Upgrade it".to_owned());
+        }
+        self
+    }
+
     /// Whether a retry may help.
     pub fn is_retryable(&self) -> bool {
         self.exit_code() == 3
@@ -99,6 +107,8 @@ pub struct Problem {
     pub nearest: Option<String>,
     /// The command to use instead, if the name that was not found is that of a folder.
     pub for_folder: Option<String>,
+    /// The jobs that name the object which was not deleted.
+    pub named_by: Vec<String>,
 }
 
 /// The position of an error in a text.
@@ -141,6 +151,7 @@ impl Problem {
             pointer,
             nearest,
             for_folder: None,
+            named_by: members.named_by.unwrap_or_default(),
         }
     }
 

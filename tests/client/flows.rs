@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 use crate::server::Place;
 use crate::shell::Shell;
 
-fn words(line: &str) -> Vec<&str> {
+pub fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
-fn create(shell: &Shell, line: &str, command: &str) -> String {
+pub fn create(shell: &Shell, line: &str, command: &str) -> String {
     shell.ok(&[&["job", "create", "--command", command], &words(line)[..]].concat())
 }
 

@@ -32,7 +32,6 @@ fn outputs_in_the_documents_are_right_and_can_be_applied() {
     }
     let command = shell.json(&["job", "show", "report"])["command"].clone();
     let day = Value::as_str(&command).unwrap().replace("report --day", "echo");
-    let shown =
-        std::process::Command::new("sh").args(["-c", &day]).env("CHRONO_FLOW_SCHEDULED_AT", "2026-03-01T05:00:00Z").output().unwrap();
+    let shown = std::process::Command::new("sh").args(["-c", &day]).env("CHRONO_FLOW_DATE", "2026-03-01").output().unwrap();
     assert_eq!(shown.stdout, b"2026-02-28\n", "{}", String::from_utf8_lossy(&shown.stderr));
 }

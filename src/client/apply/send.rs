@@ -16,9 +16,9 @@ use chrono_flow_api::documents::kinds::CALENDAR;
 use chrono_flow_api::documents::plan::{Action, Step};
 use chrono_flow_api::views::calendars::CalendarChanged;
 use chrono_flow_api::views::fields::field;
-use chrono_flow_api::views::jobs::Deleted;
 use chrono_flow_api::views::jobs::batch::{BATCH_JOBS_MAX, BatchResult, BatchResults, NewJobs};
-use chrono_flow_api::views::summaries::{JobSummary, TargetSummary};
+use chrono_flow_api::views::jobs::{Deleted, FolderChanged};
+use chrono_flow_api::views::summaries::{FolderSummary, JobSummary, TargetSummary};
 use chrono_flow_api::views::targets::TargetView;
 use chrono_flow_model::limits::BODY_BYTES_MAX;
 
@@ -118,6 +118,9 @@ fn one(api: &Api, step: &Step) -> Result<u64, Failure> {
                 .filter(|effect| !step.effects.contains(effect))
                 .collect::<Vec<_>>(),
         );
+    }
+    if let Ok(FolderChanged::<FolderSummary> { warnings, .. }) = answer.read() {
+        warn(&warnings);
     }
     let pending = match step.action {
         Action::Delete => answer.read().map(|deleted: Deleted| deleted.pending_revocations),

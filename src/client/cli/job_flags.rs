@@ -54,7 +54,11 @@ const BUSINESS_DAYS: &str = "business-days";
 /// The flags for lists that need more help than their schema has, with their values and their help. An empty value is an empty list.
 const TIES: &[(&str, &str, &str)] = &[
     (AFTER, "JOB[:ON]", "Run after this job, instead of by a schedule. ON is success (default), failure or done. Repeatable. '': none."),
-    (NEEDS, "JOB=DURATION", "A run waits until this job has succeeded within this time, as in import=24h. Repeatable. '': none."),
+    (
+        NEEDS,
+        "JOB=due|DURATION",
+        "Wait for a job: import=due for its work up to this due time, import=24h for a recent success. Repeatable. '': none.",
+    ),
     ("lock", "LOCK", "A run waits until it gets this lock. `chrono-flow lock set` creates one. Repeatable. '': none."),
     (BUSINESS_DAYS, "DAYS", "Run only on these working days of the month, as in 1,3,-1, where -1 is the last. '': on all days."),
 ];
@@ -210,9 +214,12 @@ fn tie(flag: &str, text: &str) -> Result<Value, Error> {
                 text.rsplit_once(':').and_then(|(job, on)| Some(Edge { job: job.into(), on: words::choose(on, On::ALL, On::name)? }));
             Ok(edge.map_or(json!(text), |edge| json!(edge)))
         }
+        NEEDS if let Some(job) = text.strip_suffix("=due") => Ok(json!({"job": job})),
         NEEDS => {
             let need = text.rsplit_once('=').and_then(|(job, within)| Some(json!({"job": job, "within_s": Unit::Seconds.read(within)?})));
-            need.ok_or_else(|| refused(flag, &form::shown(&json!(text)), "JOB=DURATION, such as import=24h"))
+            need.ok_or_else(|| {
+                refused(flag, &form::shown(&json!(text)), "JOB=DURATION, such as import=24h, or JOB=due to wait by due time")
+            })
         }
         _ => Ok(json!(text)),
     }

@@ -21,7 +21,7 @@ pub use cluster::ClusterCommand;
 pub use flows::{FlowCommand, LockCommand};
 pub use job_flags::JobFields;
 pub use rights::{AccessCommand, AuditCommand, TokenCommand};
-pub use runs::{RunGrep, RunList};
+pub use runs::{JobHistory, RunGrep, RunList};
 pub use service::ServiceCommand;
 
 use chrono_flow_model::jobs::order::JobOrder;
@@ -143,6 +143,7 @@ pub struct ImportFrom {
 
 pub const JOB_HELP: &str = "The name or id of a job. If the name is a number, write `name:42`";
 const RUN_HELP: &str = "The id of a run, or its first characters. The name or id of a job selects its newest run";
+const OCCURRENCE_HELP: &str = "The id of a run, or its first characters. A job selects the occurrence that `job show` has";
 
 #[derive(Subcommand, Debug)]
 pub enum JobCommand {
@@ -197,7 +198,7 @@ pub enum JobCommand {
         /// Makes it safe to repeat the command: the same key never starts a second run. Default: a random key.
         #[arg(long, value_name = "KEY")]
         idempotency_key: Option<String>,
-        /// Set a parameter that the job declares. Repeatable.
+        /// Set a parameter that the job declares, or with --flow a later step. Repeatable.
         #[arg(short, long = "parameter", value_name = "NAME=VALUE")]
         parameters: Vec<String>,
         /// Also run the steps after this job. --wait then covers the whole flow.
@@ -206,10 +207,15 @@ pub enum JobCommand {
         /// Wait until the run ends, and show its output. Exit code: 0 if the run succeeded, otherwise 1.
         #[arg(short, long)]
         wait: bool,
+        /// With --wait: also wait for retries. Exit code: 0 if the work is done in the end, otherwise 1.
+        #[arg(long, requires = "wait")]
+        retries: bool,
         /// Print only the id of the run.
         #[arg(short, long, conflicts_with = "wait")]
         quiet: bool,
     },
+    /// List occurrences, newest first: for each due time, whether its work is done.
+    History(JobHistory),
     /// Pause jobs. Their schedules start no runs until you resume them.
     Pause {
         #[arg(value_name = "JOB", required = true, help = JOB_HELP)]
@@ -306,7 +312,7 @@ pub enum RunCommand {
         #[arg(long, value_name = "STREAM", ignore_case = true)]
         stream: Option<StreamName>,
     },
-    /// Run the job of a run again, with the same parameters. The job's current version runs.
+    /// Run the job of a run again, with the same parameters. The job's current version runs. It is due now: `repeat` keeps the due time.
     Again {
         #[arg(value_name = "RUN", help = RUN_HELP)]
         run: String,
@@ -316,6 +322,34 @@ pub enum RunCommand {
         /// Print only the id of the new run.
         #[arg(short, long, conflicts_with = "wait")]
         quiet: bool,
+    },
+    /// Run the due time of a run again, with the same parameters and all steps, even if it is done.
+    Repeat {
+        #[arg(value_name = "RUN", help = OCCURRENCE_HELP)]
+        run: String,
+        /// Repeat only this step and all steps after it.
+        #[arg(long, value_name = "JOB")]
+        from: Option<String>,
+        /// Repeat only this step.
+        #[arg(long, value_name = "JOB", conflicts_with = "from")]
+        only: Option<String>,
+        /// Wait until the repeat ends, and show its output. Exit code: 0 if it succeeded and all work is done, otherwise 1.
+        #[arg(short, long)]
+        wait: bool,
+    },
+    /// Record that you have done the work of a run by hand. The steps after it then start.
+    MarkDone {
+        #[arg(value_name = "RUN", help = OCCURRENCE_HELP)]
+        run: String,
+        /// How the work was done, for your colleagues.
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+        /// A value that the command would have written for later steps. Repeatable.
+        #[arg(long = "value", value_name = "NAME=VALUE")]
+        values: Vec<String>,
+        /// Wait until the later steps end, and show their output. Exit code: 0 if all work is done, otherwise 1.
+        #[arg(short, long)]
+        wait: bool,
     },
     /// Resume the flow or fan-out of a run: repeat the steps and parts that did not succeed.
     Resume {

@@ -1,4 +1,4 @@
-//! The arguments of `run list` and `run grep`.
+//! The arguments of `run list`, `run grep` and `job history`.
 
 use clap::Args;
 
@@ -29,7 +29,7 @@ pub struct RunList {
     /// Only runs on this worker.
     #[arg(long, value_name = "WORKER")]
     pub worker: Option<String>,
-    /// Only runs with this trigger: schedule, manual, retry, catch_up, after, fan_out, resume or backfill.
+    /// Only runs with this trigger: schedule, manual, retry, catch_up, after, fan_out, resume, backfill, repeat or mark_done.
     #[arg(long, value_name = "TRIGGER", value_parser = trigger)]
     pub trigger: Option<Trigger>,
     /// Only runs of this backfill.
@@ -57,6 +57,28 @@ pub struct RunGrep {
     /// Has no effect, because case never matters. Users of grep type it by habit.
     #[arg(short, long, hide = true)]
     pub ignore_case: bool,
+}
+
+#[derive(Args, Debug)]
+pub struct JobHistory {
+    /// The name or id of a job. Default: all jobs.
+    #[arg(value_name = "JOB")]
+    pub job: Option<String>,
+    /// Only these results, separated by commas: open, done, failed, incomplete, missed, excused or unknown.
+    #[arg(long = "result", value_name = "RESULTS", value_delimiter = ',')]
+    pub results: Vec<String>,
+    /// Only the jobs in this folder and its subfolders.
+    #[arg(long, value_name = "FOLDER")]
+    pub folder: Option<String>,
+    /// Only work that was due at or after this time: `yesterday`, `2026-12-17`, RFC 3339, or how long ago (15m, 2d).
+    #[arg(long, value_name = "TIME")]
+    pub since: Option<String>,
+    /// Only work that was due before this time, in the same formats.
+    #[arg(long, value_name = "TIME")]
+    pub until: Option<String>,
+    /// The maximum number of occurrences. 0: all.
+    #[arg(short = 'n', long, value_name = "N", default_value_t = 100)]
+    pub count: u64,
 }
 
 fn trigger(text: &str) -> Result<Trigger, String> {

@@ -3,7 +3,7 @@
 use crate::api::{Api, ApiResponse, Ask};
 use crate::failure::Failure;
 use chrono_flow_api::views::escape::encode;
-use chrono_flow_api::views::summaries::{FolderSummary, JobSummary};
+use chrono_flow_api::views::summaries::{FolderSummary, JobSummary, OccurrenceSummary};
 use chrono_flow_model::form;
 use chrono_flow_model::text::shell::operand;
 
@@ -60,6 +60,11 @@ impl Found {
 
     pub fn shown(&self) -> String {
         format!("job {} `{}`", self.job.id, self.job.spec.name)
+    }
+
+    /// An older server refuses this.
+    pub fn last_occurrence(&self, api: &Api) -> Result<Option<OccurrenceSummary>, Failure> {
+        Ok(api.get(format!("{}?last_occurrence=true", self.path()))?.read::<JobSummary>()?.last_occurrence)
     }
 }
 

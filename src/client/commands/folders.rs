@@ -9,6 +9,7 @@ use crate::screen::{Screen, or_empty, warn};
 use crate::times;
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::field;
+use chrono_flow_api::views::jobs::FolderChanged;
 use chrono_flow_api::views::summaries::FolderSummary;
 use chrono_flow_model::text::shell::operand;
 use chrono_flow_model::{Folder, Notify, Pause, form};
@@ -42,6 +43,7 @@ pub fn run(api: &Api, screen: &Screen, command: FolderCommand) -> Outcome {
 fn set(api: &Api, screen: &Screen, folder: &str, job_verb: &str, setting: &str, value: Value) -> Outcome {
     let ask = Ask::send("PATCH", format!("/folders/{}", encode(folder)), Some(json!({setting: value}))).repeatable();
     let answer = api.call(&ask)?;
+    warn(&answer.read::<FolderChanged<FolderSummary>>()?.warnings);
     // A folder may get its settings before its first job, so this is not an error.
     let is_empty = answer.read().is_ok_and(|folder: FolderSummary| folder.jobs == 0);
     if is_empty && api.get(format!("/jobs/by-name/{}", encode(folder))).is_ok() {

@@ -10,7 +10,7 @@ use crate::editor::Draft;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, or_empty, pairs, text, warn};
 use crate::{job_fields, times};
-use chrono_flow_api::documents::fields::{after_in_words, edge_in_words};
+use chrono_flow_api::documents::fields::{after_in_words, edge_in_words, need_in_words, some_of};
 use chrono_flow_api::documents::kinds::{AFTER, DELETED_LINKS, LOCKS, NEEDS};
 use chrono_flow_api::views::escape::encode;
 use chrono_flow_api::views::fields::{field, fields};
@@ -19,13 +19,19 @@ use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_api::views::summaries::{JobSummary, RunSummary};
 use chrono_flow_model::jobs::order::{JobOrder, Place, name_key};
 use chrono_flow_model::jobs::{folder, spec};
-use chrono_flow_model::{Edge, JobSpec, Need, On, form};
+use chrono_flow_model::{Edge, JobSpec, Need, OccurrenceResult, On, RunState, form};
 
 use super::calendars::{backfills, skips};
 use super::find_job::Found;
+use super::runs::describe::{due, occurrence_line, work_took};
+use super::runs::occurrences::history;
 use super::runs::start::{self, Shows};
 use super::runs::waiting::selects_nobody;
 use super::schedules;
+
+const HEADING: &[&str] = &["#ID", "@NAME", "SCHEDULE", "TIME ZONE", "ENABLED", "NEXT RUN", "LAST RUN", "+LABELS", "+IN WORDS"];
+/// A table has these columns if one of its jobs has an occurrence.
+const OCCURRENCE_HEADING: &[&str] = &["LAST DUE", "#TOOK", "DETAILS"];
 
 /// A job with its parents. They stay JSON, because a newer server may have other edges.
 #[derive(Deserialize)]
@@ -74,10 +80,12 @@ pub fn run(api: &Api, screen: &Screen, command: JobCommand) -> Outcome {
             }
         }
         JobCommand::Delete { jobs, yes, force } => each(screen, &jobs, |job| delete(api, screen, job, yes, force)),
-        JobCommand::Run { job, idempotency_key, parameters, flow, wait, quiet } => {
-            let parameters = start::read_parameters(&parameters)?;
-            start::start(api, screen, &job, idempotency_key, parameters, flow, Shows::of(wait, quiet))
+        JobCommand::Run { job, idempotency_key, parameters, flow, wait, retries, quiet } => {
+            let parameters = start::read_pairs("--parameter", &parameters)?;
+            let shows = if retries { Shows::Retries } else { Shows::of(wait, quiet) };
+            start::start(api, screen, &job, idempotency_key, parameters, flow, shows)
         }
+        JobCommand::History(command) => history::list(api, screen, &command),
         JobCommand::Pause { jobs } => set_enabled(api, screen, &jobs, false),
         JobCommand::Resume { jobs } => set_enabled(api, screen, &jobs, true),
         JobCommand::Skip(command) => skips::run(api, screen, &command),
@@ -107,7 +115,7 @@ fn check_unset(paths: &[String], job: Map<String, Value>) -> Result<(), Failure>
         };
         if JobSpec::schema()["properties"][parent]["additionalProperties"].is_object() {
             note(format_args!("note: the job has no `{path}`"));
-        } else {
+        } else if JobSpec::schema()["properties"][parent]["properties"][name].is_null() {
             let known: Vec<&str> = known.keys().map(String::as_str).collect();
             return Err(Failure::Usage(format!("--unset: {}", form::unknown(parent, name, &known))));
         }
@@ -120,38 +128,63 @@ fn list(api: &Api, screen: &Screen, filter: &JobList) -> Outcome {
     query.extend(filter.enabled.map(|enabled| ("enabled", enabled.to_string())));
     query.extend(filter.name.clone().map(|name| ("name", name)));
     query.extend(filter.folder.clone().map(|folder| ("folder", folder)));
-    let row = |Listed { job, after }| {
-        vec![
-            job.id.to_string(),
-            job.spec.name,
-            if after.is_empty() { or_empty(job.spec.schedule) } else { after_in_words(after.iter().map(edge)) },
-            job.spec.time_zone,
-            if job.spec.is_enabled { "yes" } else { "no" }.to_owned(),
-            screen.when(job.next_fire_at),
-            or_empty(job.last_run.map(|run| run.state)),
-            pairs(&job.spec.labels),
-            or_empty(job.in_words),
-        ]
-    };
-    let heading = ["#ID", "@NAME", "SCHEDULE", "TIME ZONE", "ENABLED", "NEXT RUN", "LAST RUN", "+LABELS", "+IN WORDS"];
     // Programs rely on the order of the ids.
     let is_for_people = !screen.is_json() && screen.format != Format::Name;
     let is_from_ledger = match filter.sort.or(is_for_people.then(JobOrder::default)) {
-        None => api.show_pages(screen, "/jobs", &query, 0, &heading, row)?,
+        None => api.show_pages(screen, "/jobs", &query, 0, HEADING, |job| row(screen, job))?,
         Some(order) if screen.is_json() => {
             let (jobs, is_from_ledger) =
                 sorted(api, &query, order, |page| Ok(page.read::<Vec<Value>>()?.iter().map(Value::to_string).collect()))?;
             screen.json(&format!("[{}]", jobs.join(","))).map(|()| is_from_ledger)?
         }
-        Some(order) => {
-            let (rows, is_from_ledger) = sorted(api, &query, order, |page| Ok(page.read::<Vec<_>>()?.into_iter().map(row).collect()))?;
-            screen.table(&heading, rows).map(|()| is_from_ledger)?
-        }
+        Some(order) => show_table(api, screen, &query, order)?,
     };
     if is_from_ledger {
         note("note: the database is unreachable. The list has all jobs, but older runs are missing");
     }
     Ok(0)
+}
+
+/// Returns whether the database was down.
+fn show_table(api: &Api, screen: &Screen, query: &[(&str, String)], order: JobOrder) -> Result<bool, Failure> {
+    let rows_of = |page: &ApiResponse| Ok(page.read::<Vec<_>>()?.into_iter().map(|job| row(screen, job)).collect());
+    let with_occurrences = [query, &[("last_occurrence", (screen.format != Format::Name).to_string())]].concat();
+    let (rows, is_from_ledger) = match sorted(api, &with_occurrences, order, rows_of) {
+        Err(older) if older.is("unknown_parameter") => sorted(api, query, order, rows_of),
+        listed => listed,
+    }?;
+    let more = if rows.iter().any(|row| row.len() > HEADING.len()) { OCCURRENCE_HEADING } else { &[] };
+    screen.table(&[HEADING, more].concat(), rows).map(|()| is_from_ledger)
+}
+
+fn row(screen: &Screen, Listed { job, after }: Listed) -> Vec<String> {
+    let result = last_result(&job);
+    let mut row = vec![
+        job.id.to_string(),
+        job.spec.name,
+        if after.is_empty() { or_empty(job.spec.schedule) } else { after_in_words(after.iter().map(edge)) },
+        job.spec.time_zone,
+        if job.spec.is_enabled { "yes" } else { "no" }.to_owned(),
+        screen.when(job.next_fire_at),
+        result,
+        pairs(&job.spec.labels),
+        or_empty(job.in_words),
+    ];
+    if let Some(last) = job.last_occurrence {
+        row.extend([due(screen, &last), or_empty(work_took(&last)), or_empty(last.cause.map(|_| last.text))]);
+    }
+    row
+}
+
+/// Scripts look for the state of the last run. So it stays, unless it is of another time, or a success that is not the whole truth.
+fn last_result(job: &JobSummary) -> String {
+    let Some(last) = &job.last_occurrence else { return or_empty(job.last_run.as_ref().map(|run| &run.state)) };
+    let has_succeeded = last.result == OccurrenceResult::Done && last.cause.is_none();
+    match &job.last_run {
+        _ if has_succeeded => RunState::Succeeded.name().to_owned(),
+        Some(run) if run.id == last.run_id && run.state != RunState::Succeeded => run.state.to_string(),
+        _ => last.result.to_string(),
+    }
 }
 
 /// The rows of all jobs, and whether the database was down. Sorts them here, because older servers don't know `sort`.
@@ -181,7 +214,7 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
         [&fields!(JobSummary, next_fire_at, effective_from, created_at, updated_at)[..], &fields!(JobSpec, starts_at, ends_at)].concat();
     let last_run = |run: &LastRun| format!("{} {} {}", run.id, run.state, screen.when(run.scheduled_at));
     let lines = |list: &Value, line: fn(&Value) -> String| list.as_array().into_iter().flatten().map(line).collect::<Vec<_>>().join("\n");
-    let need = |need: &Value| format!("{} within {} s", text(&need[field!(Need, job)]), need[field!(Need, within_s)]);
+    let need = |need: &Value| Need::deserialize(need).map_or_else(|_| text(need), |need| need_in_words(&need));
     let shown = |name: &str, value: &Value| match () {
         () if instants.contains(&name) => screen.when_or_text(value),
         () if name == field!(JobSummary, last_run) => or_empty(found.job.last_run.as_ref().map(last_run)),
@@ -198,7 +231,12 @@ fn show(api: &Api, screen: &Screen, found: &Found) -> Outcome {
         let changes: Vec<String> = next.clock_changes.into_iter().map(|change| change.in_words).collect();
         let exceptions = schedules::exception_lines(screen, &next.exceptions, &found.job.spec.time_zone);
         let details = job.iter().map(|(name, value)| (name.as_str(), shown(name, value)));
-        screen.details(&details.chain([("exceptions", exceptions.join("\n")), ("clock changes", changes.join("\n"))]).collect::<Vec<_>>())
+        let last = match found.last_occurrence(api) {
+            Err(older) if older.is("unknown_parameter") => None,
+            last => last?.map(|last| format!("{}\nrun {}", occurrence_line(screen, &last), last.run_id)),
+        };
+        let more = [("last_occurrence", or_empty(last)), ("exceptions", exceptions.join("\n")), ("clock changes", changes.join("\n"))];
+        screen.details(&details.chain(more).collect::<Vec<_>>())
     })
 }
 
@@ -222,12 +260,11 @@ pub fn why(api: &Api, screen: &Screen, job: &str, time: Option<&str>) -> Outcome
     let answer = api.get(format!("{}/explain?at={}", found.path(), encode(&at.to_string())))?;
     answer.show(screen, |told: Explanation<IgnoredAny>| {
         screen.line(format_args!("{}: {}", times::local(told.at, &screen.zone), told.answer))?;
-        let is_offered = told.advice.iter().any(|line| line.contains("job backfill"));
         for lines in [told.evidence, told.advice].iter().filter(|lines| !lines.is_empty()) {
             screen.line("")?;
             lines.iter().try_for_each(|line| screen.line(format_args!("  {line}")))?;
         }
-        let offer = told.backfill.filter(|_| !is_offered).map(|offer| backfills::command_for(job, offer));
+        let offer = told.backfill.map(|offer| backfills::command_for(job, offer));
         offer.map_or(Ok(()), |command| screen.line("").and_then(|()| screen.line(format_args!("  To run it with its due time: {command}"))))
     })
 }
@@ -330,12 +367,28 @@ fn delete(api: &Api, screen: &Screen, job: &str, is_sure: bool, is_forced: bool)
         note("kept");
         return Ok(());
     }
-    let answer = api.delete(found.path() + if is_forced { "?force=true" } else { "" }, "no_such_job")?;
+    // The refusal names the jobs that depend on it.
+    let answer = match api.delete(found.path(), "no_such_job") {
+        Err(Failure::Refused(problem)) if is_forced && problem.code == "has_children" => {
+            let answer = api.delete(found.path() + "?force=true", "no_such_job")?;
+            warn_of_orphans(problem.named_by, &found.answer.read()?);
+            answer
+        }
+        answer => answer?,
+    };
     if !screen.is_json() {
         screen.line(format_args!("{} deleted", found.shown()))?;
         warn_of_pending(parse(&answer).map_or(0, |deleted: Deleted| deleted.pending_revocations));
     }
     Ok(())
+}
+
+fn warn_of_orphans(names: Vec<String>, deleted: &Listed) {
+    let names = if names.is_empty() { "jobs in other folders".to_owned() } else { some_of(names) };
+    note(format_args!("warning: these jobs name it in `after` or `needs`, and don't run until you change them: {names}"));
+    if !deleted.after.is_empty() {
+        note("warning: its flow goes on without them, and so does CHRONO_FLOW_LAST_SUCCESS_AT. Backfill that gap when they run again");
+    }
 }
 
 fn set_enabled(api: &Api, screen: &Screen, jobs: &[String], is_enabled: bool) -> Outcome {

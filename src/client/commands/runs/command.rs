@@ -13,11 +13,13 @@ use chrono_flow_api::views::fields::fields;
 use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::Explanation;
 use chrono_flow_api::views::summaries::RunSummary;
+use chrono_flow_model::runs::ending::sentence;
 use chrono_flow_model::{Run, RunState};
 
-use super::describe::{cpu, ending, is_final, memory, pending, took};
+use super::describe::{cpu, ending, is_final, memory, occurrence_line, pending, took};
 use super::find::{Which, look_up};
 use super::member::{Flow, Member};
+use super::occurrences::repair;
 use super::start::{self, Shows};
 use super::{flows, follow, grep, list, waiting};
 
@@ -42,6 +44,8 @@ pub fn run(api: &Api, screen: &Screen, command: RunCommand) -> Outcome {
             }
         }
         RunCommand::Again { run, wait, quiet } => start::again(api, screen, &newest(&run)?, Shows::of(wait, quiet)),
+        RunCommand::Repeat { run, from, only, wait } => repair::repeat(api, screen, &run, from, only, wait),
+        RunCommand::MarkDone { run, reason, values, wait } => repair::mark_done(api, screen, &run, reason, &values, wait),
         RunCommand::Resume { run, from, wait } => flows::command::resume(api, screen, &run, from.as_deref(), wait),
         RunCommand::Cancel { run, flow: true } => flows::command::cancel(api, screen, &run),
         RunCommand::Cancel { run, flow: false } => cancel(api, screen, &newest(&run)?),
@@ -75,7 +79,7 @@ fn show(api: &Api, screen: &Screen, answer: &ApiResponse) -> Outcome {
             |name: &str| or_empty(run.get(name).map(|value| if is_instant(name) { screen.when_or_text(value) } else { text(value) }));
         let mut pairs: Vec<(&str, String)> = names.map(|name| (name, shown(name))).collect();
         let member: Member = answer.read()?;
-        pairs.retain(|(name, _)| !fields!(Run, cpu_ms, memory_peak_bytes, flow).contains(name));
+        pairs.retain(|(name, _)| !fields!(Run, cpu_ms, memory_peak_bytes, flow, waits_for).contains(name));
         let state = or_empty(flow_state(api, &member).map(|state| format!("{state}, ")));
         let (part, run) = (member.part(), member.run);
         let flow =
@@ -83,6 +87,9 @@ fn show(api: &Api, screen: &Screen, answer: &ApiResponse) -> Outcome {
         pairs.extend([("part", part), ("flow", or_empty(flow))]);
         let figures = [("took", took(&run).map(times::span)), ("cpu", cpu(&run)), ("memory_peak", memory(&run))];
         pairs.extend(figures.map(|(name, figure)| (name, or_empty(figure))));
+        // A newer server may send a run that this client can't put into words.
+        pairs.push(("in words", or_empty(answer.read().ok().as_ref().map(sentence))));
+        pairs.push(("occurrence", or_empty(waiting::occurrence(api, run.id).map(|it| occurrence_line(screen, &it)))));
         if run.state == RunState::Skipped {
             let told: Option<Explanation<IgnoredAny>> =
                 waiting::read(api, &format!("/jobs/{}/explain?at={}", run.job_id, run.scheduled_at));

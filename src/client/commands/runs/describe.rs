@@ -1,11 +1,12 @@
-//! The state of a run in words. Pure.
+//! Runs and occurrences as lines and cells. The words for their causes are those of `model`.
 
-use crate::screen::listed;
+use crate::screen::{Screen, listed, or_empty};
 use crate::times;
 use chrono_flow_api::views::open::Open;
-use chrono_flow_api::views::summaries::RunSummary;
-use chrono_flow_model::RunState;
-use chrono_flow_model::runs::ending::{is_of_request, size};
+use chrono_flow_api::views::summaries::{OccurrenceSummary, RunSummary};
+use chrono_flow_model::runs::ending::{because, exit, size};
+use chrono_flow_model::{RunState, Verdict};
+use chrono_flow_platform::os::clock::wall_now;
 
 /// Whether a run has ended.
 pub fn is_final(run: &RunSummary) -> bool {
@@ -15,13 +16,18 @@ pub fn is_final(run: &RunSummary) -> bool {
     }
 }
 
+/// The verdict on this one try. None for a state that only a newer server knows.
+pub fn verdict(run: &RunSummary) -> Option<Verdict> {
+    Some(Verdict::of_try(run.state.known()?, run.reason.as_ref().and_then(Open::known), run.started_at.is_some()))
+}
+
 /// The reasons for the state of a run, such as `exit code 3`. May be empty.
 pub fn reasons(run: &RunSummary) -> String {
+    let explained = || run.reason.as_ref()?.known().filter(|_| run.state == RunState::Skipped).map(|reason| because(reason).to_owned());
     let reasons = [
-        run.exit_code.filter(|code| *code != 0 && !is_of_request(run.error.as_deref())).map(|code| format!("exit code {code}")),
-        run.signal.map(|signal| format!("signal {signal}")),
+        exit(run.state.known().unwrap_or(RunState::Failed), run.exit_code, run.signal, run.error.as_deref()),
         run.reason.as_ref().map(ToString::to_string),
-        run.error.clone(),
+        run.error.clone().or_else(explained),
         run.skipped_count.map(|count| format!("runs: {count}")),
     ];
     listed(reasons.into_iter().flatten())
@@ -66,6 +72,25 @@ pub fn memory(run: &RunSummary) -> Option<String> {
     run.memory_peak_bytes.map(size)
 }
 
+/// For example ``failed after 2.000 s, due 2026-01-31 02:00:00 CET (7 h ago). Its step `load` failed.``
+pub fn occurrence_line(screen: &Screen, it: &OccurrenceSummary) -> String {
+    let span = or_empty(work_took(it).map(|span| format!(" after {span}")));
+    let alone = if it.is_partial { ", without other steps of its flow" } else { "" };
+    format!("{}{span}, due {}{alone}. {}", it.result, due(screen, it), it.text)
+}
+
+pub fn due(screen: &Screen, it: &OccurrenceSummary) -> String {
+    let moved = it.moved_from.map(|at| format!(", moved from {}", times::local(at, &screen.zone)));
+    let several = it.first_due_at.map(|first| format!(", {} times since {}", it.count, times::local(first, &screen.zone)));
+    // After a wait, the time of the screen is long past.
+    format!("{} ({}){}", times::local(it.due_at, &screen.zone), times::distance(it.due_at, wall_now()), or_empty(moved.or(several)))
+}
+
+/// The duration of an occurrence. For a root, it is that of its flow.
+pub fn work_took(it: &OccurrenceSummary) -> Option<String> {
+    Some(times::span(it.finished_at?.since(it.started_at?)))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -87,8 +112,11 @@ mod tests {
         for (run, says) in [
             (run("succeeded", json!({"exit_code": 0})), "succeeded"),
             (run("failed", json!({"exit_code": 3})), "failed: exit code 3"),
-            (run("failed", json!({"signal": 9, "error": "out of memory"})), "failed: signal 9, out of memory"),
-            (run("skipped", json!({"reason": "missed", "skipped_count": 4})), "skipped: missed, runs: 4"),
+            (run("failed", json!({"signal": 9, "error": "out of memory"})), "failed: signal 9 (SIGKILL), out of memory"),
+            (
+                run("skipped", json!({"reason": "missed", "skipped_count": 4})),
+                &format!("skipped: missed, {}, runs: 4", because(chrono_flow_model::Reason::Missed)),
+            ),
         ] {
             assert_eq!(ending(&run), says);
         }

@@ -12,10 +12,8 @@ use crate::cli::StreamName;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note};
 use chrono_flow_api::views::events;
-use chrono_flow_api::views::summaries::RunSummary;
-use chrono_flow_model::{RunId, RunState};
 
-use super::describe::{is_final, summary};
+use super::describe::is_final;
 use super::terminal::Printer;
 use super::waiting;
 
@@ -49,9 +47,9 @@ pub fn output(api: &Api, screen: &Screen, id: &str, stream: Option<StreamName>) 
     Follower::new(api, screen, id, stream).follow()
 }
 
-/// `job run --wait`: shows the output of the command. The exit code depends on its result.
-pub fn to_the_end(api: &Api, screen: &Screen, id: &str) -> Outcome {
-    let watch = waiting::watch(api, id);
+/// Shows the output of the command, and returns the run that has ended.
+pub fn to_the_end(api: &Api, screen: &Screen, id: &str) -> Result<String, Failure> {
+    let _watch = waiting::watch(api, id);
     let followed = Follower::new(api, screen, id, None).follow();
     let end = match followed {
         Ok(end) => end,
@@ -59,36 +57,7 @@ pub fn to_the_end(api: &Api, screen: &Screen, id: &str) -> Outcome {
         Err(Failure::Closed) => None,
         Err(failure) => return Err(failure),
     };
-    let end = match end.filter(|text| parse(text).is_ok_and(|run| is_final(&run))) {
-        Some(end) => end,
-        None => poll(api, id)?,
-    };
-    drop(watch);
-    conclude(api, screen, &end)
-}
-
-/// Prints the result of a run that has ended, and returns its exit code.
-pub fn conclude(api: &Api, screen: &Screen, end: &str) -> Outcome {
-    let run: RunSummary = parse(end)?;
-    if screen.is_json() {
-        screen.json(end)?;
-    } else {
-        note(format_args!("run {}: {}", run.id, summary(&run)));
-    }
-    if run.state == RunState::Succeeded {
-        return Ok(0);
-    }
-    if let Some(retry) = retry_of(api, &run) {
-        note(format_args!("a retry follows, and this command does not wait for it: chrono-flow run logs -f {retry}"));
-    }
-    Ok(1)
-}
-
-/// The id of the next attempt, if the server has one.
-fn retry_of(api: &Api, run: &RunSummary) -> Option<RunId> {
-    let due = run.scheduled_at;
-    let runs: Vec<RunSummary> = api.get(format!("/jobs/{}/runs?since={due}&until={}", run.job_id, due + 1)).ok()?.read().ok()?;
-    runs.iter().find(|other| other.retry_of == Some(run.id)).map(|retry| retry.id)
+    end.filter(|text| parse(text).is_ok_and(|run| is_final(&run))).map_or_else(|| poll(api, id), Ok)
 }
 
 /// The query parameter for one stream.

@@ -38,7 +38,7 @@ pub fn grep(api: &Api, screen: &Screen, command: &RunGrep) -> Outcome {
 
 fn search(api: &Api, screen: &Screen, command: &RunGrep) -> Outcome {
     let selection = Selection::new(api, screen, &command.runs)?;
-    let more = job_id(api, &command.runs)?.map(|job| ("job", job)).into_iter().chain([("text", command.text.clone())]);
+    let more = job_id(api, command.runs.job.as_ref())?.map(|job| ("job", job)).into_iter().chain([("text", command.text.clone())]);
     let query: String = selection.query.iter().cloned().chain(more).map(|(name, value)| format!("{name}={}&", encode(&value))).collect();
     let lines_max = if command.runs.count == 0 { u64::MAX } else { command.runs.count };
     let (began, progress) = (Instant::now(), Progress::waiting("Searching"));

@@ -13,9 +13,9 @@ use crate::screen::{Screen, or_empty, pairs};
 use crate::{many, times};
 use chrono_flow_api::views::runs::SEARCHED_TO_HEADER;
 use chrono_flow_api::views::summaries::RunSummary;
-use chrono_flow_model::{RunId, RunState};
+use chrono_flow_model::RunId;
 
-use super::describe::{cpu, memory, reasons, took};
+use super::describe::{cpu, memory, reasons, took, verdict};
 use super::member::Member;
 use super::selection::{Selection, job_id};
 
@@ -25,12 +25,10 @@ const LOOKED_AT_MAX: u64 = 1_000_000;
 const TAIL_BYTES: u64 = 2_048;
 /// The position of the column that only lists with a fan-out have.
 const PART_COLUMN: usize = 2;
-/// States of runs that need an explanation.
-const BAD: &[RunState] = &[RunState::Failed, RunState::TimedOut, RunState::Lost, RunState::Cancelled];
 
 pub fn list(api: &Api, screen: &Screen, command: &RunList) -> Outcome {
     let selection = Selection::new(api, screen, command)?;
-    let path = job_id(api, command)?.map_or("/runs".to_owned(), |job| format!("/jobs/{job}/runs"));
+    let path = job_id(api, command.job.as_ref())?.map_or("/runs".to_owned(), |job| format!("/jobs/{job}/runs"));
     let is_from_ledger = match print(api, screen, &path, &selection, command.count) {
         Err(failure) if failure.is("unknown_parameter") => print(api, screen, &path, &selection.for_older_server(api)?, command.count),
         outcome => outcome,
@@ -128,8 +126,11 @@ fn show(api: &Api, screen: &Screen, runs: &[Member]) -> Result<(), Failure> {
 
 /// The last line of output of each failed run, by id. Skips those that can't be read.
 fn last_lines(api: &Api, runs: &[Member]) -> HashMap<RunId, String> {
-    let failed: Vec<&RunSummary> =
-        runs.iter().map(|member| &member.run).filter(|run| BAD.iter().any(|bad| run.state == *bad) && run.output_bytes > 0).collect();
+    let failed: Vec<&RunSummary> = runs
+        .iter()
+        .map(|member| &member.run)
+        .filter(|run| verdict(run).is_some_and(|it| it.result.is_undone()) && run.output_bytes > 0)
+        .collect();
     let mut lines = HashMap::new();
     let read = |api: &Api, run: &&RunSummary| -> Result<String, Failure> {
         let from = run.output_bytes.saturating_sub(TAIL_BYTES);

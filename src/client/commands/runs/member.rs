@@ -33,6 +33,7 @@ pub struct Membership {
 
 #[derive(Deserialize)]
 pub struct Flow {
+    pub id: RunId,
     pub state: Open<RunState>,
     pub scheduled_at: UnixMs,
     pub finished_at: Option<UnixMs>,

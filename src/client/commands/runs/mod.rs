@@ -3,16 +3,17 @@
 //! - `command`: the subcommands. `list`, `grep`, `start` and `follow` are the larger ones.
 //! - `find`: the run that the user means. `describe`: its state in words. `terminal`: prints its output.
 //! - `selection`: the filters of `list` and `grep`. `waiting`: the progress of a run.
-//! - `flows`: the commands for whole flows. `member`: the place of a run in one.
+//! - `flows`: the commands for whole flows. `member`: the place of a run in one. `occurrences`: their history and repairs.
 
 mod command;
-mod describe;
+pub mod describe;
 mod find;
 pub mod flows;
 mod follow;
 mod grep;
 mod list;
 mod member;
+pub mod occurrences;
 mod selection;
 pub mod start;
 mod terminal;

@@ -79,16 +79,17 @@ fn jobs(api: &Api, labels: &[String], folder: Option<&String>) -> Result<Option<
     Ok(Some(ids))
 }
 
-/// The id of the job in `--job`. Deleted jobs are found by their id.
-pub fn job_id(api: &Api, command: &RunList) -> Result<Option<String>, Failure> {
-    let Some(typed) = &command.job else { return Ok(None) };
+/// The id of a typed job. Deleted jobs are found by their id.
+pub fn job_id(api: &Api, typed: Option<&String>) -> Result<Option<String>, Failure> {
+    let Some(typed) = typed else { return Ok(None) };
     match is_digits(typed).then(|| api.get(format!("/jobs/{typed}/runs?limit=1"))) {
         Some(Ok(_)) => Ok(Some(typed.clone())),
         Some(Err(failure)) if !failure.is("no_such_job") => Err(failure),
         _ => match Found::look_up(api, typed) {
-            Err(failure) if failure.is("no_such_job") && !is_digits(typed) => {
-                Err(Failure::Failed(format!("{failure}\nIf the job was deleted, find its runs with {}", flag("--job-name", typed))))
-            }
+            Err(failure) if failure.is("no_such_job") && !is_digits(typed) => Err(Failure::Failed(format!(
+                "{failure}\nIf the job was deleted, `run list` finds its runs with {}",
+                flag("--job-name", typed)
+            ))),
             found => Ok(Some(found?.job.id.to_string())),
         },
     }

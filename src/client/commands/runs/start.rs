@@ -11,6 +11,7 @@ use crate::commands::calendars::backfills::command_for;
 use crate::commands::find_job::Found;
 use crate::failure::{Failure, Outcome};
 use crate::screen::{Screen, note, or_empty};
+use crate::times;
 use chrono_flow_api::documents::kinds::AFTER;
 use chrono_flow_api::views::calendars::BackfillOffer;
 use chrono_flow_api::views::fields::field;
@@ -18,20 +19,20 @@ use chrono_flow_api::views::open::Open;
 use chrono_flow_api::views::runs::{RunNow, StartRun};
 use chrono_flow_api::views::summaries::{JobSummary, RunSummary};
 use chrono_flow_model::input::pairs;
-use chrono_flow_model::{Reason, RunState};
+use chrono_flow_model::{Reason, RunState, WaitKind};
 
 use super::describe::ending;
 use super::flows::output;
 use super::member::{Flow, JobFlow, Member};
 use super::waiting;
 
-/// Parses the values of `--parameter`.
-pub fn read_parameters(parameters: &[String]) -> Result<BTreeMap<String, String>, Failure> {
+/// Parses the values of a flag such as `--parameter`.
+pub fn read_pairs(flag: &str, typed: &[String]) -> Result<BTreeMap<String, String>, Failure> {
     let pair = |text: &String| match pairs::pair(text) {
         Ok((name, value)) => Ok((name.to_owned(), value.to_owned())),
-        Err(found) => Err(Failure::Usage(format!("--parameter: found {found}; allowed: NAME=VALUE"))),
+        Err(found) => Err(Failure::Usage(format!("{flag}: found {found}; allowed: NAME=VALUE"))),
     };
-    parameters.iter().map(pair).collect()
+    typed.iter().map(pair).collect()
 }
 
 /// The output after a run was started.
@@ -39,6 +40,8 @@ pub fn read_parameters(parameters: &[String]) -> Result<BTreeMap<String, String>
 pub enum Shows {
     /// The output of the command until it ends.
     Output,
+    /// Also that of its retries.
+    Retries,
     Run {
         /// Only the id of the run.
         is_quiet: bool,
@@ -60,7 +63,7 @@ pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
         let (root, from) = (flow.and_then(|flow| flow.steps.first()?.job_id).unwrap_or(run.job_id), run.scheduled_at);
         let command = command_for(&root.to_string(), BackfillOffer { from, until: from.plus_secs(1) });
         let why = "this run belongs to a backfill, and a manual run would get the present time";
-        return Err(Failure::Failed(format!("{why}. To run its time again: {command} --only all")));
+        return Err(Failure::Failed(format!("{why}. To run its time again: chrono-flow run repeat {id}, or {command} --only all")));
     }
     let job: JobSummary = api.get(format!("/jobs/{}", run.job_id))?.read()?;
     if let Some(name) = run.parameters.keys().find(|name| !job.spec.parameters.contains_key(*name)) {
@@ -69,6 +72,8 @@ pub fn again(api: &Api, screen: &Screen, id: &str, shows: Shows) -> Outcome {
     if is_part {
         note(format_args!("note: this runs all parts. To repeat only those that did not succeed: chrono-flow run resume {id}"));
     }
+    let due = times::local(run.scheduled_at, &screen.zone);
+    note(format_args!("note: the new run is due now. To keep the due time {due}: chrono-flow run repeat {id}"));
     start(api, screen, &run.job_id.to_string(), None, run.parameters, false, shows)
 }
 
@@ -93,7 +98,10 @@ pub fn start(
     let ask = Ask::send("POST", format!("{}/run", found.path()), body).header("idempotency-key", key).repeatable();
     let answer = api.call(&ask)?;
     let id = answer.read::<RunSummary>()?.id.to_string();
-    let answer = waiting::briefly(api, &format!("/runs/{id}"), answer, is_decided)?;
+    let later = waiting::briefly(api, &format!("/runs/{id}"), answer.clone(), is_decided)?;
+    // Only the first response explains some waits.
+    let is_unexplained = later.read().is_ok_and(|run: RunSummary| run.state == RunState::Queued && run.error.is_none());
+    let answer = if is_unexplained { answer } else { later };
     let run: RunSummary = answer.read()?;
     let waits_for = run.error.as_ref().filter(|_| run.state == RunState::Queued);
     if !is_flow && JobFlow::continues_after(api, found.job.id) {
@@ -102,10 +110,14 @@ pub fn start(
     if is_flow && !found.answer.read::<Value>()?[AFTER][0].is_null() {
         note("note: the steps before this job don't run, so their values are missing. -p NAME=VALUE gives them");
     }
-    if shows == Shows::Output {
+    if matches!(shows, Shows::Output | Shows::Retries) {
         let wait = or_empty(waits_for.map(|why| format!(": {why}")));
         note(format_args!("run {id} of {}{wait}", found.shown()));
-        return if is_flow { output::wait_for_flow(api, screen, &id, None) } else { output::wait_for_run(api, screen, &id) };
+        return match shows {
+            _ if is_flow => output::wait_for_flow(api, screen, &id, None),
+            Shows::Retries => output::wait_for_retries(api, screen, &id),
+            _ => output::wait_for_run(api, screen, &id),
+        };
     }
     let summary = format!("run {id} of {}: {}", found.shown(), ending(&run));
     let is_only_id = shows == (Shows::Run { is_quiet: true }) || screen.format == Format::Name;
@@ -132,6 +144,7 @@ pub fn start(
 
 /// The leader decides about locks and fan-outs just after its response. Until then, a run waits for nothing in particular.
 fn is_decided(run: &RunSummary) -> bool {
-    let awaited = run.error.as_deref().and_then(|why| why.strip_prefix("it waits for "));
-    !awaited.is_some_and(|awaited| awaited == "a worker" || awaited.starts_with("its turn"))
+    let is_held_back = run.state == RunState::Queued && run.error.is_some();
+    // An older server does not tell the kind, so its runs get the whole brief wait.
+    !is_held_back || run.waits_for.as_ref().is_some_and(|wait| wait.kind != WaitKind::Worker && wait.kind != WaitKind::Turn)
 }

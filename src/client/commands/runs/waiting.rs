@@ -12,9 +12,9 @@ use crate::progress::Watch;
 use crate::screen::{or_empty, pairs};
 use crate::times;
 use chrono_flow_api::views::open::Open;
-use chrono_flow_api::views::summaries::{RunSummary, WorkerSummary};
+use chrono_flow_api::views::summaries::{OccurrenceSummary, RunSummary, WorkerSummary};
 use chrono_flow_model::worker::selects;
-use chrono_flow_model::{RunState, WorkerState};
+use chrono_flow_model::{RunId, RunState, WorkerState};
 use chrono_flow_platform::os::clock::wall_now;
 
 /// The longest wait for a change that usually follows at once, and the pause between two checks.
@@ -53,6 +53,11 @@ pub fn read<T: DeserializeOwned>(api: &Api, path: &str) -> Option<T> {
     api.call(&Ask::get(path).impatient()).ok()?.read().ok()
 }
 
+/// The occurrence of a run. None with an older server.
+pub fn occurrence(api: &Api, run: RunId) -> Option<OccurrenceSummary> {
+    read(api, &format!("/runs/{run}/occurrence"))
+}
+
 fn describe(api: &Api, run: &RunSummary) -> Option<String> {
     let (worker, now) = (or_empty(run.worker_id.as_ref()), wall_now());
     let detail = match (&run.state, &run.error) {
@@ -76,7 +81,7 @@ fn queued(api: &Api, run: &RunSummary) -> String {
         .or_else(|| run.error.clone())
         .or_else(retry)
         .or_else(|| earlier_run(api, run))
-        .unwrap_or_else(|| "waiting for a worker".to_owned())
+        .unwrap_or_else(|| format!("waiting for {}", run.waits_for.as_ref().map_or("a worker", |wait| &wait.text)))
 }
 
 fn no_worker(api: &Api, run: &RunSummary) -> Option<String> {

@@ -6,6 +6,7 @@ use uuid::Uuid;
 use crate::api::{Api, Ask};
 use crate::cli::FlowCommand;
 use crate::commands::find_job::Found;
+use crate::commands::runs::describe::{ending, pending};
 use crate::commands::runs::find::{Meant, Which, look_up, meant, newest_in_flow};
 use crate::commands::runs::member::{Flow, JobFlow, Member};
 use crate::commands::runs::waiting;
@@ -79,9 +80,16 @@ fn note_kept_clean_ups(before: &Flow, now: &Flow) {
 pub fn cancel(api: &Api, screen: &Screen, typed: &str) -> Outcome {
     let id = look_up(api, screen, typed, Which::InFlow)?;
     // Cancelling is idempotent.
-    api.call(&Ask::send("POST", format!("/runs/{id}/cancel"), Some(json!({field!(CancelRun, flow): true}))).repeatable())?;
+    let cancelled =
+        api.call(&Ask::send("POST", format!("/runs/{id}/cancel"), Some(json!({field!(CancelRun, flow): true}))).repeatable())?;
     let (path, has_ended) = (format!("/runs/{id}/flow"), |flow: &Flow| flow.state != RunState::Running);
-    let answer = waiting::briefly(api, &path, api.get(path.clone())?, has_ended)?;
+    let answer = match api.get(path.clone()) {
+        // A run that waits for an earlier one has no flow yet. The server has cancelled it by itself.
+        Err(failure) if failure.is("no_flow") => {
+            return cancelled.show(screen, |run| screen.line(format_args!("run {id}: {}{}", ending(&run), pending(&run))));
+        }
+        answer => waiting::briefly(api, &path, answer?, has_ended)?,
+    };
     if !has_ended(&answer.read()?) {
         note("note: the flow is cancelled, but not all of its commands have stopped yet");
     }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::api::{Api, ApiResponse, parse};
 use crate::cli::StreamName;
-use crate::commands::runs::describe::{is_final, summary};
+use crate::commands::runs::describe::{is_final, occurrence_line, summary};
 use crate::commands::runs::member::{Flow, Member, Step, state_name};
 use crate::commands::runs::{follow, waiting};
 use crate::failure::{Failure, Outcome};
@@ -15,8 +15,8 @@ use crate::progress::Watch;
 use crate::screen::{Screen, note, or_empty};
 use chrono_flow_api::views::fields::field;
 use chrono_flow_api::views::open::Open;
-use chrono_flow_api::views::summaries::RunSummary;
-use chrono_flow_model::{JobId, JobSpec, RunId, RunState};
+use chrono_flow_api::views::summaries::{OccurrenceSummary, RunSummary};
+use chrono_flow_model::{JobId, JobSpec, OccurrenceResult, RunId, RunState};
 
 use super::tree;
 
@@ -51,28 +51,87 @@ pub fn logs(api: &Api, screen: &Screen, id: &str, job: JobId, stream: Option<Str
 
 /// Shows the output of a run or of its parts until it ends. The exit code depends on its result.
 pub fn wait_for_run(api: &Api, screen: &Screen, id: &str) -> Outcome {
-    if let Some(job) = fan_out_job(api, id)
-        && (Watcher { job: Some(job), needs_result: true, ..Watcher::new(api, screen) }).follow(id)?.is_some()
-    {
-        return follow::conclude(api, screen, &api.get(format!("/runs/{id}"))?.text);
+    let (run, text) = show_try(api, screen, id)?;
+    if screen.is_json() {
+        screen.json(&text)?;
     }
-    follow::to_the_end(api, screen, id)
+    if run.state == RunState::Succeeded {
+        return Ok(0);
+    }
+    match retry_of(api, &run) {
+        Ok(Some(retry)) => note(format_args!("a retry follows, and this command does not wait for it: chrono-flow run logs -f {retry}")),
+        _ => note_occurrence(screen, waiting::occurrence(api, run.id).as_ref()),
+    }
+    Ok(1)
 }
 
-/// The same for the whole flow of a run. Leaves out the runs in `before`.
+/// The same with all its retries. The exit code depends on the occurrence, or with an older server on the last attempt.
+pub fn wait_for_retries(api: &Api, screen: &Screen, id: &str) -> Outcome {
+    let (mut run, mut text) = show_try(api, screen, id)?;
+    let occurrence = loop {
+        if let Some(retry) = retry_of(api, &run)? {
+            note(format_args!("==> retry: run {retry}"));
+            (run, text) = show_try(api, screen, &retry.to_string())?;
+            continue;
+        }
+        match waiting::occurrence(api, run.id) {
+            Some(open) if open.result == OccurrenceResult::Open => std::thread::sleep(PAUSE),
+            ended => break ended,
+        }
+    };
+    if screen.is_json() {
+        screen.json(&text)?;
+    }
+    note_occurrence(screen, occurrence.as_ref());
+    Ok(u8::from(occurrence.map_or(run.state != RunState::Succeeded, |it| it.result != OccurrenceResult::Done)))
+}
+
+/// Returns the run at its end, with its JSON.
+fn show_try(api: &Api, screen: &Screen, id: &str) -> Result<(RunSummary, String), Failure> {
+    let parts = |job| Watcher { job: Some(job), needs_result: true, ..Watcher::new(api, screen) }.follow(id);
+    let text = match fan_out_job(api, id).map_or(Ok(None), parts)? {
+        Some(_) => api.get(format!("/runs/{id}"))?.text,
+        None => follow::to_the_end(api, screen, id)?,
+    };
+    let run: RunSummary = parse(&text)?;
+    if !screen.is_json() {
+        note(format_args!("run {}: {}", run.id, summary(&run)));
+    }
+    Ok((run, text))
+}
+
+/// The id of the next attempt, if the server has one.
+fn retry_of(api: &Api, run: &RunSummary) -> Result<Option<RunId>, Failure> {
+    let due = run.scheduled_at;
+    let runs: Vec<RunSummary> = api.get(format!("/jobs/{}/runs?since={due}&until={}", run.job_id, due + 1))?.read()?;
+    Ok(runs.iter().find(|other| other.retry_of == Some(run.id)).map(|retry| retry.id))
+}
+
+fn note_occurrence(screen: &Screen, occurrence: Option<&OccurrenceSummary>) {
+    if let Some(occurrence) = occurrence.filter(|_| !screen.is_json()) {
+        note(format_args!("occurrence: {}", occurrence_line(screen, occurrence)));
+    }
+}
+
+/// Shows the output of the whole flow of a run until it ends. Leaves out the runs in `before`.
 pub fn wait_for_flow(api: &Api, screen: &Screen, id: &str, before: Option<&Flow>) -> Outcome {
     let shown = before.iter().flat_map(|flow| &flow.steps).flat_map(runs).map(|run| run.id).collect();
     let Some(answer) = Watcher { shown, needs_result: true, ..Watcher::new(api, screen) }.follow(id)? else {
-        return follow::to_the_end(api, screen, id);
+        return wait_for_retries(api, screen, id);
     };
     let flow: Flow = answer.read()?;
+    // Another flow may count for this time.
+    let root = flow.steps.first().and_then(|root| root.run.as_ref());
+    let occurrence = root.and_then(|root| waiting::occurrence(api, root.run.id)).filter(|it| it.flow_id == Some(flow.id));
     if screen.is_json() {
         screen.json(&answer.text)?;
     } else {
         note(format_args!("flow: {}", tree::result(&flow)));
+        note_occurrence(screen, occurrence.as_ref());
         tree::advise(&flow, id);
     }
-    Ok(u8::from(flow.state != RunState::Succeeded))
+    let is_undone = occurrence.and_then(|it| it.result.known()).is_some_and(OccurrenceResult::is_undone);
+    Ok(u8::from(flow.state != RunState::Succeeded || is_undone))
 }
 
 fn read(api: &Api, id: &str) -> Result<Option<ApiResponse>, Failure> {

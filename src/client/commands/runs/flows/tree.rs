@@ -1,6 +1,6 @@
 //! Prints a flow as a tree. A step stands below its parent. A join stands at the left margin, after all its parents.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cli::Format;
 use crate::commands::runs::describe::{reasons, took};
@@ -10,14 +10,13 @@ use crate::screen::{Screen, listed, note, or_empty};
 use crate::times;
 use chrono_flow_api::documents::fields::{after_in_words, some_of};
 use chrono_flow_api::views::open::Open;
-use chrono_flow_model::runs::flow::is_failed_part;
-use chrono_flow_model::{On, Reason, RunState};
+use chrono_flow_model::{Cause, On, Reason, RunState, Verdict};
 
 /// A deeper step starts at the left margin again.
 const DEPTH_MAX: usize = 8;
 /// In a larger flow, one line stands for a series of steps that need no attention.
 const UNFOLDED_STEPS_MAX: usize = 40;
-/// The most failed parts of a step that get a line.
+/// The most undone parts of a step that get a line.
 const PARTS_MAX: usize = 5;
 /// The most steps of the slowest path that are named.
 const PATH_STEPS_MAX: usize = 8;
@@ -148,21 +147,24 @@ fn rows(screen: &Screen, step: &Step, line: &Line, after: String) -> Vec<Vec<Str
         details([after, or_empty(attempt), cause]),
     ]];
     let is_wide = screen.format == Format::Wide;
-    let mut parts = step.parts.iter().enumerate().filter(|(_, part)| is_wide || has_failed(part));
+    let mut parts = step.parts.iter().enumerate().filter(|(_, part)| is_wide || needs_attention(part));
     for (number, part) in parts.by_ref().take(if is_wide { usize::MAX } else { PARTS_MAX }) {
         let took = part.started_at.zip(part.finished_at).map(|(start, end)| times::span(end.since(start)));
         let name = format!("{}{}", line.below, part.name(number));
         rows.push(vec![name, state_name(part.state.as_ref()), or_empty(took), or_empty(part.run_id), or_empty(part.reason.as_ref())]);
     }
-    if let more @ 1.. = parts.count() {
-        rows.push(left_out(format!("{}… {more} more", line.below), RunState::Failed.name().to_owned()));
+    let rest: Vec<_> = parts.map(|(_, part)| state_name(part.state.as_ref())).collect();
+    if let more @ 1.. = rest.len() {
+        rows.push(left_out(format!("{}… {more} more", line.below), listed(BTreeSet::from_iter(rest).into_iter())));
     }
     rows
 }
 
-fn has_failed(part: &Part) -> bool {
-    let reason = if let Some(Open::Known(reason)) = part.reason { Some(reason) } else { None };
-    matches!(part.state, Some(Open::Known(state)) if is_failed_part(state, reason))
+fn needs_attention(part: &Part) -> bool {
+    let reason = part.reason.as_ref().and_then(Open::known);
+    let verdict = part.state.as_ref().and_then(Open::known).map(|state| Verdict::of_try(state, reason, part.started_at.is_some()));
+    // A halted part only follows those that failed.
+    verdict.is_some_and(|it| it.has_work_left() && it != Verdict::OPEN && !it.is_drained_part() && it.cause != Some(Cause::Halted))
 }
 
 /// For example `1 failed, 7 succeeded`.

@@ -1,0 +1,76 @@
+//! `chrono-flow run repeat` and `chrono-flow run mark-done`
+
+use serde_json::{Value, json};
+
+use crate::api::{Api, Ask};
+use crate::cli::Format;
+use crate::commands::find_job::Found;
+use crate::commands::runs::describe::occurrence_line;
+use crate::commands::runs::find::{Meant, Which, meant};
+use crate::commands::runs::flows::output;
+use crate::commands::runs::member::Flow;
+use crate::commands::runs::start::read_pairs;
+use crate::commands::runs::waiting;
+use crate::failure::{Failure, Outcome};
+use crate::screen::{Screen, note};
+use chrono_flow_api::views::runs::{MarkDone, RepeatRun};
+use chrono_flow_api::views::summaries::{RepairedSummary, RunSummary};
+
+pub fn repeat(api: &Api, screen: &Screen, typed: &str, from: Option<String>, only: Option<String>, wait: bool) -> Outcome {
+    let name = |step: Option<String>| step.map(|step| Found::look_up(api, &step).map(|found| found.job.spec.name)).transpose();
+    repair(api, screen, &look_up(api, typed)?, "repeat", json!(RepeatRun { from: name(from)?, only: name(only)? }), wait)
+}
+
+pub fn mark_done(api: &Api, screen: &Screen, typed: &str, reason: String, values: &[String], wait: bool) -> Outcome {
+    let mark = MarkDone { reason, values: read_pairs("--value", values)? };
+    repair(api, screen, &look_up(api, typed)?, "mark-done", json!(mark), wait)
+}
+
+/// A job means its last occurrence. The last run of a skipped step would be that of an earlier day.
+fn look_up(api: &Api, typed: &str) -> Result<String, Failure> {
+    let found = match meant(api, typed, Which::Newest)? {
+        Meant::Run(id) => return Ok(id),
+        Meant::Job(found) => found,
+    };
+    let last = found.last_occurrence(api).map_err(Failure::or_server_is_older)?;
+    let last = last.ok_or_else(|| Failure::Failed(format!("{} has not run yet. `job history` shows skipped times", found.shown())))?;
+    let run: RunSummary = api.get(format!("/runs/{}", last.run_id))?.read()?;
+    if run.job_id != found.job.id {
+        return Err(Failure::Failed(format!("{} has no run for {}. That of its root is {}", found.shown(), last.due_at, run.id)));
+    }
+    Ok(run.id.to_string())
+}
+
+fn repair(api: &Api, screen: &Screen, id: &str, verb: &str, body: Value, wait: bool) -> Outcome {
+    let before: Option<Flow> = if wait { waiting::read(api, &format!("/runs/{id}/flow")) } else { None };
+    let ask = Ask::send("POST", format!("/runs/{id}/{verb}"), Some(body)).idempotent();
+    let answer = api.call(&ask).map_err(Failure::or_server_is_older)?;
+    let RepairedSummary { occurrence, flow_id, stale, paused } = answer.read()?;
+    if !stale.is_empty() {
+        note(format_args!("note: these later steps are now stale, because they don't run again: {}", stale.join(", ")));
+    }
+    if !paused.is_empty() {
+        note(format_args!("warning: these steps are paused, so they are skipped: {}", paused.join(", ")));
+    }
+    if wait {
+        // An error of the wait must not look like a refusal.
+        note(format_args!("the repair of `{}` for {} has begun", occurrence.job_name, screen.when(occurrence.due_at)));
+        // A repair that never starts a command does not count for the occurrence, so this follows its own flow.
+        let flow: Flow = api.get(format!("/runs/{flow_id}/flow"))?.read()?;
+        let member = flow.steps.iter().find_map(|step| step.run.as_ref()).map_or(occurrence.run_id, |member| member.run.id);
+        return output::wait_for_flow(api, screen, &member.to_string(), before.as_ref());
+    }
+    match screen.format {
+        Format::Json | Format::Yaml => screen.json(&answer.text)?,
+        Format::Name => screen.line(occurrence.run_id)?,
+        Format::Table | Format::Wide => {
+            screen.line(format_args!(
+                "run {} of `{}`: {}",
+                occurrence.run_id,
+                occurrence.job_name,
+                occurrence_line(screen, &occurrence)
+            ))?;
+        }
+    }
+    Ok(0)
+}

@@ -1,0 +1,115 @@
+//! Changes that could lose work or a setting: they keep it, or they warn.
+
+use serde_json::{Value, json};
+
+use crate::flows::{create, has, words};
+use crate::shell::Shell;
+use crate::teams::Teams;
+use crate::wait::eventually;
+
+/// Returns all that it prints.
+#[track_caller]
+fn apply(shell: &Shell, documents: &str) -> String {
+    let left = shell.run_with_input(&words("apply --prune / -f -"), documents);
+    assert_eq!(left.code, 0, "{}", left.err);
+    left.out + &left.err
+}
+
+#[test]
+fn needs_by_due_time_and_reminders_survive_an_export() {
+    let teams = Teams::start();
+    let shell = teams.admin().shell;
+    create(&shell, "import", "true");
+    create(&shell, "report --needs import=due --notify-remind-after-s 2h", "true");
+    has(&shell.ok(&words("job show report")), &["needs import by due time", "remind_after_s=7200"]);
+    let export = shell.ok(&["export"]);
+    assert!(!export.contains("within_s"), "{export}");
+    has(&apply(&shell, &export), &["no changes"]);
+    for _ in 0..2 {
+        assert_eq!(shell.json(&words("job edit report --unset notify.remind_after_s"))["notify"].get("remind_after_s"), None);
+    }
+    has(&apply(&shell, &export), &["notify.remind_after_s: none -> 7200"]);
+    shell.ok(&words("job delete report"));
+    has(&apply(&shell, &export), &["needs: import by due time"]);
+
+    let older = Teams::with(&[("CHRONO_FLOW_LEVEL_MAX", "6")]);
+    for documents in [&export, "{folder: a, notify: {remind_after_s: 60}}"] {
+        has(&older.admin().shell.run_with_input(&words("apply --dry-run -f -"), documents).err, &["level 7"]);
+    }
+}
+
+#[test]
+fn only_a_client_that_knows_the_reminder_removes_it() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    let reminder = |path| admin.get(path).expect(200)["notify"]["remind_after_s"].clone();
+    for (path, name) in [("/folders/a", "folder: a"), ("/notifications", "notifications: all")] {
+        apply(&admin.shell, &format!("{name}\nnotify: {{remind_after_s: 1h}}"));
+        for body in [json!({"notify": {"after_failures": 2}}), json!({})] {
+            admin.send("PUT", path, body).expect(200);
+            assert_eq!(reminder(path), 3_600);
+        }
+        has(&apply(&admin.shell, &admin.shell.ok(&["export"])), &["no changes"]);
+        has(&apply(&admin.shell, name), &["notify.remind_after_s: 3600 -> none"]);
+        assert_eq!(reminder(path), Value::Null);
+    }
+    admin.shell.ok(&words("folder notify a remind_after_s=1m"));
+    assert_eq!(reminder("/folders/a"), 60);
+    admin.shell.ok(&words("folder notify a"));
+    assert_eq!(reminder("/folders/a"), Value::Null);
+}
+
+#[test]
+fn a_forced_deletion_warns_and_each_team_sees_its_own_troubles() {
+    let teams = Teams::start();
+    let admin = teams.admin();
+    for job in ["a/root", "a/middle --after a/root", "b/end --after a/middle", "c/end --after a/middle"] {
+        create(&admin.shell, job, "true");
+    }
+    has(&admin.shell.fails(0, &words("job delete a/middle --force")), &["warning:", "b/end, c/end", "CHRONO_FLOW_LAST_SUCCESS_AT"]);
+    let soon = jiff::Zoned::now().date() + jiff::Span::new().days(3);
+    for calendar in ["b/days", "c/days"] {
+        admin.shell.ok(&["calendar", "set", calendar, "--valid-until", &soon.to_string()]);
+    }
+    let team = teams.caller(&[("viewer", "b")]);
+    let troubles = eventually("the team sees both troubles", || {
+        Some(team.get("/cluster").text).filter(|text| text.contains("parent_deleted") && text.contains("calendar_ends"))
+    });
+    has(&troubles, &["`b/end`", "`b/days`"]);
+    assert!(!troubles.contains("`a/") && !troubles.contains("`c/"), "{troubles}");
+    let others = teams.caller(&[("viewer", "a")]).get("/cluster").text;
+    assert!(!others.contains("parent_deleted") && !others.contains("calendar_ends"), "{others}");
+}
+
+#[test]
+fn a_one_time_job_whose_run_waits_is_exported_and_a_pause_warns() {
+    let teams = Teams::start();
+    let shell = teams.admin().shell;
+    create(&shell, "a/once --at 12s --jitter-s 3600 --worker-selector site=none --start-deadline-s 1d", "true");
+    create(&shell, "b/next --needs a/once=1d", "true");
+    let job = eventually("its run waits", || Some(shell.json(&words("job show a/once"))).filter(|job| job["last_run"].is_object()));
+    assert_eq!(job["is_done"], false);
+
+    let export = shell.ok(&["export"]);
+    has(&apply(&shell, &export), &["no changes: 2 up to date"]);
+    let other = Teams::start();
+    has(&apply(&other.admin().shell, &export), &["2 created", "saved without `at`"]);
+    has(&apply(&other.admin().shell, &export), &["no changes"]);
+
+    let repeat = format!("run repeat {}", job["last_run"]["id"].as_str().unwrap());
+    has(&shell.fails(0, &words("folder pause a")), &["drops the only run of `a/once`", &repeat]);
+    shell.ok(&words("folder resume a"));
+    assert_eq!(shell.json(&words("job show a/once"))["is_done"], false, "{}", shell.ok(&words("run list")));
+    shell.ok(&words("job edit a/once --unset worker_selector"));
+    shell.ok(&words(&format!("{repeat} --wait")));
+    assert_eq!(shell.json(&words("job show a/once"))["is_done"], true);
+}
+
+#[test]
+fn a_rename_by_pruning_warns_that_the_last_success_is_reset() {
+    let teams = Teams::start();
+    let shell = teams.admin().shell;
+    apply(&shell, "{name: old, command: sync}");
+    has(&apply(&shell, "{name: new, command: sync}"), &["`new` seems to replace `old`", "its last success is reset"]);
+    assert!(!apply(&shell, "{name: other, command: report}").contains("warning"));
+}
