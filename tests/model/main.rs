@@ -17,6 +17,7 @@
 //! | `members` | G1, H1: controllers with a wiped disk or a bad clock |
 //! | `flows` | I: steps, edits of their edges, fan-outs, locks and `needs` |
 //! | `calendars` | J: a moved fire under edits and skips, a backfill, and the last success |
+//! | `occurrences` | K: the result of one due time, health, messages, repairs and `needs` |
 //!
 //! Each check visits every state that can be reached within its limits. With all rules, every promise holds. Then each rule is removed
 //! separately (`without_*`), and a promise breaks. `cargo nextest run --test model --no-capture` prints the shortest way to the failure,
@@ -37,6 +38,7 @@ mod keeping;
 mod launch;
 mod lists;
 mod members;
+mod occurrences;
 mod overlap;
 mod recording;
 mod requests;
