@@ -4,14 +4,19 @@ use serde::Serialize;
 use url::form_urlencoded::byte_serialize;
 use uuid::Uuid;
 
-use chrono_flow_ledger::{About, Ledger, Message};
+use chrono_flow_ledger::{About, Ledger, Message, Remark};
+use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::notifications::rules::Overlaps;
 use chrono_flow_model::runs::ending;
 use chrono_flow_model::text::without_terminal_codes;
-use chrono_flow_model::{ClusterId, ClusterTrouble, Event, JobId, Run, RunState, TargetKind, UnixMs};
+use chrono_flow_model::{Cause, ClusterId, ClusterTrouble, Event, JobId, OccurrenceResult, Run, RunState, TargetKind, UnixMs};
+
+use super::work::Work;
 
 /// The kind of a test message.
 pub(super) const TEST: &str = "test";
+
+const CUT_OFF: &str = "It gets no more runs, because a job before it in another folder was paused or deleted.";
 
 /// A notification in readable form. Webhooks get it as JSON.
 #[derive(Clone, PartialEq, Debug, Serialize)]
@@ -46,6 +51,11 @@ pub struct Letter {
     /// The total number of runs. `runs` has only the first ones.
     pub count: u64,
     pub runs: Vec<Run>,
+    /// The occurrences of those runs. Empty for a message from below level 7.
+    pub occurrences: Vec<Work>,
+    /// It opens no alarm, so no recovery follows.
+    #[serde(skip)]
+    pub is_notice: bool,
 }
 
 /// Additional data for the texts.
@@ -64,6 +74,7 @@ impl Letter {
         self.cluster = ledger.cluster();
         if let ([run], 1, false) = (self.runs.as_slice(), self.count, self.is_good) {
             self.text.extend(advice_on_flow(ledger, run));
+            self.text.extend(self.occurrences.first().and_then(Work::paragraph).as_deref().map(without_terminal_codes));
         }
         match kind {
             TargetKind::Healthchecks => self.is_over = self.is_good && !ledger.has_trouble_for(target),
@@ -90,7 +101,11 @@ fn advice_on_flow(ledger: &Ledger, run: &Run) -> Option<String> {
         return ledger.children_of(run.job_id).next().map(|_| " A run counts as running until its whole flow has ended.".to_owned());
     }
     let flow = (run.state.is_failure() || run.state == RunState::Skipped).then(|| ledger.flow_of(run.id)).flatten();
-    flow.map(|_| format!(" To repeat what did not succeed, once all steps have ended: chrono-flow run resume {}", run.id))
+    match flow {
+        Some(_) => Some(format!(" To repeat what did not succeed, once all steps have ended: chrono-flow run resume {}", run.id)),
+        None => (run.state.is_failure() && ledger.level() >= OCCURRENCES)
+            .then(|| format!(" To run it again for the same time: chrono-flow run repeat {}", run.id)),
+    }
 }
 
 pub fn letter(message: &Message, background: &Background) -> Letter {
@@ -109,6 +124,8 @@ pub fn letter(message: &Message, background: &Background) -> Letter {
         folder: None,
         count: 0,
         runs: Vec::new(),
+        occurrences: Vec::new(),
+        is_notice: false,
     };
     let link = |path: String| background.public_url.map(|url| format!("{}{path}", url.trim_end_matches('/')));
     match &message.about {
@@ -156,6 +173,46 @@ pub fn letter(message: &Message, background: &Background) -> Letter {
     }
 }
 
+/// Like [`letter`], with what the ledger knows about the occurrence of each run. `message` may lack some runs of the ledger's own.
+pub fn letter_from(ledger: &Ledger, message: &Message, background: &Background) -> Letter {
+    let mut letter = letter(message, background);
+    let About::Jobs { event, runs, count, .. } = &message.about else { return letter };
+    let details = Vec::from_iter(runs.iter().map(|(run, _)| ledger.detail(message, run)));
+    let mut lines = Vec::new();
+    for (run, detail) in letter.runs.iter_mut().zip(&details) {
+        let work = detail.map(|detail| Work::of(ledger, run, detail));
+        *run = detail.map_or(run.clone(), |detail| detail.complete(run.clone()));
+        lines.push(match &work {
+            Some(Work { remark: Some(Remark::CutOff), .. }) => format!("{}: {CUT_OFF}", run.job_name),
+            work => format!("{}: {}{}", run.job_name, ending::sentence(run), work.as_ref().map_or("", |work| &work.facts)),
+        });
+        letter.occurrences.extend(work);
+    }
+    if let (1, [run], [work], [(_, failures)]) = (*count, &letter.runs[..], &letter.occurrences[..], &runs[..]) {
+        letter.title = title_of_work(*event, run, work).unwrap_or(letter.title);
+        let text = if work.remark == Some(Remark::CutOff) { CUT_OFF.to_owned() } else { about_one(*event, run, *failures) + &work.facts };
+        letter.text = without_terminal_codes(&text);
+        letter.is_notice = details.iter().flatten().any(|detail| detail.is_notice());
+    } else if *count > 1 {
+        letter.text = without_terminal_codes(&listed(lines, *count));
+    }
+    letter
+}
+
+/// None if the title of the event fits.
+fn title_of_work(event: Event, run: &Run, work: &Work) -> Option<String> {
+    let name = &run.job_name;
+    match (&work.remark, event, work.cause) {
+        (Some(Remark::Backfill { count: 1, .. }), ..) => Some(format!("A backfill of {name} left 1 time undone")),
+        (Some(Remark::Backfill { count, .. }), ..) => Some(format!("A backfill of {name} left {count} times undone")),
+        (Some(Remark::CutOff), ..) => Some(format!("{name} no longer runs")),
+        (_, Event::Recovery, Some(Cause::NotNeeded)) => Some(format!("{name} is no longer needed")),
+        (_, Event::Missed, Some(Cause::Replaced)) => Some(format!("{name} keeps being replaced")),
+        (_, Event::Missed, _) if work.result == OccurrenceResult::Incomplete => Some(format!("A part of {name} keeps being skipped")),
+        _ => None,
+    }
+}
+
 /// A test message for a target.
 pub fn test(id: Uuid, at: UnixMs, target: &str, public_url: Option<&str>) -> Letter {
     Letter {
@@ -173,6 +230,8 @@ pub fn test(id: Uuid, at: UnixMs, target: &str, public_url: Option<&str>) -> Let
         folder: None,
         count: 0,
         runs: Vec::new(),
+        occurrences: Vec::new(),
+        is_notice: false,
     }
 }
 
@@ -237,8 +296,11 @@ fn about_one(event: Event, run: &Run, failures: u32) -> String {
 
 fn about_many(runs: &[(std::sync::Arc<Run>, u32)], count: u64) -> String {
     let line = |(run, _): &(std::sync::Arc<Run>, u32)| format!("{}: {}", run.job_name, ending::sentence(run));
-    let mut lines: Vec<String> = runs.iter().map(line).collect();
-    let more = count.saturating_sub(runs.len() as u64);
+    listed(runs.iter().map(line).collect(), count)
+}
+
+fn listed(mut lines: Vec<String>, count: u64) -> String {
+    let more = count.saturating_sub(lines.len() as u64);
     if more > 0 {
         lines.push(format!("… and {more} more."));
     }

@@ -2,6 +2,7 @@
 //! when they are sent.
 //!
 //! - `letter` has the texts, and `forms` formats them for each kind of target. These are pure. `trace` formats and sends traces.
+//! - `work` adds the occurrence behind each run to a letter.
 //! - `http` sends requests, `mail` sends mail, and `smtp` speaks to its server. `attempt` has their results.
 //!
 //! Invariants:
@@ -15,6 +16,7 @@ pub mod letter;
 mod mail;
 mod smtp;
 pub mod trace;
+mod work;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -31,7 +33,7 @@ use chrono_flow_platform::os::secrets;
 
 pub use attempt::{Blame, Delivered, Progress, Setback};
 pub use forms::environment;
-pub use letter::{Background, Letter, letter, test};
+pub use letter::{Background, Letter, letter, letter_from, test};
 
 /// The timeout for connecting, with the proxy and TLS.
 const CONNECT_MAX: Duration = Duration::from_secs(10);

@@ -232,6 +232,7 @@ impl Ledger {
         self.take_back(turn, write.at, id, Reason::Deleted);
         self.stop_backfills(turn, write.at, id, Reason::Deleted);
         self.end_marks(turn, write.at, id);
+        self.keep_day(&old);
         self.tell_cut_off(write.at, id, None);
         let incidents = self.incidents_of(id);
         let hash = self.uncount(&old);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::command::Effect;
 use crate::groups::GroupId;
-use chrono_flow_model::{Epoch, Run, RunId, UnixMs, Values};
+use chrono_flow_model::{Epoch, JobId, Run, RunId, UnixMs, Values};
 
 /// The position of a command in the log, and the effects so far.
 pub(crate) struct Turn<'a> {
@@ -21,6 +21,8 @@ pub(crate) struct Turn<'a> {
     pub values: BTreeMap<(RunId, Epoch), Values>,
     /// The ends that are not judged yet.
     pub ended: Vec<Ended>,
+    /// The judged jobs, with their roots, whose newest success the ledger keeps.
+    pub ahead: Vec<(JobId, JobId)>,
 }
 
 /// The end of a run that no retry follows.
@@ -34,7 +36,16 @@ pub(crate) struct Ended {
 
 impl<'a> Turn<'a> {
     pub fn new(index: u64, effects: &'a mut Vec<Effect>) -> Turn<'a> {
-        Turn { index, row: 0, effects, unsettled: BTreeMap::new(), backfills: BTreeMap::new(), values: BTreeMap::new(), ended: Vec::new() }
+        Turn {
+            index,
+            row: 0,
+            effects,
+            unsettled: BTreeMap::new(),
+            backfills: BTreeMap::new(),
+            values: BTreeMap::new(),
+            ended: Vec::new(),
+            ahead: Vec::new(),
+        }
     }
 
     pub fn unsettle(&mut self, group: GroupId, at: UnixMs) {

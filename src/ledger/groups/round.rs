@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
+use crate::packed::PackedJob;
 use chrono_flow_model::{UnixMs, Values};
 
 /// An invariant of the ledger that does not hold. `apply` goes on, and the cluster gets a trouble.
@@ -29,6 +31,10 @@ pub(crate) struct Round {
     pub moved_from: Option<UnixMs>,
     /// The index at which the last round ended that had run. It orders the flows of one due time, without a clock.
     pub ended_in: u64,
+    /// The request that brought the flow from the history. It goes into the ids of runs, because the history may have lost rounds.
+    pub recalled_by: Option<Uuid>,
+    /// The root, if it was deleted. The other steps still need its zone and calendar.
+    pub deleted_root: Option<PackedJob>,
 }
 
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]

@@ -56,14 +56,23 @@ impl Healths {
         if health.newest().is_some() { None } else { self.jobs.remove(&job) }
     }
 
-    /// Remembers the newest success of a job until its older work has ended.
-    pub(crate) fn keep_order(&mut self, job: JobId, done: Option<UnixMs>, oldest_open: Option<UnixMs>) {
-        let known = self.ahead.get(&job).copied();
-        match known.max(done) {
-            Some(newest) if self.is_recalling || oldest_open.is_some_and(|open| open < newest) => drop(self.ahead.insert(job, newest)),
-            _ if known.is_some() => drop(self.ahead.remove(&job)),
-            _ => {}
+    /// Remembers a success while older work of its job is open. Returns whether one is remembered.
+    pub(crate) fn keep_order(&mut self, job: JobId, done: Option<UnixMs>, oldest_open: Option<UnixMs>) -> bool {
+        if let Some(done) = done.filter(|done| self.is_ahead(*done, oldest_open)) {
+            let newest = self.ahead.entry(job).or_insert(done);
+            *newest = done.max(*newest);
         }
+        self.ahead.contains_key(&job)
+    }
+
+    pub(crate) fn forget_order(&mut self, job: JobId, oldest_open: Option<UnixMs>) {
+        if self.ahead.get(&job).is_some_and(|done| !self.is_ahead(*done, oldest_open)) {
+            self.ahead.remove(&job);
+        }
+    }
+
+    fn is_ahead(&self, done: UnixMs, oldest_open: Option<UnixMs>) -> bool {
+        self.is_recalling || oldest_open.is_some_and(|open| open < done)
     }
 
     /// Takes over a trouble from the past, unless the ledger knows better. Returns whether it did.

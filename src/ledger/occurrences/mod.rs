@@ -41,7 +41,7 @@ pub(crate) struct WorkState {
     pub of_backfills: OrdMap<(RunId, JobId), Arc<Report>>,
     /// The details of the runs in each waiting message, in their order.
     #[serde(deserialize_with = "read_map")]
-    pub details: OrdMap<(Uuid, u32), Arc<Detail>>,
+    pub details: OrdMap<(Uuid, u32), (JobId, RunId, Arc<Detail>)>,
     /// The last invariant that did not hold.
     pub broken: Option<(UnixMs, Box<str>)>,
 }

@@ -369,6 +369,7 @@ pub const GIVEN: &[&str] = &[
     "paused_by",
     "is_done",
     "last_run",
+    "last_occurrence",
     "deleted_links",
     "pending_revocations",
     "warnings",

@@ -210,7 +210,7 @@ impl<'a> Line<'a> {
     }
 
     fn occurrence(&self, run: &Run, verdict: Verdict) -> Occurrence {
-        let own = || self.runs.iter().filter(|other| step_of(run) == 0 || step_of(other) == step_of(run));
+        let own = || self.runs.iter().filter(|other| !other.is_part() && (step_of(run) == 0 || step_of(other) == step_of(run)));
         let last_round = own().map(|run| round_of(run)).max();
         let last = || own().filter(|run| Some(round_of(run)) == last_round);
         let culprit = self.steps.get(&verdict.step);

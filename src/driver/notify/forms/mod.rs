@@ -86,6 +86,8 @@ mod tests {
 
     pub fn letter() -> Letter {
         Letter {
+            occurrences: Vec::new(),
+            is_notice: false,
             kind: "job.failure".into(),
             title: "a/<b> failed".into(),
             text: "It ran on w, and failed.".into(),

@@ -32,6 +32,10 @@ pub fn events(letter: &Letter, routing_key: &str) -> Vec<Value> {
         (true, false) => return Vec::new(),
         (false, _) => "trigger",
     };
+    // No recovery will resolve it, so it must not take the key of its job.
+    if letter.is_notice {
+        return vec![event(action, &own_subject, letter.runs.first())];
+    }
     if letter.runs.is_empty() {
         return vec![event(action, &letter.subject, None)];
     }
@@ -64,7 +68,7 @@ fn details(letter: &Letter, run: Option<&Run>) -> Value {
 pub fn ping(mut url: Url, letter: &Letter) -> Option<Post> {
     let signal = match (letter.is_good, letter.is_over) {
         // `/log` does not change the state of the check.
-        _ if letter.kind == TEST => "/log",
+        _ if letter.kind == TEST || letter.is_notice => "/log",
         (true, true) => "",
         (true, false) => return None,
         (false, _) => "/fail",

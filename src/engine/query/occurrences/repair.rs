@@ -95,11 +95,15 @@ impl Planner<'_> {
             Vec::from_iter(flow.members.iter().zip(&selections).filter(|(step, it)| is_so(step, **it)).map(|(step, _)| self.name(step)))
         };
         let is_marked = |step: &Member| matches!(action, RepairAction::MarkDone { job, .. } if job == step.job);
+        let mut stale = names(&|step, selection| selection == Selection::Stale && !self.is_needless(step.job));
+        // The manual run had no later steps, or was dropped before it could start them.
+        let left_out = self.ledger.later_steps(root.job_id).into_iter().filter(|_| flow.members.len() == 1);
+        stale.extend(left_out.filter_map(|job| Some(self.ledger.packed_job(job)?.head().name.to_owned())));
         Ok(RepairPlan {
             run: run.id,
             root: root.clone(),
             selected: names(&|_, selection| selection.is_selected()),
-            stale: names(&|step, selection| selection == Selection::Stale && !self.is_needless(step.job)),
+            stale,
             paused: names(&|step, selection| {
                 selection.is_selected() && step.job != root.job_id && !is_marked(step) && self.is_paused(step.job)
             }),

@@ -1,10 +1,12 @@
-//! The day that a run is for: its due time before any move, in the zone of its job or root. `apply` never asks for it.
+//! The day that a run is for: its due time before any move, in the zone of its job or root.
 
+use crate::packed::PackedJob;
 use crate::state::{Ledger, OpenRun};
 use chrono_flow_model::flows::member::{DATE_VARIABLE, MOVED_FROM_VARIABLE, TIME_ZONE_VARIABLE};
-use chrono_flow_model::level::CALENDARS;
+use chrono_flow_model::level::OCCURRENCES;
+
 use chrono_flow_model::schedule::{Due, JobFires, LocalClock};
-use chrono_flow_model::{Job, JobId, UnixMs, Values, WhenClosed};
+use chrono_flow_model::{Job, UnixMs, Values, WhenClosed};
 
 #[doc(hidden)]
 impl Ledger {
@@ -19,20 +21,40 @@ impl Ledger {
 
     /// The root of a run, and the time that it stands for.
     pub fn day_of(&self, run: &OpenRun) -> Option<(Job, UnixMs)> {
-        let root = self.job(self.root_of_run(run))?;
+        let root = self.root_of_run(run)?.unpack();
         let origin = self.origin_of(&root, Due { at: run.scheduled_at, moved_from: self.moved_from(&run.to_run(self)) });
         Some((root, origin))
     }
 
-    fn root_of_run(&self, run: &OpenRun) -> JobId {
-        let first = self.membership(run.id).and_then(|place| self.group(place.id)).map(|flow| flow.job());
-        self.root_of(first.filter(|job| self.has_job(*job)).unwrap_or(run.job))
+    fn root_of_run(&self, run: &OpenRun) -> Option<&PackedJob> {
+        let of_flow = self.membership(run.id).and_then(|place| {
+            let flow = self.group(place.id)?;
+            // A manual flow can begin in the middle.
+            let root = if self.is_of_due_time(place.id, flow) { flow.job() } else { self.root_of(flow.job()) };
+            self.jobs.get(&root).or_else(|| self.flows.rounds.get(&place.id)?.deleted_root.as_ref())
+        });
+        of_flow.or_else(|| self.jobs.get(&self.root_of(run.job)))
+    }
+
+    /// A job is being deleted. The steps of its flows keep their day.
+    pub(crate) fn keep_day(&mut self, root: &PackedJob) {
+        let job = root.head().id;
+        if self.level() < OCCURRENCES || self.children_of(job).next().is_none() && self.flows_of(job).next().is_none() {
+            return;
+        }
+        let flows = self.flows.groups.iter().filter(|(id, flow)| id.step.is_none() && flow.job() == job).map(|(id, _)| id.flow);
+        for flow in Vec::from_iter(flows) {
+            self.flows.round_mut(flow).deleted_root = Some(root.clone());
+        }
     }
 
     /// None if the worker can tell the day from the job and the due time.
     pub(crate) fn day_variables(&self, run: &OpenRun) -> Option<Values> {
-        let is_plain = self.ties(run.job).is_none() && self.membership(run.id).is_none() && !self.calendars.marks.contains_key(&run.job);
-        if is_plain && run.job(self)?.level() < CALENDARS {
+        let is_step =
+            self.ties(run.job).is_some_and(|ties| !ties.after.is_empty()) || self.membership(run.id).is_some_and(|place| place.step > 0);
+        let may_move =
+            self.calendars.marks.contains_key(&run.job) || run.job(self)?.mentions("when_closed") || self.repeat_of(run.id).is_some();
+        if !is_step && !may_move {
             return None;
         }
         let (root, origin) = self.day_of(run)?;

@@ -18,6 +18,7 @@ impl Ledger {
             self.check(at, settled);
             self.judge_ends(turn);
         }
+        self.forget_order(turn);
         while let Some((id, at)) = turn.backfills.pop_last() {
             self.settle_backfill(turn, at, id);
         }
@@ -90,7 +91,8 @@ impl Ledger {
             _ if member.last.is_some() => Trigger::Resume,
             _ => Trigger::After,
         };
-        let name = format!("{step} {} {}", part.map_or(-1, i64::from), group.resumes);
+        let mut name = format!("{step} {} {}", part.map_or(-1, i64::from), group.resumes);
+        name.extend(self.flows.rounds.get(&id.flow).and_then(|round| round.recalled_by).map(|request| format!(" {request}")));
         let run = OpenRun {
             is_by_hand: whole.map_or(step == 0, |whole| whole.is_by_hand),
             // `at` may come from a bad clock. The leader sets the true start when it admits the run.

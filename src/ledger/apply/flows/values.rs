@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::apply::parameters::OF_EVENT;
 use crate::apply::turn::Turn;
 use crate::groups::{Group, GroupId, Member};
 use crate::state::{Ledger, OpenRun};
@@ -14,6 +15,13 @@ impl Ledger {
     /// The parameters of a run as its worker gets them: with the variables of a member, and the last success.
     pub fn variables(&self, run: RunId) -> Option<Values> {
         let mut given = self.parameters(run).map(|given| Values::clone(given));
+        // A manual flow can have values that only later steps declare. Their editors must not set variables of the root.
+        if let Some(given) = &mut given
+            && let Some(job) = self.open.get(&run).filter(|run| run.is_by_hand).and_then(|run| run.job(self))
+        {
+            let declared = job.parameters();
+            given.retain(|name, _| declared.contains_key(name) || name.starts_with(OF_EVENT));
+        }
         if let Some(due) = self.open.get(&run).and_then(|run| self.covered_up_to(self.coverage_source(run)?)) {
             given.get_or_insert_default().insert(LAST_SUCCESS_VARIABLE.into(), due.to_string());
         }

@@ -187,7 +187,10 @@ impl Alarms<'_> {
             && let About::Jobs { runs, count, .. } = &message.about
             && *count == runs.len() as u64
         {
-            self.0.work.details.insert((message.id, count.saturating_sub(1) as u32), Arc::new(report.detail.clone()));
+            self.0
+                .work
+                .details
+                .insert((message.id, count.saturating_sub(1) as u32), (report.run.job_id, report.run.id, Arc::new(report.detail.clone())));
         }
     }
 

@@ -42,6 +42,8 @@ impl Ledger {
     }
 
     pub(crate) fn judge_ends(&mut self, turn: &mut Turn) {
+        // All of them have left the open runs, so only this order shows which is older.
+        turn.ended.sort_by_key(|ended| ended.row.scheduled_at);
         for ended in std::mem::take(&mut turn.ended) {
             let Some((id, step)) = self.membership(ended.source).map(|place| (place.id, place.step)) else {
                 judge_lone(self, turn, ended);
@@ -49,6 +51,14 @@ impl Ledger {
             };
             let judged = FlowJudge::new(self, ended.at, id).and_then(|mut flow| flow.step_ended(turn, step, ended.row));
             self.check(ended.at, judged);
+        }
+    }
+
+    /// Forgets the newest successes that no older work can overtake any more. All ends of the command must be judged.
+    pub(crate) fn forget_order(&mut self, turn: &mut Turn) {
+        for (job, root) in std::mem::take(&mut turn.ahead) {
+            let oldest_open = self.oldest_open(job, root);
+            self.work.health.forget_order(job, oldest_open);
         }
     }
 

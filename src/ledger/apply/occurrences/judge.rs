@@ -7,7 +7,7 @@ use crate::command::Effect;
 use crate::occurrences::Remark;
 use crate::state::Ledger;
 use chrono_flow_model::notifications::rules::Overlaps;
-use chrono_flow_model::{Cause, Concern, Event, Reason, RunId, Undone, Verdict};
+use chrono_flow_model::{Cause, Concern, Event, Reason, RunId, Undone, UnixMs, Verdict};
 
 use super::alarms::Alarms;
 use super::work::{Origin, Work};
@@ -29,7 +29,11 @@ pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
     // A flow that is done also ends the trouble of the steps that it did not need.
     let was_needless = work.verdict == Verdict::NOT_NEEDED && work.blame.is_some_and(|(_, flow)| !flow.has_work_left());
     let concern = if was_needless { Concern::Success } else { work.verdict.concern() };
-    if concern != Concern::GaveWay && work.verdict.result.has_run() && ledger.notifications.overlaps.contains_key(&job) {
+    let oldest_open = ledger.oldest_open(job, work.root);
+    if concern != Concern::GaveWay
+        && (work.verdict.result.has_run() || oldest_open.is_none())
+        && ledger.notifications.overlaps.contains_key(&job)
+    {
         ledger.notifications.overlaps.remove(&job);
     }
     match (concern, work.origin) {
@@ -39,13 +43,14 @@ pub(super) fn judge(ledger: &mut Ledger, turn: &mut Turn, work: &Work) {
         (Concern::Failure, _) => fail(ledger, work, Event::Failure),
         // No later fire does the work of a repair.
         (Concern::Missed, _) | (Concern::GaveWay, Origin::Repair { .. }) => fail(ledger, work, Event::Missed),
-        (Concern::GaveWay, Origin::Live) => give_way(ledger, work),
+        (Concern::GaveWay, Origin::Live) => give_way(ledger, work, oldest_open),
     }
     set_deadline(ledger, work);
 
     let done = (concern == Concern::Success && !work.is_partial).then(|| work.due());
-    let oldest_open = ledger.oldest_open(job, work.root);
-    ledger.work.health.keep_order(job, done, oldest_open);
+    if ledger.work.health.keep_order(job, done, oldest_open) {
+        turn.ahead.push((job, work.root));
+    }
 }
 
 fn succeed(ledger: &mut Ledger, work: &Work) {
@@ -70,14 +75,15 @@ fn fail(ledger: &mut Ledger, work: &Work, event: Event) {
 }
 
 /// Counts an occurrence that `overlap` has skipped or stopped. If no work of the job gets to its end for long, it hangs.
-fn give_way(ledger: &mut Ledger, work: &Work) {
-    let job = work.job();
-    let oldest_open = ledger.oldest_open(job, work.root);
-    let first = Overlaps { due: oldest_open.map_or(work.due(), |open| open.min(work.due())), count: 0 };
-    let mut row = ledger.notifications.overlaps.get(&job).copied().unwrap_or(first);
-    row.count = row.count.saturating_add(work.times().count);
-    ledger.notifications.overlaps.insert(job, row);
-    if !row.is_hung(work.at) {
+fn give_way(ledger: &mut Ledger, work: &Work, oldest_open: Option<UnixMs>) {
+    // A step that only shares the fate of its root goes by the count of that.
+    let counted = if work.blame.is_some() { work.root } else { work.job() };
+    if counted == work.job() {
+        let first = Overlaps { due: oldest_open.map_or(work.due(), |open| open.min(work.due())), count: 0 };
+        let row = ledger.notifications.overlaps.entry(counted).or_insert(first);
+        row.count = row.count.saturating_add(work.times().count);
+    }
+    if !ledger.notifications.overlaps.get(&counted).is_some_and(|row| row.is_hung(work.at)) {
         return;
     }
     // A rule with `long_running` says itself how long a run may take. A run that is replaced never gets that far.

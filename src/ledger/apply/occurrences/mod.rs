@@ -24,7 +24,7 @@ use crate::messages::Message;
 use crate::occurrences::{Awaited, Detail, Healths, Needed};
 use crate::state::Ledger;
 use chrono_flow_model::level::OCCURRENCES;
-use chrono_flow_model::{JobId, RunId, UnixMs};
+use chrono_flow_model::{JobId, Run, RunId, UnixMs};
 
 #[doc(hidden)]
 impl Ledger {
@@ -36,9 +36,10 @@ impl Ledger {
         &self.work.needed
     }
 
-    /// The detail for the run at this place of a message. Messages from below level 7 have none.
-    pub fn detail(&self, message: &Message, place: usize) -> Option<&Arc<Detail>> {
-        self.work.details.get(&(message.id, place as u32))
+    /// The detail for a run of a message. Messages from below level 7 have none.
+    pub fn detail(&self, message: &Message, run: &Run) -> Option<&Arc<Detail>> {
+        let mut all = self.work.details.range((message.id, 0)..=(message.id, u32::MAX)).map(|(_, it)| it);
+        all.find(|(job, id, _)| (*job, *id) == (run.job_id, run.id)).map(|(.., detail)| detail)
     }
 
     /// The last invariant that `apply` has found broken, with the time.

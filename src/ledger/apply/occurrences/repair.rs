@@ -8,7 +8,7 @@ use crate::groups::{Group, GroupId, Round, RoundKind};
 use crate::state::{Ledger, RequestResult};
 use chrono_flow_model::level::OCCURRENCES;
 use chrono_flow_model::testing::mutation::{self, Mutation};
-use chrono_flow_model::{JobId, Only, RunId, UnixMs, Verdict, limits};
+use chrono_flow_model::{JobId, OccurrenceResult, Only, RunId, UnixMs, Verdict, limits};
 
 use super::selection::Selection;
 
@@ -119,13 +119,17 @@ fn check_other_repairs(ledger: &Ledger, repair: &Repair, flow: &Group) -> Result
 }
 
 fn reopen(ledger: &mut Ledger, turn: &mut Turn, mut flow: Group, repair: Repair) {
-    let Repair { at, flow: id, action, past, is_overtaken, .. } = repair;
+    let Repair { at, request, flow: id, action, past, .. } = repair;
+    // Without the history: a live flow has failed, and only a later success can have ended that trouble.
+    let was_live = ledger.flows.round(id).ended_in > 0 && ledger.backfill_of(id).is_none();
+    let has_failed = was_live && Verdict::of_flow(&ledger.flows.verdicts(id, &flow)).result == OccurrenceResult::Failed;
+    let is_overtaken = repair.is_overtaken || has_failed && ledger.health().of(flow.job()).is_none();
     let mut round = Round { has_run: false, is_overtaken, is_recalled: false, ..Round::clone(&ledger.flows.round(id)) };
     match (ledger.group(id).and_then(|kept| kept.ended_at), past) {
         (Some(ended_at), _) => ledger.stop_keeping(ended_at, id),
         (None, Some(PastFlow { parts, parameters, moved_from, is_manual, .. })) => {
             ledger.flows.groups.extend(parts.into_iter().map(|(step, parts)| (GroupId::of_parts(id, step), Arc::new(parts))));
-            round = Round { is_recalled: true, is_scheduled: !is_manual, parameters, moved_from, ..round };
+            round = Round { is_recalled: true, recalled_by: Some(request.id), is_scheduled: !is_manual, parameters, moved_from, ..round };
         }
         (None, None) => {}
     }

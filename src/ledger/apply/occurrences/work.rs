@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use uuid::Uuid;
+
 use crate::groups::{Broken, End, Group, GroupId, RoundKind, derived_id};
 use crate::occurrences::{Detail, Report};
 use crate::state::{Ledger, blank};
@@ -173,7 +175,10 @@ impl Ledger {
 
     /// The due time of the oldest open run of a job, or of the oldest open flow of its root.
     pub(super) fn oldest_open(&self, job: JobId, root: JobId) -> Option<UnixMs> {
-        let run = self.open_runs_of(job).find(|run| !self.stands_by(run)).map(|run| run.scheduled_at);
+        // Each end of a run asks, so this reads only the ids, which have the due times.
+        let mut runs = self.open_of_job.range((job, RunId(Uuid::nil()))..=(job, RunId(Uuid::max()))).map(|((_, run), ())| *run);
+        let stands_by = |id: &RunId| self.backfill_of(*id).is_some() && self.open.get(id).is_some_and(|run| self.stands_by(run));
+        let run = runs.find(|run| !stands_by(run)).map(RunId::instant);
         run.into_iter().chain(self.flows_of(root).next().map(|(_, flow)| flow.scheduled_at)).min()
     }
 }

@@ -136,6 +136,13 @@ impl Agenda {
         Move { job_id: self.job, job_name: self.job_name.clone(), from, to, cause }
     }
 
+    /// The move of a fire that is not decided yet.
+    #[doc(hidden)]
+    pub fn coming_move(&self, from: UnixMs, to: UnixMs) -> Move {
+        let cause = self.say(|rule| format!("{}; the run will move to {}", rule.closure(from), rule.place(from, to)));
+        Move { cause, ..self.moved(from, to) }
+    }
+
     /// Whether a run is due at this working time already.
     pub(super) fn is_taken(&self, at: UnixMs) -> bool {
         let is_own = || self.fires.has(at) && !self.marks.moves_from.contains_key(&at) && self.judge(at).0 == Verdict::Open;

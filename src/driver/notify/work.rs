@@ -1,0 +1,98 @@
+//! The occurrence behind a run in a message: its day, its result, and the work that is left. Pure.
+
+use serde::Serialize;
+
+use chrono_flow_ledger::{Detail, Ledger, Remark};
+use chrono_flow_model::schedule::{Due, LocalClock};
+use chrono_flow_model::{Cause, Date, OccurrenceResult, Run, Times, UnixMs};
+
+/// The text has this many characters of each parameter, and of the description. Webhooks get all.
+const VALUE_CHARS_MAX: usize = 100;
+const DESCRIPTION_CHARS_MAX: usize = 1_000;
+
+#[derive(Clone, PartialEq, Debug, Serialize)]
+pub struct Work {
+    pub job_name: String,
+    pub due_at: UnixMs,
+    /// The values of `CHRONO_FLOW_DATE` and `CHRONO_FLOW_TIME_ZONE`.
+    pub date: Date,
+    pub time_zone: &'static str,
+    pub result: OccurrenceResult,
+    pub cause: Option<Cause>,
+    pub description: Option<String>,
+    /// In a recovery, and in the report of a backfill: the times that are not done.
+    pub not_done: Vec<Times>,
+    #[serde(skip)]
+    pub(super) remark: Option<Remark>,
+    /// The day and the parameters, as sentences. Each begins with a blank.
+    #[serde(skip)]
+    pub(super) facts: String,
+}
+
+impl Work {
+    pub(super) fn of(ledger: &Ledger, run: &Run, detail: &Detail) -> Work {
+        let root = ledger.job(ledger.root_of(run.job_id));
+        let due = Due { at: run.scheduled_at, moved_from: detail.moved_from };
+        let origin = root.as_ref().map_or(due.at, |root| ledger.origin_of(root, due));
+        let clock = LocalClock::of(&root.map(|root| root.spec).unwrap_or_default());
+        let not_done = match &detail.remark {
+            Some(Remark::Left(left)) => left.clone(),
+            Some(Remark::Backfill { times, .. }) => times.iter().copied().map(Times::one).collect(),
+            _ => Vec::new(),
+        };
+
+        let mut facts = format!(" It is the work for {} ({}).", clock.date_and_time(origin), clock.zone_name());
+        if let Some(first) = run.skipped_from {
+            facts = format!(
+                " They are the work for {} to {} ({}).",
+                clock.date_and_time(first),
+                clock.date_and_time(origin),
+                clock.zone_name()
+            );
+        }
+        let parameters = Vec::from_iter(detail.parameters.iter().map(|(name, value)| format!("{name}={:?}", cut(value, VALUE_CHARS_MAX))));
+        if !parameters.is_empty() {
+            facts += &format!(" Parameters: {}.", parameters.join(", "));
+        }
+        facts += &remark_in_words(detail.remark.as_ref(), &not_done, clock);
+        Work {
+            job_name: run.job_name.clone(),
+            due_at: due.at,
+            date: clock.date(origin),
+            time_zone: clock.zone_name(),
+            result: detail.verdict.result,
+            cause: detail.verdict.cause,
+            description: ledger.job(run.job_id).and_then(|job| job.spec.description).map(String::from),
+            not_done,
+            remark: detail.remark.clone(),
+            facts,
+        }
+    }
+
+    /// The description, as a last paragraph.
+    pub(super) fn paragraph(&self) -> Option<String> {
+        Some(format!("\n\n{}", cut(self.description.as_ref()?, DESCRIPTION_CHARS_MAX)))
+    }
+}
+
+fn remark_in_words(remark: Option<&Remark>, not_done: &[Times], clock: LocalClock) -> String {
+    let name = |times: &Times| match times.count {
+        _ if times.first == times.last => clock.date_and_time(times.last),
+        count => format!("{count} of the times from {} to {}", clock.date_and_time(times.first), clock.date_and_time(times.last)),
+    };
+    let named = Vec::from_iter(not_done.iter().map(name)).join(", ");
+    match remark {
+        Some(Remark::Left(left)) if !left.is_empty() => format!(" Still not done: {named}."),
+        Some(Remark::Reminder { since }) => format!(" This is a reminder. The alarm began at {}.", clock.date_and_time(*since)),
+        Some(Remark::Overtaken) => " A later time is done, so no recovery will follow.".into(),
+        Some(Remark::Backfill { count, times }) => {
+            let more = if *count > times.len() as u64 { ", and more" } else { "" };
+            format!(" The backfill has ended. Not done: {named}{more}.")
+        }
+        Some(Remark::Left(_) | Remark::CutOff) | None => String::new(),
+    }
+}
+
+fn cut(text: &str, chars_max: usize) -> String {
+    text.char_indices().nth(chars_max).map_or(text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+}
